@@ -125,6 +125,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A message in an outbox on {{ $labels.instance }} isn't delivered. Look for a receiver that is grounded or can't hatch."
+      - alert: FlockWorkFails
+        expr: sum by (job, species) (flock_failing_birds) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Jobs or reminders of {{ $value }} birds of {{ $labels.species }} keep failing. `flockctl failing` lists them."
       - alert: FlockThreadBlocked
         expr: flock_blocked_threads > 0
         for: 1m

@@ -35,6 +35,7 @@
 //! - `commands`: the commands that wait for an instance.
 //! - `first_calls`: which calls start a bird on demand.
 //! - `stored_names`: finds and wakes the birds that sleep in the store.
+//! - `handled`: counts the messages that birds take. `remedies`: retries or drops a bird's failing work.
 //! - `deletions`: tells a bird's nest to erase the row when the bird is stopped.
 //! - `reminders`: delivers reminders. `due`: the message of a reminder with a value.
 //! - `firings`: the reminders that an instance must handle before it moves.
@@ -70,6 +71,7 @@ pub(crate) mod failed_hatches;
 pub(crate) mod firings;
 pub(crate) mod first_calls;
 mod for_durable;
+pub(crate) mod handled;
 pub(crate) mod inbox;
 pub(crate) mod missing_labels;
 pub(crate) mod open_calls;
@@ -77,6 +79,7 @@ pub(crate) mod pending_calls;
 pub(crate) mod pulse;
 pub(crate) mod receive;
 mod relay;
+pub(crate) mod remedies;
 pub(crate) mod reminders;
 pub(crate) mod reminders_in_progress;
 pub(crate) mod reply;

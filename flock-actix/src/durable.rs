@@ -18,7 +18,8 @@
 //! What they work with:
 //!
 //! - `storage`: the store of one nest, with everything that its birds share.
-//! - `record`, `reminders`, `receipts`, `key_space`: the stored formats.
+//! - `record`, `reminders`, `cron`, `receipts`, `key_space`: the stored formats.
+//! - `failing`: the work in a row that fails, as operators see it.
 //! - `version`: what one commit writes of a bird.
 //! - `warnings`: risky patterns in a bird's code. `headroom`: birds that come near their limits.
 //! - `row_end`: stops or erases a row from outside its instance.
@@ -28,6 +29,8 @@
 
 pub(crate) mod calls;
 mod committer;
+pub(crate) mod cron;
+pub(crate) mod failing;
 pub(crate) mod gate;
 pub(crate) mod headroom;
 pub(crate) mod history;

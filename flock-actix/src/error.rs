@@ -3,10 +3,13 @@
 //! An error that has a source doesn't repeat the source's text. Print errors with their sources, as
 //! anyhow does with `{error:#}`.
 //!
+//! - `cron`: why a schedule is refused.
 //! - `feeds`: the errors of followers and of publishing.
 //! - `jobs`: why a bird couldn't start a job.
 //! - `method`: the error that a method returns to its caller.
 
+#[cfg(feature = "cron")]
+mod cron;
 mod feeds;
 mod jobs;
 mod method;
@@ -18,6 +21,8 @@ use std::net::SocketAddr;
 
 use flock_proto::{BirdName, CheckpointFailure, NameError, NestName, Shown};
 
+#[cfg(feature = "cron")]
+pub use crate::error::cron::CronError;
 pub use crate::error::feeds::{FollowError, PublishError};
 pub use crate::error::jobs::JobError;
 pub use crate::error::method::MethodError;

@@ -7,13 +7,16 @@
 //! - `birds`: searches birds, and describes one bird.
 //! - `reminders`: lists the reminders of one bird.
 //! - `stored`: what the store keeps about one bird. `as_json` shows its state.
+//! - `failing`: lists the work that fails. `remedy`: retries or drops it.
 //! - `species`: the figures of each species and message.
 //! - `rates`: turns counters into rates.
 
 mod as_json;
 pub(crate) mod birds;
+mod failing;
 pub(crate) mod overview;
 mod rates;
+pub(crate) mod remedy;
 pub(crate) mod reminders;
 mod report;
 mod species;
@@ -66,6 +69,7 @@ pub(crate) enum Query {
         name: BirdName,
         with_state: bool,
     },
+    Failing,
     Events {
         after: u64,
     },
@@ -219,6 +223,7 @@ impl Inspector {
             Query::Stored { name, with_state } => {
                 json!(stored::read(flock, name, with_state).await?)
             }
+            Query::Failing => json!(failing::Share::of(flock)),
             Query::Events { after } => json!(flock.core().events.journal.read(after, for_peer)),
             Query::Drain => {
                 if weight > 0 {

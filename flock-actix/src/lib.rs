@@ -190,7 +190,11 @@ pub use crate::control::events::Events;
 pub use crate::delivery::due::{Due, Retry};
 pub use crate::delivery::ending::Ending;
 pub use crate::delivery::reminders::Reminder;
-pub use crate::durable::reminders::Schedule;
+#[cfg(feature = "cron")]
+pub use crate::durable::cron::Cron;
+pub use crate::durable::reminders::{Schedule, When};
+#[cfg(feature = "cron")]
+pub use crate::error::CronError;
 pub use crate::error::{
     CallError, CheckpointError, FollowError, MethodError, OutboxError, PublishError, RequestError,
     StartError,

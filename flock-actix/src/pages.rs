@@ -14,6 +14,7 @@ pages! {
     #[cfg(feature = "testing")] Methods "../../docs/methods.md"
     Durable "../../docs/durable.md"
     ExactlyOnce "../../docs/exactly-once.md"
+    #[cfg(all(feature = "cron", feature = "testing"))] Jobs "../../docs/jobs.md"
     #[cfg(feature = "http")] Feeds "../../docs/feeds.md"
     OnDemand "../../docs/on-demand.md"
     Placement "../../docs/placement.md"

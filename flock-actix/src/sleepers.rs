@@ -5,10 +5,12 @@
 //!
 //! - `reminders`: wakes the birds whose reminders or jobs are due. `search`: where it looks for them.
 //! - `outboxes`: delivers the messages of birds that can't wake.
+//! - `failing`: finds the work that fails, for operators.
 //! - `residents`: starts the birds without an idle time again after all nests were down.
 //! - `share`: which nest looks after which birds.
 //! - `pace`: limits the wake-ups, so that callers go first.
 
+pub(crate) mod failing;
 pub(crate) mod outboxes;
 mod pace;
 mod reminders;
@@ -33,7 +35,7 @@ pub(crate) fn start(
 ) {
     let pace = Arc::new(Pace::new(plane.clone(), storage.clone()));
     thread.spawn(reminders::wake_when_due(pace.clone()));
-    thread.spawn(reminders::wake_for_unknown_jobs(pace.clone()));
+    thread.spawn(failing::keep_searching(pace.clone()));
     for species in plane.all_species().filter(|species| species.rules.durable) {
         if species.rules.idle_after.is_none() {
             thread.spawn(residents::keep_running(pace.clone(), core.clone(), species.name));

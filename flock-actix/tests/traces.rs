@@ -7,8 +7,9 @@ use std::fs::{self, File};
 
 use actix::prelude::*;
 use common::{Add, Counter, PATIENCE, counter, lone, seed, start_on};
+use flock_actix::jobs::{Attempt, AttemptError, Done, Job};
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, BirdRef, Call, Hatching, bird};
+use flock_actix::{Bird, BirdRef, Call, Hatch, Hatching, Stored, bird, species};
 use opentelemetry::trace::{SpanId, Status, TracerProvider};
 use opentelemetry_sdk::trace::{InMemorySpanExporter, SdkTracerProvider, SpanData};
 use tracing::{Instrument, info_span};
@@ -38,6 +39,31 @@ impl Handler<Add> for Proxy {
     fn handle(&mut self, add: Add, _: &mut Context<Self>) -> Self::Result {
         let call = self.0.send(add);
         Box::pin(async { call.await.unwrap() })
+    }
+}
+
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Charge;
+
+impl Job for Charge {
+    type Output = ();
+
+    async fn run(self, _: Attempt) -> Result<(), AttemptError> {
+        async { Ok(()) }.instrument(info_span!("request")).await
+    }
+}
+
+#[derive(Hatch)]
+struct Order(Stored<bool>);
+
+#[species("order", id = u64)]
+impl Order {
+    pub(crate) fn pay(&mut self) {
+        self.0.run("charge", Charge).unwrap();
+    }
+
+    fn charged(&mut self, _: Done<Charge>) {
+        self.0.delete();
     }
 }
 
@@ -73,7 +99,9 @@ fn install_subscriber() -> InMemorySpanExporter {
 async fn one_trace_covers_a_call_over_two_nests_and_only_expected_warnings_are_logged() {
     let exporter = install_subscriber();
     let spans = || exporter.get_finished_spans().unwrap();
-    let flock = TestFlock::with(2, |nest| nest.species::<Counter>().species::<Proxy>()).await;
+    let flock =
+        TestFlock::with(2, |nest| nest.species::<Counter>().species::<Proxy>().species::<Order>())
+            .await;
     let (nest, (name, near)) = (flock.nest(0), start_on::<Counter>(&flock, 0, || 0).await);
     let far = nest.bird::<Proxy>(&start_on::<Proxy>(&flock, 1, || near.clone()).await.0).unwrap();
 
@@ -106,6 +134,18 @@ async fn one_trace_covers_a_call_over_two_nests_and_only_expected_warnings_are_l
     assert!(matches!(failed.status, Status::Error { .. }));
     wait_for("flock.join", "nest", "nest-1").await;
     wait_for("flock.hatch", "bird", &name).await;
+
+    // The attempt at a job and the method that takes its result belong to the call that has started it.
+    nest.by_id::<Order>(1).unwrap().pay().await.unwrap();
+    let call = wait_for("flock.handle", "message_type", "Pay").await.span_context;
+    let attempt = wait_for("flock.job", "job", "Charge").await;
+    for span in [&attempt, &wait_for("flock.handle", "message_type", "Done<Charge>").await] {
+        assert_eq!(
+            (span.span_context.trace_id(), span.parent_span_id),
+            (call.trace_id(), call.span_id())
+        );
+    }
+    assert_eq!(chain(&spans(), "flock.job"), ["flock.job", "request"]);
 
     // A healthy flock logs no warning. The log has a per-layer filter, which must lose neither the
     // program's warnings nor Flock's.

@@ -165,6 +165,7 @@ impl<T> Stored<T> {
             trace: spans::current(),
             attempts: 0,
             error: None,
+            failed_at: 0,
             ends_as: None,
             stage: Stage::Ready { since: now },
         };

@@ -24,6 +24,7 @@ use crate::delivery::deletions::{self, DELETING};
 use crate::delivery::due::Retry;
 use crate::delivery::envelope::{Append, CallInfo, EncodedCall, Envelope, TypedMessage};
 use crate::delivery::pending_calls::Completion;
+use crate::delivery::remedies::{self, REMEDY};
 use crate::delivery::reminders_in_progress::is_reminder;
 use crate::delivery::reply::{AnswerTo, Caller};
 use crate::delivery::stored_names::{CHECK, WAKE};
@@ -181,9 +182,26 @@ pub(crate) fn run<B: Bird>(
                 {
                     deletions::note(call, turns.gate());
                 }
+                REMEDY
+                    if B::DURABLE
+                        && let Some(turns) = turns_of(in_flight) =>
+                {
+                    remedies::apply(call, turns, |job| B::HANDLERS.iter().any(|it| it.name == job));
+                }
                 message => run_encoded(message, call, bird, ctx, in_flight),
             }
         }
+    }
+}
+
+/// Counts a message that a bird takes, if it is one of its species.
+#[inline]
+pub(crate) fn count<B: Bird>(plane: &DataPlane, message: MessageId) {
+    if cfg!(feature = "metrics")
+        && let Some(position) = B::HANDLERS.iter().position(|handler| handler.id == message)
+        && let Some(species) = plane.species(const { SpeciesId::of(B::SPECIES) })
+    {
+        species.handled.count(position);
     }
 }
 

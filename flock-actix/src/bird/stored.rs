@@ -16,8 +16,8 @@ use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::due::encode_value;
 use crate::delivery::reminders::Reminder;
-use crate::durable::record::State;
-use crate::durable::reminders::{Schedule, StoredReminder, Value};
+use crate::durable::record::{State, WITH_JOBS};
+use crate::durable::reminders::{StoredReminder, Times, Value, When};
 use crate::durable::turns::Turns;
 use crate::durable::turns::state::{Decode, Typed};
 use crate::error::{CallError, RequestError};
@@ -63,10 +63,10 @@ use crate::error::{CallError, RequestError};
 /// future between two awaits. All that a turn does through this handle commits together. A panic
 /// undoes the turn. So does the `Err` of a method, but not that of a hand-written handler.
 ///
-/// Answers, reminders, events and the outbox wait for the commit.
+/// Answers, jobs, reminders, events and the outbox wait for the commit.
 /// Whatever else the bird does, such as a call to
-/// another bird or an HTTP request, happens at once: see [`send`](Self::send) and
-/// [`committed`](Self::committed).
+/// another bird or an HTTP request, happens at once: see [`run`](Self::run),
+/// [`send`](Self::send) and [`committed`](Self::committed).
 ///
 /// The whole state is encoded after each turn that writes. If it can't be encoded and read back, or
 /// is larger than [`snapshot_bytes`](crate::Builder::snapshot_bytes) (1 MiB), the turn is undone,
@@ -223,7 +223,7 @@ impl<T> Stored<T> {
     /// [`Event::ReminderCutOff`](crate::Event::ReminderCutOff).
     ///
     /// `hatch` may set the same reminder each time. One that is due then still fires, and a periodic
-    /// one that counts from now keeps its rhythm.
+    /// one that counts from now keeps its rhythm. Setting the same `Cron` again changes nothing.
     ///
     /// # Errors
     /// Nothing has changed after any of these:
@@ -231,9 +231,10 @@ impl<T> Stored<T> {
     /// - [`NoReminderHandler`](RequestError::NoReminderHandler): the species lacks the message.
     /// - [`TooManyReminders`](RequestError::TooManyReminders): the bird already has 64 reminders.
     /// - [`BadName`](RequestError::BadName): the reminder's name is invalid.
-    pub fn remind(&mut self, name: &str, when: impl Into<Schedule>) -> Result<(), RequestError> {
+    /// - [`OldNests`](RequestError::OldNests): a nest on the store is too old for a `Cron`.
+    pub fn remind(&mut self, name: &str, when: impl When) -> Result<(), RequestError> {
         self.entry.species().and_then(|it| it.reminder).ok_or(RequestError::NoReminderHandler)?;
-        self.set_reminder(name, when.into(), None)
+        self.set_reminder(name, when.times(), None)
     }
 
     /// Like [`remind`](Self::remind), but the bird receives [`Due<V>`](crate::Due) with this value.
@@ -245,22 +246,30 @@ impl<T> Stored<T> {
     pub fn remind_with<V: Serialize + DeserializeOwned + 'static>(
         &mut self,
         name: &str,
-        when: impl Into<Schedule>,
+        when: impl When,
         value: &V,
     ) -> Result<(), RequestError> {
         let species = self.entry.species().ok_or(RequestError::NoReminderHandler)?;
         let (message, bytes) = encode_value(species, value)?;
-        self.set_reminder(name, when.into(), Some(Value { message: message.into(), bytes }))
+        self.set_reminder(name, when.times(), Some(Value { message: message.into(), bytes }))
     }
 
     fn set_reminder(
         &self,
         name: &str,
-        when: Schedule,
+        when: Times,
         value: Option<Value>,
     ) -> Result<(), RequestError> {
-        let (name, now) = (BirdName::new(name)?, self.turns.gate().storage().system_time());
-        let reminder = StoredReminder::new(name.clone(), when, value, now);
+        let (name, storage) = (BirdName::new(name)?, self.turns.gate().storage());
+        let now = storage.system_time();
+        let reminder = match when {
+            Times::Schedule(when) => StoredReminder::new(name.clone(), when, value, now),
+            Times::Cron(_) if storage.nest_before_format(WITH_JOBS).is_some() => {
+                return Err(RequestError::OldNests);
+            }
+            Times::Cron(cron) => StoredReminder::of_cron(name.clone(), cron, value, now)
+                .map_err(RequestError::BadReminderValue)?,
+        };
         self.turns.change(|parts, turn| parts.reminders.put(turn, &name, Some(reminder)))
     }
 
@@ -277,7 +286,8 @@ impl<T> Stored<T> {
     }
 
     /// Erases the bird's state, map, arguments and reminders, and ends the bird after this turn. Its
-    /// name becomes free. The messages in its outbox are still delivered.
+    /// name becomes free. The messages in its outbox are still delivered. The turn is undone if the
+    /// bird has a [job](Self::run) that has neither ended nor been cancelled.
     ///
     /// `ctx.stop()` also ends the bird, but keeps its state for the next bird of this name.
     pub fn delete(&mut self) {
@@ -286,7 +296,7 @@ impl<T> Stored<T> {
 
     /// Resolves when this turn and all earlier ones are committed. Await it before an effect that
     /// must not happen unless the change is stored, such as an email. If the process dies in
-    /// between, the effect doesn't happen; a [reminder](Self::remind_with) makes sure that it does.
+    /// between, the effect doesn't happen; a [job](Self::run) makes sure that it does.
     ///
     /// # Errors
     /// The error that a call would get in place of its answer, such as

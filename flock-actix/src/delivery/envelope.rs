@@ -172,6 +172,12 @@ impl Envelope {
         }
     }
 
+    /// The id of the message, also if it is wrapped in terms.
+    #[inline]
+    pub(crate) fn message(&self) -> flock_proto::MessageId {
+        self.wrapped().map_or_else(|| self.info().message, |it| it.message)
+    }
+
     /// Attaches the caller's span.
     #[cold]
     pub(crate) fn traced(self, parent: Parent) -> Self {

@@ -9,6 +9,7 @@ use std::time::Duration;
 use flock_proto::{MessageId, SpeciesId, Time};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use crate::delivery::handled::Handled;
 use crate::delivery::save_limit::SaveLimit;
 use crate::durable::jobs::slots::JobKind;
 use crate::runtime::lock;
@@ -51,6 +52,7 @@ pub(crate) struct Species {
     /// Set once a bird on demand has found a row with labels, or of another species. From then on,
     /// rows are looked up before their birds are asked for.
     pub(crate) needs_look_ups: AtomicBool,
+    pub(crate) handled: Handled,
     pub(crate) hatch_limit: HatchLimit,
     pub(crate) save_limit: SaveLimit,
     pub(crate) outage: Outage,

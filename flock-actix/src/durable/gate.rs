@@ -289,7 +289,7 @@ impl Gate {
         committed.await
     }
 
-    pub(super) fn set_deadline(&self, deadline: Time) {
+    pub(crate) fn set_deadline(&self, deadline: Time) {
         lock(&self.state).deadline = Some(deadline);
     }
 

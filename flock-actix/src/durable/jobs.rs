@@ -13,6 +13,7 @@ use bytes::Bytes;
 use flock_proto::{BirdName, Event, Shown};
 use serde::{Deserialize, Serialize};
 
+use crate::durable::failing::Remedy;
 use crate::durable::jobs::queue::Queue;
 use crate::durable::outbox::found_after;
 use crate::durable::storage::Storage;
@@ -55,6 +56,8 @@ pub(crate) struct StoredJob {
     pub(crate) attempts: u32,
     /// Why the last attempt, or the last offer of the result, has failed.
     pub(crate) error: Option<String>,
+    /// The time of that error, or 0.
+    pub(crate) failed_at: i64,
     /// Set once the job must end without a further attempt.
     pub(crate) ends_as: Option<FailureKind>,
     pub(crate) stage: Stage,
@@ -72,6 +75,13 @@ pub(crate) enum Stage {
     Pausing { until: i64 },
     /// The bird's method has failed this often to take the result, and gets it again at `until`.
     Ended { result: JobResult, failures: u32, until: i64 },
+}
+
+/// Where a row is in the store's index of `wake_at`.
+pub(super) enum Place {
+    Queued(i64),
+    /// In no queue, and due at this time.
+    Outside(Option<i64>),
 }
 
 /// The encoded output of a job, or why it has none.
@@ -161,23 +171,50 @@ impl JobList {
         ready.next().is_some_and(|first| ready.any(|it| it != first))
     }
 
-    /// The `wake_at` of the row. `other` is the time of the bird's reminders and outbox.
-    pub(super) fn wake_at(&self, status: Status, other: Option<i64>, now: i64) -> Option<i64> {
+    /// `other` is the time of the bird's reminders and outbox, and `other_fails` whether a reminder fails.
+    pub(super) fn wake_at(
+        &self,
+        status: Status,
+        other: Option<i64>,
+        other_fails: bool,
+        now: i64,
+    ) -> Place {
         if status != Status::Live {
-            return Some(Queue::FAILING.wake_at(other.unwrap_or(i64::MAX), true));
+            return Place::Queued(Queue::FAILING.wake_at(other.unwrap_or(i64::MAX), true));
         }
         let look_again = self.waits_in_several_queues().then_some(self.look_again);
         let own = self.list.iter().filter_map(|job| job.due_at(now));
         let at = own.chain(look_again).chain(other).min();
         let is_failing = self.list.iter().any(|job| job.error.is_some());
-        match self.ready().next() {
-            Some((job, since)) => {
+        match (self.ready().next(), at) {
+            (Some((job, since)), _) => {
                 let at = at.unwrap_or(Queue::without_time(since));
-                Some(Queue::of_type(&job.message).wake_at(at, is_failing))
+                Place::Queued(Queue::of_type(&job.message).wake_at(at, is_failing || other_fails))
             }
-            None if is_failing => at.map(|at| Queue::FAILING.wake_at(at, true)),
-            None => at.map(Queue::outside),
+            (None, Some(at)) if is_failing => Place::Queued(Queue::FAILING.wake_at(at, true)),
+            (None, at) => Place::Outside(at),
         }
+    }
+
+    /// Retries or drops the job with this key. Returns whether anything has changed. A job that is dropped
+    /// ends with a result if `is_taken` says of its wire name that the bird can take one.
+    pub(crate) fn mend(
+        &mut self,
+        key: &str,
+        remedy: Remedy,
+        now: i64,
+        is_taken: impl Fn(&str) -> bool,
+    ) -> bool {
+        let Some(at) = self.list.iter().position(|job| job.key == key) else { return false };
+        let job = &mut self.list[at];
+        match (remedy, &mut job.stage) {
+            (Remedy::Retry, Stage::Pausing { until } | Stage::Ended { until, .. }) => *until = now,
+            (Remedy::Retry, Stage::Ready { .. } | Stage::Running { .. }) => return false,
+            (Remedy::Drop, Stage::Ended { .. }) => _ = self.list.remove(at),
+            (Remedy::Drop, _) if !is_taken(&job.message) => _ = self.list.remove(at),
+            (Remedy::Drop, _) => return job.ends_as.replace(FailureKind::Dropped).is_none(),
+        }
+        true
     }
 
     /// The jobs that the bird hasn't cancelled, and so must not be forgotten.

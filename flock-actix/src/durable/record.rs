@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::durable::jobs::JobList;
 use crate::durable::jobs::queue::Queue;
+use crate::durable::jobs::{JobList, Place};
 use crate::durable::outbox::Outbox;
 use crate::durable::reminders::ReminderList;
 use crate::store::Status;
@@ -19,7 +19,7 @@ const WITH_MAPS: u8 = 2;
 /// The first format with named maps, and with messages that never give up.
 pub(crate) const WITH_NAMED_MAPS: u8 = 3;
 
-/// The first format with jobs.
+/// The first format with jobs, and with cron schedules.
 pub(crate) const WITH_JOBS: u8 = 4;
 
 /// All that the store keeps about a bird, apart from the columns of its row.
@@ -103,8 +103,27 @@ impl Record {
     pub(super) fn wake_at(&self, status: Status, now: impl Fn() -> i64) -> Option<i64> {
         let reminder = self.reminders.wake_at().filter(|_| status == Status::Live);
         let outbox = self.outbox.as_ref().and_then(|it| it.wake_at(now()));
-        let time = reminder.into_iter().chain(outbox).min().map(Queue::outside);
-        self.jobs.as_ref().map_or(time, |jobs| jobs.wake_at(status, time, now()))
+        let time = reminder.into_iter().chain(outbox).min();
+        let queued = self
+            .jobs
+            .as_ref()
+            .map(|it| it.wake_at(status, time, self.reminders.has_failing(), now()));
+        match queued.unwrap_or(Place::Outside(time)) {
+            Place::Queued(wake_at) => Some(wake_at),
+            Place::Outside(time) => time.map(|it| Queue::outside(self.reminders.mark(it))),
+        }
+    }
+
+    /// When the job with this key, or the reminder with this name, has last failed.
+    #[cfg(feature = "http")]
+    pub(crate) fn failed_at(&self, kind: crate::durable::failing::WorkKind, id: &str) -> i64 {
+        let time = if kind == crate::durable::failing::WorkKind::Job {
+            self.jobs.iter().flat_map(|it| &it.list).find(|it| it.key == id).map(|it| it.failed_at)
+        } else {
+            let named = self.reminders.all().iter().filter(|it| it.name.as_str() == id);
+            named.filter_map(|it| Some(it.retry?.failed_at())).max()
+        };
+        time.unwrap_or(0)
     }
 
     pub(crate) fn encode(&self) -> Bytes {
@@ -120,6 +139,7 @@ impl Record {
     fn format(&self) -> u8 {
         match &self.outbox {
             _ if self.jobs.is_some() => WITH_JOBS,
+            _ if self.reminders.all().iter().any(|it| it.cron.is_some()) => WITH_JOBS,
             _ if self.has_named_maps => WITH_NAMED_MAPS,
             Some(outbox) if outbox.messages().any(|it| it.never_gives_up) => WITH_NAMED_MAPS,
             None if !self.has_map => 1,

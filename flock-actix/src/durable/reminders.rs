@@ -9,6 +9,9 @@ use flock_proto::{BirdName, MAX_REMINDERS, Time, reminder_backoff};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
+use crate::durable::cron::Cron;
+use crate::durable::failing::{Remedy, marked};
+use crate::durable::jobs::shortened;
 use crate::error::RequestError;
 
 /// The shortest period of a reminder. Firing is expensive: it takes a commit, or a message to every
@@ -71,6 +74,36 @@ impl From<Duration> for Schedule {
     }
 }
 
+/// When a reminder fires: a `SystemTime`, a `Duration` from now, a [`Schedule`], or with the feature
+/// `cron` a `Cron`.
+#[diagnostic::on_unimplemented(
+    message = "a reminder can't fire at a `{Self}`",
+    label = "pass a `SystemTime`, a `Duration`, a `Schedule` or a `Cron`"
+)]
+pub trait When {
+    #[doc(hidden)]
+    fn times(self) -> Times;
+}
+
+/// What a [`When`] stands for.
+#[derive(Debug)]
+pub enum Times {
+    Schedule(Schedule),
+    Cron(Cron),
+}
+
+impl<T: Into<Schedule>> When for T {
+    fn times(self) -> Times {
+        Times::Schedule(self.into())
+    }
+}
+
+impl When for Cron {
+    fn times(self) -> Times {
+        Times::Cron(self)
+    }
+}
+
 /// One reminder. Times are in microseconds since 1970, by the system's clock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredReminder {
@@ -86,6 +119,12 @@ pub(crate) struct StoredReminder {
     /// is then the whole message.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_return: bool,
+    /// Set in place of `every` for a reminder that follows the calendar.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cron: Option<Box<Cron>>,
+    /// The error that has set `retry`. It needs no format of its own, because an older build may drop it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) error: Option<Box<str>>,
     #[serde(skip)]
     pub(super) setting: Setting,
 }
@@ -119,6 +158,13 @@ pub(crate) struct Backoff {
     pub(crate) at: i64,
 }
 
+impl Backoff {
+    #[cfg(feature = "http")]
+    pub(super) fn failed_at(self) -> i64 {
+        self.at.saturating_sub(micros(reminder_backoff(self.failures)))
+    }
+}
+
 /// A request from a `Reminders` handle, which may be on any thread. The answer is the bird's
 /// reminders, once the change is committed.
 pub(crate) struct PendingChange {
@@ -149,7 +195,19 @@ impl StoredReminder {
         let due = when.first_time(now);
         let setting = Setting { version: 0, is_relative: matches!(when.first, First::After(_)) };
         let every = when.every.map(micros);
-        Self { name, due, every, value, retry: None, is_return: false, setting }
+        let (retry, cron, error) = (None, None, None);
+        Self { name, due, every, value, retry, is_return: false, cron, error, setting }
+    }
+
+    /// The error says why this nest can't follow the schedule.
+    pub(crate) fn of_cron(
+        name: BirdName,
+        cron: Cron,
+        value: Option<Value>,
+        now: i64,
+    ) -> Result<Self, String> {
+        let first = Schedule::at(system_time(cron.after(now)?));
+        Ok(Self { cron: Some(cron.into()), ..Self::new(name, first, value, now) })
     }
 
     /// Makes a reminder from the fields of `ReminderAction::Set`.
@@ -168,6 +226,8 @@ impl StoredReminder {
             value,
             retry: None,
             is_return: false,
+            cron: None,
+            error: None,
             setting: Setting::default(),
         }
     }
@@ -199,17 +259,24 @@ impl StoredReminder {
 
     /// What follows this reminder once it is handled: its first period after `now`, if it repeats.
     pub(crate) fn next(&self, now: i64) -> Option<Self> {
-        let every = self.every?.max(micros(MIN_PERIOD));
-        let periods = (now.saturating_sub(self.due).max(0) / every).saturating_add(1);
-        let due = self.due.saturating_add(periods.saturating_mul(every));
-        Some(Self { due, retry: None, ..self.clone() })
+        let due = match &self.cron {
+            // A nest that can't follow the schedule doesn't fire the reminder, and mustn't lose it.
+            Some(cron) => cron.after(now.max(self.due)).unwrap_or(now),
+            None => {
+                let every = self.every?.max(micros(MIN_PERIOD));
+                let periods = (now.saturating_sub(self.due).max(0) / every).saturating_add(1);
+                self.due.saturating_add(periods.saturating_mul(every))
+            }
+        };
+        Some(Self { due, retry: None, error: None, ..self.clone() })
     }
 
     /// What follows this reminder if its handler fails.
-    pub(crate) fn again(&self, now: i64) -> Self {
+    pub(crate) fn again(&self, now: i64, why: &str) -> Self {
         let failures = self.failures().saturating_add(1);
         let at = now.saturating_add(micros(reminder_backoff(failures)));
-        Self { retry: Some(Backoff { failures, at }), ..self.clone() }
+        let error = Some(shortened(why.into()).into());
+        Self { retry: Some(Backoff { failures, at }), error, ..self.clone() }
     }
 }
 
@@ -239,6 +306,30 @@ impl ReminderList {
 
     pub(crate) fn wake_at(&self) -> Option<i64> {
         self.0.first().map(StoredReminder::fires_at)
+    }
+
+    /// The row's `wake_at` for this time, which also tells whether a reminder fails.
+    pub(super) fn mark(&self, time: i64) -> i64 {
+        if self.has_failing() { marked(time) } else { time }
+    }
+
+    pub(super) fn has_failing(&self) -> bool {
+        self.0.iter().any(|it| it.retry.is_some())
+    }
+
+    /// Retries or drops the failing firing with this name. Returns whether there is one.
+    pub(crate) fn mend(&mut self, name: &str, remedy: Remedy, now: i64) -> bool {
+        let is_meant = |it: &&StoredReminder| it.name.as_str() == name && it.retry.is_some();
+        let Some(old) = self.0.iter().find(is_meant).cloned() else { return false };
+        let (name, successor) = (old.name.clone(), self.successor_of(&old));
+        let retry = old.retry.map(|it| Backoff { at: it.at.min(now), ..it });
+        match remedy {
+            Remedy::Retry => {
+                self.put(&name, successor.into_iter().chain([StoredReminder { retry, ..old }]))
+            }
+            Remedy::Drop => self.put(&name, successor.or_else(|| old.next(now))),
+        }
+        true
     }
 
     /// Fails if there is no room for a reminder with this name.
@@ -293,7 +384,7 @@ mod tests {
     fn the_pause_after_an_error_doubles_up_to_ten_minutes() {
         let mut failing = reminder(Duration::ZERO.into());
         let pauses = [0; 12].map(|_| {
-            failing = failing.again(0);
+            failing = failing.again(0, "no");
             failing.fires_at() / SECOND
         });
         assert_eq!(pauses, [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 600, 600]);

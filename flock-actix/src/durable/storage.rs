@@ -12,6 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::directory::Directory;
 use crate::durable::committer::{Abandoned, Committer, Lane, Summary};
+use crate::durable::failing::Findings;
 use crate::durable::history::{History, Witnesses};
 use crate::durable::jobs::slots::NestJobs;
 use crate::durable::loader::Loader;
@@ -66,6 +67,7 @@ pub(crate) struct Storage {
     pub(super) committer: Committer,
     pub(crate) outboxes: Backlog,
     pub(crate) jobs: NestJobs,
+    pub(crate) failing: Findings,
     pub(crate) deletions: AnnouncedDeletions,
     pub(super) warnings: Warnings,
     /// When this nest opened the store, by its own clock.
@@ -112,6 +114,7 @@ impl Storage {
             committer: Committer::default(),
             outboxes: Backlog::default(),
             jobs: NestJobs::default(),
+            failing: Findings::default(),
             deletions: AnnouncedDeletions::default(),
             warnings: Warnings::default(),
             opened: clock.now(),

@@ -80,3 +80,6 @@ macro_rules! from_flock_errors {
 }
 
 from_flock_errors!(@all MethodError, Self::with_sources);
+
+#[cfg(feature = "cron")]
+from_flock_errors!(@each MethodError, Self::with_sources, CronError);

@@ -7,12 +7,24 @@ use actix_web::{HttpMessage, HttpRequest, HttpResponse};
 use flock_proto::{BirdName, NestState, Shown};
 use serde::{Deserialize, Serialize};
 
+use crate::durable::failing::Remedy;
 use crate::error::RequestError;
 use crate::http::{Context, access, error};
+use crate::inspector::remedy::Selection;
 use crate::inspector::{Absent, Inspector, Query};
 
-pub(super) const NAMES: [&str; 8] =
-    ["stop", "revive", "delete", "drain", "undrain", "forget", "rebalance", "resume"];
+pub(super) const NAMES: [&str; 10] = [
+    "stop",
+    "revive",
+    "delete",
+    "drain",
+    "undrain",
+    "forget",
+    "rebalance",
+    "resume",
+    "retry",
+    "drop",
+];
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -26,6 +38,11 @@ struct Body {
     number: Option<String>,
 }
 
+enum Asked {
+    Named(Body),
+    Remedy(Remedy, Selection),
+}
+
 /// The response to an action that has succeeded.
 #[derive(Serialize)]
 struct Done {
@@ -36,9 +53,12 @@ struct Done {
     /// How many messages of an outbox were dropped.
     #[serde(skip_serializing_if = "Option::is_none")]
     dropped: Option<usize>,
+    /// How much failing work was retried or dropped. `done` is false if the nest goes on with the rest.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    changed: Option<usize>,
 }
 
-const DONE: Done = Done { done: true, deleted_reminders: None, dropped: None };
+const DONE: Done = Done { done: true, deleted_reminders: None, dropped: None, changed: None };
 
 type Outcome = Result<Done, (StatusCode, String)>;
 
@@ -57,17 +77,29 @@ pub(super) async fn respond(
         return error(StatusCode::UNSUPPORTED_MEDIA_TYPE, "send `Content-Type: application/json`");
     }
 
-    let body: Body = match serde_json::from_slice(&body) {
-        Ok(body) => body,
+    let asked = match request.match_info().query("action") {
+        "retry" => serde_json::from_slice(&body).map(|it| Asked::Remedy(Remedy::Retry, it)),
+        "drop" => serde_json::from_slice(&body).map(|it| Asked::Remedy(Remedy::Drop, it)),
+        _ => serde_json::from_slice(&body).map(Asked::Named),
+    };
+    let asked = match asked {
+        Ok(asked) => asked,
         Err(why) => return error(StatusCode::BAD_REQUEST, format!("the body is invalid: {why}")),
     };
     // A separate task, so that the result is logged even if the client disconnects.
     let done = actix_rt::spawn(async move {
         let action = request.match_info().query("action");
-        let outcome = act(&context.inspector, action, &body).await;
-        let words = [Some(action), Some(&body.name), body.to.as_deref(), body.number.as_deref()];
-        let asked = words.into_iter().flatten().collect::<Vec<_>>().join(" ");
-        log(&context.inspector, &request, asked.trim_end(), &outcome);
+        let (outcome, words) = match &asked {
+            Asked::Named(body) => (
+                act(&context.inspector, action, body).await,
+                [Some(&*body.name), body.to.as_deref(), body.number.as_deref(), None],
+            ),
+            Asked::Remedy(remedy, which) => {
+                (treat(&context.inspector, *remedy, which).await, which.words())
+            }
+        };
+        let asked = [action].into_iter().chain(words.into_iter().flatten()).collect::<Vec<_>>();
+        log(&context.inspector, &request, asked.join(" ").trim_end(), &outcome);
         outcome
     });
     match done.await {
@@ -99,19 +131,30 @@ async fn act(inspector: &Inspector, action: &str, Body { name, to, number }: &Bo
             return Err((StatusCode::NOT_FOUND, format!("POST one of: {}", NAMES.join(", "))));
         }
     };
-    done.map_err(|error| {
-        let status = match error {
-            RequestError::BadName(_) => StatusCode::BAD_REQUEST,
-            RequestError::NoSuchBird | RequestError::NoSuchNest | RequestError::NoSuchMessage => {
-                StatusCode::NOT_FOUND
-            }
-            // After both, the action may have taken effect.
-            RequestError::TimedOut | RequestError::Store(_) => StatusCode::GATEWAY_TIMEOUT,
-            _ => StatusCode::CONFLICT,
-        };
-        let cause = std::error::Error::source(&error).map(|cause| format!(": {cause}"));
-        (status, format!("{error}{}", cause.unwrap_or_default()))
-    })
+    done.map_err(refusal)
+}
+
+fn refusal(error: RequestError) -> (StatusCode, String) {
+    let status = match error {
+        RequestError::BadName(_) => StatusCode::BAD_REQUEST,
+        RequestError::NoSuchBird | RequestError::NoSuchNest | RequestError::NoSuchMessage => {
+            StatusCode::NOT_FOUND
+        }
+        // After both, the action may have taken effect.
+        RequestError::TimedOut | RequestError::Store(_) => StatusCode::GATEWAY_TIMEOUT,
+        _ => StatusCode::CONFLICT,
+    };
+    let cause = std::error::Error::source(&error).map(|cause| format!(": {cause}"));
+    (status, format!("{error}{}", cause.unwrap_or_default()))
+}
+
+async fn treat(inspector: &Inspector, remedy: Remedy, selection: &Selection) -> Outcome {
+    if selection.words().iter().all(Option::is_none) && !selection.all {
+        let why = "the body is invalid: name a `bird`, `species`, `kind` or `work`, or set `all`";
+        return Err((StatusCode::BAD_REQUEST, why.into()));
+    }
+    let (changed, done) = inspector.treat(remedy, selection.clone()).await.map_err(refusal)?;
+    Ok(Done { done, changed: Some(changed), ..DONE })
 }
 
 async fn stop(inspector: &Inspector, name: &str) -> Result<Done, RequestError> {
@@ -152,6 +195,9 @@ fn log(inspector: &Inspector, request: &HttpRequest, action: &str, outcome: &Out
     let result = match outcome {
         Ok(Done { deleted_reminders: Some(names), .. }) if !names.is_empty() => {
             format!("done; deleted reminders: {}", names.join(", "))
+        }
+        Ok(Done { changed: Some(count), done, .. }) => {
+            format!("changed: {count}{}", if *done { "" } else { " so far" })
         }
         Ok(_) => "done".to_owned(),
         Err((_, why)) => why.clone(),

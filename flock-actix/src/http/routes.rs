@@ -32,6 +32,7 @@ const FILES: &[(&str, &str, &str)] = files! {
     "/format.js" "text/javascript",
     "/overview.js" "text/javascript",
     "/species.js" "text/javascript",
+    "/failing.js" "text/javascript",
     "/stored.js" "text/javascript",
     "/ring.js" "text/javascript",
     "/charts.js" "text/javascript",
@@ -42,8 +43,9 @@ const FILES: &[(&str, &str, &str)] = files! {
     "/uplot/LICENSE" "text/plain",
 };
 
-const DOCUMENTS: [&str; 9] =
-    ["cluster", "nests", "species", "ring", "birds", "bird", "moves", "config", "events"];
+const DOCUMENTS: [&str; 10] = [
+    "cluster", "nests", "species", "ring", "birds", "bird", "moves", "failing", "config", "events",
+];
 
 /// The name under which a scope at the root captures its own paths.
 const OWN_PATH: &str = "flock_path";
@@ -137,6 +139,9 @@ async fn ready(state: State) -> HttpResponse {
         crate::Problem::NotHatched { species, .. } => {
             format!("birds of species {species} couldn't hatch; see the log\n")
         }
+        crate::Problem::WorkFails { species, .. } => {
+            format!("work of the species {species} keeps failing; see `flockctl failing`\n")
+        }
         problem => format!("{problem}\n"),
     });
     probe("ready", health.ready, &lines.collect::<String>())
@@ -181,6 +186,7 @@ async fn document(state: State, request: HttpRequest) -> HttpResponse {
         "nests" => state.inspector.nests().await,
         "species" => state.inspector.species().await,
         "moves" => state.inspector.moves().await,
+        "failing" => Some(state.inspector.failing().await),
         "ring" => Some(state.inspector.ring()),
         "config" => Some(state.site.config.clone()),
         _ => {

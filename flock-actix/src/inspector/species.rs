@@ -23,6 +23,8 @@ struct Species {
     durable: bool,
     birds: BTreeMap<String, u64>,
     restarts: u64,
+    /// The birds whose jobs, reminders or returns keep failing.
+    failing: u64,
     messages: BTreeMap<String, CallFigures>,
 }
 
@@ -31,6 +33,8 @@ struct Species {
 #[serde(default)]
 struct CallFigures {
     calls: u64,
+    /// How many the birds have taken. Casts, outbox messages, reminders and results of jobs count, too.
+    handled: u64,
     /// The failed calls, by their outcome.
     failures: BTreeMap<String, u64>,
     calls_per_second: Option<f64>,
@@ -52,6 +56,11 @@ impl Windows {
         kinds: &BTreeMap<Kind, Calls>,
     ) -> AllSpecies {
         let mut all = BTreeMap::<String, Species>::new();
+        let failing = plane.storage.get().map(|it| it.failing.each(|name, it| (name, it.lasting)));
+        let failing = failing.unwrap_or_default();
+        let handled = |(name, handled): (&str, _)| {
+            (name.into(), CallFigures { handled, ..Default::default() })
+        };
         for species in plane.all_species() {
             let id = SpeciesId::of(species.name);
             let birds = census.birds.iter().filter(|((its, _), _)| *its == id);
@@ -59,7 +68,12 @@ impl Windows {
                 durable: species.rules.durable,
                 birds: birds.map(|((_, state), count)| ((*state).into(), *count as u64)).collect(),
                 restarts: species.restarts.iter().map(|count| count.load(Relaxed)).sum(),
-                messages: BTreeMap::new(),
+                failing: failing
+                    .iter()
+                    .filter(|it| it.0 == species.name)
+                    .map(|it| it.1 as u64)
+                    .sum(),
+                messages: species.handled.all().map(handled).collect(),
             };
             all.insert(species.name.into(), figures);
         }
@@ -70,12 +84,18 @@ impl Windows {
                 (tally.count, self.0.entry([species, message]).or_default().add(now, tally));
             let figures = CallFigures {
                 calls,
+                handled: 0,
                 failures: failures.map(|(how, count)| (how.into(), count)).collect(),
                 calls_per_second: rates.as_ref().map(|it| it.per_second),
                 failures_per_second: rates.as_ref().map(|it| it.failures_per_second),
                 p99_seconds: rates.and_then(|it| it.p99_seconds),
             };
-            all.entry(species.into()).or_default().messages.insert(message.into(), figures);
+            all.entry(species.into())
+                .or_default()
+                .messages
+                .entry(message.into())
+                .or_default()
+                .merge(&figures);
         }
         AllSpecies(all)
     }
@@ -88,6 +108,7 @@ impl AllSpecies {
             let species = self.0.entry(name.clone()).or_default();
             species.durable |= more.durable;
             species.restarts = species.restarts.saturating_add(more.restarts);
+            species.failing = species.failing.saturating_add(more.failing);
             merge_counts(&mut species.birds, &more.birds);
             for (message, calls) in &more.messages {
                 species.messages.entry(message.clone()).or_default().merge(calls);
@@ -98,7 +119,7 @@ impl AllSpecies {
     /// The answer to `/api/species`.
     pub(super) fn document(&self) -> Value {
         let species =
-            self.0.iter().map(|(name, Species { durable, birds, restarts, messages })| {
+            self.0.iter().map(|(name, Species { durable, birds, restarts, failing, messages })| {
                 let mut all = CallFigures::default();
                 messages.values().for_each(|calls| all.merge(calls));
                 let messages =
@@ -108,6 +129,7 @@ impl AllSpecies {
                     "durable": durable,
                     "birds": birds,
                     "restarts": restarts,
+                    "failing": failing,
                     "messages": messages.collect::<Value>(),
                 }))
             });
@@ -121,6 +143,7 @@ impl CallFigures {
         let both =
             |a: Option<f64>, b, join: fn(f64, f64) -> f64| a.into_iter().chain(b).reduce(join);
         self.calls = self.calls.saturating_add(more.calls);
+        self.handled = self.handled.saturating_add(more.handled);
         merge_counts(&mut self.failures, &more.failures);
         self.calls_per_second = both(self.calls_per_second, more.calls_per_second, f64::add);
         self.failures_per_second =

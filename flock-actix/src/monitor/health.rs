@@ -7,6 +7,7 @@ use flock_proto::{BirdName, Event, NestName, Shown};
 
 use crate::delivery::failed_hatches::RecentFailures;
 use crate::delivery::missing_labels::MissingLabel;
+use crate::durable::failing::{FailingWork, Found};
 use crate::durable::outbox::backlog::Stall;
 use crate::flock::Flock;
 use crate::memory::describe_excess;
@@ -122,6 +123,17 @@ pub enum Problem {
         /// Why that message waits.
         why: String,
     },
+    /// Jobs, durable reminders or returns have failed three times, or for 30 s. Each nest reports a share
+    /// of the birds, whether they are awake or asleep. `flockctl failing` lists the work.
+    #[non_exhaustive]
+    WorkFails {
+        /// The wire name of the birds' species.
+        species: &'static str,
+        /// How many birds have such work.
+        birds: usize,
+        /// Describes the oldest such work that this nest has read, with its last error.
+        example: String,
+    },
     /// A worker thread has been blocked for at least a second.
     Blocked {
         /// The bird and the message that block the thread.
@@ -225,6 +237,9 @@ impl Flock {
         let rollback = rollback.filter(|at| plane.now().since(*at) < ROLLBACK_SHOWN_FOR);
         problems.extend(rollback.map(|_| Problem::StoreWentBack));
         problems.extend(plane.storage.get().and_then(|it| stalled(&it.outboxes.stalls(it.now()))));
+        problems.extend(
+            plane.storage.get().into_iter().flat_map(|it| it.failing.each(fails)).flatten(),
+        );
         let troubles = directory.map(|it| lock(&it.upkeep).troubles()).unwrap_or_default();
         problems.extend(troubles.into_iter().map(|why| Problem::StoreNeedsAttention { why }));
         let (excess, budget) = (plane.memory.lasting_excess(), plane.memory.limit);
@@ -246,6 +261,13 @@ fn stalled(stalls: &[Stall]) -> Option<Problem> {
     let messages = stalls.iter().map(|it| it.messages).sum();
     let parked = stalls.iter().filter(|it| it.is_parked()).map(|it| it.messages).sum();
     Some(Problem::OutboxStalled { messages, parked, from, to, number, why: why.to_string() })
+}
+
+fn fails(species: &'static str, found: &Found) -> Option<Problem> {
+    let FailingWork { bird, kind, name, error, .. } =
+        found.work.first().filter(|_| found.lasting > 0)?;
+    let example = format!("the {} {name} of {bird}: {error}", kind.as_str());
+    Some(Problem::WorkFails { species, birds: found.lasting, example })
 }
 
 impl fmt::Display for Problem {
@@ -336,6 +358,11 @@ impl fmt::Display for Problem {
                 Shown(from.as_str()),
                 Shown(to.as_str()),
                 Shown(why)
+            ),
+            Self::WorkFails { species, birds, example } => write!(
+                f,
+                "birds of species {species} with work that keeps failing: {birds}; for example {}",
+                Shown(example)
             ),
             Self::Blocked { by, time } => {
                 write!(f, "{} has blocked its thread for {} s", Shown(by), time.as_secs())

@@ -1,5 +1,6 @@
 //! The metrics of a nest, as a collector for `prometheus-client`. `docs/metrics.md` lists them.
 
+mod work;
 mod writer;
 
 use std::collections::BTreeMap;
@@ -76,6 +77,7 @@ impl Collector for NestCollector {
         feeds(out, &Feeds::of(plane).counts)?;
         memory(out, &plane.memory)?;
         plane.storage.get().map_or(Ok(()), |storage| store(out, storage))?;
+        plane.storage.get().map_or(Ok(()), |storage| work::write(out, storage))?;
         let read = |nest: &Nest| CoreFigures {
             counters: nest.counters(),
             records: nest.records(),
@@ -145,6 +147,11 @@ fn calls(out: &mut Writer<'_>, plane: &DataPlane) -> fmt::Result {
     let rows = kinds.iter().map(|(kind, calls)| (*kind, calls.all_times()));
     let help = "Durations of calls for each message, sampled.";
     out.coarse_histograms("message_seconds", help, ["species", "message"], rows)?;
+    let rows = plane.all_species().flat_map(|species| {
+        species.handled.all().map(|(message, count)| ([species.name, message], count))
+    });
+    let help = "Messages of all kinds that this nest's birds have taken.";
+    out.counters("handled_messages", help, ["species", "message"], rows)?;
     out.gauge("pending_calls", "Calls that wait for an answer.", plane.pending_calls().len())?;
     let overloaded = plane.stats.overloaded.load(Relaxed);
     out.counter("overloaded", "Messages rejected by a full queue.", overloaded)?;

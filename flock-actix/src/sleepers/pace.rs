@@ -13,7 +13,10 @@ use crate::error::CallError;
 use crate::sleepers::outboxes::Outboxes;
 
 /// The time between two wake-ups, on average: 1,000 a second.
-const INTERVAL: Duration = Duration::from_millis(1);
+pub(super) const INTERVAL: Duration = Duration::from_millis(1);
+
+/// The same for jobs that wait for a slot. Their birds wake only while the nest has room for them.
+pub(super) const INTERVAL_FOR_SLOTS: Duration = Duration::from_micros(125);
 
 /// How far the wake-ups may catch up after a delay. Timers are too coarse for a single interval.
 const BURST: Duration = Duration::from_millis(16);
@@ -50,11 +53,17 @@ impl Pace {
 
     /// Begins to wake a bird as soon as the limits allow it. `seen` is this nest's timestamp from
     /// before it read the bird's row. A bird that was stopped after that doesn't wake.
-    pub(super) async fn wake(&self, name: BirdName, species: SpeciesId, seen: Hlc) {
+    pub(super) async fn wake(
+        &self,
+        name: BirdName,
+        species: SpeciesId,
+        seen: Hlc,
+        interval: Duration,
+    ) {
         let mut next = self.next.lock().await;
         let now = Instant::now();
         let turn = next.unwrap_or(now).max(now.checked_sub(BURST).unwrap_or(now));
-        *next = Some(turn + INTERVAL);
+        *next = Some(turn + interval);
         if turn > now {
             sleep_until(turn).await;
         }

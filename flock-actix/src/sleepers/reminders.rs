@@ -18,9 +18,6 @@ use crate::store::WakeUp;
 /// The pause between two searches for due rows.
 const POLL_EVERY: Duration = Duration::from_millis(250);
 
-/// The pause between two searches for jobs that this build doesn't know.
-const UNKNOWN_JOBS_EVERY: Duration = Duration::from_secs(15);
-
 /// How many wake-ups a nest remembers for each species. Further birds that stay due are woken in
 /// every pass, as fast as the pace allows.
 const MAX_REMEMBERED: usize = 16_384;
@@ -76,19 +73,6 @@ pub(super) async fn wake_when_due(pace: Arc<Pace>) {
     }
 }
 
-/// Wakes the birds whose jobs this build doesn't know. Their reminders would otherwise wait for ever.
-pub(super) async fn wake_for_unknown_jobs(pace: Arc<Pace>) {
-    sleep(UNKNOWN_JOBS_EVERY).await;
-    while !pace.plane.is_closed() {
-        for species in pace.plane.all_species().filter(|species| species.rules.durable) {
-            for search in Search::others_of(species, &pace).await.unwrap_or_default() {
-                pass(&pace, &search, &mut Woken::default()).await;
-            }
-        }
-        sleep(UNKNOWN_JOBS_EVERY).await;
-    }
-}
-
 /// Goes once through the rows of a search, or until it wants no more. Returns `None` if the store fails.
 async fn pass(pace: &Pace, search: &Search, woken: &mut Woken) -> Option<()> {
     let (Pace { plane, storage, .. }, id) = (pace, SpeciesId::of(search.species));
@@ -105,7 +89,7 @@ async fn pass(pace: &Pace, search: &Search, woken: &mut Woken) -> Option<()> {
                 return Some(());
             }
             if woken.may_wake(&due, plane.now()) {
-                pace.wake(due.name, id, seen).await;
+                pace.wake(due.name, id, seen, search.interval()).await;
             }
         }
         if is_last {

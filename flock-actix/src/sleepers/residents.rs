@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use crate::control::core_handle::Core;
 use crate::durable::storage::Operation;
-use crate::sleepers::pace::Pace;
+use crate::sleepers::pace::{INTERVAL, Pace};
 use crate::sleepers::share;
 use crate::store::{Row, Status};
 
@@ -61,7 +61,7 @@ async fn pass(pace: &Pace, core: &Core, species: &'static str) -> Option<usize> 
         };
         for name in core.inspect(unknown).await? {
             missing += 1;
-            pace.wake(name, id, seen).await;
+            pace.wake(name, id, seen, INTERVAL).await;
         }
         if after.is_none() {
             break;

@@ -10,7 +10,7 @@ use actix::Context;
 use tokio::time::{Sleep, sleep};
 
 use crate::bird::message_handler::Fired;
-use crate::bird::{Bird, method};
+use crate::bird::{Bird, message_handler, method};
 use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
 use crate::delivery::due::EncodedDue;
@@ -105,6 +105,8 @@ fn start<B: Bird>(
         let message = reminder.value.as_ref().map_or("Reminder", |value| &value.message);
         format!("the species has no handler with the wire name {message:?}")
     })?;
+    reminder.cron.as_ref().map(|cron| cron.after(reminder.due)).transpose()?;
+    message_handler::count::<B>(plane, handler.id());
     let body = encode(reminder, B::SPECIES).map_err(|error| error.to_string())?;
     handler.fire(bird, ctx, plane, &body).map_err(|error| error.to_string())
 }

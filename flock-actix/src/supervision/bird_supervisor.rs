@@ -16,6 +16,7 @@ use flock_proto::{MessageId, SpeciesId, Why};
 
 use crate::bird::{Bird, MessageHandler};
 use crate::delivery::effects::{InstanceEnd, InstanceOrder, StartInstances};
+use crate::delivery::handled::Handled;
 use crate::delivery::reminders::Reminder;
 use crate::delivery::save_limit::SaveLimit;
 use crate::delivery::species::{HatchLimit, Outage, Species};
@@ -86,6 +87,7 @@ pub(crate) fn species<B: Bird>() -> Species {
         args_of_name: B::DEMAND.map(|demand| demand.0),
         reminder: message_of_type::<B>(TypeId::of::<Reminder>()).map(MessageId::of),
         message_of_type: message_of_type::<B>,
+        handled: Handled::new(B::HANDLERS.iter().map(MessageHandler::name).collect()),
         hatch_limit: HatchLimit::default(),
         save_limit: SaveLimit::default(),
         needs_look_ups: false.into(),

@@ -24,7 +24,7 @@ use crate::bird::job::attempt::Attempt;
 use crate::bird::job::done::EncodedDone;
 use crate::bird::job::{JobType, Work};
 use crate::bird::message_handler::{Fired, MessageHandler};
-use crate::bird::{Bird, method};
+use crate::bird::{Bird, message_handler, method};
 use crate::codec::{self, Format};
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::unanswered_calls::InFlight;
@@ -260,6 +260,7 @@ impl JobRunner {
             result: result.clone(),
         };
         let fired = handler::<B>(job).ok_or_else(|| no_method(job)).and_then(|handler| {
+            message_handler::count::<B>(&self.entry.home, handler.id());
             let body = codec::encode_args(B::SPECIES, Format::Extended, &done)?;
             handler.fire(bird, ctx, &self.entry.home, &body).map_err(|error| error.to_string())
         });

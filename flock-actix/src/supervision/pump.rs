@@ -261,6 +261,7 @@ impl Pump {
                 if self.checkpointer.is_some() && !envelope.is_cancelled() {
                     self.in_flight.get_or_init(Rc::default).touched.set(true);
                 }
+                message_handler::count::<B>(&self.entry.home, envelope.message());
                 if spans::are_on() {
                     self.run_in_span(envelope, bird, ctx);
                 } else {
@@ -296,8 +297,7 @@ impl Pump {
 
     #[cold]
     fn run_in_span<B: Bird>(&self, envelope: Envelope, bird: &mut B, ctx: &mut Context<B>) {
-        let id = envelope.wrapped().map_or(envelope.info().message, |it| it.message);
-        let handler = B::HANDLERS.iter().find(|it| it.id() == id);
+        let handler = B::HANDLERS.iter().find(|it| it.id() == envelope.message());
         let message = handler.map_or("unknown", |it| it.name());
         let (nest, name) = (&self.entry.home.name, &self.entry.name);
         let span = spans::handler(envelope.parent(), nest, name, B::SPECIES, message);

@@ -18,6 +18,7 @@
 //! - `budget`: birds that sleep early, because memory has a budget.
 //! - `buyer`: a bird with jobs. `jobs`: their results and policies. `job_moves`: jobs through moves,
 //!   ends and other builds. `job_slots`: jobs that wait. `asks`: calls as jobs.
+//! - `cron`: reminders that follow the calendar.
 //! - `timers`: birds that note the time. `time`: `TestFlock::advance`.
 
 mod asks;
@@ -26,6 +27,7 @@ mod birds;
 mod budget;
 mod buyer;
 mod clerk;
+mod cron;
 mod deletions;
 mod deliver;
 mod deploy;

@@ -149,7 +149,7 @@ async fn check_receipts(url: &str) {
 }
 
 /// Runs `flockctl store`, and returns its output.
-fn flockctl(arguments: &[&str]) -> String {
+pub(crate) fn flockctl(arguments: &[&str]) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_flockctl"));
     let output = command.env_clear().arg("store").args(arguments).output().unwrap();
     assert!(output.status.success(), "{output:?}");
@@ -157,7 +157,7 @@ fn flockctl(arguments: &[&str]) -> String {
 }
 
 /// Returns the URL of a SQLite file with this content.
-fn sqlite(folder: &TempDir, content: &[u8]) -> String {
+pub(crate) fn sqlite(folder: &TempDir, content: &[u8]) -> String {
     let path = folder.path().join("hotel.db");
     std::fs::write(&path, content).unwrap();
     format!("sqlite:{}", path.display())

@@ -8,6 +8,7 @@ mod costs;
 mod fences;
 mod format_2;
 mod format_3;
+mod format_4;
 mod formats;
 mod helpers;
 mod link;

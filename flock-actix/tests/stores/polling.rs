@@ -40,7 +40,7 @@ async fn an_idle_nest_looks_for_the_reminders_of_all_species_in_one_statement() 
     let nest = Flock::builder(FLOCK).store(server.url());
     let _nest = nest.species::<Lark>().species::<Robin>().species::<Wren>().local().await.unwrap();
     let holds = |condition: &str| {
-        let polls = "pg_stat_statements WHERE query LIKE '%FROM flock_due(%'";
+        let polls = "pg_stat_statements WHERE query LIKE '%FROM flock_due(%unnest%'";
         server.query(&format!("SELECT {condition} FROM {polls}")).unwrap() == "t"
     };
     until("it has polled", async || holds("sum(calls) >= 6")).await;

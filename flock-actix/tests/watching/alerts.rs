@@ -68,6 +68,7 @@ const FAULTS: &[(&str, &[Series])] = &[
     ("FlockCommitsHeldUp", &[("flock_store_held_up_birds{}", RISES)]),
     ("FlockStoreWentBack", &[("flock_store_rollbacks_total{}", COUNTS)]),
     ("FlockOutboxStuck", &[("flock_outbox_age_seconds{}", "0x19 60+60x20 0x100")]),
+    ("FlockWorkFails", &[("flock_failing_birds{species='room'}", RISES)]),
     ("FlockThreadBlocked", &[("flock_blocked_threads{}", RISES)]),
     ("FlockFalseSuspicions", &[("flock_false_suspicions_total{}", COUNTS)]),
     ("FlockClockOffset", &[("flock_clock_offset_seconds{peer='nest-1'}", "0x19 -1x20 0x100")]),

@@ -12,6 +12,7 @@ mod common;
 mod fixtures;
 mod health;
 mod metrics;
+mod outage;
 mod page;
 mod problems;
 mod proxy;

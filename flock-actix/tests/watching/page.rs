@@ -13,8 +13,8 @@ use crate::common::{Add, Boom, Counter, Ponder, counter, owner, seed};
 use crate::fixtures::{Troubled, flock_with, ground, start_browser, watched};
 use crate::shop::{Cart, Put, Ship, Vault, shop};
 
-const DESKTOP: (u32, u32) = (1280, 920);
-const HOSTILE: &str = "<img src=x onerror=alert(1)>";
+pub(crate) const DESKTOP: (u32, u32) = (1280, 920);
+pub(crate) const HOSTILE: &str = "<img src=x onerror=alert(1)>";
 
 #[tokio::test]
 async fn an_operator_follows_the_flock_in_a_browser() {
@@ -175,7 +175,7 @@ async fn an_operator_finds_the_message_that_fails_and_reads_the_state_of_its_bir
     assert_eq!(browser.post("se/log", &json!({ "type": "browser" })), json!([]));
 }
 
-fn visit(browser: &Browser, nest: &Flock) {
+pub(crate) fn visit(browser: &Browser, nest: &Flock) {
     let address = url(nest, "/").replace("//", &format!("//operator:{TOKEN}@"));
     browser.post("url", &json!({ "url": address }));
     browser.wait_for("#source", nest.name());

@@ -7,7 +7,7 @@
 //! - `requests`: against one `UPDATE` for each request. `costs`: round trips and WAL.
 //! - `instructions`: reads, and calls to birds that aren't durable.
 //! - `sleepers`: millions of sleeping birds.
-//! - `faults`: the bench `durable-faults`. `once`: the bench `once`.
+//! - `faults`: the bench `durable-faults`. `once`, `jobs`: the benches of these names.
 //!
 //! What with:
 //!
@@ -21,6 +21,7 @@ mod costs;
 pub(super) mod database;
 pub(super) mod faults;
 mod instructions;
+pub(super) mod jobs;
 pub(super) mod nest;
 pub(super) mod once;
 mod requests;

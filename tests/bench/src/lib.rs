@@ -37,6 +37,7 @@
 //! - `durable::faults`: whether durable birds lose an answered call while nests and stores fail.
 //! - `durable::once`: what keys, the outbox and a large map cost.
 //! - `lists`: a change in a state of many structs, and the memory of millions of durable birds.
+//! - `durable::jobs`: jobs, compared with DBOS, and while a provider is down.
 //! - `feeds`: feeds and presence, compared with a plain TCP fan-out and with calls.
 //! - `examples`: a million transfers in the bank example, and the latency that the rate limiter
 //!   example adds.
@@ -121,6 +122,7 @@ const BENCHES: &[Bench] = &[
     durable::once::BENCH,
     lists::change::BENCH,
     lists::memory::BENCH,
+    durable::jobs::BENCH,
     feeds::BENCH,
     examples::BANK,
     examples::LIMITER,
@@ -170,6 +172,7 @@ fn play(word: &str) -> Option<anyhow::Result<()>> {
         demand::nest::play,
         durable::nest::play,
         durable::faults::play,
+        durable::jobs::nest::play,
         feeds::nest::play,
     ];
     roles.into_iter().find_map(|play| play(word))

@@ -56,6 +56,14 @@ pub enum Rule {
     /// A method's turn that was answered with `Ok` is stored once, and so are the turns of its reminder
     /// and its messages. One with an unknown outcome may have left nothing instead.
     Whole,
+    /// The provider gets no request for a turn that wasn't committed.
+    JobCommitted,
+    /// Each job that was committed ends, although no client calls its bird again.
+    JobEnds,
+    /// Each result takes effect once, and agrees with what the provider has done.
+    OneResult,
+    /// A job with one attempt never makes a second request.
+    AtMostOnce,
 }
 
 /// What the checker has found.

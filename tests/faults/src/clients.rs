@@ -17,6 +17,7 @@ use crate::history::{History, RecordedCall};
 use crate::landlord::Tenancy;
 use crate::nest::{Nest, Pending, lock};
 use crate::protocol::{ACCOUNTS, Action, BIRDS, Call, Kind, Order, Outcome, Transfer, Way, Work};
+use crate::purchases::Purchase;
 
 const CLIENTS_PER_NEST: usize = 8;
 
@@ -75,6 +76,8 @@ impl<'a> Clients<'a> {
             for place in PLACES {
                 let random = Xoshiro256PlusPlus::seed_from_u64(seeds.random());
                 scope.spawn(move || self.keep_filing(place, random));
+                let random = Xoshiro256PlusPlus::seed_from_u64(seeds.random());
+                scope.spawn(move || self.keep_buying(place, random));
             }
             for _ in 0..LANDLORDS {
                 let random = Xoshiro256PlusPlus::seed_from_u64(seeds.random());
@@ -107,6 +110,16 @@ impl<'a> Clients<'a> {
             let replies = replies.collect();
             lock(&self.history).filings.push((filing, replies));
             thread::sleep(Duration::from_millis(random.random_range(0..PAUSE_MS)));
+        }
+    }
+
+    fn keep_buying(&self, place: usize, mut random: Xoshiro256PlusPlus) {
+        while !self.is_over.load(Ordering::Relaxed) {
+            let purchase = Purchase::random(self.new_number(), &mut random);
+            let is_acknowledged =
+                self.cluster.nest(place).ask(&Order::Buy(purchase)).unwrap_or(false);
+            lock(&self.history).purchases.push((purchase, is_acknowledged));
+            thread::sleep(Duration::from_millis(random.random_range(0..10 * PAUSE_MS)));
         }
     }
 

@@ -16,6 +16,8 @@ use crate::protocol::{
     ACCOUNTS, BIRDS, Book, CLERKS, FOLLOWED, Link, Order, Settings, Sighting, Tally, View,
     is_resident,
 };
+use crate::provider::Provider;
+use crate::purchases::{BUYERS, Ledger};
 
 pub(crate) const PLACES: [usize; 3] = [0, 1, 2];
 
@@ -38,6 +40,7 @@ pub(crate) struct Cluster {
     /// What the followers in those nests have seen.
     sightings: Mutex<Vec<Sighting>>,
     url: String,
+    pub(crate) provider: Provider,
     pub(crate) postgres: Option<Mutex<Postgres>>,
     _folder: TempDir,
 }
@@ -55,6 +58,7 @@ impl Cluster {
             earlier: Mutex::default(),
             sightings: Mutex::default(),
             url: postgres.as_ref().map_or_else(file, Postgres::url),
+            provider: Provider::start(plan.seed)?,
             postgres: postgres.map(Mutex::new),
             _folder: folder,
         };
@@ -155,9 +159,7 @@ impl Cluster {
 
     /// Starts a nest that shares the residents with the flock, but neither knows of the other.
     pub(crate) fn stranger(&self) -> Result<Nest> {
-        let settings =
-            Settings { name: self.new_name(), store: self.url.clone(), is_stranger: true };
-        Nest::start(&self.plan, &settings)
+        Nest::start(&self.plan, &Settings { is_stranger: true, ..self.settings(self.new_name()) })
     }
 
     pub(crate) fn set_links(&self, link: Link) -> Result<()> {
@@ -214,6 +216,20 @@ impl Cluster {
         self.settled(CLERKS, Order::Files)
     }
 
+    /// Reads the lines of all buyers from the store, once their jobs have ended or should have.
+    pub(crate) fn settled_ledger(&self) -> Result<Ledger> {
+        let read = || {
+            (0..BUYERS).try_fold(Ledger::default(), |mut all, buyer| {
+                let Ledger { started, ended } = self.insist(&Order::Ledger(buyer))?;
+                all.started.extend(started);
+                all.ended.extend(ended);
+                Ok(all)
+            })
+        };
+        retry(|| read().and_then(|it| it.is_settled().then_some(it).context("jobs are left")))
+            .or_else(|_| read())
+    }
+
     /// Asks twice, because a bird that has settled may still get a message from a later one.
     fn settled<T: DeserializeOwned>(
         &self,
@@ -242,7 +258,15 @@ impl Cluster {
     }
 
     fn spawn(&self, name: String) -> Result<Arc<Nest>> {
-        Nest::start(&self.plan, &Settings { name, store: self.url.clone(), is_stranger: false })
-            .map(Arc::new)
+        Nest::start(&self.plan, &self.settings(name)).map(Arc::new)
+    }
+
+    fn settings(&self, name: String) -> Settings {
+        Settings {
+            name,
+            store: self.url.clone(),
+            provider: self.provider.address,
+            is_stranger: false,
+        }
     }
 }

@@ -7,6 +7,7 @@ use crate::faults::Fault;
 use crate::filing::{Ending, Files, Reply, Step};
 use crate::history::{History, RecordedCall};
 use crate::protocol::{ACCOUNTS, Action, BIRDS, CLERKS, Kind, Letting, Outcome, Tally, Way};
+use crate::purchases::{Ledger, Seen};
 
 const MIN_ACKNOWLEDGED: u64 = 1000;
 
@@ -123,6 +124,34 @@ impl Coverage {
         self.show("keyed calls that got their `Err` twice", repeats.count() as u64, MIN_EACH);
         let events = history.sightings.iter().filter(|it| it.is_event && CLERKS.contains(&it.bird));
         self.show("events that followers got from methods", events.count() as u64, 5 * MIN_EACH);
+        self
+    }
+
+    pub(crate) fn with_jobs(
+        mut self,
+        history: &History,
+        ledger: &Ledger,
+        provider: &BTreeMap<String, Seen>,
+    ) -> Self {
+        let mut show = |what, count: usize, least| self.show(what, count as u64, least);
+        let results = |is_it: fn(&Result<u64, bool>) -> bool| {
+            ledger.ended.iter().filter(|it| is_it(&it.1)).count()
+        };
+        show("jobs that have succeeded", results(Result::is_ok), 5 * MIN_EACH);
+        show("jobs that may have run", results(|it| *it == Err(true)), MIN_EACH);
+        show("jobs that have had no effect", results(|it| *it == Err(false)), 1);
+        show(
+            "jobs with several requests",
+            provider.values().filter(|it| it.requests > 1).count(),
+            MIN_EACH,
+        );
+        let purchases = || history.purchases.iter();
+        show("undone turns with a job", purchases().filter(|it| it.0.is_undone).count(), MIN_EACH);
+        show(
+            "results that were refused at first",
+            purchases().filter(|it| it.0.fails_at_first && it.1).count(),
+            3,
+        );
         self
     }
 

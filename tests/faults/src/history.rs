@@ -8,6 +8,7 @@ use std::time::Duration;
 use crate::filing::{Filing, Reply};
 use crate::landlord::Tenancy;
 use crate::protocol::{Action, Call, Outcome, Sighting, Transfer, View, Way};
+use crate::purchases::Purchase;
 
 #[derive(Debug, Default)]
 pub(crate) struct History {
@@ -20,6 +21,8 @@ pub(crate) struct History {
     pub(crate) transfers: Vec<(Transfer, bool)>,
     /// Each call to a clerk, with the reply to each attempt.
     pub(crate) filings: Vec<(Filing, Vec<Reply>)>,
+    /// Each purchase, and whether it was acknowledged.
+    pub(crate) purchases: Vec<(Purchase, bool)>,
     pub(crate) tenancies: Vec<Tenancy>,
     pub(crate) sightings: Vec<Sighting>,
 }

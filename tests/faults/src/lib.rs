@@ -4,14 +4,14 @@
 //! are real processes. Meanwhile one fault follows another. At the end all nests are killed, a new
 //! nest reads the lists from the store, and a checker compares them with what the clients were told.
 //! Some appends have keys, some reads are fresh, and other clients transfer money through outboxes.
-//! Yet others follow birds, use names again, or call methods that fail. Last of all, the store
+//! Yet others follow birds, use names again, call methods that fail, or start jobs. Last of all, the store
 //! loses its newest commits.
 //!
 //! In the nests:
 //!
 //! - `birds`: the birds, with a handler for each kind of result. `accounts`: those with money.
 //!   `tenants`: those that are stopped and deleted. `clerks`: those with methods, whose turns
-//!   `filing` defines.
+//!   `filing` defines. `buyers`: those with jobs.
 //! - `followers`: follow birds. `store_link`: the way to the store, which can fail.
 //! - `stall`: holds up the control thread.
 //! - `nest_program`: executes the orders that `protocol` defines.
@@ -19,16 +19,18 @@
 //! In the test's process:
 //!
 //! - `nest`: one child process. `cluster`: all of them, and their store.
+//! - `provider`: the service that jobs call.
 //! - `clients`: make the calls, and write the `history`. `landlord`: the client of a tenant.
 //! - `faults`: what happens to the cluster. `failover`: the last fault, and its checks.
 //! - `check`: whether the history is one that durable birds allow. `linearizable`: asks a checker that
 //!   this project didn't write. `audit`: whether the money adds up. `replay`: whether the clerks'
-//!   turns are whole or undone.
+//!   turns are whole or undone. `purchases`: whether jobs and provider agree.
 //! - `coverage`: whether enough has happened for that to mean something.
 
 mod accounts;
 mod audit;
 mod birds;
+mod buyers;
 mod check;
 mod clerks;
 mod clients;
@@ -44,6 +46,8 @@ mod linearizable;
 mod nest;
 pub mod nest_program;
 mod protocol;
+mod provider;
+mod purchases;
 mod replay;
 mod stall;
 mod store_link;
@@ -101,13 +105,16 @@ pub fn run(plan: &Plan, progress: &dyn Fn(&str)) -> anyhow::Result<Verdict> {
     let lists = cluster.stored_lists().context("the lists can't be read at the end")?;
     let books = cluster.settled_books().context("the outboxes don't become empty")?;
     let files = cluster.settled_files().context("the clerks don't come to rest")?;
+    let (ledger, requests) = (cluster.settled_ledger()?, cluster.provider.seen());
     history.sightings = cluster.take_sightings();
     let coverage =
         Coverage::new(&history, plan.store, &happened, tally).with_clerks(&history, &files);
+    let coverage = coverage.with_jobs(&history, &ledger, &requests);
     let mut findings = check::check(&history, &lists);
     linearizable::check(&history, &lists, &mut findings);
     audit::check(&history.transfers, &books, &mut findings);
     replay::check(&history, &files, &mut findings);
+    purchases::check(&history.purchases, &ledger, &requests, &mut findings);
     followed.unwrap_or_else(|why| findings.add(Rule::Followed, why));
     progress("the store loses its newest commits");
     failover::check(&cluster, &lists, &history.transfers, &mut findings)

@@ -15,12 +15,14 @@ use crate::birds::{
     Answer, Atomic, InActorFuture, InFuture, ORDERED_PANIC, Plain, Resident, SUPERSEDED, Sleeper,
     Whole,
 };
+use crate::buyers::{Buyer, BuyerCalls as _};
 use crate::clerks::{Clerk, ClerkCalls as _};
 use crate::filing::{Filing, Reply};
 use crate::followers::Followers;
 use crate::protocol::{
     CLERKS, Call, FOLLOWED, Kind, Order, Outcome, Settings, Tally, Way, is_resident,
 };
+use crate::purchases::Ledger;
 use crate::stall;
 use crate::store_link::StoreLink;
 use crate::tenants::{self, Tenant};
@@ -69,6 +71,7 @@ async fn join(settings: &Settings, link: &StoreLink, followers: &Followers) -> R
     let nest = nest.species::<Sleeper>().idle_after::<Sleeper>(IDLE_AFTER);
     let nest = nest.species::<Tenant>().idle_after::<Tenant>(DEADLINE);
     let nest = nest.species::<Clerk>().idle_after::<Clerk>(IDLE_AFTER);
+    let nest = nest.species::<Buyer>().idle_after::<Buyer>(IDLE_AFTER).data(settings.provider);
     let flock = nest.species::<Account>().join().await?;
     for bird in FOLLOWED {
         match is_resident(bird) {
@@ -111,6 +114,14 @@ async fn execute(flock: &Flock, link: &StoreLink, followers: &Followers, order: 
         Order::Book(id) => json!(as_text(account(flock, id).send(Show).fresh().await).flatten()),
         Order::File(filing) => json!(file(flock, filing).await),
         Order::Files(id) => json!(as_text(clerk(flock, id).settled_files().await).flatten()),
+        Order::Buy(purchase) => {
+            let call = buyer(flock, purchase.buyer).buy(purchase).deadline(DEADLINE);
+            json!(matches!(call.await, Ok(Ok(()))))
+        }
+        Order::Ledger(id) => {
+            let ledger = flock.stored_state::<Ledger>(&buyer(flock, id)).await;
+            json!(as_text(ledger.map(Option::unwrap_or_default)))
+        }
         Order::Let(name, letting) => json!(tenants::execute(flock, &name, letting).await),
         Order::Sightings => json!(followers.sightings()),
         Order::Shown(bird) => json!(followers.shown(bird)),
@@ -170,6 +181,10 @@ fn account(flock: &Flock, id: usize) -> BirdRef<Account> {
 
 fn clerk(flock: &Flock, id: usize) -> BirdRef<Clerk> {
     flock.by_id::<Clerk>(id).expect("the name is valid")
+}
+
+fn buyer(flock: &Flock, id: usize) -> BirdRef<Buyer> {
+    flock.by_id::<Buyer>(id).expect("the name is valid")
 }
 
 fn as_text<T>(result: Result<T, impl ToString>) -> Result<T, String> {

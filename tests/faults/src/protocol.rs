@@ -4,12 +4,14 @@
 //! the nest answers with that number and the order's result.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::net::SocketAddr;
 use std::ops::Range;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::filing::Filing;
+use crate::purchases::Purchase;
 
 /// The birds are numbered from 0.
 pub(crate) const BIRDS: usize = 48;
@@ -33,6 +35,7 @@ pub(crate) const ACCOUNTS: usize = 12;
 pub(crate) struct Settings {
     pub(crate) name: String,
     pub(crate) store: String,
+    pub(crate) provider: SocketAddr,
     /// Whether the nest runs the residents without the flock's knowledge.
     pub(crate) is_stranger: bool,
 }
@@ -53,6 +56,10 @@ pub(crate) enum Order {
     File(Filing),
     /// Gives what this clerk has if no message or reminder is left, as a `Result<Files, String>`.
     Files(usize),
+    /// Gives whether it was acknowledged.
+    Buy(Purchase),
+    /// Gives what this buyer has stored, without waking it, as a `Result<Ledger, String>`.
+    Ledger(usize),
     /// Does something with the tenant of this name. Gives a [`Told`].
     Let(String, Letting),
     /// Gives each [`Sighting`] so far.

@@ -189,6 +189,8 @@ fn every_error_has_its_row() {
         "FollowError",
         "PublishError",
         "OutboxError",
+        "JobError",
+        "CronError",
         "NameError",
     ] {
         let rows = first_column("docs/errors.md", &format!("## {name}"));

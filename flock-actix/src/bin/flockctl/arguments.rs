@@ -53,6 +53,18 @@ pub(crate) enum Command {
     },
     /// Stop a bird and erase its stored state
     Delete(Confirmed),
+    /// List the jobs, reminders, outbox messages and returns that fail
+    Failing,
+    /// Try failing work now
+    Retry(Work),
+    /// Give failing work up for good
+    Drop {
+        #[command(flatten)]
+        work: Work,
+        /// Don't ask for confirmation
+        #[arg(long, short)]
+        yes: bool,
+    },
     /// Let a stalled or parked outbox go on at a message, and drop those before it
     Resume(Resume),
     /// Move all birds away from a nest
@@ -124,6 +136,25 @@ pub(crate) struct Confirmed {
     /// Don't ask for confirmation
     #[arg(long, short)]
     pub(crate) yes: bool,
+}
+
+#[derive(Args)]
+#[group(id = "selection", required = true, multiple = true)]
+pub(crate) struct Work {
+    /// Only the work of this bird
+    pub(crate) bird: Option<String>,
+    /// Only the work of birds of this species
+    #[arg(long)]
+    pub(crate) species: Option<String>,
+    /// Only work of this kind
+    #[arg(long, value_parser = ["job", "reminder", "message", "return"])]
+    pub(crate) kind: Option<String>,
+    /// Only work with this name, type or id, such as charge, Charge or a job's key
+    #[arg(long, value_name = "NAME")]
+    pub(crate) work: Option<String>,
+    /// All work that fails
+    #[arg(long)]
+    pub(crate) all: bool,
 }
 
 #[derive(Args)]

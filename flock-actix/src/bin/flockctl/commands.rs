@@ -3,6 +3,7 @@
 //! - `status`, `nests`, `birds`, `events`: the commands that only read.
 //! - `species`, `stored`: sections of the output of `status` and `bird`.
 //! - `actions`: the commands that change a bird or a nest with one request.
+//! - `failing`: lists, retries and drops the work that fails.
 //! - `drain`: drains a nest, and waits for that.
 //! - `store`: exports and imports a store.
 
@@ -10,6 +11,7 @@ mod actions;
 mod birds;
 mod drain;
 mod events;
+mod failing;
 mod nests;
 mod species;
 mod status;
@@ -45,6 +47,9 @@ pub(crate) fn run(arguments: Arguments, output: &Output) -> Result {
         Command::Stop(bird) => actions::stop(&client()?, output, &bird),
         Command::Revive { name } => actions::revive(&client()?, output, &name),
         Command::Delete(bird) => actions::delete(&client()?, output, &bird),
+        Command::Failing => failing::list(&client()?, output),
+        Command::Retry(work) => failing::retry(&client()?, output, &work),
+        Command::Drop { work, yes } => failing::drop(&client()?, output, &work, yes),
         Command::Resume(outbox) => actions::resume(&client()?, output, &outbox),
         Command::Drain(nest) => drain::run(&client()?, output, &nest),
         Command::Undrain { name } => actions::undrain(&client()?, output, &name),

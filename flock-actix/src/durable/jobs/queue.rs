@@ -10,7 +10,7 @@
 //! | 62 | 1 |
 //! | 60 to 44 | the queue |
 //! | 43 to 1 | the time, in milliseconds since 1970 |
-//! | 0 | 1 if a job has failed |
+//! | 0 | 1 if a job or a reminder has failed |
 
 use std::ops::{Range, RangeInclusive};
 
@@ -44,6 +44,11 @@ impl Queue {
 
     pub(crate) fn of_row(wake_at: i64) -> Option<Self> {
         Self::ALL.contains(&wake_at).then(|| Self((wake_at - FIRST) >> QUEUE_SHIFT))
+    }
+
+    /// The time at which a row must wake, whether it is in a queue or not.
+    pub(crate) fn time_of(wake_at: i64) -> i64 {
+        Self::of_row(wake_at).map_or(wake_at, |_| (wake_at >> 1 & LAST_MILLISECOND) * 1000)
     }
 
     /// The `wake_at` of a row that is in no queue.

@@ -73,6 +73,11 @@ impl NestJobs {
         slots
     }
 
+    #[cfg(feature = "metrics")]
+    pub(crate) fn types(&self) -> Vec<Arc<Slots>> {
+        lock(&self.types).clone()
+    }
+
     /// From now on no attempt begins, and those that run have this much time.
     pub(crate) fn begin_leave(&self, within: Duration) {
         self.leaves_at

@@ -232,7 +232,7 @@ impl Route<'_> {
         self.transport.clone().call(self.to, SpeciesId::of(&message.species), wrapped)
     }
 
-    fn is_older(&self, message: &OutboxMessage, age: Duration) -> bool {
+    pub(crate) fn is_older(&self, message: &OutboxMessage, age: Duration) -> bool {
         self.storage.system_time().saturating_sub(message.sent_at) >= micros(age)
     }
 

@@ -11,7 +11,7 @@ use crate::durable::outbox::{Batch, Outbox};
 use crate::runtime::lock;
 
 /// A message that fails at this age counts as stalled. Moves and restarts end sooner.
-pub(super) const STALLED_AFTER: Duration = Duration::from_secs(30);
+pub(crate) const STALLED_AFTER: Duration = Duration::from_secs(30);
 
 /// A stall is forgotten if no attempt has failed for this long, because another nest makes them now.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
@@ -34,7 +34,10 @@ pub(crate) struct Stall {
     pub(crate) messages: usize,
     /// The number of the oldest message, and when it was sent.
     pub(crate) number: u64,
-    sent_at: i64,
+    pub(crate) sent_at: i64,
+    /// The wire name of that message.
+    #[cfg_attr(not(feature = "http"), expect(dead_code, reason = "only the API shows it"))]
+    pub(crate) message: String,
     pub(crate) why: Obstacle,
     noted: Time,
 }
@@ -62,6 +65,7 @@ impl Stall {
             messages: batch.waiting,
             number,
             sent_at,
+            message: batch.first.name.clone(),
             why,
             noted,
         }

@@ -1,5 +1,6 @@
 //! The bird's jobs as a participant of turns. `supervision/jobs` runs what is committed.
 
+use crate::durable::failing::Remedy;
 use crate::durable::gate::Gate;
 use crate::durable::headroom::Limit;
 use crate::durable::jobs::{FailureKind, JobList, MAX_INPUTS, MAX_JOBS, Stage, StoredJob};
@@ -66,6 +67,18 @@ impl Jobs {
 
     pub(crate) fn remove(&mut self, key: &str) {
         self.edit().list.retain(|it| it.key != key);
+    }
+
+    /// See [`JobList::mend`].
+    pub(crate) fn mend(
+        &mut self,
+        key: &str,
+        remedy: Remedy,
+        now: i64,
+        is_taken: impl Fn(&str) -> bool,
+    ) -> bool {
+        self.all().list.iter().any(|it| it.key == key)
+            && self.edit().mend(key, remedy, now, is_taken)
     }
 
     pub(crate) fn look_again_at(&mut self, time: i64) {

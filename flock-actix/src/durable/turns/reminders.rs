@@ -5,6 +5,7 @@ use std::task::{Poll, Waker};
 
 use flock_proto::{BirdName, Event, MAX_REMINDERS};
 
+use crate::durable::failing::Remedy;
 use crate::durable::gate::Gate;
 use crate::durable::headroom::Limit;
 use crate::durable::record::Record;
@@ -14,6 +15,8 @@ use crate::durable::turns::firing::{Failure, Firing, Outcome, Overruled};
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
 use crate::error::RequestError;
 use crate::store::Changes;
+
+const INTERRUPTED: &str = "the bird has crashed or ended in its handler";
 
 #[derive(Default)]
 pub(crate) struct Reminders {
@@ -61,6 +64,10 @@ impl Reminders {
         spares: fn(&StoredReminder) -> bool,
     ) -> Result<(), RequestError> {
         if let Some(new) = &mut new {
+            let is_same = |old: &StoredReminder| (&old.cron, &old.value) == (&new.cron, &new.value);
+            if new.cron.is_some() && self.list().named(name).last().is_some_and(is_same) {
+                return Ok(());
+            }
             self.list().check_room(name)?;
             new.setting.version = turn.version;
         }
@@ -72,9 +79,10 @@ impl Reminders {
         }
         let now = turn.gate.storage().system_time();
         let new = match (old, new) {
-            (Some(old), Some(new)) if turn.is_first && new.only_postpones(&old, now) => {
-                [None, Some(StoredReminder { due: old.due, retry: old.retry, ..new })]
-            }
+            (Some(old), Some(new)) if turn.is_first && new.only_postpones(&old, now) => [
+                None,
+                Some(StoredReminder { due: old.due, retry: old.retry, error: old.error, ..new }),
+            ],
             (Some(old), Some(new)) if (old.due..new.due).contains(&now) => [Some(old), Some(new)],
             (_, new) => [None, new],
         };
@@ -98,11 +106,22 @@ impl Reminders {
     /// Postpones a reminder that an earlier instance didn't finish, unless it has changed since.
     pub(crate) fn back_off(&mut self, turn: Turn<'_>, reminder: &StoredReminder) {
         if self.list().all().contains(reminder) {
-            let mut again = reminder.again(turn.gate.storage().system_time());
+            let mut again = reminder.again(turn.gate.storage().system_time(), INTERRUPTED);
             // This instance has loaded the reminder, and has versions of its own.
             again.setting.version = 0;
             self.set(&reminder.name, self.list().successor_of(reminder).into_iter().chain([again]));
         }
+    }
+
+    /// Retries or drops a firing that has failed, unless its handler runs. Returns whether it has.
+    pub(crate) fn mend(&mut self, name: &str, remedy: Remedy, now: i64) -> bool {
+        let is_firing = self.firing.as_ref().is_some_and(|it| it.reminder.name.as_str() == name);
+        let mut list = self.list().clone();
+        let has_changed = !is_firing && list.mend(name, remedy, now);
+        if has_changed {
+            self.open = Some(list);
+        }
+        has_changed
     }
 
     /// When the bird must next look at its reminders, in microseconds since 1970.
@@ -170,7 +189,7 @@ impl Reminders {
                 if !is_overruled {
                     self.set(
                         &name,
-                        firing.successor.into_iter().chain([firing.reminder.again(now)]),
+                        firing.successor.into_iter().chain([firing.reminder.again(now, &why)]),
                     );
                 }
                 storage.report(Event::ReminderFailed {

@@ -12,17 +12,20 @@ export async function request(path, options = {}) {
   throw new Error(error);
 }
 
-const outcome = ({ deleted_reminders: names }) => (names?.length ? `done; deleted reminders: ${names.join(", ")}` : "done");
+function outcome({ deleted_reminders: names, changed, done }) {
+  if (changed !== undefined) return `${changed} changed${done ? "" : " so far, and the nest goes on"}`;
+  return names?.length ? `done; deleted reminders: ${names.join(", ")}` : "done";
+}
 
 /** A button that asks for confirmation, carries out an action, and shows the result. */
-export function actionButton(label, name, consequence) {
+export function actionButton(label, name, consequence, body = { name }, text = label) {
   const title = `${label} ${name}`.trim();
   async function onclick() {
     if (!confirm(`${title}? ${consequence}`)) return;
     show(byId("notice"), `${title}…`);
-    const options = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify({ name }) };
+    const options = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
     const result = await request(label.toLowerCase(), options).then(outcome, (error) => error.message);
     show(byId("notice"), `${title}: ${result}`);
   }
-  return html("button", { onclick, "aria-label": title }, label);
+  return html("button", { onclick, "aria-label": title }, text);
 }

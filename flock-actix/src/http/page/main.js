@@ -5,11 +5,12 @@ import { birdView, searchView, showFilters } from "./birds.js";
 import { addSample, showCharts } from "./charts.js";
 import { byId, facts, html, show } from "./dom.js";
 import { followEvents } from "./events.js";
+import { failingView } from "./failing.js";
 import { colour } from "./format.js";
 import { showOverview } from "./overview.js";
 import { showSpecies } from "./species.js";
 
-const VIEWS = ["overview", "species", "birds", "bird", "events", "settings"];
+const VIEWS = ["overview", "species", "birds", "bird", "failing", "events", "settings"];
 const MAX_BANNERS = 5;
 
 /** The latest documents of the API. */
@@ -35,6 +36,8 @@ async function showView() {
     await showIfCurrent("found", searchView(parameters, flock.species.some((it) => it.durable)));
   } else if (view === "bird") {
     await showIfCurrent("bird-view", birdView(parameters.get("name") ?? "", flock.config));
+  } else if (view === "failing") {
+    await showIfCurrent("failing-view", failingView(flock.config));
   } else if (view === "settings") {
     const { version, species, encrypted, settings } = flock.config;
     const shown = { flock: flock.config.flock, version, species, encrypted, ...settings };

@@ -1,4 +1,4 @@
-// The table of species. Below each species are the messages with which its birds are called.
+// The table of species. Below each species are the messages that its birds get.
 
 import { byId, html, remark, show, table } from "./dom.js";
 import { duration, link, number } from "./format.js";
@@ -15,10 +15,11 @@ function failed(calls) {
   return [html("span", { title }, number(failures(calls))), cause];
 }
 
-function birds({ name, birds }) {
+function birds({ name, birds, failing }) {
   const trouble = (state) =>
     birds[state] && html("small", {}, link("birds", { species: name, state }, html("span", { class: "bad" }, `${number(birds[state])} ${state}`)));
-  return [number(birds.running ?? 0), trouble("grounded"), trouble("retrying")];
+  const work = failing > 0 && html("small", {}, link("failing", {}, html("span", { class: "bad" }, `${number(failing)} with failing work`)));
+  return [number(birds.running ?? 0), trouble("grounded"), trouble("retrying"), work];
 }
 
 function title(row) {
@@ -36,12 +37,13 @@ const COLUMNS = [
   ["Calls/s", ofCalls((it) => number(it.calls_per_second)), "number"],
   ["Failed/s", ofCalls((it) => html("span", { class: it.failures_per_second ? "bad" : "" }, number(it.failures_per_second))), "number"],
   ["p99", ofCalls((it) => duration(it.p99_seconds)), "number"],
+  ["Handled", ofCalls((it) => number(it.handled)), "number"],
   ["Calls", ofCalls((it) => number(it.calls)), "number"],
   ["Failed", ofCalls(failed), "number"],
 ];
 
 function rows(species, most) {
-  const ranked = species.messages.toSorted((a, b) => (failures(b) > 0) - (failures(a) > 0) || b.calls - a.calls);
+  const ranked = species.messages.toSorted((a, b) => (failures(b) > 0) - (failures(a) > 0) || Math.max(b.calls, b.handled) - Math.max(a.calls, a.handled));
   const shown = species.messages.filter((message) => ranked.indexOf(message) < most);
   const more = species.messages.length - shown.length;
   return [species, ...shown, ...(more ? [{ more }] : [])];

@@ -86,7 +86,7 @@ impl Moment<'_> {
                 self.now.saturating_add(micros(policy.pause(job.attempts, self.storage.random())))
             }
         };
-        let job = StoredJob { error: Some(why), stage: Stage::Pausing { until }, ..job.clone() };
+        let job = failed(job, why, Stage::Pausing { until }, self.now);
         self.reason_to_end(&job).map_or(Step::Update(job.into()), |it| Step::Offer(Err(it)))
     }
 
@@ -107,7 +107,7 @@ impl Moment<'_> {
 pub(super) fn not_runnable(job: &StoredJob, why: String, now: i64) -> StoredJob {
     let pause = now.saturating_sub(job.started_at).clamp(micros(FIRST_PAUSE), micros(LAST_PAUSE));
     let stage = Stage::Pausing { until: now.saturating_add(pause) };
-    StoredJob { error: Some(shortened(why)), stage, ..job.clone() }
+    failed(job, why, stage, now)
 }
 
 /// The job, after the bird's method has failed to take its result.
@@ -117,6 +117,10 @@ pub(super) fn not_taken(job: &StoredJob, result: JobResult, why: &str, now: i64)
         _ => 1,
     };
     let until = now.saturating_add(micros(reminder_backoff(failures)));
-    let error = shortened(format!("the method that takes its result has failed: {why}"));
-    StoredJob { error: Some(error), stage: Stage::Ended { result, failures, until }, ..job.clone() }
+    let why = format!("the method that takes its result has failed: {why}");
+    failed(job, why, Stage::Ended { result, failures, until }, now)
+}
+
+fn failed(job: &StoredJob, why: String, stage: Stage, now: i64) -> StoredJob {
+    StoredJob { error: Some(shortened(why)), failed_at: now, stage, ..job.clone() }
 }

@@ -1,0 +1,102 @@
+//! `failing`, `retry` and `drop`: the jobs, reminders, outbox messages and returns that fail.
+
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::arguments::Work;
+use crate::client::Client;
+use crate::failure::{Code, Result};
+use crate::output::{Field, Output, count, time};
+
+const TOO_OLD: &str = "check the bird's name, and that the nest isn't older than this command";
+
+#[derive(Deserialize)]
+struct List {
+    species: Vec<Species>,
+    work: Vec<Failing>,
+    more: bool,
+    silent: Vec<String>,
+}
+
+#[derive(Deserialize)]
+struct Species {
+    name: String,
+    birds: u64,
+}
+
+#[derive(Deserialize)]
+struct Failing {
+    bird: String,
+    kind: String,
+    name: String,
+    #[serde(rename = "type")]
+    type_name: String,
+    attempts: Option<u64>,
+    error: String,
+    next_attempt_ms: Option<u64>,
+    waits_for: Option<String>,
+}
+
+pub(super) fn list(client: &Client, output: &Output) -> Result {
+    let document = client.get("failing", &[])?;
+    let List { species, work, more, silent } = client.read(&document)?;
+    if output.is_json {
+        return output.json(&document);
+    }
+    if !silent.is_empty() {
+        output.note(format!("the share of these nests is missing: {}", silent.join(", ")));
+    }
+    if work.is_empty() {
+        return output.line("no job, reminder or message fails");
+    }
+    let rows = work.into_iter().map(|it| {
+        let next =
+            it.next_attempt_ms.map(time).or(it.waits_for.map(|it| format!("waits for {it}")));
+        let attempts = Field::number(it.attempts.map_or("-".into(), |it| it.to_string()));
+        let work = format!("{} {}", it.kind, it.name);
+        let [bird, work, type_name, next, error] =
+            [it.bird, work, it.type_name, next.unwrap_or_default(), it.error].map(Field::text);
+        vec![bird, work, type_name, attempts, next, error]
+    });
+    output.table(
+        &["BIRD", "WORK", "TYPE", "ATTEMPTS", "NEXT ATTEMPT", "LAST ERROR"],
+        rows.collect(),
+    )?;
+    if more {
+        let all = species.iter().map(|it| format!("{} of {}", count(it.birds, "bird"), it.name));
+        output
+            .note(format!("this is a part; work fails in {}", all.collect::<Vec<_>>().join(", ")));
+    }
+    Ok(())
+}
+
+pub(super) fn retry(client: &Client, output: &Output, work: &Work) -> Result {
+    treat(client, output, ("retry", "retried"), work)
+}
+
+pub(super) fn drop(client: &Client, output: &Output, work: &Work, yes: bool) -> Result {
+    if !yes {
+        let Work { bird, species, kind, work, .. } = work;
+        let parts = [("bird", bird), ("species", species), ("kind", kind), ("work", work)];
+        let parts =
+            parts.iter().filter_map(|(name, it)| Some(format!(", {name} {}", it.as_ref()?)));
+        let which: String = parts.collect();
+        output.confirm(format!("Drop all failing work{which}? It is never tried again."))?;
+    }
+    treat(client, output, ("drop", "dropped"), work)
+}
+
+fn treat(client: &Client, output: &Output, (action, past): (&str, &str), work: &Work) -> Result {
+    let Work { bird, species, kind, work, all } = work;
+    let body = json!({ "bird": bird, "species": species, "kind": kind, "work": work, "all": all });
+    let done =
+        client.post_json(action, &body).map_err(|it| it.hint_for(Code::NotFound, TOO_OLD))?;
+    let (changed, is_done): (u64, bool) =
+        (client.read(&done["changed"])?, client.read(&done["done"])?);
+    let rest = match (is_done, changed) {
+        (false, _) => " so far; the nest goes on, and logs the end",
+        (true, 0) => "; `flockctl failing` shows what fails, and what it waits for",
+        (true, _) => "",
+    };
+    output.result(&done, format!("{past}: {changed}{rest}"))
+}

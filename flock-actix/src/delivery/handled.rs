@@ -1,0 +1,40 @@
+//! Counts the messages that the birds of one species take on this nest.
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use crate::runtime::threads::thread_number;
+
+/// Threads count apart, so that they don't fight over a cache line.
+const SHARDS: usize = 8;
+const PER_LINE: usize = 8;
+
+#[derive(Debug)]
+pub(crate) struct Handled {
+    /// The wire names of the species' messages.
+    #[cfg_attr(not(feature = "metrics"), expect(dead_code, reason = "only metrics read it"))]
+    names: Vec<&'static str>,
+    stride: usize,
+    counts: Box<[AtomicU64]>,
+}
+
+impl Handled {
+    pub(crate) fn new(names: Vec<&'static str>) -> Self {
+        let stride = names.len() + PER_LINE;
+        Self { names, stride, counts: (0..SHARDS * stride).map(|_| AtomicU64::new(0)).collect() }
+    }
+
+    /// Counts the message at this position among the species' handlers.
+    #[inline]
+    pub(crate) fn count(&self, position: usize) {
+        let at = thread_number() as usize % SHARDS * self.stride + position;
+        self.counts.get(at).inspect(|count| _ = count.fetch_add(1, Relaxed));
+    }
+
+    /// The messages that were taken at least once, and how often.
+    #[cfg(feature = "metrics")]
+    pub(crate) fn all(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        let sum =
+            |at| self.counts.iter().skip(at).step_by(self.stride).map(|it| it.load(Relaxed)).sum();
+        self.names.iter().enumerate().map(move |(at, name)| (*name, sum(at))).filter(|it| it.1 > 0)
+    }
+}

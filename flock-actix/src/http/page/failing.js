@@ -1,0 +1,46 @@
+// The list of work that fails: jobs, reminders, outbox messages and returns.
+
+import { actionButton, request } from "./api.js";
+import { html, remark, table } from "./dom.js";
+import { birdLink, duration, number } from "./format.js";
+
+const DROPS = {
+  job: "It gets no further attempt, and its bird is told. A result that the bird hasn't taken is lost.",
+  reminder: "This firing is skipped.",
+  message: "It returns to its sender, or is lost if it never gives up.",
+  return: "The sender never gets the message back.",
+};
+
+function next({ next_attempt_ms: time, waits_for }) {
+  if (time === null) return `waits for ${waits_for}`;
+  const seconds = Math.ceil((time - Date.now()) / 1000);
+  return html("span", { title: new Date(time).toLocaleString() }, seconds > 0 ? `in ${duration(seconds)}` : "now");
+}
+
+function buttons({ bird, kind, name, id, next_attempt_ms }) {
+  const [what, body] = [`${kind} ${name} of ${bird}`, { bird, kind, work: id }];
+  return [next_attempt_ms !== null && actionButton("Retry", what, "It is tried now.", body), actionButton("Drop", what, DROPS[kind], body)];
+}
+
+const COLUMNS = [
+  ["Bird", (it) => birdLink(it.bird)],
+  ["Work", (it) => [`${it.kind} ${it.kind === "message" ? "to " : ""}${it.name}`, html("small", {}, it.type)]],
+  ["Age", (it) => duration(Math.max(1, Math.round((Date.now() - it.since_ms) / 1000))), "number"],
+  ["Attempts", (it) => number(it.attempts), "number"],
+  ["Last error", (it) => it.error, "error"],
+  ["Next attempt", next],
+];
+
+export async function failingView({ read_only }) {
+  const { species, work, more, silent } = await request("failing");
+  const counts = species.map(({ name, birds }) => `${number(birds)} ${name}`).join(", ");
+  const all = work.length > 0 && !read_only && actionButton("Retry", "all failing work", "All of it is tried now.", { all: true }, "Retry all");
+  return [
+    html("div", { class: "heading" }, html("h2", {}, "Failing work"), html("span", {}, all)),
+    counts && html("p", {}, `Birds with failing jobs, reminders or returns: ${counts}.`),
+    work.length ? table(read_only ? COLUMNS : [...COLUMNS, ["Actions", buttons]], work) : remark("No job, reminder or message fails."),
+    more && remark("This is only a part of the work that fails."),
+    silent.length > 0 && remark(`The share of these nests is missing: ${silent.join(", ")}.`),
+    remark("The nests search the store every 5 s, and less often if very many birds wait."),
+  ];
+}

@@ -1,0 +1,137 @@
+//! Lists the failing work of the whole flock, and retries or drops it for an operator.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use flock_proto::{BirdName, Shown};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio::sync::{oneshot, watch};
+
+use crate::durable::failing::{FailingWork, Remedy, WorkKind};
+use crate::durable::outbox::backlog::Stall;
+use crate::error::RequestError;
+use crate::flock::Flock;
+use crate::inspector::remedy::{Selection, Treatment};
+use crate::inspector::{Inspector, Query};
+
+/// How much work a nest lists, and how much the whole flock does.
+const MAX_OF_NEST: usize = 500;
+const MAX_LISTED: usize = 1000;
+
+/// How long a request waits for a remedy, which then goes on without it.
+const ANSWER_WITHIN: Duration = Duration::from_secs(8);
+
+/// The failing work that one nest knows of.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Share {
+    /// For each durable species of the nest: its birds with failing jobs, reminders or returns.
+    birds: BTreeMap<String, usize>,
+    work: Vec<FailingWork>,
+    has_more: bool,
+}
+
+impl Share {
+    pub(super) fn of(flock: &Flock) -> Self {
+        let Some(storage) = flock.plane().storage.get() else { return Self::default() };
+        let durable = flock.plane().all_species().filter(|it| it.rules.durable);
+        let mut share =
+            Self { birds: durable.map(|it| (it.name.into(), 0)).collect(), ..Self::default() };
+        for (species, found) in storage.failing.each(|species, found| (species, found.clone())) {
+            let mut listed: Vec<&BirdName> = found.work.iter().map(|it| &it.bird).collect();
+            listed.sort();
+            listed.dedup();
+            share.has_more |= listed.len() < found.birds;
+            share.birds.insert(species.into(), found.birds);
+            share.work.extend(found.work);
+        }
+        share.work.extend(storage.outboxes.stalls(storage.now()).into_iter().map(of_stall));
+        share.has_more |= share.work.len() > MAX_OF_NEST;
+        share.work.truncate(MAX_OF_NEST);
+        share
+    }
+}
+
+fn of_stall(stall: Stall) -> FailingWork {
+    let waits_for = if stall.is_parked() { "`flockctl resume`" } else { "a few seconds" };
+    FailingWork {
+        bird: stall.from,
+        kind: WorkKind::Message,
+        name: stall.to.as_str().into(),
+        id: stall.number.to_string(),
+        type_name: stall.message,
+        attempts: None,
+        error: stall.why.to_string(),
+        since_ms: stall.sent_at / 1000,
+        next_attempt_ms: None,
+        waits_for: Some(waits_for.into()),
+    }
+}
+
+impl Inspector {
+    /// Also returns the nests that haven't answered.
+    async fn shares(&self) -> (Share, Vec<String>) {
+        let (view, mut all, mut silent) = (self.flock.plane().view(), Share::default(), Vec::new());
+        for (nest, share) in self.ask_all::<Share>(&view, |_| Query::Failing).await {
+            let Ok(Share { birds, work, has_more }) = share else {
+                silent.push(nest.name.to_string());
+                continue;
+            };
+            for (species, count) in birds {
+                let sum = all.birds.entry(species).or_default();
+                *sum = sum.saturating_add(count);
+            }
+            all.work.extend(work);
+            all.has_more |= has_more;
+        }
+        (all, silent)
+    }
+
+    /// The answer to `/api/failing`.
+    pub(crate) async fn failing(&self) -> Value {
+        let (Share { mut birds, mut work, has_more }, silent) = self.shares().await;
+        birds.retain(|_, count| *count > 0);
+        work.sort_by(|a, b| (a.since_ms, &a.bird, &a.id).cmp(&(b.since_ms, &b.bird, &b.id)));
+        // While the members change, two nests may have found the same row.
+        work.dedup_by(|a, b| (&a.bird, a.kind, &a.id) == (&b.bird, b.kind, &b.id));
+        let more = has_more || work.len() > MAX_LISTED;
+        work.truncate(MAX_LISTED);
+        let birds = birds.into_iter().map(|(name, birds)| json!({ "name": name, "birds": birds }));
+        json!({ "species": birds.collect::<Value>(), "work": work, "more": more, "silent": silent })
+    }
+
+    /// Retries or drops all failing work that is selected, listed or not. Returns how much has changed, and
+    /// whether that is all. If not, this nest goes on, and logs the end.
+    pub(crate) async fn treat(
+        &self,
+        remedy: Remedy,
+        selection: Selection,
+    ) -> Result<(usize, bool), RequestError> {
+        let plane = self.flock.plane().clone();
+        let storage = plane.storage.get().cloned().ok_or(RequestError::NoStore)?;
+        let species = match (&selection.bird, &selection.species) {
+            (Some(_), _) => Vec::new(),
+            (None, Some(species)) => vec![species.clone()],
+            (None, None) => self.shares().await.0.birds.into_keys().collect(),
+        };
+        let (changed, (done, outcome)) = (watch::Sender::new(0), oneshot::channel());
+        let (count, began) = (changed.subscribe(), storage.system_time());
+        let treatment =
+            Treatment { plane: plane.clone(), storage, remedy, selection, began, changed };
+        plane.spawn(async move {
+            let treatment = Arc::new(treatment);
+            let Err(outcome) = done.send(treatment.run(species).await) else { return };
+            let (count, outcome) = (*treatment.changed.borrow(), outcome.map_err(|it| it.to_string()));
+            let why = outcome.err().unwrap_or("it is complete".into());
+            tracing::info!(target: "flock_actix::audit", "{remedy:?} has changed {count}: {}", Shown(&why));
+        });
+        let is_complete = match tokio::time::timeout(ANSWER_WITHIN, outcome).await {
+            Ok(outcome) => outcome.unwrap_or(Err(RequestError::Closed)).map(|()| true)?,
+            Err(_) => false,
+        };
+        let count = *count.borrow();
+        Ok((count, is_complete))
+    }
+}

@@ -1,0 +1,209 @@
+//! Carries out an operator's request to retry or drop failing work.
+
+use std::sync::Arc;
+
+use flock_proto::{BirdName, Shown, SpeciesId};
+use serde::Deserialize;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use crate::codec::{self, Format};
+use crate::delivery::DataPlane;
+use crate::delivery::envelope::CallInfo;
+use crate::delivery::remedies::{Order, REMEDY};
+use crate::durable::failing::{FailingWork, Remedy, WorkKind, may_fail};
+use crate::durable::gate::Gate;
+use crate::durable::jobs::queue::Queue;
+use crate::durable::outbox::WAKE_AFTER;
+use crate::durable::outbox::attempts::{Route, Transport};
+use crate::durable::outbox::backlog::STALLED_AFTER;
+use crate::durable::record::Record;
+use crate::durable::reminders::micros;
+use crate::durable::storage::Storage;
+use crate::durable::version::Version;
+use crate::error::{CallError, RequestError};
+use crate::sleepers::failing::Scan;
+use crate::store::{Row, SLOTS, Status, StoreError, StoreErrorKind};
+
+/// How many birds are treated at a time.
+const AT_ONCE: usize = 64;
+
+/// Which work is meant. Each field that is set must match.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Selection {
+    pub(crate) bird: Option<BirdName>,
+    pub(crate) species: Option<String>,
+    pub(crate) kind: Option<WorkKind>,
+    /// The name, the type or the id of the work.
+    pub(crate) work: Option<String>,
+    /// Must be set if no other field is, so that an empty request drops nothing.
+    #[serde(default)]
+    pub(crate) all: bool,
+}
+
+pub(super) struct Treatment {
+    pub(super) plane: Arc<DataPlane>,
+    pub(super) storage: Arc<Storage>,
+    pub(super) remedy: Remedy,
+    pub(super) selection: Selection,
+    /// Work that fails after this time is left alone. It may be the work that was just retried.
+    pub(super) began: i64,
+    pub(super) changed: watch::Sender<usize>,
+}
+
+impl Selection {
+    /// The fields that select, for the log.
+    pub(crate) fn words(&self) -> [Option<&str>; 4] {
+        let Self { bird, species, kind, work, .. } = self;
+        [
+            bird.as_ref().map(BirdName::as_str),
+            species.as_deref(),
+            kind.map(WorkKind::as_str),
+            work.as_deref(),
+        ]
+    }
+
+    fn has(&self, row: &Row, kind: WorkKind, names: [&str; 3]) -> bool {
+        self.species.as_ref().is_none_or(|it| *it == row.species)
+            && self.kind.is_none_or(|it| it == kind)
+            && self.work.as_deref().is_none_or(|it| names.contains(&it))
+    }
+}
+
+impl Treatment {
+    /// Goes on after a bird that fails, and returns the first such error at the end.
+    pub(super) async fn run(self: &Arc<Self>, species: Vec<String>) -> Result<(), RequestError> {
+        if let Some(bird) = &self.selection.bird {
+            return self.treat(bird).await;
+        }
+        let (mut birds, mut outcome) = (JoinSet::new(), Ok(()));
+        let stalled = self.began - micros(STALLED_AFTER) + 2 * WAKE_AFTER;
+        for species in species {
+            let mut scan = Scan::new(&self.storage, &species, 0..SLOTS);
+            while let Some(page) = scan.next_page().await.map_err(RequestError::Store)? {
+                for row in page
+                    .into_iter()
+                    .filter(|it| may_fail(it.at) || Queue::time_of(it.at) <= stalled)
+                {
+                    if birds.len() >= AT_ONCE {
+                        outcome = outcome
+                            .and(birds.join_next().await.and_then(Result::ok).unwrap_or(Ok(())));
+                    }
+                    let this = self.clone();
+                    birds.spawn(async move { this.treat(&row.name).await });
+                }
+            }
+        }
+        birds.join_all().await.into_iter().fold(outcome, Result::and)
+    }
+
+    async fn treat(&self, bird: &BirdName) -> Result<(), RequestError> {
+        let row = self.storage.load_patiently(bird).await.map_err(RequestError::Store)?;
+        let row = row.ok_or(RequestError::NoSuchBird)?;
+        let damaged = |why| StoreError::new(StoreErrorKind::Corrupt, format!("{bird}: {why}"));
+        let record = match row.record.is_empty() {
+            true => return Ok(()),
+            false => {
+                Record::decode(&row.record).map_err(|why| RequestError::Store(damaged(why)))?
+            }
+        };
+        let work = self.selected(&row, &record);
+        if !work.is_empty() {
+            let ids = |is_job| {
+                let of_kind = work.iter().filter(|it| (it.kind == WorkKind::Job) == is_job);
+                of_kind.map(|it| it.id.clone()).collect()
+            };
+            let order = Order { remedy: self.remedy, jobs: ids(true), reminders: ids(false) };
+            let changed = self.apply(&row, record.clone(), order).await?;
+            self.changed.send_modify(|count| *count += changed);
+            for it in work.iter().filter(|_| self.remedy == Remedy::Drop) {
+                log_drop(bird, it.kind, &it.name, &it.id);
+            }
+        }
+        match self.remedy {
+            // Messages are tried every few seconds anyway.
+            Remedy::Retry => Ok(()),
+            Remedy::Drop => self.drop_messages(&row, &record).await,
+        }
+    }
+
+    fn selected(&self, row: &Row, record: &Record) -> Vec<FailingWork> {
+        let mut work = FailingWork::in_row(row, record);
+        work.retain(|it| self.selection.has(row, it.kind, [&it.name, &it.type_name, &it.id]));
+        if self.remedy == Remedy::Retry && self.selection.bird.is_none() {
+            work.retain(|it| record.failed_at(it.kind, &it.id) <= self.began);
+        }
+        work
+    }
+
+    /// The bird applies the order itself if it can run, because a write from here would supersede it.
+    async fn apply(
+        &self,
+        row: &Row,
+        mut record: Record,
+        order: Order,
+    ) -> Result<usize, RequestError> {
+        if row.status == Status::Live {
+            match self.send(row, &order).await {
+                Ok(changed) => return Ok(changed),
+                Err(CallError::TimedOut | CallError::OutcomeUnknown) => {
+                    return Err(RequestError::TimedOut);
+                }
+                Err(_) => {}
+            }
+        }
+        let Order { remedy, jobs, reminders } = order;
+        let (now, is_live) = (self.storage.system_time(), row.status == Status::Live);
+        let mut changed =
+            reminders.iter().filter(|it| record.reminders.mend(it, remedy, now)).count();
+        if let Some(list) = record.jobs.as_mut().filter(|_| is_live || remedy == Remedy::Drop) {
+            changed += jobs.iter().filter(|key| list.mend(key, remedy, now, |_| is_live)).count();
+        }
+        record.jobs.take_if(|it| it.list.is_empty());
+        if changed > 0 {
+            let gate = Gate::replacing(self.storage.clone(), row);
+            gate.set_deadline(self.storage.now() + self.plane.settings.call_deadline);
+            let committed = gate.commit_alone(Version::new(1, row.status, record)).await;
+            committed.map_err(|_| RequestError::TimedOut)?;
+        }
+        Ok(changed)
+    }
+
+    async fn send(&self, row: &Row, order: &Order) -> Result<usize, CallError> {
+        let (plane, species) = (&self.plane, SpeciesId::of(&row.species));
+        let body =
+            codec::encode_args("", Format::Extended, order).map_err(CallError::NotEncodable)?;
+        let info = CallInfo { made: plane.hlc(), ..CallInfo::new(plane.me(), species, REMEDY) };
+        plane.call_encoded(row.name.as_str(), info, &body, plane.settings.call_deadline).await
+    }
+
+    /// Withdraws the oldest message to each receiver, if it has stalled. Its sender then gets it back,
+    /// unless it never gives up. A parked message stays, because the withdrawal would release those behind it.
+    async fn drop_messages(&self, row: &Row, record: &Record) -> Result<(), RequestError> {
+        let Some(outbox) = &record.outbox else { return Ok(()) };
+        let (transport, storage): (Arc<dyn Transport>, _) = (self.plane.clone(), &self.storage);
+        for (to, first) in
+            outbox.receivers().filter_map(|to| Some((to, outbox.messages_to(to).next()?)))
+        {
+            let route =
+                Route { transport: &transport, storage, from: &row.name, outbox: outbox.id, to };
+            let number = first.number.to_string();
+            let is_meant =
+                self.selection.has(row, WorkKind::Message, [to.as_str(), &first.name, &number]);
+            if is_meant && route.is_older(first, STALLED_AFTER) && !route.may_be_forgotten(first) {
+                let is_handled = route.withdraw(first, first.number, true).await;
+                if !is_handled.ok_or(RequestError::TimedOut)? {
+                    self.changed.send_modify(|count| *count += 1);
+                    log_drop(&row.name, WorkKind::Message, to.as_str(), &number);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn log_drop(bird: &BirdName, kind: WorkKind, name: &str, id: &str) {
+    let (bird, kind, name, id) = (Shown(bird.as_str()), kind.as_str(), Shown(name), Shown(id));
+    tracing::warn!(target: "flock_actix::audit", "an operator drops the {kind} {name} ({id}) of {bird}");
+}
