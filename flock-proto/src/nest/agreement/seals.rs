@@ -74,6 +74,8 @@ pub(crate) struct Arrivals {
     pub(crate) any: bool,
     /// Whether some of them were up already, which means that a partition has healed.
     pub(crate) from_partition: bool,
+    /// Whether some of them may have run this nest's birds. A nest has none during its first join.
+    pub(crate) has_rivals: bool,
 }
 
 /// What has become of a peer's `Seal` message.
@@ -394,6 +396,7 @@ impl Agreement {
         Arrivals {
             any: !self.newcomers.is_empty(),
             from_partition: self.strangers.len() < strangers,
+            has_rivals: self.newcomers.iter().any(|id| self.rivals.contains(id)),
         }
     }
 

@@ -46,6 +46,8 @@ impl Birds {
         self.moves.note_away(self.instances.has_birds_to_move());
         if arrivals.from_partition {
             self.moves.on_partition_ended();
+        }
+        if arrivals.from_partition && arrivals.has_rivals {
             self.duplicates_until = io.now() + io.config.aftermath;
         }
         if arrivals.any {
