@@ -91,8 +91,8 @@ mod calendar {
             let known = (zone.len() <= MAX_TEXT).then(|| TimeZone::get(zone).ok()).flatten();
             let known = known.filter(|it| !it.is_unknown());
             let known = known.ok_or_else(|| CronError::Zone(zone.clone()))?;
-            let start =
-                Timestamp::from_second(time.div_euclid(1_000_000)).map(|it| jiff::ZonedDateTime::new(it, known));
+            let start = Timestamp::from_second(time.div_euclid(1_000_000))
+                .map(|it| jiff::ZonedDateTime::new(it, known));
             let next = start.ok().and_then(|it| pattern.find_next_occurrence(&it, false).ok());
             next.map(|it| it.timestamp().as_microsecond())
                 .ok_or_else(|| wrong("no day matches".into()))

@@ -470,7 +470,10 @@ impl Restarter {
         loop {
             let Poll::Ready(command) = self.commands.poll(cx) else {
                 let Some(attempts) = self.attempts() else { return Poll::Pending };
-                let moves = attempts.poll_move(self.plane().settings.drain_timeout, cx.waker());
+                let stored = self.rare.as_ref().and_then(|it| it.stored.as_deref());
+                let has_lost_store = || stored.is_some_and(StoredBird::has_lost_store);
+                let patience = self.plane().settings.drain_timeout;
+                let moves = attempts.poll_move(patience, has_lost_store, cx.waker());
                 return moves.map(|why| InstanceEnd::Departed(why, None));
             };
             return Poll::Ready(match command {

@@ -160,7 +160,8 @@ impl Pump {
         }
         let version = turns.version();
         self.handle_messages(bird, ctx, task);
-        let Some(Durable { turns, admission, alarm, jobs, .. }) = self.durable.as_deref_mut() else {
+        let Some(Durable { turns, admission, alarm, jobs, .. }) = self.durable.as_deref_mut()
+        else {
             return;
         };
         admission.end_poll(turns, &*self.entry);

@@ -361,7 +361,7 @@ impl StoredBird {
         }
     }
 
-    fn has_lost_store(&self) -> bool {
+    pub(super) fn has_lost_store(&self) -> bool {
         let view = self.entry.home.view();
         let profile = view.member(view.me()).and_then(|me| me.profile.as_ref());
         let offers =

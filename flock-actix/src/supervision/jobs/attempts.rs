@@ -10,11 +10,14 @@ use std::time::Duration;
 use flock_proto::Suspension;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
-use tokio::time::{Sleep, sleep};
+use tokio::time::{Instant, Interval, interval};
 
 use crate::durable::jobs::{JobList, Stage, StoredJob};
 use crate::durable::turns::Turns;
 use crate::supervision::jobs::supervised::{Outcome, Supervised};
+
+/// How often a bird whose move is delayed looks at the reasons to go that don't wake it.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 #[derive(Default)]
 pub(in crate::supervision) struct Attempts {
@@ -42,8 +45,9 @@ struct Entry {
 
 struct DelayedMove {
     why: Suspension,
-    /// Runs once all attempts have finished. A bird that can't record their outcomes moves anyway.
-    patience: Option<Pin<Box<Sleep>>>,
+    look: Interval,
+    /// When the last attempt has finished.
+    finished_at: Option<Instant>,
     task: Option<Waker>,
 }
 
@@ -143,7 +147,9 @@ impl Attempts {
     pub(in crate::supervision) fn delay_move(&self, why: Suspension) -> Option<usize> {
         let count = self.entries.borrow().iter().filter(|it| it.recorded_in.is_none()).count();
         let waits = count > 0 && matches!(why, Suspension::Move | Suspension::LastNest);
-        self.delayed_move.replace(waits.then_some(DelayedMove { why, patience: None, task: None }));
+        let delay =
+            || DelayedMove { why, look: interval(LOOK_EVERY), finished_at: None, task: None };
+        self.delayed_move.replace(waits.then(delay));
         waits.then_some(count)
     }
 
@@ -152,24 +158,25 @@ impl Attempts {
         self.delayed_move.borrow().is_some()
     }
 
-    /// Ready when a move that was delayed may go on.
+    /// Ready when a move that was delayed may go on. A bird that can't record the outcomes within
+    /// `patience` moves anyway. So does one whose nest `has_lost_store`, as it can't answer here.
     pub(in crate::supervision) fn poll_move(
         &self,
         patience: Duration,
+        has_lost_store: impl FnOnce() -> bool,
         task: &Waker,
     ) -> Poll<Suspension> {
         let mut delayed = self.delayed_move.borrow_mut();
         let Some(waiting) = delayed.as_mut() else { return Poll::Pending };
-        let cx = &mut Context::from_waker(task);
+        let (cx, now) = (&mut Context::from_waker(task), Instant::now());
         waiting.task = Some(task.clone());
+        while waiting.look.poll_tick(cx).is_ready() {}
         self.poll(cx);
         let entries = self.entries.borrow();
+        let have_finished = entries.iter().all(|it| it.outcome.is_some());
         let is_over = entries.iter().all(|it| it.recorded_in.is_some())
-            || (entries.iter().all(|it| it.outcome.is_some())
-                && (waiting.patience.get_or_insert_with(|| Box::pin(sleep(patience))))
-                    .as_mut()
-                    .poll(cx)
-                    .is_ready());
+            || (have_finished && now - *waiting.finished_at.get_or_insert(now) >= patience)
+            || has_lost_store();
         delayed.take_if(|_| is_over).map_or(Poll::Pending, |it| Poll::Ready(it.why))
     }
 }
