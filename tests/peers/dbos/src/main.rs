@@ -29,7 +29,8 @@ async fn main() -> Result<()> {
     println!("ready");
     for line in lines {
         let (at_once, seconds): (usize, f64) = serde_json::from_str(&line?)?;
-        let (begun, span, mut callers) = (Instant::now(), Duration::from_secs_f64(seconds), JoinSet::new());
+        let (begun, span, mut callers) =
+            (Instant::now(), Duration::from_secs_f64(seconds), JoinSet::new());
         for _ in 0..at_once {
             let order = order.clone();
             callers.spawn(async move {
