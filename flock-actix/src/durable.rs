@@ -12,6 +12,8 @@
 //! - `gate`: holds the answers of one instance until the state that they could have seen is
 //!   committed.
 //! - `committer`: commits the changes of many birds together, and repeats failed commits.
+//!   `commit_queues`: its lanes, in which small writes pass large ones and those that fail.
+//!   `held_up`: the birds whose commits fail or wait alone.
 //! - `outbox`: delivers the messages that a bird has committed.
 //! - `jobs`: the jobs that a bird has committed, and their slots on this nest.
 //!
@@ -28,11 +30,13 @@
 //! - `outage`: whether the store works. `history`: whether it still has what it has confirmed.
 
 pub(crate) mod calls;
+mod commit_queues;
 mod committer;
 pub(crate) mod cron;
 pub(crate) mod failing;
 pub(crate) mod gate;
 pub(crate) mod headroom;
+mod held_up;
 pub(crate) mod history;
 pub(crate) mod jobs;
 pub(crate) mod key_space;

@@ -2,12 +2,6 @@
 //!
 //! There is no timer. The birds that change during one commit make the next batch, and each is
 //! written as it is when that batch begins.
-//!
-//! - `queue`: the lanes, in which small writes pass large ones and those that fail.
-//! - `held_up`: the birds whose commits fail or wait alone.
-
-mod held_up;
-mod queue;
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -16,12 +10,9 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
-pub(super) use crate::durable::committer::held_up::Cause;
-use crate::durable::committer::held_up::HeldUp;
-pub(crate) use crate::durable::committer::held_up::Summary;
-use crate::durable::committer::queue::Queues;
-pub(super) use crate::durable::committer::queue::{Lane, Place};
+use crate::durable::commit_queues::{Lane, Place, Queues};
 use crate::durable::gate::Gate;
+use crate::durable::held_up::{Cause, HeldUp};
 use crate::durable::storage::{Effort, Operation, Storage};
 use crate::runtime::lock;
 use crate::store::{StoreError, StoreErrorKind, Write};

@@ -15,8 +15,9 @@ use bytes::Bytes;
 use flock_proto::{BirdName, Time};
 use tokio::sync::oneshot;
 
-use crate::durable::committer::{Cause, Lane, Place};
+use crate::durable::commit_queues::{Lane, Place};
 use crate::durable::headroom::Reported;
+use crate::durable::held_up::Cause;
 use crate::durable::history::Lineage;
 use crate::durable::reminders::PendingChange;
 use crate::durable::storage::{Operation, Storage};

@@ -11,8 +11,10 @@ use flock_proto::{BirdName, Event, Histogram, NestName, Time};
 use tokio::time::{sleep, timeout};
 
 use crate::directory::Directory;
-use crate::durable::committer::{Abandoned, Committer, Lane, Summary};
+use crate::durable::commit_queues::Lane;
+use crate::durable::committer::{Abandoned, Committer};
 use crate::durable::failing::Findings;
+use crate::durable::held_up::Summary;
 use crate::durable::history::{History, Witnesses};
 use crate::durable::jobs::slots::NestJobs;
 use crate::durable::loader::Loader;

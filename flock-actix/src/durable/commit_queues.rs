@@ -13,7 +13,7 @@ const SMALL: usize = 64 << 10;
 
 /// Each lane has one commit under way at a time.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::durable) enum Lane {
+pub(super) enum Lane {
     /// Every write begins here.
     Small,
     /// Shares the queue of `Small`, but takes only a full batch. So the store has work while the nest
@@ -26,7 +26,7 @@ pub(in crate::durable) enum Lane {
 
 /// Where a gate waits.
 #[derive(Clone, Copy)]
-pub(in crate::durable) enum Place {
+pub(super) enum Place {
     First(Lane),
     Last(Lane),
 }
@@ -50,8 +50,7 @@ impl Default for Queue {
 }
 
 impl Lane {
-    pub(in crate::durable) const ALL: [Self; 4] =
-        [Self::Small, Self::FullBatch, Self::Large, Self::Apart];
+    pub(super) const ALL: [Self; 4] = [Self::Small, Self::FullBatch, Self::Large, Self::Apart];
 
     /// The lane for a write of this weight, if it is too heavy for this one.
     pub(super) const fn passes_on(self, weight: usize) -> Option<Self> {

@@ -15,7 +15,7 @@ use crate::store::StoreError;
 const MAX_LOGGED: usize = 16;
 
 #[derive(Default)]
-pub(in crate::durable) struct HeldUp(Mutex<State>);
+pub(super) struct HeldUp(Mutex<State>);
 
 #[derive(Default)]
 struct State {
@@ -31,7 +31,7 @@ struct Bird {
 }
 
 #[derive(Clone)]
-pub(in crate::durable) enum Cause {
+pub(super) enum Cause {
     Error(StoreError),
     /// The weight of a huge write.
     Size(usize),
@@ -46,7 +46,7 @@ pub(crate) struct Summary {
 }
 
 impl HeldUp {
-    pub(in crate::durable) fn note(&self, gate: &Gate, cause: Cause) {
+    pub(super) fn note(&self, gate: &Gate, cause: Cause) {
         let (now, State { birds, logged }) = (gate.storage().now(), &mut *lock(&self.0));
         let new = || Bird { since: now, cause: Cause::Size(0), is_logged: false };
         let bird = birds.entry(key(gate)).or_insert_with(new);
@@ -62,7 +62,7 @@ impl HeldUp {
     }
 
     /// Call this when the store has taken or refused the write, or the gate has given it up.
-    pub(in crate::durable) fn forget(&self, gate: &Gate) {
+    pub(super) fn forget(&self, gate: &Gate) {
         let (now, State { birds, logged }) = (gate.storage().now(), &mut *lock(&self.0));
         let Some(bird) = birds.remove(&key(gate)) else { return };
         *logged -= usize::from(bird.is_logged);
@@ -76,13 +76,13 @@ impl HeldUp {
     }
 
     /// The error of this gate's commit, if that has been held up for longer than calls wait.
-    pub(in crate::durable) fn lasting_error(&self, gate: &Gate) -> Option<StoreError> {
+    pub(super) fn lasting_error(&self, gate: &Gate) -> Option<StoreError> {
         let state = lock(&self.0);
         let bird = state.birds.get(&key(gate)).filter(|it| it.is_late(gate.storage().now()))?;
         bird.cause.error().cloned()
     }
 
-    pub(in crate::durable) fn summary(&self, now: Time) -> Option<Summary> {
+    pub(super) fn summary(&self, now: Time) -> Option<Summary> {
         let state = lock(&self.0);
         let late = || state.birds.iter().filter(|(_, bird)| bird.is_late(now));
         let ((first, _), bird) = late().min_by_key(|(_, bird)| bird.since)?;
@@ -91,7 +91,7 @@ impl HeldUp {
 }
 
 impl Cause {
-    pub(in crate::durable) const fn error(&self) -> Option<&StoreError> {
+    pub(super) const fn error(&self) -> Option<&StoreError> {
         match self {
             Self::Error(error) => Some(error),
             Self::Size(_) => None,
