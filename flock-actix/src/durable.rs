@@ -21,7 +21,7 @@
 //!
 //! - `storage`: the store of one nest, with everything that its birds share.
 //! - `record`, `reminders`, `cron`, `receipts`, `key_space`: the stored formats.
-//! - `failing`: the work in a row that fails, as operators see it.
+//! - `failing`: the work in a row that fails, as operators see it. `retry`: what its kinds share.
 //! - `version`: what one commit writes of a bird.
 //! - `warnings`: risky patterns in a bird's code. `headroom`: birds that come near their limits.
 //! - `row_end`: stops or erases a row from outside its instance.
@@ -47,6 +47,7 @@ mod reads;
 pub(crate) mod receipts;
 pub(crate) mod record;
 pub(crate) mod reminders;
+pub(crate) mod retry;
 pub(crate) mod row_end;
 pub(crate) mod storage;
 pub(crate) mod trust;

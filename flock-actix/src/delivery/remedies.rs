@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::codec::{self, Format};
 use crate::delivery::boxed_call::BoxedCall;
 use crate::durable::calls::claims;
-use crate::durable::failing::Remedy;
+use crate::durable::retry::Remedy;
 use crate::durable::turns::Turns;
 use crate::error::CallError;
 

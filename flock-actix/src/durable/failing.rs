@@ -10,16 +10,13 @@ use crate::durable::jobs::queue::Queue;
 use crate::durable::jobs::{Stage, StoredJob, type_name};
 use crate::durable::record::Record;
 use crate::durable::reminders::StoredReminder;
+use crate::durable::retry::is_marked;
 use crate::runtime::lock;
 use crate::store::{Row, Status};
 
 /// Work is a problem once it has failed this often, or is this many microseconds old.
 const LASTING_FAILURES: u32 = 3;
 const LASTING_AGE: i64 = 30_000_000;
-
-/// The last three digits of the `wake_at` of a row whose reminder fails. So the index alone tells which
-/// rows are worth reading. One other row in a thousand has them by chance.
-const MARK: i64 = 777;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -54,14 +51,6 @@ pub(crate) struct FailingWork {
     pub(crate) waits_for: Option<String>,
 }
 
-/// What an operator does with work that fails.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Remedy {
-    Retry,
-    Drop,
-}
-
 /// What the last search of the store has found, for each species in this nest's slots.
 #[derive(Debug, Default)]
 pub(crate) struct Findings(Mutex<BTreeMap<&'static str, Found>>);
@@ -75,14 +64,9 @@ pub(crate) struct Found {
     pub(crate) work: Vec<FailingWork>,
 }
 
-/// Rounds a time up to one that [`may_fail`] recognises.
-pub(super) const fn marked(time: i64) -> i64 {
-    time.saturating_add((MARK - time % 1000).rem_euclid(1000))
-}
-
 /// Whether a row with this `wake_at` may have a job, a reminder or a return that fails.
 pub(crate) fn may_fail(wake_at: i64) -> bool {
-    if Queue::of_row(wake_at).is_some() { wake_at & 1 == 1 } else { wake_at % 1000 == MARK }
+    if Queue::of_row(wake_at).is_some() { wake_at & 1 == 1 } else { is_marked(wake_at) }
 }
 
 impl FailingWork {

@@ -13,10 +13,9 @@ use bytes::Bytes;
 use flock_proto::{BirdName, Event, Shown};
 use serde::{Deserialize, Serialize};
 
-use crate::durable::failing::Remedy;
 use crate::durable::jobs::queue::Queue;
 use crate::durable::outbox::found_after;
-use crate::durable::storage::Storage;
+use crate::durable::retry::Remedy;
 use crate::store::Status;
 
 /// How many jobs a bird can have.
@@ -27,9 +26,6 @@ pub(crate) const MAX_VALUE: usize = 64 << 10;
 
 /// The size of all encoded jobs of a bird.
 pub(crate) const MAX_INPUTS: usize = 1 << 20;
-
-/// The text of an error is cut to this many bytes.
-const MAX_ERROR: usize = 1000;
 
 /// The jobs of a bird, in the order in which it has started them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -124,12 +120,6 @@ impl fmt::Display for JobFailure {
 }
 
 impl std::error::Error for JobFailure {}
-
-/// Cuts the text of an error to the length that is stored.
-pub(crate) fn shortened(mut error: String) -> String {
-    error.truncate(error.floor_char_boundary(MAX_ERROR));
-    error
-}
 
 /// The name under which operators see a type of job: `Charge` for the wire name `Done<Charge>`.
 pub(crate) fn type_name(message: &str) -> &str {
@@ -228,12 +218,12 @@ impl JobList {
         Some(self).filter(|it| !it.list.is_empty())
     }
 
-    /// Reports the jobs of a bird that was stopped or deleted.
-    pub(super) fn report_end(&self, storage: &Storage, bird: &BirdName, is_erased: bool) {
-        for job in self.wanted() {
+    /// The events that report the jobs of a bird that was stopped or deleted.
+    pub(super) fn left(&self, bird: &BirdName, is_erased: bool) -> impl Iterator<Item = Event> {
+        self.wanted().map(move |job| {
             let (bird, key) = (bird.clone(), job.key.clone());
-            storage.report(Event::JobLeft { bird, job: job.name.clone(), key, is_erased });
-        }
+            Event::JobLeft { bird, job: job.name.clone(), key, is_erased }
+        })
     }
 }
 

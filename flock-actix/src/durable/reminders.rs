@@ -10,8 +10,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 use crate::durable::cron::Cron;
-use crate::durable::failing::{Remedy, marked};
-use crate::durable::jobs::shortened;
+use crate::durable::retry::{Remedy, marked, shortened};
 use crate::error::RequestError;
 
 /// The shortest period of a reminder. Firing is expensive: it takes a commit, or a message to every

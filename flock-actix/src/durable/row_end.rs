@@ -58,7 +58,8 @@ impl<'a> RowEnd<'a> {
         let committed = gate.commit_alone(version).await;
         if matches!(committed, Ok(()) | Err(CallError::OutcomeUnknown)) {
             if let Some(jobs) = Record::decode(&row.record).ok().and_then(|it| it.jobs) {
-                jobs.report_end(self.storage, self.name, matches!(self.goal, Goal::Erase(_)));
+                let left = jobs.left(self.name, matches!(self.goal, Goal::Erase(_)));
+                left.for_each(|event| self.storage.report(event));
             }
             (self.has_effect, self.replaced) = (true, Some(row.species));
         }

@@ -7,7 +7,7 @@ use actix_web::{HttpMessage, HttpRequest, HttpResponse};
 use flock_proto::{BirdName, NestState, Shown};
 use serde::{Deserialize, Serialize};
 
-use crate::durable::failing::Remedy;
+use crate::durable::retry::Remedy;
 use crate::error::RequestError;
 use crate::http::{Context, access, error};
 use crate::inspector::remedy::Selection;

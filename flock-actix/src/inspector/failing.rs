@@ -9,8 +9,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::{oneshot, watch};
 
-use crate::durable::failing::{FailingWork, Remedy, WorkKind};
+use crate::durable::failing::{FailingWork, WorkKind};
 use crate::durable::outbox::backlog::Stall;
+use crate::durable::retry::Remedy;
 use crate::error::RequestError;
 use crate::flock::Flock;
 use crate::inspector::remedy::{Selection, Treatment};

@@ -5,8 +5,9 @@ use std::time::{Duration, SystemTime};
 
 use flock_proto::BirdName;
 
-use crate::durable::jobs::{StoredJob, shortened};
+use crate::durable::jobs::StoredJob;
 use crate::durable::reminders::{Schedule, system_time};
+use crate::durable::retry::shortened;
 use crate::flock::Flock;
 
 /// One attempt at a [job](super::Job).

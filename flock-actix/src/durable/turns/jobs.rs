@@ -1,10 +1,10 @@
 //! The bird's jobs as a participant of turns. `supervision/jobs` runs what is committed.
 
-use crate::durable::failing::Remedy;
 use crate::durable::gate::Gate;
 use crate::durable::headroom::Limit;
 use crate::durable::jobs::{FailureKind, JobList, MAX_INPUTS, MAX_JOBS, Stage, StoredJob};
 use crate::durable::record::Record;
+use crate::durable::retry::Remedy;
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
 use crate::error::JobError;
 use crate::store::Changes;
@@ -96,7 +96,8 @@ impl Jobs {
 
     /// Reports the jobs that stay in the row of a bird that has stopped itself.
     pub(super) fn report_stop(&self, gate: &Gate) {
-        self.sealed.iter().for_each(|jobs| jobs.report_end(gate.storage(), gate.name(), false));
+        let left = self.sealed.iter().flat_map(|jobs| jobs.left(gate.name(), false));
+        left.for_each(|event| gate.storage().report(event));
     }
 }
 

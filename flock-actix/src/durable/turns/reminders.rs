@@ -5,11 +5,11 @@ use std::task::{Poll, Waker};
 
 use flock_proto::{BirdName, Event, MAX_REMINDERS};
 
-use crate::durable::failing::Remedy;
 use crate::durable::gate::Gate;
 use crate::durable::headroom::Limit;
 use crate::durable::record::Record;
 use crate::durable::reminders::{ReminderList, StoredReminder};
+use crate::durable::retry::Remedy;
 use crate::durable::turns::at_risk::AtRisk;
 use crate::durable::turns::firing::{Failure, Firing, Outcome, Overruled};
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};

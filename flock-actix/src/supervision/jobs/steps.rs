@@ -6,8 +6,9 @@ use flock_proto::reminder_backoff;
 
 use crate::bird::job::attempt::{AttemptError, Next};
 use crate::bird::job::policy::JobPolicy;
-use crate::durable::jobs::{FailureKind, JobFailure, JobResult, Stage, StoredJob, shortened};
+use crate::durable::jobs::{FailureKind, JobFailure, JobResult, Stage, StoredJob};
 use crate::durable::reminders::micros;
+use crate::durable::retry::shortened;
 use crate::durable::storage::Storage;
 use crate::supervision::jobs::attempts::Own;
 use crate::supervision::jobs::supervised::Outcome;
