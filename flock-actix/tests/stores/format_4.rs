@@ -140,6 +140,5 @@ async fn a_sqlite_file_of_format_3_takes_what_format_4_adds() {
     let folder = TempDir::new().unwrap();
     let url = crate::format_3::sqlite(&folder, include_bytes!("fixtures/format-3.sqlite"));
     fill(&url).await;
-    std::fs::write("/tmp/wt/format-4.jsonl", flockctl(&["export", "-", "--store", &url])).unwrap();
     check(&url).await;
 }
