@@ -99,9 +99,7 @@ fn install_subscriber() -> InMemorySpanExporter {
 async fn one_trace_covers_a_call_over_two_nests_and_only_expected_warnings_are_logged() {
     let exporter = install_subscriber();
     let spans = || exporter.get_finished_spans().unwrap();
-    let flock =
-        TestFlock::with(2, |nest| nest.species::<Counter>().species::<Proxy>().species::<Order>())
-            .await;
+    let flock = TestFlock::with(2, |nest| nest.species::<Counter>().species::<Proxy>()).await;
     let (nest, (name, near)) = (flock.nest(0), start_on::<Counter>(&flock, 0, || 0).await);
     let far = nest.bird::<Proxy>(&start_on::<Proxy>(&flock, 1, || near.clone()).await.0).unwrap();
 
@@ -136,7 +134,8 @@ async fn one_trace_covers_a_call_over_two_nests_and_only_expected_warnings_are_l
     wait_for("flock.hatch", "bird", &name).await;
 
     // The attempt at a job and the method that takes its result belong to the call that has started it.
-    nest.by_id::<Order>(1).unwrap().pay().await.unwrap();
+    let shop = TestFlock::with(1, |nest| nest.species::<Order>()).await;
+    shop.nest(0).by_id::<Order>(1).unwrap().pay().await.unwrap();
     let call = wait_for("flock.handle", "message_type", "Pay").await.span_context;
     let attempt = wait_for("flock.job", "job", "Charge").await;
     for span in [&attempt, &wait_for("flock.handle", "message_type", "Done<Charge>").await] {

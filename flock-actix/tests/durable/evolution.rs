@@ -116,7 +116,7 @@ async fn an_upgrade_runs_once_and_an_older_build_never_overwrites_its_result() {
 #[actix::test]
 async fn a_damaged_row_or_one_of_a_later_format_is_refused_until_it_is_deleted() {
     let store = Valve::default();
-    for (record, cause) in [(&[1, 2, 3][..], "damaged"), (&[4, 0x80], "has format 4")] {
+    for (record, cause) in [(&[1, 2, 3][..], "damaged"), (&[5, 0x80], "has format 5")] {
         assert_eq!(score::<First>(&store).await.unwrap(), "Plain { points: 1 }");
         let mut row = store.row("player-1").await.unwrap();
         row.record = record.to_vec().into();

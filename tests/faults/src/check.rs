@@ -191,7 +191,7 @@ fn by_number<'a>(entries: &[&'a RecordedCall]) -> HashMap<u64, &'a RecordedCall>
 
 impl Rule {
     /// All rules.
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 21] = [
         Self::Kept,
         Self::Once,
         Self::Sent,
@@ -209,6 +209,10 @@ impl Rule {
         Self::Forgotten,
         Self::Unseen,
         Self::Whole,
+        Self::JobCommitted,
+        Self::JobEnds,
+        Self::OneResult,
+        Self::AtMostOnce,
     ];
 }
 
@@ -233,6 +237,10 @@ impl fmt::Display for Rule {
             Self::Forgotten => "lost commits that are still in use",
             Self::Unseen => "traces of undone turns",
             Self::Whole => "kept turns with a part that is missing or repeated",
+            Self::JobCommitted => "requests for jobs that weren't committed",
+            Self::JobEnds => "committed jobs that never ended",
+            Self::OneResult => "results of jobs that are repeated or wrong",
+            Self::AtMostOnce => "jobs of one attempt that ran twice",
         })
     }
 }
