@@ -67,7 +67,7 @@ fn no_bird_runs_twice_or_loses_its_state_while_nests_withhold_at_random() {
         let mut world = flock(seed, 3, &birds);
         for step in 0..30 {
             let draw = hash64(&format!("{seed} {step}"));
-            world.withhold(draw as usize % 3, (draw >> 8) % 3 > 0);
+            world.withhold(draw as usize % 3, !(draw >> 8).is_multiple_of(3));
             for (host, bird) in birds.iter().enumerate().skip(step % 4).step_by(4) {
                 world.call(host % 3, bird);
             }

@@ -39,7 +39,7 @@ impl Queue {
 
     /// The rows whose oldest job without a slot has this wire name. Two types may share a queue.
     pub(crate) const fn of_type(message: &str) -> Self {
-        Self((MessageId::of(message).0 as u64 % (QUEUES - 1) + 1).cast_signed())
+        Self((MessageId::of(message).0 % (QUEUES - 1) + 1).cast_signed())
     }
 
     pub(crate) fn of_row(wake_at: i64) -> Option<Self> {
