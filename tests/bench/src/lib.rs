@@ -51,6 +51,7 @@ mod examples;
 mod feeds;
 mod figures;
 mod idle;
+mod item;
 mod kill;
 mod lists;
 mod local;

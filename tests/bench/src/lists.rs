@@ -17,25 +17,10 @@ use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
 
 use crate::durable::database::Database;
-
-#[derive(Serialize, Deserialize)]
-struct Item {
-    id: u64,
-    title: String,
-    done: bool,
-    tags: Vec<String>,
-    price: u32,
-}
+use crate::item::Item;
 
 fn items(count: u64) -> Vec<Item> {
-    let item = |id| Item {
-        id,
-        title: format!("item number {id} of the list"),
-        done: false,
-        tags: vec!["a".into(), "bb".into()],
-        price: 1,
-    };
-    (0..count).map(item).collect()
+    (0..count).map(Item::new).collect()
 }
 
 struct List {

@@ -7,6 +7,8 @@ use actix::prelude::*;
 use flock_actix::{Bird, ById, Hatching, Reminder, Stored, StoredMap, bird};
 use serde::{Deserialize, Serialize};
 
+use crate::item::Item;
+
 /// So many items have 1 KiB.
 const ITEMS: u64 = 14;
 
@@ -26,24 +28,6 @@ pub(super) struct Get;
 pub(super) struct State {
     count: u64,
     items: Vec<Item>,
-}
-
-/// Has about 72 bytes when it is encoded.
-#[derive(Serialize, Deserialize)]
-struct Item {
-    id: u64,
-    title: String,
-    done: bool,
-    tags: Vec<String>,
-    price: u32,
-}
-
-impl Item {
-    fn new(id: u64) -> Self {
-        let (title, tags) =
-            (format!("item number {id} of the list"), vec!["a".into(), "bb".into()]);
-        Self { id, title, done: false, tags, price: 1 }
-    }
 }
 
 impl State {
