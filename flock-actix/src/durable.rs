@@ -22,7 +22,7 @@
 //! - `storage`: the store of one nest, with everything that its birds share.
 //! - `record`, `reminders`, `cron`, `receipts`, `key_space`: the stored formats.
 //! - `failing`: the work in a row that fails, as operators see it. `retry`: what its kinds share.
-//! - `version`: what one commit writes of a bird.
+//! - `version`: what one commit writes of a bird. `views`: the functions that make its view rows.
 //! - `warnings`: risky patterns in a bird's code. `headroom`: birds that come near their limits.
 //! - `row_end`: stops or erases a row from outside its instance.
 //! - `reads`: reads rows, maps and receipts. `loader`: does so for many birds together.
@@ -53,4 +53,5 @@ pub(crate) mod storage;
 pub(crate) mod trust;
 pub(crate) mod turns;
 pub(crate) mod version;
+pub(crate) mod views;
 mod warnings;

@@ -7,12 +7,14 @@
 //! - `feeds`: the errors of followers and of publishing.
 //! - `jobs`: why a bird couldn't start a job.
 //! - `method`: the error that a method returns to its caller.
+//! - `views`: why a query has failed.
 
 #[cfg(feature = "cron")]
 mod cron;
 mod feeds;
 mod jobs;
 mod method;
+mod views;
 mod wire;
 
 use std::collections::BTreeMap;
@@ -26,6 +28,7 @@ pub use crate::error::cron::CronError;
 pub use crate::error::feeds::{FollowError, PublishError};
 pub use crate::error::jobs::JobError;
 pub use crate::error::method::MethodError;
+pub use crate::error::views::ViewError;
 use crate::store::StoreError;
 
 /// Why a nest didn't start. A failed start leaves no threads or open sockets behind.
@@ -149,6 +152,15 @@ pub enum StartError {
         /// The wire name of the species.
         species: &'static str,
         /// Which capability is missing.
+        why: String,
+    },
+    /// A [view](crate::views) can't be kept as it is defined.
+    #[error("the view {view} can't be kept: {why}")]
+    #[non_exhaustive]
+    BadView {
+        /// The view's name.
+        view: &'static str,
+        /// What to change.
         why: String,
     },
     /// The store can't be opened. The source says why.

@@ -74,6 +74,7 @@
 //! |---|---|
 //! | write an actor | [`#[species]`](macro@species); by hand, [`Bird`] and [`bird!`] |
 //! | keep its state | [`Stored`], [`Builder::store`], [`Migrate`] |
+//! | query across birds | [`views`] |
 //! | have one actor per user, device or room | [`ById`], [`OnDemand`], [`Builder::idle_after`], [`Reminders`] |
 //! | choose where birds run | [`Builder::label`], [`Bird::NEST_LABELS`], [`Builder::zone`] |
 //! | start a nest and connect it to others | [`Builder`], [`Settings`], [`ClusterKey`] |
@@ -90,6 +91,7 @@
 //! - `tls`: links encrypted and authenticated by certificates, `Tls`.
 //! - `sqlite`: a [store] in one file. `sqlite-system` is the same with the system's SQLite library.
 //! - `postgres`: a [store] in PostgreSQL, for nests on several machines.
+//! - `uuid`, `chrono`, `jiff`, `time`: the ids and times of these crates as keys and columns of [views].
 //! - `metrics`: metrics for Prometheus, `Flock::metrics`.
 //! - `http`: health probes, metrics and a live page over HTTP, `Builder::http`.
 //! - `ctl`: the program `flockctl`, for `cargo install`. It adds nothing to the library.
@@ -102,6 +104,7 @@
 //
 // - `api`: what a program calls on `Flock`: build, start, stop, find, leave, rebalance.
 // - `jobs`: the public names for jobs.
+// - `views`: defines, fills and queries views.
 // - `http`: probes, the JSON API and the live page. `inspector`: the state of the whole flock.
 // - `settings`: what can be set from outside a program.
 // - `monitor`: health and metrics.
@@ -160,6 +163,7 @@ pub mod testing;
 mod tests;
 #[cfg(feature = "turmoil")]
 pub mod turmoil;
+pub mod views;
 
 pub use crate::api::builder::Builder;
 pub use crate::api::bulk::{Outcomes, SomeFailed, StartMany};
@@ -229,4 +233,12 @@ pub mod __private {
     };
     pub use flock_proto::MessageId;
     pub use {actix, anyhow, inventory, serde};
+
+    pub mod views {
+        pub use crate::store::views::{Column, ColumnType};
+        pub use crate::views::cell::{AsJson, Cell, Field, FieldOf, Json};
+        pub use crate::views::definition::{Definition, id_of};
+        pub use crate::views::key::shape;
+        pub use crate::views::row::Rows;
+    }
 }

@@ -16,6 +16,7 @@ pages! {
     ExactlyOnce "../../docs/exactly-once.md"
     #[cfg(all(feature = "cron", feature = "testing"))] Jobs "../../docs/jobs.md"
     #[cfg(feature = "http")] Feeds "../../docs/feeds.md"
+    #[cfg(feature = "testing")] Views "../../docs/views.md"
     OnDemand "../../docs/on-demand.md"
     Placement "../../docs/placement.md"
     Reminders "../../docs/reminders.md"

@@ -8,6 +8,7 @@
 // - `rows`: what a store holds.
 // - `changes`: what a write changes beside the row.
 // - `bounded`: reads that are bounded in bytes.
+// - `views`: the part of a store that keeps views.
 // - `capabilities`: what a store may or may not support.
 // - `error`: how an operation fails.
 // - `source`: turns a URL into a store. `credentials`: where a changing login comes from.
@@ -40,6 +41,7 @@ mod sqlite;
 #[cfg(feature = "ctl")]
 #[doc(hidden)]
 pub mod transfer;
+pub mod views;
 
 use std::fmt::Debug;
 use std::pin::Pin;
@@ -197,6 +199,12 @@ pub trait Store: Debug + Send + Sync + 'static {
     /// this call on.
     fn capabilities(&self) -> Capabilities {
         Capabilities::NONE
+    }
+
+    /// Returns the part of the store that keeps [views](crate::views). A store that has one also
+    /// applies [`Changes::views`]. A store that wraps another one passes this call on.
+    fn views(&self) -> Option<&dyn views::ViewStore> {
+        None
     }
 
     /// Returns what an operator should mend although the store works, such as a log that keeps

@@ -2,7 +2,7 @@
 
 // For contributors:
 //
-// - `species`, `hatch`, `versioned`: one macro each.
+// - `species`, `hatch`, `versioned`: one macro each. `views`: the three for views.
 // - `mistakes`: collects errors. `syntax`: reads and rewrites the user's types.
 //
 // A macro sees only tokens. What depends on types is in flock-actix, in `bird/expansion.rs`. The
@@ -15,6 +15,7 @@ mod mistakes;
 mod species;
 mod syntax;
 mod versioned;
+mod views;
 
 use proc_macro::TokenStream;
 
@@ -34,4 +35,22 @@ pub fn hatch(item: TokenStream) -> TokenStream {
 #[proc_macro_attribute]
 pub fn versioned(options: TokenStream, item: TokenStream) -> TokenStream {
     mistakes::or_unchanged(item.into(), |item| versioned::expand(options.into(), item)).into()
+}
+
+/// The output refers to the crate `flock_actix` by that name.
+#[proc_macro_attribute]
+pub fn view(options: TokenStream, item: TokenStream) -> TokenStream {
+    mistakes::or_unchanged(item.into(), |item| views::function::expand(options.into(), item)).into()
+}
+
+/// The output refers to the crate `flock_actix` by that name.
+#[proc_macro_derive(ViewRow, attributes(key))]
+pub fn view_row(item: TokenStream) -> TokenStream {
+    views::row::expand(item.into()).unwrap_or_else(syn::Error::into_compile_error).into()
+}
+
+/// The output refers to the crate `flock_actix` by that name.
+#[proc_macro_derive(ViewKey)]
+pub fn view_key(item: TokenStream) -> TokenStream {
+    views::key::expand(item.into()).unwrap_or_else(syn::Error::into_compile_error).into()
 }

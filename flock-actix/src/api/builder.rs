@@ -6,7 +6,7 @@
 //! - `listen`: the address to listen on, and the key or certificates.
 //! - `seeds`: the addresses through which a nest finds its flock.
 //! - `settings`: settings from outside the program, and where each setting takes effect.
-//! - `store`: the store that keeps durable birds.
+//! - `store`: the store that keeps durable birds. `views`: the views that a nest keeps up.
 
 mod advertise;
 mod hosting;
@@ -16,6 +16,7 @@ pub(crate) mod listen;
 mod seeds;
 mod settings;
 mod store;
+mod views;
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -55,6 +56,8 @@ use crate::store::Store;
 use crate::supervision::bird_supervisor::{Launchers, species, start_supervisors};
 use crate::supervision::watchdog::Watchdog;
 use crate::transport::{Identity, LinkConfig, Links};
+use crate::views::definition::Definition;
+use crate::views::upkeep::OwnViews;
 
 /// How long a nest without seeds waits before it founds a flock. If the nest has just restarted,
 /// its former peers are dialling it once a second, and the wait lets them get through.
@@ -103,6 +106,7 @@ pub struct Builder {
     chosen: Settings,
     species: SpeciesTable,
     launchers: Launchers,
+    views: Vec<fn() -> Definition>,
     /// The idle timeout of each species, keyed by the species' wire name.
     idle_times: Vec<(&'static str, Duration)>,
     hosting: flock_proto::Hosting,
@@ -127,6 +131,7 @@ struct Opened {
     listener: Option<Listener>,
     address: Option<SocketAddr>,
     store: Option<Arc<dyn Store>>,
+    views: OwnViews,
     #[cfg(feature = "http")]
     site: Arc<crate::http::Site>,
 }
@@ -143,6 +148,7 @@ impl Builder {
             },
             species: SpeciesTable::default(),
             launchers: Launchers::default(),
+            views: Vec::new(),
             directory: None,
             duplicate: None,
             idle_times: Vec::new(),
@@ -488,6 +494,7 @@ impl Builder {
         NestName::new(&advertised)?;
         #[cfg(feature = "http")]
         let http = self.prepare_http()?;
+        let views = self.declare_views(store.clone(), &threads.executors, &name).await?;
         if let Some(store) = store.clone() {
             let address = networked.then(|| advertised.clone());
             self.enter_directory(store, &threads.executors, &name, address).await?;
@@ -500,6 +507,7 @@ impl Builder {
             listener,
             address,
             store,
+            views,
             #[cfg(feature = "http")]
             site: http.site.clone(),
         };
@@ -561,6 +569,7 @@ impl Builder {
                 clocks,
                 (&plane, &core),
                 executors,
+                opened.views,
             );
         }
         let (flock, id) = (self.flock, nest.id());

@@ -96,7 +96,7 @@ impl StateType {
 }
 
 /// The version of states of the type `T`.
-pub(super) fn version_of<T: 'static>() -> anyhow::Result<u32> {
+pub(crate) fn version_of<T: 'static>() -> anyhow::Result<u32> {
     if let Some(own) = StateType::find::<T>() {
         return Ok(own.version);
     }

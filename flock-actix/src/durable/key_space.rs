@@ -43,10 +43,15 @@ impl KeySpace {
         str::from_utf8(self.0.strip_prefix(NAMED)?.strip_suffix(&[0])?).ok()
     }
 
+    /// Turns a key of this map into that of the store.
+    pub(crate) fn stored_key(&self, key: &[u8]) -> Bytes {
+        [&self.0[..], key].concat().into()
+    }
+
     /// Turns the changes of this map into those of the store, which leave the other maps alone.
     pub(super) fn confine(&self, own: Changes) -> Changes {
         let cleared_ranges = if own.clears_entries { self.ranges() } else { Vec::new() };
-        let stored = |(key, value): (Bytes, _)| ([&self.0[..], &key].concat().into(), value);
+        let stored = |(key, value): (Bytes, _)| (self.stored_key(&key), value);
         let entries = own.entries.into_iter().map(stored).collect();
         Changes { cleared_ranges, entries, ..Changes::default() }
     }

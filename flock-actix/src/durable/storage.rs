@@ -25,6 +25,7 @@ use crate::durable::reads::Reads;
 use crate::durable::reminders::since_1970;
 use crate::durable::row_end::AnnouncedDeletions;
 use crate::durable::trust::Trust;
+use crate::durable::views::NestViews;
 use crate::durable::warnings::Warnings;
 use crate::runtime::clock::{Clock, SystemClock};
 use crate::runtime::host::Host;
@@ -70,6 +71,7 @@ pub(crate) struct Storage {
     pub(crate) outboxes: Backlog,
     pub(crate) jobs: NestJobs,
     pub(crate) failing: Findings,
+    pub(crate) views: NestViews,
     pub(crate) deletions: AnnouncedDeletions,
     pub(super) warnings: Warnings,
     /// When this nest opened the store, by its own clock.
@@ -117,6 +119,7 @@ impl Storage {
             outboxes: Backlog::default(),
             jobs: NestJobs::default(),
             failing: Findings::default(),
+            views: NestViews::default(),
             deletions: AnnouncedDeletions::default(),
             warnings: Warnings::default(),
             opened: clock.now(),

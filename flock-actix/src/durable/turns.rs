@@ -4,7 +4,7 @@
 //!
 //! - `machine`: the phases of an instance, and the one way to end a turn.
 //! - `participant`: the interface of all that a turn can change, and their list.
-//! - `state`, `maps`, `reminders`, `outbox`, `jobs`, `receipts`, `events`, `row`: the participants.
+//! - `state`, `maps`, `reminders`, `outbox`, `jobs`, `receipts`, `events`, `row`, `views`: the participants.
 //! - `entries`: one map with its types. `firing`: the reminder that is being handled. `at_risk`: the
 //!   handlers that nothing repeats.
 //! - `discards`: which turns have seen changes that were discarded.
@@ -28,6 +28,7 @@ mod row;
 pub(crate) mod state;
 #[cfg(all(test, feature = "testing"))]
 mod tests;
+mod views;
 
 use std::cell::{Cell, Ref, RefCell, RefMut};
 use std::rc::Rc;

@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use crate::durable::receipts::RequestReceipt;
 use crate::durable::record::{Birth, Record};
+use crate::store::views::Kept;
 use crate::store::{Changes, Row, Status};
 
 /// The bird as a turn has left it.
@@ -41,7 +42,7 @@ impl Version {
             Status::Deleted => record.deleted().map_or(Content::MARKER, Content::Record),
         };
         let changes = Changes { clears_entries, ..receipts };
-        Self { number, status, content, changes, weight: 0 }
+        Self { number, status, content, changes, weight: 0 }.keeping(Kept::All)
     }
 
     /// The same row again, or a deletion marker if there is none. Its new stamp supersedes all
@@ -53,7 +54,13 @@ impl Version {
         };
         let changes =
             if row.is_none() { RequestReceipt::Marker.changes() } else { Changes::default() };
-        Self { number: 1, status, content, changes, weight: 0 }
+        Self { number: 1, status, content, changes, weight: 0 }.keeping(Kept::All)
+    }
+
+    /// Says which views the version keeps up. Whoever changes the state or a map must call this.
+    pub(crate) fn keeping(mut self, views: Kept) -> Self {
+        self.changes.views.kept = views;
+        self
     }
 
     /// Puts changes in front of those of this version.

@@ -142,6 +142,9 @@ async fn ready(state: State) -> HttpResponse {
         crate::Problem::WorkFails { species, .. } => {
             format!("work of the species {species} keeps failing; see `flockctl failing`\n")
         }
+        crate::Problem::ViewNeedsAttention { view, .. } => {
+            format!("the view {view} needs attention; see `flockctl status`\n")
+        }
         problem => format!("{problem}\n"),
     });
     probe("ready", health.ready, &lines.collect::<String>())

@@ -134,6 +134,15 @@ pub enum Problem {
         /// Describes the oldest such work that this nest has read, with its last error.
         example: String,
     },
+    /// A [view](crate::views) can't be completed, has wrong rows, or is missing in SQL. The nest that
+    /// fills the view reports this.
+    #[non_exhaustive]
+    ViewNeedsAttention {
+        /// The view's name.
+        view: &'static str,
+        /// What is wrong, and what to do.
+        why: String,
+    },
     /// A worker thread has been blocked for at least a second.
     Blocked {
         /// The bird and the message that block the thread.
@@ -240,6 +249,8 @@ impl Flock {
         problems.extend(
             plane.storage.get().into_iter().flat_map(|it| it.failing.each(fails)).flatten(),
         );
+        let views = plane.storage.get().into_iter().flat_map(|it| it.views.troubles());
+        problems.extend(views.map(|(view, why)| Problem::ViewNeedsAttention { view, why }));
         let troubles = directory.map(|it| lock(&it.upkeep).troubles()).unwrap_or_default();
         problems.extend(troubles.into_iter().map(|why| Problem::StoreNeedsAttention { why }));
         let (excess, budget) = (plane.memory.lasting_excess(), plane.memory.limit);
@@ -364,6 +375,9 @@ impl fmt::Display for Problem {
                 "birds of species {species} with work that keeps failing: {birds}; for example {}",
                 Shown(example)
             ),
+            Self::ViewNeedsAttention { view, why } => {
+                write!(f, "the view {view} needs attention: {}", Shown(why))
+            }
             Self::Blocked { by, time } => {
                 write!(f, "{} has blocked its thread for {} s", Shown(by), time.as_secs())
             }

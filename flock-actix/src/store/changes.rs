@@ -1,10 +1,12 @@
-//! What a write changes beside the bird's row: the entries of its map, and its receipts.
+//! What a write changes beside the bird's row: the entries of its map, its receipts and its view rows.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
+
+use crate::store::views::ViewChanges;
 
 /// What a change weighs apart from its bytes. So a batch of 4 MiB has at most 16,384 changes.
 const WEIGHT_OF_EACH: usize = 256;
@@ -29,6 +31,8 @@ pub struct Changes {
     pub entries: BTreeMap<Bytes, Option<Bytes>>,
     /// The receipts to add or replace.
     pub receipts: BTreeMap<Bytes, Receipt>,
+    /// What the write does to views. A store without [`views`](super::Store::views) ignores this.
+    pub views: ViewChanges,
 }
 
 /// A note that a bird has handled a keyed call, or messages from an outbox.
@@ -48,6 +52,7 @@ impl Changes {
             && self.cleared_ranges.is_empty()
             && self.entries.is_empty()
             && self.receipts.is_empty()
+            && self.views.rows.is_empty()
     }
 
     pub(crate) fn clearing() -> Self {
@@ -68,6 +73,7 @@ impl Changes {
         }
         self.entries.extend(later.entries);
         self.receipts.extend(later.receipts);
+        self.views.absorb(later.views);
     }
 
     /// An estimate of the work for the store, in bytes.
@@ -79,6 +85,6 @@ impl Changes {
         let erases =
             (self.clears_entries && self.entries.is_empty()) || !self.cleared_ranges.is_empty();
         let each = entries.chain(receipts).map(|bytes| bytes + WEIGHT_OF_EACH);
-        each.chain(erases.then_some(WEIGHT_OF_ERASING)).sum()
+        each.chain(erases.then_some(WEIGHT_OF_ERASING)).sum::<usize>() + self.views.weight()
     }
 }

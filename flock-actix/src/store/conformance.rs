@@ -17,11 +17,13 @@
 // - `commits`: which writes are accepted, also among rivals.
 // - `changes`: the entries and receipts beside a row.
 // - `queries`: due birds, lists, nests and expiry.
+// - `views`: their rows, gaps and fills.
 
 mod changes;
 mod commits;
 mod queries;
 mod trial;
+mod views;
 
 use std::fmt;
 use std::pin::Pin;
@@ -73,6 +75,14 @@ const CHECKS: &[(&str, Check)] = checks![
     queries::nests_are_announced_and_withdrawn,
     queries::only_old_markers_and_nests_expire,
     queries::flocks_do_not_see_each_other,
+    views::view_rows_commit_with_their_bird,
+    views::view_rows_are_read_by_range,
+    views::a_write_that_does_not_keep_a_view_leaves_a_gap,
+    views::a_scan_leaves_gaps_for_the_birds_that_it_cannot_fill,
+    views::a_claim_survives_only_writes_that_keep_the_view,
+    views::a_map_is_filled_in_parts_while_it_changes,
+    views::gaps_come_in_pages,
+    views::views_are_listed_shown_and_removed,
 ];
 
 /// Runs all checks, on a tokio runtime with timers.
@@ -81,7 +91,8 @@ const CHECKS: &[(&str, Check)] = checks![
 /// or its URL, as each nest would have one. The checks use flocks with random names, and leave
 /// about 10 MB in them, so use a database for tests.
 ///
-/// Of the optional [capabilities](Store::capabilities), those are checked that the store declares.
+/// Of the optional [capabilities](Store::capabilities), those are checked that the store declares, and
+/// its [views](Store::views) if it has them.
 /// No check can tell whether a commit survives a power failure, whether it stays visible when one
 /// server of a distributed database crashes, or what a query costs.
 ///

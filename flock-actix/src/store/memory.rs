@@ -1,5 +1,7 @@
 //! A store in memory, which a test can make slow or unreliable.
 
+mod views;
+
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::{Arc, Mutex};
@@ -34,6 +36,7 @@ struct Tables {
     birds: BTreeMap<BirdName, (Row, Instant)>,
     entries: BTreeMap<BirdName, BTreeMap<Bytes, Bytes>>,
     receipts: BTreeMap<(BirdName, Bytes), (Receipt, Instant)>,
+    views: views::Views,
     nests: BTreeMap<u64, (NestRow, Instant)>,
     /// The time that `TestFlock::advance` has added for birds and receipts. Nests age in real time.
     skipped: Duration,
@@ -129,6 +132,7 @@ impl Tables {
         if is_accepted {
             self.birds.insert(row.name.clone(), (row.clone(), self.now()));
             self.apply(&row.name, changes);
+            self.views.on_written(row, &changes.views);
         }
         is_accepted
     }
@@ -156,6 +160,10 @@ impl Tables {
 impl Store for MemoryStore {
     fn capabilities(&self) -> Capabilities {
         Capabilities::NAMED_MAPS
+    }
+
+    fn views(&self) -> Option<&dyn super::views::ViewStore> {
+        Some(self)
     }
 
     fn open(&self) -> StoreFuture<'_, ()> {

@@ -13,6 +13,7 @@
 //! - `queries`: calls the function of each operation, which is in one of the `.sql` files.
 //! - `bounded`: the reads that are bounded in bytes. `locks`: whose lock has failed a commit.
 //! - `changes`: the arguments for the entries and receipts of a commit.
+//! - `views`: the tables and queries of views.
 //! - `transfer`: one long transaction that reads or fills all tables. Nests don't use it.
 //! - `failure`: says what an error of PostgreSQL means.
 
@@ -37,8 +38,10 @@ mod tls_settings;
 #[cfg(feature = "ctl")]
 pub(super) mod transfer;
 mod url;
+mod views;
 
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, Once};
 use std::time::Duration;
 
@@ -64,13 +67,20 @@ pub(super) struct PostgresStore {
     pool: Pool,
     warnings: Once,
     functions: Mutex<Functions>,
+    /// Whether this nest has found the tables for views. If not, their trigger notes its commits.
+    has_views: AtomicBool,
 }
 
 impl PostgresStore {
     /// Doesn't connect.
     pub(super) fn new(url: &str, credentials: Credentials) -> Result<Self, StoreError> {
         let pool = Pool::new(Dialer::new(url, credentials)?)?;
-        Ok(Self { pool, warnings: Once::new(), functions: Mutex::default() })
+        Ok(Self {
+            pool,
+            warnings: Once::new(),
+            functions: Mutex::default(),
+            has_views: AtomicBool::new(false),
+        })
     }
 
     fn functions(&self) -> Functions {
@@ -104,12 +114,20 @@ impl Store for PostgresStore {
         }
     }
 
+    fn views(&self) -> Option<&dyn super::views::ViewStore> {
+        Some(self)
+    }
+
     fn open(&self) -> StoreFuture<'_, ()> {
-        Box::pin(async {
+        Box::pin(async move {
             self.connect().await?;
             let dialer = &self.pool.supply.dialer;
-            let open =
-                |db: connection::Db| async move { schema::open(&db, dialer.settings()).await };
+            let open = |db: connection::Db| async move {
+                let opened = schema::open(&db, dialer.settings()).await?;
+                let has_views = views::catalog::has_tables(&db).await.unwrap_or(false);
+                self.has_views.store(has_views, Ordering::Relaxed);
+                Ok(opened)
+            };
             // As a read, so that a failure is never an unknown outcome: opening can be repeated.
             let (place, functions) = self.pool.run(Lane::Read, open).await?;
             dialer.opened.get_or_init(|| place);
@@ -141,7 +159,9 @@ impl Store for PostgresStore {
         let is_huge = writes.iter().any(|write| write.weight() > Write::HUGE);
         let lane = if is_huge { Lane::HugeWrite } else { Lane::Write };
         self.pool.run_longer(lane, sql::time_for(writes), move |db| async move {
-            queries::commit((&db, self.functions()), flock, writes).await
+            let has_views = self.has_views.load(Ordering::Relaxed);
+            let result = queries::commit((&db, self.functions(), has_views), flock, writes).await;
+            result.inspect_err(|failure| self.forget_views_after(failure))
         })
     }
 

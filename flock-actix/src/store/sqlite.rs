@@ -4,6 +4,7 @@
 //! - `worker`: a thread that runs jobs on one connection.
 //! - `database`: opens a connection, and runs transactions. `schema`: finds and creates the tables.
 //! - `queries`: the SQL of each operation. `changes`: the SQL for entries and receipts.
+//! - `views`: the tables and queries of views.
 //! - `transfer`: one long transaction that reads or fills the whole file.
 //! - `failure`: says what an error of SQLite means.
 
@@ -15,6 +16,7 @@ mod queries;
 mod schema;
 #[cfg(feature = "ctl")]
 pub(super) mod transfer;
+mod views;
 mod worker;
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -39,7 +41,8 @@ const LONG_LOG_BYTES: u64 = 128 << 20;
 /// A [`Store`] with two connections, so that a read never waits for the sync of a commit.
 #[derive(Debug)]
 pub(super) struct SqliteStore {
-    // The reader is dropped first. The last connection to close moves the log into the file.
+    // The readers are dropped first. The last connection to close moves the log into the file.
+    queriers: views::Queriers,
     reader: Worker,
     writer: Worker,
     location: Location,
@@ -59,6 +62,7 @@ impl SqliteStore {
 
     fn start(location: Location) -> Result<Self, StoreError> {
         Ok(Self {
+            queriers: views::Queriers::new(),
             reader: Worker::spawn(location.clone(), Role::Reader)?,
             writer: Worker::spawn(location.clone(), Role::Writer)?,
             location,
@@ -80,6 +84,10 @@ fn run<'a, T: Send + 'static>(
 impl Store for SqliteStore {
     fn capabilities(&self) -> Capabilities {
         Capabilities::NAMED_MAPS
+    }
+
+    fn views(&self) -> Option<&dyn super::views::ViewStore> {
+        Some(self)
     }
 
     fn open(&self) -> StoreFuture<'_, ()> {
@@ -107,7 +115,9 @@ impl Store for SqliteStore {
 
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
         let (longer, flock, writes) = (sql::time_for(writes), flock.to_owned(), writes.to_vec());
-        Box::pin(self.writer.run_longer(longer, move |db| queries::commit(db, &flock, &writes)))
+        Box::pin(self.writer.run_longer(longer, move |db| {
+            views::commit::with_views(db, &flock, &writes, || queries::commit(db, &flock, &writes))
+        }))
     }
 
     fn entries<'a>(

@@ -181,7 +181,8 @@ impl StoredBird {
         let gate =
             Gate::new(self.storage.clone(), self.entry.name.clone(), species.name.into(), base);
         let args = record.args.clone();
-        let turns = Turns::new(gate, Committed { record, entries, has_row });
+        let views = self.storage.views.of(species.name);
+        let turns = Turns::new(gate, Committed { record, entries, has_row, views });
         let loaded = Loaded { turns, args, has_row, epoch, era };
         if self.is_created_by(&loaded) {
             loaded.turns.change(|parts, turn| parts.state.write(turn));

@@ -15,6 +15,7 @@ use crate::runtime::clock::{Clock, SystemClock};
 use crate::runtime::threads::Executors;
 use crate::sleepers;
 use crate::store::{NestRow, Store, StoreError, StoreSource};
+use crate::views::upkeep::OwnViews;
 use crate::{Builder, StartError};
 
 /// How long a starting nest tries to reach a store that is away. A database that starts together
@@ -111,7 +112,7 @@ pub(super) async fn open(store: Arc<dyn Store>) -> Result<(), StartError> {
 }
 
 /// Repeats an operation while the store is away, for up to [`OPEN_WITHIN`].
-async fn with_patience<F>(operation: impl Fn() -> F) -> Result<(), StartError>
+pub(super) async fn with_patience<F>(operation: impl Fn() -> F) -> Result<(), StartError>
 where
     F: Future<Output = Result<(), StoreError>>,
 {
@@ -136,12 +137,16 @@ pub(super) fn start(
     clocks: (Clock, SystemClock),
     (plane, core): (&Arc<DataPlane>, &Arc<Core>),
     threads: &Executors,
+    views: OwnViews,
 ) {
     let nest = plane.nest.clone();
     let storage = Storage::new(flock, (store, directory), clocks, move |event| nest.event(event));
     // A single worker commits for itself, which saves each call two changes of thread. Among several
     // workers, one that is blocked must not hold up the commits of the others.
     storage.start(threads.at((threads.workers() == 1).then_some(0)), threads.at(None));
+    if let Some(upkeep) = views.start(plane.clone(), storage.clone()) {
+        threads.at(None).spawn(core.clone().until_closed(upkeep));
+    }
     sleepers::start(plane, core, &storage, threads.at(None));
     let _ = plane.storage.set(storage);
 }

@@ -1,5 +1,6 @@
 //! The entries of one map with their types, and what the open turn has done to them.
 
+use std::any::Any;
 use std::borrow::Borrow;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,12 +40,18 @@ struct UndoLog<K, V> {
     cleared: Option<BTreeMap<K, V>>,
 }
 
+/// Takes the encoded key of an entry, and its key and value unless it was removed.
+pub(crate) type Visit<'a> =
+    dyn FnMut(&[u8], Option<(&dyn Any, &dyn Any)>) -> Result<(), String> + 'a;
+
 /// A map without its types.
 pub(crate) trait AnyEntries {
     /// Encodes what the open turn has changed, as if the bird had no other map.
     fn changes(&self, gate: &Gate) -> Result<Changes, Unsealed>;
     /// Follows a successful call of `changes`.
     fn keep(&self);
+    /// Visits the entries that the open turn has written. Follows a successful call of `changes`.
+    fn visit_written(&self, visit: &mut Visit<'_>) -> Result<(), String>;
     fn restore(&self) -> Result<(), String>;
 }
 
@@ -134,8 +141,8 @@ impl<K: Ord + Clone, V> UndoLog<K, V> {
 
 impl<K, V> AnyEntries for RefCell<Entries<K, V>>
 where
-    K: Ord + Serialize + DeserializeOwned,
-    V: Serialize + DeserializeOwned,
+    K: Ord + Serialize + DeserializeOwned + 'static,
+    V: Serialize + DeserializeOwned + 'static,
 {
     fn changes(&self, gate: &Gate) -> Result<Changes, Unsealed> {
         // Mutably, so that `keep` can't fail.
@@ -149,6 +156,12 @@ where
             changes.entries.insert(encode_key(key).map_err(unstorable)?, Some(value));
         }
         Ok(changes)
+    }
+
+    fn visit_written(&self, visit: &mut Visit<'_>) -> Result<(), String> {
+        let map = RefCell::borrow(self);
+        let mut written = map.changed.iter().filter_map(|key| map.all.get_key_value(key));
+        written.try_for_each(|(key, value)| visit(&encode_key(key)?, Some((key, value))))
     }
 
     fn keep(&self) {

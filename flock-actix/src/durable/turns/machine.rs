@@ -185,7 +185,8 @@ impl Machine {
     fn try_to_seal(&mut self, gate: &Gate, is_method: bool) -> Outcome {
         let turn = Turn { is_method, ..self.turn(gate) };
         let prepared = self.parts.each().try_for_each(|part| part.prepare(turn));
-        match prepared {
+        let Participants { views, state, maps, .. } = &mut self.parts;
+        match prepared.and_then(|()| views.prepare_from(turn, state, maps)) {
             Ok(()) => self.seal(gate),
             Err(Unsealed::Guarded) if self.is_guarded() => Outcome::Guarded { is_new: false },
             Err(Unsealed::Guarded) => {
@@ -298,7 +299,9 @@ impl Machine {
     fn newest_version(&mut self, changes: Changes) -> Version {
         let mut record = self.record.clone();
         self.parts.each().for_each(|part| part.record(&mut record));
-        Version::new(self.version, self.parts.row.status, record).after(changes)
+        Version::new(self.version, self.parts.row.status, record)
+            .after(changes)
+            .keeping(self.parts.views.kept())
     }
 
     pub(super) fn blame_call(&mut self) -> Option<String> {

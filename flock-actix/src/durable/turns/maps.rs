@@ -10,7 +10,7 @@ use crate::durable::gate::Gate;
 use crate::durable::headroom::Limit;
 use crate::durable::key_space::KeySpace;
 use crate::durable::record::{Record, WITH_NAMED_MAPS};
-use crate::durable::turns::entries::{AnyEntries, unstorable};
+use crate::durable::turns::entries::{AnyEntries, Visit, unstorable};
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
 use crate::store::{Capabilities, Changes};
 
@@ -91,6 +91,24 @@ impl Maps {
     pub(crate) fn write(&mut self, MapId(place): MapId) {
         self.is_changed = true;
         self.open.get_mut(place).into_iter().for_each(|map| map.is_changed = true);
+    }
+
+    /// Visits the changes to one map that the open turn has prepared. Returns whether it removes all
+    /// other entries of that map.
+    pub(super) fn visit_prepared(
+        &self,
+        space: &KeySpace,
+        visit: &mut Visit<'_>,
+    ) -> Result<bool, String> {
+        let map = self.open.iter().find(|it| it.space == *space);
+        let map =
+            map.ok_or_else(|| format!("the bird doesn't have {space}; check `map` in `#[view]`"))?;
+        let clears_all = self.is_changed && !self.has_map;
+        let Some(changes) = &map.prepared else { return Ok(clears_all) };
+        let mut removed = changes.entries.iter().filter(|(_, value)| value.is_none());
+        removed.try_for_each(|(key, _)| visit(key, None))?;
+        map.entries.visit_written(visit)?;
+        Ok(clears_all || changes.clears_entries)
     }
 
     /// Whether the bird has a named map in the store once the open turn is sealed.

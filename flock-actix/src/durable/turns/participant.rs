@@ -1,10 +1,13 @@
 //! The interface of all that takes part in a turn. To add a participant, implement the trait in a
 //! file of its own, and add a line to the list at the end of this one.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use crate::durable::gate::Gate;
 use crate::durable::record::Record;
+use crate::durable::views::SpeciesViews;
 use crate::store::Changes;
 
 /// One part of a bird. It keeps the changes of the open turn apart from what is sealed.
@@ -44,6 +47,7 @@ pub(crate) struct Committed {
     pub(crate) entries: Vec<(Bytes, Bytes)>,
     /// Whether the bird exists in the store.
     pub(crate) has_row: bool,
+    pub(crate) views: Option<Arc<SpeciesViews>>,
 }
 
 /// What a participant knows about the open turn.
@@ -99,4 +103,5 @@ participants! {
     receipts: super::receipts::Receipts,
     events: super::events::Events,
     row: super::row::RowPart,
+    views: super::views::Views,
 }

@@ -1,7 +1,8 @@
 //! The bird's state as a participant of turns. A turn that writes encodes all of it, and undoing
 //! decodes the last sealed bytes.
 
-use std::cell::RefCell;
+use std::any::Any;
+use std::cell::{Ref, RefCell};
 use std::rc::Rc;
 
 use bytes::Bytes;
@@ -42,6 +43,8 @@ pub(crate) struct Typed<T> {
 trait Value {
     fn encode(&self, gate: &Gate) -> Result<State, Unsealed>;
     fn can_restore(&self) -> bool;
+    /// Follows a successful call of `encode`.
+    fn any(&self) -> Ref<'_, dyn Any>;
     /// `None` while a future holds a guard.
     fn weigh(&self) -> Option<usize>;
     fn restore(&self, bytes: &[u8]) -> Result<(), String>;
@@ -55,6 +58,12 @@ impl StatePart {
 
     pub(crate) fn attach<T: Serialize + DeserializeOwned + 'static>(&mut self, value: Typed<T>) {
         self.value = Some(Box::new(value));
+    }
+
+    /// The value and its version, if the open turn has prepared them.
+    pub(super) fn prepared(&self) -> Result<Option<(Ref<'_, dyn Any>, u32)>, &'static str> {
+        let value = self.value.as_ref().ok_or("it takes a state, but the bird has none")?;
+        Ok(self.prepared.as_ref().map(|it| (value.any(), it.version)))
     }
 
     /// The length of the sealed bytes.
@@ -130,7 +139,7 @@ impl Participant for StatePart {
     }
 }
 
-impl<T: Serialize + DeserializeOwned> Value for Typed<T> {
+impl<T: Serialize + DeserializeOwned + 'static> Value for Typed<T> {
     fn encode(&self, gate: &Gate) -> Result<State, Unsealed> {
         let (state, limit) = (self.value.try_borrow().or(Err(Unsealed::Guarded))?, self.max_bytes);
         Err(Unsealed::Unstorable(match codec::keep(Format::Extended, &*state) {
@@ -147,6 +156,10 @@ impl<T: Serialize + DeserializeOwned> Value for Typed<T> {
                 format!("the bird's state can't be stored, and the change is undone: {why}")
             }
         }))
+    }
+
+    fn any(&self) -> Ref<'_, dyn Any> {
+        self.value.borrow()
     }
 
     fn can_restore(&self) -> bool {

@@ -75,6 +75,11 @@ impl Trial {
         &*self.stores[1]
     }
 
+    /// A handle on which no check uses views.
+    pub(super) fn bystander(&self) -> &dyn Store {
+        &*self.stores[2]
+    }
+
     /// Runs `act` for all handles at once. Each gets its number, and a trial whose writer it is.
     pub(super) async fn race<T: Send + 'static, F>(
         &self,

@@ -41,7 +41,7 @@ const MISSING_PERMISSIONS: &str = "
         WHERE NOT has_table_privilege(id, privilege) GROUP BY id
         UNION ALL
         SELECT 'EXECUTE ON FUNCTION ' || string_agg(proname::text, ', ' ORDER BY proname) FROM pg_proc
-        WHERE starts_with(proname::text, 'flock_') AND pg_function_is_visible(oid)
+        WHERE starts_with(proname::text, 'flock_') AND NOT prosecdef AND pg_function_is_visible(oid)
           AND NOT has_function_privilege(oid, 'EXECUTE')
         UNION ALL
         SELECT 'CREATE ON SCHEMA ' || quote_ident(current_schema)

@@ -69,16 +69,20 @@ impl Failure {
         self.without_effect()
     }
 
-    /// A write was sent. Only the server's `ERROR` proves that it was rolled back: a session can
+    /// Only the server's `ERROR` proves that a statement was rolled back: a session can
     /// end after its commit, and a pooler reports a lost server with an error of class 08.
-    pub(super) fn in_write(self) -> StoreError {
-        let is_rolled_back = self.server_error().is_some_and(|error| {
+    pub(super) fn is_rolled_back(&self) -> bool {
+        self.server_error().is_some_and(|error| {
             error.parsed_severity() == Some(Severity::Error)
                 && !error.code().code().starts_with("08")
                 && error.code() != &SqlState::T_R_STATEMENT_COMPLETION_UNKNOWN
-        });
+        })
+    }
+
+    /// A write was sent.
+    pub(super) fn in_write(self) -> StoreError {
         let has_culprits = matches!(&self, Self::Store(error) if error.culprits().is_some());
-        if is_rolled_back || has_culprits {
+        if self.is_rolled_back() || has_culprits {
             return self.without_effect();
         }
         StoreError::new(StoreErrorKind::OutcomeUnknown, self.text())

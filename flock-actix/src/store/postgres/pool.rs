@@ -16,6 +16,7 @@ use crate::store::postgres::connection::{Db, Dialer};
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::supply::Supply;
 use crate::store::sql::OPERATION_LIMIT;
+use crate::store::views::sql::QUERIES_AT_ONCE;
 use crate::store::{StoreError, StoreFuture};
 
 /// How many reads, and how many ordinary writes, run at a time, each on a connection.
@@ -28,13 +29,17 @@ pub(super) enum Lane {
     Write,
     /// Commits with a huge write, one at a time.
     HugeWrite,
+    /// Queries of views.
+    Query,
+    /// Fills of views, and changes to their list.
+    Upkeep,
 }
 
 #[derive(Debug)]
 pub(super) struct Pool {
     pub(super) supply: Arc<Supply>,
     /// Indexed by [`Lane`].
-    turns: [Semaphore; 3],
+    turns: [Semaphore; 5],
     /// Dropping this ends the thread, and with it all connections.
     _keep_running: oneshot::Sender<()>,
 }
@@ -46,7 +51,7 @@ impl Pool {
         })?;
         Ok(Self {
             supply: Supply::new(dialer, runtime),
-            turns: [LANE_WIDTH, LANE_WIDTH, 1].map(Semaphore::new),
+            turns: [LANE_WIDTH, LANE_WIDTH, 1, QUERIES_AT_ONCE, 1].map(Semaphore::new),
             _keep_running: keep_running,
         })
     }
@@ -88,7 +93,8 @@ impl Pool {
     where
         F: Future<Output = Result<T, Failure>>,
     {
-        let deadline = Instant::now() + OPERATION_LIMIT;
+        // A query may wait behind others that take long.
+        let deadline = Instant::now() + if lane == Lane::Query { silence } else { OPERATION_LIMIT };
         let ready = async { (self.turns[lane as usize].acquire().await, self.supply.take().await) };
         let Ok((_turn, connection)) = timeout_at(deadline, ready).await else {
             return Err(Failure::TimedOut.without_effect());
@@ -108,14 +114,17 @@ impl Pool {
             }
         };
         let db = connection.client();
+        let is_for_views = matches!(lane, Lane::Query | Lane::Upkeep);
+        let is_usable =
+            is_for_views && (failure.is_rolled_back() || matches!(failure, Failure::Store(_)));
         let error = match timeout_at(deadline, access::explain(&db, &failure)).await {
             Ok(Some(error)) => error,
-            _ if lane == Lane::Read => failure.without_effect(),
+            _ if lane == Lane::Read || is_for_views => failure.without_effect(),
             _ => failure.in_write(),
         };
-        match error.culprits() {
-            Some(_) => self.supply.give_back(connection),
-            None => self.supply.on_failure(),
+        match is_usable || error.culprits().is_some() {
+            true => self.supply.give_back(connection),
+            false => self.supply.on_failure(),
         }
         Err(error)
     }

@@ -9,6 +9,7 @@ use tokio_postgres::types::{ToSql, Type};
 use crate::store::postgres::changes::Columns;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::schema::Functions;
+use crate::store::postgres::views::arguments::Commit;
 use crate::store::postgres::{access, locks};
 use crate::store::sql::{
     EXPIRED_AT_ONCE, age, damaged, integer, page_start, parse_name, parse_status, status_text,
@@ -27,12 +28,12 @@ const LOAD: &str = "
         OR row_security_active('flock_entries') OR row_security_active('flock_receipts')";
 
 pub(super) async fn commit(
-    (db, functions): (&Client, Functions),
+    (db, functions, has_views): (&Client, Functions, bool),
     flock: &str,
     writes: &[Write],
 ) -> Result<Vec<bool>, Failure> {
     let prefix = if functions == Functions::ForBatches { "flock_try" } else { "flock" };
-    match write(db, prefix, flock, writes).await {
+    match write(db, (prefix, has_views), flock, writes).await {
         Err(failure) if failure.is_lock_timeout() => {
             let text = format!("{}. End the transaction that holds the lock", failure.text());
             match locks::locked_birds(db, flock, writes).await {
@@ -47,7 +48,7 @@ pub(super) async fn commit(
 /// `prefix` begins the names of the functions.
 async fn write(
     db: &Client,
-    prefix: &str,
+    (prefix, has_views): (&str, bool),
     flock: &str,
     writes: &[Write],
 ) -> Result<Vec<bool>, Failure> {
@@ -66,10 +67,12 @@ async fn write(
         (&column(&sorted, |(_, it)| &it.row.record[..]), Type::BYTEA_ARRAY),
     ];
     let changes = Columns::of(sorted.iter().map(|(_, write)| *write));
+    let views = has_views.then(|| Commit::of(sorted.iter().map(|(_, write)| *write)));
     let mut values: Vec<_> =
         values.iter().cloned().chain(changes.iter().flat_map(Columns::values)).collect();
+    let first = if has_views { Commit::FLOCK } else { "$1" };
     // One row, so that the answer fits into the socket's buffer even if the nest freezes.
-    let mut sql = format!("ARRAY(SELECT {prefix}_commit($1, $2, $3, $4, $5, $6, $7, $8, $9))");
+    let mut sql = format!("ARRAY(SELECT {prefix}_commit({first}, $2, $3, $4, $5, $6, $7, $8, $9))");
     if let Some(ranges) = changes.as_ref().and_then(Columns::ranges) {
         values.extend(ranges);
         sql = format!("{prefix}_clear($1, {sql}, $23, $24, $25, $26)");
@@ -78,8 +81,11 @@ async fn write(
         let columns = "$10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20, $21, $22";
         sql = format!("{prefix}_change($1, {sql}, {columns})");
     }
-    let places: Vec<i64> =
-        db.query_typed_one(&format!("SELECT {sql}"), &values).await?.try_get(0)?;
+    let sql = match &views {
+        Some(views) => views.query(&sql, &mut values),
+        None => format!("SELECT {sql}"),
+    };
+    let places: Vec<i64> = db.query_typed_one(&sql, &values).await?.try_get(0)?;
     let mut accepted = vec![false; writes.len()];
     for place in places {
         let write = usize::try_from(place).ok().and_then(|it| sorted.get(it.checked_sub(1)?));

@@ -50,7 +50,7 @@ const ONLY_THE_FIRST: &str = "
 
 /// Without this, later tables would go to the first schema that the user searches. Version 0.1.2 has
 /// put them there, so the other schemas stay.
-const BESIDE_THE_FIRST: &str = "
+pub(super) const BESIDE_THE_FIRST: &str = "
     SELECT set_config('search_path', relnamespace::regnamespace::text || ',' || current_setting('search_path'), true)
     FROM pg_class WHERE oid = 'flock_format'::regclass;";
 
@@ -130,7 +130,11 @@ async fn extend(db: &Client) -> Result<Functions, Failure> {
 }
 
 /// Runs the SQL of one format, unless its tables exist. Returns whether it has created them.
-async fn create<F>(db: &Client, sql: [&str; 2], exists: impl Fn() -> F) -> Result<bool, Failure>
+pub(super) async fn create<F>(
+    db: &Client,
+    sql: [&str; 2],
+    exists: impl Fn() -> F,
+) -> Result<bool, Failure>
 where
     F: Future<Output = Result<bool, Failure>>,
 {

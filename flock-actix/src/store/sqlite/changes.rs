@@ -119,6 +119,6 @@ pub(super) fn expire(db: &Connection, flock: &str, now: i64) -> Result<usize, Fa
     Ok(db.execute(sql, (flock, now, EXPIRED_AT_ONCE))?)
 }
 
-fn bytes(row: &rusqlite::Row<'_>, column: usize) -> rusqlite::Result<Bytes> {
+pub(super) fn bytes(row: &rusqlite::Row<'_>, column: usize) -> rusqlite::Result<Bytes> {
     row.get::<_, Vec<u8>>(column).map(Bytes::from)
 }

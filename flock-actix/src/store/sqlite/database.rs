@@ -16,6 +16,9 @@ const OLDEST_SQLITE: i32 = 3_037_000;
 /// How long to wait for SQLite's own lock, which a program such as `sqlite3` may hold.
 const BUSY_LIMIT: Duration = Duration::from_secs(2);
 
+/// More than the statements that one connection uses.
+const STATEMENTS: usize = 48;
+
 /// The cache has room for the largest batch. The log shrinks again after a long read has made it
 /// grow. Without `secure_delete`, erased values would stay in the free parts of the file.
 const WRITER_SETTINGS: &str = "
@@ -108,6 +111,7 @@ fn connect(location: &Location, role: Role) -> Result<Connection, Failure> {
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let db = Connection::open_with_flags(location.path(), flags)?;
     db.busy_timeout(BUSY_LIMIT)?;
+    db.set_prepared_statement_cache_capacity(STATEMENTS);
     // Before anything is written, so that a file that is refused stays as it is.
     let content = schema::inspect(&db)?;
     if location.must_exist && content != Content::Store {

@@ -1,0 +1,25 @@
+//! The macros for views.
+//!
+//! - `function`: `#[view]`. `row`: `#[derive(ViewRow)]`. `key`: `#[derive(ViewKey)]`.
+
+pub(crate) mod function;
+pub(crate) mod key;
+pub(crate) mod row;
+
+use proc_macro2::{Delimiter, TokenStream, TokenTree};
+use quote::ToTokens;
+
+/// Code as a text that depends on neither its layout nor the compiler. The id of a view is a hash of
+/// such texts, so a change here makes all views fill again.
+fn spelled(code: &impl ToTokens) -> String {
+    fn spell(tokens: TokenStream) -> String {
+        let word = |token| match token {
+            TokenTree::Group(it) if it.delimiter() == Delimiter::None => spell(it.stream()),
+            // rustfmt adds a last comma when it breaks a line.
+            TokenTree::Group(it) => format!("({})", spell(it.stream()).trim_end_matches(", ")),
+            other => format!("{other} "),
+        };
+        tokens.into_iter().map(word).collect()
+    }
+    spell(code.to_token_stream())
+}

@@ -1,0 +1,167 @@
+//! `#[view]`, which implements `View` for the rows that a function returns.
+
+use proc_macro2::{Span, TokenStream};
+use quote::{quote, quote_spanned};
+use syn::parse::{Parse, ParseStream, Parser};
+use syn::{
+    Error, FnArg, GenericArgument, ItemFn, LitInt, LitStr, PathArguments, PathSegment, Result,
+    ReturnType, Signature, Token, Type, TypeParamBound,
+};
+
+use crate::mistakes::{refuse, set_once};
+use crate::syntax::{at, last_segment};
+use crate::views::spelled;
+
+const MAX_NAME_BYTES: usize = 40;
+
+const USAGE: &str = "write `#[view(\"name\", of = Species)]` on a function outside any `impl`";
+const SIGNATURE: &str = "a view is `fn(id: Id, state: &State) -> Rows`, or `fn(id: Id, key: &K, value: &V) -> Rows` for a map";
+const ROWS: &str = "return a row, an `Option` or a `Vec` of rows, or `impl Iterator<Item = Row>`";
+
+struct Options {
+    name: LitStr,
+    species: Type,
+    map: Option<LitStr>,
+    version: u64,
+}
+
+pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStream> {
+    let function: ItemFn = syn::parse2(item).map_err(|_| Error::new(Span::call_site(), USAGE))?;
+    let Options { name, species, map, version } = syn::parse2(options)?;
+    let ItemFn { sig: signature @ Signature { ident, inputs, .. }, block, .. } = &function;
+    let private = quote!(::flock_actix::__private::views);
+    let (id, stored) = parameters(signature)?;
+    let (row, is_single) = row_of(signature)?;
+
+    let (borrow, id) = referent(id).map_or((None, id), |id| (Some(quote!(&)), id));
+    let id = match last_segment(id).is_some_and(|it| it.ident == "BirdName") {
+        true => quote_spanned!(at(id)=> #borrow name.clone()),
+        false => quote_spanned!(at(id)=> #borrow #private::id_of::<#species>(name)?),
+    };
+    let span = at(ident);
+    let code = spelled(&quote!(#map (#inputs) #block));
+    let code = quote!(const { #private::shape(#code, &[#version]) });
+    let (constructor, options, call) = match (&stored[..], map) {
+        ([state], None) => (
+            quote!(of_state::<#species, #state, Self>),
+            code,
+            quote_spanned!(span=> #ident(#id, value)),
+        ),
+        ([_], Some(map)) => return refuse(map, SIGNATURE),
+        (_, map) => {
+            let map = map.map_or(quote!(None), |it| quote!(Some(#it)));
+            let constructor = quote!(of_entries::<#species, #(#stored,)* Self>);
+            (
+                constructor,
+                quote!(#code, ::core::option::Option::#map),
+                quote_spanned!(span=> #ident(#id, _key, value)),
+            )
+        }
+    };
+    let rows = if is_single { quote!([#call]) } else { call };
+    Ok(quote_spanned! {span=>
+        #function
+        impl ::flock_actix::views::View for #row {
+            const NAME: &'static str = #name;
+
+            fn definition() -> #private::Definition {
+                #private::Definition::#constructor(#options, |name, _key, value| {
+                    ::core::result::Result::Ok(#private::Rows::of(#rows))
+                })
+            }
+        }
+    })
+}
+
+/// Returns the type of the id, and those of the state or of the key and the value.
+fn parameters(signature: &Signature) -> Result<(&Type, Vec<TokenStream>)> {
+    let types = signature.inputs.iter().map(|input| match input {
+        FnArg::Typed(it) => Ok(&*it.ty),
+        FnArg::Receiver(_) => refuse(input, USAGE),
+    });
+    match &types.collect::<Result<Vec<_>>>()?[..] {
+        [id, stored @ ..] if matches!(stored.len(), 1 | 2) && signature.asyncness.is_none() => {
+            let stored = stored
+                .iter()
+                .map(|it| referent(it).map(owned).map_or_else(|| refuse(it, SIGNATURE), Ok));
+            Ok((id, stored.collect::<Result<_>>()?))
+        }
+        _ => refuse(signature, SIGNATURE),
+    }
+}
+
+fn referent(ty: &Type) -> Option<&Type> {
+    match ty {
+        Type::Reference(it) if it.mutability.is_none() => Some(&it.elem),
+        Type::Group(it) => referent(&it.elem),
+        _ => None,
+    }
+}
+
+/// Clippy asks for `&str` and `&[T]`, where the bird stores a `String` or a `Vec`.
+fn owned(ty: &Type) -> TokenStream {
+    match ty {
+        Type::Slice(syn::TypeSlice { elem, .. }) => quote!(::std::vec::Vec<#elem>),
+        _ if last_segment(ty).is_some_and(|it| it.ident == "str") => quote!(::std::string::String),
+        _ => quote!(#ty),
+    }
+}
+
+/// Returns the row's type, and whether the function returns exactly one.
+fn row_of(signature: &Signature) -> Result<(&Type, bool)> {
+    let ReturnType::Type(_, output) = &signature.output else { return refuse(signature, ROWS) };
+    let row = match (&**output, last_segment(output)) {
+        (_, Some(last)) if last.arguments.is_none() => return Ok((output, true)),
+        (_, Some(last)) if last.ident == "Option" || last.ident == "Vec" => argument(last),
+        (Type::ImplTrait(it), _) => it.bounds.iter().find_map(|bound| match bound {
+            TypeParamBound::Trait(it) => argument(it.path.segments.last()?),
+            _ => None,
+        }),
+        _ => None,
+    };
+    row.map_or_else(|| refuse(output, ROWS), |row| Ok((row, false)))
+}
+
+fn argument(segment: &PathSegment) -> Option<&Type> {
+    let PathArguments::AngleBracketed(list) = &segment.arguments else { return None };
+    match list.args.first()? {
+        GenericArgument::Type(ty) | GenericArgument::AssocType(syn::AssocType { ty, .. }) => {
+            Some(ty)
+        }
+        _ => None,
+    }
+}
+
+impl Parse for Options {
+    fn parse(input: ParseStream<'_>) -> Result<Self> {
+        let usage = || Error::new(Span::call_site(), USAGE);
+        let name: LitStr = input.parse().map_err(|_| usage())?;
+        input.parse::<Token![,]>().map_err(|_| usage())?;
+        let (mut species, mut map, mut version) = (None, None, None);
+        let read = syn::meta::parser(|option| {
+            let word = option.path.require_ident()?;
+            match word.to_string().as_str() {
+                "of" => set_once(&mut species, option.value()?.parse()?, word),
+                "map" => set_once(&mut map, option.value()?.parse()?, word),
+                "version" => {
+                    set_once(&mut version, option.value()?.parse::<LitInt>()?.base10_parse()?, word)
+                }
+                _ => refuse(
+                    word,
+                    "unknown option; use `of = Species`, `map = \"…\"` or `version = 2`",
+                ),
+            }
+        });
+        read.parse2(input.parse()?)?;
+        let (text, is_plain) = (name.value(), |c| matches!(c, 'a'..='z' | '0'..='9' | '_'));
+        if !(1..=MAX_NAME_BYTES).contains(&text.len()) || !text.chars().all(is_plain) {
+            return refuse(
+                name,
+                format!(
+                    "SQL uses this name; write 1 to {MAX_NAME_BYTES} small letters, digits and `_`"
+                ),
+            );
+        }
+        Ok(Self { name, species: species.ok_or_else(usage)?, map, version: version.unwrap_or(1) })
+    }
+}

@@ -1,0 +1,61 @@
+//! The views that a nest keeps up.
+
+use std::sync::Arc;
+
+use flock_proto::NestName;
+
+use crate::api::builder::store::with_patience;
+use crate::runtime::threads::Executors;
+use crate::store::Store;
+use crate::views::definition::{OwnView, View};
+use crate::views::upkeep::OwnViews;
+use crate::{Builder, StartError};
+
+const MAX_VIEWS_OF_SPECIES: usize = 32;
+
+impl Builder {
+    /// Keeps a [view](crate::views) up with each commit of this nest, and fills it from the stored birds
+    /// if it is new. Call this on every nest that runs the view's species.
+    pub fn view<V: View>(mut self) -> Self {
+        self.views.push(V::definition);
+        self
+    }
+
+    /// Checks the views, and declares them in the opened store.
+    pub(super) async fn declare_views(
+        &mut self,
+        store: Option<Arc<dyn Store>>,
+        executors: &Executors,
+        nest: &NestName,
+    ) -> Result<OwnViews, StartError> {
+        let own = OwnViews::new(self.check_views()?, nest);
+        if let Some(first) = self.views.first() {
+            let store = store.ok_or_else(|| StartError::NoStore(first().species))?;
+            let (views, flock) = (own.clone(), self.flock.clone());
+            let declared = async move { with_patience(|| views.declare(&*store, &flock)).await };
+            executors.at(None).spawn(declared).await.unwrap_or(Err(StartError::Closed))?;
+        }
+        Ok(own)
+    }
+
+    fn check_views(&self) -> Result<Vec<OwnView>, StartError> {
+        let mut all = Vec::<OwnView>::new();
+        for definition in self.views.iter().map(|define| define()) {
+            let (view, species) = (definition.name, definition.species);
+            let bad = |why| StartError::BadView { view, why };
+            let new = definition.in_flock(&self.flock).map_err(bad)?;
+            let earlier = || all.iter().map(|it| &it.kept.declaration);
+            match earlier().find(|it| it.name == view) {
+                Some(same) if *same == new.kept.declaration => {}
+                Some(_) => return Err(bad("another view has its name; rename one".into())),
+                None if earlier().filter(|it| it.species == species).count()
+                    == MAX_VIEWS_OF_SPECIES =>
+                {
+                    return Err(bad(format!("a species has at most {MAX_VIEWS_OF_SPECIES} views")));
+                }
+                None => all.push(new),
+            }
+        }
+        Ok(all)
+    }
+}

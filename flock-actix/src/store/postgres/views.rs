@@ -1,0 +1,275 @@
+//! Views in PostgreSQL. The functions are in `schema-views.sql`.
+//!
+//! - `catalog`: creates the tables and the database views, and reads the list of views.
+//! - `arguments`: view rows as the arguments of a function.
+
+pub(super) mod arguments;
+pub(super) mod catalog;
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use flock_proto::BirdName;
+use tokio_postgres::Client;
+use tokio_postgres::types::Type;
+
+use crate::store::StoreFuture;
+use crate::store::postgres::PostgresStore;
+use crate::store::postgres::connection::Db;
+use crate::store::postgres::failure::Failure;
+use crate::store::postgres::pool::Lane;
+use crate::store::postgres::queries::{Values, column, select};
+use crate::store::postgres::views::arguments::{Arguments, Put};
+use crate::store::sql::{integer, parse_name};
+use crate::store::views::sql::REMOVED_AT_ONCE;
+use crate::store::views::{
+    Basis, BirdFill, Declaration, EntriesFill, Found, FoundRow, Gap, LEASE, ListedView, Progress,
+    QUERY_LIMIT, Read, ScanStep, Take, ViewId, ViewStore,
+};
+
+impl PostgresStore {
+    /// Returns the default if no nest has created the tables.
+    fn on_views<'a, T: Default + Send, F>(
+        &'a self,
+        lane: Lane,
+        query: impl Fn(Db) -> F + Copy + Send + Sync + 'a,
+    ) -> StoreFuture<'a, T>
+    where
+        F: Future<Output = Result<T, Failure>> + Send,
+    {
+        let longer = if lane == Lane::Query { QUERY_LIMIT } else { Duration::ZERO };
+        self.pool.run_longer(lane, longer, move |db| async move {
+            if !self.has_views.load(Ordering::Relaxed) && !catalog::has_tables(&db).await? {
+                return Ok(T::default());
+            }
+            self.has_views.store(true, Ordering::Relaxed);
+            query(db).await.inspect_err(|failure| self.forget_views_after(failure))
+        })
+    }
+
+    /// A failover can lose the tables, and a permission can be revoked. Commits go on without them.
+    pub(super) fn forget_views_after(&self, failure: &Failure) {
+        if failure.code().is_some_and(|it| it.code().starts_with("42")) {
+            self.has_views.store(false, Ordering::Relaxed);
+        }
+    }
+}
+
+impl ViewStore for PostgresStore {
+    fn declare<'a>(
+        &'a self,
+        flock: &'a str,
+        view: &'a Declaration,
+        nest: i64,
+    ) -> StoreFuture<'a, ()> {
+        self.pool.run(Lane::Upkeep, move |db| async move {
+            if !self.has_views.load(Ordering::Relaxed) {
+                catalog::create_tables(&db).await?;
+                self.has_views.store(true, Ordering::Relaxed);
+            }
+            let values: &Values<'_> = &[
+                (&flock, Type::TEXT),
+                (&view.id.0, Type::INT8),
+                (&view.name, Type::TEXT),
+                (&view.species, Type::TEXT),
+                (&nest, Type::INT8),
+                (&LEASE.as_secs_f64(), Type::FLOAT8),
+            ];
+            db.execute_typed("SELECT flock_view_declare($1, $2, $3, $4, $5, $6)", values).await?;
+            Ok(())
+        })
+    }
+
+    fn list<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, Vec<ListedView>> {
+        self.on_views(Lane::Upkeep, move |db| async move { catalog::list(&db, flock).await })
+    }
+
+    fn show<'a>(&'a self, flock: &'a str, view: &'a Declaration) -> StoreFuture<'a, ()> {
+        self.pool.run(Lane::Upkeep, move |db| async move { catalog::show(&db, flock, view).await })
+    }
+
+    fn remove<'a>(
+        &'a self,
+        flock: &'a str,
+        view: ViewId,
+        only_if_begun: bool,
+    ) -> StoreFuture<'a, bool> {
+        let remains = self.on_views(Lane::Upkeep, move |db| async move {
+            let values: &Values<'_> =
+                &[(&flock, Type::TEXT), (&view.0, Type::INT8), (&REMOVED_AT_ONCE, Type::INT8)];
+            if !only_if_begun {
+                db.execute_typed("SELECT flock_view_retire($1, $2)", &values[..2]).await?;
+            }
+            let sql = "SELECT NOT flock_view_remove($1, $2, $3)";
+            Ok(db.query_typed_one(sql, values).await?.try_get::<_, bool>(0)?)
+        });
+        Box::pin(async { Ok(!remains.await?) })
+    }
+
+    fn progress<'a>(&'a self, flock: &'a str, view: ViewId) -> StoreFuture<'a, Option<Progress>> {
+        self.on_views(
+            Lane::Query,
+            move |db| async move { catalog::progress(&db, flock, view).await },
+        )
+    }
+
+    fn read<'a>(&'a self, flock: &'a str, wanted: &'a Read) -> StoreFuture<'a, Option<Found>> {
+        self.on_views(Lane::Query, move |db| async move { read(&db, flock, wanted).await })
+    }
+
+    fn gaps<'a>(
+        &'a self,
+        _: &'a str,
+        view: ViewId,
+        after: &'a str,
+        limit: usize,
+    ) -> StoreFuture<'a, Vec<Gap>> {
+        self.on_views(Lane::Upkeep, move |db| async move {
+            let values: &Values<'_> =
+                &[(&view.0, Type::INT8), (&after, Type::TEXT), (&integer(limit), Type::INT8)];
+            select(&db, "SELECT * FROM flock_view_list_gaps($1, $2, $3)", values, |row| {
+                Ok(Gap { name: parse_name(row.try_get(0)?)?, has_error: row.try_get(1)? })
+            })
+            .await
+        })
+    }
+
+    fn fill<'a>(
+        &'a self,
+        flock: &'a str,
+        view: ViewId,
+        birds: &'a [BirdFill],
+        scan: Option<&'a ScanStep>,
+    ) -> StoreFuture<'a, Vec<bool>> {
+        self.pool
+            .run(Lane::Upkeep, move |db| async move { fill(&db, flock, view, birds, scan).await })
+    }
+
+    fn claim<'a>(
+        &'a self,
+        flock: &'a str,
+        view: ViewId,
+        name: &'a BirdName,
+        claim: i64,
+    ) -> StoreFuture<'a, bool> {
+        self.on_views(Lane::Upkeep, move |db| async move {
+            let values: &Values<'_> = &[
+                (&flock, Type::TEXT),
+                (&view.0, Type::INT8),
+                (&name.as_str(), Type::TEXT),
+                (&claim, Type::INT8),
+            ];
+            Ok(db
+                .query_typed_one("SELECT flock_view_claim($1, $2, $3, $4)", values)
+                .await?
+                .try_get(0)?)
+        })
+    }
+
+    fn fill_entries<'a>(
+        &'a self,
+        flock: &'a str,
+        view: ViewId,
+        part: &'a EntriesFill,
+    ) -> StoreFuture<'a, bool> {
+        self.on_views(
+            Lane::Upkeep,
+            move |db| async move { fill_entries(&db, flock, view, part).await },
+        )
+    }
+}
+
+async fn read(db: &Client, flock: &str, read: &Read) -> Result<Option<Found>, Failure> {
+    let most = match read.take {
+        Take::First(most) | Take::Last(most) => Some(integer(most)),
+        Take::Count => None,
+    };
+    let values: &Values<'_> = &[
+        (&flock, Type::TEXT),
+        (&read.view.0, Type::INT8),
+        (&&read.positions.start[..], Type::BYTEA),
+        (&&read.positions.end[..], Type::BYTEA),
+        (&most, Type::INT8),
+        (&matches!(read.take, Take::Last(_)), Type::BOOL),
+    ];
+    let row =
+        db.query_typed_one("SELECT * FROM flock_view_read($1, $2, $3, $4, $5, $6)", values).await?;
+    let number = |at| row.try_get(at).map(|it: Option<i64>| it.map(i64::cast_unsigned));
+    let bytes = |at| row.try_get(at).map(Option::<Vec<Vec<u8>>>::unwrap_or_default);
+    let names = row.try_get::<_, Option<Vec<&str>>>(2)?.unwrap_or_default();
+    let rows = names.into_iter().zip(bytes(3)?).zip(bytes(4)?).map(|((name, position), value)| {
+        Ok(FoundRow { name: parse_name(name)?, position: position.into(), value: value.into() })
+    });
+    let (rows, count) = (rows.collect::<Result<_, Failure>>()?, number(1)?.unwrap_or(0));
+    Ok(number(0)?.map(|missing| Found { rows, count, missing }))
+}
+
+async fn fill(
+    db: &Client,
+    flock: &str,
+    view: ViewId,
+    birds: &[BirdFill],
+    scan: Option<&ScanStep>,
+) -> Result<Vec<bool>, Failure> {
+    let mut put = Put::default();
+    for (place, bird) in (1..).zip(birds) {
+        bird.rows.iter().for_each(|rows| put.whole((place, view, bird.name.as_str()), rows));
+    }
+    let basis = |bird: &BirdFill| match bird.basis {
+        Basis::Stamp(stamp) => (Some(stamp), None),
+        Basis::Claim(claim) => (None, Some(claim)),
+        Basis::None => (None, None),
+    };
+    let (stamps, claims): (Vec<_>, Vec<_>) = birds.iter().map(basis).unzip();
+    let values: &Values<'_> = &[
+        (&flock, Type::TEXT),
+        (&view.0, Type::INT8),
+        (&column(birds, |it| it.name.as_str()), Type::TEXT_ARRAY),
+        (&stamps, Type::INT8_ARRAY),
+        (&claims, Type::INT8_ARRAY),
+        (&column(birds, |it| it.rows.as_ref().err()), Type::TEXT_ARRAY),
+        (&scan.map(|it| it.filler), Type::INT8),
+        (&scan.map(|it| &it.from), Type::TEXT),
+        (&scan.and_then(|it| it.to.as_ref()), Type::TEXT),
+        (&scan.map(|it| integer(it.left)), Type::INT8),
+    ];
+    let call = "flock_view_fill($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)";
+    let accepted = put_after(db, call, values.to_vec(), &put).await?.unwrap_or_default();
+    Ok((1..).take(birds.len()).map(|place| accepted.contains(&place)).collect())
+}
+
+async fn fill_entries(
+    db: &Client,
+    flock: &str,
+    view: ViewId,
+    part: &EntriesFill,
+) -> Result<bool, Failure> {
+    let mut put = Put::default();
+    for (place, entry) in (1..).zip(&part.entries) {
+        put.source((place, view, part.name.as_str()), &entry.key, &entry.rows);
+    }
+    let values: &Values<'_> = &[
+        (&flock, Type::TEXT),
+        (&view.0, Type::INT8),
+        (&part.name.as_str(), Type::TEXT),
+        (&part.claim, Type::INT8),
+        (&part.next_claim, Type::INT8),
+        (&&part.after[..], Type::BYTEA),
+        (&&part.last[..], Type::BYTEA),
+        (&column(&part.entries, |it| &it.key[..]), Type::BYTEA_ARRAY),
+        (&column(&part.entries, |it| &it.value[..]), Type::BYTEA_ARRAY),
+    ];
+    let call = "flock_view_fill_entries($1, $2, $3, $4, $5, $6, $7, $8, $9)";
+    Ok(put_after(db, call, values.to_vec(), &put).await?.is_some())
+}
+
+/// Writes the rows whose positions `call` returns, and returns these. The second value is the view.
+async fn put_after<'v>(
+    db: &Client,
+    call: &str,
+    mut values: Arguments<'v>,
+    put: &'v Put<'_>,
+) -> Result<Option<Vec<i64>>, Failure> {
+    let sql = format!("SELECT {}", put.call("ARRAY[$2]", call, &mut values));
+    Ok(db.query_typed_one(&sql, &values).await?.try_get(0)?)
+}

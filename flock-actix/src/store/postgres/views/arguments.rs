@@ -1,0 +1,155 @@
+//! The arguments of the functions that write view rows, as columns.
+
+use tokio_postgres::types::{ToSql, Type};
+
+use crate::store::views::{Kept, Sources, StoredRow, ViewId};
+use crate::store::{Status, Write};
+
+pub(in crate::store::postgres) type Arguments<'a> = Vec<(&'a (dyn ToSql + Sync), Type)>;
+
+/// The position of a write, counted from 1, with a view and the bird's name.
+pub(super) type Owner<'a> = (i64, ViewId, &'a str);
+
+type Owners<'a> = (Vec<i64>, Vec<i64>, Vec<&'a str>);
+
+/// The arguments of `flock_view_put`.
+#[derive(Default)]
+pub(super) struct Put<'a> {
+    parts: Owners<'a>,
+    part_sources: Vec<Option<&'a [u8]>>,
+    part_kept: Vec<i32>,
+    rows: Owners<'a>,
+    sources: Vec<&'a [u8]>,
+    numbers: Vec<i32>,
+    places: Vec<&'a [u8]>,
+    values: Vec<&'a [u8]>,
+    columns: Vec<&'a str>,
+}
+
+/// The arguments of `flock_view_commit`, and of the `flock_view_put` after it.
+#[derive(Default)]
+pub(in crate::store::postgres) struct Commit<'a> {
+    kinds: Vec<i64>,
+    kind_species: Vec<&'a str>,
+    kept: (Vec<i64>, Vec<i64>),
+    put: Put<'a>,
+}
+
+impl<'a> Put<'a> {
+    pub(super) fn whole(&mut self, owner: Owner<'a>, sources: &'a Sources) {
+        self.part(owner, None, sources.get(&[][..]).map_or(0, Vec::len));
+        sources.iter().for_each(|(source, rows)| self.rows(owner, source, rows));
+    }
+
+    pub(super) fn source(&mut self, owner: Owner<'a>, source: &'a [u8], rows: &'a [StoredRow]) {
+        self.part(owner, Some(source), rows.len());
+        self.rows(owner, source, rows);
+    }
+
+    fn part(&mut self, (write, view, name): Owner<'a>, source: Option<&'a [u8]>, kept: usize) {
+        self.parts.extend([(write, view.0, name)]);
+        self.part_sources.push(source);
+        self.part_kept.push(kept.try_into().unwrap_or(i32::MAX));
+    }
+
+    fn rows(&mut self, (write, view, name): Owner<'a>, source: &'a [u8], rows: &'a [StoredRow]) {
+        for (number, row) in (0..).zip(rows) {
+            self.rows.extend([(write, view.0, name)]);
+            self.sources.push(source);
+            self.numbers.push(number);
+            self.places.push(&row.position);
+            self.values.push(&row.value);
+            self.columns.push(&row.columns);
+        }
+    }
+
+    /// Returns the call, with these expressions as its first arguments. Adds the others to `all`.
+    pub(super) fn call<'v>(
+        &'v self,
+        views: &str,
+        accepted: &str,
+        all: &mut Arguments<'v>,
+    ) -> String {
+        let own: Arguments<'v> = vec![
+            (&self.parts.0, Type::INT8_ARRAY),
+            (&self.parts.1, Type::INT8_ARRAY),
+            (&self.parts.2, Type::TEXT_ARRAY),
+            (&self.part_sources, Type::BYTEA_ARRAY),
+            (&self.part_kept, Type::INT4_ARRAY),
+            (&self.rows.0, Type::INT8_ARRAY),
+            (&self.rows.1, Type::INT8_ARRAY),
+            (&self.rows.2, Type::TEXT_ARRAY),
+            (&self.sources, Type::BYTEA_ARRAY),
+            (&self.numbers, Type::INT4_ARRAY),
+            (&self.places, Type::BYTEA_ARRAY),
+            (&self.values, Type::BYTEA_ARRAY),
+            (&self.columns, Type::TEXT_ARRAY),
+        ];
+        format!("flock_view_put({views}, {accepted}{})", append(all, own))
+    }
+}
+
+impl<'a> Commit<'a> {
+    /// Evaluates to the flock's name, and turns the trigger off for the statement.
+    pub(in crate::store::postgres) const FLOCK: &'static str =
+        "set_config('flock.keeps_views', $1, true)";
+
+    pub(in crate::store::postgres) fn of(writes: impl Iterator<Item = &'a Write>) -> Self {
+        let (mut all, mut kinds) = (Self::default(), Vec::new());
+        for (place, Write { row, changes, .. }) in (1..).zip(writes) {
+            if row.status == Status::Deleted {
+                all.kinds.push(-1);
+                continue;
+            }
+            let kind = (row.species.as_str(), &changes.views.kept);
+            if *kind.1 != Kept::All && !kinds.contains(&kind) {
+                kinds.push(kind);
+            }
+            all.kinds.push((1..).zip(&kinds).find(|(_, it)| **it == kind).map_or(0, |(at, _)| at));
+            for (view, rows) in &changes.views.rows {
+                let owner = (place, *view, row.name.as_str());
+                match rows.is_whole {
+                    true => all.put.whole(owner, &rows.sources),
+                    false => {
+                        rows.sources.iter().for_each(|(it, rows)| all.put.source(owner, it, rows))
+                    }
+                }
+            }
+        }
+        for (kind, (species, kept)) in (1..).zip(kinds) {
+            all.kind_species.push(species);
+            if let Kept::Only(views) = kept {
+                all.kept.extend(views.iter().map(|view| (kind, view.0)));
+            }
+        }
+        all
+    }
+
+    /// Returns the query that evaluates `accepted`, changes the views, and has `accepted` as its first
+    /// column. `all` begins with the flock and the names.
+    pub(in crate::store::postgres) fn query<'v>(
+        &'v self,
+        accepted: &str,
+        all: &mut Arguments<'v>,
+    ) -> String {
+        let own: Arguments<'v> = vec![
+            (&self.kinds, Type::INT8_ARRAY),
+            (&self.kind_species, Type::TEXT_ARRAY),
+            (&self.kept.0, Type::INT8_ARRAY),
+            (&self.kept.1, Type::INT8_ARRAY),
+        ];
+        let views = format!("flock_view_commit($1, accepted, $2{})", append(all, own));
+        let columns = match self.put.part_kept.is_empty() {
+            true => format!("accepted, {views}"),
+            false => self.put.call(&views, "accepted", all),
+        };
+        format!("SELECT {columns} FROM (SELECT {accepted} AS accepted OFFSET 0) AS batch")
+    }
+}
+
+/// Returns the placeholders of the new arguments, each after a comma.
+fn append<'v>(all: &mut Arguments<'v>, new: Arguments<'v>) -> String {
+    let first = all.len() + 1;
+    all.extend(new);
+    (first..=all.len()).map(|number| format!(", ${number}")).collect()
+}

@@ -1,0 +1,136 @@
+//! Creates the tables for views and the database views, and reads the list of views.
+
+use tokio_postgres::Client;
+use tokio_postgres::error::SqlState;
+use tokio_postgres::types::Type;
+
+use crate::store::StoreError;
+use crate::store::postgres::failure::Failure;
+use crate::store::postgres::queries::{Values, column, select};
+use crate::store::postgres::schema::{BESIDE_THE_FIRST, create};
+use crate::store::sql::{age, parse_name};
+use crate::store::views::sql::{Dialect, FORMAT, unknown_format};
+use crate::store::views::{ColumnType, Declaration, ListedView, Progress, ViewId};
+
+/// Whether the tables exist, and what the user lacks to work with them.
+const ACCESS: &str = "
+    SELECT to_regclass('flock_view_format') IS NOT NULL, string_agg(lack, '; ' ORDER BY lack) FROM (
+        SELECT string_agg(privilege, ', ') || ' ON ' || name
+        FROM unnest('{flock_views,flock_view_format,flock_view_rows,flock_view_gaps,flock_view_missing}'::text[]) AS name,
+            unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) AS privilege
+        WHERE (name <> 'flock_view_missing' OR privilege = 'SELECT')
+            AND (NOT has_table_privilege(to_regclass(name), privilege) OR row_security_active(to_regclass(name)))
+        GROUP BY name
+        UNION ALL
+        SELECT 'EXECUTE ON FUNCTION ' || string_agg(proname::text, ', ') FROM pg_proc
+        WHERE proname LIKE 'flock_view_%' AND proname <> 'flock_view_notice' AND pg_function_is_visible(oid)
+            AND NOT has_function_privilege(oid, 'EXECUTE')
+    ) AS lacks (lack)";
+
+const DIALECT: Dialect = Dialect {
+    column: |kind, key| {
+        let text = format!("(r.columns ->> '{key}')");
+        match kind {
+            ColumnType::Bool => format!("{text}::boolean"),
+            ColumnType::Integer => format!("{text}::bigint"),
+            ColumnType::Numeric => format!("{text}::numeric"),
+            ColumnType::Float => format!("{text}::float8"),
+            ColumnType::Text => text,
+            ColumnType::Uuid => format!("{text}::uuid"),
+            ColumnType::Time => format!("flock_view_time({text}::bigint)"),
+            ColumnType::Date => format!("date 'epoch' + {text}::integer"),
+            ColumnType::Json => format!("nullif(r.columns -> '{key}', 'null')"),
+        }
+    },
+    check: |complaint| format!("AND flock_view_check({complaint})"),
+};
+
+/// Fails with [`Failure::Store`] if the tables exist, but this user or this build can't use them.
+pub(in crate::store::postgres) async fn has_tables(db: &Client) -> Result<bool, Failure> {
+    let row = db.query_typed_one(ACCESS, &[]).await?;
+    if !row.try_get(0)? {
+        return Ok(false);
+    }
+    if let Some(lacks) = row.try_get::<_, Option<&str>>(1)? {
+        let text = format!("the user can't use views. Grant, without row-level security: {lacks}");
+        return Err(StoreError::misconfigured(text).into());
+    }
+    let format = db.query_typed_one("SELECT max(version) FROM flock_view_format", &[]).await?;
+    if format.try_get::<_, Option<i32>>(0)? == Some(FORMAT) {
+        Ok(true)
+    } else {
+        Err(unknown_format().into())
+    }
+}
+
+pub(in crate::store::postgres) async fn create_tables(db: &Client) -> Result<(), Failure> {
+    match create(db, [BESIDE_THE_FIRST, include_str!("../schema-views.sql")], || has_tables(db)).await {
+        Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
+            Err(StoreError::misconfigured(format!(
+                "{}. The first nest with a view needs CREATE on the schema, and TRIGGER on flock_birds",
+                error.text()
+            ))
+            .into())
+        }
+        created => created.map(drop),
+    }
+}
+
+pub(super) async fn list(db: &Client, flock: &str) -> Result<Vec<ListedView>, Failure> {
+    let sql = "
+        SELECT id, name, species, scanned_to, filler, abs(extract(epoch FROM now() - declared_at) * 1e6)::bigint,
+            is_shown, is_active
+        FROM flock_views WHERE flock = $1 ORDER BY number";
+    select(db, sql, &[(&flock, Type::TEXT)], |row| {
+        Ok(ListedView {
+            id: ViewId(row.try_get(0)?),
+            name: row.try_get(1)?,
+            species: row.try_get(2)?,
+            scanned_to: row.try_get(3)?,
+            filler: row.try_get(4)?,
+            age: age(row.try_get(5)?),
+            is_shown: row.try_get(6)?,
+            is_active: row.try_get(7)?,
+        })
+    })
+    .await
+}
+
+pub(super) async fn progress(
+    db: &Client,
+    flock: &str,
+    view: ViewId,
+) -> Result<Option<Progress>, Failure> {
+    let sql = "
+        SELECT missing, failing, bird, (SELECT error FROM flock_view_gaps WHERE view_id = $2 AND name = bird)
+        FROM flock_view_missing,
+            (SELECT count(*), min(name) FROM flock_view_gaps WHERE view_id = $2 AND error IS NOT NULL) AS f (failing, bird)
+        WHERE flock = $1 AND id = $2";
+    let read = |row: &tokio_postgres::Row| {
+        let number = |at| row.try_get(at).map(i64::cast_unsigned);
+        let bird = row.try_get::<_, Option<&str>>(2)?.map(parse_name).transpose()?;
+        Ok(Progress {
+            missing: number(0)?,
+            failing: number(1)?,
+            first_failure: bird.zip(row.try_get(3)?),
+        })
+    };
+    Ok(select(db, sql, &[(&flock, Type::TEXT), (&view.0, Type::INT8)], read).await?.pop())
+}
+
+pub(super) async fn show(db: &Client, flock: &str, view: &Declaration) -> Result<(), Failure> {
+    let sql = "
+        WITH shown AS (UPDATE flock_views SET is_shown = id = $2 AND is_active WHERE flock = $1 AND name = $3)
+        SELECT flock_view_show(name, mark, query) FROM unnest($4, $5, $6) AS u (name, mark, query)";
+    let views = DIALECT.views(flock, view)?;
+    let values: &Values<'_> = &[
+        (&flock, Type::TEXT),
+        (&view.id.0, Type::INT8),
+        (&view.name, Type::TEXT),
+        (&column(&views, |it| &it.name), Type::TEXT_ARRAY),
+        (&column(&views, |it| &it.mark), Type::TEXT_ARRAY),
+        (&column(&views, |it| &it.query), Type::TEXT_ARRAY),
+    ];
+    db.execute_typed(sql, values).await?;
+    Ok(())
+}

@@ -1,0 +1,152 @@
+//! Views in SQLite.
+//!
+//! - `catalog`: creates the tables and the database views, and keeps the list of views.
+//! - `rows`: reads and writes rows and gaps. `commit`: what a commit of birds does to them.
+
+pub(super) mod catalog;
+pub(super) mod commit;
+mod rows;
+
+use std::sync::{Arc, Mutex};
+
+use flock_proto::BirdName;
+use rusqlite::Connection;
+use tokio::sync::Semaphore;
+
+use crate::runtime::lock;
+use crate::store::sqlite::database::Role;
+use crate::store::sqlite::failure::Failure;
+use crate::store::sqlite::worker::Worker;
+use crate::store::sqlite::{SqliteStore, run};
+use crate::store::views::sql::QUERIES_AT_ONCE;
+use crate::store::views::{
+    BirdFill, Declaration, EntriesFill, Found, Gap, ListedView, Progress, QUERY_LIMIT, Read,
+    ScanStep, ViewId, ViewStore,
+};
+use crate::store::{StoreError, StoreFuture};
+
+/// The connections for queries. Each is opened when all others are busy.
+#[derive(Debug)]
+pub(super) struct Queriers {
+    turns: Arc<Semaphore>,
+    /// A query holds a clone of its worker's token until it has ended, even if nobody waits for it.
+    workers: Mutex<Vec<(Arc<Worker>, Arc<()>)>>,
+}
+
+impl Queriers {
+    pub(super) fn new() -> Self {
+        Self { turns: Arc::new(Semaphore::new(QUERIES_AT_ONCE)), workers: Mutex::default() }
+    }
+}
+
+impl SqliteStore {
+    fn idle_querier(&self) -> Result<(Arc<Worker>, Arc<()>), StoreError> {
+        let mut workers = lock(&self.queriers.workers);
+        if let Some(idle) = workers.iter().find(|(_, token)| Arc::strong_count(token) == 1) {
+            return Ok(idle.clone());
+        }
+        let new = (Arc::new(Worker::spawn(self.location.clone(), Role::Reader)?), Arc::new(()));
+        workers.push(new.clone());
+        Ok(new)
+    }
+
+    fn query<T: Default + Send + 'static>(
+        &self,
+        flock: &str,
+        query: impl FnOnce(&Connection, &str) -> Result<T, Failure> + Send + 'static,
+    ) -> StoreFuture<'_, T> {
+        let flock = flock.to_owned();
+        Box::pin(async move {
+            let turn = self.queriers.turns.clone().acquire_owned().await;
+            let (worker, token) = self.idle_querier()?;
+            let busy = (token, turn);
+            let query = move |db: &Connection| {
+                let _busy = busy;
+                if catalog::has_tables(db)? { query(db, &flock) } else { Ok(T::default()) }
+            };
+            worker.run_longer(QUERY_LIMIT, query).await
+        })
+    }
+}
+
+impl ViewStore for SqliteStore {
+    fn declare<'a>(
+        &'a self,
+        flock: &'a str,
+        view: &'a Declaration,
+        nest: i64,
+    ) -> StoreFuture<'a, ()> {
+        let view = view.clone();
+        run(&self.writer, flock, move |db, flock| catalog::declare(db, flock, &view, nest))
+    }
+
+    fn list<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, Vec<ListedView>> {
+        run(&self.reader, flock, catalog::list)
+    }
+
+    fn show<'a>(&'a self, flock: &'a str, view: &'a Declaration) -> StoreFuture<'a, ()> {
+        let view = view.clone();
+        run(&self.writer, flock, move |db, flock| catalog::show(db, flock, &view))
+    }
+
+    fn remove<'a>(
+        &'a self,
+        flock: &'a str,
+        view: ViewId,
+        only_if_begun: bool,
+    ) -> StoreFuture<'a, bool> {
+        run(&self.writer, flock, move |db, flock| catalog::remove(db, flock, view, only_if_begun))
+    }
+
+    fn progress<'a>(&'a self, flock: &'a str, view: ViewId) -> StoreFuture<'a, Option<Progress>> {
+        self.query(flock, move |db, flock| catalog::progress(db, flock, view))
+    }
+
+    fn read<'a>(&'a self, flock: &'a str, read: &'a Read) -> StoreFuture<'a, Option<Found>> {
+        let read = read.clone();
+        self.query(flock, move |db, flock| rows::read(db, flock, &read))
+    }
+
+    fn gaps<'a>(
+        &'a self,
+        flock: &'a str,
+        view: ViewId,
+        after: &'a str,
+        limit: usize,
+    ) -> StoreFuture<'a, Vec<Gap>> {
+        let after = after.to_owned();
+        run(&self.reader, flock, move |db, _| rows::gaps(db, view, &after, limit))
+    }
+
+    fn fill<'a>(
+        &'a self,
+        flock: &'a str,
+        view: ViewId,
+        birds: &'a [BirdFill],
+        scan: Option<&'a ScanStep>,
+    ) -> StoreFuture<'a, Vec<bool>> {
+        let (birds, scan) = (birds.to_vec(), scan.cloned());
+        run(&self.writer, flock, move |db, flock| rows::fill(db, flock, view, &birds, scan))
+    }
+
+    fn claim<'a>(
+        &'a self,
+        flock: &'a str,
+        view: ViewId,
+        name: &'a BirdName,
+        claim: i64,
+    ) -> StoreFuture<'a, bool> {
+        let name = name.clone();
+        run(&self.writer, flock, move |db, flock| rows::claim(db, flock, view, &name, claim))
+    }
+
+    fn fill_entries<'a>(
+        &'a self,
+        flock: &'a str,
+        view: ViewId,
+        part: &'a EntriesFill,
+    ) -> StoreFuture<'a, bool> {
+        let part = part.clone();
+        run(&self.writer, flock, move |db, flock| rows::fill_entries(db, flock, view, &part))
+    }
+}

@@ -1,0 +1,55 @@
+//! What a commit of birds does to views.
+
+use rusqlite::Connection;
+use rusqlite::config::DbConfig;
+
+use crate::store::sqlite::failure::Failure;
+use crate::store::sqlite::views::catalog;
+use crate::store::sqlite::views::rows::Writer;
+use crate::store::views::Sources;
+use crate::store::views::sql::FORMAT;
+use crate::store::{Status, Write};
+
+/// Runs `commit`, which returns the accepted writes, and then changes the views in place of their triggers.
+pub(in crate::store::sqlite) fn with_views(
+    db: &Connection,
+    flock: &str,
+    writes: &[Write],
+    commit: impl FnOnce() -> Result<Vec<bool>, Failure>,
+) -> Result<Vec<bool>, Failure> {
+    // A trigger slows each write even if it does nothing. But only all can be turned off, and the
+    // application's must run.
+    let foreign = "SELECT 1 FROM sqlite_schema WHERE type = 'trigger' AND tbl_name LIKE 'flock%'
+                   AND name NOT IN ('flock_view_insert', 'flock_view_update')";
+    let keeps_views = catalog::format(db)? == Some(FORMAT);
+    let has_triggers = !keeps_views || db.prepare_cached(foreign)?.exists([])?;
+    db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_TRIGGER, has_triggers)?;
+    if !keeps_views {
+        return commit();
+    }
+    let set_keeping = |is_keeping: bool| match has_triggers {
+        true => {
+            db.prepare_cached("UPDATE flock_view_format SET is_keeping = ?1")?.execute([is_keeping])
+        }
+        false => Ok(0),
+    };
+    set_keeping(true)?;
+    let accepted = commit()?;
+    set_keeping(false)?;
+    for view in catalog::list(db, flock)? {
+        let mut rows = Writer::new(db, view.id)?;
+        for (Write { row, changes, .. }, _) in writes.iter().zip(&accepted).filter(|(_, it)| **it) {
+            match changes.views.rows.get(&view.id) {
+                _ if row.status == Status::Deleted => rows.whole(&row.name, &Sources::new())?,
+                _ if !view.is_active || row.species != view.species => {}
+                _ if !changes.views.kept.contains(view.id) => rows.gap(&row.name, None, None)?,
+                Some(new) if new.is_whole => rows.whole(&row.name, &new.sources)?,
+                Some(new) => {
+                    new.sources.iter().try_for_each(|(it, new)| rows.source(&row.name, it, new))?
+                }
+                None => {}
+            }
+        }
+    }
+    Ok(accepted)
+}

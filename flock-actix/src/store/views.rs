@@ -1,0 +1,161 @@
+//! The part of a store that keeps [views](crate::views): the [`ViewStore`] trait and its values.
+//!
+//! A view's rows are grouped by bird, and within a bird by their *source*: the key of an entry, or
+//! no bytes for the state. A *gap* notes that a bird's rows may be wrong. A new view has no gaps,
+//! but a *scan* that has yet to pass all names. The rule that a store must keep is this:
+//!
+//! > If the scan has passed a bird, and the bird has no gap, its rows are right.
+//!
+//! So every write of a bird either keeps a view up, or leaves a gap: see [`ViewChanges`]. That
+//! includes the writes of builds that know nothing of views.
+
+mod catalog;
+mod changes;
+mod fill;
+#[cfg(any(feature = "postgres", feature = "sqlite-system"))]
+pub(super) mod sql;
+
+use std::ops::Range;
+use std::time::Duration;
+
+use bytes::Bytes;
+use flock_proto::BirdName;
+
+use crate::store::StoreFuture;
+pub use crate::store::views::catalog::{
+    Column, ColumnType, Declaration, LEASE, ListedView, Progress, ViewId,
+};
+pub use crate::store::views::changes::{Kept, RowChanges, Sources, StoredRow, ViewChanges};
+pub use crate::store::views::fill::{Basis, BirdFill, EntriesFill, EntryFill, Gap, ScanStep};
+
+/// How long a query may take.
+pub(crate) const QUERY_LIMIT: Duration = Duration::from_secs(30);
+
+pub(crate) const AFTER_ALL_SOURCES: &[u8] = &[0xff, 0xff];
+
+/// What [`Store::views`](super::Store::views) returns. Each operation is atomic, and those that write
+/// a bird's rows or its gap take turns with that bird's commits.
+///
+/// A view is *active* from [`declare`](Self::declare) until [`remove`](Self::remove) begins. Commits
+/// and fills add nothing to a view that isn't.
+pub trait ViewStore: Send + Sync {
+    /// Adds the view unless the store has it. A commit that ends after this call knows the view. Its
+    /// scan begins before the first name, but may be over at once if the species has no birds.
+    ///
+    /// Then makes `nest` the view's filler and notes the time, unless another nest has done so within
+    /// the last [`LEASE`].
+    fn declare<'a>(
+        &'a self,
+        flock: &'a str,
+        view: &'a Declaration,
+        nest: i64,
+    ) -> StoreFuture<'a, ()>;
+
+    /// Returns the flock's views in the order in which they were added. Its cost must not grow with
+    /// their rows or gaps.
+    fn list<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, Vec<ListedView>>;
+
+    /// Makes this version the one that is shown under the view's name. A store with SQL creates its
+    /// database views here.
+    fn show<'a>(&'a self, flock: &'a str, view: &'a Declaration) -> StoreFuture<'a, ()>;
+
+    /// Makes the view inactive, and removes some of its rows and gaps. When none is left, removes the
+    /// view itself and returns true. With `only_if_begun`, an active view is left alone, and counts
+    /// as removed: a nest has declared it again.
+    fn remove<'a>(
+        &'a self,
+        flock: &'a str,
+        view: ViewId,
+        only_if_begun: bool,
+    ) -> StoreFuture<'a, bool>;
+
+    /// Counts the birds that the view lacks. `None` if it isn't active.
+    fn progress<'a>(&'a self, flock: &'a str, view: ViewId) -> StoreFuture<'a, Option<Progress>>;
+
+    /// Reads rows, and in the same snapshot [`Progress::missing`]. `None` if the view isn't active.
+    /// However long it takes, no operation of the [`Store`](super::Store) may wait for it.
+    fn read<'a>(&'a self, flock: &'a str, read: &'a Read) -> StoreFuture<'a, Option<Found>>;
+
+    /// Returns up to `limit` gaps whose names come after `after`, in the order of the names' bytes.
+    fn gaps<'a>(
+        &'a self,
+        flock: &'a str,
+        view: ViewId,
+        after: &'a str,
+        limit: usize,
+    ) -> StoreFuture<'a, Vec<Gap>>;
+
+    /// Applies each fill whose [`Basis`] holds, and returns for each whether it did. Every other bird
+    /// gets a gap, unless it has one or its basis is a claim. If there are several birds, the store may
+    /// refuse one that is being written. No name occurs twice.
+    fn fill<'a>(
+        &'a self,
+        flock: &'a str,
+        view: ViewId,
+        birds: &'a [BirdFill],
+        scan: Option<&'a ScanStep>,
+    ) -> StoreFuture<'a, Vec<bool>>;
+
+    /// Puts `claim` on the bird's gap, and returns whether there is one. If the name has no row,
+    /// removes the gap instead, and returns false.
+    fn claim<'a>(
+        &'a self,
+        flock: &'a str,
+        view: ViewId,
+        name: &'a BirdName,
+        claim: i64,
+    ) -> StoreFuture<'a, bool>;
+
+    /// Fills a part of one bird's map. Returns false, and changes nothing, if the gap lacks the claim.
+    fn fill_entries<'a>(
+        &'a self,
+        flock: &'a str,
+        view: ViewId,
+        part: &'a EntriesFill,
+    ) -> StoreFuture<'a, bool>;
+}
+
+/// Selects rows of a view.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Read {
+    /// The view.
+    pub view: ViewId,
+    /// Only rows whose [position](StoredRow::position) is in this range, which may be empty.
+    pub positions: Range<Bytes>,
+    /// What to return of them.
+    pub take: Take,
+}
+
+/// What a [`Read`] returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Take {
+    /// Up to this many rows, the lowest position first.
+    First(usize),
+    /// Up to this many rows, the highest position first.
+    Last(usize),
+    /// Only their number.
+    Count,
+}
+
+/// The result of a [`Read`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Found {
+    /// The rows, unless they were counted.
+    pub rows: Vec<FoundRow>,
+    /// The result of [`Take::Count`], and otherwise 0.
+    pub count: u64,
+    /// See [`Progress::missing`].
+    pub missing: u64,
+}
+
+/// A row that a [`Read`] has found.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FoundRow {
+    /// The bird that it belongs to.
+    pub name: BirdName,
+    /// See [`StoredRow::position`].
+    pub position: Bytes,
+    /// See [`StoredRow::value`].
+    pub value: Bytes,
+}

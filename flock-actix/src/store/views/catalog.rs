@@ -1,0 +1,119 @@
+//! What a store knows about each view, apart from its rows and gaps.
+
+use std::time::Duration;
+
+use flock_proto::BirdName;
+
+/// How long a nest stays the filler of a view without [declaring](super::ViewStore::declare) it again.
+pub const LEASE: Duration = Duration::from_secs(5);
+
+/// Identifies one version of one view, among all flocks of a store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ViewId(pub i64);
+
+/// A view as a build has it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Declaration {
+    /// A hash of the flock's name, and of all that decides the view's rows.
+    pub id: ViewId,
+    /// The view's name, which all its versions share.
+    pub name: &'static str,
+    /// The wire name of the species.
+    pub species: &'static str,
+    /// The columns for SQL.
+    pub columns: &'static [Column],
+}
+
+/// A column of a view in SQL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Column {
+    /// The name of the row's field.
+    pub name: &'static str,
+    /// Its type.
+    pub kind: ColumnType,
+}
+
+/// The type of a [`Column`], and how its values are written in [JSON](super::StoredRow::columns).
+/// Each can also be `null`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ColumnType {
+    /// `true` or `false`.
+    Bool,
+    /// A number that fits an `i64`.
+    Integer,
+    /// The same, or a string with the digits of a larger integer.
+    Numeric,
+    /// A number, or one of the strings `NaN`, `Infinity` and `-Infinity`.
+    Float,
+    /// A string.
+    Text,
+    /// A string with hyphens.
+    Uuid,
+    /// Microseconds since 1970, within the years 1 to 9999.
+    Time,
+    /// Days since 1970, within the same years.
+    Date,
+    /// Any value.
+    Json,
+}
+
+impl Column {
+    /// Returns the column's key in [JSON](super::StoredRow::columns). It includes the type, so that an
+    /// index with a cast fits the rows of all views.
+    pub fn key(&self) -> String {
+        let kind = match self.kind {
+            ColumnType::Bool => "bool",
+            ColumnType::Integer => "int",
+            ColumnType::Numeric => "num",
+            ColumnType::Float => "float",
+            ColumnType::Text => "text",
+            ColumnType::Uuid => "uuid",
+            ColumnType::Time => "time",
+            ColumnType::Date => "date",
+            ColumnType::Json => "json",
+        };
+        [self.name, ":", kind].concat()
+    }
+}
+
+/// One version of a view in a store.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListedView {
+    /// See [`Declaration::id`].
+    pub id: ViewId,
+    /// The view's name.
+    pub name: String,
+    /// The wire name of the species.
+    pub species: String,
+    /// The last name that the scan has passed, which is empty at first. `None` once it is over.
+    pub scanned_to: Option<String>,
+    /// The nest that fills the view.
+    pub filler: i64,
+    /// The time since the filler has declared the view, by the store's clock.
+    pub age: Duration,
+    /// Whether SQL [shows](super::ViewStore::show) this version.
+    pub is_shown: bool,
+    /// False once its [removal](super::ViewStore::remove) has begun.
+    pub is_active: bool,
+}
+
+impl ListedView {
+    /// Returns whether a running nest has this version.
+    pub fn is_in_use(&self) -> bool {
+        self.age < 2 * LEASE
+    }
+}
+
+/// How far a view is from being complete.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Progress {
+    /// The gaps that the scan has passed, and the birds that it has [left](super::ScanStep::left).
+    /// Never 0 during the scan. Before its first step, a store may stop counting birds at 10,000.
+    pub missing: u64,
+    /// How many gaps have an error.
+    pub failing: u64,
+    /// The first of these by name, with its error.
+    pub first_failure: Option<(BirdName, String)>,
+}

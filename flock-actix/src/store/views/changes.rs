@@ -1,0 +1,103 @@
+//! What a bird's commit does to views.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::store::views::ViewId;
+
+/// What a row or a source weighs apart from its bytes.
+const WEIGHT_OF_EACH: usize = 256;
+
+/// The rows of each source. Every source is less than the bytes `ff ff`.
+pub type Sources = BTreeMap<Bytes, Vec<StoredRow>>;
+
+/// What an accepted [`Write`](crate::store::Write) does to the active views of its flock.
+///
+/// If the bird is [deleted](crate::store::Status::Deleted), the store ignores both fields, and removes
+/// the bird's rows and gaps from all views.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ViewChanges {
+    /// In each other view of the species, the bird gets a gap without a claim or an error.
+    pub kept: Kept,
+    /// The changes to some of the views that are kept.
+    pub rows: BTreeMap<ViewId, RowChanges>,
+}
+
+/// The views that a write keeps up.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Kept {
+    /// The writer has no view of the species.
+    #[default]
+    None,
+    /// The writer has these.
+    Only(Arc<[ViewId]>),
+    /// The write changes neither the state nor a map.
+    All,
+}
+
+/// Changes to one bird's rows in one view.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RowChanges {
+    /// Whether the rows of all other sources are removed, and with them the bird's gap.
+    pub is_whole: bool,
+    /// These replace the rows of their sources.
+    pub sources: Sources,
+}
+
+/// A row of a view.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StoredRow {
+    /// Its place in the view, in the order of the bytes. It has 1 to 1,100 of them.
+    pub position: Bytes,
+    /// The row for Rust, which the store doesn't read.
+    pub value: Bytes,
+    /// The row for SQL: a JSON object with the [key](super::Column::key) of each column. No string in
+    /// it has a NUL.
+    pub columns: String,
+}
+
+impl Kept {
+    /// Returns whether the write keeps this view up.
+    pub fn contains(&self, view: ViewId) -> bool {
+        match self {
+            Self::None => false,
+            Self::Only(views) => views.contains(&view),
+            Self::All => true,
+        }
+    }
+}
+
+impl ViewChanges {
+    /// Adds the changes of a later version of the same writer.
+    pub(crate) fn absorb(&mut self, later: Self) {
+        self.kept = later.kept;
+        if self.rows.is_empty() {
+            self.rows = later.rows;
+            return;
+        }
+        for (view, later) in later.rows {
+            match self.rows.get_mut(&view) {
+                Some(earlier) if !later.is_whole => earlier.sources.extend(later.sources),
+                _ => drop(self.rows.insert(view, later)),
+            }
+        }
+    }
+
+    /// An estimate of the work for the store, in bytes.
+    pub(crate) fn weight(&self) -> usize {
+        self.rows.values().flat_map(|it| it.sources.values()).map(|it| StoredRow::weigh(it)).sum()
+    }
+}
+
+impl StoredRow {
+    /// An estimate of the work of replacing one source's rows by these, in bytes.
+    pub(crate) fn weigh(rows: &[Self]) -> usize {
+        let bytes = rows.iter().map(|it| it.position.len() + it.value.len() + it.columns.len());
+        bytes.sum::<usize>() + rows.len().max(1) * WEIGHT_OF_EACH
+    }
+}

@@ -1,0 +1,80 @@
+//! The database views that show a view in SQL. Their names, columns and types are a stable interface.
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::store::StoreError;
+use crate::store::views::{ColumnType, Declaration};
+
+/// The number in the table `flock_view_format`.
+pub(in crate::store) const FORMAT: i32 = 1;
+
+/// How many rows, and how many gaps, one transaction removes.
+pub(in crate::store) const REMOVED_AT_ONCE: i64 = 2000;
+
+/// How many queries a nest runs at a time, each on a connection.
+pub(in crate::store) const QUERIES_AT_ONCE: usize = 4;
+
+/// PostgreSQL would cut a longer name.
+const MAX_NAME: usize = 63;
+
+/// What differs between the databases.
+pub(in crate::store) struct Dialect {
+    /// The expression for the value with this key in `columns`.
+    pub(in crate::store) column: fn(ColumnType, &str) -> String,
+    /// What follows `view_id = 7` to make the query fail with the text of this expression, unless
+    /// that is `NULL`. It must do so even if no row matches.
+    pub(in crate::store) check: fn(&str) -> String,
+}
+
+pub(in crate::store) struct DatabaseView {
+    /// Has only small letters, digits and `_`.
+    pub(in crate::store) name: String,
+    /// Tells this view, in any version, from other objects of its name.
+    pub(in crate::store) mark: String,
+    pub(in crate::store) query: String,
+}
+
+impl Dialect {
+    /// The view that checks for missing birds, and the one that doesn't.
+    pub(in crate::store) fn views(
+        &self,
+        flock: &str,
+        view: &Declaration,
+    ) -> Result<[DatabaseView; 2], StoreError> {
+        let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '_' };
+        let whole: String = format!("{flock}_{}", view.name).chars().map(plain).collect();
+        let (partial, id) = (format!("{whole}_partial"), view.id.0);
+        if partial.len() > MAX_NAME {
+            let text = format!("{partial} has more than {MAX_NAME} bytes. Shorten the view's name");
+            return Err(StoreError::misconfigured(text));
+        }
+        // The names are Rust's identifiers, and so have no quotes.
+        let columns = view.columns.iter();
+        let columns: String = columns
+            .map(|it| format!(", {} AS \"{}\"", (self.column)(it.kind, &it.key()), it.name))
+            .collect();
+        // The subquery keeps PostgreSQL from writing through the view.
+        let rows = format!(
+            "SELECT r.name AS bird{columns} FROM (SELECT * FROM flock_view_rows) AS r WHERE r.view_id = {id}"
+        );
+        let check = (self.check)(&format!(
+            "(SELECT CASE WHEN count(*) = 0 THEN 'the view {whole} was removed' WHEN max(m.missing) > 0 THEN \
+             'the view {whole} is incomplete; missing birds: ' || max(m.missing) || '; wait, or read {partial}' END \
+             FROM flock_view_missing AS m WHERE m.id = {id})"
+        ));
+        let mark = format!(
+            "Made by Flock: {:016x} ",
+            xxh3_64(format!("{flock}\0{}", view.name).as_bytes())
+        );
+        Ok([
+            DatabaseView { name: whole, mark: mark.clone(), query: format!("{rows} {check}") },
+            DatabaseView { name: partial, mark, query: rows },
+        ])
+    }
+}
+
+pub(in crate::store) fn unknown_format() -> StoreError {
+    StoreError::misconfigured(
+        "its views have a newer format. Run the version of Flock that wrote it",
+    )
+}

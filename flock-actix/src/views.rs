@@ -1,0 +1,74 @@
+//! Views: queries across durable birds, in Rust and in plain SQL.
+//!
+//! [`#[view]`](view) marks a function from a bird's state, or from an entry of its map, to rows. The rows
+//! commit with the state, so a change that was answered is in every later [`Query`]. `docs/views.md` is
+//! the guide.
+//!
+//! ```
+//! use flock_actix::views::{ViewError, ViewRow, view};
+//! use flock_actix::{Flock, Hatch, Stored, species};
+//!
+//! #[derive(Hatch)]
+//! struct Room { visits: Stored<u32> }
+//!
+//! #[species("room", id = u64)]
+//! impl Room {}
+//!
+//! #[derive(ViewRow, serde::Serialize, serde::Deserialize)]
+//! struct Popular { #[key] visits: u32, room: u64 }
+//!
+//! #[view("popular", of = Room)] // and `.view::<Popular>()` on the builder
+//! fn popular(room: u64, visits: &u32) -> Popular {
+//!     Popular { visits: *visits, room }
+//! }
+//!
+//! async fn top_ten(flock: &Flock) -> Result<Vec<Popular>, ViewError> {
+//!     Ok(flock.view::<Popular>().rev().page(10).await?.rows)
+//! }
+//! # fn main() {}
+//! ```
+
+// For contributors. `durable/turns/views.rs` runs the views when a turn ends, and `store/views.rs` has
+// the rule by which a store knows whether one is complete.
+//
+// - `key`: keys whose bytes sort as their values do. `cell`: a field as SQL sees it.
+// - `row`: encodes rows, and checks their limits. `definition`: a view's function without its types.
+// - `query`, `cursor`: reading a view.
+// - `upkeep`: declares this nest's views, and decides which it fills and which SQL shows.
+// - `fill`: fills a view from stored birds. `recompute`: makes their rows.
+// - `sample`: finds a function that has changed without its version.
+
+pub(crate) mod cell;
+mod cursor;
+pub(crate) mod definition;
+mod fill;
+pub(crate) mod key;
+mod query;
+mod recompute;
+pub(crate) mod row;
+mod sample;
+pub(crate) mod upkeep;
+
+/// Derives [`ViewKey`](trait@ViewKey) for an enum or a struct. Keys sort as by `#[derive(Ord)]`.
+pub use flock_actix_macros::ViewKey;
+/// Derives [`ViewRow`](trait@ViewRow) for a struct with named fields. Those with `#[key]` sort the rows.
+pub use flock_actix_macros::ViewRow;
+/// Makes a function a view, and implements [`View`] for the rows that it returns.
+///
+/// The function is `fn(Id, &State)`, or `fn(Id, &K, &V)` for each entry of a map. `Id` is the species'
+/// id, or `BirdName`. It returns a row, an `Option` or a `Vec` of rows, or `impl Iterator<Item = Row>`.
+///
+/// | option | meaning |
+/// |---|---|
+/// | `"name"` | comes first, and names the view in the store and in SQL |
+/// | `of = Species` | whose birds have the rows |
+/// | `map = "name"` | the [named map](crate::Hatching::named_map) whose entries the function takes |
+/// | `version = 2` | raise it if the rows change although the function's own code doesn't |
+pub use flock_actix_macros::view;
+
+pub use crate::error::ViewError;
+pub use crate::views::cursor::Cursor;
+pub use crate::views::definition::View;
+pub use crate::views::key::ViewKey;
+pub use crate::views::query::{AsKey, NextKey, Page, Query};
+pub use crate::views::row::ViewRow;

@@ -1,0 +1,158 @@
+//! [`View`], and a view's function without its types.
+
+use std::any::{Any, type_name};
+use std::fmt;
+use std::sync::Arc;
+
+use flock_proto::BirdName;
+use serde::de::DeserializeOwned;
+
+use crate::bird::by_id::ById;
+use crate::bird::{Durable, OldState, OnDemand, versioned};
+use crate::delivery::DataPlane;
+use crate::durable::key_space::KeySpace;
+use crate::durable::views::{Function, KeptView, Source};
+use crate::store::views::{Column, Declaration, ViewId};
+use crate::views::key::shape;
+use crate::views::row::{Rows, ViewRow};
+
+/// The rows that a function with [`#[view]`](crate::views::view) returns. Their type stands for the view.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` isn't a view",
+    label = "no function with `#[view(\"name\", of = Species)]` returns this type"
+)]
+pub trait View: ViewRow {
+    /// The view's name.
+    const NAME: &'static str;
+
+    #[doc(hidden)]
+    fn definition() -> Definition;
+}
+
+/// The user's function, as the macro wraps it.
+type Typed<K, V, R> = fn(&BirdName, &K, &V) -> Result<Rows<R>, String>;
+
+pub(super) type Decoded = Result<Box<dyn Any>, String>;
+
+/// Decodes what the function takes, without the bird.
+#[derive(Clone, Copy)]
+pub(super) struct Decoders {
+    pub(super) state: fn(OldState) -> Decoded,
+    pub(super) key: fn(&Arc<DataPlane>, &[u8]) -> Decoded,
+    pub(super) value: fn(&Arc<DataPlane>, &[u8]) -> Decoded,
+}
+
+/// A view that belongs to no flock yet.
+pub struct Definition {
+    pub(crate) name: &'static str,
+    pub(crate) species: &'static str,
+    columns: &'static [Column],
+    /// A hash of all that decides the rows, as far as Flock can see it.
+    shape: u64,
+    source: Result<Source, String>,
+    function: Box<dyn FnOnce() -> Box<Function> + Send + Sync>,
+    decoders: Decoders,
+}
+
+/// A view of this nest.
+#[derive(Clone)]
+pub(crate) struct OwnView {
+    pub(crate) kept: Arc<KeptView>,
+    pub(super) decoders: Decoders,
+}
+
+impl Definition {
+    /// `code` is a hash of the function and the attribute's options.
+    pub fn of_state<B: Durable, S: DeserializeOwned + 'static, R: View>(
+        code: u64,
+        rows: Typed<(), S, R>,
+    ) -> Self {
+        let version = versioned::version_of::<S>().map_err(|error| error.to_string());
+        let code = shape("state", &[code, version.clone().unwrap_or(0).into()]);
+        Self::new::<B, _, _, _>(code, version.map(|version| Source::State { version }), rows)
+    }
+
+    /// The same for the entries of the map with this name.
+    pub fn of_entries<B: Durable, K, V, R: View>(
+        code: u64,
+        map: Option<&str>,
+        rows: Typed<K, V, R>,
+    ) -> Self
+    where
+        K: DeserializeOwned + 'static,
+        V: DeserializeOwned + 'static,
+    {
+        let space = map.map_or(Ok(KeySpace::default()), KeySpace::named);
+        Self::new::<B, _, _, _>(code, space.map(Source::Entries), rows)
+    }
+
+    fn new<B: Durable, K, V, R: View>(
+        code: u64,
+        source: Result<Source, String>,
+        rows: Typed<K, V, R>,
+    ) -> Self
+    where
+        K: DeserializeOwned + 'static,
+        V: DeserializeOwned + 'static,
+    {
+        let state =
+            |it| Ok(Box::new(versioned::read::<V>(it).map_err(|why| format!("{why:#}"))?) as _);
+        Self {
+            name: R::NAME,
+            species: B::SPECIES,
+            columns: R::COLUMNS,
+            shape: shape(R::NAME, &[shape(B::SPECIES, &[]), code, R::SHAPE]),
+            source,
+            function: Box::new(move || erase(rows)),
+            decoders: Decoders { state, key: decode::<K>, value: decode::<V> },
+        }
+    }
+
+    pub(super) const fn id(&self, flock: &str) -> ViewId {
+        ViewId(shape(flock, &[self.shape]).cast_signed())
+    }
+
+    pub(crate) fn in_flock(self, flock: &str) -> Result<OwnView, String> {
+        let Self { name, species, columns, decoders, .. } = self;
+        let declaration = Declaration { id: self.id(flock), name, species, columns };
+        let kept = KeptView { declaration, source: self.source?, function: (self.function)() };
+        Ok(OwnView { kept: Arc::new(kept), decoders })
+    }
+}
+
+impl fmt::Debug for Definition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Definition").field("name", &self.name).finish_non_exhaustive()
+    }
+}
+
+/// The id of the bird with this name. A stopped bird has no arguments, so only its name can tell.
+pub fn id_of<B: ById>(name: &BirdName) -> Result<B::Args, String> {
+    <B as OnDemand>::args(name.as_str())
+        .ok_or_else(|| "the bird's name has no id; let the function take a `BirdName`".into())
+}
+
+fn erase<K: 'static, V: 'static, R: ViewRow>(function: Typed<K, V, R>) -> Box<Function> {
+    let keys: Vec<_> = R::COLUMNS.iter().map(Column::key).collect();
+    Box::new(move |input, known| {
+        let rows = function(input.name, typed(input.key)?, typed(input.value)?)?;
+        if let Some(known) = known
+            && known.replace(rows.digest()?) == *known
+        {
+            return Ok(None);
+        }
+        rows.encode(input, &keys).map(Some)
+    })
+}
+
+fn typed<T: 'static>(value: &dyn Any) -> Result<&T, String> {
+    let wrong =
+        || format!("it takes a `{}`, but the bird stores another type there", type_name::<T>());
+    value.downcast_ref().ok_or_else(wrong)
+}
+
+fn decode<T: DeserializeOwned + 'static>(plane: &Arc<DataPlane>, bytes: &[u8]) -> Decoded {
+    Ok(Box::new(
+        plane.decode::<T>(bytes).map_err(|it| format!("an entry can't be read: {}", it.text()))?,
+    ))
+}

@@ -1,0 +1,14 @@
+//! Views as a program uses them: in memory, on a real file, and on a real PostgreSQL server.
+
+#[macro_use]
+mod site;
+
+mod deploys;
+mod keys;
+mod postgres;
+mod queries;
+mod shop;
+mod sql;
+mod turns;
+#[path = "../common/waiting.rs"]
+mod waiting;

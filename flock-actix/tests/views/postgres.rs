@@ -1,0 +1,151 @@
+//! Roles, indexes, locks and plans in PostgreSQL.
+
+use futures_util::future::join_all;
+use harness::PATIENCE;
+use tokio_postgres::{Client, NoTls};
+
+use crate::shop::*;
+use crate::site::{Site, filled, missing, until_reported};
+
+fn url(site: &Site) -> String {
+    let Site::Postgres(server) = site else { unreachable!() };
+    server.url()
+}
+
+/// Begins a transaction with these statements. It lasts until the client is dropped.
+async fn hold(site: &Site, sql: &str) -> Client {
+    let (client, connection) = tokio_postgres::connect(&url(site), NoTls).await.unwrap();
+    tokio::spawn(connection);
+    client.batch_execute(&format!("BEGIN; {sql}")).await.unwrap();
+    client
+}
+
+on!(postgres: a_read_only_role_keeps_its_grant_when_the_columns_change);
+async fn a_read_only_role_keeps_its_grant_when_the_columns_change(site: &Site) {
+    let nest = site.nest(all_views).await;
+    place(&nest, 1, "ada", 700).await;
+    site.sql("CREATE ROLE \"Reports\"; GRANT SELECT ON shop_orders TO \"Reports\"; CREATE VIEW mine AS SELECT cents FROM shop_orders").unwrap();
+    let read = |from| site.sql(&format!("SET ROLE \"Reports\"; SELECT * FROM {from}"));
+    assert!(read("shop_orders").unwrap().ends_with("order-1|ada|700|1"));
+    assert!(read("flock_view_rows").unwrap_err().contains("permission denied"));
+    assert!(
+        site.sql("DELETE FROM shop_orders").is_err(),
+        "not even the owner can write through it"
+    );
+    nest.leave().await.unwrap();
+
+    let nest = site.nest(|it| it.view::<InEuros>()).await;
+    until_reported(&nest, &["orders", "other objects depend on it"]).await;
+    site.sql("DROP VIEW mine").unwrap();
+    site.until_sql("SELECT euros FROM shop_orders", "7").await;
+    assert!(read("shop_orders").unwrap().ends_with("order-1|7"));
+}
+
+on!(postgres: a_user_without_permissions_for_views_commits_as_before);
+async fn a_user_without_permissions_for_views_commits_as_before(site: &Site) {
+    site.nest(no_views).await.leave().await.unwrap();
+    site.sql("CREATE ROLE clerk LOGIN; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO clerk").unwrap();
+    let clerk = || site.builder().species::<Order>().store(format!("{}&user=clerk", url(site)));
+    let refusal = async || {
+        format!("{:#}", anyhow::Error::from(all_views(clerk()).local().await.unwrap_err()))
+    };
+    assert!(refusal().await.contains("needs CREATE on the schema"));
+    site.nest(all_views).await.leave().await.unwrap();
+    assert!(refusal().await.contains("ON flock_view_rows"));
+
+    let nest = clerk().local().await.unwrap();
+    place(&nest, 1, "ada", 5).await;
+    nest.leave().await.unwrap();
+    assert_eq!(site.sql("SELECT DISTINCT missing FROM flock_view_status").unwrap(), "1");
+    site.sql("GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO clerk")
+        .unwrap();
+    assert_eq!(ids(&filled(&all_views(clerk()).local().await.unwrap()).await), [1]);
+}
+
+on!(postgres: slow_queries_and_a_new_index_delay_no_commit_and_no_wake);
+async fn slow_queries_and_a_new_index_delay_no_commit_and_no_wake(site: &Site) {
+    let nest = site.nest(all_views).await;
+    // Each query now waits for a lock that the test has.
+    site.sql(
+        "CREATE FUNCTION slow() RETURNS bigint LANGUAGE sql SET lock_timeout = 0 AS 'SELECT pg_advisory_xact_lock(7); SELECT 0';
+         CREATE OR REPLACE VIEW flock_view_missing AS SELECT id, flock, name, is_shown, slow() AS missing FROM flock_views",
+    )
+    .unwrap();
+    let (lock, builder) =
+        (hold(site, "SELECT pg_advisory_xact_lock(7)").await, hold(site, "COMMIT").await);
+    let guide = std::fs::read_to_string("../docs/views.md").unwrap();
+    let create_index = guide.lines().find(|it| it.starts_with("CREATE INDEX")).unwrap();
+    let waiting = "SELECT count(*) FROM pg_locks WHERE NOT granted";
+    let calls = async {
+        site.until_sql(waiting, "4").await;
+        let calls = async {
+            site.until_sql(waiting, "5").await;
+            place_all(&nest, 0..500).await;
+            assert_eq!(site.sql(waiting).unwrap(), "5");
+            drop(lock);
+        };
+        tokio::join!(builder.batch_execute(create_index), calls).0.unwrap();
+    };
+    let (counts, ()) = tokio::join!(join_all((0..20).map(|_| nest.view::<Tag>().count())), calls);
+    assert_eq!(counts, vec![Ok(0); 20]);
+    assert!(
+        site.sql("ANALYZE; EXPLAIN SELECT * FROM shop_orders WHERE id = 7")
+            .unwrap()
+            .contains("orders_by_id")
+    );
+}
+
+on!(postgres: a_commit_that_is_under_way_when_a_view_is_declared_is_not_missed);
+async fn a_commit_that_is_under_way_when_a_view_is_declared_is_not_missed(site: &Site) {
+    let nest = site.nest(|it| it.view::<Tag>()).await;
+    place(&nest, 1, "ada", 5).await;
+    nest.leave().await.unwrap();
+    let copy = "INSERT INTO flock_birds SELECT flock, 'order-0', species, 1, status, slot, NULL, NULL, record FROM flock_birds";
+    let writer = hold(site, copy).await;
+    let commit = async {
+        site.until_sql("SELECT count(*) FROM pg_locks WHERE NOT granted", "1").await;
+        writer.batch_execute("COMMIT").await.unwrap();
+    };
+    let (nest, ()) = tokio::join!(site.nest(all_views), commit);
+    assert_eq!(filled::<ByCustomer>(&nest).await.len(), 2);
+}
+
+on!(postgres: a_locked_or_refused_row_keeps_no_other_bird_out_of_a_view);
+async fn a_locked_or_refused_row_keeps_no_other_bird_out_of_a_view(site: &Site) {
+    let nest = site.nest(|it| it.view::<Tag>()).await;
+    place_all(&nest, 0..20).await;
+    nest.leave().await.unwrap();
+    site.sql("ALTER TABLE flock_view_rows ADD CONSTRAINT picky CHECK (name <> 'order-1')").unwrap();
+    let lock = hold(site, "SELECT FROM flock_birds WHERE name = 'order-0' FOR UPDATE").await;
+    let nest = site.nest(|it| it.view::<ByCustomer>()).await;
+    site.until_sql("SELECT count(*) FROM shop_orders_partial", "18").await;
+    assert_eq!(missing::<ByCustomer>(&nest).await, 2);
+    drop(lock);
+    until_reported(&nest, &["can't be filled", "order-1", "picky"]).await;
+}
+
+on!(postgres: no_operation_reads_through_a_large_view);
+async fn no_operation_reads_through_a_large_view(site: &Site) {
+    let nest = site.nest(all_views).await;
+    let work = async |id| {
+        place(&nest, id, "ada", 5).await;
+        order(&nest, id).set_lines(0..2, Some(1)).deadline(PATIENCE).await.unwrap();
+        order(&nest, id).set_lines(0..1, None).await.unwrap();
+        site.sql("UPDATE flock_birds SET stamp = stamp").unwrap();
+        nest.view::<ByCustomer>().filled().await.unwrap();
+        assert_eq!(nest.view::<ByCustomer>().key("ada").count().await, Ok(1));
+        nest.view::<ByCustomer>().key("ada").rev().page(5).await.unwrap();
+        order(&nest, id).cancel().await.unwrap();
+    };
+    // The plans are made while the tables are empty.
+    site.sql("ANALYZE").unwrap();
+    work(1).await;
+    site.sql("INSERT INTO flock_view_rows SELECT id, 'other-' || n, '', 0, 'z' || int4send(n), '', '{}' FROM flock_views, generate_series(1, 5000) AS n").unwrap();
+    work(2).await;
+    nest.leave().await.unwrap();
+    drop(nest);
+    // A session reports its statistics when it ends.
+    site.until_sql("SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()", "0").await;
+    let read = site.sql("SELECT max(seq_tup_read) + sum(idx_tup_read) FROM pg_stat_user_tables AS t JOIN pg_stat_user_indexes USING (relid) WHERE t.relname = 'flock_view_rows'");
+    assert!((1..1000).contains(&read.clone().unwrap().parse::<u32>().unwrap()), "{read:?}");
+}

@@ -1,0 +1,133 @@
+//! A store of any kind, its nests, and its own SQL client.
+
+use std::process::Command;
+
+use flock_actix::store::StoreSource;
+use flock_actix::testing::MemoryStore;
+use flock_actix::views::{View, ViewError};
+use flock_actix::{Builder, Flock, Problem};
+use harness::{PATIENCE, Postgres, TempDir};
+
+use crate::shop::Order;
+use crate::waiting::wait_until;
+
+/// Makes a module with one test for each of these stores.
+macro_rules! on {
+    ($($store:ident),*: $test:ident) => {
+        mod $test {$(
+            #[actix::test]
+            async fn $store() {
+                if let Some(site) = $crate::site::Site::$store() {
+                    super::$test(&site).await;
+                }
+            }
+        )*}
+    };
+}
+
+pub(crate) enum Site {
+    Memory(MemoryStore),
+    Sqlite(TempDir),
+    Postgres(Postgres),
+}
+
+/// The constructors return `None` if the test must be skipped.
+impl Site {
+    pub(crate) fn memory() -> Option<Self> {
+        Some(Self::Memory(MemoryStore::new()))
+    }
+
+    pub(crate) fn sqlite() -> Option<Self> {
+        if Command::new("sqlite3").arg("-version").output().is_err() {
+            // The test harness hides the output of `eprintln!`.
+            std::io::Write::write_all(
+                &mut std::io::stderr(),
+                b"SKIPPED a test: sqlite3 isn't available\n",
+            )
+            .unwrap();
+            return None;
+        }
+        Some(Self::Sqlite(TempDir::new().unwrap()))
+    }
+
+    pub(crate) fn postgres() -> Option<Self> {
+        Self::postgres_with("timezone = UTC")
+    }
+
+    pub(crate) fn repeatable_read() -> Option<Self> {
+        Self::postgres_with("default_transaction_isolation = 'repeatable read'")
+    }
+
+    fn postgres_with(settings: &str) -> Option<Self> {
+        Postgres::is_installed().then(|| Self::Postgres(Postgres::start_with(settings).unwrap()))
+    }
+
+    pub(crate) fn source(&self) -> StoreSource {
+        match self {
+            Self::Memory(store) => store.clone().into(),
+            Self::Sqlite(folder) => StoreSource::sqlite(folder.path().join("shop.db")),
+            Self::Postgres(server) => server.url().into(),
+        }
+    }
+
+    pub(crate) fn builder(&self) -> Builder {
+        Flock::builder("shop").store(self.source())
+    }
+
+    /// A single nest with orders, and the views that `add` gives it.
+    pub(crate) async fn nest(&self, add: impl FnOnce(Builder) -> Builder) -> Flock {
+        add(self.builder().species::<Order>()).local().await.unwrap()
+    }
+
+    /// Runs `psql` or `sqlite3`, and returns the rows with `|` between their columns, or the error.
+    pub(crate) fn sql(&self, sql: &str) -> Result<String, String> {
+        let text = match self {
+            Self::Memory(_) => panic!("the store in memory has no SQL"),
+            Self::Postgres(server) => server.query(sql).map_err(|it| format!("{it:#}"))?,
+            Self::Sqlite(folder) => {
+                let mut sqlite3 = Command::new("sqlite3");
+                let output = sqlite3
+                    .args(["-cmd", ".timeout 30000", "shop.db", sql])
+                    .current_dir(folder.path())
+                    .output()
+                    .unwrap();
+                if !output.status.success() {
+                    return Err(String::from_utf8(output.stderr).unwrap());
+                }
+                String::from_utf8(output.stdout).unwrap()
+            }
+        };
+        let row = |line: &str| line.split('|').map(str::trim).collect::<Vec<_>>().join("|");
+        Ok(text.lines().map(row).collect::<Vec<_>>().join("\n"))
+    }
+
+    pub(crate) async fn until_sql(&self, sql: &str, expected: &str) {
+        wait_until(&format!("{sql} gives {expected}"), async || {
+            tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+            self.sql(sql).is_ok_and(|it| it == expected)
+        })
+        .await;
+    }
+}
+
+/// All rows of a view, once it is complete.
+pub(crate) async fn filled<V: View>(nest: &Flock) -> Vec<V> {
+    let waited = tokio::time::timeout(PATIENCE, nest.view::<V>().filled()).await;
+    assert_eq!(waited, Ok(Ok(())), "{:?}", nest.health());
+    nest.view::<V>().all().await.unwrap()
+}
+
+pub(crate) async fn missing<V: View>(nest: &Flock) -> u64 {
+    match nest.view::<V>().count().await {
+        Err(ViewError::Incomplete { missing, .. }) => missing,
+        other => other.map(|_| 0).unwrap(),
+    }
+}
+
+pub(crate) async fn until_reported(nest: &Flock, words: &[&str]) {
+    let is_it = |it: &Problem| words.iter().all(|word| it.to_string().contains(word));
+    wait_until(&format!("health says {words:?}"), async || {
+        nest.health().problems.iter().any(is_it)
+    })
+    .await;
+}
