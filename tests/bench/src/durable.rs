@@ -7,15 +7,16 @@
 //! - `requests`: against one `UPDATE` for each request. `costs`: round trips and WAL.
 //! - `instructions`: reads, and calls to birds that aren't durable.
 //! - `sleepers`: millions of sleeping birds.
-//! - `faults`: the bench `durable-faults`. `once`, `jobs`: the benches of these names.
+//! - `faults`: the bench `durable-faults`. `once`, `jobs`, `views`: the benches of these names.
 //!
 //! What with:
 //!
 //! - `database`: a temporary store. `bare`: writes its rows without Flock.
-//! - `nest`: a child process that runs the `birds`, and calls them.
+//! - `nest`: a child process that runs the `birds`, and calls them. `child`: one with other birds.
 
 mod bare;
 mod birds;
+mod child;
 mod commits;
 mod costs;
 pub(super) mod database;
@@ -26,6 +27,7 @@ pub(super) mod nest;
 pub(super) mod once;
 mod requests;
 mod sleepers;
+pub(super) mod views;
 
 use std::time::Duration;
 

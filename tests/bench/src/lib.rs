@@ -38,6 +38,7 @@
 //! - `durable::once`: what keys, the outbox and a large map cost.
 //! - `lists`: a change in a state of many structs, and the memory of millions of durable birds.
 //! - `durable::jobs`: jobs, compared with DBOS, and while a provider is down.
+//! - `durable::views`: views, compared with an ordinary table.
 //! - `feeds`: feeds and presence, compared with a plain TCP fan-out and with calls.
 //! - `examples`: a million transfers in the bank example, and the latency that the rate limiter
 //!   example adds.
@@ -124,6 +125,7 @@ const BENCHES: &[Bench] = &[
     lists::change::BENCH,
     lists::memory::BENCH,
     durable::jobs::BENCH,
+    durable::views::BENCH,
     feeds::BENCH,
     examples::BANK,
     examples::LIMITER,
@@ -174,6 +176,7 @@ fn play(word: &str) -> Option<anyhow::Result<()>> {
         durable::nest::play,
         durable::faults::play,
         durable::jobs::nest::play,
+        durable::views::nest::play,
         feeds::nest::play,
     ];
     roles.into_iter().find_map(|play| play(word))

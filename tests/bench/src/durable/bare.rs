@@ -17,7 +17,7 @@ use crate::calls::meter::median;
 const SELECT: &str =
     "SELECT name, stamp, slot, record FROM flock_birds ORDER BY length(name), name";
 
-const SQLITE_SETTINGS: &str = "
+pub(super) const SQLITE_SETTINGS: &str = "
     PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; PRAGMA cache_size = -8192;";
 
 const SQLITE_UPDATE: &str = "

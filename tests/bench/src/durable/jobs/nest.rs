@@ -1,7 +1,6 @@
 //! A nest in a child process, with birds that have jobs. Their callers run on a thread that isn't the nest's.
 
 use std::collections::HashMap;
-use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{LazyLock, Mutex};
 use std::time::{Duration, Instant};
@@ -9,18 +8,16 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job, JobPolicy};
 use flock_actix::{Flock, Hatch, MethodError, Stored, species};
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use crate::calls::meter::median;
+use crate::durable::child::{Child, PATIENCE, p99_ms};
 use crate::durable::database::Database;
-use crate::talk::Talk;
 
 const ROLE: &str = "jobs-under-test";
-const PATIENCE: Duration = Duration::from_secs(3600);
 
 static NEXT_ID: AtomicU64 = AtomicU64::new(0);
 static CALLERS: LazyLock<Mutex<HashMap<u64, oneshot::Sender<()>>>> = LazyLock::new(Mutex::default);
@@ -125,40 +122,16 @@ impl Invoice {
     }
 }
 
-pub(super) struct Nest(Talk);
+pub(super) type Nest = Child<Order>;
 
 impl Nest {
     pub(super) fn start(database: &Database) -> Result<Self> {
-        let mut talk = Talk::start(&std::env::current_exe()?, [ROLE])?;
-        talk.tell(&database.url())?;
-        talk.next_line(PATIENCE).context("the nest didn't start")?;
-        Ok(Self(talk))
-    }
-
-    pub(super) fn pid(&self) -> u32 {
-        self.0.pid()
-    }
-
-    pub(super) fn ask<T: DeserializeOwned>(&mut self, order: &Order) -> Result<T> {
-        self.0.tell(order)?;
-        self.0.next_json(PATIENCE)
+        Self::in_role(ROLE, database)
     }
 }
 
 pub(crate) fn play(word: &str) -> Option<Result<()>> {
-    (word == ROLE).then(serve)
-}
-
-fn serve() -> Result<()> {
-    let (system, mut lines) = (actix::System::new(), io::stdin().lines());
-    let url: String = serde_json::from_str(&lines.next().context("no URL")??)?;
-    let nest = Flock::builder("bench").bind("127.0.0.1:0").store(url);
-    let flock = system.block_on(nest.species::<Purchase>().species::<Invoice>().join())?;
-    println!("joined");
-    for line in lines {
-        println!("{}", system.block_on(execute(&flock, serde_json::from_str(&line?)?))?);
-    }
-    Ok(())
+    (word == ROLE).then(|| Nest::serve(|it| it.species::<Purchase>().species::<Invoice>(), execute))
 }
 
 async fn execute(flock: &Flock, order: Order) -> Result<serde_json::Value> {
@@ -182,15 +155,9 @@ async fn execute(flock: &Flock, order: Order) -> Result<serde_json::Value> {
             }
         }
         Order::TimeOtherCalls(span) => {
-            let (other, mut times) = (flock.by_id::<Invoice>(u64::MAX)?, Vec::new());
-            while begun.elapsed() < span {
-                let sent = Instant::now();
-                other.touch().await?;
-                times.push(sent.elapsed().as_secs_f64() * 1e3);
-                sleep(Duration::from_millis(1)).await;
-            }
-            times.sort_by(f64::total_cmp);
-            return Ok(json!(times[times.len() * 99 / 100]));
+            let other = flock.by_id::<Invoice>(u64::MAX)?;
+            let touch = async || Ok(other.touch().await?);
+            return Ok(json!(p99_ms(|| begun.elapsed() < span, touch).await?));
         }
         Order::Recover(jobs) => {
             IS_PROVIDER_UP.store(true, Relaxed);
