@@ -17,7 +17,7 @@ pub enum ViewError {
     Incomplete {
         /// The view's name.
         view: &'static str,
-        /// How many birds lack their rows, or may have old ones.
+        /// How many birds lack their rows, or may have old ones. Above 10,000, there may be more.
         missing: u64,
     },
     /// The store doesn't have this build's version of the view.

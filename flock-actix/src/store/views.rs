@@ -85,8 +85,8 @@ pub trait ViewStore: Send + Sync {
         limit: usize,
     ) -> StoreFuture<'a, Vec<Gap>>;
 
-    /// Applies each fill whose [`Basis`] holds, and returns for each whether it did. Every other bird
-    /// gets a gap, unless it has one or its basis is a claim. If there are several birds, the store may
+    /// Applies each fill whose [`Basis`] holds, and returns for each whether it did. If the scan takes
+    /// its step, every other bird gets a gap, unless it has one. If there are several birds, the store may
     /// refuse one that is being written. No name occurs twice.
     fn fill<'a>(
         &'a self,
@@ -145,7 +145,7 @@ pub struct Found {
     pub rows: Vec<FoundRow>,
     /// The result of [`Take::Count`], and otherwise 0.
     pub count: u64,
-    /// See [`Progress::missing`].
+    /// See [`Progress::missing`]. A store may stop counting gaps at 10,000.
     pub missing: u64,
 }
 

@@ -23,6 +23,9 @@ use crate::views::recompute::Recompute;
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 const RENEW_AFTER: Duration = Duration::from_millis(1500);
 
+/// While a declaration waits for a lock, the commits of all nests wait behind it.
+const DECLARE_AGAIN_AFTER: Duration = Duration::from_secs(3);
+
 /// An attempt to change a database view makes its readers wait.
 const SHOW_AGAIN_AFTER: Duration = Duration::from_secs(5);
 
@@ -63,7 +66,11 @@ impl OwnViews {
     pub(crate) async fn declare(&self, store: &dyn Store, flock: &str) -> Result<(), StoreError> {
         for view in self.views.iter().map(|it| &it.kept.declaration) {
             let views = views_of(store)?;
-            views.declare(flock, view, self.nest).await?;
+            let declared = views.declare(flock, view, self.nest).await;
+            if declared.as_ref().is_err_and(StoreError::may_pass) {
+                sleep(DECLARE_AGAIN_AFTER).await;
+            }
+            declared?;
             if should_show(views, flock, view, &views.list(flock).await?).await? {
                 // The view's filler tries again, and reports the error.
                 let _ = views.show(flock, view).await;

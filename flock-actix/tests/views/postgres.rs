@@ -6,6 +6,7 @@ use tokio_postgres::{Client, NoTls};
 
 use crate::shop::*;
 use crate::site::{Site, filled, missing, until_reported};
+use crate::waiting::eventually;
 
 fn url(site: &Site) -> String {
     let Site::Postgres(server) = site else { unreachable!() };
@@ -45,7 +46,8 @@ on!(postgres: a_user_without_permissions_for_views_commits_as_before);
 async fn a_user_without_permissions_for_views_commits_as_before(site: &Site) {
     site.nest(no_views).await.leave().await.unwrap();
     site.sql("CREATE ROLE clerk LOGIN; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO clerk").unwrap();
-    let clerk = || site.builder().species::<Order>().store(format!("{}&user=clerk", url(site)));
+    let clerk =
+        || site.builder().species::<Order>().store(url(site).replace("//postgres@", "//clerk@"));
     let refusal = async || {
         format!("{:#}", anyhow::Error::from(all_views(clerk()).local().await.unwrap_err()))
     };
@@ -68,7 +70,7 @@ async fn slow_queries_and_a_new_index_delay_no_commit_and_no_wake(site: &Site) {
     // Each query now waits for a lock that the test has.
     site.sql(
         "CREATE FUNCTION slow() RETURNS bigint LANGUAGE sql SET lock_timeout = 0 AS 'SELECT pg_advisory_xact_lock(7); SELECT 0';
-         CREATE OR REPLACE VIEW flock_view_missing AS SELECT id, flock, name, is_shown, slow() AS missing FROM flock_views",
+         CREATE OR REPLACE VIEW flock_view_missing AS SELECT id, flock, name, is_shown, slow() AS missing, slow() AS at_least FROM flock_views",
     )
     .unwrap();
     let (lock, builder) =
@@ -103,7 +105,9 @@ async fn a_commit_that_is_under_way_when_a_view_is_declared_is_not_missed(site: 
     let copy = "INSERT INTO flock_birds SELECT flock, 'order-0', species, 1, status, slot, NULL, NULL, record FROM flock_birds";
     let writer = hold(site, copy).await;
     let commit = async {
-        site.until_sql("SELECT count(*) FROM pg_locks WHERE NOT granted", "1").await;
+        let waiting =
+            async || writer.execute("SELECT FROM pg_locks WHERE NOT granted", &[]).await.unwrap();
+        eventually(async || waiting().await == 1).await;
         writer.batch_execute("COMMIT").await.unwrap();
     };
     let (nest, ()) = tokio::join!(site.nest(all_views), commit);

@@ -189,3 +189,16 @@ async fn a_trigger_of_the_application_keeps_running(site: &Site) {
         (0, Ok("order-2".into()))
     );
 }
+
+on!(sqlite, postgres: a_bird_that_is_deleted_by_hand_leaves_no_rows);
+async fn a_bird_that_is_deleted_by_hand_leaves_no_rows(site: &Site) {
+    let nest = site.nest(all_views).await;
+    place_all(&nest, 1..3).await;
+    nest.leave().await.unwrap();
+    site.sql("DELETE FROM flock_birds WHERE name = 'order-1'").unwrap();
+    assert_eq!(site.sql("SELECT bird FROM shop_orders").unwrap(), "order-2");
+    if let Site::Postgres(_) = site {
+        site.sql("ALTER SCHEMA public RENAME TO old; TRUNCATE old.flock_birds").unwrap();
+        assert_eq!(site.sql("SELECT count(*) FROM old.shop_orders").unwrap(), "0");
+    }
+}

@@ -123,16 +123,21 @@ pub(super) async fn a_scan_leaves_gaps_for_the_birds_that_it_cannot_fill(trial: 
     };
     same("the progress", view.reader.progress(&trial.flock, view.id).await?, Some(progress))?;
     view.fill(&[bird("b", Basis::Stamp(1), "b"), bird("c", Basis::Stamp(1), "c")], None).await?;
-    view.expect("the last fills", "abcd", 0).await?;
+    view.fill(&[bird("a", Basis::Stamp(9), "x")], Some(step("", None, 0))).await?;
+    view.expect("the last fills, and one that comes too late", "abcd", 0).await?;
     trial
         .expect_stored("birds after their fills", &["a", "b", "c", "d"].map(|name| row(name, 1)))
         .await
 }
 
 pub(super) async fn a_claim_survives_only_writes_that_keep_the_view(trial: Trial) -> Verdict {
-    let Some(view) = View::complete(&trial, 1).await? else { return Ok(()) };
     trial.commit(&["a", "b", "c"].map(|name| plain(name, 1))).await?;
-    view.fill(&[bird("gone", Basis::None, "x")], None).await?;
+    let Some(view) = View::new(&trial, 1).await? else { return Ok(()) };
+    view.fill(
+        &["a", "b", "c", "gone"].map(|name| bird(name, Basis::None, "x")),
+        Some(step("", None, 0)),
+    )
+    .await?;
     view.expect("a fill without a basis", "", 4).await?;
     for (name, is_claimed) in [("a", true), ("b", true), ("c", true), ("gone", false)] {
         same("a claim", view.claim(name).await?, is_claimed)?;

@@ -208,9 +208,9 @@ impl ViewStore for MemoryStore {
         self.with_tables(flock, move |tables| {
             let Some(view) = tables.views.get(view) else { return vec![false; birds.len()] };
             let ListedView { filler, scanned_to, .. } = &mut view.listed;
-            if let Some(step) =
-                scan.filter(|it| it.filler == *filler && scanned_to.as_ref() == Some(&it.from))
-            {
+            let scan =
+                scan.filter(|it| it.filler == *filler && scanned_to.as_ref() == Some(&it.from));
+            if let Some(step) = scan {
                 (*scanned_to, view.unscanned) = (step.to.clone(), step.left);
             }
             let fill = |BirdFill { name, basis, rows }: &BirdFill| {
@@ -224,7 +224,7 @@ impl ViewStore for MemoryStore {
                 match rows {
                     Ok(rows) if holds => view.replace(name, rows),
                     Err(error) if holds => view.put_gap(name, Some(error.clone())),
-                    _ if matches!(basis, Basis::Claim(_)) => {}
+                    _ if scan.is_none() => {}
                     _ => _ = view.gaps.entry(name.clone()).or_default(),
                 }
                 holds

@@ -10,16 +10,17 @@ use crate::store::sql::parse_name;
 /// Returns the birds among `writes` whose rows another transaction has locked. Fails if a whole table
 /// is locked, which is no bird's fault.
 pub(super) async fn locked_birds(
-    db: &Client,
+    (db, has_views): (&Client, bool),
     flock: &str,
     writes: &[Write],
 ) -> Result<Vec<BirdName>, Failure> {
     let names: Vec<_> = writes.iter().map(|it| literal(it.row.name.as_str())).collect();
+    let views = if has_views { ", flock_view_rows, flock_view_gaps" } else { "" };
     // One message, and so without parameters: only then do the settings count without a function, and
     // without a transaction that a frozen nest could leave open.
     let sql = format!(
         "SET LOCAL lock_timeout = 1500; SET LOCAL enable_seqscan = off; SET LOCAL jit = off;
-         LOCK flock_birds, flock_entries, flock_receipts IN ROW EXCLUSIVE MODE;
+         LOCK flock_birds, flock_entries, flock_receipts{views} IN ROW EXCLUSIVE MODE;
          SELECT wanted FROM unnest(ARRAY[{names}]::text[]) AS wanted
          WHERE (SELECT true FROM flock_birds WHERE flock = {flock} AND name = wanted) AND (
              SELECT true FROM flock_birds WHERE flock = {flock} AND name = wanted

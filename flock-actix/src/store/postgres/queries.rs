@@ -36,7 +36,7 @@ pub(super) async fn commit(
     match write(db, (prefix, has_views), flock, writes).await {
         Err(failure) if failure.is_lock_timeout() => {
             let text = format!("{}. End the transaction that holds the lock", failure.text());
-            match locks::locked_birds(db, flock, writes).await {
+            match locks::locked_birds((db, has_views), flock, writes).await {
                 Ok(birds) => Err(StoreError::unavailable(text).due_to(birds).into()),
                 Err(_) => Err(failure),
             }

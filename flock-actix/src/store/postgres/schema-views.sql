@@ -21,6 +21,7 @@ CREATE TABLE flock_views (
     is_active   boolean          NOT NULL
 ) WITH (fillfactor = 50);
 
+-- A vacuum that shortens a table would lock out the commits.
 CREATE TABLE flock_view_rows (
     view_id bigint           NOT NULL,
     name    text COLLATE "C" NOT NULL,
@@ -30,7 +31,7 @@ CREATE TABLE flock_view_rows (
     value   bytea            NOT NULL,
     columns jsonb            NOT NULL,
     PRIMARY KEY (view_id, name, source, number)
-) WITH (fillfactor = 85);
+) WITH (fillfactor = 85, vacuum_truncate = off);
 -- Partial, so that the planner can't take this index for the look-up of a bird.
 CREATE INDEX flock_view_rows_sorted ON flock_view_rows (view_id, place) WHERE place > '';
 
@@ -40,12 +41,15 @@ CREATE TABLE flock_view_gaps (
     claim   bigint,
     error   text,
     PRIMARY KEY (view_id, name)
-);
+) WITH (vacuum_truncate = off);
 
+-- `at_least` stops counting, so that a query fails quickly.
 CREATE VIEW flock_view_missing AS
     SELECT id, flock, name, is_shown, CASE WHEN scanned_to IS NULL THEN 0 ELSE greatest(unscanned, 1) END + (
         SELECT count(*) FROM flock_view_gaps AS g WHERE g.view_id = v.id AND (g.name <= v.scanned_to) IS NOT FALSE
-    ) AS missing FROM flock_views AS v WHERE is_active;
+    ) AS missing, CASE WHEN scanned_to IS NULL THEN 0 ELSE greatest(unscanned, 1) END + (SELECT count(*) FROM (
+        SELECT FROM flock_view_gaps AS g WHERE g.view_id = v.id AND (g.name <= v.scanned_to) IS NOT FALSE LIMIT 10000) AS few
+    ) AS at_least FROM flock_views AS v WHERE is_active;
 
 CREATE VIEW flock_view_status AS SELECT flock, name, missing FROM flock_view_missing WHERE is_shown;
 
@@ -80,6 +84,13 @@ END $$;
 CREATE FUNCTION flock_view_erase(in_view bigint, in_name text) RETURNS void LANGUAGE plpgsql AS $$ BEGIN
     DELETE FROM flock_view_gaps WHERE view_id = in_view AND name = in_name;
     DELETE FROM flock_view_rows WHERE view_id = in_view AND name = in_name;
+END $$;
+
+-- A gap that stays the same costs no write, unless `flock_view_claim` needs that to notice an old snapshot.
+CREATE FUNCTION flock_view_outdate(in_view bigint, names text[]) RETURNS void LANGUAGE plpgsql AS $$ BEGIN
+    INSERT INTO flock_view_gaps AS g (view_id, name) SELECT in_view, unnest(names)
+        ON CONFLICT (view_id, name) DO UPDATE SET claim = NULL, error = NULL
+        WHERE g.claim IS NOT NULL OR g.error IS NOT NULL OR current_setting('transaction_isolation') <> 'read committed';
 END $$;
 
 -- Replaces the rows of some sources, and returns `accepted` again. Each part and each row has the position of its write.
@@ -141,23 +152,28 @@ BEGIN
         CONTINUE WHEN NOT v.is_active;
         active := active || v.id;
         IF cardinality(v.outdated) > 0 THEN
-            INSERT INTO flock_view_gaps (view_id, name)
-                SELECT v.id, names[write] FROM unnest(accepted) AS write WHERE kinds[write] = ANY (v.outdated)
-                ON CONFLICT (view_id, name) DO UPDATE SET claim = NULL, error = NULL;
+            PERFORM flock_view_outdate(v.id, ARRAY(
+                SELECT names[write] FROM unnest(accepted) AS write WHERE kinds[write] = ANY (v.outdated)));
         END IF;
     END LOOP;
     RETURN active;
 END $$;
 
 -- The same for a writer that knows nothing of views, and may have no permission on their tables.
-CREATE FUNCTION flock_view_notice() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER AS $$ BEGIN
+CREATE FUNCTION flock_view_notice() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$ BEGIN
+    -- Until the function ends. The schema may have been renamed.
+    PERFORM set_config('search_path', format('%I, pg_temp', TG_TABLE_SCHEMA), true);
     PERFORM flock_view_lock(false);
-    IF NEW.status = 'deleted' THEN
+    IF TG_OP = 'TRUNCATE' THEN
+        DELETE FROM flock_view_gaps;
+        DELETE FROM flock_view_rows;
+    ELSIF TG_OP = 'DELETE' THEN
+        PERFORM flock_view_erase(id, OLD.name) FROM flock_views WHERE flock = OLD.flock;
+    ELSIF NEW.status = 'deleted' THEN
         PERFORM flock_view_erase(id, NEW.name) FROM flock_views WHERE flock = NEW.flock;
     ELSE
-        INSERT INTO flock_view_gaps (view_id, name)
-            SELECT id, NEW.name FROM flock_views WHERE flock = NEW.flock AND species = NEW.species AND is_active
-            ON CONFLICT (view_id, name) DO UPDATE SET claim = NULL, error = NULL;
+        PERFORM flock_view_outdate(id, ARRAY[NEW.name]) FROM flock_views
+            WHERE flock = NEW.flock AND species = NEW.species AND is_active;
     END IF;
     RETURN NULL;
 END $$;
@@ -223,7 +239,7 @@ CREATE FUNCTION flock_view_read(
     in_flock text, in_view bigint, low bytea, high bytea, most bigint, descends boolean,
     OUT missing bigint, OUT total bigint, OUT names text[], OUT places bytea[], OUT row_values bytea[]
 ) LANGUAGE plpgsql STABLE AS $$ BEGIN
-    SELECT m.missing INTO missing FROM flock_view_missing AS m WHERE flock = in_flock AND id = in_view;
+    SELECT m.at_least INTO missing FROM flock_view_missing AS m WHERE flock = in_flock AND id = in_view;
     IF most IS NULL THEN
         SELECT count(*) INTO total FROM (SELECT FROM flock_view_rows
             WHERE view_id = in_view AND place > '' AND place >= low AND place < high ORDER BY place) AS r;
@@ -286,14 +302,15 @@ BEGIN
     INSERT INTO flock_view_gaps (view_id, name, error)
         SELECT in_view, names[write], errors[write] FROM unnest(accepted) AS write WHERE errors[write] IS NOT NULL
         ON CONFLICT (view_id, name) DO UPDATE SET claim = NULL, error = excluded.error;
-    -- Without `NOT EXISTS`, this would wait for each commit that is changing one of the gaps.
-    INSERT INTO flock_view_gaps (view_id, name)
-        SELECT in_view, name FROM unnest(names, claims) WITH ORDINALITY AS u (name, claim, write)
-        WHERE claim IS NULL AND write <> ALL (accepted)
-            AND NOT EXISTS (SELECT FROM flock_view_gaps AS g WHERE g.view_id = in_view AND g.name = u.name OFFSET 0)
-        ON CONFLICT DO NOTHING;
     UPDATE flock_views SET scanned_to = scan_to, unscanned = scan_left
         WHERE id = in_view AND filler = nest AND scanned_to = scan_from;
+    IF NOT FOUND THEN RETURN accepted; END IF;
+    -- Without `NOT EXISTS`, this would wait for each commit that is changing one of the gaps.
+    INSERT INTO flock_view_gaps (view_id, name)
+        SELECT in_view, name FROM unnest(names) WITH ORDINALITY AS u (name, write)
+        WHERE write <> ALL (accepted)
+            AND NOT EXISTS (SELECT FROM flock_view_gaps AS g WHERE g.view_id = in_view AND g.name = u.name OFFSET 0)
+        ON CONFLICT DO NOTHING;
     RETURN accepted;
 END $$;
 
@@ -340,7 +357,6 @@ BEGIN
             CASE WHEN operation IN ('put', 'fill') THEN 100 WHEN operation IN ('commit', 'notice', 'read') THEN 3000 ELSE 500 END,
             CASE WHEN operation IN ('put', 'commit', 'notice', 'read') THEN 'SET row_security = off' END);
     END LOOP;
-    EXECUTE format('ALTER FUNCTION flock_view_notice SET search_path = %I, pg_temp', current_schema);
 END $$;
 
 -- Last, because commits wait from here on. Autovacuum gives way after a second. A statement that calls
@@ -348,3 +364,6 @@ END $$;
 SET LOCAL lock_timeout = 1500;
 CREATE TRIGGER flock_view_notice AFTER INSERT OR UPDATE ON flock_birds FOR EACH ROW
     WHEN (current_setting('flock.keeps_views', true) IS DISTINCT FROM NEW.flock) EXECUTE FUNCTION flock_view_notice();
+CREATE TRIGGER flock_view_delete AFTER DELETE ON flock_birds FOR EACH ROW
+    WHEN (OLD.status <> 'deleted') EXECUTE FUNCTION flock_view_notice();
+CREATE TRIGGER flock_view_truncate AFTER TRUNCATE ON flock_birds EXECUTE FUNCTION flock_view_notice();

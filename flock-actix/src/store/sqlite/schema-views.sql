@@ -38,9 +38,18 @@ CREATE TABLE flock_view_gaps (
     PRIMARY KEY (view_id, name)
 ) STRICT, WITHOUT ROWID;
 
+-- For a row that is deleted by hand. `views/catalog.rs` has the triggers for other writes.
+CREATE TRIGGER flock_view_delete AFTER DELETE ON flock_birds WHEN OLD.status <> 'deleted' BEGIN
+    DELETE FROM flock_view_rows WHERE name = OLD.name AND view_id IN (SELECT id FROM flock_views WHERE flock = OLD.flock);
+    DELETE FROM flock_view_gaps WHERE name = OLD.name AND view_id IN (SELECT id FROM flock_views WHERE flock = OLD.flock);
+END;
+
+-- `at_least` stops counting, so that a query fails quickly.
 CREATE VIEW flock_view_missing AS
     SELECT id, flock, name, is_shown, CASE WHEN scanned_to IS NULL THEN 0 ELSE max(unscanned, 1) END + (
         SELECT count(*) FROM flock_view_gaps AS g WHERE g.view_id = v.id AND (g.name <= v.scanned_to) IS NOT 0
-    ) AS missing FROM flock_views AS v WHERE is_active;
+    ) AS missing, CASE WHEN scanned_to IS NULL THEN 0 ELSE max(unscanned, 1) END + (SELECT count(*) FROM (
+        SELECT 1 FROM flock_view_gaps AS g WHERE g.view_id = v.id AND (g.name <= v.scanned_to) IS NOT 0 LIMIT 10000)
+    ) AS at_least FROM flock_views AS v WHERE is_active;
 
 CREATE VIEW flock_view_status AS SELECT flock, name, missing FROM flock_view_missing WHERE is_shown;

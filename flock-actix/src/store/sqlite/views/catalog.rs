@@ -128,8 +128,14 @@ pub(super) fn list(db: &Connection, flock: &str) -> Result<Vec<ListedView>, Fail
     })
 }
 
-pub(super) fn missing(db: &Connection, flock: &str, view: ViewId) -> Result<Option<u64>, Failure> {
-    let sql = "SELECT missing FROM flock_view_missing WHERE flock = ?1 AND id = ?2";
+/// Reads a column of `flock_view_missing`.
+pub(super) fn missing(
+    db: &Connection,
+    column: &str,
+    flock: &str,
+    view: ViewId,
+) -> Result<Option<u64>, Failure> {
+    let sql = &format!("SELECT {column} FROM flock_view_missing WHERE flock = ?1 AND id = ?2");
     Ok(select(db, sql, (flock, view.0), |row| Ok(row.get::<_, i64>(0)?.cast_unsigned()))?.pop())
 }
 
@@ -138,7 +144,7 @@ pub(super) fn progress(
     flock: &str,
     view: ViewId,
 ) -> Result<Option<Progress>, Failure> {
-    let Some(missing) = missing(db, flock, view)? else { return Ok(None) };
+    let Some(missing) = missing(db, "missing", flock, view)? else { return Ok(None) };
     // `error` comes from the row with the least name.
     let sql = "SELECT count(*), min(name), error FROM flock_view_gaps WHERE view_id = ?1 AND error IS NOT NULL";
     let read = |row: &rusqlite::Row<'_>| {

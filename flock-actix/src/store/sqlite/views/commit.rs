@@ -20,7 +20,7 @@ pub(in crate::store::sqlite) fn with_views(
     // A trigger slows each write even if it does nothing. But only all can be turned off, and the
     // application's must run.
     let foreign = "SELECT 1 FROM sqlite_schema WHERE type = 'trigger' AND tbl_name LIKE 'flock%'
-                   AND name NOT IN ('flock_view_insert', 'flock_view_update')";
+                   AND name NOT IN ('flock_view_insert', 'flock_view_update', 'flock_view_delete')";
     let keeps_views = catalog::format(db)? == Some(FORMAT);
     let has_triggers = !keeps_views || db.prepare_cached(foreign)?.exists([])?;
     db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_TRIGGER, has_triggers)?;
@@ -42,7 +42,7 @@ pub(in crate::store::sqlite) fn with_views(
             match changes.views.rows.get(&view.id) {
                 _ if row.status == Status::Deleted => rows.whole(&row.name, &Sources::new())?,
                 _ if !view.is_active || row.species != view.species => {}
-                _ if !changes.views.kept.contains(view.id) => rows.gap(&row.name, None, None)?,
+                _ if !changes.views.kept.contains(view.id) => rows.gap(&row.name, None)?,
                 Some(new) if new.is_whole => rows.whole(&row.name, &new.sources)?,
                 Some(new) => {
                     new.sources.iter().try_for_each(|(it, new)| rows.source(&row.name, it, new))?

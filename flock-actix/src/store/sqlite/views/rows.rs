@@ -35,7 +35,8 @@ impl<'a> Writer<'a> {
                  ON CONFLICT (view_id, name, source, number) DO UPDATE SET place = ?5, value = ?6, columns = ?7
                  WHERE (place, value, columns) <> (?5, ?6, ?7)",
             )?,
-            put_gap: db.prepare_cached("REPLACE INTO flock_view_gaps VALUES (?1, ?2, ?3, ?4)")?,
+            put_gap: db.prepare_cached("INSERT INTO flock_view_gaps VALUES (?1, ?2, NULL, ?3) ON CONFLICT (view_id, name)
+                 DO UPDATE SET claim = NULL, error = ?3 WHERE claim IS NOT NULL OR error IS NOT ?3")?,
             remove_gap: db.prepare_cached("DELETE FROM flock_view_gaps WHERE view_id = ?1 AND name = ?2")?,
         })
     }
@@ -59,13 +60,8 @@ impl<'a> Writer<'a> {
         self.put(name, source, rows)
     }
 
-    pub(super) fn gap(
-        &mut self,
-        name: &BirdName,
-        claim: Option<i64>,
-        error: Option<&str>,
-    ) -> Result<(), Failure> {
-        self.put_gap.execute((self.view, name.as_str(), claim, error))?;
+    pub(super) fn gap(&mut self, name: &BirdName, error: Option<&str>) -> Result<(), Failure> {
+        self.put_gap.execute((self.view, name.as_str(), error))?;
         Ok(())
     }
 
@@ -88,7 +84,9 @@ impl<'a> Writer<'a> {
 pub(super) fn read(db: &Connection, flock: &str, read: &Read) -> Result<Option<Found>, Failure> {
     const ROWS: &str = "FROM flock_view_rows INDEXED BY flock_view_rows_sorted
                         WHERE view_id = ?1 AND place >= ?2 AND place < ?3";
-    let Some(missing) = catalog::missing(db, flock, read.view)? else { return Ok(None) };
+    let Some(missing) = catalog::missing(db, "at_least", flock, read.view)? else {
+        return Ok(None);
+    };
     let values = (read.view.0, &read.positions.start[..], &read.positions.end[..]);
     let (order, most) = match read.take {
         Take::First(most) => ("ASC", most),
@@ -133,10 +131,12 @@ pub(super) fn fill(
     if catalog::activity(db, flock, view)? != Some(true) {
         return Ok(vec![false; birds.len()]);
     }
+    let mut has_stepped = false;
     if let Some(ScanStep { filler, from, to, left }) = scan {
         let sql = "UPDATE flock_views SET scanned_to = ?4, unscanned = ?5
                    WHERE id = ?1 AND filler = ?2 AND scanned_to = ?3";
-        db.prepare_cached(sql)?.execute((view.0, filler, from, to, integer(left)))?;
+        has_stepped =
+            db.prepare_cached(sql)?.execute((view.0, filler, from, to, integer(left)))? == 1;
     }
     let mut writer = Writer::new(db, view)?;
     let fill = |BirdFill { name, basis, rows }: &BirdFill| {
@@ -147,9 +147,9 @@ pub(super) fn fill(
         };
         match rows {
             Ok(rows) if holds => writer.whole(name, rows)?,
-            Err(error) if holds => writer.gap(name, None, Some(error))?,
-            _ if matches!(basis, Basis::Claim(_)) || gap_of(db, view, name)?.is_some() => {}
-            _ => writer.gap(name, None, None)?,
+            Err(error) if holds => writer.gap(name, Some(error))?,
+            _ if !has_stepped || gap_of(db, view, name)?.is_some() => {}
+            _ => writer.gap(name, None)?,
         }
         Ok(holds)
     };
