@@ -4,6 +4,7 @@
 mod site;
 
 mod deploys;
+mod format_1;
 mod keys;
 mod postgres;
 mod queries;

@@ -190,6 +190,7 @@ fn every_error_has_its_row() {
         "PublishError",
         "OutboxError",
         "JobError",
+        "ViewError",
         "CronError",
         "NameError",
     ] {
