@@ -63,6 +63,7 @@ macro_rules! from_flock_errors {
     (@all $error:ty, $convert:expr) => {
         $crate::from_flock_errors!(@each $error, $convert,
             CallError CheckpointError FollowError NameError OutboxError PublishError RequestError);
+        $crate::__from_cron_error!($error, $convert);
         impl ::core::convert::From<$crate::jobs::JobError> for $error {
             fn from(error: $crate::jobs::JobError) -> Self {
                 ($convert)(error)
@@ -79,7 +80,21 @@ macro_rules! from_flock_errors {
     };
 }
 
-from_flock_errors!(@all MethodError, Self::with_sources);
-
+// A `cfg` inside `from_flock_errors!` would test the features of the user's crate.
 #[cfg(feature = "cron")]
-from_flock_errors!(@each MethodError, Self::with_sources, CronError);
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __from_cron_error {
+    ($error:ty, $convert:expr) => {
+        $crate::from_flock_errors!(@each $error, $convert, CronError);
+    };
+}
+
+#[cfg(not(feature = "cron"))]
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __from_cron_error {
+    ($error:ty, $convert:expr) => {};
+}
+
+from_flock_errors!(@all MethodError, Self::with_sources);

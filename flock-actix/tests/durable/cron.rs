@@ -2,7 +2,9 @@
 
 use std::time::SystemTime;
 
-use flock_actix::{Cron, Hatch, Hatching, MethodError, Reminder, Stored, species};
+use flock_actix::{
+    Cron, Hatch, Hatching, MethodError, Reminder, Stored, from_flock_errors, species,
+};
 use humantime::{format_rfc3339, parse_rfc3339};
 
 use crate::bench::{Bench, HOUR};
@@ -128,4 +130,14 @@ async fn a_nightly_reminder_fires_once_each_night_of_a_year_however_often_it_is_
     let expected = std::iter::successors(Some(start), |time| nightly().next_after(*time));
     assert!(nights.len() >= 365);
     assert_eq!(nights, expected.skip(1).take(nights.len()).collect::<Vec<_>>());
+}
+
+#[test]
+fn a_wrong_schedule_converts_into_the_error_of_an_application() {
+    enum PlanError {
+        Flock(MethodError),
+    }
+    from_flock_errors!(PlanError::Flock);
+    let PlanError::Flock(error) = Cron::new("@daily", "Atlantis").unwrap_err().into();
+    assert!(error.to_string().contains("no time zone is called `Atlantis`"), "{error}");
 }
