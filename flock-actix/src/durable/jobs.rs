@@ -31,8 +31,8 @@ pub(crate) const MAX_INPUTS: usize = 1 << 20;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct JobList {
     pub(crate) list: Vec<StoredJob>,
-    /// A row is in the queue of only one type. If jobs of several types wait for slots, the bird wakes
-    /// at this time for the others.
+    /// When a bird whose jobs wait for slots of several types wakes in any case. Its row is in the queue
+    /// of the oldest job's type, so a free slot of another type wouldn't wake it.
     pub(crate) look_again: i64,
 }
 
@@ -134,7 +134,7 @@ impl StoredJob {
         format!("{time:08x}-{middle:04x}-4{version:03x}-{variant:04x}-{node:012x}")
     }
 
-    /// When the bird must be awake for this job, unless it only waits for a slot.
+    /// When a nest must wake the bird for this job. `None` if the job waits for a slot, not for a time.
     fn due_at(&self, now: i64) -> Option<i64> {
         match self.stage {
             // The row stays due during an attempt, so that it is found if its nest dies.

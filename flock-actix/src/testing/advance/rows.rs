@@ -120,8 +120,11 @@ impl Rows {
     }
 }
 
-/// Reads the rows that are due or may have messages, the next one after them, and those in the queues of
-/// jobs.
+/// Reads the rows that decide how far the time may move:
+///
+/// - those that are due, or so nearly due that they may have outbox messages,
+/// - the first row after them, which has the next reminder,
+/// - all rows in the queues of jobs, because the index orders them by queue before time.
 async fn earliest_rows(storage: &Storage, species: &str, now: i64) -> Result<Vec<Row>, StoreError> {
     let (Storage { store, flock, .. }, mut rows) = (storage, Vec::new());
     let queued = Queue::query(species, 0..SLOTS, Queue::ALL, PAGE);
