@@ -81,35 +81,54 @@ impl JobRunner {
             return self.waiters.clear();
         }
         self.attempts.poll(task);
+        self.take_steps((bird, ctx), in_flight, task);
+        // The attempts that have just begun must wake the task, too.
+        self.attempts.poll(task);
+        // A slot that came to this bird would be of no use to anybody until the wait is over.
+        if ctx.waiting() {
+            self.waiters.clear();
+        }
+    }
+
+    fn take_steps<B: Bird>(
+        &mut self,
+        (bird, ctx): (&mut B, &mut Context<B>),
+        in_flight: &InFlight,
+        task: &mut TaskContext<'_>,
+    ) {
+        let mut cursor = 0;
         for _ in 0..STEPS_PER_POLL {
             // The pump is polled again when any of this is over.
             if ctx.waiting() || self.turns.is_halted() || self.turns.machine().must_yield() {
                 return;
             }
-            let Some((job, step, slot)) = self.next_step::<B>(task) else { return };
+            let Some((job, step, slot)) = self.next_step::<B>(&mut cursor, task) else { return };
             match step {
                 Step::Offer(result) => self.offer((bird, ctx), in_flight, job, result),
                 Step::Update(changed) => self.update(*changed),
                 Step::Begin => self.begin::<B>(job, slot),
                 Step::Interrupt => self.interrupt(&job.key),
             }
-            self.attempts.poll(task);
         }
         task.waker().wake_by_ref();
     }
 
-    /// Finds the first job with something to do. If there is none, sets the timer, and queues for the
-    /// slots that are needed.
+    /// Goes round the list from `cursor`, and leaves that at the first job with something to do. If there
+    /// is none, sets the timer, and queues for the slots that are needed.
     fn next_step<B: Bird>(
         &mut self,
+        cursor: &mut usize,
         task: &mut TaskContext<'_>,
     ) -> Option<(StoredJob, Step, Option<Slot>)> {
         let turns = self.turns.clone();
         let (storage, parts) = (turns.gate().storage(), turns.parts());
         let (jobs, now) = (parts.jobs.all(), storage.system_time());
         let may_begin = !self.attempts.delays_move() && !storage.jobs.is_leaving();
-        let (mut lacking, mut next) = (Vec::new(), i64::MAX);
-        for job in &jobs.list {
+        let (mut lacking, mut next) = (Vec::<(&str, _)>::new(), i64::MAX);
+        let first = jobs.list.len().min(*cursor);
+        for at in (first..jobs.list.len()).chain(0..first) {
+            *cursor = at;
+            let job = &jobs.list[at];
             let own = self.attempts.of(job);
             let job_type = job_type::<B>(job);
             let policy = job_type.map(|(_, it)| it.policy);
@@ -117,11 +136,13 @@ impl JobRunner {
                 Err(until) => next = next.min(until),
                 Ok(Step::Begin) if !may_begin => {}
                 Ok(Step::Begin) if let Some((name, job_type)) = job_type => {
-                    let slots = storage.jobs.slots(job_type.kind(name));
-                    if let Some(slot) = self.take_slot(&slots, task) {
-                        return Some((job.clone(), Step::Begin, Some(slot)));
+                    if !lacking.iter().any(|(lacks, _)| *lacks == name) {
+                        let slots = storage.jobs.slots(job_type.kind(name));
+                        if let Some(slot) = self.take_slot(&slots, task) {
+                            return Some((job.clone(), Step::Begin, Some(slot)));
+                        }
+                        lacking.push((name, slots));
                     }
-                    lacking.push(slots);
                     if !matches!(job.stage, Stage::Ready { .. }) {
                         let ready = StoredJob { stage: Stage::Ready { since: now }, ..job.clone() };
                         return Some((job.clone(), Step::Update(ready.into()), None));
@@ -130,7 +151,7 @@ impl JobRunner {
                 Ok(step) => return Some((job.clone(), step, None)),
             }
         }
-        self.waiters.retain(|waiter| lacking.iter().any(|it| Arc::ptr_eq(it, &waiter.of)));
+        self.waiters.retain(|waiter| lacking.iter().any(|(_, it)| Arc::ptr_eq(it, &waiter.of)));
         let must_look_again = jobs.waits_in_several_queues() && jobs.look_again <= now;
         drop(parts);
         if must_look_again {

@@ -2,6 +2,7 @@
 //! cuts one off nor loses its outcome. They end when the bird leaves the nest, which a move waits for.
 
 use std::cell::{Cell, RefCell};
+use std::ops::Range;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -21,6 +22,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 #[derive(Default)]
 pub(in crate::supervision) struct Attempts {
+    /// Sorted by key, because each poll of the bird looks up all its jobs.
     entries: RefCell<Vec<Entry>>,
     /// The key of the job whose result the bird's method is taking. It stays set after a crash.
     offered: Cell<Option<String>>,
@@ -72,7 +74,8 @@ impl Attempts {
     /// Starts an attempt, which waits for the commit of the open turn.
     pub(super) fn begin(&self, (key, claim): (String, u64), attempt: Supervised, turns: &Turns) {
         let (storage, stop) = (turns.gate().storage(), Arc::<Notify>::default());
-        self.entries.borrow_mut().push(Entry {
+        let at = range_of(&self.entries.borrow(), &key).end;
+        let entry = Entry {
             key,
             claim,
             task: actix_rt::spawn(attempt.run(storage.clone(), turns.committed(), stop.clone())),
@@ -82,7 +85,8 @@ impl Attempts {
             is_stopping: false,
             #[cfg(feature = "testing")]
             work: storage.test_time().map(|it| it.begin("a job", turns.gate().name())),
-        });
+        };
+        self.entries.borrow_mut().insert(at, entry);
     }
 
     /// Collects the outcomes of the attempts that have finished.
@@ -98,14 +102,15 @@ impl Attempts {
     /// for the attempt that the record names, because a rival instance may have gone on since.
     pub(super) fn of(&self, job: &StoredJob) -> Option<Own> {
         let mut entries = self.entries.borrow_mut();
-        let is_pending = |it: &Entry| it.key == job.key && it.recorded_in.is_none();
-        entries.retain(|it| match (&it.outcome, &job.stage) {
-            (None | Some(Outcome::Succeeded(_)), _) => true,
-            (_, Stage::Running { claim, .. }) if *claim == it.claim => true,
-            _ => !is_pending(it),
-        });
-        let entry =
-            entries.iter().filter(|it| is_pending(it)).min_by_key(|it| it.outcome.is_some())?;
+        let is_outdated = |it: &mut Entry| match (&it.outcome, &job.stage) {
+            (None | Some(Outcome::Succeeded(_)), _) => false,
+            (_, Stage::Running { claim, .. }) if *claim == it.claim => false,
+            _ => it.recorded_in.is_none(),
+        };
+        let mut own = range_of(&entries, &job.key);
+        own.end -= entries.extract_if(own.clone(), is_outdated).count();
+        let pending = entries[own].iter().filter(|it| it.recorded_in.is_none());
+        let entry = pending.min_by_key(|it| it.outcome.is_some())?;
         let running = Own::Running { may_stop: !entry.is_stopping };
         Some(entry.outcome.clone().map_or(running, Own::Finished))
     }
@@ -185,4 +190,9 @@ impl Drop for Entry {
     fn drop(&mut self) {
         self.task.abort();
     }
+}
+
+/// Where the attempts at the job with this key are.
+fn range_of(entries: &[Entry], key: &str) -> Range<usize> {
+    entries.partition_point(|it| *it.key < *key)..entries.partition_point(|it| *it.key <= *key)
 }
