@@ -12,7 +12,6 @@ use tokio::time::sleep;
 use crate::durable::storage::Operation;
 use crate::sleepers::pace::Pace;
 use crate::sleepers::search::{PAGE, Search};
-use crate::sleepers::share;
 use crate::store::WakeUp;
 
 /// The pause between two searches for due rows.
@@ -46,10 +45,12 @@ pub(super) async fn wake_when_due(pace: Arc<Pace>) {
     let durable = pace.plane.all_species().filter(|species| species.rules.durable);
     let searches = durable.flat_map(|species| Search::all_of(species, &pace.storage));
     let mut idle: Vec<_> = searches.map(|search| (search, Woken::default())).collect();
-    let mut passes = JoinSet::new();
+    let (mut passes, mut polls) = (JoinSet::new(), 0);
     while !pace.plane.is_closed() && idle.len() + passes.len() > 0 {
         idle.extend(std::iter::from_fn(|| passes.try_join_next()).flatten());
-        let asked: Vec<_> = idle.extract_if(.., |(search, _)| search.wants_more(&pace)).collect();
+        polls += 1;
+        let is_asked = |search: &Search| search.is_in_poll(polls) && search.wants_more(&pace);
+        let asked: Vec<_> = idle.extract_if(.., |(search, _)| is_asked(search)).collect();
         let queries: Vec<_> = asked.iter().map(|(search, _)| search.first_page(&pace)).collect();
         let poll = pace.storage.run(Operation::Read, |store, flock| store.any_due(flock, &queries));
         if !queries.is_empty() {
@@ -73,12 +74,13 @@ pub(super) async fn wake_when_due(pace: Arc<Pace>) {
     }
 }
 
-/// Goes once through the rows of a search, or until it wants no more. Returns `None` if the store fails.
+/// Wakes the birds that a search finds, page by page. A search for jobs that lack a slot ends early, once
+/// enough birds wait in memory. Returns `None` if the store fails.
 async fn pass(pace: &Pace, search: &Search, woken: &mut Woken) -> Option<()> {
     let (Pace { plane, storage, .. }, id) = (pace, SpeciesId::of(search.species));
     let mut query = search.first_page(pace);
     loop {
-        query.slots = share::slots(&plane.view(), id);
+        query.slots = search.slots(pace);
         let seen = plane.hlc();
         let page =
             storage.run(Operation::Read, |store, flock| store.due(flock, &query)).await.ok()?;

@@ -9,7 +9,7 @@ use flock_actix::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::bench::{Bench, Diary, PATIENCE, eventually};
+use crate::bench::{Bench, Diary, HOUR, PATIENCE, eventually};
 
 /// What one attempt does.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -112,6 +112,8 @@ pub(crate) enum Op {
     Cancel(String),
     Remind(Duration),
     StayAwake,
+    /// The actor handles nothing for an hour.
+    Doze,
     Fail,
     /// These fail until the diary has `mended`.
     FailForNow,
@@ -180,6 +182,7 @@ impl Buyer {
                 Op::Fail | Op::FailForNow => return Err("no".into()),
                 Op::PanicForNow => panic!("a bug in the bird"),
                 Op::StayAwake => self.guards.push(self.awake.keep()),
+                Op::Doze => ctx.wait(tokio::time::sleep(HOUR).into_actor(self)),
                 Op::Stop => ctx.stop(),
                 Op::StopLater => _ = ctx.run_later(Duration::from_millis(1), |_, ctx| ctx.stop()),
                 Op::Delete => self.taken.delete(),

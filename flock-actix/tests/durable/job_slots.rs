@@ -12,10 +12,14 @@ async fn crowded(clock: &TestClock) -> Bench {
     let clock = clock.clone();
     let bench =
         Bench::with_buyers(1, move |nest| nest.idle_after::<Buyer>(SOON).clock(&clock)).await;
+    crowd(&bench).await;
+    bench
+}
+
+async fn crowd(bench: &Bench) {
     for id in 1..=4 {
         bench.tell(id, [job(Kind::Narrow, "narrow", [Act::Wait]), Op::StayAwake]).await;
     }
-    bench
 }
 
 #[actix::test]
@@ -46,14 +50,58 @@ async fn jobs_beyond_the_limit_wait_in_the_store_hold_up_no_other_type_and_all_f
 async fn a_sleeping_bird_that_waits_for_two_types_does_not_wait_for_ever_for_the_first() {
     let clock = TestClock::default();
     let bench = crowded(&clock).await;
-    bench.tell(5, [job(Kind::Single, "before", [Act::Wait])]).await;
+    bench.tell(5, [job(Kind::Single, "first", [Act::Wait])]).await;
     bench
         .tell(6, [job(Kind::Narrow, "a", [Act::Succeed]), job(Kind::Single, "b", [Act::Succeed])])
         .await;
     eventually(async || bench.nest(0).count().await == 5).await;
-    bench.diary.note("go before");
+    bench.diary.note("go first");
     // `advance` would wait for the jobs that run.
     clock.set_ahead(Duration::from_secs(301));
     bench.diary.has("offer b", 1).await;
     assert_eq!(bench.runs("a"), 0);
+}
+
+#[actix::test]
+async fn a_drained_nest_wakes_no_bird_for_its_free_slots() {
+    let bench = Bench::with_buyers(2, |nest| nest.idle_after::<Buyer>(SOON)).await;
+    bench.nest(1).set_weight(0).await.unwrap();
+    eventually(async || bench.nest(0).nests().await.iter().any(|it| it.weight == 0)).await;
+    crowd(&bench).await;
+    for id in 5..=40 {
+        bench.tell(id, [job(Kind::Narrow, "narrow", [Act::Wait])]).await;
+    }
+    eventually(async || bench.nest(0).count().await == 4).await;
+    bench.store.loaded.lock().unwrap().clear();
+    for count in 1..=8 {
+        bench.tell(0, [Op::Remind(5 * SOON)]).await;
+        bench.diary.has("reminded", count).await;
+    }
+    let mut loaded = bench.store.loaded.lock().unwrap().clone();
+    // The nest reads the rows of its last 16 commits anyway, to notice a store that has gone back.
+    loaded.retain(|it| (5..=20).any(|id| it.as_str() == format!("buyer-{id}")));
+    assert_eq!(loaded, []);
+    bench.diary.note("go narrow");
+    bench.diary.has("offer narrow", 40).await;
+}
+
+#[actix::test]
+async fn a_bird_whose_actor_waits_keeps_no_slot_from_the_others() {
+    let bench = Bench::with_buyers(1, |nest| nest).await;
+    bench.tell(1, [job(Kind::Single, "first", [Act::Wait])]).await;
+    bench.tell(2, [job(Kind::Single, "dozes", [Act::Succeed])]).await;
+    bench.tell(2, [Op::Doze]).await;
+    bench.tell(3, [job(Kind::Single, "last", [Act::Succeed])]).await;
+    bench.diary.note("go first");
+    bench.diary.has("offer last", 1).await;
+}
+
+#[actix::test]
+async fn a_bird_with_a_full_list_runs_each_job_once() {
+    let bench = Bench::with_buyers(1, |nest| nest).await;
+    let kinds = [Kind::Usual, Kind::Narrow, Kind::Once, Kind::Single];
+    let step = |n: usize| job(kinds[n % 4], "a", [Act::Succeed]);
+    bench.tell::<64>(1, std::array::from_fn(|n| step(n).then(step(n + 1)))).await;
+    bench.diary.has("offer a", 128).await;
+    assert!(bench.taken::<128>(1).await.iter().all(|it| it.result.is_ok() && it.attempts == 1));
 }

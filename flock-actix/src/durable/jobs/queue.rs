@@ -42,6 +42,17 @@ impl Queue {
         Self((MessageId::of(message).0 % (QUEUES - 1) + 1).cast_signed())
     }
 
+    /// The values of `wake_at` in the queues of all types but these.
+    pub(crate) fn of_other_types(
+        mut known: Vec<Self>,
+    ) -> impl Iterator<Item = RangeInclusive<i64>> {
+        known.push(Self::FAILING);
+        known.sort_by_key(|it| it.0);
+        let starts: Vec<_> = known.iter().map(|it| it.all().end() + 1).collect();
+        let ends = known.into_iter().skip(1).map(|it| it.at(0) - 1).chain([*Self::ALL.end()]);
+        starts.into_iter().zip(ends).map(|(start, end)| start..=end).filter(|it| !it.is_empty())
+    }
+
     pub(crate) fn of_row(wake_at: i64) -> Option<Self> {
         Self::ALL.contains(&wake_at).then(|| Self((wake_at - FIRST) >> QUEUE_SHIFT))
     }
@@ -94,6 +105,12 @@ impl Queue {
 #[cfg(test)]
 mod tests {
     use crate::durable::jobs::queue::*;
+
+    #[test]
+    fn the_queues_of_other_types_are_all_that_are_left() {
+        let others: Vec<_> = Queue::of_other_types([5, 1, 3, 3].map(Queue).into()).collect();
+        assert_eq!(others, [Queue(2).all(), Queue(4).all(), Queue(6).at(0)..=*Queue::ALL.end()]);
+    }
 
     #[test]
     fn a_row_stays_in_its_queue_at_any_time_and_is_never_due_early() {
