@@ -5,7 +5,8 @@
 //!
 //! - `reminders`: wakes the birds whose reminders or jobs are due. `search`: where it looks for them.
 //! - `outboxes`: delivers the messages of birds that can't wake.
-//! - `failing`: finds the work that fails, for operators.
+//! - `failing`: finds the work that fails, for operators. `sample`: the rows that it reads.
+//! - `unwoken`: the birds whose wake-ups fail.
 //! - `residents`: starts the birds without an idle time again after all nests were down.
 //! - `share`: which nest looks after which birds.
 //! - `pace`: limits the wake-ups, so that callers go first.
@@ -15,8 +16,10 @@ pub(crate) mod outboxes;
 mod pace;
 mod reminders;
 mod residents;
+mod sample;
 mod search;
 mod share;
+mod unwoken;
 
 use std::sync::Arc;
 

@@ -1,16 +1,18 @@
 //! The work in a bird's row that fails, as operators see it, and what they can do about it.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 
+use crate::codec;
 use crate::durable::jobs::queue::Queue;
 use crate::durable::jobs::{Stage, StoredJob, type_name};
+use crate::durable::outbox::EncodedUndelivered;
 use crate::durable::record::Record;
 use crate::durable::reminders::StoredReminder;
-use crate::durable::retry::is_marked;
+use crate::durable::retry::{compact, is_marked};
 use crate::runtime::lock;
 use crate::store::{Row, Status};
 
@@ -34,9 +36,9 @@ pub(crate) enum WorkKind {
 pub(crate) struct FailingWork {
     pub(crate) bird: BirdName,
     pub(crate) kind: WorkKind,
-    /// The name of the job or the reminder, or the receiver of the message.
+    /// The name of the job or the reminder, or the receiver of the message, also if that returns.
     pub(crate) name: String,
-    /// Tells it from the bird's other work of its kind: a job's key, a message's number, or else the name.
+    /// Tells it from the bird's other work of its kind: a job's key, a message's number, or a reminder's name.
     pub(crate) id: String,
     /// The type of the job, or the wire name of the message.
     #[serde(rename = "type")]
@@ -49,6 +51,15 @@ pub(crate) struct FailingWork {
     /// Set if the work waits for a time. Otherwise `waits_for` says what it waits for.
     pub(crate) next_attempt_ms: Option<i64>,
     pub(crate) waits_for: Option<String>,
+}
+
+/// The wake-ups of one bird that have failed in a row.
+#[derive(Clone, Debug)]
+pub(crate) struct FailedWakeUps {
+    pub(crate) count: u32,
+    /// In microseconds since 1970.
+    pub(crate) last_at: i64,
+    pub(crate) why: Arc<str>,
 }
 
 /// What the last search of the store has found, for each species in this nest's slots.
@@ -71,14 +82,33 @@ pub(crate) fn may_fail(wake_at: i64) -> bool {
 
 impl FailingWork {
     /// The jobs, reminders and returns of a row that fail. Only its sender's nest knows why a message does.
-    pub(crate) fn in_row(row: &Row, record: &Record) -> Vec<Self> {
-        let jobs =
-            record.jobs.iter().flat_map(|it| &it.list).filter_map(|it| Self::of_job(row, it));
-        let reminders = record.reminders.all().iter().filter(|_| row.status == Status::Live);
-        jobs.chain(reminders.filter_map(|it| Self::of_reminder(row, it))).collect()
+    /// If the bird's `wake_ups` fail, so does all that was due at the last one.
+    pub(crate) fn in_row(
+        row: &Row,
+        record: &Record,
+        wake_ups: Option<&FailedWakeUps>,
+    ) -> Vec<Self> {
+        let is_live = row.status == Status::Live;
+        let missed = |due: i64| wake_ups.filter(|it| is_live && due <= it.last_at);
+        let jobs = record.jobs.iter().flat_map(|it| &it.list).filter_map(|job| {
+            let due = match job.stage {
+                Stage::Pausing { until } | Stage::Ended { until, .. } => until,
+                Stage::Ready { since } | Stage::Running { since, .. } => since,
+            };
+            match missed(due) {
+                Some(wake_ups) => Some(Self::of_job(row, job).held_up_by(wake_ups)),
+                None => (!is_live || job.error.is_some()).then(|| Self::of_job(row, job)),
+            }
+        });
+        let reminders = record.reminders.all().iter().filter(|_| is_live);
+        let reminders = reminders.filter_map(|it| match missed(it.fires_at()) {
+            Some(wake_ups) => Some(Self::of_reminder(row, it).held_up_by(wake_ups)),
+            None => it.retry.map(|_| Self::of_reminder(row, it)),
+        });
+        jobs.chain(reminders).collect()
     }
 
-    fn of_job(row: &Row, job: &StoredJob) -> Option<Self> {
+    fn of_job(row: &Row, job: &StoredJob) -> Self {
         let is_stopped = row.status != Status::Live;
         let next = match job.stage {
             _ if is_stopped => Err("the next bird of this name"),
@@ -86,7 +116,7 @@ impl FailingWork {
             Stage::Ready { .. } => Err("a slot"),
             Stage::Running { .. } => Err("the attempt that runs"),
         };
-        Some(Self {
+        Self {
             bird: row.name.clone(),
             kind: WorkKind::Job,
             name: job.name.as_str().into(),
@@ -96,29 +126,41 @@ impl FailingWork {
                 Stage::Ended { failures, .. } => failures,
                 _ => job.attempts,
             }),
-            error: is_stopped
-                .then(|| "its bird is stopped".into())
-                .or_else(|| job.error.clone())?,
+            error: match is_stopped {
+                true => "its bird is stopped".into(),
+                false => job.error.clone().unwrap_or_default(),
+            },
             since_ms: job.started_at / 1000,
             next_attempt_ms: next.ok(),
             waits_for: next.err().map(Into::into),
-        })
+        }
     }
 
-    fn of_reminder(row: &Row, reminder: &StoredReminder) -> Option<Self> {
-        let retry = reminder.retry?;
-        Some(Self {
+    fn of_reminder(row: &Row, reminder: &StoredReminder) -> Self {
+        let returned = reminder.value.as_ref().filter(|_| reminder.is_return);
+        let returned = returned.and_then(|it| codec::decode::<EncodedUndelivered>(&it.bytes).ok());
+        Self {
             bird: row.name.clone(),
             kind: if reminder.is_return { WorkKind::Return } else { WorkKind::Reminder },
-            name: reminder.name.as_str().into(),
+            name: returned.as_ref().map_or(&reminder.name, |it| &it.to).as_str().into(),
             id: reminder.name.as_str().into(),
-            type_name: reminder.value.as_ref().map_or("Reminder", |it| &it.message).into(),
-            attempts: Some(retry.failures),
+            type_name: compact(reminder.value.as_ref().map_or("Reminder", |it| &it.message)),
+            attempts: Some(reminder.failures()),
             error: reminder.error.as_deref().unwrap_or("an older nest hasn't stored why").into(),
             since_ms: reminder.due / 1000,
-            next_attempt_ms: Some(retry.at / 1000),
+            next_attempt_ms: Some(reminder.fires_at() / 1000),
             waits_for: None,
-        })
+        }
+    }
+
+    fn held_up_by(self, FailedWakeUps { count, why, .. }: &FailedWakeUps) -> Self {
+        Self {
+            attempts: self.attempts.max(Some(*count)),
+            error: format!("its bird can't wake: {why}"),
+            next_attempt_ms: None,
+            waits_for: Some("its bird".into()),
+            ..self
+        }
     }
 
     /// Whether this is more than the occasional error that a retry mends.

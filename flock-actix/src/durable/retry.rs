@@ -23,6 +23,16 @@ pub(crate) fn shortened(mut error: String) -> String {
     error
 }
 
+/// A wire name without the spaces around its punctuation. If another macro calls `bird!`, the compiler
+/// spells the name as `Undelivered < Deposit >`.
+pub(crate) fn compact(wire_name: &str) -> String {
+    let is_in_word = |it: char| it.is_alphanumeric() || it == '_';
+    wire_name.split_whitespace().fold(String::new(), |name, part| {
+        let needs_space = name.ends_with(is_in_word) && part.starts_with(is_in_word);
+        name + if needs_space { " " } else { "" } + part
+    })
+}
+
 /// Rounds a time up to one that [`is_marked`] recognises.
 pub(super) const fn marked(time: i64) -> i64 {
     time.saturating_add((MARK - time % 1000).rem_euclid(1000))

@@ -122,15 +122,11 @@ impl Treatment {
                 log_drop(bird, it.kind, &it.name, &it.id);
             }
         }
-        match self.remedy {
-            // Messages are tried every few seconds anyway.
-            Remedy::Retry => Ok(()),
-            Remedy::Drop => self.drop_messages(&row, &record).await,
-        }
+        self.treat_messages(&row, &record).await
     }
 
     fn selected(&self, row: &Row, record: &Record) -> Vec<FailingWork> {
-        let mut work = FailingWork::in_row(row, record);
+        let mut work = FailingWork::in_row(row, record, None);
         work.retain(|it| self.selection.has(row, it.kind, [&it.name, &it.type_name, &it.id]));
         if self.remedy == Remedy::Retry && self.selection.bird.is_none() {
             work.retain(|it| record.failed_at(it.kind, &it.id) <= self.began);
@@ -179,9 +175,10 @@ impl Treatment {
         plane.call_encoded(row.name.as_str(), info, &body, plane.settings.call_deadline).await
     }
 
-    /// Withdraws the oldest message to each receiver, if it has stalled. Its sender then gets it back,
-    /// unless it never gives up. A parked message stays, because the withdrawal would release those behind it.
-    async fn drop_messages(&self, row: &Row, record: &Record) -> Result<(), RequestError> {
+    /// Sends or withdraws the oldest message to each receiver, if it has stalled. Its sender learns of that
+    /// at its next attempt. A parked message stays: it may have arrived, and a withdrawal would release
+    /// those behind it.
+    async fn treat_messages(&self, row: &Row, record: &Record) -> Result<(), RequestError> {
         let Some(outbox) = &record.outbox else { return Ok(()) };
         let (transport, storage): (Arc<dyn Transport>, _) = (self.plane.clone(), &self.storage);
         for (to, first) in
@@ -192,12 +189,19 @@ impl Treatment {
             let number = first.number.to_string();
             let is_meant =
                 self.selection.has(row, WorkKind::Message, [to.as_str(), &first.name, &number]);
-            if is_meant && route.is_older(first, STALLED_AFTER) && !route.may_be_forgotten(first) {
-                let is_handled = route.withdraw(first, first.number, true).await;
-                if !is_handled.ok_or(RequestError::TimedOut)? {
-                    self.changed.send_modify(|count| *count += 1);
-                    log_drop(&row.name, WorkKind::Message, to.as_str(), &number);
+            if !is_meant || !route.is_older(first, STALLED_AFTER) || route.may_be_forgotten(first) {
+                continue;
+            }
+            let is_treated = match self.remedy {
+                Remedy::Retry => route.send_again(first).await,
+                Remedy::Drop => {
+                    let is_handled = route.withdraw(first, first.number, true).await;
+                    !is_handled.ok_or(RequestError::TimedOut)?
                 }
+            };
+            self.changed.send_modify(|count| *count += usize::from(is_treated));
+            if is_treated && self.remedy == Remedy::Drop {
+                log_drop(&row.name, WorkKind::Message, to.as_str(), &number);
             }
         }
         Ok(())

@@ -7,7 +7,7 @@ use flock_proto::{BirdName, Event, NestName, Shown};
 
 use crate::delivery::failed_hatches::RecentFailures;
 use crate::delivery::missing_labels::MissingLabel;
-use crate::durable::failing::{FailingWork, Found};
+use crate::durable::failing::{FailingWork, Found, WorkKind};
 use crate::durable::outbox::backlog::Stall;
 use crate::flock::Flock;
 use crate::memory::describe_excess;
@@ -266,7 +266,10 @@ fn stalled(stalls: &[Stall]) -> Option<Problem> {
 fn fails(species: &'static str, found: &Found) -> Option<Problem> {
     let FailingWork { bird, kind, name, error, .. } =
         found.work.first().filter(|_| found.lasting > 0)?;
-    let example = format!("the {} {name} of {bird}: {error}", kind.as_str());
+    let example = match kind {
+        WorkKind::Return => format!("{bird} can't take back its message to {name}: {error}"),
+        _ => format!("the {} {name} of {bird}: {error}", kind.as_str()),
+    };
     Some(Problem::WorkFails { species, birds: found.lasting, example })
 }
 

@@ -1,23 +1,23 @@
 //! Searches this nest's slots for work that fails, whether its birds are awake or asleep. It reads the
 //! store's index of `wake_at`, and only a few of the rows.
-//!
-//! On its way it meets the rows in the queues of jobs that this build doesn't know, as after a rollback.
-//! No other search finds those, so it wakes them. Their birds then report the jobs as failing.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use flock_proto::{BirdName, SpeciesId, reminder_backoff};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::delivery::species::Species;
-use crate::durable::failing::{FailingWork, Found, may_fail};
+use crate::durable::failing::{FailedWakeUps, FailingWork, Found, may_fail};
 use crate::durable::jobs::queue::Queue;
 use crate::durable::record::Record;
 use crate::durable::reminders::micros;
 use crate::durable::storage::{Operation, Storage};
-use crate::sleepers::pace::{INTERVAL, Pace};
+use crate::sleepers::pace::Pace;
+use crate::sleepers::sample::Sample;
 use crate::sleepers::share;
 use crate::store::{DueQuery, StoreError, WakeUp};
 
@@ -28,10 +28,11 @@ const SHARE_OF_TIME: u32 = 30;
 
 const PAGE: usize = 1024;
 
-/// How many birds of a species are listed, and how many rows are read to find them. Further rows that may
-/// fail are counted as if they did.
+/// How much work of a species is listed.
 const MAX_LISTED: usize = 100;
-const MAX_READ: usize = 400;
+
+/// How many rows are read at a time. They share a query.
+const READ_AT_ONCE: usize = 25;
 
 /// Reads the parts of the index that can have the failing work of a species.
 pub(crate) struct Scan<'a> {
@@ -86,44 +87,63 @@ pub(super) async fn keep_searching(pace: Arc<Pace>) {
 async fn search(pace: &Pace, species: &Species) -> Result<Found, StoreError> {
     let (Pace { plane, storage, .. }, id) = (pace, SpeciesId::of(species.name));
     let mut scan = Scan::new(storage, species.name, share::slots(&plane.view(), id));
-    let (mut found, mut read) = (Found::default(), 0);
-    loop {
-        let seen = plane.hlc();
-        let Some(page) = scan.next_page().await? else { break };
-        for WakeUp { at, name } in page {
-            if may_fail(at) && read < MAX_READ && found.birds < MAX_LISTED {
-                read += 1;
-                add(&mut found, storage, &name).await?;
-            } else if may_fail(at) {
-                (found.birds, found.lasting) = (found.birds + 1, found.lasting + 1);
-            }
-            if is_unattended(species, at, storage.system_time()) {
-                pace.wake(name, id, seen, INTERVAL).await;
-            }
+    let unwoken = pace.unwoken.of(id, storage.now());
+    // A sample for each sign of failure, so that a million failing jobs hide no failing reminder.
+    let [mut stuck, mut queued, mut marked] = <[Sample; 3]>::default();
+    unwoken.keys().for_each(|name| stuck.add(name.clone()));
+    while let Some(page) = scan.next_page().await? {
+        for row in page.into_iter().filter(|it| may_fail(it.at) && !unwoken.contains_key(&it.name))
+        {
+            let sample = if Queue::of_row(row.at).is_some() { &mut queued } else { &mut marked };
+            sample.add(row.name);
         }
     }
-    let now = storage.system_time();
-    found.work.sort_by_key(|it| (!it.is_lasting(now), it.since_ms));
-    found.work.truncate(MAX_LISTED);
-    Ok(found)
-}
-
-async fn add(found: &mut Found, storage: &Storage, name: &BirdName) -> Result<(), StoreError> {
-    let Some(row) = storage.load(name).await? else { return Ok(()) };
-    // A row that can't be read is reported when its bird is due.
-    let work = Record::decode(&row.record).map(|record| FailingWork::in_row(&row, &record));
-    let (work, now) = (work.unwrap_or_default(), storage.system_time());
-    found.birds += usize::from(!work.is_empty());
-    found.lasting += usize::from(work.iter().any(|it| it.is_lasting(now)));
-    found.work.extend(work);
-    Ok(())
-}
-
-/// Whether a row should wake, but is in a queue that no other search of this nest looks at.
-fn is_unattended(species: &Species, wake_at: i64, now: i64) -> bool {
-    match Queue::of_row(wake_at) {
-        None => false,
-        Some(Queue::FAILING) => species.jobs.is_empty() && Queue::time_of(wake_at) <= now,
-        Some(queue) => !species.jobs.iter().any(|it| Queue::of_type(it.message) == queue),
+    let mut all = Found::default();
+    for sample in [stuck, queued, marked] {
+        let Found { birds, lasting, work } = examine(storage, &sample, &unwoken).await?;
+        all.birds += birds;
+        all.lasting += lasting;
+        all.work.extend(work);
     }
+    let now = storage.system_time();
+    all.work.sort_by_key(|it| (!it.is_lasting(now), it.since_ms));
+    all.work.truncate(MAX_LISTED);
+    Ok(all)
+}
+
+/// Reads the rows of a sample until the list is full, and estimates the counts from them.
+async fn examine(
+    storage: &Arc<Storage>,
+    sample: &Sample,
+    unwoken: &BTreeMap<BirdName, FailedWakeUps>,
+) -> Result<Found, StoreError> {
+    let (mut found, mut read) = (Found::default(), 0);
+    for names in sample.names().chunks(READ_AT_ONCE) {
+        let begin =
+            |&name: &&BirdName| work_of(storage.clone(), name.clone(), unwoken.get(name).cloned());
+        let mut reads: JoinSet<_> = names.iter().map(begin).collect();
+        while let Some(Ok(work)) = reads.join_next().await {
+            let (work, now) = (work?, storage.system_time());
+            found.birds += usize::from(!work.is_empty());
+            found.lasting += usize::from(work.iter().any(|it| it.is_lasting(now)));
+            found.work.extend(work);
+        }
+        read += names.len();
+        if found.lasting >= MAX_LISTED {
+            break;
+        }
+    }
+    let [birds, lasting] = [found.birds, found.lasting].map(|hits| sample.estimate(hits, read));
+    Ok(Found { birds, lasting, ..found })
+}
+
+async fn work_of(
+    storage: Arc<Storage>,
+    name: BirdName,
+    wake_ups: Option<FailedWakeUps>,
+) -> Result<Vec<FailingWork>, StoreError> {
+    let Some(row) = storage.load(&name).await? else { return Ok(Vec::new()) };
+    // A row that can't be read is reported when its bird is due.
+    let Ok(record) = Record::decode(&row.record) else { return Ok(Vec::new()) };
+    Ok(FailingWork::in_row(&row, &record, wake_ups.as_ref()))
 }

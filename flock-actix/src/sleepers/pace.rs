@@ -11,6 +11,7 @@ use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
 use crate::sleepers::outboxes::Outboxes;
+use crate::sleepers::unwoken::Unwoken;
 
 /// The time between two wake-ups, on average: 1,000 a second.
 pub(super) const INTERVAL: Duration = Duration::from_millis(1);
@@ -35,6 +36,7 @@ const YIELD_FOR: Duration = Duration::from_millis(20);
 pub(super) struct Pace {
     pub(super) plane: Arc<DataPlane>,
     pub(super) storage: Arc<Storage>,
+    pub(super) unwoken: Arc<Unwoken>,
     outboxes: Arc<Outboxes>,
     window: Arc<Semaphore>,
     next: Mutex<Option<Instant>>,
@@ -45,6 +47,7 @@ impl Pace {
         Self {
             plane,
             storage,
+            unwoken: Arc::default(),
             outboxes: Arc::default(),
             window: Arc::new(Semaphore::new(WINDOW)),
             next: Mutex::default(),
@@ -76,18 +79,22 @@ impl Pace {
         let _ = timeout(YIELD_FOR, room).await;
         let (permit, plane) = (self.window.clone().acquire_owned().await, self.plane.clone());
         let (storage, outboxes) = (self.storage.clone(), self.outboxes.clone());
+        let unwoken = self.unwoken.clone();
         self.plane.spawn(async move {
             let woken = plane.wake(&name, species, seen, WAKE_WITHIN).await;
             drop(permit);
             match woken {
+                Ok(()) => return unwoken.forget(&name),
                 // Another nest takes over the wake-up. An outage of the store is reported once, not
                 // for each bird.
-                Ok(()) | Err(CallError::Leaving | CallError::NotStored { .. }) => return,
+                Err(CallError::Leaving | CallError::NotStored { .. }) => return,
                 // The bird was stopped or deleted.
-                Err(CallError::NoSuchBird) => {}
+                Err(CallError::NoSuchBird) => unwoken.forget(&name),
                 // The row stays due, so a later pass repeats the wake-up.
                 Err(error) => {
-                    plane.nest.event(Event::NotWoken { bird: name.clone(), why: error.to_string() })
+                    let why = error.to_string();
+                    unwoken.note(&storage, &name, species, &why);
+                    plane.nest.event(Event::NotWoken { bird: name.clone(), why });
                 }
             }
             outboxes.deliver(&plane, &storage, &name).await;

@@ -17,6 +17,7 @@ use crate::delivery::due::EncodedDue;
 use crate::delivery::reminders::Reminder;
 use crate::delivery::unanswered_calls::InFlight;
 use crate::durable::reminders::StoredReminder;
+use crate::durable::retry::compact;
 use crate::durable::turns::Turns;
 use crate::durable::turns::firing::{Failure, Outcome};
 use crate::durable::turns::machine::End;
@@ -101,8 +102,13 @@ fn start<B: Bird>(
         Some(value) => handler.name() == value.message,
         None => handler.message_type() == std::any::TypeId::of::<Reminder>(),
     });
+    // The name that the error shows must work as an alias.
+    let handler = handler.or_else(|| {
+        let message = compact(&reminder.value.as_ref()?.message);
+        B::HANDLERS.iter().find(|handler| compact(handler.name()) == message)
+    });
     let handler = handler.ok_or_else(|| {
-        let message = reminder.value.as_ref().map_or("Reminder", |value| &value.message);
+        let message = compact(reminder.value.as_ref().map_or("Reminder", |value| &value.message));
         format!("the species has no handler with the wire name {message:?}")
     })?;
     reminder.cron.as_ref().map(|cron| cron.after(reminder.due)).transpose()?;

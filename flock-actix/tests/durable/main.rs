@@ -18,6 +18,7 @@
 //! - `budget`: birds that sleep early, because memory has a budget.
 //! - `buyer`: a bird with jobs. `jobs`: their results and policies. `job_moves`: jobs through moves,
 //!   ends and other builds. `job_slots`: jobs that wait. `asks`: calls as jobs.
+//! - `failing_work`: what health says about work that a build can't do.
 //! - `cron`: reminders that follow the calendar.
 //! - `timers`: birds that note the time. `time`: `TestFlock::advance`.
 
@@ -34,6 +35,7 @@ mod deploy;
 mod effects;
 mod ends;
 mod evolution;
+mod failing_work;
 mod failover;
 mod fresh;
 mod gate;

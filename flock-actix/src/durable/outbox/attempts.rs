@@ -104,6 +104,13 @@ impl Route<'_> {
         round
     }
 
+    /// Sends the oldest message beside the attempts of its sender, as a rival instance might. Returns
+    /// `false` if it was withdrawn.
+    #[cfg(feature = "http")]
+    pub(crate) async fn send_again(&self, first: &OutboxMessage) -> bool {
+        self.send(first, 0).await != Ok(false)
+    }
+
     pub(crate) fn may_be_forgotten(&self, message: &OutboxMessage) -> bool {
         self.is_older(message, OUTBOX_RECEIPT_LIFE / 2)
     }

@@ -11,20 +11,26 @@ const DROPS = {
   return: "The sender never gets the message back.",
 };
 
+const BEFORE_NAME = { message: "message to", return: "return from" };
+
+const title = (kind, name) => `${BEFORE_NAME[kind] ?? kind} ${name}`;
+
 function next({ next_attempt_ms: time, waits_for }) {
   if (time === null) return `waits for ${waits_for}`;
   const seconds = Math.ceil((time - Date.now()) / 1000);
   return html("span", { title: new Date(time).toLocaleString() }, seconds > 0 ? `in ${duration(seconds)}` : "now");
 }
 
-function buttons({ bird, kind, name, id, next_attempt_ms }) {
-  const [what, body] = [`${kind} ${name} of ${bird}`, { bird, kind, work: id }];
-  return [next_attempt_ms !== null && actionButton("Retry", what, "It is tried now.", body), actionButton("Drop", what, DROPS[kind], body)];
+function buttons({ bird, kind, name, id, next_attempt_ms, waits_for }) {
+  if (waits_for === "its bird") return [];
+  const canRetry = next_attempt_ms !== null || waits_for === "a few seconds";
+  const [what, body] = [`${title(kind, name)} of ${bird}`, { bird, kind, work: id }];
+  return [canRetry && actionButton("Retry", what, "It is tried now.", body), actionButton("Drop", what, DROPS[kind], body)];
 }
 
 const COLUMNS = [
   ["Bird", (it) => birdLink(it.bird)],
-  ["Work", (it) => [`${it.kind} ${it.kind === "message" ? "to " : ""}${it.name}`, html("small", {}, it.type)]],
+  ["Work", (it) => [title(it.kind, it.name), html("small", {}, it.type)]],
   ["Age", (it) => duration(Math.max(1, Math.round((Date.now() - it.since_ms) / 1000))), "number"],
   ["Attempts", (it) => number(it.attempts), "number"],
   ["Last error", (it) => it.error, "error"],

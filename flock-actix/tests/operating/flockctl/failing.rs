@@ -69,6 +69,16 @@ impl Till {
         is_welcome.then_some(()).ok_or("no, thank you".into())
     }
 
+    pub(crate) fn send_bill(&mut self) -> Result<(), MethodError> {
+        Ok(self.log.deliver(&self.flock.by_id::<Self>(9)?, Bill { cents: 5 })?)
+    }
+
+    #[message(type = Bill)]
+    fn bill(&mut self, cents: u64) -> Result<(), MethodError> {
+        self.log.write().push(format!("billed {cents}"));
+        self.mended.check()
+    }
+
     fn take_back(&mut self, _: Undelivered<Note>) -> Result<(), MethodError> {
         self.log.write().push("returned".into());
         self.mended.check()
@@ -180,4 +190,18 @@ async fn failing_reminders_messages_and_returns_are_in_the_same_list() {
     assert_eq!(ctl.ok("retry --species till"), "retried: 1\n");
     has_log(&flock, 1, &["returned"]).await;
     listed(&ctl, 0);
+}
+
+#[tokio::test]
+async fn a_retry_sends_a_stalled_message_at_once_and_it_takes_effect_once() {
+    let (flock, _, mended) = tills(1).await;
+    let (ctl, till) = (Ctl::of(flock.nest(0)), |id| flock.nest(0).by_id::<Till>(id).unwrap());
+    till(1).send_bill().await.unwrap().unwrap();
+    flock.advance(Duration::from_secs(520)).await;
+    assert_eq!(ctl.ok("retry --kind message"), "retried: 1\n");
+    mended.0.store(true, Ordering::SeqCst);
+    ctl.ok("retry till-1");
+    assert_eq!(till(9).log().await.unwrap().0, ["billed 5"]);
+    has_log(&flock, 1, &[]).await;
+    has_log(&flock, 9, &["billed 5"]).await;
 }

@@ -1,0 +1,55 @@
+//! The birds that this nest fails to wake. They can't store why their work isn't done, so the nest
+//! remembers it.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use flock_proto::{BirdName, SpeciesId, Time};
+
+use crate::durable::failing::FailedWakeUps;
+use crate::durable::retry::shortened;
+use crate::durable::storage::Storage;
+use crate::runtime::lock;
+
+const MAX_BIRDS: usize = 10_000;
+
+/// A single wake-up may fail because of a move, or a busy nest.
+const MIN_FAILURES: u32 = 2;
+
+/// A bird is forgotten if no wake-up has failed for this long: it isn't due, or another nest wakes it.
+const FORGET_AFTER: Duration = Duration::from_secs(60);
+
+#[derive(Default)]
+pub(super) struct Unwoken(Mutex<BTreeMap<BirdName, Entry>>);
+
+struct Entry {
+    species: SpeciesId,
+    noted: Time,
+    wake_ups: FailedWakeUps,
+}
+
+impl Unwoken {
+    pub(super) fn note(&self, storage: &Storage, bird: &BirdName, species: SpeciesId, why: &str) {
+        let mut all = lock(&self.0);
+        let count = all.remove(bird).map_or(1, |it| it.wake_ups.count.saturating_add(1));
+        if all.len() < MAX_BIRDS {
+            let (last_at, why) = (storage.system_time(), shortened(why.into()).into());
+            let wake_ups = FailedWakeUps { count, last_at, why };
+            all.insert(bird.clone(), Entry { species, noted: storage.now(), wake_ups });
+        }
+    }
+
+    pub(super) fn forget(&self, bird: &BirdName) {
+        lock(&self.0).remove(bird);
+    }
+
+    pub(super) fn of(&self, species: SpeciesId, now: Time) -> BTreeMap<BirdName, FailedWakeUps> {
+        let mut all = lock(&self.0);
+        all.retain(|_, it| now.since(it.noted) < FORGET_AFTER);
+        all.iter()
+            .filter(|(_, it)| it.species == species && it.wake_ups.count >= MIN_FAILURES)
+            .map(|(bird, it)| (bird.clone(), it.wake_ups.clone()))
+            .collect()
+    }
+}
