@@ -1,14 +1,16 @@
 //! `JournalBird`: a durable bird with a map, an outbox, a reminder and a feed. Also implements the
 //! test commands for this species. This code runs in the nest under test.
 //!
-//! Releases declare the species with `bird!`. The current build adds methods and a named map, as a user's
-//! next version would.
+//! Releases declare the species with `bird!`. The current build adds methods, a named map and a job, as a
+//! user's next version would.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use actix::{Context, Handler, Message, MessageResult};
+#[cfg(feature = "unreleased")]
+use flock_actix::jobs::{Attempt, AttemptError, Done, Job};
 use flock_actix::{
     Builder, Due, Feed, Flock, Follow, Following, Gone, Hatching, Publishes, Retry, Schedule,
     Stored, StoredMap, Undelivered,
@@ -56,8 +58,10 @@ async fn execute(flock: &Flock, name: String, command: JournalCommand) -> anyhow
         JournalCommand::Deliver(to) => bird.deliver_title(to).deadline(PATIENCE).await??,
         #[cfg(feature = "unreleased")]
         JournalCommand::Index(line) => bird.index(line).deadline(PATIENCE).await?,
+        #[cfg(feature = "unreleased")]
+        JournalCommand::Run(line) => bird.run_echo(line).deadline(PATIENCE).await??,
         #[cfg(not(feature = "unreleased"))]
-        JournalCommand::Deliver(_) | JournalCommand::Index(_) => {
+        JournalCommand::Deliver(_) | JournalCommand::Index(_) | JournalCommand::Run(_) => {
             anyhow::bail!("not in this release")
         }
         JournalCommand::Remind(value) => bird.send(Remind(value)).deadline(PATIENCE).await?,
@@ -118,6 +122,19 @@ struct Remind(String);
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "Journal")]
 struct Read;
+
+#[cfg(feature = "unreleased")]
+#[derive(Serialize, Deserialize)]
+struct Echo(String);
+
+#[cfg(feature = "unreleased")]
+impl Job for Echo {
+    type Output = String;
+
+    async fn run(self, _: Attempt) -> Result<String, AttemptError> {
+        Ok(self.0)
+    }
+}
 
 /// Birds named `journal-…` start on demand. `journal-gone` doesn't exist, and `journal-on-NEST` fails
 /// to hatch on all other nests.
@@ -187,6 +204,15 @@ impl JournalBird {
 
     pub(crate) fn deliver_title(&mut self, to: String) -> Result<(), flock_actix::MethodError> {
         Ok(self.state.deliver(&self.flock.bird::<Self>(&to)?, Letter(self.title.clone()))?)
+    }
+
+    pub(crate) fn run_echo(&mut self, line: String) -> Result<(), flock_actix::MethodError> {
+        self.state.run("echo", Echo(line))?;
+        Ok(())
+    }
+
+    fn echoed(&mut self, done: Done<Echo>) {
+        self.write(done.result.unwrap_or_else(|failure| failure.why));
     }
 
     fn refuse(&mut self, #[message] _offer: Offer) -> Result<(), String> {

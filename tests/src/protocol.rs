@@ -279,6 +279,8 @@ pub enum JournalCommand {
     Deliver(String),
     /// Add a line, and put it into a named map, too. No release can.
     Index(String),
+    /// Start a job, whose result adds this line. No release can.
+    Run(String),
     /// Make the bird set a periodic reminder with this value.
     Remind(String),
     /// Make a fresh read. Result: `Journal`.

@@ -3,9 +3,11 @@
 //!
 //! - `pair`: the two nests.
 //! - `format_3`: what version 0.1.2 can't read, and methods that fail.
+//! - `jobs`: jobs, which it can't read either.
 //! - `lost_store`: the current nest's packets to PostgreSQL vanish.
 
 mod format_3;
+mod jobs;
 mod lost_store;
 mod pair;
 

@@ -106,7 +106,7 @@ fn an_old_nest_that_comes_back_refuses_the_format_and_leaves_its_birds_untouched
 }
 
 /// Returns a bird on the old nest, and one on the new.
-fn with_a_bird_on_each(pair: Pair) -> (Pair, [String; 2]) {
+pub(super) fn with_a_bird_on_each(pair: Pair) -> (Pair, [String; 2]) {
     let (pair, birds) = pair.with_birds(OLD, NEW);
     let on = |nest| birds.iter().find(|bird| pair.read(nest, bird).nest == nest).unwrap().clone();
     let birds = BOTH.map(on);
