@@ -108,8 +108,8 @@ mod tests {
 
     #[test]
     fn the_queues_of_other_types_are_all_that_are_left() {
-        let others: Vec<_> = Queue::of_other_types([5, 1, 3, 3].map(Queue).into()).collect();
-        assert_eq!(others, [Queue(2).all(), Queue(4).all(), Queue(6).at(0)..=*Queue::ALL.end()]);
+        let others: Vec<_> = Queue::of_other_types([5, 2, 3, 3].map(Queue).into()).collect();
+        assert_eq!(others, [Queue(1).all(), Queue(4).all(), Queue(6).at(0)..=*Queue::ALL.end()]);
     }
 
     #[test]
