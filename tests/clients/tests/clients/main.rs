@@ -2,5 +2,7 @@
 //! test program waits for their build.
 //!
 //! - `jobs`: a job that uses reqwest and sqlx.
+//! - `views`: a report by sqlx.
 
 mod jobs;
+mod views;
