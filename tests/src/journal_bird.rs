@@ -121,7 +121,7 @@ struct Read;
 
 /// Birds named `journal-…` start on demand. `journal-gone` doesn't exist, and `journal-on-NEST` fails
 /// to hatch on all other nests.
-struct JournalBird {
+pub(crate) struct JournalBird {
     title: String,
     nest: String,
     state: Stored<State>,
@@ -133,8 +133,8 @@ struct JournalBird {
 }
 
 #[derive(Default, Serialize, Deserialize)]
-struct State {
-    count: u64,
+pub(crate) struct State {
+    pub(crate) count: u64,
     reminded: BTreeSet<String>,
 }
 

@@ -159,6 +159,10 @@ async fn serve(
     if let Some(store) = orders.store {
         builder = crate::journal_bird::host(builder, store);
     }
+    #[cfg(all(feature = "since-0-1-2", feature = "unreleased"))]
+    if orders.has_views {
+        builder = crate::journal_views::host(builder);
+    }
     #[cfg(feature = "http")]
     if orders.serves_http {
         builder = builder.http("127.0.0.1:0");
@@ -330,6 +334,10 @@ async fn answer(flock: &Flock, state: &Arc<State>, command: Command) -> Value {
         Command::Journal(name, command) => crate::journal_bird::answer(flock, name, command).await,
         #[cfg(not(feature = "since-0-1-2"))]
         Command::Journal(..) => Value::Null,
+        #[cfg(all(feature = "since-0-1-2", feature = "unreleased"))]
+        Command::JournalViews => json!(crate::journal_views::query(flock).await),
+        #[cfg(not(all(feature = "since-0-1-2", feature = "unreleased")))]
+        Command::JournalViews => Value::Null,
         #[cfg(feature = "http")]
         Command::HttpAddress => json!(flock.http_address()),
         #[cfg(not(feature = "http"))]

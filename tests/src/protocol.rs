@@ -35,6 +35,8 @@ pub struct Orders {
     pub rooms: Option<RoomOrders>,
     /// The URL of a store. If set, the nest runs `JournalBird`s. Needs version 0.1.2 or later.
     pub store: Option<String>,
+    /// Whether the nest keeps the views of `JournalBird`s up. No release can.
+    pub has_views: bool,
     /// Whether the nest serves HTTP on a free port of the loopback. Needs the feature `http`.
     pub serves_http: bool,
 }
@@ -68,6 +70,7 @@ impl Orders {
             key: None,
             rooms: None,
             store: None,
+            has_views: false,
             serves_http: false,
         }
     }
@@ -212,6 +215,9 @@ pub enum Command {
     Room(RoomCommand),
     /// A command for the `JournalBird` of this name. Needs version 0.1.2 or later.
     Journal(String, JournalCommand),
+    /// Query the views of all `JournalBird`s: their numbers of lines, and their lines. No release can.
+    /// Answer: `Result<[Viewed; 2], String>`.
+    JournalViews,
     /// Where the nest serves HTTP. Needs the feature `http`. Answer: `String`.
     HttpAddress,
 }
@@ -306,6 +312,15 @@ pub struct Journal {
     pub reminders: usize,
     /// The reminders that have fired, each as `VALUE on NEST`.
     pub reminded: BTreeSet<String>,
+}
+
+/// What a query of a view has found.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Viewed {
+    /// All rows, each as `BIRD: VALUE`.
+    Rows(Vec<String>),
+    /// The view lacks this many birds.
+    Missing(u64),
 }
 
 /// A follower's view of a `JournalBird`.

@@ -4,10 +4,12 @@
 //! - `pair`: the two nests.
 //! - `format_3`: what version 0.1.2 can't read, and methods that fail.
 //! - `lost_store`: the current nest's packets to PostgreSQL vanish.
+//! - `views`: views, which only the current nest has.
 
 mod format_3;
 mod lost_store;
 mod pair;
+mod views;
 
 use flock_actix::{CallError, FollowError};
 use flock_tests::eventually;

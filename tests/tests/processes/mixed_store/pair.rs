@@ -52,9 +52,23 @@ fn in_orders(orders: &[[&str; 2]], test: impl Fn(Pair, &str, &str)) {
 impl Pair {
     /// Starts one of [`BOTH`]. It has no seeds, and finds the other in the store.
     pub(super) fn join(&mut self, nest: &str) {
+        self.start(nest, false);
+    }
+
+    /// Starts the current nest, with views of the journals.
+    pub(super) fn join_with_views(&mut self) {
+        self.start(BOTH[1], true);
+    }
+
+    fn start(&mut self, nest: &str, has_views: bool) {
         let build = if nest == "released" { Build::Released } else { Build::Current };
         let store = Some(self.store.clone());
-        self.nests.join_of(build, nest, |orders| Orders { store, seeds: Vec::new(), ..orders });
+        self.nests.join_of(build, nest, |orders| Orders {
+            store,
+            has_views,
+            seeds: Vec::new(),
+            ..orders
+        });
         self.nests.agree();
     }
 
