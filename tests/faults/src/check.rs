@@ -64,6 +64,13 @@ pub enum Rule {
     OneResult,
     /// A job with one attempt never makes a second request.
     AtMostOnce,
+    /// A query of a view has each change that was answered before it, and none that was undone.
+    Queried,
+    /// A view is incomplete only from a rollback until it is filled again. Otherwise a query fails only
+    /// with its nest or the store.
+    Complete,
+    /// At the end, each view has exactly the rows that follow from the stored birds.
+    Recomputed,
 }
 
 /// What the checker has found.
@@ -191,7 +198,7 @@ fn by_number<'a>(entries: &[&'a RecordedCall]) -> HashMap<u64, &'a RecordedCall>
 
 impl Rule {
     /// All rules.
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 24] = [
         Self::Kept,
         Self::Once,
         Self::Sent,
@@ -213,6 +220,9 @@ impl Rule {
         Self::JobEnds,
         Self::OneResult,
         Self::AtMostOnce,
+        Self::Queried,
+        Self::Complete,
+        Self::Recomputed,
     ];
 }
 
@@ -241,6 +251,9 @@ impl fmt::Display for Rule {
             Self::JobEnds => "committed jobs that never ended",
             Self::OneResult => "results of jobs that are repeated or wrong",
             Self::AtMostOnce => "jobs of one attempt that ran twice",
+            Self::Queried => "queries that contradict an answer",
+            Self::Complete => "queries that failed without a reason",
+            Self::Recomputed => "views that differ from the stored birds",
         })
     }
 }

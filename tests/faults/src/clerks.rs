@@ -34,8 +34,8 @@ pub(crate) struct Clerk {
 }
 
 #[derive(Default, Serialize, Deserialize)]
-struct State {
-    list: Vec<u64>,
+pub(crate) struct State {
+    pub(crate) list: Vec<u64>,
     ballast: String,
 }
 

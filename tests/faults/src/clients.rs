@@ -18,6 +18,7 @@ use crate::landlord::Tenancy;
 use crate::nest::{Nest, Pending, lock};
 use crate::protocol::{ACCOUNTS, Action, BIRDS, Call, Kind, Order, Outcome, Transfer, Way, Work};
 use crate::purchases::Purchase;
+use crate::queries::{Found, Known, Query};
 
 const CLIENTS_PER_NEST: usize = 8;
 
@@ -99,13 +100,20 @@ impl<'a> Clients<'a> {
         }
     }
 
-    fn keep_filing(&self, place: usize, mut random: Xoshiro256PlusPlus) {
+    fn keep_filing(&self, own: usize, mut random: Xoshiro256PlusPlus) {
         while !self.is_over.load(Ordering::Relaxed) {
             let filing = Filing::random(self.new_number(), &mut random);
-            let places = place..=place + usize::from(filing.is_keyed);
+            let places = own..=own + usize::from(filing.is_keyed);
             let replies = places.map(|place| {
                 let reply = self.cluster.nest(place % PLACES.len()).ask(&Order::File(filing));
-                reply.unwrap_or_else(|why| Reply::Unknown(why.to_string()))
+                let reply = reply.unwrap_or_else(|why| Reply::Unknown(why.to_string()));
+                if let Some(known) = Known::of_clerk(filing.clerk, &reply) {
+                    self.query(
+                        if random.random() { own } else { (own + 1) % PLACES.len() },
+                        &known,
+                    );
+                }
+                reply
             });
             let replies = replies.collect();
             lock(&self.history).filings.push((filing, replies));
@@ -128,9 +136,20 @@ impl<'a> Clients<'a> {
         let is_split = || self.is_split.load(Ordering::Relaxed);
         while !is_over() {
             let name = format!("tenant-{}", self.new_number());
-            let tenancy = Tenancy::run(self.cluster, name, &mut random, is_over, is_split);
+            let query = |place, known: &Known| self.query(place, known);
+            let tenancy = Tenancy::run(self.cluster, name, &mut random, is_over, is_split, query);
             lock(&self.history).tenancies.push(tenancy);
             thread::sleep(Duration::from_millis(PAUSE_MS));
+        }
+    }
+
+    /// Queries each view of a bird that has just answered.
+    fn query(&self, place: usize, known: &Known) {
+        for &subject in known.subjects() {
+            let (begun, order) = (self.now(), Order::Query(subject, Some(known.bird())));
+            let found = self.cluster.nest(place).ask(&order).unwrap_or(Found::Unavailable);
+            let query = Query { subject, known: known.clone(), time: begun..self.now(), found };
+            lock(&self.history).queries.push(query);
         }
     }
 
@@ -245,6 +264,10 @@ impl<'a> Clients<'a> {
 
     pub(crate) fn note_cut(&self, time: Range<Duration>) {
         lock(&self.history).cuts.push(time);
+    }
+
+    pub(crate) fn note_rollback(&self, time: Range<Duration>) {
+        lock(&self.history).rollbacks.push(time);
     }
 
     pub(crate) fn now(&self) -> Duration {

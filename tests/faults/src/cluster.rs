@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
-use anyhow::{Context as _, Result, anyhow, ensure};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use harness::{Postgres, TempDir, retry};
 use serde::de::DeserializeOwned;
 
@@ -18,6 +18,7 @@ use crate::protocol::{
 };
 use crate::provider::Provider;
 use crate::purchases::{BUYERS, Ledger};
+use crate::queries::{Found, Row, Subject};
 
 pub(crate) const PLACES: [usize; 3] = [0, 1, 2];
 
@@ -105,6 +106,14 @@ impl Cluster {
         let name = if keeps_name { self.nest(place).name.clone() } else { self.new_name() };
         *lock(&self.nests[place]) = self.spawn(name)?;
         Ok(())
+    }
+
+    /// Replaces a nest by one of the same name, from a build with or without the views.
+    pub(crate) fn deploy(&self, place: usize, has_views: bool) -> Result<()> {
+        self.leave(place)?;
+        let settings = Settings { has_views, ..self.settings(self.nest(place).name.clone()) };
+        *lock(&self.nests[place]) = Nest::start(&self.plan, &settings)?.into();
+        self.wait_for_flock(&PLACES)
     }
 
     /// Waits until each of these nests sees them all as up, and no other.
@@ -230,6 +239,15 @@ impl Cluster {
             .or_else(|_| read())
     }
 
+    /// Reads all rows of each view through the first nest, as soon as it is complete.
+    pub(crate) fn complete_views(&self) -> Result<Vec<Vec<Row>>> {
+        let read = |subject| match self.nest(0).ask(&Order::Query(subject, None))? {
+            Found::Rows(rows) => Ok(rows),
+            failure => bail!("the view {subject:?} stays {failure:?}"),
+        };
+        Subject::ALL.into_iter().map(|subject| retry(|| read(subject))).collect()
+    }
+
     /// Asks twice, because a bird that has settled may still get a message from a later one.
     fn settled<T: DeserializeOwned>(
         &self,
@@ -267,6 +285,7 @@ impl Cluster {
             store: self.url.clone(),
             provider: self.provider.address,
             is_stranger: false,
+            has_views: true,
         }
     }
 }

@@ -8,6 +8,7 @@ use crate::filing::{Ending, Files, Reply, Step};
 use crate::history::{History, RecordedCall};
 use crate::protocol::{ACCOUNTS, Action, BIRDS, CLERKS, Kind, Letting, Outcome, Tally, Way};
 use crate::purchases::{Ledger, Seen};
+use crate::queries::{Found, Known, Query, Row, Subject};
 
 const MIN_ACKNOWLEDGED: u64 = 1000;
 
@@ -152,6 +153,30 @@ impl Coverage {
             purchases().filter(|it| it.0.fails_at_first && it.1).count(),
             3,
         );
+        self
+    }
+
+    /// Adds the queries, and the rows that the `views` have at the end.
+    pub(crate) fn with_views(mut self, history: &History, views: &[Vec<Row>]) -> Self {
+        let count = |is_it: &dyn Fn(&Query) -> bool| {
+            history.queries.iter().filter(|it| is_it(it)).count() as u64
+        };
+        let is_complete = |it: &Query| matches!(it.found, Found::Rows(_));
+        let is_late = |it: &Query| history.rollbacks.iter().any(|time| time.end < it.time.start);
+        for (subject, rows) in Subject::ALL.into_iter().zip(views) {
+            let is_here = |it: &Query| it.subject == subject && is_complete(it);
+            self.show(&format!("complete queries ({subject:?})"), count(&is_here), 10 * MIN_EACH);
+            let late = count(&|it| is_here(it) && is_late(it));
+            self.show(&format!("… of them after a second deploy ({subject:?})"), late, MIN_EACH);
+            self.show(&format!("rows at the end ({subject:?})"), rows.len() as u64, 1);
+        }
+        let after = |is_it: fn(&Known) -> bool| count(&|it| is_complete(it) && is_it(&it.known));
+        let undone = after(|it| matches!(it, Known::Clerk { is_last_undone: true, .. }));
+        self.show("complete queries after an undone turn", undone, 5 * MIN_EACH);
+        let deleted = after(|it| matches!(it, Known::Tenant { erased, .. } if !erased.is_empty()));
+        self.show("complete queries after a deletion", deleted, MIN_EACH);
+        self.show("queries of an incomplete view", count(&|it| it.found == Found::Incomplete), 1);
+        self.show("queries without nest or store", count(&|it| it.found == Found::Unavailable), 0);
         self
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
-use harness::PATIENCE;
+use harness::{PATIENCE, retry};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -14,7 +14,7 @@ use crate::clients::Clients;
 use crate::cluster::{Cluster, PLACES, Store};
 use crate::history::RecordedCall;
 use crate::nest::{Nest, lock};
-use crate::protocol::{Action, BIRDS, Call, Link, Order, Outcome, Way, is_resident};
+use crate::protocol::{Action, BIRDS, Call, Letting, Link, Order, Outcome, Told, Way, is_resident};
 
 /// How many appends each nest must acknowledge before a fault ends, and before the next begins.
 const APPENDS: usize = 60;
@@ -29,6 +29,7 @@ pub(crate) enum Fault {
     Freeze,
     Cut,
     KillOne,
+    Rollback,
     Replace,
     KillStore,
     FreezeWriter,
@@ -37,7 +38,7 @@ pub(crate) enum Fault {
 
 impl Fault {
     /// The first two need nests that have seen no fault, which answer reads without the store.
-    pub(crate) const fn all(store: Store) -> [Self; 7] {
+    pub(crate) const fn all(store: Store) -> [Self; 8] {
         let outage = match store {
             Store::Sqlite => Self::FreezeWriter,
             Store::Postgres => Self::KillStore,
@@ -47,6 +48,7 @@ impl Fault {
             Self::Freeze,
             Self::Cut,
             Self::KillOne,
+            Self::Rollback,
             Self::Replace,
             outage,
             Self::KillAll,
@@ -59,6 +61,7 @@ impl Fault {
             Self::Freeze => "freezes of a nest until it was declared dead",
             Self::Cut => "cuts until both sides had declared each other dead",
             Self::KillOne => "kills of one nest",
+            Self::Rollback => "rollbacks to nests without views, each with a second deploy",
             Self::Replace => "nests that left and were replaced",
             Self::KillStore => "kills of PostgreSQL",
             Self::FreezeWriter => "freezes of a nest that had locked the SQLite file",
@@ -124,6 +127,7 @@ impl<'a> Faults<'a> {
                 self.wait_for_appends(&others, APPENDS)?;
                 self.cluster.refill(place, self.random.random())
             }
+            Fault::Rollback => self.roll_back(),
             Fault::Replace => {
                 self.cluster.leave(place)?;
                 self.cluster.refill(place, false)
@@ -201,6 +205,36 @@ impl<'a> Faults<'a> {
             PLACES.into_iter().flat_map(|it| self.clients.begin_reads(it)).collect();
         self.clients.finish(reads);
         Ok(())
+    }
+
+    /// Three tenants get no call after the rollback, so no later commit mends their rows.
+    fn roll_back(&self) -> Result<()> {
+        let (cluster, number) = (self.cluster, self.clients.new_number());
+        let [created, changed, deleted] =
+            ["created", "changed", "deleted"].map(|it| format!("{it}-{number}"));
+        self.tell_tenant(&changed, Letting::Call(1))?;
+        self.tell_tenant(&deleted, Letting::Call(1))?;
+        let begun = self.clients.now();
+        PLACES.into_iter().try_for_each(|place| cluster.deploy(place, false))?;
+        self.tell_tenant(&created, Letting::Call(2))?;
+        self.tell_tenant(&changed, Letting::Call(2))?;
+        self.tell_tenant(&deleted, Letting::Delete)?;
+        cluster.deploy(PLACES[0], true)?;
+        // One nest fills the views, while two outdate them.
+        self.wait_for_appends(&PLACES, APPENDS)?;
+        PLACES[1..].iter().try_for_each(|place| cluster.deploy(*place, true))?;
+        cluster.complete_views()?;
+        self.clients.note_rollback(begun..self.clients.now());
+        Ok(())
+    }
+
+    /// Starts the tenant unless it exists, and repeats the request until it succeeds.
+    fn tell_tenant(&self, name: &str, letting: Letting) -> Result<()> {
+        let ask = |letting| self.cluster.nest(0).ask::<Told>(&Order::Let(name.into(), letting));
+        retry(|| match ask(Letting::Start(Duration::ZERO)).and_then(|_| ask(letting))? {
+            Told::Done | Told::List(_) => Ok(()),
+            failure => bail!("{letting:?} on {name}: {failure:?}"),
+        })
     }
 
     fn kill_store(&self) -> Result<()> {

@@ -9,6 +9,7 @@ use crate::filing::{Filing, Reply};
 use crate::landlord::Tenancy;
 use crate::protocol::{Action, Call, Outcome, Sighting, Transfer, View, Way};
 use crate::purchases::Purchase;
+use crate::queries::Query;
 
 #[derive(Debug, Default)]
 pub(crate) struct History {
@@ -25,6 +26,9 @@ pub(crate) struct History {
     pub(crate) purchases: Vec<(Purchase, bool)>,
     pub(crate) tenancies: Vec<Tenancy>,
     pub(crate) sightings: Vec<Sighting>,
+    pub(crate) queries: Vec<Query>,
+    /// From the first nest without views until the views were complete again.
+    pub(crate) rollbacks: Vec<Range<Duration>>,
 }
 
 impl History {

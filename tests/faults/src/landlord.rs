@@ -8,6 +8,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 
 use crate::cluster::{Cluster, PLACES};
 use crate::protocol::{Letting, Order, Told};
+use crate::queries::Known;
 
 /// A hatch takes most of a round, so that a kill usually hits one.
 const HATCH: Duration = Duration::from_millis(400);
@@ -23,12 +24,14 @@ pub(crate) struct Tenancy {
 
 impl Tenancy {
     /// Goes on until `is_over`, or until a request fails, because that may still take effect.
+    /// Calls `query` after each answer, with the place of a random nest.
     pub(crate) fn run(
         cluster: &Cluster,
         name: String,
         random: &mut Xoshiro256PlusPlus,
         is_over: impl Fn() -> bool,
         is_split: impl Fn() -> bool,
+        query: impl Fn(usize, &Known),
     ) -> Self {
         let (mut steps, mut next) = (Vec::new(), Letting::Start(Duration::ZERO));
         let mut missed = 0;
@@ -47,6 +50,9 @@ impl Tenancy {
                 continue;
             }
             steps.push((next, told.clone()));
+            if matches!(told, Told::Done | Told::List(_)) {
+                query(random.random_range(0..PLACES.len()), &known(&name, &steps));
+            }
             next = match (next, told) {
                 (Letting::Start(_), Told::Done) | (Letting::Call(_), Told::Failed(_)) => {
                     Letting::Call(steps.len() as u64)
@@ -82,6 +88,19 @@ impl Tenancy {
     pub(crate) fn starts_after(&self, end: Letting) -> u64 {
         self.steps.windows(2).filter(|it| it[0].0 == end && it[1].1 == Told::Done).count() as u64
     }
+}
+
+/// The last list since the last deletion, and the last one before it.
+fn known(name: &str, steps: &[(Letting, Told)]) -> Known {
+    let (mut kept, mut erased) = (Vec::new(), Vec::new());
+    for step in steps {
+        match step {
+            (Letting::Delete, Told::Done) => erased = std::mem::take(&mut kept),
+            (_, Told::List(list)) => kept.clone_from(list),
+            _ => {}
+        }
+    }
+    Known::Tenant { name: name.into(), kept, erased }
 }
 
 #[cfg(test)]

@@ -4,14 +4,14 @@
 //! are real processes. Meanwhile one fault follows another. At the end all nests are killed, a new
 //! nest reads the lists from the store, and a checker compares them with what the clients were told.
 //! Some appends have keys, some reads are fresh, and other clients transfer money through outboxes.
-//! Yet others follow birds, use names again, call methods that fail, or start jobs. Last of all, the store
-//! loses its newest commits.
+//! Yet others follow birds, use names again, call methods that fail, start jobs, or query views. Last of
+//! all, the store loses its newest commits.
 //!
 //! In the nests:
 //!
 //! - `birds`: the birds, with a handler for each kind of result. `accounts`: those with money.
 //!   `tenants`: those that are stopped and deleted. `clerks`: those with methods, whose turns
-//!   `filing` defines. `buyers`: those with jobs.
+//!   `filing` defines. `buyers`: those with jobs. `views`: the views of clerks and tenants.
 //! - `followers`: follow birds. `store_link`: the way to the store, which can fail.
 //! - `stall`: holds up the control thread.
 //! - `nest_program`: executes the orders that `protocol` defines.
@@ -24,7 +24,8 @@
 //! - `faults`: what happens to the cluster. `failover`: the last fault, and its checks.
 //! - `check`: whether the history is one that durable birds allow. `linearizable`: asks a checker that
 //!   this project didn't write. `audit`: whether the money adds up. `replay`: whether the clerks'
-//!   turns are whole or undone. `purchases`: whether jobs and provider agree.
+//!   turns are whole or undone. `purchases`: whether jobs and provider agree. `queries`: whether views
+//!   agree with answers and states.
 //! - `coverage`: whether enough has happened for that to mean something.
 
 mod accounts;
@@ -48,10 +49,12 @@ pub mod nest_program;
 mod protocol;
 mod provider;
 mod purchases;
+mod queries;
 mod replay;
 mod stall;
 mod store_link;
 mod tenants;
+mod views;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -65,7 +68,7 @@ use crate::cluster::Cluster;
 pub use crate::cluster::Store;
 pub use crate::coverage::Coverage;
 use crate::faults::Faults;
-use crate::protocol::View;
+use crate::protocol::{Order, View};
 
 /// What to run.
 #[derive(Clone, Debug)]
@@ -106,15 +109,18 @@ pub fn run(plan: &Plan, progress: &dyn Fn(&str)) -> anyhow::Result<Verdict> {
     let books = cluster.settled_books().context("the outboxes don't become empty")?;
     let files = cluster.settled_files().context("the clerks don't come to rest")?;
     let (ledger, requests) = (cluster.settled_ledger()?, cluster.provider.seen());
+    let (views, tenants) = (cluster.complete_views()?, cluster.insist(&Order::Tenants)?);
     history.sightings = cluster.take_sightings();
     let coverage =
         Coverage::new(&history, plan.store, &happened, tally).with_clerks(&history, &files);
-    let coverage = coverage.with_jobs(&history, &ledger, &requests);
+    let coverage = coverage.with_jobs(&history, &ledger, &requests).with_views(&history, &views);
     let mut findings = check::check(&history, &lists);
     linearizable::check(&history, &lists, &mut findings);
     audit::check(&history.transfers, &books, &mut findings);
     replay::check(&history, &files, &mut findings);
     purchases::check(&history.purchases, &ledger, &requests, &mut findings);
+    queries::check(&history, &files, &mut findings);
+    queries::recompute(&views, &files, &tenants, &mut findings);
     followed.unwrap_or_else(|why| findings.add(Rule::Followed, why));
     progress("the store loses its newest commits");
     failover::check(&cluster, &lists, &history.transfers, &mut findings)

@@ -26,6 +26,7 @@ use crate::purchases::Ledger;
 use crate::stall;
 use crate::store_link::StoreLink;
 use crate::tenants::{self, Tenant};
+use crate::views;
 
 /// Shorter than the usual pause between two calls to a bird that is rarely called.
 const IDLE_AFTER: Duration = Duration::from_millis(150);
@@ -72,6 +73,7 @@ async fn join(settings: &Settings, link: &StoreLink, followers: &Followers) -> R
     let nest = nest.species::<Tenant>().idle_after::<Tenant>(DEADLINE);
     let nest = nest.species::<Clerk>().idle_after::<Clerk>(IDLE_AFTER);
     let nest = nest.species::<Buyer>().idle_after::<Buyer>(IDLE_AFTER).data(settings.provider);
+    let nest = if settings.has_views { views::add_to(nest) } else { nest };
     let flock = nest.species::<Account>().join().await?;
     for bird in FOLLOWED {
         match is_resident(bird) {
@@ -123,6 +125,8 @@ async fn execute(flock: &Flock, link: &StoreLink, followers: &Followers, order: 
             json!(as_text(ledger.map(Option::unwrap_or_default)))
         }
         Order::Let(name, letting) => json!(tenants::execute(flock, &name, letting).await),
+        Order::Tenants => json!(as_text(tenants::stored(flock).await)),
+        Order::Query(subject, bird) => json!(views::query(flock, subject, bird).await),
         Order::Sightings => json!(followers.sightings()),
         Order::Shown(bird) => json!(followers.shown(bird)),
         Order::SetLink(state) => {

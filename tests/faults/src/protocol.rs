@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::filing::Filing;
 use crate::purchases::Purchase;
+use crate::queries::Subject;
 
 /// The birds are numbered from 0.
 pub(crate) const BIRDS: usize = 48;
@@ -38,6 +39,8 @@ pub(crate) struct Settings {
     pub(crate) provider: SocketAddr,
     /// Whether the nest runs the residents without the flock's knowledge.
     pub(crate) is_stranger: bool,
+    /// Whether the nest keeps the views up. It can query them in any case.
+    pub(crate) has_views: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -62,6 +65,10 @@ pub(crate) enum Order {
     Ledger(usize),
     /// Does something with the tenant of this name. Gives a [`Told`].
     Let(String, Letting),
+    /// Gives what all tenants have stored, as a `Result<Tenants, String>`.
+    Tenants,
+    /// Queries a view for the rows of this bird, or of all. Gives a `Found`.
+    Query(Subject, Option<String>),
     /// Gives each [`Sighting`] so far.
     Sightings,
     /// Gives what the follower of this bird has now, as an `Option<View>`.

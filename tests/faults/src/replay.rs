@@ -45,18 +45,23 @@ fn replay(list: &[u64]) -> (Vec<Glance>, [Map; MAPS]) {
     let (mut view, mut maps) = (View::default(), <[Map; MAPS]>::default());
     let mut glances = vec![Glance::new(view, maps.each_ref())];
     for &number in list {
-        for (edit, map, key) in edits(number) {
-            match edit {
-                Edit::Insert => _ = maps[map].insert(key, number),
-                Edit::Add => _ = maps[map].entry(key).and_modify(|it| *it += number),
-                Edit::Remove => _ = maps[map].remove(&key),
-                Edit::Clear => maps[map].clear(),
-            }
-        }
+        apply(number, &mut maps);
         view = view.then(number);
         glances.push(Glance::new(view, maps.each_ref()));
     }
     (glances, maps)
+}
+
+/// Does to the maps what the turn with this number does.
+pub(crate) fn apply(number: u64, maps: &mut [Map; MAPS]) {
+    for (edit, map, key) in edits(number) {
+        match edit {
+            Edit::Insert => _ = maps[map].insert(key, number),
+            Edit::Add => _ = maps[map].entry(key).and_modify(|it| *it += number),
+            Edit::Remove => _ = maps[map].remove(&key),
+            Edit::Clear => maps[map].clear(),
+        }
+    }
 }
 
 fn steps_by_filing(own: &[u64], next: &[u64]) -> BTreeMap<u64, Vec<Step>> {

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use flock_actix::BirdName;
+use flock_actix::store::views::ViewStore;
 use flock_actix::store::{
     Bounds, Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview, Row, Store,
     StoreError, StoreErrorKind, StoreFuture, StoreSource, WakeUp, Write,
@@ -155,6 +156,10 @@ impl Store for StoreLink {
 
     fn capabilities(&self) -> Capabilities {
         self.store.capabilities()
+    }
+
+    fn views(&self) -> Option<&dyn ViewStore> {
+        self.store.views()
     }
 
     fn reconnects(&self) -> u64 {

@@ -7,6 +7,7 @@ use flock_actix::{Bird, CallError, Flock, Hatching, Stored, bird};
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::{Letting, Told};
+use crate::queries::Tenants;
 
 /// A tenant keeps a list of numbers.
 pub(crate) struct Tenant(Stored<Vec<u64>>);
@@ -42,6 +43,15 @@ impl Handler<Rent> for Tenant {
             tenant.0.read().clone()
         }))
     }
+}
+
+pub(crate) async fn stored(flock: &Flock) -> anyhow::Result<Tenants> {
+    let mut all = Tenants::new();
+    for listed in flock.stored_birds::<Tenant>(None, usize::MAX).await? {
+        let list = flock.stored_state(&flock.bird::<Tenant>(listed.name.as_str())?).await?;
+        all.insert(listed.name.to_string(), list.unwrap_or_default());
+    }
+    Ok(all)
 }
 
 pub(crate) async fn execute(flock: &Flock, name: &str, letting: Letting) -> Told {
