@@ -5,11 +5,13 @@
 //! - `format_3`: what version 0.1.2 can't read, and methods that fail.
 //! - `jobs`: jobs, which it can't read either.
 //! - `lost_store`: the current nest's packets to PostgreSQL vanish.
+//! - `views`: views, which only the current nest has.
 
 mod format_3;
 mod jobs;
 mod lost_store;
 mod pair;
+mod views;
 
 use flock_actix::{CallError, FollowError};
 use flock_tests::eventually;
