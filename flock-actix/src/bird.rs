@@ -209,6 +209,7 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     /// The first hatch of a new bird isn't retried. If it returns an error, panics or takes longer
     /// than 30 s, the start request fails with
     /// [`RequestError::HatchFailed`](crate::RequestError::HatchFailed), and the name is free again.
+    /// Only on a nest that is leaving does the bird move instead, and try its first hatch again.
     /// In a later hatch:
     ///
     /// - After an error, or after 30 s, `hatch` is called again, without a limit on the number of

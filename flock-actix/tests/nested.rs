@@ -131,6 +131,56 @@ async fn hatches_start_birds_while_a_nest_joins_and_another_leaves() {
     all_there(&flock, &families).await;
 }
 
+/// A bird whose first nest begins to leave during its hatch.
+struct Latecomer;
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+enum Failure {
+    Error,
+    Panic,
+    OnEveryNest,
+}
+
+impl Actor for Latecomer {
+    type Context = Context<Self>;
+}
+
+impl Bird for Latecomer {
+    type Args = (String, Failure);
+
+    async fn hatch((leaver, failure): Self::Args, bird: &Hatching) -> anyhow::Result<Self> {
+        if bird.nest().as_str() != leaver {
+            anyhow::ensure!(!matches!(failure, Failure::OnEveryNest), "not here either");
+            return Ok(Self);
+        }
+        // Fails as a nested start would, but without an await, at which the move could come first.
+        at_once(bird.flock().leave());
+        assert!(!matches!(failure, Failure::Panic), "the nest is leaving");
+        Err(RequestError::Leaving.into())
+    }
+}
+
+bird!(Latecomer as "nested-latecomer" {});
+
+async fn start_on_a_nest_that_leaves(failure: Failure) -> Result<(), RequestError> {
+    let flock = TestFlock::with(2, |nest| nest.species::<Latecomer>().species::<Counter>()).await;
+    let (name, _) = start_on::<Counter>(&flock, 1, || 0).await;
+    flock.nest(0).stop(&name).await.expect("it stops");
+    let args = (flock.nest(1).name().to_string(), failure);
+    let started = flock.nest(0).start::<Latecomer>(&name, args).deadline(PATIENCE).await;
+    assert_eq!(in_time(flock.nest(1).leave()).await.expect("it leaves").left_behind, []);
+    assert_eq!(flock.nest(0).whereis(&name).await.expect("a name").is_some(), started.is_ok());
+    started.map(drop)
+}
+
+#[actix::test]
+async fn a_first_hatch_that_fails_on_a_leaving_nest_is_left_to_the_next_nest() {
+    assert_eq!(start_on_a_nest_that_leaves(Failure::Error).await, Ok(()));
+    assert_eq!(start_on_a_nest_that_leaves(Failure::Panic).await, Ok(()));
+    let failed = start_on_a_nest_that_leaves(Failure::OnEveryNest).await;
+    assert!(matches!(failed, Err(RequestError::HatchFailed(_))), "{failed:?}");
+}
+
 #[actix::test]
 async fn hatches_that_wait_for_each_other_end_at_their_deadlines_and_delay_no_others() {
     let patience = Duration::from_secs(1);

@@ -1,7 +1,7 @@
 //! What a bird's task does when an instance ends: it winds the instance down, and decides whether
 //! the bird hatches again on this nest.
 
-use std::future::poll_fn;
+use std::future::{pending, poll_fn};
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
@@ -38,7 +38,7 @@ impl Restarter {
             InstanceEnd::Crashed(reason) | InstanceEnd::NotHatched(reason)
                 if self.is_first_hatch() =>
             {
-                Err(InstanceEnd::NotHatched(reason))
+                self.after_failed_first_hatch(reason).await
             }
             InstanceEnd::Crashed(reason) => self.after_crash(reason).await,
             InstanceEnd::NotHatched(reason) => self.after_failed_hatch::<B>(reason).await,
@@ -103,6 +103,16 @@ impl Restarter {
             InstanceEnd::Itself if stored.has_lost_changes() => InstanceEnd::Outdated,
             end => end,
         }
+    }
+
+    /// Fails the bird's start, unless this nest is leaving. A leaving nest refuses requests, such as
+    /// a start that `hatch` makes, so the bird waits for its move and its next nest decides.
+    async fn after_failed_first_hatch(&mut self, reason: String) -> Result<(), InstanceEnd> {
+        if !self.flock.parts().leave.has_begun() {
+            return Err(InstanceEnd::NotHatched(reason));
+        }
+        tracing::debug!(bird = %self.name(), reason, "a first hatch has failed on a leaving nest");
+        self.unless_ended(pending()).await
     }
 
     /// Counts a crash and waits for the backoff. Returns an error if the bird must not hatch again:
