@@ -7,6 +7,7 @@ use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 
 use crate::store::Row;
+use crate::store::views::LEASE;
 
 /// A nest counts as running if its row is younger than this. It renews the row every 2 s.
 pub(super) const RUNNING_FOR: Duration = Duration::from_secs(10);
@@ -14,6 +15,9 @@ pub(super) const RUNNING_FOR: Duration = Duration::from_secs(10);
 /// How many rows one read returns. It takes no further row once their values have [`PAGE_BYTES`].
 pub(super) const PAGE: i64 = 200;
 pub(super) const PAGE_BYTES: i64 = 4 << 20;
+
+/// The age of an imported view: no nest has it, and the first one that does is its filler at once.
+pub(super) const AGE_OF_VIEWS: Duration = LEASE.saturating_mul(3);
 
 /// A table that outlives the nests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,17 +28,41 @@ pub enum Table {
     Entries,
     /// The receipts of keyed calls and of outbox messages.
     Receipts,
+    /// The versions of views, unless their removal has begun.
+    Views,
+    /// Their rows.
+    ViewRows,
+    /// The birds that they lack.
+    ViewGaps,
 }
 
 impl Table {
-    /// All tables.
-    pub const ALL: [Self; 3] = [Self::Birds, Self::Entries, Self::Receipts];
+    /// All tables. Views follow the birds, whose triggers would otherwise leave gaps in them.
+    pub const ALL: [Self; 6] =
+        [Self::Birds, Self::Entries, Self::Receipts, Self::Views, Self::ViewRows, Self::ViewGaps];
+
+    pub(super) const fn is_of_views(self) -> bool {
+        matches!(self, Self::Views | Self::ViewRows | Self::ViewGaps)
+    }
+
+    /// The query for each flock with its number of rows.
+    pub(super) fn count_query(self) -> String {
+        let rest = match self {
+            Self::Birds | Self::Entries | Self::Receipts => "",
+            Self::Views => "WHERE is_active",
+            Self::ViewRows | Self::ViewGaps => "JOIN flock_views ON id = view_id WHERE is_active",
+        };
+        format!("SELECT flock, count(*) FROM {} {rest} GROUP BY flock", self.name())
+    }
 
     pub(super) const fn name(self) -> &'static str {
         match self {
             Self::Birds => "flock_birds",
             Self::Entries => "flock_entries",
             Self::Receipts => "flock_receipts",
+            Self::Views => "flock_views",
+            Self::ViewRows => "flock_view_rows",
+            Self::ViewGaps => "flock_view_gaps",
         }
     }
 }
@@ -48,9 +76,56 @@ pub enum Item {
     Entry(Piece),
     /// A receipt, and when it expires, in microseconds since 1970.
     Receipt(Piece, i64),
+    /// A version of a view.
+    View(ViewVersion),
+    /// A row of a view.
+    ViewRow(ViewRow),
+    /// A bird that a view lacks.
+    ViewGap(ViewGap),
 }
 
-/// An entry or a receipt.
+/// What a store knows about a version of a view, apart from its nests and its database views.
+#[derive(Clone, Debug)]
+pub struct ViewVersion {
+    /// Identifies the version among all flocks.
+    pub id: i64,
+    /// The view's name.
+    pub name: String,
+    /// The wire name of the species.
+    pub species: String,
+    /// The last name that the scan has passed. `None` once it is over.
+    pub scanned_to: Option<String>,
+    /// About how many birds come after that.
+    pub unscanned: i64,
+}
+
+/// A row of a view.
+#[derive(Clone, Debug)]
+pub struct ViewRow {
+    /// The id of the view's version.
+    pub view: i64,
+    /// The bird, the row's source as the key, and the row for Rust as the value.
+    pub piece: Piece,
+    /// Its number among the rows of the source.
+    pub number: i32,
+    /// Its position in the view.
+    pub place: Bytes,
+    /// The row for SQL, as JSON.
+    pub columns: String,
+}
+
+/// A bird whose rows in a view may be wrong.
+#[derive(Clone, Debug)]
+pub struct ViewGap {
+    /// The id of the view's version.
+    pub view: i64,
+    /// The bird's name.
+    pub name: BirdName,
+    /// Why the last fill has failed.
+    pub error: Option<String>,
+}
+
+/// A value that a bird has under a key.
 #[derive(Clone, Debug)]
 pub struct Piece {
     /// The bird that it belongs to.
@@ -68,6 +143,9 @@ impl Item {
             Self::Bird(_) => Table::Birds,
             Self::Entry(_) => Table::Entries,
             Self::Receipt(..) => Table::Receipts,
+            Self::View(_) => Table::Views,
+            Self::ViewRow(_) => Table::ViewRows,
+            Self::ViewGap(_) => Table::ViewGaps,
         }
     }
 
@@ -76,6 +154,26 @@ impl Item {
         match self {
             Self::Bird(row) => (row.name.as_str(), &[]),
             Self::Entry(it) | Self::Receipt(it, _) => (it.name.as_str(), &it.key),
+            Self::View(it) => (&it.name, &[]),
+            Self::ViewRow(it) => (it.piece.name.as_str(), &it.piece.key),
+            Self::ViewGap(it) => (it.name.as_str(), &[]),
+        }
+    }
+
+    /// The view, name, source and number after which a page of rows or gaps begins.
+    pub(super) fn view_key(after: Option<&Self>) -> (i64, &str, &[u8], i32) {
+        match after {
+            Some(Self::ViewRow(it)) => (it.view, it.piece.name.as_str(), &it.piece.key, it.number),
+            Some(Self::ViewGap(it)) => (it.view, it.name.as_str(), &[], 0),
+            _ => (i64::MIN, "", &[], 0),
+        }
+    }
+
+    /// Returns the bird without which this row makes no sense. Receipts and gaps outlive theirs.
+    pub const fn owner(&self) -> Option<&BirdName> {
+        match self {
+            Self::Entry(piece) | Self::ViewRow(ViewRow { piece, .. }) => Some(&piece.name),
+            _ => None,
         }
     }
 }
@@ -90,6 +188,15 @@ pub struct Counts {
     pub entries: u64,
     /// Receipts, including expired ones that no nest has removed yet.
     pub receipts: u64,
+    /// Versions of views.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub views: u64,
+    /// Their rows.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub view_rows: u64,
+    /// Their gaps.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub view_gaps: u64,
 }
 
 impl Counts {
@@ -104,8 +211,8 @@ impl Counts {
     }
 
     /// Returns the number of rows in all tables.
-    pub const fn total(&self) -> u64 {
-        self.birds.saturating_add(self.entries).saturating_add(self.receipts)
+    pub fn total(&self) -> u64 {
+        Table::ALL.into_iter().map(|table| self.of(table)).fold(0, u64::saturating_add)
     }
 
     const fn count(&mut self, table: Table) -> &mut u64 {
@@ -113,6 +220,13 @@ impl Counts {
             Table::Birds => &mut self.birds,
             Table::Entries => &mut self.entries,
             Table::Receipts => &mut self.receipts,
+            Table::Views => &mut self.views,
+            Table::ViewRows => &mut self.view_rows,
+            Table::ViewGaps => &mut self.view_gaps,
         }
     }
+}
+
+const fn is_zero(count: &u64) -> bool {
+    *count == 0
 }

@@ -5,9 +5,10 @@
 
 use std::collections::BTreeMap;
 
-pub use crate::store::items::{Counts, Item, Piece, Table};
+use crate::durable::record::{FORMAT, Record};
+pub use crate::store::items::{Counts, Item, Piece, Table, ViewGap, ViewRow, ViewVersion};
 use crate::store::source::{Database, StoreSource};
-use crate::store::{StoreError, postgres, sqlite};
+use crate::store::{Status, StoreError, postgres, sqlite};
 
 /// One transaction. Dropping it rolls it back. Its methods may block the thread.
 #[derive(Debug)]
@@ -22,26 +23,30 @@ enum Connection {
 impl Session {
     /// Takes a snapshot, and changes nothing.
     pub async fn for_reading(store: &StoreSource) -> Result<Self, StoreError> {
-        Self::begin(store, false).await
+        Self::begin(store, false, false).await
     }
 
     /// Creates the tables unless they exist, and then begins the transaction.
-    pub async fn for_writing(store: &StoreSource) -> Result<Self, StoreError> {
-        Self::begin(store, true).await
+    pub async fn for_writing(store: &StoreSource, with_views: bool) -> Result<Self, StoreError> {
+        Self::begin(store, true, with_views).await
     }
 
-    async fn begin(store: &StoreSource, writes: bool) -> Result<Self, StoreError> {
+    async fn begin(
+        store: &StoreSource,
+        writes: bool,
+        with_views: bool,
+    ) -> Result<Self, StoreError> {
         Ok(Self(match store.database()? {
             Database::Sqlite(url) => {
                 Connection::Sqlite(sqlite::transfer::Transaction::begin(url, writes)?.into())
             }
             Database::Postgres(url) => Connection::Postgres(
-                postgres::transfer::Transaction::begin(url, writes).await?.into(),
+                postgres::transfer::Transaction::begin(url, writes, with_views).await?.into(),
             ),
         }))
     }
 
-    /// Returns what was ignored in the URL or the environment.
+    /// Returns what was ignored in the URL, the environment or the store.
     pub fn warnings(&self) -> &[String] {
         match &self.0 {
             Connection::Sqlite(_) => &[],
@@ -49,7 +54,7 @@ impl Session {
         }
     }
 
-    /// Returns the flocks that have rows, apart from those of nests.
+    /// Returns the flocks that have rows, apart from those of nests and views.
     pub async fn flocks(&self) -> Result<BTreeMap<String, Counts>, StoreError> {
         let mut flocks = BTreeMap::<_, Counts>::new();
         for table in Table::ALL {
@@ -61,6 +66,7 @@ impl Session {
                 flocks.entry(flock).or_default().add(table, rows.cast_unsigned());
             }
         }
+        flocks.retain(|_, it| it.birds + it.entries + it.receipts > 0);
         Ok(flocks)
     }
 
@@ -79,14 +85,37 @@ impl Session {
         table: Table,
         after: Option<&Item>,
     ) -> Result<Vec<Item>, StoreError> {
-        let after = after.map_or(("", &[][..]), Item::key);
+        // The versions of views are few, and come in one page in the order of their adding.
+        if table == Table::Views && after.is_some() {
+            return Ok(Vec::new());
+        }
         match &self.0 {
             Connection::Sqlite(it) => it.read(flock, table, after),
             Connection::Postgres(it) => it.read(flock, table, after).await,
         }
     }
 
-    /// Adds rows. Fails if the store has one of them already.
+    /// Returns the position of the first item whose [owner](Item::owner) has no row.
+    pub async fn first_orphan(
+        &self,
+        flock: &str,
+        items: &[Item],
+    ) -> Result<Option<usize>, StoreError> {
+        let mut names: Vec<_> =
+            items.iter().filter_map(Item::owner).map(|it| it.as_str()).collect();
+        names.dedup();
+        let absent = match &self.0 {
+            _ if names.is_empty() => return Ok(None),
+            Connection::Sqlite(it) => it.absent(flock, &names)?,
+            Connection::Postgres(it) => it.absent(flock, &names).await?,
+        };
+        Ok(items.iter().position(|it| {
+            it.owner().is_some_and(|name| absent.iter().any(|it| it == name.as_str()))
+        }))
+    }
+
+    /// Adds rows of one table. Fails if the store has one of them already, but a version of a view
+    /// replaces that of the store, with its rows and gaps. All other views get a gap for each bird.
     pub async fn write(&self, flock: &str, items: &[Item]) -> Result<(), StoreError> {
         let added = match &self.0 {
             Connection::Sqlite(it) => it.write(flock, items)?,
@@ -97,6 +126,14 @@ impl Session {
         (added == items.len() as u64).then_some(()).ok_or_else(|| StoreError::misconfigured(twice))
     }
 
+    /// Fails if the reads so far may not be of one snapshot.
+    pub fn check_snapshot(&self) -> Result<(), StoreError> {
+        match &self.0 {
+            Connection::Sqlite(it) => it.check_snapshot(),
+            Connection::Postgres(_) => Ok(()),
+        }
+    }
+
     /// Makes all writes durable.
     pub async fn commit(self) -> Result<(), StoreError> {
         match self.0 {
@@ -104,4 +141,15 @@ impl Session {
             Connection::Postgres(it) => it.commit().await,
         }
     }
+}
+
+/// Says why no nest of this build could read the item, if it is such a bird.
+pub fn damage(item: &Item) -> Option<String> {
+    let Item::Bird(row) = item else { return None };
+    let why = match row.record.first() {
+        None if row.status == Status::Deleted => return None,
+        Some(format) if *format > FORMAT => "is damaged, or from a later version of Flock",
+        _ => Record::decode(&row.record).err().map(|_| "is damaged")?,
+    };
+    Some(format!("the record of {} {why}", row.name))
 }

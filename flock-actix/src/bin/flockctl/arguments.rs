@@ -203,5 +203,8 @@ pub(crate) enum Store {
         /// The store's URL [default: FLOCK_STORE or FLOCK_STORE_FILE]
         #[arg(long, value_name = "URL")]
         store: Option<String>,
+        /// Also take records that can't be read, and entries without a bird
+        #[arg(long)]
+        accept_damaged: bool,
     },
 }

@@ -1,4 +1,8 @@
 //! One long transaction that reads or fills all tables.
+//!
+//! - `views`: its part for the tables of views.
+
+mod views;
 
 use std::time::Duration;
 
@@ -11,6 +15,7 @@ use crate::store::postgres::connection::{Connection, Dialer};
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::queries::{Values, column, select};
 use crate::store::postgres::schema;
+use crate::store::postgres::views::catalog;
 use crate::store::sql::{parse_name, parse_status, status_text};
 use crate::store::{Row, StoreError};
 
@@ -24,44 +29,71 @@ const BEGIN_READING: &str = "
 
 const BEGIN_WRITING: &str = "
     BEGIN ISOLATION LEVEL READ COMMITTED;
-    SET LOCAL lock_timeout = 3000;
+    SET LOCAL lock_timeout = 3000; SET LOCAL enable_seqscan = off; SET LOCAL jit = off;
     SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'";
+
+/// The transaction is idle while the other end of a pipe is busy. Older servers lack the second limit.
+const WAIT_FOR_PIPES: &str = "
+    SELECT set_config(name, '0', true) FROM pg_settings
+    WHERE name IN ('idle_in_transaction_session_timeout', 'transaction_timeout')";
 
 #[derive(Debug)]
 pub(in crate::store) struct Transaction {
     connection: Connection,
     dialer: Dialer,
+    warnings: Vec<String>,
+    /// Whether the transfer includes the tables of views.
+    has_views: bool,
 }
 
 impl Transaction {
-    pub(in crate::store) async fn begin(url: &str, writes: bool) -> Result<Self, StoreError> {
+    pub(in crate::store) async fn begin(
+        url: &str,
+        writes: bool,
+        with_views: bool,
+    ) -> Result<Self, StoreError> {
         let dialer = Dialer::new(url, Credentials::default())?;
         let connection = dialer.connect().await.map_err(|error| error.of(dialer.settings()))?;
-        let (db, this) = (connection.client(), Self { connection, dialer });
+        let (db, warnings) = (connection.client(), dialer.settings().warnings.clone());
+        let mut this = Self { connection, dialer, warnings, has_views: false };
         let begin = async {
             if writes {
                 schema::open(&db, this.dialer.settings()).await?;
             }
-            Ok(db.batch_execute(if writes { BEGIN_WRITING } else { BEGIN_READING }).await?)
+            // Within the transaction, the new trigger would hold up the commits of other flocks.
+            if with_views {
+                catalog::create_tables(&db).await?;
+            }
+            let begin = if writes { BEGIN_WRITING } else { BEGIN_READING };
+            db.batch_execute(&format!("{begin}; {WAIT_FOR_PIPES}")).await?;
+            if writes { Ok(with_views.then_some(true)) } else { views::are_readable(&db).await }
         };
-        this.run(begin).await.map(|()| this)
+        match this.run(begin).await? {
+            Some(true) => this.has_views = true,
+            Some(false) => this.warnings.push(views::LEFT_OUT.into()),
+            None => {}
+        }
+        Ok(this)
     }
 
     pub(in crate::store) fn warnings(&self) -> &[String] {
-        &self.dialer.settings().warnings
+        &self.warnings
     }
 
     pub(in crate::store) async fn count(
         &self,
         table: Table,
     ) -> Result<Vec<(String, i64)>, StoreError> {
+        if table.is_of_views() && !self.has_views {
+            return Ok(Vec::new());
+        }
         let db = self.connection.client();
         self.run(async {
             let exists = format!("SELECT to_regclass('{}') IS NOT NULL", table.name());
             if !db.query_typed_one(&exists, &[]).await?.try_get::<_, bool>(0)? {
                 return Ok(Vec::new());
             }
-            let sql = format!("SELECT flock, count(*) FROM {} GROUP BY flock", table.name());
+            let sql = table.count_query();
             select(&db, &sql, &[], |row| Ok((row.try_get(0)?, row.try_get(1)?))).await
         })
         .await
@@ -80,9 +112,13 @@ impl Transaction {
         &self,
         flock: &str,
         table: Table,
-        (name, key): (&str, &[u8]),
+        after: Option<&Item>,
     ) -> Result<Vec<Item>, StoreError> {
+        let (name, key) = after.map_or(("", &[][..]), Item::key);
         let sql = match table {
+            Table::Views | Table::ViewRows | Table::ViewGaps => {
+                return self.run(views::read(&self.connection.client(), flock, table, after)).await;
+            }
             Table::Birds => {
                 "SELECT name, record AS value, species, stamp, status, wake_at FROM flock_birds
                  WHERE flock = $1 AND name > $2 ORDER BY name LIMIT $4"
@@ -107,18 +143,35 @@ impl Transaction {
         self.run(select(&self.connection.client(), &sql, values, |row| item(table, row))).await
     }
 
+    /// Returns the names that have no row.
+    pub(in crate::store) async fn absent(
+        &self,
+        flock: &str,
+        names: &[&str],
+    ) -> Result<Vec<String>, StoreError> {
+        // `OFFSET` rules out a join that reads all birds for each batch.
+        let sql = "SELECT wanted FROM unnest($2) AS wanted
+                   WHERE NOT EXISTS (SELECT FROM flock_birds WHERE flock = $1 AND name = wanted OFFSET 0)";
+        let values: &Values<'_> = &[(&flock, Type::TEXT), (&names, Type::TEXT_ARRAY)];
+        self.run(select(&self.connection.client(), sql, values, |row| Ok(row.try_get(0)?))).await
+    }
+
     /// Returns how many of the rows were new.
     pub(in crate::store) async fn write(
         &self,
         flock: &str,
         items: &[Item],
     ) -> Result<u64, StoreError> {
+        let db = self.connection.client();
         let (mut birds, mut entries, mut receipts) = (Vec::new(), Vec::new(), Vec::new());
         for item in items {
             match item {
                 Item::Bird(row) => birds.push(row),
                 Item::Entry(piece) => entries.push((piece, 0)),
                 Item::Receipt(piece, expires_at) => receipts.push((piece, *expires_at)),
+                Item::View(_) | Item::ViewRow(_) | Item::ViewGap(_) => {
+                    return self.run(views::write(&db, flock, items)).await;
+                }
             }
         }
         let add_entries = "
@@ -129,6 +182,9 @@ impl Transaction {
             SELECT $1, name, key, value, timestamptz 'epoch' + micros * interval '1 microsecond'
             FROM unnest($2, $3, $4, $5) AS u (name, key, value, micros) ON CONFLICT DO NOTHING";
         self.run(async {
+            if self.has_views && !birds.is_empty() {
+                views::skip_idle_trigger(&db, flock).await?;
+            }
             Ok(self.add_birds(flock, &birds).await?
                 + self.add_pieces(add_entries, flock, &entries).await?
                 + self.add_pieces(add_receipts, flock, &receipts).await?)

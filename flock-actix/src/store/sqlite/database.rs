@@ -89,6 +89,18 @@ impl Database {
 /// The steps of a transaction that outlasts one call. Closing the connection rolls it back.
 #[cfg(feature = "ctl")]
 impl Database {
+    pub(super) fn reader_on(
+        connection: Connection,
+        location: &Location,
+    ) -> Result<Self, StoreError> {
+        let check = || {
+            schema::inspect(&connection)?;
+            Ok(connection.execute_batch(SETTINGS)?)
+        };
+        check().map_err(Failure::before_commit)?;
+        Ok(Self { connection, role: Role::Reader, identity: location.identify()? })
+    }
+
     pub(super) fn begin(&self) -> Result<(), StoreError> {
         let begin = if self.role == Role::Reader { "BEGIN" } else { "BEGIN IMMEDIATE" };
         self.execute(begin).map_err(Failure::before_commit)

@@ -1,4 +1,10 @@
 //! One long transaction that reads or fills the whole file.
+//!
+//! - `views`: its part for the tables of views.
+//! - `unlocked`: reads a file in a read-only folder.
+
+mod unlocked;
+mod views;
 
 use std::fs::File;
 
@@ -10,12 +16,15 @@ use crate::store::sqlite::database::{Database, Role};
 use crate::store::sqlite::failure::Failure;
 use crate::store::sqlite::location::{Location, refusal};
 use crate::store::sqlite::queries::{INSERT, now, select};
+use crate::store::sqlite::transfer::unlocked::Unlocked;
+use crate::store::sqlite::views::catalog;
 use crate::store::{Row, StoreError};
 
 #[derive(Debug)]
 pub(in crate::store) struct Transaction {
     database: Database,
     location: Location,
+    unlocked: Option<Unlocked>,
     /// The writers' lock. It is released after the connection has closed.
     _lock: Option<File>,
 }
@@ -23,17 +32,26 @@ pub(in crate::store) struct Transaction {
 impl Transaction {
     pub(in crate::store) fn begin(url: &str, writes: bool) -> Result<Self, StoreError> {
         let location = Location::parse(url)?;
-        let (database, _lock) = open(&location, writes).map_err(|error| error.of(&location))?;
-        Ok(Self { database, location, _lock })
+        let unlocked = if writes { None } else { Unlocked::if_needed(&location) };
+        let opened = match &unlocked {
+            Some(file) => file.open(&location).map(|it| (it, None)),
+            None => open(&location, writes),
+        };
+        let (database, _lock) = opened.map_err(|error| error.of(&location))?;
+        Ok(Self { database, location, unlocked, _lock })
     }
 
     pub(in crate::store) fn count(&self, table: Table) -> Result<Vec<(String, i64)>, StoreError> {
         self.run(|db| {
             let exists = "SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = ?1)";
-            if !db.query_row(exists, [table.name()], |row| row.get(0))? {
+            let exists = match table.is_of_views() {
+                true => catalog::has_tables(db)?,
+                false => db.query_row(exists, [table.name()], |row| row.get(0))?,
+            };
+            if !exists {
                 return Ok(Vec::new());
             }
-            let sql = format!("SELECT flock, count(*) FROM {} GROUP BY flock", table.name());
+            let sql = table.count_query();
             select(db, &sql, [], |row| Ok((row.get(0)?, row.get(1)?)))
         })
     }
@@ -49,9 +67,13 @@ impl Transaction {
         &self,
         flock: &str,
         table: Table,
-        (name, key): (&str, &[u8]),
+        after: Option<&Item>,
     ) -> Result<Vec<Item>, StoreError> {
+        let (name, key) = after.map_or(("", &[][..]), Item::key);
         let sql = match table {
+            Table::Views | Table::ViewRows | Table::ViewGaps => {
+                return self.run(|db| views::read(db, flock, table, after));
+            }
             Table::Birds => {
                 "SELECT name, record, species, stamp, status, wake_at FROM flock_birds
                  WHERE flock = ?1 AND name > ?2 ORDER BY name LIMIT ?4"
@@ -76,6 +98,22 @@ impl Transaction {
             }
             Ok(page)
         })
+    }
+
+    /// Returns the names that have no row.
+    pub(in crate::store) fn absent(
+        &self,
+        flock: &str,
+        names: &[&str],
+    ) -> Result<Vec<String>, StoreError> {
+        let sql = "SELECT value FROM json_each(?2)
+                   WHERE NOT EXISTS (SELECT 1 FROM flock_birds WHERE flock = ?1 AND name = value)";
+        let names = serde_json::Value::from(names).to_string();
+        self.run(|db| select(db, sql, (flock, names), |row| Ok(row.get(0)?)))
+    }
+
+    pub(in crate::store) fn check_snapshot(&self) -> Result<(), StoreError> {
+        self.unlocked.as_ref().map_or(Ok(()), |it| it.check(&self.location))
     }
 
     /// Returns how many of the rows were new.
@@ -125,9 +163,12 @@ fn item(table: Table, row: &rusqlite::Row<'_>) -> Result<Item, Failure> {
     Ok(if table == Table::Entries { Item::Entry(piece) } else { Item::Receipt(piece, row.get(3)?) })
 }
 
-fn insert(db: &Connection, flock: &str, item: &Item) -> rusqlite::Result<usize> {
+fn insert(db: &Connection, flock: &str, item: &Item) -> Result<usize, Failure> {
     let (name, key) = item.key();
-    match item {
+    let added = match item {
+        Item::View(view) => return views::replace(db, flock, view),
+        Item::ViewRow(row) => views::add_row(db, row),
+        Item::ViewGap(gap) => views::add_gap(db, gap),
         Item::Bird(row @ Row { stamp, species, wake_at, record, .. }) => {
             let (status, deleted_at) = (status_text(row.status), row.is_spent_marker().then(now));
             let values =
@@ -144,5 +185,6 @@ fn insert(db: &Connection, flock: &str, item: &Item) -> rusqlite::Result<usize> 
                        VALUES (?1, ?2, ?3, ?4, ?5) ON CONFLICT DO NOTHING";
             db.prepare_cached(sql)?.execute(params![flock, name, key, &value[..], expires_at])
         }
-    }
+    };
+    Ok(added?)
 }

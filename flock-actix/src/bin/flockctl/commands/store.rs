@@ -1,10 +1,13 @@
 //! `store export` and `store import`, which work on the database and need no nest.
 //!
 //! - `export`, `import`: the two commands.
-//! - `lines`: the format of an export.
+//! - `lines`: the format of an export. `checksums`: the end of each line.
+//! - `input`: reads the lines of a file that may be anything.
 
+mod checksums;
 mod export;
 mod import;
+mod input;
 mod lines;
 
 use std::path::Path;
@@ -23,8 +26,8 @@ pub(super) fn run(output: &Output, command: Store) -> Result {
             Store::Export { file, store, flock } => {
                 export::run(output, environment::store(store)?, flock, named(&file)).await
             }
-            Store::Import { file, store } => {
-                import::run(output, environment::store(store)?, named(&file)).await
+            Store::Import { file, store, accept_damaged } => {
+                import::run(output, environment::store(store)?, named(&file), accept_damaged).await
             }
         }
     })

@@ -6,10 +6,11 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use flock_actix::store::StoreSource;
-use flock_actix::store::transfer::{Session, Table};
+use flock_actix::store::transfer::{Session, Table, damage};
 use serde_json::json;
 
-use crate::commands::store::lines::{FORMAT, Header, Line};
+use crate::commands::store::checksums::Checksums;
+use crate::commands::store::lines::{FORMAT, Header, Line, MAX_HEADER};
 use crate::failure::{Code, Failure, Result};
 use crate::output::{Output, json_line};
 
@@ -57,19 +58,39 @@ async fn header(session: &Session, only: Option<String>) -> Result<Header> {
 
 async fn write(output: &Output, session: &Session, header: &Header, to: impl Write) -> Result {
     let (mut to, bar) = (BufWriter::new(to), output.progress("exporting", header.total()));
-    writeln!(to, "{}", json_line(header)).map_err(cant_write)?;
+    let (mut checksums, mut damaged, mut first_damage) = (Checksums::default(), 0_u64, None);
+    let first = checksums.seal(json_line(header));
+    if first.len() >= MAX_HEADER {
+        return Err(Code::Refused
+            .because("the store has too many flocks")
+            .hint("export each with --flock"));
+    }
+    writeln!(to, "{first}").map_err(cant_write)?;
     for (flock, counts) in &header.flocks {
         // A store of the first format lacks two of the tables, which count as empty.
         for table in Table::ALL.into_iter().filter(|table| counts.of(*table) > 0) {
             let mut page = session.read(flock, table, None).await?;
             while let Some(last) = page.last().cloned() {
+                // Before the page is written, so that no pipe gets all lines of a bad export.
+                session.check_snapshot()?;
                 bar.inc(page.len() as u64);
                 for item in page {
-                    writeln!(to, "{}", json_line(&Line::new(flock, item))).map_err(cant_write)?;
+                    if let Some(why) = damage(&item) {
+                        damaged += 1;
+                        first_damage.get_or_insert(why);
+                    }
+                    let line = checksums.seal(json_line(&Line::new(flock, item)));
+                    writeln!(to, "{line}").map_err(cant_write)?;
                 }
                 page = session.read(flock, table, Some(&last)).await?;
             }
         }
+    }
+    session.check_snapshot()?;
+    if let Some(why) = first_damage {
+        output.note(format!(
+            "warning: {why} ({damaged} in all), so an import needs --accept-damaged"
+        ));
     }
     to.flush().map_err(cant_write)
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use data_encoding::BASE64;
 use flock_actix::BirdName;
-use flock_actix::store::transfer::{Counts, Item, Piece};
+use flock_actix::store::transfer::{Counts, Item, Piece, ViewGap, ViewRow, ViewVersion};
 use flock_actix::store::{Bytes, Row, Status};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
@@ -13,7 +13,10 @@ use crate::output::count;
 
 /// A later format may add tables or fields, which an import must not drop. So it refuses all that
 /// it doesn't know.
-pub(super) const FORMAT: u32 = 1;
+pub(super) const FORMAT: u32 = 2;
+
+/// The longest first line, which has room for tens of thousands of flocks.
+pub(super) const MAX_HEADER: usize = 4 << 20;
 
 /// The longest key of an entry or a receipt that a store takes.
 const MAX_KEY: usize = 1024;
@@ -29,7 +32,7 @@ pub(super) struct Header {
 }
 
 #[derive(Serialize, Deserialize)]
-#[serde(tag = "type", rename_all = "lowercase", deny_unknown_fields)]
+#[serde(tag = "type", rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum Line {
     Bird {
         flock: String,
@@ -56,6 +59,32 @@ pub(super) enum Line {
         expires_at: i64,
         value: Base64,
     },
+    View {
+        flock: String,
+        id: String,
+        name: String,
+        species: String,
+        #[serde(deserialize_with = "Option::deserialize")]
+        scanned_to: Option<String>,
+        unscanned: i64,
+    },
+    ViewRow {
+        flock: String,
+        view_id: String,
+        name: BirdName,
+        source: Base64,
+        number: i32,
+        place: Base64,
+        value: Base64,
+        /// JSON within a text, so that its numbers stay exact.
+        columns: String,
+    },
+    ViewGap {
+        flock: String,
+        view_id: String,
+        name: BirdName,
+        error: Option<String>,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -69,6 +98,10 @@ enum StatusName {
 pub(super) struct Base64(Bytes);
 
 impl Header {
+    pub(super) fn has_views(&self) -> bool {
+        self.flocks.values().any(|it| it.views > 0)
+    }
+
     pub(super) fn total(&self) -> u64 {
         self.flocks.values().fold(0, |sum, it| sum.saturating_add(it.total()))
     }
@@ -81,14 +114,29 @@ impl Header {
     }
 }
 
-pub(super) fn sum_up(Counts { birds, entries, receipts }: &Counts) -> String {
-    [count(*birds, "bird"), count(*entries, "entry"), count(*receipts, "receipt")].join(", ")
+pub(super) fn sum_up(counts: &Counts) -> String {
+    let always = [(counts.birds, "bird"), (counts.entries, "entry"), (counts.receipts, "receipt")];
+    let views =
+        [(counts.views, "view"), (counts.view_rows, "view row"), (counts.view_gaps, "view gap")];
+    let parts = always.into_iter().chain(views.into_iter().filter(|(number, _)| *number > 0));
+    parts.map(|(number, noun)| count(number, noun)).collect::<Vec<_>>().join(", ")
 }
 
 impl Line {
     pub(super) fn new(flock: &str, item: Item) -> Self {
         let flock = flock.to_owned();
         match item {
+            Item::View(ViewVersion { id, name, species, scanned_to, unscanned }) => {
+                Self::View { flock, id: id.to_string(), name, species, scanned_to, unscanned }
+            }
+            Item::ViewRow(ViewRow { view, piece, number, place, columns }) => {
+                let [source, place, value] = [piece.key, place, piece.value].map(Base64);
+                let (view_id, name) = (view.to_string(), piece.name);
+                Self::ViewRow { flock, view_id, name, source, number, place, value, columns }
+            }
+            Item::ViewGap(ViewGap { view, name, error }) => {
+                Self::ViewGap { flock, view_id: view.to_string(), name, error }
+            }
             Item::Bird(Row { name, species, stamp, status, wake_at, record, .. }) => {
                 let (stamp, record) = (stamp.to_string(), Base64(record));
                 Self::Bird { flock, name, species, status, stamp, wake_at, record }
@@ -108,7 +156,22 @@ impl Line {
             let fits = (1..=MAX_KEY).contains(&key.len());
             fits.then_some(Piece { name, key, value }).ok_or("a key must have 1 to 1024 bytes")
         };
+        let view =
+            |id: String| id.parse::<i64>().map_err(|_| "the view's id isn't a number of 64 bits");
         Ok(match self {
+            Self::View { flock, id, name, species, scanned_to, unscanned } => {
+                let id = view(id)?;
+                (flock, Item::View(ViewVersion { id, name, species, scanned_to, unscanned }))
+            }
+            Self::ViewRow { flock, view_id, name, source, number, place, value, columns } => {
+                serde_json::from_str::<de::IgnoredAny>(&columns)
+                    .map_err(|_| "`columns` isn't JSON")?;
+                let (view, piece) = (view(view_id)?, Piece { name, key: source.0, value: value.0 });
+                (flock, Item::ViewRow(ViewRow { view, piece, number, place: place.0, columns }))
+            }
+            Self::ViewGap { flock, view_id, name, error } => {
+                (flock, Item::ViewGap(ViewGap { view: view(view_id)?, name, error }))
+            }
             Self::Bird { flock, name, species, status, stamp, wake_at, record } => {
                 let stamp = stamp.parse().map_err(|_| "the stamp isn't a number of 64 bits")?;
                 (flock, Item::Bird(Row::new(name, species, stamp, status, wake_at, record.0)))
