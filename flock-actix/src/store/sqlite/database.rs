@@ -89,16 +89,17 @@ impl Database {
 /// The steps of a transaction that outlasts one call. Closing the connection rolls it back.
 #[cfg(feature = "ctl")]
 impl Database {
-    pub(super) fn reader_on(
-        connection: Connection,
-        location: &Location,
-    ) -> Result<Self, StoreError> {
-        let check = || {
-            schema::inspect(&connection)?;
-            Ok(connection.execute_batch(SETTINGS)?)
-        };
-        check().map_err(Failure::before_commit)?;
-        Ok(Self { connection, role: Role::Reader, identity: location.identify()? })
+    /// Unlike a nest's reader, this needs no log: a backup may have none.
+    pub(super) fn for_export(location: &Location) -> Result<Self, StoreError> {
+        connect(location, Role::Reader)
+            .and_then(Self::for_export_on)
+            .map_err(Failure::before_commit)
+    }
+
+    pub(super) fn for_export_on(connection: Connection) -> Result<Self, Failure> {
+        schema::inspect(&connection)?;
+        connection.execute_batch(SETTINGS)?;
+        Ok(Self { connection, role: Role::Reader, identity: Identity::default() })
     }
 
     pub(super) fn begin(&self) -> Result<(), StoreError> {

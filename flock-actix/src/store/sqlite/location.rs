@@ -96,7 +96,7 @@ impl Location {
             Ok(id) => Ok((path, id)),
             Err(why) => Err(refusal("look at the file and its log", &why)),
         };
-        Ok(Identity([identify(self.path.clone())?, identify(self.beside("-wal"))?]))
+        Ok(Identity(vec![identify(self.path.clone())?, identify(self.beside("-wal"))?]))
     }
 
     /// Follows symbolic links, as SQLite does, so that all nests arrive at the same file.
@@ -141,8 +141,8 @@ impl fmt::Display for Location {
 }
 
 /// The files that a connection has open.
-#[derive(Debug)]
-pub(super) struct Identity([(PathBuf, (u64, u64)); 2]);
+#[derive(Debug, Default)]
+pub(super) struct Identity(Vec<(PathBuf, (u64, u64))>);
 
 impl Identity {
     /// Fails if a file was deleted or replaced. SQLite would go on writing to the old one, which

@@ -141,7 +141,11 @@ fn open(location: &Location, writes: bool) -> Result<(Database, Option<File>), S
     if let Some(lock) = &lock {
         lock.lock().map_err(|why| refusal("lock the file beside it", &why))?;
     }
-    let database = Database::open(location, if writes { Role::Writer } else { Role::Reader })?;
+    let database = if writes {
+        Database::open(location, Role::Writer)?
+    } else {
+        Database::for_export(location)?
+    };
     database.begin()?;
     Ok((database, lock))
 }

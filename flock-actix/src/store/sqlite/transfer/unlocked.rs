@@ -38,9 +38,9 @@ impl Unlocked {
             let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_URI;
             let db = Connection::open_with_flags(format!("file:{path}?{mode}"), flags)?;
             db.query_row("PRAGMA locking_mode = EXCLUSIVE", [], |_| Ok(()))?;
-            Ok(db)
+            Database::for_export_on(db)
         };
-        let database = Database::reader_on(connect().map_err(Failure::before_commit)?, location)?;
+        let database = connect().map_err(Failure::before_commit)?;
         database.begin().map(|()| database)
     }
 
