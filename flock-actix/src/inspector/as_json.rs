@@ -80,7 +80,7 @@ impl<'de> Visitor<'de> for AnyValue {
     }
 
     fn visit_bytes<E>(self, it: &[u8]) -> Result<Value, E> {
-        Ok(it.into())
+        Ok(uuid(it).map_or_else(|| it.into(), Value::String))
     }
 
     fn visit_unit<E>(self) -> Result<Value, E> {
@@ -122,6 +122,15 @@ impl<'de> Visitor<'de> for AnyValue {
         });
         Ok(fields.collect::<Map<_, _>>().into())
     }
+}
+
+/// A `Uuid` is stored as 16 bytes, but so is a `u128`. Only the bits for the version and the variant
+/// (RFC 9562) tell them apart.
+fn uuid(bytes: &[u8]) -> Option<String> {
+    let bytes: &[u8; 16] = bytes.try_into().ok()?;
+    let is_uuid = matches!((bytes[6] >> 4, bytes[8] >> 6), (1..=8, 0b10)) || *bytes == [0; 16];
+    let groups = [0..4, 4..6, 6..8, 8..10, 10..16];
+    is_uuid.then(|| groups.map(|it| data_encoding::HEXLOWER.encode(&bytes[it])).join("-"))
 }
 
 fn integer(it: i128) -> Value {
