@@ -179,6 +179,19 @@ pub trait Store: Debug + Send + Sync + 'static {
         limit: usize,
     ) -> StoreFuture<'a, Vec<ListedBird>>;
 
+    /// Like [`list`](Self::list), for an operator who counts or searches all birds, page after page. A
+    /// store with few connections should use one for which no load and no commit waits. The default
+    /// calls `list`. A store that wraps another one passes this call on.
+    fn browse<'a>(
+        &'a self,
+        flock: &'a str,
+        species: &'a str,
+        after: Option<&'a BirdName>,
+        limit: usize,
+    ) -> StoreFuture<'a, Vec<ListedBird>> {
+        self.list(flock, species, after, limit)
+    }
+
     /// Adds a nest's row, or replaces the row with the same id. Its age becomes zero.
     fn announce<'a>(&'a self, flock: &'a str, nest: &'a NestRow) -> StoreFuture<'a, ()>;
 

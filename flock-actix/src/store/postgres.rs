@@ -232,6 +232,19 @@ impl Store for PostgresStore {
         })
     }
 
+    fn browse<'a>(
+        &'a self,
+        flock: &'a str,
+        species: &'a str,
+        after: Option<&'a BirdName>,
+        limit: usize,
+    ) -> StoreFuture<'a, Vec<ListedBird>> {
+        let after = after.map_or("", BirdName::as_str);
+        self.pool.run(Lane::Query, move |db| async move {
+            queries::list(&db, flock, species, after, limit).await
+        })
+    }
+
     fn announce<'a>(&'a self, flock: &'a str, nest: &'a NestRow) -> StoreFuture<'a, ()> {
         self.pool
             .run(Lane::Write, move |db| async move { queries::announce(&db, flock, nest).await })

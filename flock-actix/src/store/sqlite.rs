@@ -191,6 +191,18 @@ impl Store for SqliteStore {
         run(&self.reader, flock, move |db, flock| queries::list(db, flock, &species, &after, limit))
     }
 
+    fn browse<'a>(
+        &'a self,
+        flock: &'a str,
+        species: &'a str,
+        after: Option<&'a BirdName>,
+        limit: usize,
+    ) -> StoreFuture<'a, Vec<ListedBird>> {
+        let species = species.to_owned();
+        let after = after.map_or("", BirdName::as_str).to_owned();
+        self.on_querier(flock, move |db, flock| queries::list(db, flock, &species, &after, limit))
+    }
+
     fn announce<'a>(&'a self, flock: &'a str, nest: &'a NestRow) -> StoreFuture<'a, ()> {
         let nest = nest.clone();
         run(&self.writer, flock, move |db, flock| queries::announce(db, flock, &nest))

@@ -68,6 +68,8 @@ pub(super) async fn birds_are_listed_in_pages(trial: Trial) -> Verdict {
     for page in birds.chunks(5).chain([&[][..]]) {
         let listed = trial.reader().list(&trial.flock, SPECIES, after, 5).await?;
         same_list("a page of birds, by the name's bytes", listed, page)?;
+        let browsed = trial.reader().browse(&trial.flock, SPECIES, after, 5).await?;
+        same_list("the same page from `browse`", browsed, page)?;
         after = page.last().map(|bird| &bird.name);
     }
     let listed = trial.reader().list(&trial.flock, SPECIES, None, usize::MAX).await?;

@@ -29,7 +29,7 @@ pub(super) enum Lane {
     Write,
     /// Commits with a huge write, one at a time.
     HugeWrite,
-    /// Queries of views.
+    /// Queries of views, and operators' searches.
     Query,
     /// Fills of views, and changes to their list.
     Upkeep,

@@ -55,6 +55,16 @@ impl SqliteStore {
         flock: &str,
         query: impl FnOnce(&Connection, &str) -> Result<T, Failure> + Send + 'static,
     ) -> StoreFuture<'_, T> {
+        self.on_querier(flock, |db, flock| {
+            if catalog::has_tables(db)? { query(db, flock) } else { Ok(T::default()) }
+        })
+    }
+
+    pub(super) fn on_querier<T: Send + 'static>(
+        &self,
+        flock: &str,
+        query: impl FnOnce(&Connection, &str) -> Result<T, Failure> + Send + 'static,
+    ) -> StoreFuture<'_, T> {
         let flock = flock.to_owned();
         Box::pin(async move {
             let turn = self.queriers.turns.clone().acquire_owned().await;
@@ -62,7 +72,7 @@ impl SqliteStore {
             let busy = (token, turn);
             let query = move |db: &Connection| {
                 let _busy = busy;
-                if catalog::has_tables(db)? { query(db, &flock) } else { Ok(T::default()) }
+                query(db, &flock)
             };
             worker.run_longer(QUERY_LIMIT, query).await
         })
