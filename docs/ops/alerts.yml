@@ -131,6 +131,18 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Jobs or reminders of {{ $value }} birds of {{ $labels.species }} keep failing. `flockctl failing` lists them."
+      - alert: FlockViewNeedsAttention
+        expr: max by (job, view) (flock_view_problems) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The view {{ $labels.view }} needs attention. `flockctl status` says why."
+      - alert: FlockViewIncomplete
+        expr: max by (job, view) (flock_view_missing_birds) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The view {{ $labels.view }} lacks {{ $value }} birds, so its queries fail. `flockctl views` shows the progress."
       - alert: FlockThreadBlocked
         expr: flock_blocked_threads > 0
         for: 1m

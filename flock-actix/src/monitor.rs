@@ -2,6 +2,7 @@
 //!
 //! - `health`: whether the nest is alive and ready, and what is wrong.
 //! - `census` (feature `metrics`): counts birds and calls.
+//! - `view_progress` (feature `metrics`): counts the birds that views lack.
 //! - `metrics` (feature `metrics`): the metrics for Prometheus.
 
 #[cfg(feature = "metrics")]
@@ -9,3 +10,5 @@ pub(crate) mod census;
 pub(crate) mod health;
 #[cfg(feature = "metrics")]
 pub(crate) mod metrics;
+#[cfg(feature = "metrics")]
+pub(crate) mod view_progress;

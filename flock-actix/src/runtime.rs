@@ -2,6 +2,8 @@
 
 pub(crate) mod activity;
 pub(crate) mod around;
+#[cfg(feature = "metrics")]
+pub(crate) mod cached;
 mod callers;
 pub(crate) mod clock;
 pub(crate) mod heap;

@@ -7,9 +7,13 @@ use std::sync::{Arc, Mutex, OnceLock};
 use flock_proto::BirdName;
 
 use crate::durable::key_space::KeySpace;
+#[cfg(feature = "metrics")]
+use crate::runtime::cached::Cached;
 use crate::runtime::lock;
 use crate::runtime::panics::{caught, explained};
 use crate::store::views::{Declaration, Kept, StoredRow};
+#[cfg(feature = "metrics")]
+use crate::store::views::{Progress, ViewId};
 
 /// A hash of one source's rows.
 pub(crate) type Digest = u128;
@@ -51,6 +55,9 @@ pub(crate) struct SpeciesViews {
 pub(crate) struct NestViews {
     species: OnceLock<BTreeMap<&'static str, Arc<SpeciesViews>>>,
     troubles: Mutex<BTreeMap<(&'static str, Trouble), String>>,
+    /// Of all views of the flock, for operators.
+    #[cfg(feature = "metrics")]
+    pub(crate) progress: Cached<BTreeMap<ViewId, Progress>>,
 }
 
 /// What can be wrong with a view.
@@ -98,6 +105,12 @@ impl NestViews {
 
     pub(crate) fn of(&self, species: &str) -> Option<Arc<SpeciesViews>> {
         self.species.get()?.get(species).cloned()
+    }
+
+    #[cfg(feature = "metrics")]
+    pub(crate) fn declarations(&self) -> impl Iterator<Item = &Declaration> {
+        let species = self.species.get().into_iter().flat_map(BTreeMap::values);
+        species.flat_map(|it| &it.views).map(|it| &it.declaration)
     }
 
     /// Notes a trouble for the nest's health, or its end. Logs a new one.

@@ -1,5 +1,6 @@
 //! The metrics of a nest, as a collector for `prometheus-client`. `docs/metrics.md` lists them.
 
+mod views;
 mod work;
 mod writer;
 
@@ -78,6 +79,7 @@ impl Collector for NestCollector {
         memory(out, &plane.memory)?;
         plane.storage.get().map_or(Ok(()), |storage| store(out, storage))?;
         plane.storage.get().map_or(Ok(()), |storage| work::write(out, storage))?;
+        plane.storage.get().map_or(Ok(()), |storage| views::write(out, plane, storage))?;
         let read = |nest: &Nest| CoreFigures {
             counters: nest.counters(),
             records: nest.records(),
