@@ -7,6 +7,8 @@
 //! - `birds`: searches birds, and describes one bird.
 //! - `reminders`: lists the reminders of one bird.
 //! - `stored`: what the store keeps about one bird. `as_json` shows its state.
+//! - `sleepers`: searches the birds that exist only in the store. `stored_counts` counts them.
+//! - `views`: lists the views. `view_removal` removes one.
 //! - `failing`: lists the work that fails. `remedy`: retries or drops it.
 //! - `species`: the figures of each species and message.
 //! - `rates`: turns counters into rates.
@@ -19,8 +21,12 @@ mod rates;
 pub(crate) mod remedy;
 pub(crate) mod reminders;
 mod report;
+mod sleepers;
 mod species;
 mod stored;
+mod stored_counts;
+pub(crate) mod view_removal;
+mod views;
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
@@ -35,10 +41,18 @@ use serde_json::{Value, json};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use crate::flock::Flock;
+use crate::runtime::cached::Cached;
 use crate::runtime::lock;
 
 /// How long another nest may take to answer a query.
 const DEADLINE: Duration = Duration::from_millis(500);
+
+/// How long a request for this nest's own client works on the store, before it makes do with a part or
+/// with older figures.
+const STORE_PATIENCE: Duration = Duration::from_secs(1);
+
+/// How long a request waits for a store that doesn't answer. The live page gives up after 5 s.
+const STORE_DEADLINE: Duration = Duration::from_secs(3);
 
 /// How many searches may run at the same time.
 const MAX_SCANS: usize = 2;
@@ -70,6 +84,10 @@ pub(crate) enum Query {
         with_state: bool,
     },
     Failing,
+    /// This and the next two are only for nests that have a store. The lists have names of species.
+    Sleepers(birds::Search, Vec<String>),
+    StoredCounts(Vec<String>),
+    Views,
     Events {
         after: u64,
     },
@@ -100,6 +118,10 @@ pub(crate) struct State {
     next_query: AtomicU64,
     waiting: Mutex<HashMap<(NestId, u64), oneshot::Sender<Value>>>,
     scans: Arc<Semaphore>,
+    store_scans: Semaphore,
+    stored_counts: Cached<stored_counts::Counts>,
+    /// Held during each step of a view's removal, and the pause after it.
+    removal_turn: tokio::sync::Mutex<()>,
     reporter: Arc<tokio::sync::Mutex<report::Reporter>>,
     reports: tokio::sync::Mutex<overview::Reports>,
     /// The nest's weight before the API drained it, or 0 if the API hasn't drained it.
@@ -113,6 +135,9 @@ impl State {
             next_query: AtomicU64::new(0),
             waiting: Mutex::default(),
             scans: Arc::new(Semaphore::new(MAX_SCANS)),
+            store_scans: Semaphore::new(MAX_SCANS),
+            stored_counts: Cached::default(),
+            removal_turn: tokio::sync::Mutex::default(),
             reporter: Arc::default(),
             reports: tokio::sync::Mutex::default(),
             weight: AtomicU32::new(0),
@@ -186,6 +211,17 @@ impl Inspector {
         serde_json::from_value(answer).map_err(|_| Absent::Silent)
     }
 
+    /// Asks a nest with the store, if possible this one. Returns the default if there is none.
+    async fn ask_store<T: DeserializeOwned + Default>(&self, query: Query) -> Result<T, String> {
+        let plane = self.flock.plane();
+        let nest = plane.storage.get().map(|_| plane.me()).or_else(|| self.keeper(None));
+        let Some(nest) = nest else { return Ok(T::default()) };
+        let answer =
+            tokio::time::timeout(STORE_DEADLINE, self.ask::<Result<T, String>>(nest, query));
+        let answer = answer.await.map_err(|_| "the store didn't answer in time")?;
+        answer.map_err(|why| format!("a nest with the store {why}"))?
+    }
+
     async fn ask_peer(&self, peer: NestId, query: Query) -> Result<Value, Absent> {
         let features = self.flock.inspect(move |nest| nest.features_of(peer)).await;
         if !features.ok_or(Absent::Silent)?.has(Features::QUERIES) {
@@ -210,6 +246,7 @@ impl Inspector {
         let (flock, state) = (&self.flock, self.state.clone());
         let view = flock.plane().view();
         let weight = view.member(view.me()).map_or(0, |me| me.weight.max(me.due));
+        let patience = if for_peer { DEADLINE / 3 } else { STORE_PATIENCE };
         Some(match query {
             Query::Report => {
                 let mut reporter = state.reporter.clone().lock_owned().await;
@@ -224,6 +261,11 @@ impl Inspector {
                 json!(stored::read(flock, name, with_state).await?)
             }
             Query::Failing => json!(failing::Share::of(flock)),
+            Query::Sleepers(search, species) => {
+                json!(self.find_sleepers(&search, &species, patience).await)
+            }
+            Query::StoredCounts(species) => json!(self.count_stored(species, patience).await),
+            Query::Views => json!(self.list_views(patience).await),
             Query::Events { after } => json!(flock.core().events.journal.read(after, for_peer)),
             Query::Drain => {
                 if weight > 0 {

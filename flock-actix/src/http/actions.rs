@@ -11,9 +11,10 @@ use crate::durable::retry::Remedy;
 use crate::error::RequestError;
 use crate::http::{Context, access, error};
 use crate::inspector::remedy::Selection;
+use crate::inspector::view_removal::{self, RemovalError};
 use crate::inspector::{Absent, Inspector, Query};
 
-pub(super) const NAMES: [&str; 10] = [
+pub(super) const NAMES: [&str; 11] = [
     "stop",
     "revive",
     "delete",
@@ -24,6 +25,7 @@ pub(super) const NAMES: [&str; 10] = [
     "resume",
     "retry",
     "drop",
+    "remove-view",
 ];
 
 #[derive(Deserialize)]
@@ -41,6 +43,7 @@ struct Body {
 enum Asked {
     Named(Body),
     Remedy(Remedy, Selection),
+    RemoveView(view_removal::Request),
 }
 
 /// The response to an action that has succeeded.
@@ -80,6 +83,7 @@ pub(super) async fn respond(
     let asked = match request.match_info().query("action") {
         "retry" => serde_json::from_slice(&body).map(|it| Asked::Remedy(Remedy::Retry, it)),
         "drop" => serde_json::from_slice(&body).map(|it| Asked::Remedy(Remedy::Drop, it)),
+        "remove-view" => serde_json::from_slice(&body).map(Asked::RemoveView),
         _ => serde_json::from_slice(&body).map(Asked::Named),
     };
     let asked = match asked {
@@ -94,6 +98,9 @@ pub(super) async fn respond(
                 act(&context.inspector, action, body).await,
                 [Some(&*body.name), body.to.as_deref(), body.number.as_deref(), None],
             ),
+            Asked::RemoveView(view) => {
+                (remove_view(&context.inspector, view).await, [Some(&*view.name), None, None, None])
+            }
             Asked::Remedy(remedy, which) => {
                 (treat(&context.inspector, *remedy, which).await, which.words())
             }
@@ -157,6 +164,18 @@ async fn treat(inspector: &Inspector, remedy: Remedy, selection: &Selection) -> 
     Ok(Done { done, changed: Some(changed), ..DONE })
 }
 
+async fn remove_view(inspector: &Inspector, view: &view_removal::Request) -> Outcome {
+    inspector.remove_view(view).await.map(|done| Done { done, ..DONE }).map_err(|error| {
+        let status = match error {
+            RemovalError::NoStore | RemovalError::InUse => StatusCode::CONFLICT,
+            RemovalError::NoSuchView => StatusCode::NOT_FOUND,
+            RemovalError::Unreadable(_) => StatusCode::SERVICE_UNAVAILABLE,
+            RemovalError::Interrupted(_) => StatusCode::GATEWAY_TIMEOUT,
+        };
+        (status, error.to_string())
+    })
+}
+
 async fn stop(inspector: &Inspector, name: &str) -> Result<Done, RequestError> {
     let listing = inspector.reminders(&BirdName::new(name)?).await.filter(|it| it.is_complete);
     inspector.flock.stop(name).await?;
@@ -199,6 +218,7 @@ fn log(inspector: &Inspector, request: &HttpRequest, action: &str, outcome: &Out
         Ok(Done { changed: Some(count), done, .. }) => {
             format!("changed: {count}{}", if *done { "" } else { " so far" })
         }
+        Ok(Done { done: false, .. }) => "begun".to_owned(),
         Ok(_) => "done".to_owned(),
         Err((_, why)) => why.clone(),
     };

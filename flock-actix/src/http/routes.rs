@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use crate::http::access::Content;
 use crate::http::{Context, access, actions, error, event_stream};
-use crate::inspector::birds::{STATES, Search};
+use crate::inspector::birds::Search;
 
 macro_rules! files {
     ($($path:literal $kind:literal,)*) => {
@@ -34,6 +34,8 @@ const FILES: &[(&str, &str, &str)] = files! {
     "/species.js" "text/javascript",
     "/failing.js" "text/javascript",
     "/stored.js" "text/javascript",
+    "/sleepers.js" "text/javascript",
+    "/views.js" "text/javascript",
     "/ring.js" "text/javascript",
     "/charts.js" "text/javascript",
     "/birds.js" "text/javascript",
@@ -43,8 +45,9 @@ const FILES: &[(&str, &str, &str)] = files! {
     "/uplot/LICENSE" "text/plain",
 };
 
-const DOCUMENTS: [&str; 10] = [
-    "cluster", "nests", "species", "ring", "birds", "bird", "moves", "failing", "config", "events",
+const DOCUMENTS: [&str; 12] = [
+    "cluster", "nests", "species", "ring", "birds", "bird", "moves", "failing", "stored", "views",
+    "config", "events",
 ];
 
 /// The name under which a scope at the root captures its own paths.
@@ -190,6 +193,8 @@ async fn document(state: State, request: HttpRequest) -> HttpResponse {
         "species" => state.inspector.species().await,
         "moves" => state.inspector.moves().await,
         "failing" => Some(state.inspector.failing().await),
+        "stored" => return from_store(state.inspector.stored_document().await),
+        "views" => return from_store(state.inspector.views().await),
         "ring" => Some(state.inspector.ring()),
         "config" => Some(state.site.config.clone()),
         _ => {
@@ -200,8 +205,8 @@ async fn document(state: State, request: HttpRequest) -> HttpResponse {
 }
 
 async fn birds(state: State, Query(search): Query<Search>) -> HttpResponse {
-    if !search.state.is_empty() && !STATES.contains(&search.state.as_str()) {
-        return error(StatusCode::BAD_REQUEST, format!("`state` is one of: {}", STATES.join(", ")));
+    if let Err(why) = search.check() {
+        return error(StatusCode::BAD_REQUEST, why);
     }
     json(state.inspector.birds(search).await)
 }
@@ -223,6 +228,15 @@ async fn bird(state: State, Query(Named { name }): Query<Named>) -> HttpResponse
         Err(why) => {
             let why = format!("no bird of this name is awake, and the store can't be read: {why}");
             error(StatusCode::SERVICE_UNAVAILABLE, why)
+        }
+    }
+}
+
+fn from_store(document: Result<Value, String>) -> HttpResponse {
+    match document {
+        Ok(document) => json(Some(document)),
+        Err(why) => {
+            error(StatusCode::SERVICE_UNAVAILABLE, format!("the store can't be read: {why}"))
         }
     }
 }

@@ -13,14 +13,15 @@ use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdPhase;
 use crate::feeds::Feeds;
 use crate::flock::Flock;
+use crate::inspector::sleepers::Sleepers;
 use crate::inspector::stored::Kept;
 use crate::inspector::{Inspector, Query};
 use crate::monitor::census;
 
 /// The states that a search can ask for.
-pub(crate) const STATES: [&str; 9] = [
+const STATES: [&str; 10] = [
     "running", "asleep", "hatching", "retrying", "ending", "pending", "grounded", "unplaced",
-    "unknown",
+    "unknown", "stopped",
 ];
 
 /// The parameters of a search. An empty text matches every bird.
@@ -28,13 +29,16 @@ pub(crate) const STATES: [&str; 9] = [
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Search {
     /// A part of the name, in upper or lower case.
-    name: String,
-    species: String,
-    nest: String,
-    pub(crate) state: String,
+    pub(super) name: String,
+    pub(super) species: String,
+    pub(super) nest: String,
+    state: String,
     /// The pagination cursor: the name of the last bird on the previous page.
-    after: String,
+    pub(super) after: String,
     limit: Option<usize>,
+    /// Whether the birds that exist only in the store are included. Older nests would refuse it.
+    #[serde(skip_serializing)]
+    stored: bool,
     /// Some clients add the parameter `_` to get past caches. Older nests would refuse it.
     #[serde(rename = "_", skip_serializing)]
     _cache_buster: IgnoredAny,
@@ -50,15 +54,36 @@ pub(super) struct Found {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Row {
-    name: String,
-    species: Option<String>,
-    nest: NestName,
-    state: String,
+pub(super) struct Row {
+    pub(super) name: String,
+    pub(super) species: Option<String>,
+    /// `None` if the bird exists only in the store.
+    pub(super) nest: Option<NestName>,
+    pub(super) state: String,
 }
 
 impl Search {
-    fn limit(&self) -> usize {
+    /// Says what is wrong with the parameters.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        if !STATES.iter().any(|it| self.takes(it)) {
+            return Err(format!("`state` is one of: {}", STATES.join(", ")));
+        }
+        if self.includes_store() && !self.after.is_empty() {
+            BirdName::new(self.after.as_str())
+                .map_err(|why| format!("`after` isn't a name: {why}"))?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn takes(&self, state: &str) -> bool {
+        self.state.is_empty() || self.state == state
+    }
+
+    fn includes_store(&self) -> bool {
+        self.stored || self.state == "stopped"
+    }
+
+    pub(super) fn limit(&self) -> usize {
         self.limit.unwrap_or(50).clamp(1, 1000)
     }
 
@@ -90,7 +115,7 @@ impl Search {
         let birds = first.into_iter().map(|(name, species, state)| Row {
             name,
             species: plane.species(species).map(|it| it.name.to_owned()),
-            nest: nest.clone(),
+            nest: Some(nest.clone()),
             state: state.to_owned(),
         });
         Some(Found { total, birds: birds.collect() })
@@ -203,7 +228,16 @@ fn waits_for(
 impl Inspector {
     pub(crate) async fn birds(&self, search: Search) -> Option<Value> {
         let (view, mut all) = (self.flock.plane().view(), Found::default());
-        for (member, answer) in self.ask_all(&view, |_| Query::Search(search.clone())).await {
+        let sleepers = async {
+            if search.includes_store() {
+                self.sleepers(&search).await
+            } else {
+                Ok(Sleepers::default())
+            }
+        };
+        let (answers, sleepers) =
+            tokio::join!(self.ask_all(&view, |_| Query::Search(search.clone())), sleepers);
+        for (member, answer) in answers {
             let found = match answer {
                 Ok(found) => found,
                 Err(_) => {
@@ -214,12 +248,22 @@ impl Inspector {
             all.total = all.total.saturating_add(found.total);
             all.birds.extend(found.birds);
         }
+        let store_error = sleepers.as_ref().err().cloned();
+        let Sleepers { birds, total, is_total_partial, searched_to } = sleepers.unwrap_or_default();
+        all.birds.extend(birds);
+        all.birds.retain(|it| searched_to.as_ref().is_none_or(|last| it.name <= *last));
         all.birds.sort_by(|a, b| a.name.cmp(&b.name));
         all.birds.dedup_by(|a, b| a.name == b.name);
         let has_more = all.birds.len() > search.limit();
         all.birds.truncate(search.limit());
         let next = all.birds.last().filter(|_| has_more).map(|bird| &bird.name);
-        Some(json!({ "total": all.total, "birds": all.birds, "next": next }))
+        Some(json!({
+            "total": all.total.saturating_add(total),
+            "total_is_partial": is_total_partial || store_error.is_some(),
+            "birds": all.birds,
+            "next": next.or(searched_to.as_ref()),
+            "store_error": store_error,
+        }))
     }
 
     /// Describes a bird. Returns `Ok(None)` if there is no bird of this name, and an error if only the

@@ -178,6 +178,14 @@ impl Inspector {
         Some(all.document())
     }
 
+    /// The names of the durable species of all nests, as each has last reported them.
+    pub(super) async fn durable_species(&self) -> Vec<String> {
+        let Some(reports) = self.reports().await else { return Vec::new() };
+        let last = reports.nests.values().filter_map(|it| it.last.as_ref());
+        let names: BTreeSet<_> = last.flat_map(|(it, _)| it.by_species.durable()).collect();
+        names.into_iter().cloned().collect()
+    }
+
     pub(crate) async fn moves(&self) -> Option<Value> {
         let reports = self.reports().await?;
         let sum = |of: fn(&Figures) -> u64| {

@@ -116,6 +116,10 @@ impl AllSpecies {
         }
     }
 
+    pub(super) fn durable(&self) -> impl Iterator<Item = &String> {
+        self.0.iter().filter(|(_, it)| it.durable).map(|(name, _)| name)
+    }
+
     /// The answer to `/api/species`.
     pub(super) fn document(&self) -> Value {
         let species =

@@ -53,6 +53,11 @@ pub(crate) enum Command {
     },
     /// Stop a bird and erase its stored state
     Delete(Confirmed),
+    /// List the views with their progress, or remove one
+    Views {
+        #[command(subcommand)]
+        action: Option<Views>,
+    },
     /// List the jobs, reminders, outbox messages and returns that fail
     Failing,
     /// Try failing work now
@@ -100,9 +105,12 @@ pub(crate) struct Search {
     /// Only birds of this nest
     #[arg(long)]
     pub(crate) nest: Option<String>,
-    /// Only birds in this state, such as running, asleep, retrying or grounded
+    /// Only birds in this state, such as running, asleep, stopped, retrying or grounded
     #[arg(long)]
     pub(crate) state: Option<String>,
+    /// With --json, also list the birds that exist only in the store, as the table does
+    #[arg(long)]
+    pub(crate) stored: bool,
     /// The most birds to list, up to 1000000
     #[arg(long, default_value_t = 50, value_parser = value_parser!(u32).range(1..=1_000_000))]
     pub(crate) limit: u32,
@@ -181,6 +189,12 @@ pub(crate) struct Drain {
     /// The longest wait, such as 90s
     #[arg(long, default_value = "5m", requires = "wait", value_name = "TIME")]
     pub(crate) timeout: humantime::Duration,
+}
+
+#[derive(Subcommand)]
+pub(crate) enum Views {
+    /// Remove the rows of all versions of a view; a nest that still has it fills it again
+    Remove(Confirmed),
 }
 
 #[derive(Subcommand)]

@@ -1,9 +1,10 @@
 //! What each command does.
 //!
 //! - `status`, `nests`, `birds`, `events`: the commands that only read.
-//! - `species`, `stored`: sections of the output of `status` and `bird`.
+//! - `species`, `sleepers`, `stored`: sections of the output of `status` and `bird`.
 //! - `actions`: the commands that change a bird or a nest with one request.
 //! - `failing`: lists, retries and drops the work that fails.
+//! - `views`: lists and removes views.
 //! - `drain`: drains a nest, and waits for that.
 //! - `store`: exports and imports a store.
 
@@ -13,23 +14,24 @@ mod drain;
 mod events;
 mod failing;
 mod nests;
+mod sleepers;
 mod species;
 mod status;
 mod store;
 mod stored;
+mod views;
 
 use clap::CommandFactory;
 use flock_actix::ClusterKey;
 use serde_json::json;
 
-use crate::arguments::{Arguments, Command};
+use crate::arguments::{Arguments, Command, Views};
 use crate::client::Client;
 use crate::environment;
 use crate::failure::{Code, Result};
 use crate::output::{self, Output};
 
-const NO_SUCH_BIRD: &str = "`flockctl birds PART` searches by a part of the name. It finds a durable \
-                            bird only while that is awake";
+const NO_SUCH_BIRD: &str = "`flockctl birds PART` searches by a part of the name";
 
 const NO_SUCH_NEST: &str = "`flockctl nests` lists their names";
 
@@ -47,6 +49,10 @@ pub(crate) fn run(arguments: Arguments, output: &Output) -> Result {
         Command::Stop(bird) => actions::stop(&client()?, output, &bird),
         Command::Revive { name } => actions::revive(&client()?, output, &name),
         Command::Delete(bird) => actions::delete(&client()?, output, &bird),
+        Command::Views { action: None } => views::list(&client()?, output),
+        Command::Views { action: Some(Views::Remove(view)) } => {
+            views::remove(&client()?, output, &view)
+        }
         Command::Failing => failing::list(&client()?, output),
         Command::Retry(work) => failing::retry(&client()?, output, &work),
         Command::Drop { work, yes } => failing::drop(&client()?, output, &work, yes),

@@ -43,9 +43,9 @@ impl Field {
     pub(crate) fn state(state: &str) -> Self {
         let cell = Self::text(state).0;
         Self(match state {
-            "up" | "running" => cell.fg(Color::Green),
-            "down" | "grounded" | "retrying" | "unplaced" => cell.fg(Color::Red),
-            "asleep" => cell,
+            "up" | "running" | "complete" => cell.fg(Color::Green),
+            "down" | "failing" | "grounded" | "retrying" | "unplaced" => cell.fg(Color::Red),
+            "asleep" | "stopped" => cell,
             _ => cell.fg(Color::Yellow),
         })
     }

@@ -14,6 +14,7 @@ export async function request(path, options = {}) {
 
 function outcome({ deleted_reminders: names, changed, done }) {
   if (changed !== undefined) return `${changed} changed${done ? "" : " so far, and the nest goes on"}`;
+  if (!done) return "begun, and the nest goes on";
   return names?.length ? `done; deleted reminders: ${names.join(", ")}` : "done";
 }
 
@@ -24,7 +25,7 @@ export function actionButton(label, name, consequence, body = { name }, text = l
     if (!confirm(`${title}? ${consequence}`)) return;
     show(byId("notice"), `${title}…`);
     const options = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
-    const result = await request(label.toLowerCase(), options).then(outcome, (error) => error.message);
+    const result = await request(label.toLowerCase().replace(" ", "-"), options).then(outcome, (error) => error.message);
     show(byId("notice"), `${title}: ${result}`);
   }
   return html("button", { onclick, "aria-label": title }, text);

@@ -6,10 +6,12 @@ import { eventItem } from "./events.js";
 import { birdLink, link, nestLink, number, state } from "./format.js";
 import { storedParts } from "./stored.js";
 
-const STATES = ["running", "asleep", "hatching", "retrying", "ending", "pending", "grounded", "unplaced", "unknown"];
+const STATES = ["running", "asleep", "stopped", "hatching", "retrying", "ending", "pending", "grounded", "unplaced", "unknown"];
 
 /** A search goes through all names, so its result is refreshed less often than other figures. */
 const REFRESH_MS = 5000;
+
+const PAGE = 50;
 
 const form = byId("search");
 let last;
@@ -31,29 +33,45 @@ export function showFilters({ cluster, nests }, parameters) {
   }
 }
 
+/** One request searches only a part of a large store, so this goes on until the page is full. */
+async function search(parameters, hasStore) {
+  const [hash, begun] = [location.hash, Date.now()];
+  const read = (more) => request(`birds?${new URLSearchParams({ ...Object.fromEntries(parameters), ...(hasStore && { stored: true }), ...more })}`);
+  const found = await read({});
+  const isShort = () => found.next && found.birds.length < Math.min(PAGE, parameters.get("limit") ?? PAGE);
+  while (isShort() && !found.store_error && hash === location.hash) {
+    if (last.isNew) show(byId("found"), remark(`Searching the store: ${found.birds.length} found up to ${found.next}…`));
+    const { birds, next, store_error } = await read({ after: found.next, limit: PAGE - found.birds.length });
+    Object.assign(found, { birds: [...found.birds, ...birds], next, store_error });
+    if (!next && !store_error && !parameters.get("after")) Object.assign(found, { total: found.birds.length, total_is_partial: false });
+  }
+  last.due = isShort() ? 0 : Date.now() + Math.max(REFRESH_MS, 9 * (Date.now() - begun));
+  return { ...found, total: Math.max(found.total, found.birds.length) };
+}
+
 export async function searchView(parameters, hasStore) {
   const path = `birds?${parameters}`;
   // Only one search runs at a time. Searches that further typing has outdated are skipped.
   const hash = location.hash;
   await last?.found.catch(() => {});
   if (hash !== location.hash) return [];
-  if (last?.path !== path || Date.now() > last.time + REFRESH_MS) last = { path, time: Date.now(), found: request(path) };
-  const { total, birds, next } = await last.found;
+  if (last?.path !== path || Date.now() > last.due) {
+    last = { path, isNew: last?.path !== path, due: Date.now() + REFRESH_MS, found: search(parameters, hasStore) };
+  }
+  const { total, total_is_partial, birds, next, store_error } = await last.found;
   const columns = [
     ["Bird", (it) => birdLink(it.name)],
     ["Species", (it) => it.species ?? "unknown"],
-    ["Nest", (it) => nestLink(it.nest)],
+    ["Nest", (it) => (it.nest ? nestLink(it.nest) : "–")],
     ["State", (it) => state(it.state)],
   ];
   const page = (after, text) => link("birds", { ...Object.fromEntries(parameters), after }, text);
   const pages = [parameters.get("after") && page("", "First page"), next && page(next, "Next page")];
-  const count = html("p", { role: "status" }, `${number(total)} ${total === 1 ? "bird" : "birds"}`);
-  const name = parameters.get("name");
-  const mayBeStored = hasStore && name && !birds.some((it) => it.name === name);
+  const count = html("p", { role: "status" }, `${total_is_partial ? "At least " : ""}${number(total)} ${total === 1 ? "bird" : "birds"}`);
   return [
     html("div", { class: "heading" }, count, html("p", {}, pages)),
     birds.length > 0 && table(columns, birds),
-    mayBeStored && remark(["Durable birds that sleep aren't listed. Look in the store for ", birdLink(name), "."]),
+    store_error && remark(`Durable birds that sleep are missing: ${store_error}.`),
   ];
 }
 

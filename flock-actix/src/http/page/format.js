@@ -21,8 +21,9 @@ export function size(bytes) {
 }
 
 export function state(name) {
-  const isGood = ["up", "running", "works"].includes(name);
-  const isBad = ["down", "fails", "grounded", "retrying", "unplaced"].includes(name);
+  const isGood = ["up", "running", "works", "complete"].includes(name);
+  const isBad = ["down", "fails", "failing", "grounded", "retrying", "unplaced"].includes(name);
+  if (["asleep", "stopped"].includes(name)) return html("span", { class: "state" }, name);
   const [kind, symbol] = isGood ? ["good", "✓"] : isBad ? ["bad", "✕"] : ["warn", "◐"];
   return html("span", { class: `state ${kind}` }, html("span", { "aria-hidden": true }, `${symbol} `), name);
 }

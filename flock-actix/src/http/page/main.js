@@ -8,9 +8,11 @@ import { followEvents } from "./events.js";
 import { failingView } from "./failing.js";
 import { colour } from "./format.js";
 import { showOverview } from "./overview.js";
+import { refreshSleepers } from "./sleepers.js";
 import { showSpecies } from "./species.js";
+import { viewList } from "./views.js";
 
-const VIEWS = ["overview", "species", "birds", "bird", "failing", "events", "settings"];
+const VIEWS = ["overview", "species", "birds", "bird", "views", "failing", "events", "settings"];
 const MAX_BANNERS = 5;
 
 /** The latest documents of the API. */
@@ -26,6 +28,7 @@ async function showView() {
   for (const id of VIEWS) byId(`${id}-view`).hidden = id !== view;
   for (const tab of document.querySelectorAll("nav a")) tab.ariaCurrent = tab.hash.startsWith(`#${view}`);
   if (!flock) return;
+  if (["overview", "species"].includes(view) && flock.species.some((it) => it.durable)) refreshSleepers();
   if (view === "overview") {
     showOverview(flock);
     showCharts();
@@ -36,6 +39,8 @@ async function showView() {
     await showIfCurrent("found", searchView(parameters, flock.species.some((it) => it.durable)));
   } else if (view === "bird") {
     await showIfCurrent("bird-view", birdView(parameters.get("name") ?? "", flock.config));
+  } else if (view === "views") {
+    await showIfCurrent("views-view", viewList(flock.config));
   } else if (view === "failing") {
     await showIfCurrent("failing-view", failingView(flock.config));
   } else if (view === "settings") {

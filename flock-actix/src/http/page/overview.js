@@ -4,6 +4,7 @@ import { actionButton } from "./api.js";
 import { byId, html, remark, show, table } from "./dom.js";
 import { birdLink, duration, link, nestLink, number, percent, size, state } from "./format.js";
 import { showRing } from "./ring.js";
+import { sleepersLink } from "./sleepers.js";
 import { showSpecies } from "./species.js";
 
 export function showOverview(flock) {
@@ -16,7 +17,7 @@ export function showOverview(flock) {
   showMoves(flock.moves);
 }
 
-function showTotals({ nests }) {
+function showTotals({ nests, species }) {
   const sum = (of) => nests.reduce((all, nest) => all + (nest.stale ? 0 : (of(nest.figures) ?? 0)), 0);
   const birds = (state) => {
     const count = sum((it) => it.birds[state]);
@@ -31,7 +32,8 @@ function showTotals({ nests }) {
     ["Grounded", birds("grounded")],
   ];
   const [idleEnds, asleep] = [sum((it) => it.idle_ends), sum((it) => it.birds.asleep)];
-  if (idleEnds || asleep) totals.push(["Idle ends", number(idleEnds)], ["Asleep", link("birds", { state: "asleep" }, number(asleep))]);
+  if (idleEnds || asleep) totals.push(["Idle ends", number(idleEnds)]);
+  if (idleEnds || asleep || species.some((it) => it.durable)) totals.push(["Asleep", sleepersLink(species)]);
   if (sum((it) => it.followers)) totals.push(["Followers", number(sum((it) => it.followers))]);
   if (sum((it) => it.birds.unplaced)) totals.push(["No eligible nest", birds("unplaced")]);
   show(byId("totals"), totals.map(([name, value]) => html("div", {}, html("dt", {}, name), html("dd", {}, value))));

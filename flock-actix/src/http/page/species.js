@@ -2,6 +2,7 @@
 
 import { byId, html, remark, show, table } from "./dom.js";
 import { duration, link, number } from "./format.js";
+import { sleepersLink } from "./sleepers.js";
 
 /** The overview shows this many messages of a species: those that fail, and then the busiest. */
 const MAX_MESSAGES = 4;
@@ -33,6 +34,7 @@ const ofCalls = (cell) => (row) => !row.more && cell(row);
 const COLUMNS = [
   ["Species, message", title],
   ["Running", ofSpecies(birds), "number"],
+  ["Asleep", ofSpecies((it) => sleepersLink([it], { species: it.name })), "number"],
   ["Restarts", ofSpecies((it) => number(it.restarts)), "number"],
   ["Calls/s", ofCalls((it) => number(it.calls_per_second)), "number"],
   ["Failed/s", ofCalls((it) => html("span", { class: it.failures_per_second ? "bad" : "" }, number(it.failures_per_second))), "number"],

@@ -1,6 +1,6 @@
 //! `birds` and `bird`: a list of birds, and all that is known about one.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::arguments::Search;
@@ -14,9 +14,12 @@ use crate::output::{Field, Output, time};
 /// The most birds that the API returns at a time.
 const PAGE: usize = 1000;
 
-#[derive(Deserialize)]
+#[derive(Serialize, Deserialize)]
 struct Page {
     total: u64,
+    #[serde(default)]
+    total_is_partial: bool,
+    store_error: Option<String>,
     birds: Vec<Value>,
     next: Option<String>,
 }
@@ -59,30 +62,17 @@ struct Instance {
 }
 
 pub(super) fn list(client: &Client, output: &Output, search: &Search) -> Result {
-    let (limit, mut all) =
-        (search.limit as usize, Page { total: 0, birds: Vec::new(), next: None });
-    loop {
-        let size = Some((limit - all.birds.len()).min(PAGE).to_string());
-        let query = [
-            ("name", &search.part),
-            ("species", &search.species),
-            ("nest", &search.nest),
-            ("state", &search.state),
-            ("after", &all.next),
-            ("limit", &size),
-        ];
-        let query: Vec<_> =
-            query.iter().filter_map(|(key, it)| Some((*key, it.as_deref()?))).collect();
-        let page: Page = client.read(&client.get("birds", &query)?)?;
-        let is_last = page.next.is_none() || page.birds.is_empty();
-        (all.total, all.next) = (page.total, page.next);
-        all.birds.extend(page.birds);
-        if is_last || all.birds.len() >= limit {
-            break;
+    // Scripts for version 0.1.2 rely on each bird having a nest.
+    let with_store = search.stored || !output.is_json;
+    let all = match find(client, search, with_store) {
+        Err(failure) if with_store && failure.code == Code::Usage => {
+            let store_error = Some("this nest is too old to list them".into());
+            Page { store_error, ..find(client, search, false)? }
         }
-    }
+        all => all?,
+    };
     if output.is_json {
-        return output.json(&json!({ "total": all.total, "birds": all.birds, "next": all.next }));
+        return output.json(&json!(all));
     }
     let row = |bird| {
         let Bird { name, species, nest, state } = client.read(bird)?;
@@ -92,11 +82,51 @@ pub(super) fn list(client: &Client, output: &Output, search: &Search) -> Result 
     let rows = all.birds.iter().map(row).collect::<Result<_>>()?;
     output.table(&["NAME", "SPECIES", "NEST", "STATE"], rows)?;
     if all.next.is_some() {
-        output.note(format!("{} of {} birds; --limit shows more", all.birds.len(), all.total));
+        let bound = if all.total_is_partial { "at least " } else { "" };
+        output.note(format!(
+            "{} of {bound}{} birds; --limit shows more",
+            all.birds.len(),
+            all.total
+        ));
     } else if all.birds.is_empty() {
-        output.note("no bird matches; a durable bird is listed only while it is awake");
+        output.note("no bird matches");
+    }
+    if let Some(why) = all.store_error {
+        output.note(format!("durable birds that sleep are missing: {why}"));
     }
     Ok(())
+}
+
+/// Joins pages up to the limit. In a large store, even an empty page may have a next one.
+fn find(client: &Client, search: &Search, with_store: bool) -> Result<Page> {
+    let (limit, stored) = (search.limit as usize, with_store.then(|| "true".to_owned()));
+    let read = |after: &Option<String>, wanted: usize| -> Result<Page> {
+        let size = Some(wanted.min(PAGE).to_string());
+        let query = [
+            ("name", &search.part),
+            ("species", &search.species),
+            ("nest", &search.nest),
+            ("state", &search.state),
+            ("stored", &stored),
+            ("after", after),
+            ("limit", &size),
+        ];
+        let query: Vec<_> =
+            query.iter().filter_map(|(key, it)| Some((*key, it.as_deref()?))).collect();
+        client.read(&client.get("birds", &query)?)
+    };
+    let mut all = read(&None, limit)?;
+    while all.next.is_some() && all.birds.len() < limit {
+        let page = read(&all.next, limit - all.birds.len())?;
+        all.next = page.next.filter(|next| Some(next) > all.next.as_ref());
+        all.store_error = all.store_error.or(page.store_error);
+        all.birds.extend(page.birds);
+        all.total = all.total.max(all.birds.len() as u64);
+        if all.next.is_none() && all.store_error.is_none() {
+            (all.total, all.total_is_partial) = (all.birds.len() as u64, false);
+        }
+    }
+    Ok(all)
 }
 
 pub(super) fn show(client: &Client, output: &Output, name: &str) -> Result {

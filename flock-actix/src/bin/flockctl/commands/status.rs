@@ -8,6 +8,7 @@ use serde_json::json;
 use crate::client::Client;
 use crate::commands::events::{self, folded};
 use crate::commands::nests::Nest;
+use crate::commands::sleepers::{self, Counts};
 use crate::commands::species::{self, Species};
 use crate::failure::{Code, Result};
 use crate::output::{Field, Output, tally, time};
@@ -67,7 +68,7 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
         (document["flock"], document["moving"]) = (json!(flock), json!(moving));
         (document["nest_states"], document["bird_states"]) =
             (json!(nest_states), json!(bird_states));
-        document["calls"] = calls;
+        (document["calls"], document["stored"]) = (calls, sleepers::fetch(client, output));
         output.json(&document)?;
     } else {
         output.facts([
@@ -90,6 +91,8 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
         output.section("Problems", &[], cluster.problems.iter().map(problem).collect())?;
         species::show_failures(output, &all_species)?;
         show_crashes(client, output)?;
+        let stored: Option<Counts> = client.read(&sleepers::fetch(client, output))?;
+        stored.map_or(Ok(()), |it| it.show(output))?;
         let busiest = cluster.busiest.iter().map(|it| {
             let rate = Field::number(format!("{:.1}", it.handled_per_second));
             vec![Field::text(&it.name), Field::text(&it.nest), rate, Field::number(it.queued)]

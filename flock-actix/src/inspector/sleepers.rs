@@ -1,0 +1,137 @@
+//! Searches the durable birds that exist only in the store.
+//!
+//! No index finds a part of a name, so a search reads names in small pages, and no transaction is long.
+//! When its time is up, it says how far it has come.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use flock_proto::BirdName;
+use serde::{Deserialize, Serialize};
+
+use crate::flock::Flock;
+use crate::inspector::birds::{Row, Search};
+use crate::inspector::{Inspector, Query};
+use crate::monitor::view_progress::within;
+use crate::store::views::QUERY_LIMIT;
+use crate::store::{ListedBird, Status};
+
+const NAMES_AT_ONCE: usize = 2048;
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Sleepers {
+    /// The first matches after the search's cursor: one more than its limit, if there are as many.
+    pub(super) birds: Vec<Row>,
+    pub(super) total: usize,
+    /// Whether there may be more matches than `total`.
+    pub(super) is_total_partial: bool,
+    /// Matches after this name may be missing. `None` if the search has come to the end.
+    pub(super) searched_to: Option<String>,
+}
+
+impl Inspector {
+    pub(super) async fn sleepers(&self, search: &Search) -> Result<Sleepers, String> {
+        if !search.nest.is_empty() || !(search.takes("asleep") || search.takes("stopped")) {
+            return Ok(Sleepers::default());
+        }
+        let mut species = self.durable_species().await;
+        species.retain(|it| search.species.is_empty() || *it == search.species);
+        let mut found: Sleepers =
+            self.ask_store(Query::Sleepers(search.clone(), species.clone())).await?;
+        if found.is_total_partial
+            && search.name.is_empty()
+            && let Ok(Some(counts)) = self.stored_counts().await
+        {
+            let counts = species.iter().filter_map(|it| counts.species.get(it));
+            let counts = counts.flat_map(|it| [("asleep", it.asleep), ("stopped", it.stopped)]);
+            let total = counts
+                .filter(|(state, _)| search.takes(state))
+                .fold(0, |sum, (_, it)| it.saturating_add(sum));
+            (found.total, found.is_total_partial) = (total.max(found.total), false);
+        }
+        Ok(found)
+    }
+
+    /// Searches this nest's store.
+    pub(super) async fn find_sleepers(
+        &self,
+        search: &Search,
+        species: &[String],
+        patience: Duration,
+    ) -> Result<Sleepers, String> {
+        let (begun, _turn) = (Instant::now(), self.state.store_scans.acquire().await);
+        let (part, mut found) = (search.name.to_lowercase(), Sleepers::default());
+        // Only the first page of a search by name reads on, for its total.
+        let counts_all = !part.is_empty() && search.after.is_empty();
+        // The species that is furthest behind goes next, so all names up to its cursor have been seen.
+        let mut cursors: BTreeSet<_> =
+            species.iter().map(|it| (search.after.clone(), it)).collect();
+        while let Some((after, species)) = cursors.pop_first() {
+            let is_full = found.birds.get(search.limit()).is_some_and(|it| it.name <= after);
+            if after > search.after && (begun.elapsed() > patience || (is_full && !counts_all)) {
+                found.searched_to = Some(after);
+                break;
+            }
+            let (mut birds, next) = page(&self.flock, species, &after).await?;
+            cursors.extend(next.map(|it| (it, species)));
+            birds.retain(|it| {
+                search.takes(state(it)) && it.name.as_str().to_lowercase().contains(&part)
+            });
+            found.add(species, only_in_store(&self.flock, birds).await?, search.limit() + 1);
+        }
+        found.is_total_partial =
+            found.searched_to.is_some() || !(search.after.is_empty() || species.is_empty());
+        Ok(found)
+    }
+}
+
+impl Sleepers {
+    fn add(&mut self, species: &str, birds: Vec<ListedBird>, most: usize) {
+        self.total += birds.len();
+        self.birds.extend(birds.iter().take(most).map(|it| Row {
+            name: it.name.as_str().into(),
+            species: Some(species.into()),
+            nest: None,
+            state: state(it).into(),
+        }));
+        self.birds.sort_by(|a, b| a.name.cmp(&b.name));
+        self.birds.truncate(most);
+    }
+}
+
+/// Returns the next stored birds, and the name after which more may follow.
+pub(super) async fn page(
+    flock: &Flock,
+    species: &str,
+    after: &str,
+) -> Result<(Vec<ListedBird>, Option<String>), String> {
+    let storage = flock.plane().storage.get().ok_or("the nest has no store")?;
+    // A store in memory never yields.
+    tokio::task::yield_now().await;
+    let after = BirdName::new(after).ok();
+    let read = storage.store.browse(&storage.flock, species, after.as_ref(), NAMES_AT_ONCE);
+    let birds = within(QUERY_LIMIT, read).await?;
+    let next =
+        birds.last().filter(|_| birds.len() >= NAMES_AT_ONCE).map(|it| it.name.as_str().into());
+    Ok((birds, next))
+}
+
+/// Leaves out the birds in the registry, which their nests list and count.
+pub(super) async fn only_in_store(
+    flock: &Flock,
+    mut birds: Vec<ListedBird>,
+) -> Result<Vec<ListedBird>, String> {
+    if birds.is_empty() {
+        return Ok(birds);
+    }
+    let rest = flock.inspect(move |nest| {
+        birds.retain(|it| nest.find(&it.name).is_none());
+        birds
+    });
+    rest.await.ok_or_else(|| "the nest is shut down or overloaded".into())
+}
+
+fn state(bird: &ListedBird) -> &'static str {
+    if bird.status == Status::Stopped { "stopped" } else { "asleep" }
+}

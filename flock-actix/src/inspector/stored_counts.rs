@@ -1,0 +1,83 @@
+//! Counts the birds in the store. That takes time for each, so requests share a recent count.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::flock::Flock;
+use crate::inspector::sleepers::{only_in_store, page};
+use crate::inspector::{Inspector, Query};
+use crate::store::Status;
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Counts {
+    pub(super) species: BTreeMap<String, Count>,
+    /// When the count began, in milliseconds since 1970.
+    time_ms: Option<i64>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Count {
+    /// Includes those that are awake.
+    pub(super) stored: usize,
+    pub(super) asleep: usize,
+    pub(super) stopped: usize,
+}
+
+impl Inspector {
+    /// The answer to `/api/stored`.
+    pub(crate) async fn stored_document(&self) -> Result<Value, String> {
+        let counts = self.stored_counts().await?;
+        let (counting, Counts { species, time_ms }) =
+            (counts.is_none(), counts.unwrap_or_default());
+        let species = species.iter().map(|(name, Count { stored, asleep, stopped })| json!({ "name": name, "stored": stored, "asleep": asleep, "stopped": stopped }));
+        Ok(
+            json!({ "species": species.collect::<Value>(), "counting": counting, "time_ms": time_ms }),
+        )
+    }
+
+    /// `None` until a count has ended.
+    pub(super) async fn stored_counts(&self) -> Result<Option<Counts>, String> {
+        if self.keeper(None).is_none() {
+            return Ok(Some(Counts::default()));
+        }
+        self.ask_store(Query::StoredCounts(self.durable_species().await)).await
+    }
+
+    /// Counts in this nest's store.
+    pub(super) async fn count_stored(
+        &self,
+        species: Vec<String>,
+        patience: Duration,
+    ) -> Result<Option<Counts>, String> {
+        let counts = &self.state.stored_counts;
+        if let Some(task) = counts.renewal(count(self.flock.without_keeper(), species)) {
+            self.flock.plane().spawn(task);
+        }
+        // Lists of birds and views wait for this after their own work.
+        counts.within(patience / 4).await
+    }
+}
+
+async fn count(flock: Flock, species: Vec<String>) -> Result<Counts, String> {
+    let time_ms = flock.plane().storage.get().map(|it| it.system_time() / 1000);
+    let mut counts = Counts { time_ms, ..Counts::default() };
+    for species in species {
+        let (mut count, mut cursor) = (Count::default(), Some(String::new()));
+        while let Some(after) = cursor {
+            let (birds, next) = page(&flock, &species, &after).await?;
+            count.stored += birds.len();
+            let birds = only_in_store(&flock, birds).await?;
+            let stopped = birds.iter().filter(|it| it.status == Status::Stopped).count();
+            count.stopped += stopped;
+            count.asleep += birds.len() - stopped;
+            cursor = next;
+        }
+        counts.species.insert(species, count);
+    }
+    Ok(counts)
+}

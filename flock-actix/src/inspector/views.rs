@@ -1,0 +1,104 @@
+//! Lists the versions of the flock's views, as the store has them.
+
+use std::time::Duration;
+
+use flock_proto::BirdName;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::inspector::{Inspector, Query, STORE_DEADLINE};
+use crate::monitor::view_progress::{self, within};
+use crate::store::views::{ListedView, Progress};
+
+/// The most versions, and characters of each error, so that the list fits an answer between nests.
+const MAX_LISTED: usize = 1000;
+const MAX_ERROR: usize = 500;
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Version {
+    name: String,
+    version: String,
+    species: String,
+    state: String,
+    missing: Option<u64>,
+    birds: Option<u64>,
+    failing: Option<u64>,
+    first_failure: Option<FailingBird>,
+    in_use: bool,
+    in_sql: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+struct FailingBird {
+    bird: BirdName,
+    error: String,
+}
+
+impl Inspector {
+    /// The answer to `/api/views`.
+    pub(crate) async fn views(&self) -> Result<Value, String> {
+        let mut all: Vec<Version> = self.ask_store(Query::Views).await?;
+        if !all.is_empty()
+            && let Ok(Some(counts)) = self.stored_counts().await
+        {
+            for view in &mut all {
+                // The two figures are from different moments.
+                let count = counts.species.get(&view.species);
+                view.birds = count.map(|it| view.missing.unwrap_or(0).max(it.stored as u64));
+            }
+        }
+        Ok(json!(all))
+    }
+
+    /// Reads from this nest's store.
+    pub(super) async fn list_views(&self, patience: Duration) -> Result<Vec<Version>, String> {
+        let plane = self.flock.plane();
+        let storage = plane.storage.get().ok_or("the nest has no store")?;
+        let Some(views) = storage.store.views() else { return Ok(Vec::new()) };
+        view_progress::renew(plane, storage);
+        let mut progress = storage.views.progress.within(patience).await?.unwrap_or_default();
+        let mut all = within(STORE_DEADLINE, views.list(&storage.flock)).await?;
+        all.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(all
+            .into_iter()
+            .take(MAX_LISTED)
+            .map(|it| Version::new(progress.remove(&it.id), it))
+            .collect())
+    }
+}
+
+impl Version {
+    fn new(progress: Option<Progress>, view: ListedView) -> Self {
+        // Before its first step, a scan has only a lower bound. And no scan has 0: that count is of the
+        // time before a removal.
+        let progress = progress.filter(|it| {
+            view.is_active
+                && view.scanned_to.as_ref().is_none_or(|to| !to.is_empty() && it.missing > 0)
+        });
+        let state = match &progress {
+            _ if !view.is_active => "removing",
+            None if view.scanned_to.is_none() => "unknown",
+            Some(it) if it.missing == 0 => "complete",
+            Some(it) if it.failing > 0 => "failing",
+            _ if view.is_in_use() => "filling",
+            _ => "incomplete",
+        };
+        let failure = |(bird, error): (_, String)| FailingBird {
+            bird,
+            error: error.chars().take(MAX_ERROR).collect(),
+        };
+        Self {
+            version: format!("{:016x}", view.id.0),
+            state: state.into(),
+            missing: progress.as_ref().map(|it| it.missing),
+            birds: None,
+            failing: progress.as_ref().map(|it| it.failing),
+            first_failure: progress.and_then(|it| it.first_failure).map(failure),
+            in_use: view.is_in_use(),
+            in_sql: view.is_shown,
+            name: view.name,
+            species: view.species,
+        }
+    }
+}
