@@ -1,17 +1,20 @@
 //! The program `flockctl`, against real nests and stores.
 //!
 //! - `program`: runs it, with pipes or in a terminal. `diary`: a durable bird.
-//! - `looking`, `acting`, `failing`: the commands that use the API.
+//! - `looking`, `acting`, `failing`, `sleepers`, `views`: the commands that use the API.
 //! - `failures`: what it says if it can't reach or use a nest.
-//! - `stores`: exports and imports.
+//! - `stores`: exports and imports. `exports`: damaged files, and awkward places to export from.
 //! - `released`: what scripts for a released version rely on.
 
 mod acting;
 mod diary;
+mod exports;
 mod failing;
 mod failures;
 mod looking;
 mod outboxes;
 mod program;
 mod released;
+mod sleepers;
 mod stores;
+mod views;

@@ -7,6 +7,9 @@ mod common;
 mod deployment;
 mod fixtures;
 mod flockctl;
+#[allow(dead_code, reason = "the tests of views use the rest")]
+#[path = "../views/shop.rs"]
+mod orders;
 mod settings;
 
 use flock_actix::Tls;

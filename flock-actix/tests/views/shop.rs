@@ -1,5 +1,6 @@
 //! Orders with a state and two maps, and a view of each.
 
+use flock_actix::store::{StoreSource, Write};
 use flock_actix::views::{ViewRow, view};
 use flock_actix::{BirdName, BirdRef, Builder, Flock, Hatch, Stored, StoredMap, species};
 use futures_util::future::try_join_all;
@@ -147,4 +148,19 @@ pub(crate) async fn place_all(nest: &Flock, ids: std::ops::Range<u32>) {
 
 pub(crate) fn ids(rows: &[ByCustomer]) -> Vec<u32> {
     rows.iter().map(|it| it.id).collect()
+}
+
+/// Gives the flock `shop` these orders, as sleeping copies of order 0. That is faster than placing them.
+#[allow(dead_code, reason = "only the tests for operators need so many")]
+pub(crate) async fn copy_order(store: impl Into<StoreSource>, ids: std::ops::Range<u32>) {
+    let store = store.into().into_store().unwrap();
+    store.open().await.unwrap();
+    let name = |id: u32| BirdName::new(&format!("order-{id}")).unwrap();
+    let first = store.load("shop", &[name(0)]).await.unwrap().remove(0);
+    let copy = |id| {
+        let mut row = first.clone();
+        row.name = name(id);
+        Write::new(None, row)
+    };
+    store.commit("shop", &ids.map(copy).collect::<Vec<_>>()).await.unwrap();
 }

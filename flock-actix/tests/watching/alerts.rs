@@ -11,6 +11,7 @@ use crate::birds::Room;
 use crate::client::{is_installed, poll};
 use crate::common::PATIENCE;
 use crate::fixtures::{docs, scratch};
+use crate::orders::ByCustomer;
 
 /// A gauge that is 1, but 0 from minute 20 to minute 40.
 const DROPS: &str = "1x19 0x20 1x100";
@@ -69,6 +70,8 @@ const FAULTS: &[(&str, &[Series])] = &[
     ("FlockStoreWentBack", &[("flock_store_rollbacks_total{}", COUNTS)]),
     ("FlockOutboxStuck", &[("flock_outbox_age_seconds{}", "0x19 60+60x20 0x100")]),
     ("FlockWorkFails", &[("flock_failing_birds{species='room'}", RISES)]),
+    ("FlockViewNeedsAttention", &[("flock_view_problems{view='orders'}", RISES)]),
+    ("FlockViewIncomplete", &[("flock_view_missing_birds{view='orders'}", RISES)]),
     ("FlockThreadBlocked", &[("flock_blocked_threads{}", RISES)]),
     ("FlockFalseSuspicions", &[("flock_false_suspicions_total{}", COUNTS)]),
     ("FlockClockOffset", &[("flock_clock_offset_seconds{peer='nest-1'}", "0x19 -1x20 0x100")]),
@@ -120,10 +123,12 @@ fn a_rolling_deploy_and_other_jobs_raise_no_alert() {
 
 #[tokio::test]
 async fn nests_export_the_made_up_series_from_their_start() {
-    let flock = TestFlock::with(2, |nest| nest.species::<Room>()).await;
+    let flock = TestFlock::with(2, |nest| nest.species::<Room>().view::<ByCustomer>()).await;
     let nest = flock.nest(0);
     // A clock offset needs a ping.
     flock.eventually(PATIENCE, async || nest.metrics().await.contains("peer=")).await;
+    // Missing birds are counted after the first scrape.
+    flock.eventually(PATIENCE, async || nest.metrics().await.contains("missing_birds{")).await;
     poll(|| nest.health(), |it| it.ready);
     let text = nest.metrics().await;
     for (series, _) in FAULTS.iter().flat_map(|it| it.1).filter(|it| it.0.starts_with("flock_")) {

@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use crate::client::{api, poll};
 use crate::fixtures::docs;
+use crate::orders::ByCustomer;
 use crate::shop::{Cart, Put, Ship, Vault, shop};
 
 /// Objects whose keys are data, or of which the page shows only a part.
@@ -35,7 +36,7 @@ fn differences(path: &str, shown: &Value, real: &Value) -> Vec<String> {
 
 #[tokio::test]
 async fn the_documentation_shows_the_answer_of_each_route() {
-    let flock = TestFlock::with(1, |nest| shop(nest).species::<Vault>()).await;
+    let flock = TestFlock::with(1, |nest| shop(nest).species::<Vault>().view::<ByCustomer>()).await;
     let (nest, page) = (flock.nest(0), std::fs::read_to_string(docs("api.md")).unwrap());
     let cart = nest.by_id::<Cart>(1).unwrap();
     cart.send(Put("eggs".into())).await.unwrap();

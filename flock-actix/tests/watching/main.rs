@@ -12,8 +12,12 @@ mod common;
 mod fixtures;
 mod health;
 mod metrics;
+#[allow(dead_code, reason = "the tests of views use the rest")]
+#[path = "../views/shop.rs"]
+mod orders;
 mod outage;
 mod page;
 mod problems;
 mod proxy;
 mod shop;
+mod views;

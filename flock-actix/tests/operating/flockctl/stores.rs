@@ -17,16 +17,36 @@ use crate::flockctl::program::Ctl;
 /// More than a page of an export.
 const MANY: usize = 210;
 
-fn path(folder: &TempDir, name: &str) -> String {
+pub(super) fn path(folder: &TempDir, name: &str) -> String {
     folder.path().join(name).to_str().unwrap().to_owned()
 }
 
-fn sqlite(folder: &TempDir, name: &str) -> String {
+pub(super) fn sqlite(folder: &TempDir, name: &str) -> String {
     format!("sqlite:{}", path(folder, name))
 }
 
-fn on(store: &str) -> Ctl {
+pub(super) fn on(store: &str) -> Ctl {
     Ctl::default().with("FLOCK_STORE", store)
+}
+
+/// The URLs of a new file and, if there is a server, of its database.
+pub(super) fn both(folder: &TempDir, server: Option<&Postgres>) -> Vec<String> {
+    [sqlite(folder, "store.db")].into_iter().chain(server.map(Postgres::url)).collect()
+}
+
+pub(super) fn postgres() -> Option<Postgres> {
+    Postgres::is_installed().then(|| Postgres::start().unwrap())
+}
+
+/// An export without its views and checksums.
+pub(super) fn in_format_1(export: &str) -> String {
+    let lines = export.lines().filter(|it| !it.starts_with(r#"{"type":"view"#)).map(|line| {
+        match line.split_once(r#","views":"#) {
+            Some((header, _)) => header.to_owned() + "}}}\n",
+            None => line.rsplit_once(r#","sum":"#).unwrap().0.to_owned() + "}\n",
+        }
+    });
+    lines.collect::<String>().replacen(r#"export":2"#, r#"export":1"#, 1)
 }
 
 async fn nest(flock: &str, store: &str) -> Flock {
@@ -69,11 +89,14 @@ async fn move_to(target: &str, folder: &TempDir) {
     // Each of these fails only after rows were written.
     let lines: Vec<_> = text.lines().collect();
     let (last, before) = lines.split_last().unwrap();
-    let first_twice = text.replacen(lines[2], lines[1], 1);
+    let first_twice = in_format_1(&text.replacen(lines[2], lines[1], 1));
     for (damaged, cause) in [
         (before.join("\n"), "the file is incomplete"),
         (text[..text.len() - 9].to_owned(), &*format!("line {}: ", lines.len())),
-        (text.replace(last, &last.replace("\"key\"", "\"new\":1,\"key\"")), "unknown field `new`"),
+        (
+            in_format_1(&text.replace(last, &last.replace("\"key\"", "\"new\":1,\"key\""))),
+            "unknown field `new`",
+        ),
         (first_twice, "a row occurs twice"),
     ] {
         let import = format!("store import {}", file(folder, "damaged", 0o600, damaged));
@@ -163,7 +186,7 @@ fn wrong_files_and_stores_are_refused_and_leave_nothing_behind() {
     for (content, cause) in [
         (&b""[..], "doesn't begin with an export's header"),
         (b"\xff\xfe{\0", "UTF-16"),
-        (br#"{"flock_export":2}"#, "has format 2"),
+        (br#"{"flock_export":3}"#, "has format 3"),
     ] {
         ctl.fails(&format!("store import {}", file(&folder, "input", 0o600, content)), 1, cause);
     }
@@ -174,12 +197,12 @@ fn wrong_files_and_stores_are_refused_and_leave_nothing_behind() {
     }
     assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1, "only the input");
 
-    let saved = "\u{feff}{\"flock_export\":1,\"flocks\":{\"a\":{\"birds\":0,\"entries\":1,\"receipts\":0}}}\r\n\
-                 \r\n{\"type\":\"entry\",\"flock\":\"a\",\"name\":\"b\",\"key\":\"AQ==\",\"value\":\"\"}\r\n";
+    let saved = "\u{feff}{\"flock_export\":1,\"flocks\":{\"a\":{\"birds\":0,\"entries\":0,\"receipts\":1}}}\r\n\
+                 \r\n{\"type\":\"receipt\",\"expires_at\":0,\"flock\":\"a\",\"name\":\"b\",\"key\":\"AQ==\",\"value\":\"\"}\r\n";
     let input = file(&folder, "input", 0o600, saved);
     assert_eq!(
         ctl.ok(&format!("store import {input}")),
-        "imported a (0 birds, 1 entry, 0 receipts)\n"
+        "imported a (0 birds, 0 entries, 1 receipt)\n"
     );
     ctl.fails(&format!("store export {input}"), 1, "hint: remove it");
     ctl.fails("store export - --flock b", 3, "hint: its flocks are: a");
