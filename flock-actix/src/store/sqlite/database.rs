@@ -89,6 +89,19 @@ impl Database {
 /// The steps of a transaction that outlasts one call. Closing the connection rolls it back.
 #[cfg(feature = "ctl")]
 impl Database {
+    /// Unlike a nest's reader, this needs no log: a backup may have none.
+    pub(super) fn for_export(location: &Location) -> Result<Self, StoreError> {
+        connect(location, Role::Reader)
+            .and_then(Self::for_export_on)
+            .map_err(Failure::before_commit)
+    }
+
+    pub(super) fn for_export_on(connection: Connection) -> Result<Self, Failure> {
+        schema::inspect(&connection)?;
+        connection.execute_batch(SETTINGS)?;
+        Ok(Self { connection, role: Role::Reader, identity: Identity::default() })
+    }
+
     pub(super) fn begin(&self) -> Result<(), StoreError> {
         let begin = if self.role == Role::Reader { "BEGIN" } else { "BEGIN IMMEDIATE" };
         self.execute(begin).map_err(Failure::before_commit)
