@@ -236,8 +236,9 @@ pub mod __private {
 
     pub mod views {
         pub use crate::store::views::{Column, ColumnType};
-        pub use crate::views::cell::{AsJson, Cell, Field, FieldOf, Json};
+        pub use crate::views::cell::Cell;
         pub use crate::views::definition::{Definition, id_of};
+        pub use crate::views::field::{AsJson, Field, FieldOf, Json};
         pub use crate::views::key::shape;
         pub use crate::views::row::Rows;
     }

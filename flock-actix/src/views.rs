@@ -31,7 +31,7 @@
 // For contributors. `durable/turns/views.rs` runs the views when a turn ends, and `store/views.rs` has
 // the rule by which a store knows whether one is complete.
 //
-// - `key`: keys whose bytes sort as their values do. `cell`: a field as SQL sees it.
+// - `key`: keys whose bytes sort as their values do. `field`, `cell`: a field as SQL sees it.
 // - `row`: encodes rows, and checks their limits. `definition`: a view's function without its types.
 // - `query`, `cursor`: reading a view.
 // - `upkeep`: declares this nest's views, and decides which it fills and which SQL shows.
@@ -41,6 +41,7 @@
 pub(crate) mod cell;
 mod cursor;
 pub(crate) mod definition;
+pub(crate) mod field;
 mod fill;
 pub(crate) mod key;
 mod query;

@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
 use crate::codec::{self, Format};
 use crate::durable::views::{Digest, Input};
 use crate::store::views::{Column, StoredRow};
-use crate::views::cell::Json;
+use crate::views::field::Json;
 
 const MAX_KEY: usize = 1 << 10;
 const MAX_ROW: usize = 8 << 10;

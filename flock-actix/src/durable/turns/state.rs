@@ -20,6 +20,9 @@ use crate::store::Changes;
 /// Decodes a value when a turn is undone. Only a species with methods needs one.
 pub(crate) type Decode<T> = Box<dyn Fn(&[u8]) -> Result<T, CallError>>;
 
+/// A value with its version.
+type Prepared<'a> = (Ref<'a, dyn Any>, u32);
+
 pub(crate) struct StatePart {
     sealed: Option<State>,
     /// `None` until `hatch` asks for the state.
@@ -61,7 +64,7 @@ impl StatePart {
     }
 
     /// The value and its version, if the open turn has prepared them.
-    pub(super) fn prepared(&self) -> Result<Option<(Ref<'_, dyn Any>, u32)>, &'static str> {
+    pub(super) fn prepared(&self) -> Result<Option<Prepared<'_>>, &'static str> {
         let value = self.value.as_ref().ok_or("it takes a state, but the bird has none")?;
         Ok(self.prepared.as_ref().map(|it| (value.any(), it.version)))
     }
