@@ -115,20 +115,24 @@ impl Fill {
         };
         loop {
             self.counted = Some((from.clone(), left));
-            let step = self.pace.step(self.scan_step(from, left)).await?;
+            let (step, has_errors) = self.pace.step(self.scan_step(from, left)).await?;
             self.failures = 0;
+            if has_errors && !self.has_failing_birds {
+                self.report_failing_birds().await?;
+            }
             let Some(to) = step.to else { return Ok(()) };
             (from, left) = (to, step.left);
         }
     }
 
-    async fn scan_step(&self, from: String, left: u64) -> Result<ScanStep, StoreError> {
+    /// Also returns whether the view has failed for a bird.
+    async fn scan_step(&self, from: String, left: u64) -> Result<(ScanStep, bool), StoreError> {
         let birds = self.read(self.names_after(&from, BIRDS_AT_ONCE).await?).await?;
         let to = birds.last().map(|it| it.name.as_str().to_owned());
         let step =
             ScanStep { filler: self.nest, from, to, left: left.saturating_sub(birds.len() as u64) };
         self.write(&birds, Some(&step)).await?;
-        Ok(step)
+        Ok((step, birds.iter().any(|it| it.rows.is_err())))
     }
 
     async fn count_after(&self, mut after: String) -> Result<u64, StoreError> {
