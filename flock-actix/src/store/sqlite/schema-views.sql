@@ -28,7 +28,8 @@ CREATE TABLE flock_view_rows (
     columns TEXT    NOT NULL,
     PRIMARY KEY (view_id, name, source, number)
 ) STRICT;
-CREATE INDEX flock_view_rows_sorted ON flock_view_rows (view_id, place);
+-- It has all that a query returns. Each row would otherwise cost another page of the file.
+CREATE INDEX flock_view_rows_sorted ON flock_view_rows (view_id, place, name, value);
 
 CREATE TABLE flock_view_gaps (
     view_id INTEGER NOT NULL,
