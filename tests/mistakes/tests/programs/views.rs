@@ -1,0 +1,53 @@
+use flock_actix::views::{ViewRow, view};
+use flock_actix::{Flock, Hatch, Stored, species};
+use serde::{Deserialize, Serialize};
+
+#[derive(Hatch)]
+struct Room(Stored<u32>);
+
+#[species("room", id = u64)]
+impl Room {}
+
+#[derive(ViewRow, Serialize, Deserialize)]
+struct ByFloat {
+    #[key]
+    price: f64,
+}
+
+#[derive(ViewRow, Serialize, Deserialize)]
+struct WithBird {
+    bird: String,
+}
+
+#[derive(ViewRow, Serialize, Deserialize)]
+struct Visits {
+    #[key]
+    visits: u32,
+}
+
+#[view("visits", of = Room)]
+fn visits(_: u64, visits: &u32) -> Visits {
+    Visits { visits: *visits }
+}
+
+#[view("Busy rooms", of = Room)]
+fn bad_name(_: u64, _: &u32) {}
+
+#[view("rooms")]
+fn without_species(_: u64, _: &u32) {}
+
+#[view("rooms", of = Room)]
+fn without_id(_: &u32) {}
+
+#[view("rooms", of = Room)]
+fn fallible(_: u64, _: &u32) -> Result<Visits, ()> {
+    Err(())
+}
+
+fn queries(flock: Flock) {
+    let _ = flock.view::<ByFloat>();
+    let _ = flock.view::<Visits>().key(true);
+    let _ = flock.view::<Visits>().key(1).range(..);
+}
+
+fn main() {}
