@@ -58,6 +58,7 @@ impl Queue {
     }
 
     /// The time at which a row must wake, whether it is in a queue or not.
+    #[cfg(feature = "http")]
     pub(crate) fn time_of(wake_at: i64) -> i64 {
         Self::of_row(wake_at).map_or(wake_at, |_| (wake_at >> 1 & LAST_MILLISECOND) * 1000)
     }
