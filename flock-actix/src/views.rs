@@ -71,5 +71,5 @@ pub use crate::error::ViewError;
 pub use crate::views::cursor::Cursor;
 pub use crate::views::definition::View;
 pub use crate::views::key::ViewKey;
-pub use crate::views::query::{AsKey, NextKey, Page, Query};
+pub use crate::views::query::{AsKey, KeyRange, NextKey, Page, Query};
 pub use crate::views::row::ViewRow;

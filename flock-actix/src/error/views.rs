@@ -10,7 +10,7 @@ use crate::store::StoreError;
 pub enum ViewError {
     /// The view is being filled, or nests without it have changed birds.
     #[error(
-        "the view {view} is incomplete; missing birds: {missing}; try again later, or accept that with \
+        "the view {view} is incomplete; missing birds: {missing}; wait with `.filled()`, or accept that with \
          `.partial()`; if it lasts, see the flock's health, and check that all nests have the view"
     )]
     #[non_exhaustive]

@@ -29,6 +29,16 @@ pub trait View: ViewRow {
     fn definition() -> Definition;
 }
 
+/// Exists for the text of its compiler error.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` isn't the state of a bird",
+    label = "a view takes the `T` of the bird's `Stored<T>`"
+)]
+pub trait StoredState: DeserializeOwned + 'static {}
+
+#[diagnostic::do_not_recommend]
+impl<T: DeserializeOwned + 'static> StoredState for T {}
+
 /// The user's function, as the macro wraps it.
 type Typed<K, V, R> = fn(&BirdName, &K, &V) -> Result<Rows<R>, String>;
 
@@ -63,10 +73,7 @@ pub(crate) struct OwnView {
 
 impl Definition {
     /// `code` is a hash of the function and the attribute's options.
-    pub fn of_state<B: Durable, S: DeserializeOwned + 'static, R: View>(
-        code: u64,
-        rows: Typed<(), S, R>,
-    ) -> Self {
+    pub fn of_state<B: Durable, S: StoredState, R: View>(code: u64, rows: Typed<(), S, R>) -> Self {
         let version = versioned::version_of::<S>().map_err(|error| error.to_string());
         let code = shape("state", &[code, version.clone().unwrap_or(0).into()]);
         Self::new::<B, _, _, _>(code, version.map(|version| Source::State { version }), rows)

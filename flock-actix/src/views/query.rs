@@ -22,8 +22,9 @@ use crate::views::row::{FIRST_BYTE, ViewRow};
 
 const MAX_ROWS: usize = 10_000;
 
-/// How often [`Query::filled`] looks.
+/// How often [`Query::filled`] looks, and when it gives up.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
+const LOOKS_WITHOUT_CHANGE: u32 = 300;
 
 /// A query of the view `V`, from [`Flock::view`]. `Keys` are the key fields that have no condition yet.
 #[must_use = "a query does nothing until `.page(n)`, `.all()` or `.count()` is awaited"]
@@ -99,6 +100,16 @@ impl AsKey<String> for &str {
     }
 }
 
+/// A range of keys of type `K`.
+#[diagnostic::on_unimplemented(
+    message = "the next key field of this view has the type `{K}`, and `{Self}` isn't a range of that",
+    label = "first call `key` for each earlier field with `#[key]`"
+)]
+pub trait KeyRange<K>: RangeBounds<K> {}
+
+#[diagnostic::do_not_recommend]
+impl<K, R: RangeBounds<K>> KeyRange<K> for R {}
+
 impl Flock {
     /// Begins a query of a [view](crate::views), which selects all its rows in the order of their keys.
     /// It reads the store, and wakes no bird. This nest needs neither the species nor the view.
@@ -121,7 +132,7 @@ impl<V: View, Keys> Query<V, Keys> {
     }
 
     /// Selects the rows whose next key field is in this range.
-    pub fn range(self, range: impl RangeBounds<Keys::Key>) -> Query<V, ()>
+    pub fn range(self, range: impl KeyRange<Keys::Key>) -> Query<V, ()>
     where
         Keys: NextKey,
     {
@@ -208,15 +219,20 @@ impl<V: View, Keys> Query<V, Keys> {
         Ok(self.read(Take::Count, Duration::ZERO).await?.count)
     }
 
-    /// Waits until the view is complete, without a time limit. It never is while its function fails for
-    /// a stored bird, which the flock's health reports.
+    /// Waits until the view is complete.
     ///
     /// # Errors
-    /// Any [`ViewError`] but `Incomplete`.
+    /// [`Incomplete`](ViewError::Incomplete) once the number of missing birds has stayed the same for
+    /// about 30 s, for example because the function fails for a bird, or no nest fills the view.
     pub async fn filled(self) -> Result<(), ViewError> {
-        let (query, mut pause) = (self.partial(), Duration::ZERO);
-        while query.read(Take::First(0), pause).await?.missing > 0 {
-            pause = LOOK_EVERY;
+        let query = self.partial();
+        let (mut last, mut looks) = (query.read(Take::First(0), Duration::ZERO).await?.missing, 0);
+        while last > 0 {
+            let missing = query.read(Take::First(0), LOOK_EVERY).await?.missing;
+            (last, looks) = (missing, if missing == last { looks + 1 } else { 0 });
+            if looks == LOOKS_WITHOUT_CHANGE {
+                return Err(ViewError::Incomplete { view: V::NAME, missing });
+            }
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use flock_actix::views::{ViewRow, view};
+use flock_actix::views::{ViewError, ViewRow, view};
 use flock_actix::{BirdName, Hatch, OldState, Stored, Versioned, species, versioned};
 use futures_util::future::join_all;
 use harness::PATIENCE;
@@ -136,6 +136,15 @@ async fn a_bird_that_a_view_cannot_take_in_is_named_until_it_is_mended(site: &Si
         (vec![0, 1, 2], 299)
     );
     eventually(async || nest.health().problems.is_empty()).await;
+}
+
+on!(memory: a_wait_for_a_view_that_nobody_fills_ends);
+async fn a_wait_for_a_view_that_nobody_fills_ends(site: &Site) {
+    site.nest(all_views).await.leave().await.unwrap();
+    let nest = site.nest(no_views).await;
+    place(&nest, 1, "ada", 5).await;
+    let waited = tokio::time::timeout(3 * PATIENCE, nest.view::<Line>().filled()).await;
+    assert!(matches!(waited, Ok(Err(ViewError::Incomplete { missing: 1, .. }))), "{waited:?}");
 }
 
 #[derive(Default, Serialize, Deserialize)]

@@ -44,9 +44,20 @@ fn fallible(_: u64, _: &u32) -> Result<Visits, ()> {
     Err(())
 }
 
+#[derive(ViewRow, Serialize, Deserialize)]
+struct Empty {
+    id: u64,
+}
+
+#[view("empty", of = Room)]
+fn of_the_bird(id: u64, _: &Room) -> Empty {
+    Empty { id }
+}
+
 fn queries(flock: Flock) {
     let _ = flock.view::<ByFloat>();
     let _ = flock.view::<Visits>().key(true);
+    let _ = flock.view::<Visits>().range(..true);
     let _ = flock.view::<Visits>().key(1).range(..);
 }
 
