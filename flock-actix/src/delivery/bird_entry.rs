@@ -17,7 +17,7 @@ use crate::delivery::inbox::{Inbox, Verdict};
 use crate::delivery::species::Restart;
 use crate::delivery::species::Species;
 use crate::runtime::lock;
-use crate::store::Row;
+use crate::store::{Row, Status};
 
 /// What this nest knows about the bird with a certain name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -213,6 +213,12 @@ impl State {
 
     pub(crate) fn take_looked_up(&mut self) -> Option<Row> {
         self.rare.as_mut()?.looked_up.take().map(|row| *row)
+    }
+
+    /// Whether the last look-up has found a bird, which hasn't hatched since.
+    pub(super) fn has_found_live_row(&self) -> bool {
+        let row = self.rare.as_ref().and_then(|rare| rare.looked_up.as_ref());
+        row.is_some_and(|row| row.status == Status::Live)
     }
 
     /// Whether the store had no bird of this name when it was looked up.

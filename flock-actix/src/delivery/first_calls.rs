@@ -107,11 +107,21 @@ impl DataPlane {
                 false => self.first_call(&entry.name, info).map(|call| call.made),
             };
             match starts {
-                Ok(made) if made <= stopped => envelope.fail(CallError::NoSuchBird),
+                Ok(made) if made <= stopped => envelope.fail(after_stop(entry)),
                 Ok(_) if envelope.is_over(self.now()) => envelope.fail(CallError::TimedOut),
                 Ok(_) => self.dispatch_or_fail(entry.name.as_str(), envelope),
                 Err(error) => envelope.fail(error),
             }
         }
+    }
+}
+
+/// The error for a message from before a stop. A nest that is cut off can finish a stop long after
+/// the name has got its next bird, so it denies no bird that it has found in the store.
+fn after_stop(entry: &BirdEntry) -> CallError {
+    let reason = "the bird was stopped, but another nest may have started a new bird of this name";
+    match entry.with(|state| state.has_found_live_row()) {
+        true => CallError::NotStored { reason: reason.into() },
+        false => CallError::NoSuchBird,
     }
 }
