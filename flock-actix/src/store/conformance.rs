@@ -92,7 +92,7 @@ const CHECKS: &[(&str, Check)] = checks![
 /// about 10 MB in them, so use a database for tests.
 ///
 /// Of the optional [capabilities](Store::capabilities), those are checked that the store declares, and
-/// its [views](Store::views) if it has them.
+/// its [views](Store::views) if it has them, unless PostgreSQL denies them to the user.
 /// No check can tell whether a commit survives a power failure, whether it stays visible when one
 /// server of a distributed database crashes, or what a query costs.
 ///

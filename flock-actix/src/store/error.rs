@@ -10,6 +10,8 @@ pub struct StoreError {
     kind: StoreErrorKind,
     text: String,
     culprits: Option<Box<[BirdName]>>,
+    /// Whether the store works, but its user lacks the permissions for views.
+    pub(super) forbids_views: bool,
 }
 
 /// What is true after a [`StoreError`].
@@ -31,7 +33,7 @@ pub enum StoreErrorKind {
 impl StoreError {
     /// Makes an error. `text` is shown in logs, in errors of calls and on the live page.
     pub fn new(kind: StoreErrorKind, text: impl Into<String>) -> Self {
-        Self { kind, text: text.into(), culprits: None }
+        Self { kind, text: text.into(), culprits: None, forbids_views: false }
     }
 
     /// Says that the store works, and that the cause lies in this batch: in the rows of these `birds`,
@@ -69,6 +71,11 @@ impl StoreError {
     /// Whether a later attempt may succeed although nobody has stepped in.
     pub(crate) const fn may_pass(&self) -> bool {
         matches!(self.kind, StoreErrorKind::Unavailable | StoreErrorKind::OutcomeUnknown)
+    }
+
+    #[cfg(feature = "postgres")]
+    pub(super) fn views_forbidden(text: String) -> Self {
+        Self { forbids_views: true, ..Self::misconfigured(text) }
     }
 
     pub(super) fn misconfigured(text: impl Into<String>) -> Self {

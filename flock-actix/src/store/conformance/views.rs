@@ -242,7 +242,10 @@ impl<'a> View<'a> {
         );
         let columns = &[Column { name: "order", kind: ColumnType::Integer }];
         let declaration = Declaration { id, name: "letters", species: SPECIES, columns };
-        writer.declare(&trial.flock, &declaration, NEST).await?;
+        match writer.declare(&trial.flock, &declaration, NEST).await {
+            Err(error) if error.forbids_views => return Ok(None),
+            declared => declared?,
+        }
         Ok(Some(Self { trial, writer, reader, declaration, id }))
     }
 

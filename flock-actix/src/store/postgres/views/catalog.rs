@@ -53,7 +53,7 @@ pub(in crate::store::postgres) async fn has_tables(db: &Client) -> Result<bool, 
     }
     if let Some(lacks) = row.try_get::<_, Option<&str>>(1)? {
         let text = format!("the user can't use views. Grant, without row-level security: {lacks}");
-        return Err(StoreError::misconfigured(text).into());
+        return Err(StoreError::views_forbidden(text).into());
     }
     let format = db.query_typed_one("SELECT max(version) FROM flock_view_format", &[]).await?;
     if format.try_get::<_, Option<i32>>(0)? == Some(FORMAT) {
@@ -66,7 +66,7 @@ pub(in crate::store::postgres) async fn has_tables(db: &Client) -> Result<bool, 
 pub(in crate::store::postgres) async fn create_tables(db: &Client) -> Result<(), Failure> {
     match create(db, [BESIDE_THE_FIRST, include_str!("../schema-views.sql")], || has_tables(db)).await {
         Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
-            Err(StoreError::misconfigured(format!(
+            Err(StoreError::views_forbidden(format!(
                 "{}. The first nest with a view needs CREATE on the schema, and TRIGGER on flock_birds",
                 error.text()
             ))
