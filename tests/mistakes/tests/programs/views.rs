@@ -1,6 +1,6 @@
+use flock_actix::__private::serde::{self, Deserialize, Serialize};
 use flock_actix::views::{ViewRow, view};
 use flock_actix::{Flock, Hatch, Stored, species};
-use serde::{Deserialize, Serialize};
 
 #[derive(Hatch)]
 struct Room(Stored<u32>);
@@ -9,17 +9,20 @@ struct Room(Stored<u32>);
 impl Room {}
 
 #[derive(ViewRow, Serialize, Deserialize)]
+#[serde(crate = "self::serde")]
 struct ByFloat {
     #[key]
     price: f64,
 }
 
 #[derive(ViewRow, Serialize, Deserialize)]
+#[serde(crate = "self::serde")]
 struct WithBird {
     bird: String,
 }
 
 #[derive(ViewRow, Serialize, Deserialize)]
+#[serde(crate = "self::serde")]
 struct Visits {
     #[key]
     visits: u32,
@@ -45,6 +48,7 @@ fn fallible(_: u64, _: &u32) -> Result<Visits, ()> {
 }
 
 #[derive(ViewRow, Serialize, Deserialize)]
+#[serde(crate = "self::serde")]
 struct Empty {
     id: u64,
 }
