@@ -55,7 +55,8 @@ fn encoding(method: &Method) -> TokenStream {
     let Method { message, name, .. } = method;
     let serde = quote!(::flock_actix::__private::serde);
     let write = match method.arguments[..] {
-        [] => quote!(to.serialize_unit_struct(#name)),
+        // The derived function is named, so that it isn't reported as dead code.
+        [] => quote!(let _ = Self::serialize::<S>; to.serialize_unit_struct(#name)),
         _ => quote!(Self::serialize(self, to)),
     };
     let from = match method.options.transparent {
