@@ -148,6 +148,21 @@ pub trait Store: Debug + Send + Sync + 'static {
         self.receipts(flock, wanted)
     }
 
+    /// Returns the first receipts of a bird whose keys lie between `after` and `before`, both excluded,
+    /// in the order of the keys' bytes. Expired ones are left out, and each `life` is what is left of
+    /// it. The page has up to `bounds.entries` receipts, and may end once their values have
+    /// `bounds.bytes` or more. Only a store with [`Capabilities::COPIES`] needs this method.
+    fn list_receipts<'a>(
+        &'a self,
+        _flock: &'a str,
+        _name: &'a BirdName,
+        (_after, _before): (&'a [u8], &'a [u8]),
+        _bounds: Bounds,
+    ) -> StoreFuture<'a, Vec<(Bytes, Receipt)>> {
+        let why = "the store declares `Capabilities::COPIES`, but lacks `Store::list_receipts`";
+        Box::pin(async move { Err(StoreError::misconfigured(why)) })
+    }
+
     /// Returns the birds that must wake, ordered by time and then by name. The cost must not grow
     /// with the number of rows that aren't due.
     fn due<'a>(&'a self, flock: &'a str, query: &'a DueQuery) -> StoreFuture<'a, Vec<WakeUp>>;

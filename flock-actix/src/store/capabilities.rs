@@ -19,7 +19,14 @@ impl Capabilities {
     /// up to 1,024 bytes.
     pub const NAMED_MAPS: Self = Self(1);
 
-    const NAMES: [(Self, &str); 1] = [(Self::NAMED_MAPS, "NAMED_MAPS")];
+    /// Flock keeps copies of the values that a release overwrites, and can [erase](crate::Flock::erase)
+    /// a bird. The store implements [`list_receipts`](super::Store::list_receipts), and takes receipts
+    /// whose keys have up to 1,024 bytes. When it accepts a write with
+    /// [`Status::Deleted`](super::Status::Deleted), it removes the name's receipts whose keys begin
+    /// with `c`.
+    pub const COPIES: Self = Self(2);
+
+    const NAMES: [(Self, &str); 2] = [(Self::NAMED_MAPS, "NAMED_MAPS"), (Self::COPIES, "COPIES")];
 
     /// Returns whether all of `others` are supported.
     pub const fn contains(self, others: Self) -> bool {

@@ -35,7 +35,7 @@ pub struct Changes {
     pub views: ViewChanges,
 }
 
-/// A note that a bird has handled a keyed call, or messages from an outbox.
+/// A note that a bird has handled a keyed call or messages from an outbox, or a part of a kept copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Receipt {
     /// What the bird has noted, which the store doesn't read.

@@ -13,8 +13,8 @@ use tokio::time::Instant;
 
 use crate::runtime::lock;
 use crate::store::{
-    Capabilities, Changes, DueQuery, ListedBird, ListedNest, MARKER_LIFE, NestRow, Receipt, Row,
-    Status, Store, StoreError, StoreErrorKind, StoreFuture, WakeUp, Write,
+    Bounds, Capabilities, Changes, DueQuery, ListedBird, ListedNest, MARKER_LIFE, NestRow, Receipt,
+    Row, Status, Store, StoreError, StoreErrorKind, StoreFuture, WakeUp, Write,
 };
 
 /// A [`Store`] in memory, for tests. Its clones share their rows and their faults.
@@ -131,6 +131,9 @@ impl Tables {
         let is_accepted = stamp == *seen || stamp == Some(row.stamp);
         if is_accepted {
             self.birds.insert(row.name.clone(), (row.clone(), self.now()));
+            if row.status == Status::Deleted {
+                self.receipts.retain(|(name, key), _| *name != row.name || !key.starts_with(b"c"));
+            }
             self.apply(&row.name, changes);
             self.views.on_written(row, &changes.views);
         }
@@ -159,7 +162,7 @@ impl Tables {
 
 impl Store for MemoryStore {
     fn capabilities(&self) -> Capabilities {
-        Capabilities::NAMED_MAPS
+        Capabilities::NAMED_MAPS | Capabilities::COPIES
     }
 
     fn views(&self) -> Option<&dyn super::views::ViewStore> {
@@ -210,6 +213,25 @@ impl Store for MemoryStore {
         self.with_tables(flock, move |tables| {
             let find = |id| tables.receipts.get(id).filter(|(it, at)| tables.now() - *at < it.life);
             wanted.iter().map(|id| find(id).map(|(receipt, _)| receipt.value.clone())).collect()
+        })
+    }
+
+    fn list_receipts<'a>(
+        &'a self,
+        flock: &'a str,
+        name: &'a BirdName,
+        (after, before): (&'a [u8], &'a [u8]),
+        bounds: Bounds,
+    ) -> StoreFuture<'a, Vec<(Bytes, Receipt)>> {
+        self.with_tables(flock, move |tables| {
+            let first = Bound::Excluded((name.clone(), Bytes::copy_from_slice(after)));
+            let later = tables.receipts.range((first, Bound::Unbounded));
+            let own = later.take_while(|((its, key), _)| its == name && key[..] < *before);
+            let alive = own.filter_map(|((_, key), (Receipt { value, life }, at))| {
+                let life = life.checked_sub(tables.now() - *at).filter(|it| !it.is_zero())?;
+                Some((key.clone(), Receipt { value: value.clone(), life }))
+            });
+            alive.take(bounds.entries).collect()
         })
     }
 

@@ -55,7 +55,7 @@ use crate::store::postgres::connection::Dialer;
 use crate::store::postgres::pool::{Lane, Pool};
 use crate::store::postgres::schema::Functions;
 use crate::store::{
-    Bounds, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview, Row, Store,
+    Bounds, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview, Receipt, Row, Store,
     StoreError, StoreFuture, WakeUp, Write, sql,
 };
 
@@ -108,9 +108,10 @@ impl PostgresStore {
 
 impl Store for PostgresStore {
     fn capabilities(&self) -> Capabilities {
-        match self.functions() >= Functions::ForNamedMaps {
-            true => Capabilities::NAMED_MAPS,
-            false => Capabilities::NONE,
+        match self.functions() {
+            Functions::Required => Capabilities::NONE,
+            Functions::ForNamedMaps | Functions::ForBatches => Capabilities::NAMED_MAPS,
+            Functions::ForCopies => Capabilities::NAMED_MAPS | Capabilities::COPIES,
         }
     }
 
@@ -203,6 +204,18 @@ impl Store for PostgresStore {
     ) -> StoreFuture<'a, Vec<Option<Bytes>>> {
         self.pool.run(Lane::Read, move |db| async move {
             bounded::receipts(&db, flock, wanted, bytes).await
+        })
+    }
+
+    fn list_receipts<'a>(
+        &'a self,
+        flock: &'a str,
+        name: &'a BirdName,
+        keys: (&'a [u8], &'a [u8]),
+        bounds: Bounds,
+    ) -> StoreFuture<'a, Vec<(Bytes, Receipt)>> {
+        self.pool.run(Lane::Read, move |db| async move {
+            bounded::list_receipts(&db, flock, name, keys, bounds).await
         })
     }
 

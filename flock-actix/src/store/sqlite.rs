@@ -31,7 +31,7 @@ use crate::store::sqlite::failure::Failure;
 use crate::store::sqlite::location::Location;
 use crate::store::sqlite::worker::Worker;
 use crate::store::{
-    Bounds, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview, Row, Store,
+    Bounds, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview, Receipt, Row, Store,
     StoreError, StoreFuture, WakeUp, Write, sql,
 };
 
@@ -83,7 +83,7 @@ fn run<'a, T: Send + 'static>(
 
 impl Store for SqliteStore {
     fn capabilities(&self) -> Capabilities {
-        Capabilities::NAMED_MAPS
+        Capabilities::NAMED_MAPS | Capabilities::COPIES
     }
 
     fn views(&self) -> Option<&dyn super::views::ViewStore> {
@@ -160,6 +160,20 @@ impl Store for SqliteStore {
         let wanted = wanted.to_vec();
         run(&self.reader, flock, move |db, flock| {
             changes::receipts(db, flock, &wanted, bytes, queries::now())
+        })
+    }
+
+    fn list_receipts<'a>(
+        &'a self,
+        flock: &'a str,
+        name: &'a BirdName,
+        (after, before): (&'a [u8], &'a [u8]),
+        bounds: Bounds,
+    ) -> StoreFuture<'a, Vec<(Bytes, Receipt)>> {
+        let (name, after, before) = (name.clone(), after.to_vec(), before.to_vec());
+        run(&self.reader, flock, move |db, flock| {
+            let bird = (flock, name.as_str());
+            changes::list_receipts(db, bird, (&after, &before), bounds, queries::now())
         })
     }
 

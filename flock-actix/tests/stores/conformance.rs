@@ -144,6 +144,16 @@ impl Store for Flawed {
         self.0.receipts(flock, wanted)
     }
 
+    fn list_receipts<'a>(
+        &'a self,
+        flock: &'a str,
+        name: &'a BirdName,
+        keys: (&'a [u8], &'a [u8]),
+        bounds: flock_actix::store::Bounds,
+    ) -> StoreFuture<'a, Vec<(Bytes, flock_actix::store::Receipt)>> {
+        self.0.list_receipts(flock, name, keys, bounds)
+    }
+
     fn due<'a>(&'a self, flock: &'a str, query: &'a DueQuery) -> StoreFuture<'a, Vec<WakeUp>> {
         self.0.due(flock, query)
     }

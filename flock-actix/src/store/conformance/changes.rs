@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::Instant;
 
+use crate::store::conformance::CHECK_LIMIT;
 use crate::store::conformance::queries::pause;
 use crate::store::conformance::trial::{Trial, Verdict, row, same, same_list};
 use crate::store::{Bounds, Capabilities, Changes, Receipt, Row, Status, Write};
@@ -179,6 +180,50 @@ pub(super) async fn bounded_reads_leave_out_only_what_they_may(trial: Trial) -> 
     let found = store.receipts_within(flock, &wanted, 100).await?;
     let all = [None, Some(bytes(&long)), Some(bytes(&long)), Some(bytes(&long))];
     same_list("receipts of 100 bytes", found.clone(), &all[..found.len().clamp(3, 4)])
+}
+
+pub(super) async fn a_store_with_copies_lists_receipts_and_removes_copies_with_their_bird(
+    trial: Trial,
+) -> Verdict {
+    if !trial.writer().capabilities().contains(Capabilities::COPIES) {
+        return Ok(());
+    }
+    let (long, hour) = ("c".repeat(1024), Duration::from_secs(3600));
+    let mut all = receipt("cx", "expired", Duration::ZERO);
+    for key in ["b", "c", "ca", long.as_str(), "d", "k"] {
+        all.absorb(receipt(key, "ten bytes!", hour));
+    }
+    trial.commit(&[write("a", None, 1, all.clone()), write("b", None, 1, all)]).await?;
+    let (long, unbounded) = (long.as_str(), Bounds::new(100, usize::MAX));
+    let page = listed(&trial, "a", ("b", "k"), unbounded).await?;
+    let is_right = |(_, it): &(Bytes, Receipt)| {
+        it.value == "ten bytes!" && (hour - CHECK_LIMIT..=hour).contains(&it.life)
+    };
+    same("whether values and lives are right", page.iter().all(is_right), true)?;
+    let keys = |page: Vec<(Bytes, Receipt)>| Vec::from_iter(page.into_iter().map(|it| it.0));
+    same_list("the keys between two", keys(page), &["c", "ca", long, "d"].map(bytes))?;
+    let page = listed(&trial, "a", ("", "z"), Bounds::new(2, usize::MAX)).await?;
+    same_list("a page of two", keys(page), &["b", "c"].map(bytes))?;
+    let page = listed(&trial, "a", ("", "z"), Bounds::new(100, 15)).await?;
+    same("whether a page of 15 bytes has two receipts or more", page.len() >= 2, true)?;
+
+    let marker =
+        |name, seen| Write::new(Some(seen), Row { status: Status::Deleted, ..row(name, 2) });
+    trial.commit(&[marker("a", 1), marker("b", 7)]).await?;
+    let page = listed(&trial, "a", ("", "z"), unbounded).await?;
+    same_list("the keys after a deletion", keys(page), &["b", "d", "k"].map(bytes))?;
+    let page = listed(&trial, "b", ("", "z"), unbounded).await?;
+    same("the number of receipts after a refused deletion", page.len(), 6)
+}
+
+async fn listed(
+    trial: &Trial,
+    name: &str,
+    (after, before): (&str, &str),
+    bounds: Bounds,
+) -> Verdict<Vec<(Bytes, Receipt)>> {
+    let (name, keys) = (row(name, 0).name, (after.as_bytes(), before.as_bytes()));
+    Ok(trial.reader().list_receipts(&trial.flock, &name, keys, bounds).await?)
 }
 
 async fn expire_marker(trial: &Trial, name: &str) -> Verdict {

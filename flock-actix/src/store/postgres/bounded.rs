@@ -1,5 +1,7 @@
 //! The reads that are bounded in bytes. The server tells the size of a value without reading it.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use flock_proto::BirdName;
 use tokio_postgres::Client;
@@ -9,7 +11,7 @@ use crate::store::postgres::failure::Failure;
 use crate::store::postgres::queries::{Values, bird, birds, select};
 use crate::store::postgres::schema::Functions;
 use crate::store::sql::integer;
-use crate::store::{Bounds, Preview};
+use crate::store::{Bounds, Preview, Receipt};
 
 const PREVIEW: &str = "SELECT * FROM flock_preview($1, $2, $3, $4)";
 
@@ -33,6 +35,12 @@ const RECEIPTS: &str = "
         FROM flock_load_receipts($1, $2, $3) AS value) AS page
     WHERE earlier IS NULL OR earlier < $4";
 
+const LISTED_RECEIPTS: &str = "
+    SELECT key, value, life FROM (
+        SELECT *, sum(octet_length(value)) OVER (ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS earlier
+        FROM flock_list_receipts($1, $2, $3, $4, $5) AS receipt (key, value, life)) AS page
+    WHERE earlier IS NULL OR earlier < $6";
+
 pub(super) async fn preview(
     (db, functions): (&Client, Functions),
     flock: &str,
@@ -46,7 +54,7 @@ pub(super) async fn preview(
         (&i64::from(u32::try_from(bounds.entries).unwrap_or(u32::MAX)), Type::INT8),
         (&integer(bounds.bytes), Type::INT8),
     ];
-    let sql = if functions == Functions::ForBatches { PREVIEW } else { PREVIEW_BY_LOAD };
+    let sql = if functions >= Functions::ForBatches { PREVIEW } else { PREVIEW_BY_LOAD };
     let read = |found: &tokio_postgres::Row| {
         let row = bird(found)?;
         let size = usize::try_from(found.try_get::<_, i32>(6)?).unwrap_or(0);
@@ -99,6 +107,29 @@ pub(super) async fn receipts(
     ];
     select(db, RECEIPTS, values, |row| {
         Ok(row.try_get::<_, Option<&[u8]>>(0)?.map(Bytes::copy_from_slice))
+    })
+    .await
+}
+
+pub(super) async fn list_receipts(
+    db: &Client,
+    flock: &str,
+    name: &BirdName,
+    (after, before): (&[u8], &[u8]),
+    bounds: Bounds,
+) -> Result<Vec<(Bytes, Receipt)>, Failure> {
+    let values: &Values<'_> = &[
+        (&flock, Type::TEXT),
+        (&name.as_str(), Type::TEXT),
+        (&after, Type::BYTEA),
+        (&before, Type::BYTEA),
+        (&integer(bounds.entries), Type::INT8),
+        (&integer(bounds.bytes), Type::INT8),
+    ];
+    select(db, LISTED_RECEIPTS, values, |row| {
+        let [key, value] = [row.try_get(0)?, row.try_get(1)?].map(Bytes::copy_from_slice);
+        let life = Duration::from_micros(row.try_get::<_, i64>(2)?.unsigned_abs());
+        Ok((key, Receipt { value, life }))
     })
     .await
 }

@@ -32,7 +32,7 @@ pub(super) async fn commit(
     flock: &str,
     writes: &[Write],
 ) -> Result<Vec<bool>, Failure> {
-    let prefix = if functions == Functions::ForBatches { "flock_try" } else { "flock" };
+    let prefix = if functions >= Functions::ForBatches { "flock_try" } else { "flock" };
     match write(db, (prefix, has_views), flock, writes).await {
         Err(failure) if failure.is_lock_timeout() => {
             let text = format!("{}. End the transaction that holds the lock", failure.text());

@@ -39,6 +39,8 @@ const TRY_BATCHES: &str = "
         flock_try_clear('', '{}', '{}', '{}', '{}', '{}')
     LIMIT 0";
 
+const TRY_LISTING: &str = "SELECT flock_list_receipts('', '', '', '', 0)";
+
 /// Fails if any schema has the tables. The lock orders users who start together; its key is "Flck".
 const ONLY_THE_FIRST: &str = "
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
@@ -61,6 +63,7 @@ pub(super) enum Functions {
     Required,
     ForNamedMaps,
     ForBatches,
+    ForCopies,
 }
 
 pub(super) async fn check_server(db: &Client) -> Result<(), Failure> {
@@ -118,6 +121,12 @@ async fn extend(db: &Client) -> Result<Functions, Failure> {
     let steps = [
         (Functions::ForNamedMaps, include_str!("schema-3.sql"), "flock_clear", TRY_CLEARING),
         (Functions::ForBatches, include_str!("schema-batches.sql"), "flock_preview", TRY_BATCHES),
+        (
+            Functions::ForCopies,
+            include_str!("schema-copies.sql"),
+            "flock_list_receipts",
+            TRY_LISTING,
+        ),
     ];
     let mut found = Functions::Required;
     for (functions, sql, name, trial) in steps {

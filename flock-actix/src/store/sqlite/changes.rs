@@ -1,12 +1,14 @@
 //! The SQL for the entries and receipts of birds. The caller has begun a transaction.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use flock_proto::BirdName;
 use rusqlite::{Connection, OptionalExtension as _};
 
 use crate::store::sql::{EXPIRED_AT_ONCE, integer};
 use crate::store::sqlite::failure::Failure;
-use crate::store::{Bounds, Changes};
+use crate::store::{Bounds, Changes, Receipt};
 
 pub(super) fn apply(
     db: &Connection,
@@ -108,6 +110,31 @@ pub(super) fn receipts(
         }
     }
     Ok(found)
+}
+
+pub(super) fn list_receipts(
+    db: &Connection,
+    (flock, name): (&str, &str),
+    (after, before): (&[u8], &[u8]),
+    bounds: Bounds,
+    now: i64,
+) -> Result<Vec<(Bytes, Receipt)>, Failure> {
+    let mut select = db.prepare_cached(
+        "SELECT key, value, expires_at - ?5 FROM flock_receipts
+         WHERE flock = ?1 AND name = ?2 AND key > ?3 AND key < ?4 AND +expires_at > ?5
+         ORDER BY key LIMIT ?6",
+    )?;
+    let mut rows = select.query((flock, name, after, before, now, integer(bounds.entries)))?;
+    let (mut page, mut size) = (Vec::new(), 0);
+    while (page.is_empty() || size < bounds.bytes)
+        && let Some(row) = rows.next()?
+    {
+        let life = Duration::from_micros(row.get::<_, i64>(2)?.unsigned_abs());
+        let receipt = Receipt { value: bytes(row, 1)?, life };
+        size += receipt.value.len();
+        page.push((bytes(row, 0)?, receipt));
+    }
+    Ok(page)
 }
 
 /// Returns how many receipts it has removed.

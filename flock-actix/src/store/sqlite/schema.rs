@@ -70,6 +70,7 @@ pub(super) fn create(db: &Connection) -> Result<Content, Failure> {
         db.execute_batch(include_str!("schema.sql"))?;
     }
     db.execute_batch(include_str!("schema-2.sql"))?;
+    db.execute_batch(include_str!("schema-copies.sql"))?;
     // SQLite opens a read-only file without complaint. `DELETE` finds that out, and missing tables.
     db.execute_batch(&format!(
         "CREATE TABLE IF NOT EXISTS flock_format (version INTEGER PRIMARY KEY) STRICT;
