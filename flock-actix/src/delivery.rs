@@ -37,6 +37,7 @@
 //! - `stored_names`: finds and wakes the birds that sleep in the store.
 //! - `handled`: counts the messages that birds take. `remedies`: retries or drops a bird's failing work.
 //! - `deletions`: tells a bird's nest to erase the row when the bird is stopped.
+//! - `rewrite`: writes the row of a bird from outside, and makes a busy one pause for that.
 //! - `reminders`: delivers reminders. `due`: the message of a reminder with a value.
 //! - `firings`: the reminders that an instance must handle before it moves.
 //! - `reminders_in_progress`: whether a crash has interrupted the handler of a reminder.
@@ -83,6 +84,7 @@ pub(crate) mod remedies;
 pub(crate) mod reminders;
 pub(crate) mod reminders_in_progress;
 pub(crate) mod reply;
+pub(crate) mod rewrite;
 pub(crate) mod save_limit;
 pub(crate) mod send;
 pub(crate) mod service;
@@ -155,6 +157,8 @@ pub(crate) struct Settings {
     pub(crate) call_deadline: Duration,
     /// How long the receipt of a keyed call lives.
     pub(crate) keep_keys_for: Duration,
+    /// How long a copy of overwritten values lives.
+    pub(crate) keep_copies_for: Duration,
     /// How long an outbox message is tried after errors that may pass.
     pub(crate) deliver_within: Duration,
     /// Whether to repeat each keyed call and each outbox message that has succeeded.
@@ -201,6 +205,7 @@ impl Default for Settings {
             forward_for: Duration::from_secs(30),
             call_deadline: Duration::from_secs(5),
             keep_keys_for: Duration::from_secs(24 * 3600),
+            keep_copies_for: Duration::from_hours(14 * 24),
             deliver_within: Duration::from_secs(3600),
             #[cfg(feature = "testing")]
             delivers_twice: Arc::default(),

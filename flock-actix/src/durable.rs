@@ -20,7 +20,8 @@
 //! What they work with:
 //!
 //! - `storage`: the store of one nest, with everything that its birds share.
-//! - `record`, `reminders`, `cron`, `receipts`, `key_space`: the stored formats.
+//! - `record`, `reminders`, `cron`, `receipts`, `key_space`, `copies`: the stored formats.
+//! - `effects`: whether jobs or messages have begun or ended between two versions of a record.
 //! - `failing`: the work in a row that fails, as operators see it. `retry`: what its kinds share.
 //! - `version`: what one commit writes of a bird. `views`: the functions that make its view rows.
 //! - `warnings`: risky patterns in a bird's code. `headroom`: birds that come near their limits.
@@ -32,7 +33,9 @@
 pub(crate) mod calls;
 mod commit_queues;
 mod committer;
+pub(crate) mod copies;
 pub(crate) mod cron;
+pub(crate) mod effects;
 pub(crate) mod failing;
 pub(crate) mod gate;
 pub(crate) mod headroom;

@@ -315,6 +315,15 @@ pub enum RequestError {
     /// is untouched.
     #[error("can't read the bird's state: {}", Shown(.0))]
     UnreadableState(String),
+    /// The store lacks a [capability](crate::store::Capabilities) that the request needs. Nothing has
+    /// changed.
+    #[error("{}", Shown(.0))]
+    StoreLacks(String),
+    /// The bird is erased, except for this many messages that it had sent through its outbox.
+    #[error(
+        "the bird is erased, but {0} of its messages are still on their way; repeat the request when they have arrived, or drop them with `flockctl drop`"
+    )]
+    MessagesLeft(usize),
     /// This nest is shut down. The request may have taken effect.
     #[error("this nest is shut down")]
     Closed,
@@ -457,6 +466,13 @@ pub enum CallError {
         "the call with this key was interrupted after it had begun, and isn't run again; check the bird's state"
     )]
     Unfinished,
+    /// The bird has handled a call with this [key](crate::Outgoing::once), and has since been
+    /// [erased](crate::Flock::erase) together with the answer. This call wasn't handled.
+    ///
+    /// An older Flock version returns [`KeyReused`](Self::KeyReused) or [`TimedOut`](Self::TimedOut)
+    /// instead.
+    #[error("a call with this key was handled before, and its answer was erased with the bird")]
+    Erased,
     /// The [key](crate::Outgoing::once) is empty or has more than 255 bytes. Nothing was sent.
     #[error("a key has 1 to 255 bytes")]
     BadKey,
@@ -496,6 +512,7 @@ impl CallError {
             Self::KeyReused => "key_reused",
             Self::Unfinished => "unfinished",
             Self::BadKey => "bad_key",
+            Self::Erased => "erased",
         }
     }
 }

@@ -5,6 +5,7 @@
 //! - `access`: who may read and who may act.
 //! - `hosts`: under which names the page may be opened.
 //! - `actions`: the requests that change the flock.
+//! - `restores`: kept copies, restores, and taking back an upgrade.
 //! - `event_stream`: events as server-sent events.
 //! - `server`: the nest's own HTTP server.
 //! - `page/`: the files of the live page.
@@ -13,6 +14,7 @@ pub(crate) mod access;
 mod actions;
 mod event_stream;
 pub(crate) mod hosts;
+mod restores;
 mod routes;
 pub(crate) mod server;
 

@@ -10,6 +10,7 @@
 //! - `sleepers`: searches the birds that exist only in the store. `stored_counts` counts them.
 //! - `views`: lists the views. `view_removal` removes one.
 //! - `failing`: lists the work that fails. `remedy`: retries or drops it.
+//! - `restore`: lists kept copies, restores a bird, and takes back an upgrade.
 //! - `species`: the figures of each species and message.
 //! - `rates`: turns counters into rates.
 
@@ -21,6 +22,7 @@ mod rates;
 pub(crate) mod remedy;
 pub(crate) mod reminders;
 mod report;
+pub(crate) mod restore;
 mod sleepers;
 mod species;
 mod stored;

@@ -35,7 +35,7 @@ use crate::store::StoreSource;
 /// also carry unmerged snapshots from the bird's other instances.
 pub(crate) const MAX_SNAPSHOT_BYTES: usize = 4 << 20;
 
-/// The upper limit of `keep_keys_for`.
+/// The upper limit of `keep_keys_for` and `keep_copies_for`.
 pub(crate) const MAX_KEY_DAYS: u64 = 100 * 365;
 
 /// The upper limit of `deliver_within`. It is well below the time for which receivers remember a
@@ -89,6 +89,8 @@ settings! {
         store: StoreSource as secrets::StoreUrl,
         /// See [`Builder::keep_keys_for`](crate::Builder::keep_keys_for).
         keep_keys_for: Duration as kinds::Span<MAX_KEY_DAYS>,
+        /// See [`Builder::keep_copies_for`](crate::Builder::keep_copies_for).
+        keep_copies_for: Duration as kinds::Span<MAX_KEY_DAYS>,
         /// See [`Builder::deliver_within`](crate::Builder::deliver_within).
         deliver_within: Duration as kinds::Span<MAX_DELIVERY_DAYS>,
         /// The flock's key, or several while it is replaced: see

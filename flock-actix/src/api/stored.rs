@@ -1,8 +1,10 @@
-//! Requests about birds that a store keeps: stopping, deleting, listing and reading them.
+//! Requests about birds that a store keeps: stopping, deleting, erasing, listing and reading them.
 //!
 //! - `end_request`: the steps of one stop or deletion.
+//! - `erasure`: what an erasure does after its deletion.
 
 mod end_request;
+mod erasure;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +21,7 @@ use crate::durable::record::Record;
 use crate::durable::storage::{Operation, PATIENCE, Storage};
 use crate::error::RequestError;
 use crate::flock::Flock;
-use crate::store::{ListedBird, Status};
+use crate::store::{Capabilities, ListedBird, Status};
 
 /// The most birds that [`Flock::stored_birds`] returns at a time.
 const MAX_PAGE: usize = 10_000;
@@ -28,9 +30,9 @@ const MAX_PAGE: usize = 10_000;
 const AT_ONCE: usize = 256;
 
 impl Flock {
-    /// Stops a bird as [`stop`](Self::stop) does, and erases what the store keeps under its name.
-    /// Also erases the state of a [durable](crate::Stored) bird that was stopped before, or whose
-    /// row can't be read.
+    /// Stops a bird as [`stop`](Self::stop) does, and erases its state, maps, view rows and kept copies.
+    /// That includes a [durable](crate::Stored) bird that was stopped before, or whose row can't be
+    /// read. The answers of its keyed calls stay until they expire: see [`erase`](Self::erase).
     ///
     /// One request erases once, and doesn't begin to do so after its deadline.
     ///
@@ -45,7 +47,32 @@ impl Flock {
             let (name, storage) = (name?, flock.storage()?);
             let deadline = storage.now() + within;
             let request = EndRequest { flock: flock.clone(), storage, name, deadline };
-            flock.run_detached(within, request.delete()).await
+            flock.run_detached(within, async move { request.delete().await }).await
+        })
+    }
+
+    /// [Deletes](Self::delete) a bird, also one that was deleted before, and erases the stored answers
+    /// of its [keyed calls](crate::Outgoing::once). Use it when a person asks to be forgotten.
+    ///
+    /// The keys still prevent a second effect: a repeat fails with
+    /// [`CallError::Erased`](crate::CallError::Erased). So they and the bird's name stay in the store
+    /// until they expire. Backups and the database's own files may keep more.
+    ///
+    /// After an error, repeat the request. It goes on where it has stopped.
+    ///
+    /// # Errors
+    /// - [`MessagesLeft`](RequestError::MessagesLeft): its outbox isn't empty by the deadline.
+    /// - [`StoreLacks`](RequestError::StoreLacks): the store can't list receipts.
+    /// - The errors of `delete`, but `NoSuchBird` only if the store has no trace of the name.
+    pub fn erase(&self, name: &str) -> Request {
+        let (flock, name) = (self.without_keeper(), BirdName::new(name));
+        Request::new(move |within| async move {
+            let (name, storage) = (name?, flock.storage()?);
+            let capabilities = storage.store.capabilities();
+            capabilities.require(Capabilities::COPIES).map_err(RequestError::StoreLacks)?;
+            let deadline = storage.now() + within;
+            let request = EndRequest { flock: flock.clone(), storage, name, deadline };
+            flock.run_detached(within, erasure::erase(request)).await
         })
     }
 

@@ -144,6 +144,7 @@ impl Hatching {
                 if stored == version {
                     old.decode()?
                 } else {
+                    turns.parts().copies.before_upgrade(self.entry.home.settings.keep_copies_for);
                     versioned::upgrade(old, |old| make(Some(old)))
                         .inspect(|_| turns.change(|parts, turn| parts.state.write(turn)))?
                 }

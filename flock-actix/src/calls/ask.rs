@@ -76,9 +76,10 @@ impl<B: Hears<M> + Durable, M: Wire> Job for Ask<B, M> {
             CallError::NoSuchBird | CallError::WrongSpecies { .. } => {
                 AttemptError::permanent(error)
             }
-            CallError::Unfinished | CallError::KeyReused | CallError::NotEncodable(_) => {
-                AttemptError::in_doubt(error)
-            }
+            CallError::Unfinished
+            | CallError::KeyReused
+            | CallError::Erased
+            | CallError::NotEncodable(_) => AttemptError::in_doubt(error),
             error => error.into(),
         })
     }

@@ -22,7 +22,7 @@ pub(crate) const DELETING: MessageId = MessageId::of("flock.deleting");
 type Body = (u64, u32, i64);
 
 /// The answer `()`, encoded.
-const NOTED: &[u8] = &[0xc0];
+pub(super) const NOTED: &[u8] = &[0xc0];
 
 /// Announces a deletion, and waits at most `within` for the bird. Wakes and starts no bird.
 pub(crate) async fn announce(

@@ -373,7 +373,7 @@ impl Gate {
                 (self.name.clone(), state.species.clone(), self.stamp_of(number)?);
             let row = Row::new(name, species, stamp, version.status, wake_at, record);
             let seen = self.stamp_of(self.last_committed());
-            let write = Write { seen, row, changes: version.changes };
+            let write = Write { seen, row, changes: version.into_changes() };
             let (may_have_landed, is_in_doubt, failed_alone) = (false, false, None);
             state.flight =
                 Some(Flight { number, write, since, may_have_landed, is_in_doubt, failed_alone });

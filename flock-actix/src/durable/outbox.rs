@@ -111,6 +111,11 @@ impl Outbox {
         self.messages.is_empty()
     }
 
+    /// The number of the last message that the bird has sent.
+    pub(super) const fn last_number(&self) -> u64 {
+        self.last
+    }
+
     pub(crate) fn receivers(&self) -> impl Iterator<Item = &BirdName> {
         self.messages.keys()
     }
@@ -134,7 +139,7 @@ impl Outbox {
         })
     }
 
-    pub(super) fn messages(&self) -> impl Iterator<Item = &Arc<OutboxMessage>> {
+    pub(crate) fn messages(&self) -> impl Iterator<Item = &Arc<OutboxMessage>> {
         self.messages.values().flat_map(|it| &it.0)
     }
 

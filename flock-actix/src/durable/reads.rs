@@ -122,7 +122,12 @@ impl Reads {
         Ok(is_same.then_some(entries))
     }
 
-    async fn pages(&self, storage: &Storage, name: &BirdName) -> Result<Entries, StoreError> {
+    /// Reads all entries of the name, whatever its row says.
+    pub(crate) async fn pages(
+        &self,
+        storage: &Storage,
+        name: &BirdName,
+    ) -> Result<Entries, StoreError> {
         let (mut entries, mut halvings) = (Entries::new(), 0);
         loop {
             let (turns, page, effort, after) = match entries.last() {

@@ -74,6 +74,13 @@ impl CallReceipt {
         Receipt { value: [&self.digest.to_le_bytes()[..], &[code], body].concat().into(), life }
     }
 
+    /// What is left after an erasure. The digest goes, too, since it could confirm a guess at the
+    /// message. So older builds answer a repeat with `KeyReused`.
+    pub(crate) const ERASED: Self = Self { digest: 0, outcome: Some(Err(CallError::Erased)) };
+
+    /// The keys of all such receipts lie between these two.
+    pub(crate) const KEYS: (&[u8], &[u8]) = (b"k", b"l");
+
     pub(crate) fn decode(value: &Bytes) -> Result<Self, CallError> {
         let (digest, code) = head(value)?;
         let body = value.slice(9..);
@@ -87,6 +94,9 @@ impl CallReceipt {
 }
 
 impl OutboxReceipt {
+    /// The keys of all such receipts lie between these two.
+    pub(crate) const KEYS: (&[u8], &[u8]) = (b"o", b"p");
+
     pub(crate) fn key(outbox: u64) -> Bytes {
         [&b"o"[..], &outbox.to_le_bytes()].concat().into()
     }

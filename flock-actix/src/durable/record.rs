@@ -45,6 +45,10 @@ pub(crate) struct Record {
     /// `None` while the bird has no job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) jobs: Option<Box<JobList>>,
+    /// A random number that changes whenever the bird's jobs do, and when it takes a message from an
+    /// outbox. Older builds drop it, which only makes a restore more careful.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) effects: Option<u64>,
 }
 
 /// Tells a bird from earlier and later birds of the same name.
@@ -84,6 +88,7 @@ impl Record {
             has_map: false,
             has_named_maps: false,
             jobs: None,
+            effects: None,
         }
     }
 
@@ -136,7 +141,7 @@ impl Record {
     }
 
     /// The lowest format that has all these fields, so that older builds can run other birds.
-    fn format(&self) -> u8 {
+    pub(crate) fn format(&self) -> u8 {
         match &self.outbox {
             _ if self.jobs.is_some() => WITH_JOBS,
             _ if self.reminders.all().iter().any(|it| it.cron.is_some()) => WITH_JOBS,

@@ -298,6 +298,11 @@ impl ReminderList {
         self.0.iter().filter(|it| it.is_return)
     }
 
+    #[cfg(feature = "http")]
+    pub(crate) fn without_returns(&self) -> Self {
+        Self(self.own().cloned().collect())
+    }
+
     pub(super) fn only_returns(mut self) -> Self {
         self.0.retain(|it| it.is_return);
         self

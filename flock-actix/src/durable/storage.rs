@@ -34,7 +34,7 @@ use crate::runtime::panics::caught;
 #[cfg(feature = "testing")]
 use crate::runtime::test_time::NestTime;
 use crate::runtime::threads::Executor;
-use crate::store::{Row, Store, StoreError, StoreErrorKind, StoreFuture};
+use crate::store::{Bounds, Receipt, Row, Store, StoreError, StoreErrorKind, StoreFuture};
 
 /// How long calls and requests wait for a store that fails. A database that restarts is usually
 /// back by then. Afterwards they fail with the store's error, well before their deadline.
@@ -49,6 +49,9 @@ const OPERATION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An operation gets one more second for this many bytes.
 const SLOWEST_BYTES_PER_SECOND: usize = 64 << 10;
+
+/// The size of a page of receipts.
+const LISTED_BYTES: usize = 1 << 20;
 
 /// What an operation asks of the store, with its number of bytes if that is known.
 #[derive(Clone, Copy)]
@@ -332,6 +335,22 @@ impl Storage {
         key: Bytes,
     ) -> Result<Option<Bytes>, StoreError> {
         self.reads.receipts.load((name.clone(), key)).await
+    }
+
+    /// Reads the first of a bird's receipts whose keys lie between two others. Empty if there are none.
+    pub(crate) async fn list_receipts(
+        &self,
+        name: &BirdName,
+        keys: (&[u8], &[u8]),
+        most: usize,
+    ) -> Result<Vec<(Bytes, Receipt)>, StoreError> {
+        let bounds = Bounds::new(most, LISTED_BYTES);
+        let read = || {
+            self.run_with(Operation::Read, Effort::Large(LISTED_BYTES), move |store, flock| {
+                store.list_receipts(flock, name, keys, bounds)
+            })
+        };
+        self.patiently(read).await
     }
 
     /// Like [`Self::load`], but tries again for as long as [`PATIENCE`] lasts.

@@ -4,7 +4,8 @@
 //!
 //! - `machine`: the phases of an instance, and the one way to end a turn.
 //! - `participant`: the interface of all that a turn can change, and their list.
-//! - `state`, `maps`, `reminders`, `outbox`, `jobs`, `receipts`, `events`, `row`, `views`: the participants.
+//! - `state`, `maps`, `reminders`, `outbox`, `jobs`, `receipts`, `events`, `row`, `views`, `copies`: the
+//!   participants.
 //! - `entries`: one map with its types. `firing`: the reminder that is being handled. `at_risk`: the
 //!   handlers that nothing repeats.
 //! - `discards`: which turns have seen changes that were discarded.
@@ -13,6 +14,7 @@
 //! to the [`Gate`] when the bird's task yields, so that a `ctx.stop()` commits with its turn.
 
 mod at_risk;
+mod copies;
 mod discards;
 pub(crate) mod entries;
 mod events;

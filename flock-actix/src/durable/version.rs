@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use crate::durable::copies;
 use crate::durable::receipts::RequestReceipt;
 use crate::durable::record::{Birth, Record};
 use crate::store::views::Kept;
@@ -75,6 +76,14 @@ impl Version {
     pub(super) fn replacing(self, mut earlier: Self) -> Self {
         earlier.changes.absorb(self.changes);
         Self { changes: earlier.changes, weight: earlier.weight + self.weight, ..self }
+    }
+
+    /// What is written beside the row. A deletion leaves no copy, not even one from the same commit.
+    pub(super) fn into_changes(mut self) -> Changes {
+        if self.status == Status::Deleted {
+            self.changes.receipts.retain(|key, _| !copies::is_part_of_copy(key));
+        }
+        self.changes
     }
 
     /// Returns the row's `wake_at` and `record`.

@@ -18,6 +18,7 @@ pub(super) struct Warnings(Mutex<HashSet<(String, Pattern)>>);
 enum Pattern {
     GuardAcrossAwait,
     UnusedMap(KeySpace),
+    NoCopies,
     /// With the wire name of the reminder's message, if it has a value.
     HandlerAtRisk(Option<String>),
 }
@@ -46,6 +47,16 @@ impl Warnings {
             tracing::warn!(
                 "{} doesn't ask for {map}, whose entries stay in the store; if you have renamed the \
                  map, give it its old name again",
+                Shown(gate.name().as_str())
+            );
+        }
+    }
+
+    pub(super) fn warn_of_no_copies(&self, gate: &Gate, why: &str) {
+        if self.is_new(gate, Pattern::NoCopies) {
+            tracing::warn!(
+                "an upgrade or a dropped field overwrites stored values of {} and other birds of its \
+                 species, and no copy is kept: {why}",
                 Shown(gate.name().as_str())
             );
         }

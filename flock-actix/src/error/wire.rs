@@ -27,6 +27,7 @@ impl CallError {
             Self::KeyReused => 18,
             Self::Unfinished => 19,
             Self::BadKey => 20,
+            Self::Erased => 21,
             Self::NotHatched { .. } => older::NOT_HATCHED,
             Self::OldNests => older::OLD_NESTS,
         }
@@ -69,6 +70,7 @@ impl CallError {
             18 => Self::KeyReused,
             19 => Self::Unfinished,
             20 => Self::BadKey,
+            21 => Self::Erased,
             _ => Self::OutcomeUnknown,
         }
     }

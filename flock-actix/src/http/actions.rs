@@ -14,7 +14,7 @@ use crate::inspector::remedy::Selection;
 use crate::inspector::view_removal::{self, RemovalError};
 use crate::inspector::{Absent, Inspector, Query};
 
-pub(super) const NAMES: [&str; 11] = [
+pub(super) const NAMES: [&str; 14] = [
     "stop",
     "revive",
     "delete",
@@ -26,6 +26,9 @@ pub(super) const NAMES: [&str; 11] = [
     "retry",
     "drop",
     "remove-view",
+    "erase",
+    "restore",
+    "undo-upgrade",
 ];
 
 #[derive(Deserialize)]
@@ -70,16 +73,9 @@ pub(super) async fn respond(
     request: HttpRequest,
     body: Bytes,
 ) -> HttpResponse {
-    if context.site.access.token.is_none() {
-        let why = "the API is read-only; set a token with `Builder::http_token`";
-        return error(StatusCode::FORBIDDEN, why);
+    if let Some(refusal) = refuse(&context, &request) {
+        return refusal;
     }
-    // Requiring JSON prevents cross-site request forgery: browsers don't send JSON across origins
-    // unless the server allows it.
-    if !request.content_type().eq_ignore_ascii_case("application/json") {
-        return error(StatusCode::UNSUPPORTED_MEDIA_TYPE, "send `Content-Type: application/json`");
-    }
-
     let asked = match request.match_info().query("action") {
         "retry" => serde_json::from_slice(&body).map(|it| Asked::Remedy(Remedy::Retry, it)),
         "drop" => serde_json::from_slice(&body).map(|it| Asked::Remedy(Remedy::Drop, it)),
@@ -90,8 +86,7 @@ pub(super) async fn respond(
         Ok(asked) => asked,
         Err(why) => return error(StatusCode::BAD_REQUEST, format!("the body is invalid: {why}")),
     };
-    // A separate task, so that the result is logged even if the client disconnects.
-    let done = actix_rt::spawn(async move {
+    to_the_end(async move {
         let action = request.match_info().query("action");
         let (outcome, words) = match &asked {
             Asked::Named(body) => (
@@ -106,13 +101,37 @@ pub(super) async fn respond(
             }
         };
         let asked = [action].into_iter().chain(words.into_iter().flatten()).collect::<Vec<_>>();
-        log(&context.inspector, &request, asked.join(" ").trim_end(), &outcome);
-        outcome
-    });
-    match done.await {
-        Ok(Ok(done)) => HttpResponse::Ok().json(done),
-        Ok(Err((status, why))) => error(status, why),
-        Err(_) => error(StatusCode::SERVICE_UNAVAILABLE, "the server is shutting down"),
+        log(&context.inspector, &request, asked.join(" ").trim_end(), &describe(&outcome));
+        answer(outcome)
+    })
+    .await
+}
+
+/// The response to a request that may change nothing.
+pub(super) fn refuse(context: &Context, request: &HttpRequest) -> Option<HttpResponse> {
+    if context.site.access.token.is_none() {
+        let why = "the API is read-only; set a token with `Builder::http_token`";
+        return Some(error(StatusCode::FORBIDDEN, why));
+    }
+    // Requiring JSON prevents cross-site request forgery: browsers don't send JSON across origins
+    // unless the server allows it.
+    let is_json = request.content_type().eq_ignore_ascii_case("application/json");
+    (!is_json)
+        .then(|| error(StatusCode::UNSUPPORTED_MEDIA_TYPE, "send `Content-Type: application/json`"))
+}
+
+/// Runs an action in a separate task, so that its result is logged even if the client disconnects.
+pub(super) async fn to_the_end(
+    action: impl Future<Output = HttpResponse> + 'static,
+) -> HttpResponse {
+    let closed = |_| error(StatusCode::SERVICE_UNAVAILABLE, "the server is shutting down");
+    actix_rt::spawn(action).await.unwrap_or_else(closed)
+}
+
+pub(super) fn answer(outcome: Result<impl Serialize, (StatusCode, String)>) -> HttpResponse {
+    match outcome {
+        Ok(document) => HttpResponse::Ok().json(document),
+        Err((status, why)) => error(status, why),
     }
 }
 
@@ -130,6 +149,7 @@ async fn act(inspector: &Inspector, action: &str, Body { name, to, number }: &Bo
         "stop" => stop(inspector, name).await,
         "revive" => inspector.flock.revive(name).await.map(|()| DONE),
         "delete" => inspector.flock.delete(name).await.map(|()| DONE),
+        "erase" => inspector.flock.erase(name).await.map(|()| DONE),
         "forget" => inspector.flock.forget(name).await.map(|()| DONE),
         "rebalance" => inspector.flock.rebalance().await.map(|_| DONE),
         "drain" => return weigh(inspector, name, Query::Drain).await,
@@ -141,14 +161,16 @@ async fn act(inspector: &Inspector, action: &str, Body { name, to, number }: &Bo
     done.map_err(refusal)
 }
 
-fn refusal(error: RequestError) -> (StatusCode, String) {
+pub(super) fn refusal(error: RequestError) -> (StatusCode, String) {
     let status = match error {
         RequestError::BadName(_) => StatusCode::BAD_REQUEST,
         RequestError::NoSuchBird | RequestError::NoSuchNest | RequestError::NoSuchMessage => {
             StatusCode::NOT_FOUND
         }
-        // After both, the action may have taken effect.
-        RequestError::TimedOut | RequestError::Store(_) => StatusCode::GATEWAY_TIMEOUT,
+        // After these, the action may have taken effect, or a part of it has.
+        RequestError::TimedOut | RequestError::Store(_) | RequestError::MessagesLeft(_) => {
+            StatusCode::GATEWAY_TIMEOUT
+        }
         _ => StatusCode::CONFLICT,
     };
     let cause = std::error::Error::source(&error).map(|cause| format!(": {cause}"));
@@ -203,15 +225,8 @@ async fn weigh(inspector: &Inspector, name: &str, query: Query) -> Outcome {
     }
 }
 
-fn log(inspector: &Inspector, request: &HttpRequest, action: &str, outcome: &Outcome) {
-    let user = access::credentials(request).and_then(|(user, _)| user).filter(|it| !it.is_empty());
-    let user = Shown(user.as_deref().unwrap_or("a client"));
-    let mut from =
-        request.peer_addr().map_or("a local socket".to_owned(), |it| it.ip().to_string());
-    if let Some(Ok(client)) = request.headers().get("x-forwarded-for").map(|it| it.to_str()) {
-        from += &format!(" (forwarded for {})", Shown(client));
-    }
-    let result = match outcome {
+fn describe(outcome: &Outcome) -> String {
+    match outcome {
         Ok(Done { deleted_reminders: Some(names), .. }) if !names.is_empty() => {
             format!("done; deleted reminders: {}", names.join(", "))
         }
@@ -221,8 +236,18 @@ fn log(inspector: &Inspector, request: &HttpRequest, action: &str, outcome: &Out
         Ok(Done { done: false, .. }) => "begun".to_owned(),
         Ok(_) => "done".to_owned(),
         Err((_, why)) => why.clone(),
-    };
-    let text = format!("{user} at {from} asked to {}: {}", Shown(action), Shown(&result));
+    }
+}
+
+pub(super) fn log(inspector: &Inspector, request: &HttpRequest, action: &str, result: &str) {
+    let user = access::credentials(request).and_then(|(user, _)| user).filter(|it| !it.is_empty());
+    let user = Shown(user.as_deref().unwrap_or("a client"));
+    let mut from =
+        request.peer_addr().map_or("a local socket".to_owned(), |it| it.ip().to_string());
+    if let Some(Ok(client)) = request.headers().get("x-forwarded-for").map(|it| it.to_str()) {
+        from += &format!(" (forwarded for {})", Shown(client));
+    }
+    let text = format!("{user} at {from} asked to {}: {}", Shown(action), Shown(result));
     tracing::info!(target: "flock_actix::audit", "{text}");
     inspector.flock.core().events.journal.add_action(inspector.flock.plane().now(), text);
 }

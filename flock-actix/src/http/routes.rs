@@ -13,7 +13,7 @@ use serde_json::Value;
 use std::time::{Duration, Instant};
 
 use crate::http::access::Content;
-use crate::http::{Context, access, actions, error, event_stream};
+use crate::http::{Context, access, actions, error, event_stream, restores};
 use crate::inspector::birds::Search;
 
 macro_rules! files {
@@ -45,9 +45,9 @@ const FILES: &[(&str, &str, &str)] = files! {
     "/uplot/LICENSE" "text/plain",
 };
 
-const DOCUMENTS: [&str; 12] = [
-    "cluster", "nests", "species", "ring", "birds", "bird", "moves", "failing", "stored", "views",
-    "config", "events",
+const DOCUMENTS: [&str; 13] = [
+    "cluster", "nests", "species", "ring", "birds", "bird", "copies", "moves", "failing", "stored",
+    "views", "config", "events",
 ];
 
 /// The name under which a scope at the root captures its own paths.
@@ -95,8 +95,11 @@ pub(super) fn add(scope: Scope, context: Context) -> Scope {
         .app_data(bad_query)
         .route("/birds", read().to(birds))
         .route("/bird", read().to(bird))
+        .route("/copies", read().to(restores::copies))
         .route("/events", web::get().to(event_stream::respond))
         .route("/{document:.*}", read().to(document))
+        .route("/restore", web::post().to(restores::restore))
+        .route("/undo-upgrade", web::post().to(restores::undo_upgrade))
         .route("/{action}", web::post().to(actions::respond));
     let mut files = web::scope("")
         .route("", read().to(page))
@@ -212,8 +215,8 @@ async fn birds(state: State, Query(search): Query<Search>) -> HttpResponse {
 }
 
 #[derive(Deserialize)]
-struct Named {
-    name: BirdName,
+pub(super) struct Named {
+    pub(super) name: BirdName,
 }
 
 async fn bird(state: State, Query(Named { name }): Query<Named>) -> HttpResponse {

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
+use crate::delivery::DataPlane;
 use crate::durable::key_space::KeySpace;
 use crate::durable::outbox::Outbox;
 use crate::durable::record::Record;
@@ -18,7 +19,7 @@ use crate::inspector::{DEADLINE, Inspector, Query, as_json};
 use crate::store::{Row, Status, StoreError};
 
 /// The largest encoded state that is shown. As JSON it still fits into an answer between nests.
-const MAX_STATE: usize = 256 << 10;
+pub(super) const MAX_STATE: usize = 256 << 10;
 
 /// How many entries of a map, receivers in an outbox, and messages for each of them are shown.
 const LISTED: usize = 20;
@@ -89,17 +90,26 @@ pub(super) async fn read(flock: &Flock, name: BirdName, with_state: bool) -> Opt
             let Some(row) = row.filter(|row| row.status != Status::Deleted) else {
                 return Ok(None);
             };
-            let withheld = match plane.species(SpeciesId::of(&row.species)) {
-                _ if !with_state => Some("the nest that serves this has no token"),
-                None => Some("no nest that is up has its species"),
-                Some(species) => (!species.shows_state).then_some("its species hides it"),
-            };
+            let withheld = why_withheld(&plane, &row.species, with_state);
             Kept::of(&storage, row, withheld).await.map(Some)
         };
         let _ = done.send(lookup.await);
     });
     let late = Ok(Err("the store didn't answer in time".to_owned()));
     tokio::time::timeout(DEADLINE * 4 / 5, result).await.unwrap_or(late).ok()
+}
+
+/// Why this nest doesn't show the values of a species. `with_state` says whether the client may see any.
+pub(super) fn why_withheld(
+    plane: &DataPlane,
+    species: &str,
+    with_state: bool,
+) -> Option<&'static str> {
+    match plane.species(SpeciesId::of(species)) {
+        _ if !with_state => Some("the nest that serves this has no token"),
+        None => Some("no nest that is up has its species"),
+        Some(species) => (!species.shows_state).then_some("its species hides it"),
+    }
 }
 
 impl Kept {
@@ -171,14 +181,14 @@ impl Kept {
     }
 }
 
-fn entry((key, value): &(Bytes, Bytes)) -> Value {
+pub(super) fn entry((key, value): &(Bytes, Bytes)) -> Value {
     let (space, key) = KeySpace::split(key);
     let mut entry = json!({ "key": part(&key, MAX_VALUE), "value": part(value, MAX_VALUE) });
     space.name().into_iter().for_each(|name| entry["map"] = name.into());
     entry
 }
 
-fn part(encoded: &[u8], limit: usize) -> Value {
+pub(super) fn part(encoded: &[u8], limit: usize) -> Value {
     shown(encoded, limit).unwrap_or_else(|why| format!("({why})").into())
 }
 

@@ -16,6 +16,7 @@ use flock_proto::{Event, SpeciesId, Time};
 use crate::bird::{Bird, message_handler};
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::envelope::Envelope;
+use crate::delivery::rewrite::{self, PAUSE};
 use crate::delivery::stored_names::CHECK;
 use crate::delivery::unanswered_calls::{Admits, InFlight, LazyInFlight};
 use crate::durable::calls::admission::{Admission, Need};
@@ -188,6 +189,13 @@ impl Pump {
     fn admit(&mut self, envelope: Envelope, now: Time, task: &TaskContext<'_>) -> Option<Envelope> {
         let Durable { turns, admission, .. } = self.durable.as_deref_mut()?;
         // Flock's own messages are always encoded, so typed ones need no look at their ids.
+        let envelope = match envelope {
+            Envelope::Encoded(call) if call.info.message == PAUSE => {
+                admission.pause(rewrite::grant_pause(call), turns, &*self.entry, task);
+                return None;
+            }
+            envelope => envelope,
+        };
         let is_check = matches!(&envelope, Envelope::Encoded(call) if call.info.message == CHECK);
         let terms = envelope.wrapped().map(|it| it.terms);
         let Some(need) = admission.need_of(turns, &*self.entry, (terms, is_check), now) else {

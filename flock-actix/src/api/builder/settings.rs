@@ -62,6 +62,7 @@ impl Builder {
         chosen.memory_bytes = chosen.memory_bytes.map(|it| (it as u64).min(MAX_BUDGET) as usize);
         limit(&mut chosen.drain_timeout, MAX_DRAIN_DAYS);
         limit(&mut chosen.keep_keys_for, MAX_KEY_DAYS);
+        limit(&mut chosen.keep_copies_for, MAX_KEY_DAYS);
         limit(&mut chosen.deliver_within, MAX_DELIVERY_DAYS);
         chosen.insecure.get_or_insert(false);
         plane.app_version = chosen.app_version.as_ref().map(|it| it.chars().take(255).collect());
@@ -85,6 +86,7 @@ impl Builder {
         settle(&mut chosen.snapshot_bytes, &mut plane.snapshot_bytes);
         settle(&mut chosen.inbox_bytes, &mut plane.inbox.bytes);
         settle(&mut chosen.keep_keys_for, &mut plane.keep_keys_for);
+        settle(&mut chosen.keep_copies_for, &mut plane.keep_copies_for);
         settle(&mut chosen.deliver_within, &mut plane.deliver_within);
 
         core.take_over_after = core.stable_after.saturating_add(NOTICED_WITHIN);

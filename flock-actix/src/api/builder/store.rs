@@ -50,6 +50,14 @@ impl Builder {
         self
     }
 
+    /// Sets how long the store keeps a copy of the values that an [upgrade](crate::Versioned), a dropped
+    /// field or a restore overwrites on this nest. `flockctl restore` and `flockctl undo-upgrade` put
+    /// them back. A deletion removes a bird's copies. Default: 14 days. The upper limit is 100 years.
+    pub fn keep_copies_for(mut self, time: Duration) -> Self {
+        self.chosen.keep_copies_for = Some(time);
+        self
+    }
+
     /// Sets how long the birds on this nest try to deliver a message in their
     /// [outbox](crate::Stored::send), if the receiver is grounded, can't hatch or can't be reached.
     /// The message then returns as [`Undelivered`](crate::Undelivered). Default: 1 h. The upper limit

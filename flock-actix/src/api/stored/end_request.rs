@@ -43,7 +43,7 @@ impl EndRequest {
         self.reach(Goal::Stop(Record::decode(&record).ok().map(|record| record.birth))).await
     }
 
-    pub(super) async fn delete(self) -> Result<(), RequestError> {
+    pub(super) async fn delete(&self) -> Result<(), RequestError> {
         self.reach(Goal::Erase(self.storage.random())).await
     }
 

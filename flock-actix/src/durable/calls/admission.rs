@@ -225,6 +225,26 @@ impl Admission {
         task.waker().wake_by_ref();
     }
 
+    /// Takes no message for this long, and then reads the row, which somebody else wants to write.
+    #[cold]
+    pub(crate) fn pause(
+        &mut self,
+        time: Duration,
+        turns: &Rc<Turns>,
+        inbox: &impl Inbox,
+        task: &Context<'_>,
+    ) {
+        self.begin(Need::Row, turns, inbox, task);
+        let delayed = |(need, check): (Need, Check)| -> (Need, Check) {
+            let check = async move {
+                sleep(time).await;
+                check.await
+            };
+            (need, Box::pin(check))
+        };
+        self.check = self.check.take().map(delayed);
+    }
+
     fn check_row(&mut self, turns: Rc<Turns>, inbox: &impl Inbox) -> Check {
         let (messages, withdrawals) = inbox.counts();
         (self.covered, self.withdrawals) = (0, withdrawals);

@@ -102,6 +102,7 @@ pub(crate) fn digest(wrapped: &Wrapped<'_>) -> u64 {
 pub(crate) fn first_outcome(receipt: &Bytes, digest: u64) -> Option<Result<Bytes, CallError>> {
     match CallReceipt::decode(receipt) {
         Ok(receipt) if receipt.digest == digest => receipt.outcome,
+        Ok(CallReceipt { outcome: erased @ Some(Err(CallError::Erased)), .. }) => erased,
         Ok(_) => Some(Err(CallError::KeyReused)),
         Err(error) => Some(Err(error)),
     }

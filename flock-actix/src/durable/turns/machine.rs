@@ -6,7 +6,9 @@ use std::mem::take;
 use crate::durable::gate::{Gate, HeldAnswer, MAX_WEIGHT};
 use crate::durable::record::Record;
 use crate::durable::turns::discards::Discards;
-use crate::durable::turns::participant::{Committed, Participants, Turn, Unsealed};
+use crate::durable::turns::participant::{
+    Committed, Participant as _, Participants, Turn, Unsealed,
+};
 use crate::durable::version::Version;
 use crate::error::CallError;
 use crate::runtime::panics::caught;
@@ -126,6 +128,7 @@ impl Machine {
 
     pub(super) fn on_hatched(&mut self, gate: &Gate) {
         self.parts.maps.on_hatched(gate);
+        self.parts.copies.on_hatched();
         if self.is_hatching() {
             self.phase = Phase::Running;
         }
@@ -203,7 +206,9 @@ impl Machine {
 
     fn seal(&mut self, gate: &Gate) -> Outcome {
         let (turn, mut changes) = (self.turn(gate), Changes::default());
+        let changes_jobs = self.parts.jobs.has_changes();
         self.parts.each().for_each(|part| part.seal(turn, &mut changes));
+        self.parts.copies.seal_last(turn, (self.parts.state.sealed(), changes_jobs), &mut changes);
         self.version += u64::from(turn.has_changes);
         let (needs, out) = (self.version, self.unpublished.get_or_insert_default());
         out.has_version |= turn.has_changes;

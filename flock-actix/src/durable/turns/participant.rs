@@ -95,6 +95,8 @@ macro_rules! participants {
 }
 
 participants! {
+    // First, because it looks at all that the others take when they load.
+    copies: super::copies::Copies,
     reminders: super::reminders::Reminders,
     state: super::state::StatePart,
     maps: super::maps::Maps,

@@ -69,6 +69,10 @@ impl StatePart {
         Ok(self.prepared.as_ref().map(|it| (value.any(), it.version)))
     }
 
+    pub(super) const fn sealed(&self) -> Option<&State> {
+        self.sealed.as_ref()
+    }
+
     /// The length of the sealed bytes.
     pub(crate) fn length(&self) -> usize {
         self.sealed.as_ref().map_or(0, |it| it.value.len())

@@ -1,0 +1,86 @@
+//! Erases a bird: deletes it, replaces the answers of its keyed calls, and waits for its outbox.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use flock_proto::SpeciesId;
+
+use crate::api::stored::end_request::EndRequest;
+use crate::delivery::rewrite::Rewrite;
+use crate::durable::gate::{Base, Gate};
+use crate::durable::receipts::CallReceipt;
+use crate::durable::record::Record;
+use crate::durable::version::Version;
+use crate::error::RequestError;
+use crate::store::{Changes, Status};
+
+/// How many answers one commit replaces.
+const PAGE: usize = 2048;
+
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// The wait for the outbox ends this long before the deadline, so that the caller learns the cause.
+const MARGIN: Duration = Duration::from_millis(500);
+
+pub(super) async fn erase(request: EndRequest) -> Result<(), RequestError> {
+    let was_deleted = match request.delete().await {
+        Err(RequestError::NoSuchBird) => false,
+        deleted => deleted.map(|()| true)?,
+    };
+    let had_traces = erase_answers(&request).await?;
+    await_outbox(&request).await?;
+    (was_deleted || had_traces).then_some(()).ok_or(RequestError::NoSuchBird)
+}
+
+/// Returns whether the name has a row or a key. A call may have started its next bird by now, whose first
+/// answers are then erased, too.
+async fn erase_answers(request: &EndRequest) -> Result<bool, RequestError> {
+    let EndRequest { flock, storage, name, deadline } = request;
+    let mut rewrite = Rewrite::new(flock.plane(), name, *deadline);
+    let (mut after, before) = (Bytes::from_static(CallReceipt::KEYS.0), CallReceipt::KEYS.1);
+    loop {
+        // In this order, so that the store refuses the write if a receipt has changed.
+        let row = storage.load_patiently(name).await.map_err(RequestError::Store)?;
+        let page = storage.list_receipts(name, (&after, before), PAGE).await;
+        let page = page.map_err(RequestError::Store)?;
+        let Some((last, _)) = page.last().cloned() else {
+            return Ok(row.is_some() || after != CallReceipt::KEYS.0);
+        };
+        let mut changes = Changes::default();
+        for (key, receipt) in page {
+            let erased = CallReceipt::ERASED.encode(receipt.life);
+            changes.receipts.extend((erased != receipt).then_some((key, erased)));
+        }
+        let gate = match &row {
+            Some(row) if row.status == Status::Live => Gate::in_place(storage.clone(), row),
+            Some(row) => Gate::replacing(storage.clone(), row),
+            None => Gate::new(storage.clone(), name.clone(), NO_SPECIES.into(), Base::of(None)),
+        };
+        let species = SpeciesId::of(row.as_ref().map_or(NO_SPECIES, |it| &it.species));
+        let is_done = changes.is_empty();
+        let version = Version::unchanged(row.as_ref()).after(changes);
+        if is_done || rewrite.commit(gate, species, version).await? {
+            after = last;
+        }
+    }
+}
+
+/// The species of a deletion marker for a name whose row has expired.
+const NO_SPECIES: &str = "flock.erased";
+
+/// The messages of a deleted bird are still delivered, and its marker has them until then.
+async fn await_outbox(request: &EndRequest) -> Result<(), RequestError> {
+    let EndRequest { flock, storage, name, deadline } = request;
+    loop {
+        let row = storage.load_patiently(name).await.map_err(RequestError::Store)?;
+        let marker = row.filter(|it| it.status == Status::Deleted);
+        let outbox = marker.and_then(|it| Record::decode(&it.record).ok()?.outbox);
+        match outbox.map_or(0, |it| it.messages().count()) {
+            0 => return Ok(()),
+            left if storage.now() + MARGIN >= *deadline => {
+                return Err(RequestError::MessagesLeft(left));
+            }
+            _ => flock.plane().pause(LOOK_EVERY).await,
+        }
+    }
+}

@@ -1,0 +1,178 @@
+//! The bird's kept copies as a participant of turns. `hatch` names the stored values that this build can't
+//! write back as they are, and the turn that overwrites one keeps it in the same commit.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use flock_proto::Time;
+
+use crate::durable::copies::{Content, CopyId, Head, Part, Reason};
+use crate::durable::effects::Effects;
+use crate::durable::receipts::OutboxReceipt;
+use crate::durable::record::{Record, State};
+use crate::durable::turns::participant::{Committed, Participant, Turn};
+use crate::store::{Capabilities, Changes};
+
+/// Later turns add to a copy for this long, so that a map whose entries change one by one makes few copies.
+/// The copy lives longer by as much.
+const GROWS_FOR: Duration = Duration::from_secs(3600);
+
+pub(crate) struct Copies {
+    /// See [`Record::effects`].
+    mark: Option<u64>,
+    /// `None` once nothing is left to keep.
+    watched: Option<Box<Watched>>,
+}
+
+struct Watched {
+    /// Those of the bird when it was loaded.
+    effects: Effects,
+    /// All that was loaded. Empty after the turn of `hatch`.
+    loaded: Content,
+    is_upgrading: bool,
+    /// The values that lose a field when they are written.
+    lossy: Content,
+    life: Duration,
+    /// The copy that may still grow, and until when.
+    growing: Option<(CopyId, Time)>,
+}
+
+impl Copies {
+    /// Keeps the state, and all entries that the turn of `hatch` changes along with it.
+    pub(crate) fn before_upgrade(&mut self, life: Duration) {
+        self.watch(life, |it| it.is_upgrading = true);
+    }
+
+    fn watch(&mut self, life: Duration, note: impl FnOnce(&mut Watched)) {
+        if let Some(watched) = &mut self.watched {
+            watched.life = life;
+            note(watched);
+        }
+    }
+
+    pub(super) fn on_hatched(&mut self) {
+        if let Some(watched) = self.watched.as_mut().filter(|it| !it.is_upgrading) {
+            watched.loaded = Content::default();
+        }
+        self.watched.take_if(|it| it.is_done());
+    }
+
+    /// Takes the place of [`Participant::seal`], after all others have sealed `state` and `changes`.
+    #[inline]
+    pub(super) fn seal_last(
+        &mut self,
+        turn: Turn<'_>,
+        (state, changes_jobs): (Option<&State>, bool),
+        changes: &mut Changes,
+    ) {
+        let is_receipt = |key: &Bytes| key.starts_with(OutboxReceipt::KEYS.0);
+        if changes_jobs || changes.receipts.keys().any(is_receipt) {
+            self.mark = Some(turn.gate.id().cast_unsigned().wrapping_add(turn.version));
+        }
+        if self.watched.is_some() && turn.has_changes && !turn.deletes {
+            self.keep_overwritten(turn, state, changes);
+        }
+    }
+
+    #[cold]
+    fn keep_overwritten(&mut self, turn: Turn<'_>, state: Option<&State>, changes: &mut Changes) {
+        let Some(watched) = &mut self.watched else { return };
+        let (storage, (reason, parts)) = (turn.gate.storage(), watched.overwritten(state, changes));
+        match storage.store.capabilities().require(Capabilities::COPIES) {
+            _ if parts.is_empty() => {}
+            Err(why) => storage.warnings.warn_of_no_copies(turn.gate, &why),
+            Ok(()) => {
+                // With a mark, the copy shows later whether an older build has written the record.
+                let mark = *watched.effects.mark.get_or_insert(turn.gate.id().cast_unsigned());
+                self.mark.get_or_insert(mark);
+                watched.write(turn, reason, parts, changes);
+            }
+        }
+        self.watched.take_if(|it| it.is_done());
+    }
+}
+
+impl Watched {
+    fn is_done(&self) -> bool {
+        !self.is_upgrading && self.lossy.state.is_none() && self.lossy.entries.is_empty()
+    }
+
+    /// Returns what this turn overwrites, and stops watching it.
+    fn overwritten(&mut self, state: Option<&State>, changes: &Changes) -> (Reason, Vec<Part>) {
+        let lost_state = self.lossy.state.take_if(|old| Some(&*old) != state);
+        let lost_entries = take_touched(&mut self.lossy.entries, changes);
+        if !std::mem::take(&mut self.is_upgrading) {
+            let entries = lost_entries.into_iter().map(|(key, it)| Part::Entry(key, Some(it)));
+            let state = lost_state.map(|it| Part::State(Some(it)));
+            return (Reason::DroppedField, state.into_iter().chain(entries).collect());
+        }
+        let before = std::mem::take(&mut self.loaded);
+        let mut after = Content { state: state.cloned(), entries: before.entries.clone() };
+        take_touched(&mut after.entries, changes);
+        changes.entries.iter().for_each(|(key, it)| after.set_entry(key.clone(), it.clone()));
+        let [from, to] = [&before, &after].map(|it| it.state.as_ref().map_or(0, |it| it.version));
+        (Reason::Upgrade { from, to, left: after.digest() }, before.parts_unlike(&after))
+    }
+
+    fn write(&mut self, turn: Turn<'_>, reason: Reason, parts: Vec<Part>, changes: &mut Changes) {
+        let (storage, now) = (turn.gate.storage(), turn.gate.storage().now());
+        let growing = self.growing.filter(|(_, until)| now < *until);
+        let (id, until) = growing.unwrap_or_else(|| {
+            let may_grow = reason == Reason::DroppedField && !self.is_done();
+            let time = if may_grow { GROWS_FOR.min(self.life) } else { Duration::ZERO };
+            let head = Head { made_at: storage.system_time(), reason, effects: Some(self.effects) };
+            let id = CopyId::new(storage);
+            id.write_head(&head, self.life + time, changes);
+            (id, now + time)
+        });
+        self.growing = Some((id, until));
+        let life = self.life + until.since(now);
+        parts.into_iter().for_each(|part| id.write_part(part, life, changes));
+    }
+}
+
+/// Removes the entries that these changes replace or remove, and returns them.
+fn take_touched(entries: &mut BTreeMap<Bytes, Bytes>, changes: &Changes) -> Vec<(Bytes, Bytes)> {
+    if changes.clears_entries {
+        return std::mem::take(entries).into_iter().collect();
+    }
+    let mut taken: Vec<_> =
+        changes.entries.keys().filter_map(|it| entries.remove_entry(it)).collect();
+    for range in &changes.cleared_ranges {
+        taken.extend(entries.extract_if(range.clone(), |_, _| true));
+    }
+    taken
+}
+
+impl Participant for Copies {
+    fn load(bird: &mut Committed) -> Self {
+        let Committed { record, entries, .. } = bird;
+        let watched = (record.state.is_some() || !entries.is_empty()).then(|| Watched {
+            effects: Effects::of(record),
+            loaded: Content {
+                state: record.state.clone(),
+                entries: entries.iter().cloned().collect(),
+            },
+            is_upgrading: false,
+            lossy: Content::default(),
+            life: Duration::ZERO,
+            growing: None,
+        });
+        Self { mark: record.effects, watched: watched.map(Box::new) }
+    }
+
+    fn has_changes(&self) -> bool {
+        false
+    }
+
+    fn seal(&mut self, _: Turn<'_>, _: &mut Changes) {}
+
+    fn discard(&mut self) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn record(&self, record: &mut Record) {
+        record.effects = self.mark;
+    }
+}

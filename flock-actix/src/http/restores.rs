@@ -1,0 +1,105 @@
+//! Handles the HTTP requests that list a bird's kept copies, restore it, and take back an upgrade.
+
+use actix_web::http::StatusCode;
+use actix_web::web::{Data, Payload, Query};
+use actix_web::{HttpRequest, HttpResponse};
+use serde::de::DeserializeOwned;
+
+use crate::http::routes::Named;
+use crate::http::{Context, actions, error};
+use crate::inspector::restore::request::{Refusal, Request};
+use crate::inspector::restore::undo;
+
+/// Has room for the largest bird of an export, in base64.
+const MAX_BODY: usize = 128 << 20;
+
+pub(super) async fn copies(
+    context: Data<Context>,
+    Query(Named { name }): Query<Named>,
+) -> HttpResponse {
+    let with_values = context.site.access.token.is_some();
+    actions::answer(context.inspector.copies(name, with_values).await.map_err(refused))
+}
+
+pub(super) async fn restore(
+    context: Data<Context>,
+    http: HttpRequest,
+    body: Payload,
+) -> HttpResponse {
+    let request: Request = match read(&context, &http, body).await {
+        Ok(request) => request,
+        Err(response) => return response,
+    };
+    let source = request.copy.as_ref().map_or("an export".into(), |id| format!("copy {id}"));
+    let forced = if request.force { ", by force" } else { "" };
+    let asked = request.apply.then(|| format!("restore {} from {source}{forced}", request.name));
+    actions::to_the_end(async move {
+        let outcome = context.inspector.restore(request).await.map_err(refused);
+        let result = match &outcome {
+            Ok(report) if !report.changes => "nothing differs".into(),
+            Ok(report) => report
+                .undo
+                .as_ref()
+                .map_or("done".into(), |id| format!("done; copy {id} undoes it")),
+            Err((_, why)) => why.clone(),
+        };
+        asked.inspect(|asked| actions::log(&context.inspector, &http, asked, &result));
+        actions::answer(outcome)
+    })
+    .await
+}
+
+pub(super) async fn undo_upgrade(
+    context: Data<Context>,
+    http: HttpRequest,
+    body: Payload,
+) -> HttpResponse {
+    let request: undo::Request = match read(&context, &http, body).await {
+        Ok(request) => request,
+        Err(response) => return response,
+    };
+    let undo::Request { species, version, apply, changed, force, .. } = request.clone();
+    let options = [(changed, ", with changed birds"), (force, ", by force")];
+    let options: String =
+        options.into_iter().filter_map(|(is_set, text)| is_set.then_some(text)).collect();
+    actions::to_the_end(async move {
+        let outcome = context.inspector.undo_upgrade(request).await.map_err(refused);
+        let result = match &outcome {
+            Ok(page) => (page.undone > 0)
+                .then(|| format!("undone: {}; left: {}", page.undone, page.left.len())),
+            Err((_, why)) => Some(why.clone()),
+        };
+        if let Some(result) = result.filter(|_| apply) {
+            let asked = format!("undo the upgrade of {species} to version {version}{options}");
+            actions::log(&context.inspector, &http, &asked, &result);
+        }
+        actions::answer(outcome)
+    })
+    .await
+}
+
+/// Reads the body only if the client may act, because it can be large.
+async fn read<T: DeserializeOwned>(
+    context: &Context,
+    request: &HttpRequest,
+    body: Payload,
+) -> Result<T, HttpResponse> {
+    if let Some(refusal) = actions::refuse(context, request) {
+        return Err(refusal);
+    }
+    let too_large = format!("the body has more than {} MiB", MAX_BODY >> 20);
+    let body = body.to_bytes_limited(MAX_BODY).await;
+    let body = body.map_err(|_| error(StatusCode::PAYLOAD_TOO_LARGE, too_large))?;
+    let invalid = |why: String| error(StatusCode::BAD_REQUEST, Refusal::Invalid(why));
+    let body = body.map_err(|why| invalid(why.to_string()))?;
+    serde_json::from_slice(&body).map_err(|why| invalid(why.to_string()))
+}
+
+fn refused(refusal: Refusal) -> (StatusCode, String) {
+    match refusal {
+        Refusal::Request(error) => actions::refusal(error),
+        Refusal::Invalid(_) => (StatusCode::BAD_REQUEST, refusal.to_string()),
+        Refusal::NoSuchCopy => (StatusCode::NOT_FOUND, refusal.to_string()),
+        _ => (StatusCode::CONFLICT, refusal.to_string()),
+    }
+}

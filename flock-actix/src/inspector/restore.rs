@@ -1,0 +1,195 @@
+//! Puts a bird's state and maps back, from a kept copy or from an export, while the flock runs.
+//!
+//! A restore is a new commit. It rewinds neither keys, outbox, jobs nor reminders, and keeps a copy of what
+//! it overwrites.
+//!
+//! - `request`: what the API takes and answers. `copies`: lists a bird's copies.
+//! - `target`: what the bird is, and what it shall become. `differences`: shows that.
+//! - `undo`: takes back the upgrades of a species.
+
+mod copies;
+mod differences;
+pub(crate) mod request;
+mod target;
+pub(crate) mod undo;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flock_proto::{BirdName, SpeciesId, Time};
+
+use crate::delivery::DataPlane;
+use crate::delivery::rewrite::Rewrite;
+use crate::durable::copies::{CopyId, Head, Reason};
+use crate::durable::effects::Since;
+use crate::durable::gate::{Base, Gate};
+use crate::durable::storage::{PATIENCE, Storage};
+use crate::error::{CallError, RequestError};
+use crate::inspector::restore::differences::Differences;
+use crate::inspector::restore::request::{Refusal, Report, Request};
+use crate::inspector::restore::target::{Bird, Source, Target};
+use crate::inspector::{Inspector, stored};
+use crate::store::{Capabilities, Changes};
+
+/// No write of a restore begins later.
+const WITHIN: Duration = Duration::from_secs(15);
+
+/// The restore of one bird.
+struct Restore {
+    plane: Arc<DataPlane>,
+    storage: Arc<Storage>,
+    name: BirdName,
+    source: Source,
+    /// The digest that the bird must still have.
+    expects: Option<u64>,
+    /// Whether to go on although effects may repeat, or although the restore can't be undone.
+    is_forced: bool,
+}
+
+/// What a restore would do to the bird as it was read.
+struct Plan {
+    now: Bird,
+    target: Target,
+}
+
+impl Inspector {
+    /// Shows what a restore changes, and makes it if the request says so.
+    pub(crate) async fn restore(&self, request: Request) -> Result<Report, Refusal> {
+        self.beside(|plane, storage| async move {
+            let Request { name, copy, export, apply, force, expect } = request;
+            let source = Source::new(&storage, &name, copy, export).await?;
+            let expects = expect.map(|it| u64::from_str_radix(&it, 16)).transpose();
+            let expects =
+                expects.map_err(|_| Refusal::Invalid("`expect` isn't a digest".into()))?;
+            let restore = Restore { plane, storage, name, source, expects, is_forced: force };
+            match apply {
+                true => restore.apply().await.map(|(plan, undo)| restore.report(&plan, true, undo)),
+                false => restore.plan().await.map(|plan| restore.report(&plan, false, None)),
+            }
+        })
+        .await
+    }
+
+    /// Runs work on the store in a task of its own, because an operation of the store must run to its end.
+    async fn beside<T: Send + 'static, F: Future<Output = Result<T, Refusal>> + Send + 'static>(
+        &self,
+        work: impl FnOnce(Arc<DataPlane>, Arc<Storage>) -> F,
+    ) -> Result<T, Refusal> {
+        let plane = self.flock.plane();
+        let storage = plane.storage.get().ok_or(RequestError::NoStore)?.clone();
+        let thread = plane.side_thread.get().ok_or(RequestError::Closed)?;
+        thread.spawn(work(plane.clone(), storage)).await.map_err(|_| RequestError::Closed)?
+    }
+}
+
+impl Restore {
+    async fn plan(&self) -> Result<Plan, Refusal> {
+        self.plan_by(&mut self.rewrite(self.plane.now() + WITHIN)).await
+    }
+
+    fn rewrite(&self, deadline: Time) -> Rewrite<'_> {
+        Rewrite::new(&self.plane, &self.name, deadline)
+    }
+
+    async fn plan_by(&self, rewrite: &mut Rewrite<'_>) -> Result<Plan, Refusal> {
+        let now = Bird::read(&self.storage, &self.name, rewrite).await?;
+        if self.expects.is_some_and(|digest| digest != now.content.digest()) {
+            return Err(Refusal::Changed);
+        }
+        let target = self.source.target(&self.storage, &self.name, &now).await?;
+        Ok(Plan { now, target })
+    }
+
+    /// Returns what it has done, and the copy that undoes it.
+    async fn apply(&self) -> Result<(Plan, Option<CopyId>), Refusal> {
+        let deadline = self.plane.now() + WITHIN;
+        let mut rewrite = self.rewrite(deadline);
+        loop {
+            let plan = self.plan_by(&mut rewrite).await?;
+            if plan.changes_nothing() {
+                return Ok((plan, None));
+            }
+            self.check(&plan)?;
+            let (undo, copy) = self.copy_of(&plan).unzip();
+            let Plan { now, target } = &plan;
+            let version = target.version(now, copy.unwrap_or_default());
+            let (species, base) = (target.species.clone(), Base::of(now.row.as_ref()));
+            let id = SpeciesId::of(&species);
+            let gate = Gate::new(self.storage.clone(), self.name.clone(), species, base);
+            match rewrite.commit(gate, id, version).await {
+                Ok(false) => {}
+                committed => {
+                    let rehatched = self.end_old_instance(id, deadline).await;
+                    return Ok(committed.and(rehatched).map(|()| (plan, undo))?);
+                }
+            }
+        }
+    }
+
+    fn keeps_copies(&self) -> Result<(), String> {
+        self.storage.store.capabilities().require(Capabilities::COPIES)
+    }
+
+    fn check(&self, Plan { now, target }: &Plan) -> Result<(), Refusal> {
+        target.check_format(&self.storage, now)?;
+        match (target.effects, self.keeps_copies()) {
+            _ if self.is_forced => Ok(()),
+            (Since::None, kept) => kept.map_err(Refusal::NoUndo),
+            (since, _) => Err(Refusal::Effects(since)),
+        }
+    }
+
+    /// A copy of all that the plan overwrites. A bird that didn't exist needs none.
+    fn copy_of(&self, Plan { now, target }: &Plan) -> Option<(CopyId, Changes)> {
+        self.keeps_copies().ok().filter(|()| now.exists())?;
+        let (id, life) = (CopyId::new(&self.storage), self.plane.settings.keep_copies_for);
+        let (made_at, mut changes) = (self.storage.system_time(), Changes::default());
+        let head = Head { made_at, reason: Reason::Restore, effects: now.effects() };
+        id.write_head(&head, life, &mut changes);
+        let parts = now.content.parts_unlike(&target.content).into_iter().chain(now.damage());
+        parts.for_each(|part| id.write_part(part, life, &mut changes));
+        Some((id, changes))
+    }
+
+    /// Makes a running bird hatch from the new row, which also gives its followers a new snapshot.
+    async fn end_old_instance(
+        &self,
+        species: SpeciesId,
+        deadline: Time,
+    ) -> Result<(), RequestError> {
+        loop {
+            match self.plane.check_row(&self.name, species, PATIENCE).await {
+                Err(
+                    CallError::TimedOut | CallError::OutcomeUnknown | CallError::NotStored { .. },
+                ) => {}
+                _ => return Ok(()),
+            }
+            if self.plane.now() >= deadline {
+                return Err(RequestError::TimedOut);
+            }
+            self.plane.pause(PATIENCE / 20).await;
+        }
+    }
+
+    fn report(&self, plan: &Plan, done: bool, undo: Option<CopyId>) -> Report {
+        let Plan { now, target } = plan;
+        let withheld = stored::why_withheld(&self.plane, &target.species, true);
+        Report {
+            done,
+            changes: !plan.changes_nothing(),
+            differences: Differences::between(&now.content, &target.content, withheld),
+            notes: target.notes.clone(),
+            effects: target.effects,
+            digest: format!("{:x}", now.content.digest()),
+            undo: undo.map(|it| it.to_string()),
+        }
+    }
+}
+
+impl Plan {
+    fn changes_nothing(&self) -> bool {
+        self.now.record.is_some()
+            && self.target.record.is_ok()
+            && self.now.content == self.target.content
+    }
+}

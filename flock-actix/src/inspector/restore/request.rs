@@ -1,0 +1,89 @@
+//! What the API takes and answers for a restore.
+
+use bytes::Bytes;
+use data_encoding::BASE64;
+use flock_proto::{BirdName, Shown};
+use serde::{Deserialize, Deserializer, Serialize, de};
+
+use crate::durable::effects::Since;
+use crate::error::RequestError;
+use crate::inspector::restore::differences::Differences;
+use crate::store::StoreError;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Request {
+    pub(crate) name: BirdName,
+    /// The id of a kept copy.
+    pub(crate) copy: Option<String>,
+    pub(super) export: Option<Exported>,
+    /// Without this, nothing is written.
+    #[serde(default)]
+    pub(crate) apply: bool,
+    #[serde(default)]
+    pub(crate) force: bool,
+    /// The `digest` of an earlier report. The restore is refused if the bird has changed since.
+    pub(super) expect: Option<String>,
+}
+
+/// A bird as an export has it.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Exported {
+    pub(super) species: String,
+    pub(super) is_stopped: bool,
+    pub(super) record: Base64,
+    pub(super) entries: Vec<(Base64, Base64)>,
+}
+
+pub(super) struct Base64(pub(super) Bytes);
+
+#[derive(Serialize)]
+pub(crate) struct Report {
+    pub(crate) done: bool,
+    /// Whether the bird differs from the source.
+    pub(crate) changes: bool,
+    #[serde(flatten)]
+    pub(super) differences: Differences,
+    pub(super) notes: Vec<&'static str>,
+    pub(super) effects: Since,
+    /// That of the bird before the restore.
+    pub(super) digest: String,
+    /// The copy that undoes the restore.
+    pub(crate) undo: Option<String>,
+}
+
+/// Why a bird wasn't restored.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Refusal {
+    #[error("the body is invalid: {}", Shown(.0))]
+    Invalid(String),
+    #[error("the bird has no such copy; copies expire, and a deletion removes them")]
+    NoSuchCopy,
+    #[error("the bird has changed since")]
+    Changed,
+    #[error("{}", match .0 {
+        Since::Unknown => "it is unknown whether jobs or messages have begun or ended since",
+        _ => "jobs or messages have begun or ended since",
+    })]
+    Effects(Since),
+    #[error("the restore couldn't be undone, and so must be forced: {0}")]
+    NoUndo(String),
+    #[error("{}", Shown(.0))]
+    Impossible(String),
+    #[error(transparent)]
+    Request(#[from] RequestError),
+}
+
+impl From<StoreError> for Refusal {
+    fn from(error: StoreError) -> Self {
+        RequestError::Store(error).into()
+    }
+}
+
+impl<'de> Deserialize<'de> for Base64 {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let bytes = BASE64.decode(String::deserialize(from)?.as_bytes());
+        bytes.map(|it| Self(it.into())).map_err(de::Error::custom)
+    }
+}

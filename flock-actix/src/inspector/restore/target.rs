@@ -1,0 +1,265 @@
+//! What a bird is, and what a restore makes of it.
+
+use bytes::Bytes;
+use flock_proto::{BirdName, SpeciesId};
+
+use crate::delivery::rewrite::Rewrite;
+use crate::durable::copies::read::{Copies, Listed};
+use crate::durable::copies::{Content, Head, Part, Reason};
+use crate::durable::effects::{Effects, Since};
+use crate::durable::key_space::KeySpace;
+use crate::durable::receipts::OutboxReceipt;
+use crate::durable::record::{FORMAT, Record, WITH_NAMED_MAPS};
+use crate::durable::storage::Storage;
+use crate::durable::version::Version;
+use crate::error::RequestError;
+use crate::inspector::restore::request::{Exported, Refusal};
+use crate::store::views::Kept;
+use crate::store::{Capabilities, Changes, Row, Status};
+
+/// The longest key of an entry that a store takes.
+const MAX_KEY: usize = 1024;
+
+const CHANGED_SINCE: &str = "The bird has changed since its upgrade. Entries that the upgrade \
+                             didn't touch stay as they are now.";
+const COMES_BACK: &str = "The bird doesn't exist. It comes back with the export's arguments and \
+                          reminders, and without jobs and messages. `delete` undoes that.";
+const IS_DAMAGED: &str = "The bird's record is damaged, so its jobs and messages are lost. It gets \
+                          the export's arguments and reminders.";
+const DAMAGED_AGAIN: &str = "The bird's record becomes the damaged one again.";
+
+/// What the store has under the name.
+pub(super) struct Bird {
+    pub(super) row: Option<Row>,
+    /// `None` if the bird doesn't exist, or its record is damaged.
+    pub(super) record: Option<Record>,
+    pub(super) content: Content,
+}
+
+pub(super) enum Source {
+    Copy(Head, Vec<Part>),
+    Export { species: String, status: Status, record: Box<Record>, content: Content },
+}
+
+pub(super) struct Target {
+    pub(super) species: String,
+    status: Status,
+    /// Has all but the content. `Err` is a damaged record.
+    pub(super) record: Result<Record, Bytes>,
+    pub(super) content: Content,
+    pub(super) effects: Since,
+    pub(super) notes: Vec<&'static str>,
+}
+
+impl Bird {
+    pub(super) async fn read(
+        storage: &Storage,
+        name: &BirdName,
+        rewrite: &mut Rewrite<'_>,
+    ) -> Result<Self, Refusal> {
+        loop {
+            let (row, entries) = storage.patiently(|| storage.reads.bird(name, None)).await?;
+            let Some(own) = row.as_ref().filter(|it| it.status != Status::Deleted) else {
+                return Ok(Self { row, record: None, content: Content::default() });
+            };
+            let (record, entries) = match Record::decode(&own.record) {
+                Ok(record) => (Some(record), storage.reads.map(storage, own, entries).await?),
+                Err(why) if own.record.first() > Some(&FORMAT) => {
+                    return Err(Refusal::Impossible(why));
+                }
+                // No instance can write such a row.
+                Err(_) => (None, Some(storage.reads.pages(storage, name).await?)),
+            };
+            if let Some(entries) = entries {
+                let state = record.as_ref().and_then(|it| it.state.clone());
+                let content = Content { state, entries: entries.into_iter().collect() };
+                return Ok(Self { row, record, content });
+            }
+            rewrite.pause_bird(SpeciesId::of(&own.species)).await?;
+        }
+    }
+
+    fn own_row(&self) -> Option<&Row> {
+        self.row.as_ref().filter(|it| it.status != Status::Deleted)
+    }
+
+    pub(super) fn exists(&self) -> bool {
+        self.own_row().is_some()
+    }
+
+    pub(super) fn effects(&self) -> Option<Effects> {
+        self.record.as_ref().map(Effects::of)
+    }
+
+    pub(super) fn damage(&self) -> Option<Part> {
+        self.own_row().filter(|_| self.record.is_none()).map(|it| Part::Damaged(it.record.clone()))
+    }
+
+    fn effects_since(&self, earlier: Option<Effects>) -> Since {
+        self.effects().zip(earlier).map_or(Since::Unknown, |(now, earlier)| now.since(earlier))
+    }
+}
+
+impl Source {
+    pub(super) async fn new(
+        storage: &Storage,
+        name: &BirdName,
+        copy: Option<String>,
+        export: Option<Exported>,
+    ) -> Result<Self, Refusal> {
+        match (copy, export) {
+            (Some(id), None) => {
+                let capabilities = storage.store.capabilities();
+                capabilities.require(Capabilities::COPIES).map_err(RequestError::StoreLacks)?;
+                let copies = Copies { storage, name };
+                let copy = copies.list().await?.into_iter().find(|it| it.id.to_string() == id);
+                Self::of_copy(copies, copy.ok_or(Refusal::NoSuchCopy)?).await
+            }
+            (None, Some(export)) => Self::of_export(export),
+            _ => Err(Refusal::Invalid("name either a `copy` or an `export`".into())),
+        }
+    }
+
+    pub(super) async fn of_copy(copies: Copies<'_>, copy: Listed) -> Result<Self, Refusal> {
+        Ok(Self::Copy(copy.head, copies.parts(copy.id, usize::MAX).await?))
+    }
+
+    fn of_export(
+        Exported { species, is_stopped, record, entries }: Exported,
+    ) -> Result<Self, Refusal> {
+        let unreadable = |why| Refusal::Impossible(format!("the bird in the export: {why}"));
+        let record = Box::new(Record::decode(&record.0).map_err(unreadable)?);
+        if BirdName::new(&species).is_err()
+            || entries.iter().any(|(key, _)| !(1..=MAX_KEY).contains(&key.0.len()))
+        {
+            return Err(Refusal::Invalid("the export's species, or one of its keys".into()));
+        }
+        // Entries may be left from an earlier bird.
+        let entries = entries.into_iter().filter(|_| record.has_map).map(|(key, it)| (key.0, it.0));
+        let content = Content { state: record.state.clone(), entries: entries.collect() };
+        let status = if is_stopped { Status::Stopped } else { Status::Live };
+        Ok(Self::Export { species, status, record, content })
+    }
+
+    pub(super) async fn target(
+        &self,
+        storage: &Storage,
+        name: &BirdName,
+        now: &Bird,
+    ) -> Result<Target, Refusal> {
+        let (species, status, record, content) = match self {
+            Self::Copy(head, parts) => return Target::of_copy(head, parts, now),
+            Self::Export { species, status, record, content } => {
+                (species, *status, record, content)
+            }
+        };
+        if let Some(row) = now.own_row().filter(|row| row.species != *species) {
+            return Err(Refusal::Impossible(format!(
+                "the bird has the species {}, but {species} in the export; delete it first",
+                row.species
+            )));
+        }
+        let mut effects = now.effects_since(Some(Effects::of(record)));
+        if effects == Since::None
+            && record.effects.is_none()
+            && may_have_received(storage, name).await?
+        {
+            effects = Since::Unknown;
+        }
+        let (record, notes) = match &now.record {
+            Some(own) => (own.clone(), Vec::new()),
+            None => {
+                // A deleted bird's messages are still on their way.
+                let outbox =
+                    now.row.as_ref().and_then(|it| Record::decode(&it.record).ok()?.outbox);
+                let reminders = record.reminders.without_returns();
+                let revived = Record { outbox, reminders, jobs: None, ..Record::clone(record) };
+                (revived, vec![if now.exists() { IS_DAMAGED } else { COMES_BACK }])
+            }
+        };
+        let status = now.own_row().map_or(status, |row| row.status);
+        let (species, record, content) = (species.clone(), Ok(record), content.clone());
+        Ok(Target { species, status, record, content, effects, notes })
+    }
+}
+
+/// Whether the bird has a receipt for an outbox. An older build notes such messages nowhere else.
+async fn may_have_received(storage: &Storage, name: &BirdName) -> Result<bool, Refusal> {
+    let can_list = storage.store.capabilities().contains(Capabilities::COPIES);
+    Ok(!can_list || !storage.list_receipts(name, OutboxReceipt::KEYS, 1).await?.is_empty())
+}
+
+impl Target {
+    fn of_copy(head: &Head, parts: &[Part], now: &Bird) -> Result<Self, Refusal> {
+        let row = now.own_row().ok_or(Refusal::NoSuchCopy)?;
+        let why = "the bird's record is damaged, and a copy has only a part of it; restore it from an export";
+        let own = now.record.as_ref().ok_or_else(|| Refusal::Impossible(why.into()))?;
+        let (mut record, mut content, mut notes) =
+            (Ok(own.clone()), now.content.clone(), Vec::new());
+        for part in parts.iter().cloned() {
+            match part {
+                Part::State(state) => content.state = state,
+                Part::Entry(key, value) => content.set_entry(key, value),
+                Part::Damaged(bytes) => record = Err(bytes),
+            }
+        }
+        if record.is_err() && (own.jobs.is_some() || own.outbox.iter().any(|it| !it.is_empty())) {
+            let why = "the copy's damaged record would replace the bird's jobs or messages; wait for their end";
+            return Err(Refusal::Impossible(why.into()));
+        }
+        notes.extend(record.is_err().then_some(DAMAGED_AGAIN));
+        if matches!(head.reason, Reason::Upgrade { left, .. } if left != now.content.digest()) {
+            notes.push(CHANGED_SINCE);
+        }
+        let (species, effects) = (row.species.clone(), now.effects_since(head.effects));
+        Ok(Self { species, status: row.status, record, content, effects, notes })
+    }
+
+    fn has_named_maps(&self) -> bool {
+        self.content.entries.keys().any(|key| KeySpace::split(key).0.name().is_some())
+    }
+
+    /// Checks that the store and all its nests can keep what the bird gets.
+    pub(super) fn check_format(&self, storage: &Storage, now: &Bird) -> Result<(), Refusal> {
+        let format = match &self.record {
+            Ok(record) => self.with_content(record.clone()).format(),
+            Err(_) => return Ok(()),
+        };
+        if self.has_named_maps() {
+            let capabilities = storage.store.capabilities();
+            capabilities.require(Capabilities::NAMED_MAPS).map_err(RequestError::StoreLacks)?;
+        }
+        let is_new =
+            format >= WITH_NAMED_MAPS && now.record.as_ref().is_none_or(|it| it.format() < format);
+        storage.nest_before_format(format).filter(|_| is_new).map_or(Ok(()), |nest| {
+            Err(Refusal::Impossible(format!(
+                "the nest {nest} couldn't read the bird; upgrade all nests"
+            )))
+        })
+    }
+
+    fn with_content(&self, record: Record) -> Record {
+        let (state, has_map) = (self.content.state.clone(), !self.content.entries.is_empty());
+        Record { state, has_map, has_named_maps: self.has_named_maps(), ..record }
+    }
+
+    /// The commit that turns `now` into this, together with other `changes`. It leaves a gap in each
+    /// view, which the view's fill closes.
+    pub(super) fn version(&self, now: &Bird, mut changes: Changes) -> Version {
+        // Entries may be left from an earlier bird.
+        changes.clears_entries = now.content.entries.is_empty();
+        for part in self.content.parts_unlike(&now.content) {
+            if let Part::Entry(key, value) = part {
+                changes.entries.insert(key, value);
+            }
+        }
+        let version = match &self.record {
+            Ok(record) => Version::new(1, self.status, self.with_content(record.clone())),
+            Err(damaged) => {
+                let row = now.row.clone().map(|row| Row { record: damaged.clone(), ..row });
+                Version::unchanged(row.as_ref())
+            }
+        };
+        version.after(changes).keeping(Kept::None)
+    }
+}
