@@ -4,17 +4,23 @@
 //! - `looking`, `acting`, `failing`, `sleepers`, `views`: the commands that use the API.
 //! - `failures`: what it says if it can't reach or use a nest.
 //! - `stores`: exports and imports. `exports`: damaged files, and awkward places to export from.
+//! - `restores`, `erasure`: kept copies, and what removes them. `purse`: their bird, in three releases.
+//! - `canary`: a faulty release and its repair, with processes.
 //! - `released`: what scripts for a released version rely on.
 
 mod acting;
+mod canary;
 mod diary;
+mod erasure;
 mod exports;
 mod failing;
 mod failures;
 mod looking;
 mod outboxes;
 mod program;
+mod purse;
 mod released;
+mod restores;
 mod sleepers;
 mod stores;
 mod views;

@@ -9,7 +9,7 @@ The token comes from FLOCK_TOKEN, FLOCK_TOKEN_FILE or --token-file.
 
 Exit codes:
   0 done       3 not found     6 timed out, or the outcome is unknown
-  1 refused    4 unreachable   7 the flock has problems (status)
+  1 refused    4 unreachable   7 problems remain (status, undo-upgrade)
   2 bad usage  5 no access     8 not confirmed";
 
 /// Shows and operates a flock, through the JSON API of any of its nests
@@ -53,6 +53,17 @@ pub(crate) enum Command {
     },
     /// Stop a bird and erase its stored state
     Delete(Confirmed),
+    /// Delete a bird, and also erase the stored answers of its keyed calls
+    Erase(Confirmed),
+    /// List the copies that the store has kept of a bird
+    Copies {
+        /// The bird's name
+        name: String,
+    },
+    /// Put a bird's state and maps back, from a kept copy or an export
+    Restore(Restore),
+    /// Put back the birds of a species that a release has upgraded
+    UndoUpgrade(UndoUpgrade),
     /// List the views with their progress, or remove one
     Views {
         #[command(subcommand)]
@@ -174,6 +185,42 @@ pub(crate) struct Resume {
     /// The number of the first message to deliver. `flockctl bird FROM` shows the numbers; add 1 to
     /// drop a message
     pub(crate) number: u64,
+    /// Don't ask for confirmation
+    #[arg(long, short)]
+    pub(crate) yes: bool,
+}
+
+#[derive(Args)]
+pub(crate) struct Restore {
+    /// The bird's name
+    pub(crate) name: String,
+    /// The kept copy, as `flockctl copies` lists it
+    #[arg(long, value_name = "ID", required_unless_present = "export", conflicts_with = "export")]
+    pub(crate) copy: Option<String>,
+    /// A file of `flockctl store export`, or - for standard input
+    #[arg(long, value_name = "FILE")]
+    pub(crate) export: Option<PathBuf>,
+    /// Restore although jobs or messages may have begun or ended since
+    #[arg(long)]
+    pub(crate) force: bool,
+    /// Don't ask for confirmation
+    #[arg(long, short)]
+    pub(crate) yes: bool,
+}
+
+#[derive(Args)]
+pub(crate) struct UndoUpgrade {
+    /// The wire name of the species
+    pub(crate) species: String,
+    /// The version of the state to which the release has upgraded
+    #[arg(id = "state-version", value_name = "VERSION")]
+    pub(crate) version: u32,
+    /// Also the birds that have changed since; their states lose these changes
+    #[arg(long)]
+    pub(crate) changed: bool,
+    /// Also the birds whose jobs or messages may have begun or ended since
+    #[arg(long)]
+    pub(crate) force: bool,
     /// Don't ask for confirmation
     #[arg(long, short)]
     pub(crate) yes: bool,

@@ -4,6 +4,7 @@
 //! - `species`, `sleepers`, `stored`: sections of the output of `status` and `bird`.
 //! - `actions`: the commands that change a bird or a nest with one request.
 //! - `failing`: lists, retries and drops the work that fails.
+//! - `restore`: lists kept copies, and restores a bird. `undo_upgrade`: does so for a species.
 //! - `views`: lists and removes views.
 //! - `drain`: drains a nest, and waits for that.
 //! - `store`: exports and imports a store.
@@ -14,11 +15,13 @@ mod drain;
 mod events;
 mod failing;
 mod nests;
+mod restore;
 mod sleepers;
 mod species;
 mod status;
 mod store;
 mod stored;
+mod undo_upgrade;
 mod views;
 
 use clap::CommandFactory;
@@ -49,6 +52,10 @@ pub(crate) fn run(arguments: Arguments, output: &Output) -> Result {
         Command::Stop(bird) => actions::stop(&client()?, output, &bird),
         Command::Revive { name } => actions::revive(&client()?, output, &name),
         Command::Delete(bird) => actions::delete(&client()?, output, &bird),
+        Command::Erase(bird) => actions::erase(&client()?, output, &bird),
+        Command::Copies { name } => restore::copies(&client()?, output, &name),
+        Command::Restore(wanted) => restore::run(&client()?, output, &wanted),
+        Command::UndoUpgrade(wanted) => undo_upgrade::run(&client()?, output, &wanted),
         Command::Views { action: None } => views::list(&client()?, output),
         Command::Views { action: Some(Views::Remove(view)) } => {
             views::remove(&client()?, output, &view)

@@ -6,6 +6,8 @@ use crate::commands::{NO_SUCH_BIRD, NO_SUCH_NEST};
 use crate::failure::{Code, Result};
 use crate::output::Output;
 
+const NOT_STORED: &str = "check the name: the store has nothing under it either";
+
 pub(super) fn stop(
     client: &Client,
     output: &Output,
@@ -38,9 +40,28 @@ pub(super) fn delete(
     if !yes {
         output.confirm(format!("Delete {name}? Its stored state is erased for good."))?;
     }
-    let hint = "check the name: the store has nothing under it either";
-    let done = client.post("delete", name).map_err(|it| it.hint_for(Code::NotFound, hint))?;
+    let done = client.post("delete", name).map_err(|it| it.hint_for(Code::NotFound, NOT_STORED))?;
     output.result(&done, format!("deleted {name}"))
+}
+
+pub(super) fn erase(
+    client: &Client,
+    output: &Output,
+    Confirmed { name, yes }: &Confirmed,
+) -> Result {
+    if !yes {
+        output.confirm(format!(
+            "Erase {name}? Its state, copies and stored answers are gone for good."
+        ))?;
+    }
+    let done = client.post("erase", name).map_err(|failure| {
+        let hint = "run the command again: it goes on where it has stopped";
+        failure.hint_for(Code::NotFound, NOT_STORED).hint_for(Code::Unknown, hint)
+    });
+    output.result(
+        &done?,
+        format!("erased {name}; backups, exports and the database's own files may still have it"),
+    )
 }
 
 pub(super) fn resume(

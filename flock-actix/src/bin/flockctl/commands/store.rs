@@ -3,18 +3,21 @@
 //! - `export`, `import`: the two commands.
 //! - `lines`: the format of an export. `checksums`: the end of each line.
 //! - `input`: reads the lines of a file that may be anything.
+//! - `one_bird`: finds one bird in an export.
 
 mod checksums;
 mod export;
 mod import;
 mod input;
 mod lines;
+mod one_bird;
 
 use std::path::Path;
 
 use flock_actix::store::{StoreError, StoreErrorKind};
 
 use crate::arguments::Store;
+pub(super) use crate::commands::store::one_bird::bird_in_export;
 use crate::environment;
 use crate::failure::{Code, Failure, Result};
 use crate::output::Output;

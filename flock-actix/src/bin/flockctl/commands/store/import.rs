@@ -84,10 +84,10 @@ async fn copy(
 
 /// What the lines so far have had: for each flock, its counts and the ids of its views.
 #[derive(Default)]
-struct Tally(BTreeMap<String, (Counts, BTreeSet<i64>)>);
+pub(super) struct Tally(BTreeMap<String, (Counts, BTreeSet<i64>)>);
 
 impl Tally {
-    fn add(
+    pub(super) fn add(
         &mut self,
         header: &Header,
         Parsed { flock, item, .. }: &Parsed,
@@ -107,7 +107,7 @@ impl Tally {
         }
     }
 
-    fn check_end(&self, header: &Header) -> std::result::Result<(), String> {
+    pub(super) fn check_end(&self, header: &Header) -> std::result::Result<(), String> {
         for (flock, announced) in &header.flocks {
             let found = self.0.get(flock).map(|(counts, _)| *counts).unwrap_or_default();
             if *announced != found {

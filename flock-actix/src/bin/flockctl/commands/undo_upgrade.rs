@@ -1,0 +1,107 @@
+//! `undo-upgrade`: puts back the states that a release has upgraded.
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::arguments::UndoUpgrade;
+use crate::client::Client;
+use crate::failure::{Code, Result};
+use crate::output::{Field, Output, count};
+
+/// What can be done for the birds that are left, by their cause.
+const HINTS: [(&str, &str); 4] = [
+    (
+        "changed",
+        "`flockctl restore` shows what one bird would lose; --changed includes all that have changed",
+    ),
+    ("effects", "--force includes the birds whose effects may then repeat"),
+    ("no_copy", "a bird without a copy needs a build that knows its version, or an export"),
+    ("failed", "run the command again for those that have failed"),
+];
+
+#[derive(Default, Deserialize)]
+struct Page {
+    read: u64,
+    undone: u64,
+    left: Vec<Left>,
+    next: Option<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Left {
+    name: String,
+    cause: String,
+    why: String,
+}
+
+pub(super) fn run(client: &Client, output: &Output, wanted: &UndoUpgrade) -> Result {
+    let UndoUpgrade { species, version, changed, yes, .. } = wanted;
+    let mut all = pass(client, output, wanted, *yes, 0)?;
+    if all.read == 0 {
+        let failure =
+            Code::NotFound.because(format!("the store has no bird of the species {species}"));
+        return Err(failure.hint("`flockctl status` lists the species"));
+    }
+    if !yes && all.undone > 0 {
+        let losing = if *changed { " They lose all changes to their states since." } else { "" };
+        let birds = count(all.undone, "bird");
+        let question = format!("Put {birds} back to before version {version}?{losing}");
+        report(output, wanted, &all, false)?;
+        output.confirm(question)?;
+        all = pass(client, output, wanted, true, all.read)?;
+    }
+    report(output, wanted, &all, true)?;
+    let hints = HINTS.iter().filter(|(cause, _)| all.left.iter().any(|it| it.cause == *cause));
+    match hints.map(|(_, hint)| *hint).collect::<Vec<_>>().join(". ") {
+        hint if hint.is_empty() => Ok(()),
+        hint => {
+            let left =
+                format!("still at version {version}: {}", count(all.left.len() as u64, "bird"));
+            Err(Code::Problems.because(left).hint(hint))
+        }
+    }
+}
+
+/// Goes through all birds of the species, of which there are about `birds`, if that isn't 0.
+fn pass(
+    client: &Client,
+    output: &Output,
+    wanted: &UndoUpgrade,
+    apply: bool,
+    birds: u64,
+) -> Result<Page> {
+    let UndoUpgrade { species, version, changed, force, .. } = wanted;
+    let (bar, mut all) =
+        (output.progress(if apply { "undoing" } else { "reading" }, birds), Page::default());
+    loop {
+        let body = json!({
+            "species": species, "version": version, "after": all.next,
+            "apply": apply, "changed": changed, "force": force,
+        });
+        let hint = "run the command again: it skips the birds that are undone";
+        let answer = client
+            .post_json("undo-upgrade", &body)
+            .map_err(|it| it.hint_for(Code::Unknown, hint))?;
+        let page: Page = client.read(&answer)?;
+        (all.read, all.undone, all.next) =
+            (all.read + page.read, all.undone + page.undone, page.next);
+        all.left.extend(page.left);
+        bar.set_length(birds.max(all.read));
+        bar.set_position(all.read);
+        if all.next.is_none() {
+            return Ok(all);
+        }
+    }
+}
+
+fn report(output: &Output, wanted: &UndoUpgrade, all: &Page, done: bool) -> Result {
+    let Page { read, undone, left, .. } = all;
+    if !output.is_json && !left.is_empty() {
+        let rows = left.iter().map(|it| [&it.name, &it.why].map(Field::text).into());
+        output.table(&["LEFT ALONE", "WHY"], rows.collect())?;
+    }
+    let verb = if done { "undone" } else { "to undo" };
+    let sentence =
+        format!("{verb}: {undone} of {} of the species {}", count(*read, "bird"), wanted.species);
+    output.result(&json!({ "done": done, "read": read, "undone": undone, "left": left }), sentence)
+}
