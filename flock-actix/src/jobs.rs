@@ -2,7 +2,7 @@
 //!
 //! A [`Job`] is an `async fn` with its arguments. [`Stored::run`](crate::Stored::run) commits it with
 //! the turn. It then runs apart from the bird until it succeeds or gives up, and its result comes back
-//! once, as [`Done`]. `docs/jobs.md` is the guide.
+//! once, as [`Done`]. `docs/build/jobs.md` is the guide.
 
 pub use crate::bird::job::attempt::{Attempt, AttemptError};
 pub use crate::bird::job::done::Done;

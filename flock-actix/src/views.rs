@@ -1,7 +1,7 @@
 //! Views: queries across durable birds, in Rust and in plain SQL.
 //!
 //! [`#[view]`](view) marks a function from a bird's state, or from an entry of its map, to rows. The rows
-//! commit with the state, so a change that was answered is in every later [`Query`]. `docs/views.md` is
+//! commit with the state, so a change that was answered is in every later [`Query`]. `docs/build/views.md` is
 //! the guide.
 //!
 //! ```

@@ -226,7 +226,7 @@ fn a_bad_key_in_its_environment_ends_the_server_at_once() {
 
 #[test]
 fn the_book_shows_the_program_that_is_tested() {
-    let book = include_str!("../../../docs/rolling-restarts.md");
+    let book = include_str!("../../../docs/operate/rolling-restarts.md");
     let program = include_str!("../src/main.rs");
     let (_, beside) = book.split_once("## Beside actix-web").expect("a section");
     let (_, code) = beside.split_once("```rust,no_run\n").expect("its program");

@@ -1,4 +1,4 @@
-//! The metrics of a nest, as a collector for `prometheus-client`. `docs/metrics.md` lists them.
+//! The metrics of a nest, as a collector for `prometheus-client`. `docs/reference/metrics.md` lists them.
 
 mod views;
 mod work;

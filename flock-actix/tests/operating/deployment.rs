@@ -199,7 +199,7 @@ async fn the_pods_are_probed_reached_and_stopped_as_the_program_needs() {
 fn the_page_on_production_says_what_to_do_for_each_alert() {
     let rules = documents(&repository_file("docs/ops/alerts.yml"))[0]["groups"][0]["rules"].take();
     let alerts: BTreeSet<_> = list(&rules).iter().filter_map(|it| it["alert"].as_str()).collect();
-    let page = repository_file("docs/production.md");
+    let page = repository_file("docs/operate/production.md");
     let rows = page.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
     assert_eq!(rows.collect::<BTreeSet<_>>(), alerts, "documented (left), in the rules (right)");
 }

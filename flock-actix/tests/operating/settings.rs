@@ -107,7 +107,7 @@ fn a_wrong_value_is_refused_with_its_variable_and_the_cause() {
 #[test]
 fn all_mistakes_are_reported_together_as_the_page_shows() {
     let text = refusal(&[("FLOCK_SEED", "a:1"), ("FLOCK_LEAVE_TIMEOUT", "20"), ("HOME", "/")]);
-    let page = repository_file("docs/configuration.md");
+    let page = repository_file("docs/reference/configuration.md");
     assert!(page.contains(&format!("```text\n{text}\n```")), "{text}");
 }
 
@@ -288,7 +288,7 @@ async fn the_page_lists_every_setting_with_its_default() {
     let in_code: BTreeMap<_, _> =
         settings.map(|(it, value)| (it.clone(), default(value))).collect();
 
-    let page = repository_file("docs/configuration.md");
+    let page = repository_file("docs/reference/configuration.md");
     let rows = page.lines().filter_map(|line| {
         let (name, rest) = line.strip_prefix("| `FLOCK_")?.split_once('`')?;
         let default = rest.strip_suffix("` |").and_then(|it| it.rsplit_once("| `"));

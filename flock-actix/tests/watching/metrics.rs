@@ -128,7 +128,7 @@ async fn the_documentation_the_board_and_the_alerts_name_the_exported_metrics() 
     assert!(text.contains(r#"nest="a \"quoted\" name""#), "{text}");
     let types = text.lines().filter_map(|line| line.strip_prefix("# TYPE "));
     let exported: BTreeSet<_> = types.map(|it| it.replace(" counter", "_total counter")).collect();
-    let table = fs::read_to_string(docs("metrics.md")).unwrap();
+    let table = fs::read_to_string(docs("reference/metrics.md")).unwrap();
     let documented = table.lines().filter(|line| line.starts_with("| `flock_")).map(|row| {
         let cells: Vec<_> = row.split('|').map(|cell| cell.trim_matches([' ', '`'])).collect();
         assert!(!cells[3].is_empty() && !cells[4].is_empty(), "no unit or meaning: {row}");
@@ -156,7 +156,7 @@ async fn the_documentation_the_board_and_the_alerts_name_the_exported_metrics() 
 async fn each_outcome_of_calls_is_counted_from_0() {
     let nest = watched(Flock::builder("test")).local().await.unwrap();
     // Another test checks that this table lists the variants of `CallError`.
-    let errors = fs::read_to_string(docs("errors.md")).unwrap();
+    let errors = fs::read_to_string(docs("reference/errors.md")).unwrap();
     let table = errors.split("\n## ").find(|it| it.starts_with("CallError")).unwrap();
     let variants = table.lines().filter_map(|row| row.strip_prefix("| `")?.split('`').next());
     let variants: Vec<_> = variants.chain(["Ok", "Cancelled"]).collect();

@@ -104,13 +104,13 @@ fn every_link_leads_to_a_file_and_a_heading() {
 
 #[test]
 fn every_guarantee_names_a_test_that_runs() {
-    let text = read("docs/guarantees.md");
+    let text = read("docs/reference/guarantees.md");
     let mut checked = 0;
     for line in
         text.lines().filter(|line| line.starts_with("| ") && !line.starts_with("| guarantee"))
     {
         let (name, file) = links(line).pop().unwrap_or_else(|| panic!("no test proves: {line}"));
-        let code = read(Path::new("docs").join(file));
+        let code = read(Path::new("docs/reference").join(file));
         let (before, _) = code
             .split_once(&format!("fn {name}("))
             .unwrap_or_else(|| panic!("there is no test {name}"));
@@ -194,14 +194,14 @@ fn every_error_has_its_row() {
         "CronError",
         "NameError",
     ] {
-        let rows = first_column("docs/errors.md", &format!("## {name}"));
+        let rows = first_column("docs/reference/errors.md", &format!("## {name}"));
         assert_eq!(rows, variants(&code, name), "{name}: documented (left), in the code (right)");
     }
 }
 
 #[test]
 fn every_event_has_its_row() {
-    let rows = first_column("docs/logging.md", "## Events");
+    let rows = first_column("docs/operate/logging.md", "## Events");
     let events = variants(&sources(), "Event");
     assert_eq!(rows, events, "documented (left), in the code (right)");
 }
@@ -209,10 +209,12 @@ fn every_event_has_its_row() {
 #[test]
 fn the_code_of_every_page_for_users_is_compiled() {
     let compiled = read("flock-actix/src/pages.rs");
-    let pages =
-        fs::read_dir(root().join("docs")).expect("the pages").map(|it| it.expect("one").path());
-    for page in pages.filter(|it| it.extension().is_some_and(|it| it == "md")) {
-        let name = page.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    let docs = root().join("docs");
+    for page in files_below(vec![docs.clone()], ".md") {
+        let name = page.strip_prefix(&docs).expect("a page of the book").to_string_lossy();
+        if name.starts_with("internals/") {
+            continue;
+        }
         let text = fs::read_to_string(&page).expect("a page");
         assert!(!text.contains("```rust,ignore"), "{name} has code that isn't compiled");
         let is_compiled = compiled.contains(&format!("docs/{name}\""));

@@ -1,4 +1,4 @@
-//! `flockctl`, the command-line client of a flock's JSON API. `docs/flockctl.md` is its manual.
+//! `flockctl`, the command-line client of a flock's JSON API. `docs/operate/flockctl.md` is its manual.
 //!
 //! - `arguments`: the command line.
 //! - `commands`: what each command does.

@@ -1,4 +1,4 @@
-// The first example of docs/feeds.md, which its later examples include.
+// The first example of docs/build/feeds.md, which its later examples include.
 
 use actix::prelude::*;
 use flock_actix::{Bird, ById, Feed, Hatching, Publishes, Stored, bird};

@@ -150,7 +150,7 @@ fn keys_and_completions_need_no_nest() {
 
 #[test]
 fn the_manual_has_every_command() {
-    let (help, page) = (Ctl::default().ok("--help"), repository_file("docs/flockctl.md"));
+    let (help, page) = (Ctl::default().ok("--help"), repository_file("docs/operate/flockctl.md"));
     let commands = help.split("Commands:\n").nth(1).unwrap().split("\n\n").next().unwrap().lines();
     let names = commands.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
     let names: Vec<_> = names.filter(|name| !["", "help"].contains(name)).collect();
