@@ -1,16 +1,18 @@
-//! The API for calling birds.
-//!
-//! Uses `bird` (which messages a species accepts) and `delivery` (which carries the messages).
-//!
-//! - `bird_ref`: a reference to a bird.
-//! - `request`: a call, from `BirdRef::send` to its outcome.
-//! - `durable_call`: a call with a key, or one that reads fresh state.
-//! - `outbox`: a message that a durable bird sends through its state.
-//! - `ask`: a call that a durable bird makes as a job.
-//! - `recipient`: a reference to a bird of any species that accepts a certain message.
-//! - `follow`: begins to follow a bird. `following`: the stream of a follower.
-//! - `measurement`: records calls for metrics and traces.
-//! - `router`: the `Router`, an actor that calls birds for other actors, and its messages.
+//! Calling birds: the futures of a [`BirdRef`](crate::BirdRef), their errors, and the [`Router`].
+
+// For contributors:
+//
+// Uses `bird` (which messages a species accepts) and `delivery` (which carries the messages).
+//
+// - `bird_ref`: a reference to a bird.
+// - `request`: a call, from `BirdRef::send` to its outcome.
+// - `durable_call`: a call with a key, or one that reads fresh state.
+// - `outbox`: a message that a durable bird sends through its state.
+// - `ask`: a call that a durable bird makes as a job.
+// - `recipient`: a reference to a bird of any species that accepts a certain message.
+// - `follow`: begins to follow a bird. `following`: the stream of a follower.
+// - `measurement`: records calls for metrics and traces.
+// - `router`: the `Router`, an actor that calls birds for other actors, and its messages.
 
 pub(crate) mod ask;
 pub(crate) mod bird_ref;
@@ -22,3 +24,10 @@ mod outbox;
 pub(crate) mod recipient;
 pub(crate) mod request;
 pub(crate) mod router;
+
+pub use crate::calls::durable_call::DurableCall;
+pub use crate::calls::recipient::{BirdRecipient, RecipientRequest};
+pub use crate::calls::request::{Outgoing, Reply};
+pub use crate::calls::router::{Call, Cast};
+pub use crate::error::CallError;
+pub use crate::flock::router::Router;

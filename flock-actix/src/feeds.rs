@@ -1,32 +1,37 @@
-//! Carries the events and the presence list of a bird to its followers on all nests.
-//! `docs/internals/feeds.md` describes the way of an event.
+//! A bird's events for followers on every nest, with presence and topics.
 //!
-//! Uses `delivery`, which knows feeds only as its [`Service`].
-//!
-//! On the bird's nest:
-//!
-//! - `publisher`: the feed of one instance. It has a *subscription* for each nest with followers.
-//! - `presence`: who is present in a feed.
-//! - `joining`: handles the call with which a follower begins.
-//! - `pull_server`: queues the items that another nest pulls.
-//! - `row_checks`: makes followed durable birds check their rows after a partition.
-//!
-//! On the follower's nest:
-//!
-//! - `pull_client`: pulls from another nest's pull server.
-//! - `replica`: this nest's end of a subscription, with one ring of records for all its followers.
-//! - `follower`: one follower, and how it reads.
-//! - `follow_calls`: makes and repeats the calls of the followers.
-//! - `pending_joins`: brings such a call together with its cursor in a replica.
-//!
-//! On both:
-//!
-//! - `wire`: the messages between nests.
-//! - `record`: an encoded event or change of presence.
-//! - `backlog`: the limits for queues of records.
-//!
-//! Locks are taken in this order: a publisher, the table of pull servers, a pull server. The locks
-//! of the follower's nest may be taken under a publisher's, but never the other way round.
+//! A species that [`Publishes`] keeps a [`Feed`]. [`BirdRef::follow`](crate::BirdRef::follow) streams a
+//! snapshot and then its events. `docs/build/feeds.md` is the guide.
+
+// For contributors. The files below carry events and presence lists, as `docs/internals/feeds.md` describes.
+//
+// Uses `delivery`, which knows feeds only as its `Service`.
+//
+// On the bird's nest:
+//
+// - `publisher`: the feed of one instance. It has a *subscription* for each nest with followers.
+// - `presence`: who is present in a feed.
+// - `joining`: handles the call with which a follower begins.
+// - `pull_server`: queues the items that another nest pulls.
+// - `row_checks`: makes followed durable birds check their rows after a partition.
+//
+// On the follower's nest:
+//
+// - `pull_client`: pulls from another nest's pull server.
+// - `replica`: this nest's end of a subscription, with one ring of records for all its followers.
+// - `follower`: one follower, and how it reads.
+// - `follow_calls`: makes and repeats the calls of the followers.
+// - `pending_joins`: brings such a call together with its cursor in a replica.
+//
+// On both:
+//
+// - `wire`: the messages between nests.
+// - `record`: an encoded event or change of presence.
+// - `backlog`: the limits for queues of records.
+// - `public`: the names that programs import from here.
+//
+// Locks are taken in this order: a publisher, the table of pull servers, a pull server. The locks
+// of the follower's nest may be taken under a publisher's, but never the other way round.
 
 mod backlog;
 mod follow_calls;
@@ -34,6 +39,7 @@ pub(crate) mod follower;
 pub(crate) mod joining;
 mod pending_joins;
 mod presence;
+mod public;
 pub(crate) mod publisher;
 mod pull_client;
 mod pull_server;
@@ -58,6 +64,8 @@ use crate::feeds::publisher::Publishers;
 use crate::feeds::pull_client::PullClients;
 use crate::feeds::pull_server::PullServers;
 use crate::feeds::row_checks::RowChecks;
+
+pub use public::*;
 
 /// How long a nest may be missing from this nest's view before it has ever been there. A call can
 /// arrive before the news that its nest has joined.

@@ -1,109 +1,89 @@
-//! Named, supervised actix actors on a cluster. Call an actor by its name from any machine: the
-//! first call starts it.
+//! Durable, named actors on a cluster, with their state in SQLite or your own PostgreSQL.
 //!
-//! A *bird* is an actor with a name. A *nest* is one member of the cluster, usually a process, and
-//! runs birds. A *flock* is all nests that share a flock name and have found each other. A
-//! consistent hash ring maps each bird's name to the nest that *hatches* (starts) it. If the bird
-//! crashes, its nest restarts it. If its nest dies, another nest starts it.
+//! A *bird* is an actor with a name, and its type is its *species*. A *nest* is one process that runs
+//! birds, and all nests together are a *flock*. You call a bird by its id from any nest. Flock starts
+//! it, commits its changes before it answers, and runs it elsewhere if its nest dies.
 //!
-//! ```
-//! use actix::prelude::*;
-//! use flock_actix::{Bird, ById, Flock, Hatching, bird};
-//! use serde::{Deserialize, Serialize};
+//! ```no_run
+//! use flock_actix::prelude::*;
 //!
-//! #[derive(Message, Serialize, Deserialize)]
-//! #[rtype(result = "String")]
-//! struct Greet(String);
-//!
-//! struct Parrot {
-//!     name: String,
+//! #[derive(Hatch)]
+//! struct Room {
+//!     visits: Stored<u64>, // as last committed, or 0 for a new room
 //! }
 //!
-//! impl Actor for Parrot {
-//!     type Context = Context<Self>;
-//! }
-//!
-//! impl Handler<Greet> for Parrot {
-//!     type Result = String;
-//!     fn handle(&mut self, Greet(who): Greet, _: &mut Context<Self>) -> String {
-//!         format!("Hello, {who}! I am {}.", self.name)
+//! #[species("room", id = u64)] // room 7 is the bird "room-7", and its first call starts it
+//! impl Room {
+//!     pub fn visit(&mut self) -> u64 {
+//!         *self.visits.write() += 1;
+//!         *self.visits.read() // the caller gets this once it is on disk
 //!     }
 //! }
 //!
-//! impl Bird for Parrot {
-//!     type Args = String;
-//!     async fn hatch(name: String, _: &Hatching) -> anyhow::Result<Self> {
-//!         Ok(Parrot { name })
-//!     }
+//! #[actix::main] // or #[tokio::main], or #[actix_web::main]
+//! async fn main() -> anyhow::Result<()> {
+//!     // Needs the feature `sqlite`. Nests that share a store find each other through it.
+//!     let nest = Flock::builder("hotel").store("sqlite:hotel.db");
+//!     let flock = nest.species::<Room>().join().await?;
+//!     println!("{}", flock.by_id::<Room>(7)?.visit().await?); // 1, and 2 in the next run
+//!     flock.leave().await?;
+//!     Ok(())
 //! }
-//!
-//! // One parrot for each id. The id is the argument of `hatch`.
-//! impl ById for Parrot {
-//!     const PREFIX: &str = "parrot-";
-//! }
-//!
-//! bird!(Parrot as "parrot" { Greet });
-//!
-//! # #[actix::main]
-//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! // `.local()` opens no socket. With `.join()` the nest joins the other nests of the flock.
-//! let flock = Flock::builder("zoo").species::<Parrot>().local().await?;
-//! let polly = flock.by_id::<Parrot>("Polly")?;
-//! assert_eq!(polly.send(Greet("world".into())).await?, "Hello, world! I am Polly.");
-//! # Ok(())
-//! # }
 //! ```
+//!
+//! The manual, with a tutorial, is in the repository's folder `docs`.
 //!
 //! # What to rely on
 //!
-//! - A call ends exactly once: with the answer, or with a [`CallError`] that says whether the bird
-//!   may have handled it. A bird never handles a call twice.
-//! - A durable bird keeps its state in a store, and sends no answer before the state that it could
-//!   have seen is committed: see [`Stored`].
-//! - Any other bird loses its state when it or its nest crashes, and when it moves to another nest.
-//!   Then [`Bird::hatch`] builds the actor again. With [`Migrate`] the state moves with the bird,
-//!   and another nest can hold a copy in case the process dies.
-//! - In a network partition each side runs its own instance of each bird, unless a [`Policy`]
-//!   forbids it.
+//! - Each run of a method is a *turn*. Its changes to the state, its reminders, jobs, events and
+//!   outbox messages commit together, or not at all: see [`Stored`].
+//! - A call ends once: with the answer, or with a [`CallError`] that says whether the bird may have
+//!   handled it. Flock repeats only a call with a [key](calls::Outgoing::once). Its method may then run
+//!   again, but its changes take effect once.
+//! - In a network partition, each side may run its own instance of a bird, unless a [`Policy`] forbids
+//!   it. The store still gives a durable bird one history.
 //!
-//! The project's README lists all guarantees and limits.
+//! The manual's page `docs/reference/guarantees.md` lists the guarantees, each with its test.
 //!
 //! # Where to go on
 //!
 //! | to | see |
 //! |---|---|
-//! | write an actor | [`#[species]`](macro@species); by hand, [`Bird`] and [`bird!`] |
-//! | keep its state | [`Stored`], [`Builder::store`], [`Migrate`] |
+//! | write a bird | [`#[species]`](macro@species), [`Hatch`](macro@Hatch), [`Stored`], [`state`] |
+//! | write one as a plain actix actor | [`Bird`], [`bird!`], [`in_memory`] |
+//! | call a bird | [`Flock::by_id`], [`BirdRef`]; as actix messages, [`Router`], [`Call`] and [`Cast`] |
+//! | do something later, or in the outside world | [`reminders`], [`jobs`] |
 //! | query across birds | [`views`] |
-//! | have one actor per user, device or room | [`ById`], [`OnDemand`], [`Builder::idle_after`], [`Reminders`] |
-//! | choose where birds run | [`Builder::label`], [`Bird::NEST_LABELS`], [`Builder::zone`] |
-//! | start a nest and connect it to others | [`Builder`], [`Settings`], [`ClusterKey`] |
-//! | start, stop and find birds | [`Flock`] |
-//! | call a bird | [`BirdRef`], [`CallError`]; from another actor also [`Router`] |
-//! | send events to browsers on any nest, and show who is there | [`Feed`], [`BirdRef::follow`], [`Topic`] |
-//! | shut a nest down | [`Flock::run_until_signal`], [`Flock::leave`] |
-//! | observe the flock | [`Flock::events`], [`Flock::nests`], [`Flock::health`], [`Flock::counters`] |
+//! | send events to browsers, and show who is there | [`feeds`] |
+//! | start, configure and shut down a nest | [`Builder`], [`Settings`], [`Flock::leave`] |
+//! | observe the flock | [`Flock::health`], [`Flock::events`] |
 //! | test with several nests in one process | `testing::TestFlock` (feature `testing`) |
 //!
 //! # Features
 //!
-//! - `noise` (default): links encrypted and authenticated by a shared key, [`ClusterKey`].
-//! - `tls`: links encrypted and authenticated by certificates, `Tls`.
-//! - `sqlite`: a [store] in one file. `sqlite-system` is the same with the system's SQLite library.
-//! - `postgres`: a [store] in PostgreSQL, for nests on several machines.
-//! - `uuid`, `chrono`, `jiff`, `time`: the ids and times of these crates as keys and columns of [views].
-//! - `metrics`: metrics for Prometheus, `Flock::metrics`.
-//! - `http`: health probes, metrics and a live page over HTTP, `Builder::http`.
-//! - `ctl`: the program `flockctl`, for `cargo install`. It adds nothing to the library.
-//! - `otel`: OpenTelemetry traces continue from a caller's nest to the bird's nest.
-//! - `testing`: `testing::TestFlock`.
-//! - `turmoil`: nests on simulated hosts, for this project's own tests. It may change at any time.
+//! An item that needs a feature says so in its first paragraph.
+//!
+//! | feature | what it adds |
+//! |---|---|
+//! | `sqlite` | a [store] in one file; `sqlite-system` is the same with the system's library |
+//! | `postgres` | a [store] in PostgreSQL, for nests on several machines |
+//! | `http` | the live page, a JSON API, health probes and metrics: `Builder::http` |
+//! | `metrics` | only the metrics for Prometheus: `Flock::metrics` |
+//! | `cron` | reminders that follow the calendar of a time zone: `reminders::Cron` |
+//! | `uuid`, `chrono`, `jiff`, `time` | the ids and times of these crates as keys and columns of [views] |
+//! | `testing` | the module `testing` |
+//! | `noise` (default) | encryption between nests with a shared key: `nests::ClusterKey` |
+//! | `tls` | encryption between nests with certificates: `nests::Tls` |
+//! | `otel` | OpenTelemetry traces that continue on the bird's nest |
+//! | `ctl` | the program `flockctl`, for `cargo install`; nothing for the library |
+//! | `turmoil` | nests on simulated hosts, for this project's own tests; it may change at any time |
 
 // For contributors: the modules from top to bottom. Each module uses only modules below it. A
 // module with a folder begins with a list of its files.
 //
+// - `prelude`, `birds`, `state`, `reminders`, `jobs`, `requests`, `nests`, `watching`, `in_memory`: the
+//   public names, by subject. These modules only re-export.
 // - `api`: what a program calls on `Flock`: build, start, stop, find, leave, rebalance.
-// - `jobs`: the public names for jobs.
 // - `views`: defines, fills and queries views.
 // - `http`: probes, the JSON API and the live page. `inspector`: the state of the whole flock.
 // - `settings`: what can be set from outside a program.
@@ -129,14 +109,12 @@
 
 mod api;
 mod bird;
-mod calls;
 mod codec;
 mod control;
 mod delivery;
 mod directory;
 mod durable;
 mod error;
-mod feeds;
 mod flock;
 #[cfg(feature = "http")]
 mod http;
@@ -155,7 +133,16 @@ mod spans;
 mod supervision;
 mod transport;
 
+pub mod birds;
+pub mod calls;
+pub mod feeds;
+pub mod in_memory;
 pub mod jobs;
+pub mod nests;
+pub mod prelude;
+pub mod reminders;
+pub mod requests;
+pub mod state;
 pub mod store;
 #[cfg(feature = "testing")]
 pub mod testing;
@@ -164,60 +151,66 @@ mod tests;
 #[cfg(feature = "turmoil")]
 pub mod turmoil;
 pub mod views;
+pub mod watching;
 
 pub use crate::api::builder::Builder;
-pub use crate::api::bulk::{Outcomes, SomeFailed, StartMany};
-pub use crate::api::info::{BirdInfo, Counters, NestInfo, Whereabouts};
-pub use crate::api::leave::Ended;
-pub use crate::api::rebalance::{Change, PlanError};
-pub use crate::api::reminders::{Remind, Reminders};
-pub use crate::api::request::{Request, ReviveAll, Start, StartOrGet, StopMany};
-pub use crate::api::topic::{Topic, TopicEvent};
-pub use crate::bird::by_id::{AsId, ById};
-pub use crate::bird::fields::{FromHatching, Hatch};
-pub use crate::bird::macros::{Hatch, species, versioned};
-pub use crate::bird::undelivered::Undelivered;
-pub use crate::bird::versioned::Versioned;
-pub use crate::bird::{
-    Awake, Bird, Checkpoints, Chirp, Clock, Durable, Feed, FenceHandle, Gone, HatchWhy, Hatching,
-    Hears, KeepAwake, Migrate, OldState, OnDemand, PresenceChange, Publishes, SnapshotError,
-    Standby, Stored, StoredMap, Wire,
-};
+pub use crate::bird::Stored;
+pub use crate::bird::fields::Hatch;
+pub use crate::bird::macros::{Hatch, species};
 pub use crate::calls::bird_ref::BirdRef;
-pub use crate::calls::durable_call::DurableCall;
-pub use crate::calls::follow::{FollowRequest, Forwarding};
-pub use crate::calls::following::{Follow, Following};
-pub use crate::calls::recipient::{BirdRecipient, RecipientRequest};
-pub use crate::calls::request::{Outgoing, Reply};
-pub use crate::calls::router::{Call, Cast};
-pub use crate::control::events::Events;
-pub use crate::delivery::due::{Due, Retry};
-pub use crate::delivery::ending::Ending;
-pub use crate::delivery::reminders::Reminder;
-#[cfg(feature = "cron")]
-pub use crate::durable::cron::Cron;
-pub use crate::durable::reminders::{Schedule, When};
-#[cfg(feature = "cron")]
-pub use crate::error::CronError;
-pub use crate::error::{
-    CallError, CheckpointError, FollowError, MethodError, OutboxError, PublishError, RequestError,
-    StartError,
-};
+pub use crate::error::MethodError;
 pub use crate::flock::Flock;
-pub use crate::flock::leave::Departure;
-pub use crate::flock::router::Router;
-pub use crate::monitor::health::{Health, Problem};
-#[cfg(feature = "tls")]
-pub use crate::security::certificates::{Tls, TlsError};
+
+// The paths that released versions have at the root. They keep compiling, and rustdoc shows each item
+// in its module only.
+#[doc(hidden)]
+pub use crate::birds::{
+    AsId, Awake, Bird, BirdName, ById, Clock, Ending, FromHatching, Gone, HatchWhy, Hatching,
+    Hears, KeepAwake, NameError, OnDemand, SpeciesId, Wire,
+};
+#[doc(hidden)]
+pub use crate::calls::{
+    BirdRecipient, Call, CallError, Cast, DurableCall, Outgoing, RecipientRequest, Reply, Router,
+};
+#[doc(hidden)]
+pub use crate::feeds::{
+    Chirp, Feed, Follow, FollowError, FollowRequest, Following, Forwarding, PresenceChange,
+    PublishError, Publishes, Topic, TopicEvent,
+};
+#[doc(hidden)]
+pub use crate::in_memory::{
+    CheckpointError, Checkpoints, Fence, FenceHandle, Migrate, SnapshotError, Standby,
+};
+#[doc(hidden)]
+pub use crate::nests::{
+    Change, Departure, Ended, Moves, NestInfo, NestName, NestState, Plan, PlanError, Policy,
+    Rebalancing, Settings, SettingsError, Share, StartError,
+};
 #[cfg(feature = "noise")]
-pub use crate::security::cluster_key::{ClusterKey, KeyError};
-pub use crate::settings::{Settings, SettingsError};
-pub use flock_proto::{
-    BirdName, Cause, Dot, Event, Fence, Hlc, Moves, NameError, NestName, NestState, Plan, Policy,
-    Rebalancing, Share, SpeciesId,
+#[doc(hidden)]
+pub use crate::nests::{ClusterKey, KeyError};
+#[cfg(feature = "tls")]
+#[doc(hidden)]
+pub use crate::nests::{Tls, TlsError};
+#[cfg(feature = "cron")]
+#[doc(hidden)]
+pub use crate::reminders::{Cron, CronError};
+#[doc(hidden)]
+pub use crate::reminders::{Due, Remind, Reminder, Reminders, Retry, Schedule, When};
+#[doc(hidden)]
+pub use crate::requests::{
+    BirdInfo, Cause, Dot, Hlc, Outcomes, Request, RequestError, ReviveAll, SomeFailed, Start,
+    StartMany, StartOrGet, StopMany, Whereabouts,
+};
+#[doc(hidden)]
+pub use crate::state::{
+    Durable, OldState, OutboxError, StoredMap, Undelivered, Versioned, versioned,
 };
 #[cfg(feature = "metrics")]
-pub use prometheus_client;
+#[doc(hidden)]
+pub use crate::watching::prometheus_client;
+#[doc(hidden)]
+pub use crate::watching::{Counters, Event, Events, Health, Problem};
 
 /// Items that the expansions of the macros use. Not part of the public API.
 #[doc(hidden)]

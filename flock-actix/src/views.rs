@@ -5,8 +5,8 @@
 //! the guide.
 //!
 //! ```
+//! use flock_actix::prelude::*;
 //! use flock_actix::views::{ViewError, ViewRow, view};
-//! use flock_actix::{Flock, Hatch, Stored, species};
 //!
 //! #[derive(Hatch)]
 //! struct Room { visits: Stored<u32> }

@@ -7,7 +7,8 @@ use std::env;
 use actix_web::error::{ErrorBadRequest, ErrorNotFound, ErrorServiceUnavailable};
 use actix_web::{App, HttpServer, post, web};
 use anyhow::Context;
-use flock_actix::{CallError, Flock, Settings};
+use flock_actix::nests::Settings;
+use flock_actix::prelude::*;
 use tracing_subscriber::EnvFilter;
 
 use crate::room::{Room, RoomCalls};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use flock_actix::{Hatch, Stored, species};
+use flock_actix::prelude::*;
 use serde::{Deserialize, Serialize};
 
 /// Flock fills the fields whenever the room wakes, moves or restarts.
@@ -41,7 +41,6 @@ impl Room {
 
 #[cfg(test)]
 mod tests {
-    use flock_actix::Flock;
     use flock_actix::testing::TestFlock;
 
     use super::*;

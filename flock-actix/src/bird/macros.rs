@@ -3,7 +3,7 @@
 /// Makes a struct a species, and each method in this `impl` block a message.
 ///
 /// ```
-/// use flock_actix::{Flock, Hatch, Stored, species};
+/// use flock_actix::prelude::*;
 ///
 /// #[derive(Hatch)]
 /// struct Counter(Stored<u64>);

@@ -25,39 +25,25 @@ use crate::error::{CallError, RequestError};
 /// The state of a durable bird. No answer leaves the bird before the state that it could have seen
 /// is committed to the nest's [store](crate::Builder::store).
 ///
-/// Declare the species as `durable` in [`bird!`](crate::bird!), get the state in `hatch`, and keep
-/// it in the bird:
+/// Keep it in a field of the bird:
 ///
 /// ```
-/// use actix::prelude::*;
-/// use flock_actix::{Bird, Hatching, Stored, bird};
+/// use flock_actix::prelude::*;
 ///
-/// #[derive(Message, serde::Serialize, serde::Deserialize)]
-/// #[rtype(result = "u64")]
-/// struct Visit;
+/// #[derive(Hatch)]
+/// struct Room { visits: Stored<u64> } // as last committed, or the default
 ///
-/// struct Room { visits: Stored<u64> }
-///
-/// bird!(Room as "room", durable { Visit });
-///
-/// impl Bird for Room {
-///     type Args = ();
-///     async fn hatch((): (), bird: &Hatching) -> anyhow::Result<Self> {
-///         Ok(Room { visits: bird.state()? }) // as last committed, or the default
+/// #[species("room", id = u64)]
+/// impl Room {
+///     pub fn visit(&mut self) -> u64 {
+///         *self.visits.write() += 1;
+///         *self.visits.read() // the caller gets this once it is on disk
 ///     }
 /// }
-///
-/// impl Handler<Visit> for Room {
-///     type Result = u64;
-///     fn handle(&mut self, _: Visit, _: &mut Context<Self>) -> u64 {
-///         let mut visits = self.visits.write();
-///         *visits += 1;
-///         *visits // the caller gets this once it is on disk
-///     }
-/// }
-/// # impl Actor for Room { type Context = Context<Self>; }
-/// # fn main() {}
 /// ```
+///
+/// A species that is written by hand is declared as `durable` in [`bird!`](crate::bird!), and gets its
+/// state from [`Hatching::state`](crate::Hatching::state).
 ///
 /// A *turn* is one synchronous run of the bird's code, such as a handler or the part of an actor
 /// future between two awaits. All that a turn does through this handle commits together. A panic

@@ -1,0 +1,13 @@
+//! What a species implements, and what a bird gets when it hatches.
+//!
+//! [`#[species]`](macro@crate::species) writes these impls for you. By hand, a species is an actix actor
+//! that implements [`Bird`], and whose messages are listed in [`bird!`](crate::bird!).
+
+pub use flock_proto::{BirdName, NameError, SpeciesId};
+
+pub use crate::bird::by_id::{AsId, ById};
+pub use crate::bird::fields::FromHatching;
+pub use crate::bird::{
+    Awake, Bird, Clock, Gone, HatchWhy, Hatching, Hears, KeepAwake, OnDemand, Wire,
+};
+pub use crate::delivery::ending::Ending;

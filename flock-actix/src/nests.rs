@@ -1,0 +1,16 @@
+//! Running a nest: settings, keys, partition policies, rebalancing and leaving.
+//!
+//! [`Builder`](crate::Builder) takes most of these.
+
+pub use flock_proto::{Moves, NestName, NestState, Plan, Policy, Rebalancing, Share};
+
+pub use crate::api::info::NestInfo;
+pub use crate::api::leave::Ended;
+pub use crate::api::rebalance::{Change, PlanError};
+pub use crate::error::StartError;
+pub use crate::flock::leave::Departure;
+#[cfg(feature = "tls")]
+pub use crate::security::certificates::{Tls, TlsError};
+#[cfg(feature = "noise")]
+pub use crate::security::cluster_key::{ClusterKey, KeyError};
+pub use crate::settings::{Settings, SettingsError};

@@ -1,0 +1,17 @@
+//! What most files with birds need: `use flock_actix::prelude::*;`.
+//!
+//! It can be imported beside `actix::prelude`. [Jobs](crate::jobs) and [views](crate::views) have their
+//! names in their own modules.
+
+#[doc(no_inline)]
+pub use crate::birds::Clock;
+#[doc(no_inline)]
+pub use crate::calls::CallError;
+#[doc(no_inline)]
+pub use crate::feeds::{Feed, Publishes};
+#[doc(no_inline)]
+pub use crate::reminders::{Due, Reminder};
+#[doc(no_inline)]
+pub use crate::state::StoredMap;
+#[doc(no_inline)]
+pub use crate::{BirdRef, Flock, Hatch, MethodError, Stored, species};

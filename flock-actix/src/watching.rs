@@ -1,0 +1,10 @@
+//! The health, events and counters of a nest.
+
+pub use flock_proto::Event;
+/// The version of this crate that `Flock::collector` fits. Needs the feature `metrics`.
+#[cfg(feature = "metrics")]
+pub use prometheus_client;
+
+pub use crate::api::info::Counters;
+pub use crate::control::events::Events;
+pub use crate::monitor::health::{Health, Problem};
