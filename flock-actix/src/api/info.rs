@@ -130,7 +130,10 @@ impl fmt::Display for NestInfo {
 }
 
 impl Flock {
-    /// Whether a bird of this name exists, as far as this nest knows.
+    /// Whether a bird of this name is in this nest's copy of the registry.
+    ///
+    /// A durable bird that sleeps is only in the store, so the answer for it is `false`, although a call
+    /// would wake it. [`Flock::stored_birds`] lists those.
     ///
     /// # Errors
     /// The text isn't a valid name.
@@ -139,7 +142,7 @@ impl Flock {
     }
 
     /// Returns where a bird is, as far as this nest knows. `None` if no bird of this name exists,
-    /// or if this nest is shut down.
+    /// if it is durable and sleeps, or if this nest is shut down.
     ///
     /// # Errors
     /// The text isn't a valid name.
@@ -161,7 +164,7 @@ impl Flock {
     }
 
     /// Returns one page of the flock's birds: those that follow the bird named `after`. A page has
-    /// at most `limit` birds, and never more than 10,000.
+    /// at most `limit` birds, and never more than 10,000. Durable birds that sleep aren't listed.
     ///
     /// Begin with `None`, and continue with the last name of each page until a page is empty. All
     /// nests use the same order.
@@ -176,7 +179,8 @@ impl Flock {
         self.inspect(read).await.unwrap_or_default()
     }
 
-    /// Returns how many birds exist in the flock, as far as this nest knows.
+    /// Returns how many birds exist in the flock, as far as this nest knows. Durable birds that sleep
+    /// aren't counted.
     pub async fn count(&self) -> usize {
         self.inspect(Nest::count).await.unwrap_or_default()
     }
