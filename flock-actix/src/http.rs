@@ -52,7 +52,7 @@ struct Context {
 }
 
 impl Flock {
-    /// Returns an actix-web scope at `path`, for your own app.
+    /// Returns an actix-web scope at `path`, for your own app. Needs the feature `http`.
     ///
     /// `/alive`, `/ready` and `/metrics` are open to everybody. In this scope, the live page and
     /// its API always need the [token](crate::Builder::http_token). Requests from the loopback
@@ -67,6 +67,7 @@ impl Flock {
     }
 
     /// Returns the address of the server that [`Builder::http`](crate::Builder::http) has started.
+    /// Needs the feature `http`.
     pub fn http_address(&self) -> Option<SocketAddr> {
         self.parts().site.address()
     }

@@ -1,5 +1,5 @@
 //! Helpers for tests: several nests in one process, with network partitions. The helpers panic on
-//! failure.
+//! failure. Needs the feature `testing`.
 
 mod advance;
 #[cfg(all(feature = "testing", feature = "noise"))]
@@ -32,6 +32,7 @@ const PATIENCE: Duration = Duration::from_secs(20);
 impl Flock {
     /// Cuts this nest off from the nests with these names, as if the network lost every packet
     /// between them. Links stay open but silent, and dials time out.
+    /// Needs the feature `testing`.
     pub fn cut<S: AsRef<str>>(&self, names: impl IntoIterator<Item = S>) {
         let Some(links) = self.links() else { return };
         let view = self.plane().view();
@@ -44,6 +45,7 @@ impl Flock {
 
     /// Performs a handshake with the nest at this address and closes the connection, for example to
     /// measure how long a handshake takes.
+    /// Needs the feature `testing`.
     ///
     /// # Errors
     /// The text says why the handshake failed: nothing answers at the address, or the nest there
@@ -56,6 +58,7 @@ impl Flock {
     }
 
     /// Ends all network partitions that were created by calling [`cut`](Flock::cut) on this nest.
+    /// Needs the feature `testing`.
     pub fn heal(&self) {
         if let Some(links) = self.links() {
             links.partition.heal();
@@ -71,6 +74,7 @@ impl Builder {
     }
 
     /// Uses this clock as the system clock. The test may change it while the nest runs.
+    /// Needs the feature `testing`.
     pub fn clock(mut self, clock: &TestClock) -> Self {
         self.settings.system_clock.error = clock.0.clone();
         self
@@ -84,6 +88,7 @@ impl Builder {
     }
 
     /// Makes a nest that listens on all addresses take these for the addresses of its machine.
+    /// Needs the feature `testing`.
     pub fn machine_addresses(mut self, addresses: impl IntoIterator<Item = IpAddr>) -> Self {
         self.machine_addresses = Some(addresses.into_iter().collect());
         self
@@ -91,6 +96,7 @@ impl Builder {
 
     /// Resolves host names with this function instead of the machine's resolver. The function
     /// receives `host:port`. It runs on a thread of its own and may block.
+    /// Needs the feature `testing`.
     pub fn resolver(
         mut self,
         lookup: impl Fn(&str) -> io::Result<Vec<SocketAddr>> + Send + Sync + 'static,

@@ -1,5 +1,5 @@
 //! Runs nests on the simulated hosts of [turmoil](https://docs.rs/turmoil), in a single thread and
-//! in virtual time. The same random seeds always produce the same run.
+//! in virtual time. The same random seeds always produce the same run. Needs the feature `turmoil`.
 //!
 //! This module is for the tests of this project. It may change at any time.
 //!

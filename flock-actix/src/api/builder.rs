@@ -404,6 +404,7 @@ impl Builder {
     }
 
     /// Runs the nest on a simulated host: see [`turmoil`](crate::turmoil).
+    /// Needs the feature `turmoil`.
     #[cfg(feature = "turmoil")]
     pub fn in_turmoil(mut self, host: &crate::turmoil::Host) -> Self {
         self.host = Host::Turmoil(host.clone());

@@ -30,6 +30,7 @@ use crate::transport::hello::LinkKind;
 
 impl Flock {
     /// Returns the metrics of this nest as OpenMetrics text, which Prometheus reads.
+    /// Needs the feature `metrics`.
     pub async fn metrics(&self) -> String {
         let text = self.unblock(|flock| Some(flock.encode_metrics())).await;
         // After shutdown the nest has no threads, so encode on the caller's thread. This doesn't
@@ -38,6 +39,7 @@ impl Flock {
     }
 
     /// Returns a collector for your own [`Registry`]. The collector doesn't keep the nest running.
+    /// Needs the feature `metrics`.
     ///
     /// The collector blocks its thread while it counts birds. In async code, encode the metrics
     /// within `spawn_blocking`.

@@ -34,7 +34,7 @@ pub(super) const ALPN: &[u8] = b"flock/1";
 const MAX_KEY: u64 = 64 * 1024;
 
 /// Certificates for mutual TLS 1.3 between nests: this nest's own certificate, and the authority
-/// (CA) that signs the certificates of all nests.
+/// (CA) that signs the certificates of all nests. Needs the feature `tls`.
 ///
 /// A flock needs an authority of its own. Each nest has a certificate that the authority signed.
 /// The certificate must contain the nest's name as a DNS name (a subject alternative name without
@@ -277,6 +277,7 @@ fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
 }
 
 /// Why certificates can't be used. The error never contains any part of a private key.
+/// Needs the feature `tls`.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TlsError {

@@ -24,7 +24,7 @@ const MAX_TEXT: u64 = 1024;
 /// this check less than once in 10¹⁵ tries.
 const DIFFERENT: usize = 16;
 
-/// The secret that the nests of a flock share: 32 random bytes.
+/// The secret that the nests of a flock share: 32 random bytes. Needs the feature `noise`.
 ///
 /// Whoever has the key can join the flock, and can make any bird run any of its handlers.
 ///
@@ -135,6 +135,7 @@ impl fmt::Debug for ClusterKey {
 }
 
 /// Why a key can't be used. The error never contains any part of the text that was read.
+/// Needs the feature `noise`.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum KeyError {

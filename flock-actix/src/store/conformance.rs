@@ -1,4 +1,4 @@
-//! Checks that a [`Store`] keeps the promises on which durable birds rely.
+//! Checks that a [`Store`] keeps the promises on which durable birds rely. Needs the feature `testing`.
 //!
 //! ```
 //! use flock_actix::store::conformance;

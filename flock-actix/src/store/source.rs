@@ -20,6 +20,7 @@ enum Source {
 
 impl StoreSource {
     /// The SQLite file at this path. Unlike a URL, the path may contain any character.
+    /// Needs the feature `sqlite` or `sqlite-system`.
     #[cfg(feature = "sqlite-system")]
     pub fn sqlite(path: impl Into<std::path::PathBuf>) -> Self {
         Self(Source::SqliteFile(path.into()))

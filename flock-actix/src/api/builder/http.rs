@@ -28,6 +28,7 @@ pub(super) struct Prepared {
 impl Builder {
     /// Serves `/alive`, `/ready`, `/metrics` and the live page at this address, given as `ip:port`
     /// or `localhost:port`. The server starts before the nest has joined, and ends with the nest.
+    /// Needs the feature `http`.
     ///
     /// Without a [token](Self::http_token), the page is read-only, and is served only if the address
     /// is a loopback address. To use your own server instead, see [`Flock::http_scope`].
@@ -38,13 +39,14 @@ impl Builder {
 
     /// Protects the live page and its API with a token of at least 16 characters. Whoever has the
     /// token can also stop, revive and delete birds, and drain and forget nests.
+    /// Needs the feature `http`.
     pub fn http_token(mut self, token: impl AsRef<str>) -> Self {
         self.chosen.token = Some(token.as_ref().trim_start_matches('\u{feff}').trim().to_owned());
         self
     }
 
     /// Sets the host names that may appear in the live page's URL. `localhost` and IP addresses are
-    /// always allowed.
+    /// always allowed. Needs the feature `http`.
     ///
     /// An entry may also be the page's URL, such as `https://flock.example.com`. Pages of exactly
     /// that origin may then use the API, even if a proxy replaces the header `Host`.

@@ -20,6 +20,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 impl Builder {
     /// Sets the flock's key. Links are encrypted with it, and only nests with the same key can
     /// connect. A nest with a key and a nest without one refuse each other.
+    /// Needs the feature `noise`.
     ///
     /// Without a key or certificates, nests use only loopback addresses, unless they are
     /// [`insecure`](Self::insecure).
@@ -30,6 +31,7 @@ impl Builder {
 
     /// Sets up to eight keys, so that a key can be replaced while the flock runs. This nest
     /// connects to others with the first key, and accepts connections with any of them.
+    /// Needs the feature `noise`.
     ///
     /// To replace a key, restart all nests one by one, three times:
     ///
@@ -44,7 +46,7 @@ impl Builder {
 
     /// Sets certificates instead of a key. Links are encrypted with TLS 1.3, and only nests with a
     /// certificate from the same authority can connect. A nest with a certificate and a nest
-    /// without one refuse each other.
+    /// without one refuse each other. Needs the feature `tls`.
     ///
     /// The nest's [name](Self::name) must be in its certificate. If you set no name and the
     /// certificate contains exactly one name, the nest uses that one. If you set both a key and
