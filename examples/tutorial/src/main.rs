@@ -1,0 +1,51 @@
+//! The program of `docs/start/tutorial.md`, which quotes it.
+
+mod order;
+
+use actix_web::error::{ErrorBadRequest, ErrorConflict, ErrorServiceUnavailable};
+use actix_web::{App, HttpServer, Responder, get, post, web};
+use flock_actix::nests::Settings;
+use flock_actix::prelude::*;
+
+use crate::order::{Order, OrderCalls, Orders};
+
+#[post("/orders/{id}/{customer}")]
+async fn place(
+    flock: web::Data<Flock>,
+    path: web::Path<(u64, String)>,
+) -> actix_web::Result<&'static str> {
+    let (id, customer) = path.into_inner();
+    let order = flock.by_id::<Order>(id).map_err(ErrorBadRequest)?;
+    let answer = order.place(customer).await.map_err(|_| ErrorServiceUnavailable("try again"))?;
+    answer.map_err(ErrorConflict)?;
+    Ok("placed\n")
+}
+
+#[get("/customers/{customer}")]
+async fn list(
+    flock: web::Data<Flock>,
+    customer: web::Path<String>,
+) -> actix_web::Result<impl Responder> {
+    let page = flock.view::<Orders>().key(customer.as_str()).page(50).await;
+    Ok(web::Json(page.map_err(|_| ErrorServiceUnavailable("try again"))?.rows))
+}
+
+#[actix_web::main]
+async fn main() -> anyhow::Result<()> {
+    let flock = Flock::builder("cafe")
+        .store("sqlite:cafe.db")
+        .species::<Order>()
+        .view::<Orders>()
+        .settings(Settings::from_env()?) // the variables FLOCK_*
+        .join()
+        .await?;
+
+    let data = web::Data::new(flock.clone());
+    let app = move || App::new().app_data(data.clone()).service(place).service(list);
+    let address = std::env::var("WEB").unwrap_or("127.0.0.1:8081".into());
+    let server = HttpServer::new(app).bind(address)?;
+    println!("listening on {}", server.addrs()[0]);
+    server.run().await?; // until Ctrl-C or SIGTERM
+    flock.leave().await?; // hands the birds over to the other nests
+    Ok(())
+}
