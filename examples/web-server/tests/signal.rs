@@ -229,11 +229,8 @@ fn the_book_shows_the_program_that_is_tested() {
     let book = include_str!("../../../docs/operate/rolling-restarts.md");
     let program = include_str!("../src/main.rs");
     let (_, beside) = book.split_once("## Beside actix-web").expect("a section");
-    let (_, code) = beside.split_once("```rust,no_run\n").expect("its program");
+    let (_, code) = beside.split_once("```rust,ignore\n").expect("its program");
     let (code, _) = code.split_once("```").expect("an end of it");
-    // Skip lines that begin with `#`, because rustdoc hides them.
-    let shown = |line: &&str| !line.starts_with('#');
-    let lines =
-        |text: &str| text.lines().filter(shown).map(str::trim).collect::<Vec<_>>().join("\n");
+    let lines = |text: &str| text.lines().map(str::trim).collect::<Vec<_>>().join("\n");
     assert!(lines(program).contains(lines(code).trim()), "{code}");
 }

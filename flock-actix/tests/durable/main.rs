@@ -19,7 +19,7 @@
 //! - `buyer`: a bird with jobs. `jobs`: their results and policies. `job_moves`: jobs through moves,
 //!   ends and other builds. `job_slots`: jobs that wait. `asks`: calls as jobs.
 //! - `failing_work`: what health says about work that a build can't do.
-//! - `cron`: reminders that follow the calendar.
+//! - `cron`: reminders that follow the calendar. `guide`: the test that the manual quotes.
 //! - `timers`: birds that note the time. `time`: `TestFlock::advance`.
 
 mod asks;
@@ -39,6 +39,7 @@ mod failing_work;
 mod failover;
 mod fresh;
 mod gate;
+mod guide;
 mod job_moves;
 mod job_slots;
 mod jobs;

@@ -6,12 +6,14 @@
 //! - `limits`: slow followers, and refusals.
 //! - `presence`: who is there. `actors`: followers that are actors or birds. `topics`: `Topic`.
 //! - `browsers`: followers behind actix-web. `other_builds`: callers that disagree with the bird.
+//! - `guide`: the code that the manual quotes.
 
 mod actors;
 mod bench;
 mod birds;
 mod browsers;
 mod commits;
+mod guide;
 mod limits;
 mod order;
 mod other_builds;

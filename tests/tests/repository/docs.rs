@@ -8,19 +8,19 @@ pub(crate) fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the repository").to_owned()
 }
 
-fn read(path: impl AsRef<Path>) -> String {
+pub(crate) fn read(path: impl AsRef<Path>) -> String {
     let path = root().join(path);
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
 /// All Markdown files of the repository.
-fn pages() -> Vec<PathBuf> {
+pub(crate) fn pages() -> Vec<PathBuf> {
     files_below(vec![root()], ".md")
 }
 
 /// Finds all files under `folders` whose names end with `ending`. Skips `target`,
 /// `node_modules` and hidden folders.
-fn files_below(mut folders: Vec<PathBuf>, ending: &str) -> Vec<PathBuf> {
+pub(crate) fn files_below(mut folders: Vec<PathBuf>, ending: &str) -> Vec<PathBuf> {
     let mut files = Vec::new();
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(folder).expect("a folder") {
@@ -166,7 +166,7 @@ fn variants(code: &str, name: &str) -> BTreeSet<String> {
 
 /// The entries in the first column of the tables below a heading, up to the next heading.
 fn first_column(page: &str, heading: &str) -> BTreeSet<String> {
-    let text = prose(&read(page));
+    let text = format!("\n{}", prose(&read(page)));
     let (_, section) = text
         .split_once(&format!("\n{heading}\n"))
         .unwrap_or_else(|| panic!("no {heading} in {page}"));
@@ -201,23 +201,16 @@ fn every_error_has_its_row() {
 
 #[test]
 fn every_event_has_its_row() {
-    let rows = first_column("docs/operate/logging.md", "## Events");
+    let rows = first_column("docs/reference/events.md", "# Events");
     let events = variants(&sources(), "Event");
     assert_eq!(rows, events, "documented (left), in the code (right)");
 }
 
 #[test]
-fn the_code_of_every_page_for_users_is_compiled() {
-    let compiled = read("flock-actix/src/pages.rs");
+fn every_page_is_in_the_books_table_of_contents() {
     let docs = root().join("docs");
-    for page in files_below(vec![docs.clone()], ".md") {
-        let name = page.strip_prefix(&docs).expect("a page of the book").to_string_lossy();
-        if name.starts_with("internals/") {
-            continue;
-        }
-        let text = fs::read_to_string(&page).expect("a page");
-        assert!(!text.contains("```rust,ignore"), "{name} has code that isn't compiled");
-        let is_compiled = compiled.contains(&format!("docs/{name}\""));
-        assert!(is_compiled || !text.contains("```rust"), "add {name} to flock-actix/src/pages.rs");
-    }
+    let listed: BTreeSet<_> =
+        links(&read("docs/SUMMARY.md")).iter().map(|(_, it)| docs.join(it)).collect();
+    let pages = files_below(vec![docs], ".md").into_iter().filter(|it| !it.ends_with("SUMMARY.md"));
+    assert_eq!(listed, pages.collect(), "in SUMMARY.md (left), in docs (right)");
 }

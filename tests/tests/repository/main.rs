@@ -2,5 +2,7 @@
 
 mod dependencies;
 mod docs;
+mod features;
 mod layout;
 mod reserved_names;
+mod samples;
