@@ -28,5 +28,4 @@ pages! {
     ReferenceConfiguration "../../docs/reference/configuration.md"
     ReferenceSpecies "../../docs/reference/species.md"
     ReferenceFeeds "../../docs/reference/feeds.md"
-    #[cfg(feature = "testing")] ReferenceStores "../../docs/reference/stores.md"
 }
