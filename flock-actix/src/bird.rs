@@ -12,6 +12,7 @@
 //! - `gated_answers`: ends the turns of a durable bird's handlers, and holds their answers.
 //! - `undelivered`: the message as which one from the outbox returns.
 //! - `stored`: the state of a durable bird. `stored_map`: the maps beside it.
+//! - `old_state`: a state as the store has it. `field_rules`: refuses renamed fields in messages.
 //! - `job`: work in the outside world that a durable bird starts.
 //! - `versioned`: the version and upgrade of a state's type.
 //! - `feed`: the events that a bird publishes to its followers.
@@ -29,6 +30,7 @@ mod checkpoint;
 mod clock;
 pub(crate) mod expansion;
 mod feed;
+pub(crate) mod field_rules;
 pub(crate) mod fields;
 pub(crate) mod gated_answers;
 pub(crate) mod hatching;
@@ -37,6 +39,7 @@ pub(crate) mod macros;
 pub(crate) mod message_handler;
 pub(crate) mod method;
 mod migrate;
+mod old_state;
 mod on_demand;
 mod stored;
 mod stored_map;
@@ -60,8 +63,9 @@ pub use crate::bird::feed::{Feed, PresenceChange, Publishes};
 pub use crate::bird::hatching::{FenceHandle, Gone, HatchWhy, Hatching};
 pub use crate::bird::message_handler::{MessageHandler, SpeciesInfo};
 pub use crate::bird::migrate::{Migrate, MigrateProbe, Migration, NotMigrating, SnapshotError};
+pub use crate::bird::old_state::OldState;
 pub use crate::bird::on_demand::{Demand, DemandProbe, NotOnDemand, OnDemand};
-pub use crate::bird::stored::{OldState, Stored};
+pub use crate::bird::stored::Stored;
 pub use crate::bird::stored_map::StoredMap;
 pub use crate::bird::wire_name::{all_distinct, last_segment};
 use crate::delivery::ending::Ending;
@@ -195,6 +199,23 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     /// Whether the live page, its API and `flockctl bird` show the state and the map of a
     /// [durable](crate::Stored) bird to those who have the token. Set it to `false` for secrets.
     const SHOWS_STATE: bool = true;
+
+    /// The fields that this build has removed on purpose, by their stored names. A name applies at any
+    /// depth, in all types that the species stores, takes and answers.
+    ///
+    /// If a stored state or entry has a value in any other field that its type lacks, the nest reports
+    /// [`Problem::FieldDropped`](crate::Problem::FieldDropped). Nil and empty collections don't count.
+    const DROPPED_FIELDS: &'static [&'static str] = &[];
+
+    /// Whether to refuse a value that looks as if a field was renamed: one struct drops a field that isn't
+    /// in [`DROPPED_FIELDS`](Self::DROPPED_FIELDS), and gives another its default.
+    /// [`#[species]`](macro@crate::species) sets this to `true` unless its block has the constant.
+    ///
+    /// A refused state, entry or argument keeps the bird from hatching, and stays in the store. A refused
+    /// message or answer fails with [`NotDecodable`](crate::CallError::NotDecodable). Reminders, outbox
+    /// messages and jobs are tried again. [`Builder::allow_renames`](crate::Builder::allow_renames) lifts
+    /// the refusal.
+    const REFUSES_RENAMES: bool = false;
 
     /// Builds the actor for a new instance: the first one, or a later one after a crash or a move.
     ///

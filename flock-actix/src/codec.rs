@@ -14,11 +14,13 @@
 //! - `write`: encodes messages and answers. `read`: decodes all values.
 //! - `kept`: encodes the values that nests store.
 //! - `digest`: tells whether two encoded messages are the same.
+//! - `loss`: finds the fields that a type drops.
 //! - `weight`: estimates the memory of a value.
 
 mod digest;
 mod format;
 mod kept;
+mod loss;
 mod read;
 #[cfg(test)]
 mod tests;
@@ -26,9 +28,11 @@ mod weight;
 mod write;
 
 pub(crate) use crate::codec::digest::digest;
-pub(crate) use crate::codec::format::{Format, is_readable};
+pub(crate) use crate::codec::format::{Format, is_own_error, is_readable};
 pub(crate) use crate::codec::kept::{Kept, encode_args, keep};
+pub(crate) use crate::codec::loss::{Doubted, Loss, Rename, decode_embedded};
 pub(crate) use crate::codec::read::decode;
+pub(crate) use crate::codec::read::notes::{Doubts, Watch};
 pub(crate) use crate::codec::weight::weigh;
 #[cfg(any(test, all(feature = "testing", feature = "noise")))]
 pub(crate) use crate::codec::write::encode;

@@ -14,6 +14,7 @@
 //! - `bird_entry`: the state for one name. `inbox`: the messages that wait for its bird.
 //! - `envelope`: a message on its way, for example in an inbox. `boxed_call`: reuses its memory.
 //! - `decode`: decodes messages and answers, and binds the `BirdRef`s in them to this nest.
+//! - `field_rules`: refuses values in which a field seems renamed, and tells which fields are dropped.
 //! - `unanswered_calls`: the calls that one instance of a bird is still handling.
 //! - `open_calls`: counts those calls, for an instance that ends.
 //! - `reply`: sends answers to their callers.
@@ -51,6 +52,7 @@
 //!
 //! - `stats`: the counters for metrics.
 //! - `failed_hatches`: reports the failed hatches that aren't retried.
+//! - `dropped_fields`: the stored fields that this build drops.
 //! - `missing_labels`: finds the labels that birds need and no nest has.
 
 mod ageing;
@@ -63,12 +65,14 @@ pub(crate) mod commands;
 mod deadlines;
 pub(crate) mod decode;
 pub(crate) mod deletions;
+pub(crate) mod dropped_fields;
 pub(crate) mod due;
 pub(crate) mod effects;
 mod encoded_calls;
 pub(crate) mod ending;
 pub(crate) mod envelope;
 pub(crate) mod failed_hatches;
+pub(crate) mod field_rules;
 pub(crate) mod firings;
 pub(crate) mod first_calls;
 mod for_durable;
@@ -161,6 +165,8 @@ pub(crate) struct Settings {
     pub(crate) keep_copies_for: Duration,
     /// How long an outbox message is tried after errors that may pass.
     pub(crate) deliver_within: Duration,
+    /// The wire names of the species whose renamed fields aren't refused.
+    pub(crate) allow_renames: Vec<String>,
     /// Whether to repeat each keyed call and each outbox message that has succeeded.
     #[cfg(feature = "testing")]
     pub(crate) delivers_twice: Arc<AtomicBool>,
@@ -207,6 +213,7 @@ impl Default for Settings {
             keep_keys_for: Duration::from_secs(24 * 3600),
             keep_copies_for: Duration::from_hours(14 * 24),
             deliver_within: Duration::from_secs(3600),
+            allow_renames: Vec::new(),
             #[cfg(feature = "testing")]
             delivers_twice: Arc::default(),
             ready_when_alone: true,
@@ -272,6 +279,7 @@ pub(crate) struct DataPlane {
     /// finishing their calls.
     cut_short: watch::Sender<bool>,
     pub(crate) stats: stats::Stats,
+    pub(crate) dropped_fields: dropped_fields::DroppedFields,
     failed_hatches: failed_hatches::FailedHatches,
     unmet_needs: missing_labels::UnmetNeeds,
     bad_frames: AtomicU64,
@@ -326,6 +334,7 @@ impl DataPlane {
             closed: AtomicBool::new(false),
             cut_short: watch::Sender::new(false),
             stats: stats::Stats::default(),
+            dropped_fields: Default::default(),
             failed_hatches: Default::default(),
             unmet_needs: Default::default(),
             bad_frames: AtomicU64::new(0),

@@ -407,7 +407,8 @@ pub enum CallError {
     #[error("this nest is shutting down or has shut down")]
     Leaving,
     /// The bird's nest can't decode the message, or this nest can't decode the answer. In the
-    /// second case, the bird has handled the call.
+    /// second case, the bird has handled the call. Also returned if a field of either seems
+    /// [renamed](crate::Bird::REFUSES_RENAMES).
     #[error("not decodable (do all nests run compatible builds?): {}", Shown(.0))]
     NotDecodable(String),
     /// This nest can't encode the message, or the bird's nest can't encode the answer. In the

@@ -93,6 +93,8 @@ settings! {
         keep_copies_for: Duration as kinds::Span<MAX_KEY_DAYS>,
         /// See [`Builder::deliver_within`](crate::Builder::deliver_within).
         deliver_within: Duration as kinds::Span<MAX_DELIVERY_DAYS>,
+        /// See [`Builder::allow_renames`](crate::Builder::allow_renames).
+        allow_renames: Vec<String> as kinds::List<kinds::Name>,
         /// The flock's key, or several while it is replaced: see
         /// [`Builder::keys`](crate::Builder::keys).
         #[cfg(feature = "noise")]

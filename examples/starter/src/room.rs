@@ -14,10 +14,9 @@ pub struct Room {
     state: Stored<State>,
 }
 
-/// What the store keeps of a room. Because of `default`, stored rooms still load after you add a
-/// field.
+/// What the store keeps of a room, by the names of these fields. Give a field that you add later
+/// `#[serde(default)]`, and one that you rename `#[serde(rename = "its old name")]`.
 #[derive(Default, Serialize, Deserialize)]
-#[serde(default)]
 struct State {
     users: BTreeSet<String>,
 }

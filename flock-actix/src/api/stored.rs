@@ -15,7 +15,7 @@ use tokio::sync::{Semaphore, oneshot};
 
 use crate::api::request::{DEADLINE, Request};
 use crate::api::stored::end_request::EndRequest;
-use crate::bird::{Bird, Durable, OldState, versioned};
+use crate::bird::{Bird, Durable, OldState, field_rules, versioned};
 use crate::calls::bird_ref::BirdRef;
 use crate::durable::record::Record;
 use crate::durable::storage::{Operation, PATIENCE, Storage};
@@ -106,14 +106,22 @@ impl Flock {
     /// # Errors
     /// [`NoStore`](RequestError::NoStore), [`Store`](RequestError::Store), or
     /// [`UnreadableState`](RequestError::UnreadableState) if the state isn't a `T`, has a higher
-    /// version, or belongs to another species.
+    /// version, seems to have a [renamed](Bird::REFUSES_RENAMES) field, or belongs to another species.
     pub async fn stored_state<T: DeserializeOwned + 'static>(
         &self,
         bird: &BirdRef<impl Durable>,
     ) -> Result<Option<T>, RequestError> {
-        let state = self.stored_record(bird).await?.and_then(|record| record.state);
-        let state = state.map(|it| versioned::read(OldState::new(it, self.plane().clone())));
+        let state = self.stored_old_state(bird).await?;
+        let state = state.map(|it| versioned::read(it, OldState::decode));
         state.transpose().map_err(|error| RequestError::UnreadableState(format!("{error:#}")))
+    }
+
+    async fn stored_old_state<B: Bird>(
+        &self,
+        bird: &BirdRef<B>,
+    ) -> Result<Option<OldState>, RequestError> {
+        let state = self.stored_record(bird).await?.and_then(|record| record.state);
+        Ok(state.map(|it| OldState::new(it, self.plane().decoder(field_rules::of::<B>()))))
     }
 
     async fn stored_record<B: Bird>(

@@ -20,6 +20,7 @@ use crate::bird::Stored;
 use crate::bird::job::attempt::{Attempt, AttemptError};
 use crate::bird::job::policy::JobPolicy;
 use crate::codec::{self, Format};
+use crate::delivery::field_rules::FieldRules;
 use crate::durable::jobs::slots::JobKind;
 use crate::durable::jobs::{MAX_VALUE, Stage, StoredJob};
 use crate::durable::record::WITH_JOBS;
@@ -90,7 +91,7 @@ pub(crate) type Work = Pin<Box<dyn Future<Output = Result<Bytes, AttemptError>> 
 pub struct JobType {
     type_id: TypeId,
     pub(crate) policy: JobPolicy,
-    pub(crate) prepare: fn(&[u8], Attempt) -> Result<Work, CallError>,
+    pub(crate) prepare: fn(&FieldRules, &[u8], Attempt) -> Result<Work, CallError>,
 }
 
 impl JobType {
@@ -103,8 +104,8 @@ impl JobType {
     }
 }
 
-fn prepare<J: Job>(input: &[u8], attempt: Attempt) -> Result<Work, CallError> {
-    let job: J = attempt.flock().plane().decode(input)?;
+fn prepare<J: Job>(rules: &FieldRules, input: &[u8], attempt: Attempt) -> Result<Work, CallError> {
+    let job: J = attempt.flock().plane().decode_by(rules, "the job is refused", input)?;
     Ok(Box::pin(async move {
         let output = job.run(attempt).await?;
         encode(&output).map_err(|why| {

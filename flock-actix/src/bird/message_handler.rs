@@ -12,6 +12,7 @@ use actix::{Actor, ActorContext, Context, MessageResult, ResponseFuture};
 use flock_proto::{MessageId, SpeciesId};
 use tokio::sync::oneshot;
 
+use crate::bird::field_rules::decode_message;
 use crate::bird::gated_answers;
 use crate::bird::job::JobType;
 use crate::bird::method::{Returned, warn_of_unheard_error};
@@ -291,7 +292,7 @@ fn handle_encoded<B: Hears<M>, M: Wire>(
     {
         return call.into_reply().fail(CallError::NotHeard);
     }
-    let decoded = call.reply.plane.decode::<M>(&call.body);
+    let decoded = decode_message::<B, M>(&call.reply.plane, &call.body);
     let reply = call.into_reply();
     match decoded {
         Ok(message) => handle(bird, ctx, message, in_flight, AnswerTo::Nest(reply, B::SPECIES)),
@@ -305,7 +306,7 @@ fn fire<B: Hears<M>, M: Wire>(
     plane: &Arc<DataPlane>,
     body: &[u8],
 ) -> Result<Fired, CallError> {
-    let message = plane.decode::<M>(body)?;
+    let message = decode_message::<B, M>(plane, body)?;
     if let Some(method) = B::METHOD {
         return Ok(Fired::Method(activity::handling(B::ID, || method(bird, message, ctx)).error));
     }

@@ -211,8 +211,7 @@ fn restore<B: Migrate>(
     state: Bytes,
     hatching: &Hatching,
 ) -> Result<B, String> {
-    let args =
-        plane.decode::<B::Args>(args).map_err(|error| format!("its arguments are {error}"))?;
+    let args = super::field_rules::decode_args::<B>(plane, args)?;
     let snapshot = read::<B>(plane, state);
     // The error's `Display` is user code and may panic, so it runs within `caught`, too.
     let restored = || B::restore(args, snapshot, hatching).map_err(|error| format!("{error:#}"));

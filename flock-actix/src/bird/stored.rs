@@ -6,15 +6,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use anyhow::{Context as _, anyhow, bail};
-use bytes::Bytes;
 use flock_proto::BirdName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::bird::{Hatching, versioned};
-use crate::delivery::DataPlane;
+use crate::bird::{Hatching, OldState, versioned};
+use crate::codec::Loss;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::due::encode_value;
+use crate::delivery::field_rules::Decoder;
 use crate::delivery::reminders::Reminder;
 use crate::durable::record::{State, WITH_JOBS};
 use crate::durable::reminders::{StoredReminder, Times, Value, When};
@@ -63,22 +63,16 @@ pub struct Stored<T> {
     pub(crate) entry: Arc<BirdEntry>,
 }
 
-/// A stored state that has a lower version than the bird's code: see [`Versioned`](crate::Versioned).
-pub struct OldState {
-    version: u32,
-    value: Bytes,
-    plane: Arc<DataPlane>,
-}
-
 impl Hatching {
     /// Returns the state of a durable bird as it was last committed, or `T::default()` for a new
     /// bird. The state has version 1, unless `T` is [`Versioned`](crate::Versioned).
     ///
-    /// Fields are stored by name, so a new field only needs `#[serde(default)]`. For other changes
-    /// of `T`, raise its version.
+    /// Fields are stored by name, so a new field only needs `#[serde(default)]`. List a removed one in
+    /// [`DROPPED_FIELDS`](crate::Bird::DROPPED_FIELDS). For other changes of `T`, raise its version.
     ///
     /// # Errors
-    /// The stored state isn't a `T`, or has a higher version. It stays untouched, and calls fail
+    /// The stored state isn't a `T`, has a higher version, or seems to have a
+    /// [renamed](crate::Bird::REFUSES_RENAMES) field. It stays untouched, and calls fail
     /// with [`NotHatched`](CallError::NotHatched). It is also an error to call this twice in one
     /// `hatch`, or for a species that isn't durable.
     pub fn state<T>(&self) -> anyhow::Result<Stored<T>>
@@ -87,7 +81,7 @@ impl Hatching {
     {
         self.state_with(versioned::version_of::<T>()?, |old| match old {
             None => Ok(T::default()),
-            Some(migrated) => migrated.decode(),
+            Some(migrated) => migrated.decode_encodable(),
         })
     }
 
@@ -116,8 +110,7 @@ impl Hatching {
         versioned::check_version::<T>(version)?;
         let turns = self.turns()?;
         let twice = |()| anyhow!("a bird has one state; put everything into one struct");
-        let plane = self.entry.home.clone();
-        let limit = plane.settings.snapshot_bytes;
+        let limit = self.entry.home.settings.snapshot_bytes;
         let loaded = turns.parts().state.loaded().map_err(twice)?;
         let value = match loaded {
             None => make(None)?,
@@ -125,15 +118,18 @@ impl Hatching {
                 "its stored state has version {stored}, but this build knows only version \
                  {version}; deploy the newer build"
             ),
-            Some(State { version: stored, value }) => {
-                let old = OldState { version: stored, value, plane };
-                if stored == version {
-                    old.decode()?
+            Some(stored) => {
+                let old = OldState::new(stored, self.decoder()?);
+                let loss = old.loss();
+                let value = if old.version() == version {
+                    old.decode_encodable()?
                 } else {
                     turns.parts().copies.before_upgrade(self.entry.home.settings.keep_copies_for);
                     versioned::upgrade(old, |old| make(Some(old)))
                         .inspect(|_| turns.change(|parts, turn| parts.state.write(turn)))?
-                }
+                };
+                self.report_drops(&loss.take());
+                value
             }
         };
         let value = Rc::new(RefCell::new(value));
@@ -147,6 +143,19 @@ impl Hatching {
         Ok(Stored { value, turns, entry: self.entry.clone() })
     }
 
+    pub(super) fn decoder(&self) -> anyhow::Result<Decoder> {
+        let species = self.entry.species().context("this nest doesn't know the bird's species")?;
+        Ok(self.entry.home.decoder(species.fields))
+    }
+
+    pub(super) fn report_drops(&self, loss: &Loss) {
+        if !loss.fields.is_empty()
+            && let Some(species) = self.entry.species()
+        {
+            self.entry.home.dropped_fields.note(species.name, self.name(), &loss.fields);
+        }
+    }
+
     pub(super) fn decoder_for_undoing<T: DeserializeOwned + 'static>(&self) -> Option<Decode<T>> {
         let plane = self.entry.species()?.has_methods.then(|| self.entry.home.clone())?;
         Some(Box::new(move |bytes| plane.decode(bytes)))
@@ -157,32 +166,6 @@ impl Hatching {
             "the species isn't durable; remove `in_memory` from `#[species]`, or add `durable` to `bird!`",
         )?;
         Turns::of_hatch(gate).context("the state is available only within `hatch`")
-    }
-}
-
-impl OldState {
-    pub(crate) fn new(State { version, value }: State, plane: Arc<DataPlane>) -> Self {
-        Self { version, value, plane }
-    }
-
-    /// Returns the version with which the state was stored.
-    pub const fn version(&self) -> u32 {
-        self.version
-    }
-
-    /// Decodes the state as the type that it had in its version.
-    ///
-    /// # Errors
-    /// The state isn't a `T`.
-    pub fn decode<T: DeserializeOwned>(&self) -> anyhow::Result<T> {
-        self.plane.decode(&self.value).map_err(|error| {
-            anyhow!(
-                "its stored state of version {} can't be read, and stays untouched: {}; give new \
-                 fields `#[serde(default)]`, or upgrade the state with `Versioned`",
-                self.version,
-                error.text()
-            )
-        })
     }
 }
 
@@ -296,11 +279,5 @@ impl<T> Stored<T> {
 impl<T: fmt::Debug> fmt::Debug for Stored<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Stored").field(&self.value.try_borrow().ok()).finish()
-    }
-}
-
-impl fmt::Debug for OldState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("OldState").field("version", &self.version).finish_non_exhaustive()
     }
 }

@@ -6,16 +6,22 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
 
-use anyhow::{Error, anyhow};
+use anyhow::Error;
+use flock_proto::BirdName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::bird::Hatching;
+use crate::codec::{self, Loss};
+use crate::delivery::field_rules::{Decoder, Unfit};
 use crate::durable::key_space::KeySpace;
 use crate::durable::turns::Turns;
 use crate::durable::turns::entries::{Entries, encode_key};
 use crate::durable::turns::maps::MapId;
 use crate::store::Capabilities;
+
+/// How much of a key an error shows.
+const SHOWN_KEY_BYTES: usize = 120;
 
 /// An ordered map that a durable bird keeps beside its [state](crate::Stored). A commit writes only
 /// the entries that have changed, so its cost doesn't grow with the map.
@@ -40,7 +46,8 @@ impl Hatching {
     /// of `K` must never change.
     ///
     /// # Errors
-    /// An entry doesn't have these types. The map stays untouched, and calls fail with
+    /// An entry doesn't have these types, or seems to have a [renamed](crate::Bird::REFUSES_RENAMES)
+    /// field. The map stays untouched, and calls fail with
     /// [`NotHatched`](crate::CallError::NotHatched). It is also an error to call this twice in one
     /// `hatch`, or for a species that isn't durable.
     pub fn map<K, V>(&self) -> anyhow::Result<StoredMap<K, V>>
@@ -76,23 +83,68 @@ impl Hatching {
     {
         let (turns, plane) = (self.turns()?, &self.entry.home);
         let stored = turns.parts().maps.loaded(&space).map_err(Error::msg)?;
+        let decoder = self.decoder()?;
         let entries = stored.iter().map(|(key, value)| {
-            let entry: (K, V) = plane
-                .decode(key)
-                .and_then(|key| Ok((key, plane.decode(value)?)))
-                .map_err(|error| error.text().to_owned())?;
-            // Otherwise a change would add a second entry to the store, and leave this one.
-            let is_same = encode_key(&entry.0)? == key;
-            is_same.then_some(entry).ok_or_else(|| "the type of its keys has changed".to_owned())
+            let (entry, loss) = read_entry::<K, V>(&decoder, (self.name(), &space), key, value)?;
+            self.report_drops(&loss);
+            Ok(entry)
         });
-        let entries = entries.collect::<Result<_, String>>().map_err(|why| {
-            let name = space.name().map(|name| format!(" {name:?}")).unwrap_or_default();
-            anyhow!("its stored map{name} can't be read, and stays untouched: {why}; give new fields of values `#[serde(default)]`")
-        })?;
+        let entries = entries.collect::<Result<_, Unfit>>()?;
         let map = Entries::new(entries, plane.settings.snapshot_bytes, self.decoder_for_undoing());
         let map = Rc::new(RefCell::new(map));
         let id = turns.parts().maps.attach(space, map.clone());
         Ok(StoredMap { map, id, turns })
+    }
+}
+
+/// Decodes one stored entry. The error names the entry, and says what to do.
+pub(super) fn read_entry<K, V>(
+    decoder: &Decoder,
+    (bird, space): (&BirdName, &KeySpace),
+    key: &[u8],
+    value: &[u8],
+) -> Result<((K, V), Loss), Unfit>
+where
+    K: Serialize + DeserializeOwned,
+    V: Serialize + DeserializeOwned,
+{
+    let entry = || format!("the entry {} in {space} of {bird}", show_key(decoder, key));
+    let typed_key = decoder.read::<K>(key).map_err(|why| why.to_string()).and_then(|(typed, _)| {
+        // Otherwise a change would add a second entry to the store, and leave this one.
+        let is_same = encode_key(&typed)? == key;
+        is_same.then_some(typed).ok_or_else(|| "the type of its keys has changed".to_owned())
+    });
+    let typed_key = typed_key.map_err(|why| {
+        Unfit::Unreadable(format!(
+            "the key of {} can't be read, and the map stays untouched: {why}; give the keys their \
+             old type again, and move the entries to a map with another name",
+            entry()
+        ))
+    })?;
+    let (value, loss) = decoder.read(value).map_err(|unfit| match unfit {
+        Unfit::Renamed(why) => {
+            Unfit::Renamed(format!("{} is refused, and stays untouched: {why}", entry()))
+        }
+        Unfit::Unreadable(why) => Unfit::Unreadable(format!(
+            "{} can't be read, and stays untouched: {why}; give a new field `#[serde(default)]` and \
+             a renamed one `#[serde(rename = \"its old name\")]`, or read both forms of the value \
+             with `#[serde(from = \"…\")]` and an untagged enum",
+            entry()
+        )),
+    })?;
+    Ok(((typed_key, value), loss))
+}
+
+/// The key as JSON, or else its bytes.
+fn show_key(decoder: &Decoder, key: &[u8]) -> String {
+    if !decoder.rules.shows_state {
+        return "(hidden)".into();
+    }
+    let json = codec::decode::<serde_json::Value>(key).map(|it| it.to_string());
+    let text = json.unwrap_or_else(|_| format!("0x{}", data_encoding::HEXLOWER.encode(key)));
+    match text.floor_char_boundary(SHOWN_KEY_BYTES) {
+        end if end < text.len() => format!("{}…", &text[..end]),
+        _ => text,
     }
 }
 

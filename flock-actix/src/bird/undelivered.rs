@@ -48,7 +48,7 @@ impl<'de, M: DeserializeOwned> Deserialize<'de> for Undelivered<M> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let EncodedUndelivered { to, message, may_have_arrived, why } =
             EncodedUndelivered::deserialize(deserializer)?;
-        let message = codec::decode(&message).map_err(D::Error::custom)?;
+        let message = codec::decode_embedded(&message).map_err(D::Error::custom)?;
         Ok(Self { to, message, may_have_arrived, why })
     }
 }

@@ -6,7 +6,6 @@
 use std::any::{Any, TypeId, type_name};
 
 use anyhow::{Context as _, bail, ensure};
-use serde::de::DeserializeOwned;
 
 use crate::bird::OldState;
 
@@ -128,7 +127,10 @@ pub(super) fn upgrade<T: 'static>(
 }
 
 /// Reads a state of any version without its bird.
-pub(crate) fn read<T: DeserializeOwned + 'static>(state: OldState) -> anyhow::Result<T> {
+pub(crate) fn read<T: 'static>(
+    state: OldState,
+    decode: fn(&OldState) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
     let (stored, own) = (state.version(), version_of::<T>()?);
     ensure!(
         stored <= own,
@@ -136,5 +138,5 @@ pub(crate) fn read<T: DeserializeOwned + 'static>(state: OldState) -> anyhow::Re
          version from `state_with` to `Versioned`",
         type_name::<T>()
     );
-    if stored == own { state.decode() } else { upgrade(state, |migrated| migrated.decode()) }
+    if stored == own { decode(&state) } else { upgrade(state, |migrated| decode(&migrated)) }
 }

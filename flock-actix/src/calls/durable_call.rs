@@ -9,11 +9,13 @@ use std::time::Duration;
 use flock_proto::{Hlc, MessageId};
 use serde::de::DeserializeOwned;
 
+use crate::bird::field_rules::decode_answer;
 use crate::bird::{Durable, Hears, Wire};
 use crate::calls::request::{Attempt, Callee, Deferred, Outgoing, Reply, Unsent};
 use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
 use crate::delivery::envelope::CallInfo;
+use crate::delivery::pending_calls::DecodeAnswer;
 use crate::delivery::send::Target;
 use crate::durable::calls::claims;
 use crate::durable::calls::terms::{MAX_KEY, TERMS, Terms, Wrapped};
@@ -82,7 +84,17 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
         };
         let call = codec::encode_for(B::SPECIES, Format::Extended, &message).map(|payload| {
             let (callee, payload) = (&const { Callee::of::<B, M>() }, payload.0.clone());
-            Box::new(Call { to: to.to, callee, message: B::ID, payload, key, deadline, wait })
+            let decode = decode_answer::<B, M::Result>;
+            Box::new(Call {
+                to: to.to,
+                callee,
+                message: B::ID,
+                payload,
+                decode,
+                key,
+                deadline,
+                wait,
+            })
         });
         DurableCall(State::Ready(call))
     }
@@ -94,15 +106,16 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
 pub struct DurableCall<R>(State<R>);
 
 enum State<R> {
-    Ready(Result<Box<Call>, CallError>),
+    Ready(Result<Box<Call<R>>, CallError>),
     Running(Pin<Box<dyn Future<Output = Result<R, CallError>> + Send>>),
 }
 
-struct Call {
+struct Call<R> {
     to: Target,
     callee: &'static Callee,
     message: MessageId,
     payload: Vec<u8>,
+    decode: DecodeAnswer<R>,
     /// `None` for a fresh read.
     key: Option<Box<[u8]>>,
     deadline: Option<Duration>,
@@ -141,8 +154,8 @@ impl<R> fmt::Debug for DurableCall<R> {
     }
 }
 
-impl Call {
-    async fn run<R: DeserializeOwned + Send + 'static>(&self) -> Result<R, CallError> {
+impl<R: Send + 'static> Call<R> {
+    async fn run(&self) -> Result<R, CallError> {
         let plane = self.to.home().ok_or(CallError::Unbound)?;
         let Some(key) = &self.key else {
             let within = self.deadline.unwrap_or(plane.settings.call_deadline);
@@ -159,11 +172,7 @@ impl Call {
     }
 
     /// Repeats a keyed call until it has an outcome that another attempt wouldn't change.
-    async fn insist<R: DeserializeOwned + Send + 'static>(
-        &self,
-        plane: &Arc<DataPlane>,
-        key: &[u8],
-    ) -> Result<R, CallError> {
+    async fn insist(&self, plane: &Arc<DataPlane>, key: &[u8]) -> Result<R, CallError> {
         // All attempts count as made now, so that none starts a bird that is stopped meanwhile.
         let (made, deadline) = (plane.hlc(), plane.now() + self.deadline.unwrap_or(KEYED_DEADLINE));
         let (mut pause, mut crashes, mut is_in_doubt) = (FIRST_PAUSE, 0, false);
@@ -193,7 +202,7 @@ impl Call {
                 | CallError::UnknownSpecies => {
                     let error = if is_in_doubt { CallError::OutcomeUnknown } else { error };
                     let stored = self.stored_outcome(plane, key).await;
-                    return plane.decode(&stored.unwrap_or(Err(error))?);
+                    return (self.decode)(plane, &stored.unwrap_or(Err(error))?);
                 }
                 _ => return Err(error),
             }
@@ -206,7 +215,7 @@ impl Call {
         }
     }
 
-    fn attempt<R: DeserializeOwned + Send + 'static>(
+    fn attempt(
         &self,
         plane: &Arc<DataPlane>,
         terms: Terms<'_>,
@@ -216,7 +225,11 @@ impl Call {
         let Self { to, callee, wait, .. } = self;
         let info = CallInfo { made, ..CallInfo::new(plane.me(), callee.id, TERMS) };
         let body = &self.wrapped(terms).write();
-        Reply::of_attempt(plane, Attempt { to, callee, info, body, within, wait: *wait })
+        Reply::of_attempt(
+            plane,
+            Attempt { to, callee, info, body, within, wait: *wait },
+            self.decode,
+        )
     }
 
     fn wrapped<'a>(&'a self, terms: Terms<'a>) -> Wrapped<'a> {

@@ -12,6 +12,7 @@ use flock_proto::{BirdName, CallId, SpeciesId, Timeout};
 use flock_proto::{Hlc, Needs};
 use tokio::time::timeout;
 
+use crate::bird::field_rules::decode_answer;
 use crate::bird::message_handler::typed;
 use crate::bird::{Chirp, KeepAwake};
 use crate::bird::{Hears, Wire};
@@ -22,7 +23,7 @@ use crate::delivery::envelope::CallInfo;
 use crate::delivery::envelope::Envelope;
 use crate::delivery::first_calls::NEVER_STARTS;
 use crate::delivery::missing_labels::Need;
-use crate::delivery::pending_calls::Completion;
+use crate::delivery::pending_calls::{Completion, DecodeAnswer};
 use crate::delivery::send::{Full, NoRoom, Sent, Target, Way};
 use crate::delivery::stats::{CallKind, CallRoute};
 use crate::error::CallError;
@@ -260,7 +261,9 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
         let mut info = info::<B, M>(plane, plane.hlc());
         // Only an `Envelope` can carry the call's span.
         let way = if TRACED { Way::Unknown } else { to.way(plane, info.species) };
-        let Some(completion) = plane.pending_calls().add(&mut info, within, waker, way.link())
+        let decode = decode_answer::<B, M::Result>;
+        let Some(completion) =
+            plane.pending_calls().add(&mut info, decode, within, waker, way.link())
         else {
             measurement::rejected(&to, &callee.kind);
             return Reply::failed(CallError::Overloaded);
@@ -444,13 +447,18 @@ pub(super) struct Attempt<'a> {
     pub(super) wait: bool,
 }
 
-impl<R: serde::de::DeserializeOwned + Send + 'static> Reply<R> {
-    pub(super) fn of_attempt(plane: &Arc<DataPlane>, attempt: Attempt<'_>) -> Self {
+impl<R: Send + 'static> Reply<R> {
+    pub(super) fn of_attempt(
+        plane: &Arc<DataPlane>,
+        attempt: Attempt<'_>,
+        decode: DecodeAnswer<R>,
+    ) -> Self {
         let Attempt { to, callee, mut info, body, within, wait } = attempt;
         // Start the timeout now. Deadlines are checked every 20 ms, and a timeout that started at
         // the next check could end 40 ms late.
         let timeout = Timeout::At(plane.now() + within);
-        let Some(completion) = plane.pending_calls().add(&mut info, timeout, None, None) else {
+        let Some(completion) = plane.pending_calls().add(&mut info, decode, timeout, None, None)
+        else {
             measurement::rejected(to, &callee.kind);
             return Self::failed(CallError::Overloaded);
         };

@@ -35,9 +35,21 @@ pub(crate) enum Format {
     Extended,
 }
 
+impl Format {
+    pub(super) fn of(payload: &[u8]) -> Self {
+        if payload.starts_with(&[ESCAPE, EXTENDED]) { Self::Extended } else { Self::Plain }
+    }
+}
+
+/// Whether a deserializer with this type of error is Flock's own.
+#[inline(always)]
+pub(crate) fn is_own_error<E>() -> bool {
+    std::any::type_name::<E>() == std::any::type_name::<Error>()
+}
+
 /// Whether this payload can be decoded by a nest whose newest supported format is `format`.
 pub(crate) fn is_readable(format: Format, payload: &[u8]) -> bool {
-    format == Format::Extended || !payload.starts_with(&[ESCAPE, EXTENDED])
+    format == Format::Extended || Format::of(payload) == Format::Plain
 }
 
 /// The nesting depth of a value.

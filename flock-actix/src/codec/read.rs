@@ -6,8 +6,13 @@
 //!
 //! - This file decodes all values except enum variants.
 //! - `variant`: decodes enum variants.
+//! - `notes`: notices values that a type may drop. `raw`: walks through a payload.
 
+pub(super) mod notes;
+pub(super) mod raw;
 mod variant;
+
+use std::cell::RefCell;
 
 use serde::de::value::SeqDeserializer;
 use serde::de::{
@@ -18,6 +23,7 @@ use serde::de::{
 use crate::codec::format::{
     BYTE_LIST, Depth, ESCAPE, EXT, EXTENDED, Error, Format, I128, NIL, SOME, U128, VARIANT, of_type,
 };
+use crate::codec::read::notes::{Doubts, Notes};
 use crate::codec::read::variant::Variant;
 use crate::error::CallError;
 use crate::runtime::panics::caught;
@@ -25,7 +31,15 @@ use crate::runtime::panics::caught;
 /// Decodes a value. The error names the type of the value.
 #[inline]
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {
-    match caught(|| read(bytes)) {
+    decode_noting(bytes, None)
+}
+
+#[inline(always)]
+pub(super) fn decode_noting<T: DeserializeOwned>(
+    bytes: &[u8],
+    notes: Option<&RefCell<Notes>>,
+) -> Result<T, CallError> {
+    match caught(|| read(bytes, notes)) {
         // Return the value right here to avoid an extra move, which is slow for large values.
         Ok(Ok(value)) => Ok(value),
         Ok(Err(error)) => Err(not_decodable::<T>(Ok(error))),
@@ -41,13 +55,16 @@ fn not_decodable<T>(why: Result<Error, String>) -> CallError {
 
 /// Decodes a value. Fails if there are extra bytes after it.
 #[inline]
-pub(super) fn read<'de, T: Deserialize<'de>>(bytes: &'de [u8]) -> Result<T, Error> {
+pub(super) fn read<'de, T: Deserialize<'de>>(
+    bytes: &'de [u8],
+    notes: Option<&'de RefCell<Notes>>,
+) -> Result<T, Error> {
     let (format, rest) = match bytes {
         [ESCAPE, EXTENDED, rest @ ..] => (Format::Extended, rest),
         [ESCAPE, ..] => return Err(Error::new("a later release wrote it in an unknown format")),
         _ => (Format::Plain, bytes),
     };
-    let mut input = Input { rest, format };
+    let mut input = Input { rest, format, notes };
     // Keep the value inside its `Result`: unwrapping would move it, which is slow for large values.
     let value = T::deserialize(Reader { input: &mut input, depth: Depth::default(), owed: 0 });
     if value.is_ok() && !input.rest.is_empty() {
@@ -60,6 +77,7 @@ pub(super) fn read<'de, T: Deserialize<'de>>(bytes: &'de [u8]) -> Result<T, Erro
 struct Input<'de> {
     rest: &'de [u8],
     format: Format,
+    notes: Option<&'de RefCell<Notes>>,
 }
 
 /// The first token of a value. For a scalar or a string, this is the entire value.
@@ -84,6 +102,15 @@ enum Head<'de> {
 }
 
 impl<'de> Input<'de> {
+    /// Notes the place of the next value, if notes are taken.
+    #[inline(always)]
+    fn note(&self, add: impl FnOnce(&mut Notes, usize)) {
+        if let Some(notes) = self.notes {
+            std::hint::cold_path();
+            add(&mut notes.borrow_mut(), self.rest.len());
+        }
+    }
+
     #[inline]
     fn take(&mut self, len: usize) -> Result<&'de [u8], Error> {
         let (taken, rest) = self.rest.split_at_checked(len).ok_or_else(cut_off)?;
@@ -179,6 +206,24 @@ struct Reader<'r, 'de> {
 }
 
 impl<'de> Reader<'_, 'de> {
+    /// Decodes any value.
+    #[inline]
+    fn any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        let head = self.input.head()?;
+        self.visit(head, visitor)
+    }
+
+    /// Decodes a struct, or the fields of a variant.
+    #[inline]
+    fn fields<V: Visitor<'de>>(
+        self,
+        names: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        self.input.note(|notes, place| notes.structs.push((place, names)));
+        self.any(visitor)
+    }
+
     /// Decodes the value that starts with `head`.
     #[inline]
     fn visit<V: Visitor<'de>>(self, head: Head<'de>, visitor: V) -> Result<V::Value, Error> {
@@ -215,7 +260,7 @@ impl<'de> Reader<'_, 'de> {
             [0xce, a, b, c, d, rest @ ..] => {
                 (u64::from(u32::from_be_bytes([*a, *b, *c, *d])), rest)
             }
-            _ => return self.deserialize_any(visitor),
+            _ => return self.any(visitor),
         };
         self.input.rest = rest;
         visitor.visit_u64(number)
@@ -231,7 +276,7 @@ impl<'de> Reader<'_, 'de> {
             self.input.rest = rest;
             return visitor.visit_borrowed_str(text);
         }
-        self.deserialize_any(visitor)
+        self.any(visitor)
     }
 
     /// Decodes a list or map. `left` is the number of values that it declares.
@@ -277,12 +322,34 @@ impl<'de> Deserializer<'de> for Reader<'_, 'de> {
 
     #[inline]
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        let head = self.input.head()?;
-        self.visit(head, visitor)
+        Doubts::raise_buffered();
+        self.input.note(|notes, place| notes.buffered.push(place));
+        self.any(visitor)
     }
 
-    serde::forward_to_deserialize_any! {
-        bool f32 f64 char bytes byte_buf unit map struct ignored_any
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        Doubts::raise_ignored();
+        self.input.note(|notes, place| notes.ignored.push(place));
+        // The parts of an ignored value need no notes.
+        let (notes, Self { input, depth, owed }) = (self.input.notes.take(), self);
+        let value = Reader { input: &mut *input, depth, owed }.any(visitor);
+        input.notes = notes;
+        value
+    }
+
+    #[inline]
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        names: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        self.fields(names, visitor)
+    }
+
+    forward! {
+        any: deserialize_bool deserialize_f32 deserialize_f64 deserialize_char deserialize_bytes
+        deserialize_byte_buf deserialize_unit deserialize_map
     }
 
     forward! {

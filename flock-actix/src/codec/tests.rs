@@ -22,7 +22,7 @@ fn written<T: Serialize>(format: Format, value: &T) -> (Vec<u8>, write::Notes) {
 }
 
 fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, crate::codec::format::Error> {
-    read::read(bytes)
+    read::read(bytes, None)
 }
 
 fn there_and_back<T: Serialize + DeserializeOwned>(format: Format, value: &T) -> Result<T, String> {
@@ -180,7 +180,7 @@ fn other_types_of_the_standard_library_arrive_as_they_were_sent() {
 #[test]
 fn borrowed_data_is_not_copied() {
     let (bytes, _) = written(Extended, &("wren", serde_bytes::Bytes::new(b"abc")));
-    let value: (&str, &[u8]) = read::read(&bytes).expect("it can be decoded");
+    let value: (&str, &[u8]) = read::read(&bytes, None).expect("it can be decoded");
     assert_eq!(value, ("wren", &b"abc"[..]));
 }
 

@@ -82,7 +82,7 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for Due<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let EncodedDue { name, due, every, attempt, value } =
             EncodedDue::deserialize(deserializer)?;
-        let value = codec::decode(&value).map_err(D::Error::custom)?;
+        let value = codec::decode_embedded(&value).map_err(D::Error::custom)?;
         Ok(Self { name, due, every, attempt, value })
     }
 }

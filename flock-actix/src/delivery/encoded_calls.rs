@@ -20,7 +20,7 @@ impl DataPlane {
         body: &[u8],
         within: Duration,
     ) -> impl Future<Output = Result<R, CallError>> + Send + use<R> {
-        let answer = self.pending.add(&mut info, within, None, None);
+        let answer = self.pending.add(&mut info, Self::decode, within, None, None);
         if let Some(envelope) =
             answer.as_ref().and_then(|_| self.own_envelope(name, &info, body, within))
         {

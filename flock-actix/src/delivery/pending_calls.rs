@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flock_proto::{CallId, Pending, Time, Timeout};
-use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
 use crate::delivery::DataPlane;
@@ -79,14 +78,15 @@ impl PendingCalls {
     /// `link` is the link that the call will use. It is recorded before the call is sent, because
     /// the link may break at once. `waker` wakes the caller's task, if a task is already waiting.
     #[inline(always)]
-    pub(crate) fn add<R: DeserializeOwned + Send + 'static>(
+    pub(crate) fn add<R: Send + 'static>(
         &self,
         info: &mut CallInfo,
+        decode: DecodeAnswer<R>,
         timeout: impl Into<Timeout>,
         waker: Option<&Waker>,
         link: Option<LinkId>,
     ) -> Option<Arc<Completion<R>>> {
-        let completion = Completion::new(waker);
+        let completion = Completion::new(waker, decode);
         self.insert(info, timeout.into(), link, completion.clone())?;
         Some(completion)
     }
@@ -256,6 +256,9 @@ impl PendingCaller for EncodedAnswer {
     }
 }
 
+/// Decodes an answer that arrives encoded.
+pub(crate) type DecodeAnswer<R> = fn(&Arc<DataPlane>, &[u8]) -> Result<R, CallError>;
+
 /// The outcome of one call, shared by the caller and the code that ends the call.
 pub(crate) struct Completion<R> {
     /// Whether the call has completed or been abandoned. Atomic so that a bird can check it before
@@ -264,6 +267,7 @@ pub(crate) struct Completion<R> {
     /// Whether the call was removed from the table of pending calls before it got its outcome.
     was_removed: AtomicBool,
     state: Mutex<State<R>>,
+    decode: DecodeAnswer<R>,
 }
 
 struct State<R> {
@@ -277,15 +281,15 @@ impl<R> Completion<R> {
     /// Creates a completion with no outcome yet. `waker` belongs to the task awaiting the outcome,
     /// if there is one.
     #[inline]
-    pub(crate) fn new(waker: Option<&Waker>) -> Arc<Self> {
+    pub(crate) fn new(waker: Option<&Waker>, decode: DecodeAnswer<R>) -> Arc<Self> {
         let state = Mutex::new(State { waker: waker.cloned(), outcome: None });
         let (is_over, was_removed) = (AtomicBool::new(false), AtomicBool::new(false));
-        Arc::new(Self { is_over, was_removed, state })
+        Arc::new(Self { is_over, was_removed, state, decode })
     }
 
     /// The outcome of a call that couldn't be sent.
     pub(crate) fn failed(error: CallError) -> Arc<Self> {
-        let failed = Self::new(None);
+        let failed = Self::new(None, |_, _| Err(CallError::Interrupted));
         failed.put(Err(error), true);
         failed
     }
@@ -345,10 +349,10 @@ impl<R> Completion<R> {
     }
 }
 
-impl<R: DeserializeOwned + Send + 'static> PendingCaller for Completion<R> {
+impl<R: Send + 'static> PendingCaller for Completion<R> {
     fn end(&self, outcome: Result<(&Arc<DataPlane>, &[u8]), CallError>) {
         // Decode the answer without checking whether the caller still waits for it. The call was
         // pending a moment ago, so the work is rarely wasted.
-        self.put(outcome.and_then(|(plane, bytes)| plane.decode(bytes)), true);
+        self.put(outcome.and_then(|(plane, bytes)| (self.decode)(plane, bytes)), true);
     }
 }

@@ -67,7 +67,7 @@ impl DataPlane {
         within: Duration,
     ) -> Result<R, CallError> {
         let mut info = CallInfo::new(self.me(), SERVICE, message);
-        let answer = self.pending.add(&mut info, within, None, Some(link.id()));
+        let answer = self.pending.add(&mut info, Self::decode, within, None, Some(link.id()));
         let answer = answer.ok_or(CallError::Overloaded)?;
         let head = self.head(&info, NAME, dest, self.view().fingerprint(), within);
         let call = DataFrame::Call(head, body);

@@ -9,6 +9,7 @@ use std::time::Duration;
 use flock_proto::{MessageId, SpeciesId, Time};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use crate::delivery::field_rules::FieldRules;
 use crate::delivery::handled::Handled;
 use crate::delivery::save_limit::SaveLimit;
 use crate::durable::jobs::slots::JobKind;
@@ -32,8 +33,7 @@ pub(crate) struct Species {
     pub(crate) fenced: bool,
     /// Whether a bird hatches again whenever another instance of it may have run.
     pub(crate) rehatches: bool,
-    #[cfg(feature = "http")]
-    pub(crate) shows_state: bool,
+    pub(crate) fields: FieldRules,
     /// Whether a method handles any of its messages, so that turns can be undone in place.
     pub(crate) has_methods: bool,
     /// The types of job whose results it takes, also under their former names.

@@ -145,6 +145,9 @@ async fn ready(state: State) -> HttpResponse {
         crate::Problem::NotHatched { species, .. } => {
             format!("birds of species {species} couldn't hatch; see the log\n")
         }
+        crate::Problem::FieldDropped { species, .. } => {
+            format!("birds of species {species} drop a stored field; see `flockctl status`\n")
+        }
         crate::Problem::WorkFails { species, .. } => {
             format!("work of the species {species} keeps failing; see `flockctl failing`\n")
         }

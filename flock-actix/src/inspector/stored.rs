@@ -108,7 +108,7 @@ pub(super) fn why_withheld(
     match plane.species(SpeciesId::of(species)) {
         _ if !with_state => Some("the nest that serves this has no token"),
         None => Some("no nest that is up has its species"),
-        Some(species) => (!species.shows_state).then_some("its species hides it"),
+        Some(species) => (!species.fields.shows_state).then_some("its species hides it"),
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use flock_proto::{BirdName, Event, NestName, Shown};
 
+use crate::delivery::dropped_fields::describe_drop;
 use crate::delivery::failed_hatches::RecentFailures;
 use crate::delivery::missing_labels::MissingLabel;
 use crate::durable::failing::{FailingWork, Found, WorkKind};
@@ -194,6 +195,18 @@ pub enum Problem {
         /// The budget, in bytes.
         budget: usize,
     },
+    /// Since this nest has started, birds have hatched whose state or entries have a value in a field that
+    /// this build lacks. A write drops it. If that is intended, add the field to
+    /// [`DROPPED_FIELDS`](crate::Bird::DROPPED_FIELDS). Up to 32 fields of a species are reported.
+    #[non_exhaustive]
+    FieldDropped {
+        /// The wire name of the birds' species.
+        species: &'static str,
+        /// The field's stored name.
+        field: String,
+        /// The last such bird.
+        last: BirdName,
+    },
 }
 
 impl Flock {
@@ -238,6 +251,9 @@ impl Flock {
         }
         for (species, birds) in plane.all_species().map(|it| (it.name, it.outage.birds())) {
             problems.extend((birds > 0).then_some(Problem::HatchesFail { species, birds }));
+        }
+        for (species, field, last) in plane.dropped_fields.all() {
+            problems.push(Problem::FieldDropped { species, field, last });
         }
         if let Some(it) = plane.storage.get().and_then(|it| it.held_up()) {
             problems.push(Problem::CommitsHeldUp { birds: it.birds, first: it.first, why: it.why });
@@ -338,6 +354,14 @@ impl fmt::Display for Problem {
                 Shown(last.as_str()),
                 Shown(reason)
             ),
+            Self::FieldDropped { species, field, last } => {
+                write!(
+                    f,
+                    "{}; {} hatched last",
+                    describe_drop(species, field),
+                    Shown(last.as_str())
+                )
+            }
             Self::HatchesFail { species, birds } => {
                 write!(f, "birds of species {species} can't hatch and keep retrying: {birds}")
             }

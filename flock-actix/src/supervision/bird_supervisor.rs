@@ -14,7 +14,7 @@ use std::sync::Arc;
 use actix::prelude::*;
 use flock_proto::{MessageId, SpeciesId, Why};
 
-use crate::bird::{Bird, MessageHandler};
+use crate::bird::{Bird, MessageHandler, field_rules};
 use crate::delivery::effects::{InstanceEnd, InstanceOrder, StartInstances};
 use crate::delivery::handled::Handled;
 use crate::delivery::reminders::Reminder;
@@ -70,8 +70,7 @@ pub(crate) fn species<B: Bird>() -> Species {
         name: B::SPECIES,
         fenced: B::FENCED,
         rehatches: B::REHATCHES,
-        #[cfg(feature = "http")]
-        shows_state: B::SHOWS_STATE,
+        fields: field_rules::of::<B>(),
         rules: flock_proto::SpeciesRules {
             labels: B::NEST_LABELS,
             on_demand: B::DEMAND.is_some(),

@@ -10,6 +10,7 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use flock_proto::Event;
 
+use crate::bird::field_rules::decode_args;
 use crate::bird::{Bird, FenceHandle, Gone, HatchWhy, Hatching};
 use crate::delivery::effects::InstanceEnd;
 use crate::durable::turns::Turns;
@@ -66,17 +67,14 @@ impl<B: Bird> Hatch<B> {
         let future: Pin<Box<dyn Future<Output = _>>> = match restored {
             Some(restored) => Box::pin(ready(Ok(restored))),
             None => {
-                match bird.plane().decode::<B::Args>(loaded.map_or(&bird.args, |it| &it.args)) {
+                match decode_args::<B>(bird.plane(), loaded.map_or(&bird.args, |it| &it.args)) {
                     Ok(args) => Box::pin(async move {
                         B::hatch(args, &hatching).await.map_err(|error| failed(&error, is_first))
                     }),
                     // Undecodable arguments count as a failed hatch rather than a crash, so the restart
                     // limit doesn't apply. The hatch is retried unless the bird is new, because a move
                     // or an upgrade may bring the bird to a build that can decode the arguments.
-                    Err(error) => {
-                        let reason = format!("its arguments are {error}");
-                        Box::pin(ready(Err(InstanceEnd::NotHatched(reason))))
-                    }
+                    Err(reason) => Box::pin(ready(Err(InstanceEnd::NotHatched(reason)))),
                 }
             }
         };

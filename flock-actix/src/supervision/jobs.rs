@@ -20,6 +20,7 @@ use std::task::{Context as TaskContext, Poll};
 use actix::{AsyncContext, Context};
 use flock_proto::Event;
 
+use crate::bird::field_rules;
 use crate::bird::job::attempt::Attempt;
 use crate::bird::job::done::EncodedDone;
 use crate::bird::job::{JobType, Work};
@@ -216,8 +217,8 @@ impl JobRunner {
     ) -> Result<(JobType, Work, Slot), String> {
         let ((_, job_type), slot) = job_type::<B>(job).zip(slot).ok_or_else(|| no_method(job))?;
         let attempt = Attempt::new(job, self.entry.name.clone(), Flock::clone(&self.flock));
-        let work = (job_type.prepare)(&job.input, attempt).map_err(|error| {
-            format!("this build can't read the job: {error}; give new fields `#[serde(default)]`")
+        let work = (job_type.prepare)(&field_rules::of::<B>(), &job.input, attempt).map_err(|error| {
+            format!("this build can't read the job: {error}; a field that is new needs `#[serde(default)]`")
         })?;
         Ok((job_type, work, slot))
     }

@@ -5,11 +5,12 @@ use std::fmt;
 use std::sync::Arc;
 
 use flock_proto::BirdName;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::bird::by_id::ById;
-use crate::bird::{Durable, OldState, OnDemand, versioned};
-use crate::delivery::DataPlane;
+use crate::bird::{Durable, OldState, OnDemand, field_rules, versioned};
+use crate::delivery::field_rules::{Decoder, FieldRules};
 use crate::durable::key_space::KeySpace;
 use crate::durable::views::{Function, KeptView, Source};
 use crate::store::views::{Column, Declaration, ViewId};
@@ -34,10 +35,10 @@ pub trait View: ViewRow {
     message = "`{Self}` isn't the state of a bird",
     label = "a view takes the `T` of the bird's `Stored<T>`"
 )]
-pub trait StoredState: DeserializeOwned + 'static {}
+pub trait StoredState: Serialize + DeserializeOwned + 'static {}
 
 #[diagnostic::do_not_recommend]
-impl<T: DeserializeOwned + 'static> StoredState for T {}
+impl<T: Serialize + DeserializeOwned + 'static> StoredState for T {}
 
 /// The user's function, as the macro wraps it.
 type Typed<K, V, R> = fn(&BirdName, &K, &V) -> Result<Rows<R>, String>;
@@ -47,9 +48,10 @@ pub(super) type Decoded = Result<Box<dyn Any>, String>;
 /// Decodes what the function takes, without the bird.
 #[derive(Clone, Copy)]
 pub(super) struct Decoders {
+    pub(super) rules: FieldRules,
     pub(super) state: fn(OldState) -> Decoded,
-    pub(super) key: fn(&Arc<DataPlane>, &[u8]) -> Decoded,
-    pub(super) value: fn(&Arc<DataPlane>, &[u8]) -> Decoded,
+    pub(super) key: fn(&Decoder, &[u8]) -> Decoded,
+    pub(super) value: fn(&Decoder, &[u8]) -> Decoded,
 }
 
 /// A view that belongs to no flock yet.
@@ -86,8 +88,8 @@ impl Definition {
         rows: Typed<K, V, R>,
     ) -> Self
     where
-        K: DeserializeOwned + 'static,
-        V: DeserializeOwned + 'static,
+        K: Serialize + DeserializeOwned + 'static,
+        V: Serialize + DeserializeOwned + 'static,
     {
         let space = map.map_or(Ok(KeySpace::default()), KeySpace::named);
         Self::new::<B, _, _, _>(code, space.map(Source::Entries), rows)
@@ -99,11 +101,14 @@ impl Definition {
         rows: Typed<K, V, R>,
     ) -> Self
     where
-        K: DeserializeOwned + 'static,
-        V: DeserializeOwned + 'static,
+        K: Serialize + DeserializeOwned + 'static,
+        V: Serialize + DeserializeOwned + 'static,
     {
-        let state =
-            |it| Ok(Box::new(versioned::read::<V>(it).map_err(|why| format!("{why:#}"))?) as _);
+        let state = |it| {
+            let state = versioned::read::<V>(it, OldState::decode_encodable);
+            Ok(Box::new(state.map_err(|why| format!("{why:#}"))?) as _)
+        };
+        let rules = field_rules::of::<B>();
         Self {
             name: R::NAME,
             species: B::SPECIES,
@@ -111,7 +116,7 @@ impl Definition {
             shape: shape(R::NAME, &[shape(B::SPECIES, &[]), code, R::SHAPE]),
             source,
             function: Box::new(move || erase(rows)),
-            decoders: Decoders { state, key: decode::<K>, value: decode::<V> },
+            decoders: Decoders { rules, state, key: decode::<K>, value: decode::<V> },
         }
     }
 
@@ -158,8 +163,8 @@ fn typed<T: 'static>(value: &dyn Any) -> Result<&T, String> {
     value.downcast_ref().ok_or_else(wrong)
 }
 
-fn decode<T: DeserializeOwned + 'static>(plane: &Arc<DataPlane>, bytes: &[u8]) -> Decoded {
+fn decode<T: Serialize + DeserializeOwned + 'static>(decoder: &Decoder, bytes: &[u8]) -> Decoded {
     Ok(Box::new(
-        plane.decode::<T>(bytes).map_err(|it| format!("an entry can't be read: {}", it.text()))?,
+        decoder.read::<T>(bytes).map_err(|why| format!("an entry can't be read: {why}"))?.0,
     ))
 }

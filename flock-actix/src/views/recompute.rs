@@ -7,6 +7,7 @@ use flock_proto::{BirdName, Shown};
 
 use crate::bird::OldState;
 use crate::delivery::DataPlane;
+use crate::delivery::field_rules::Decoder;
 use crate::durable::key_space::KeySpace;
 use crate::durable::record::Record;
 use crate::durable::storage::Storage;
@@ -34,6 +35,10 @@ impl Recompute {
 
     pub(super) fn views(&self) -> Result<&dyn ViewStore, StoreError> {
         super::upkeep::views_of(&*self.storage.store)
+    }
+
+    fn decoder(&self) -> Decoder {
+        self.plane.decoder(self.view.decoders.rules)
     }
 
     pub(super) fn map(&self) -> Option<&KeySpace> {
@@ -75,7 +80,7 @@ impl Recompute {
         };
         Some(match (self.map(), record.state) {
             (None, Some(state)) => guarded(|| {
-                let state = (self.view.decoders.state)(OldState::new(state, self.plane.clone()))?;
+                let state = (self.view.decoders.state)(OldState::new(state, self.decoder()))?;
                 Ok([(Bytes::new(), self.view.kept.rows(Input::of_state(name, &*state))?)].into())
             }),
             (Some(_), _) if record.has_map => {
@@ -98,8 +103,9 @@ impl Recompute {
         let ((space, key), decode) = (KeySpace::split(source), self.view.decoders);
         (self.map() == Some(&space)).then(|| {
             guarded(|| {
+                let decoder = self.decoder();
                 let (key, value) =
-                    ((decode.key)(&self.plane, &key)?, (decode.value)(&self.plane, value)?);
+                    ((decode.key)(&decoder, &key)?, (decode.value)(&decoder, value)?);
                 self.view.kept.rows(Input { name, source, key: &*key, value: &*value })
             })
         })

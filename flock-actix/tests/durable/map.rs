@@ -113,7 +113,7 @@ async fn a_map_that_cannot_be_read_stays_untouched() {
     bench.flock.restart_all().await;
     let refused = order(&bench.clerk(0, 1), [Clear]).await;
     assert!(
-        matches!(&refused, Err(CallError::NotHatched { reason }) if reason.contains("stored map can't be read")),
+        matches!(&refused, Err(CallError::NotHatched { reason }) if reason.contains("can't be read, and")),
         "{refused:?}"
     );
     assert_eq!(stored_entries(&bench).await, 1);

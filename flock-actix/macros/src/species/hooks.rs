@@ -24,7 +24,7 @@ const OF_BIRD: [(&str, usize, &str); 4] = [
     ),
     ("before_idle_end", 1, "fn before_idle_end(&mut self) -> ResponseFuture<anyhow::Result<()>>"),
 ];
-const CONSTANTS: [&str; 2] = ["NEST_LABELS", "SHOWS_STATE"];
+const CONSTANTS: [&str; 4] = ["NEST_LABELS", "SHOWS_STATE", "DROPPED_FIELDS", "REFUSES_RENAMES"];
 
 #[derive(Default)]
 pub(super) struct Hooks {
@@ -82,6 +82,13 @@ impl Hooks {
         let is_hatch =
             |item: &ImplItem| matches!(item, ImplItem::Fn(it) if it.sig.ident == "hatch");
         let hatch = (!of_bird.iter().any(is_hatch)).then(|| self.default_hatch(species));
+        let is_choice =
+            |item: &ImplItem| matches!(item, ImplItem::Const(it) if it.ident == "REFUSES_RENAMES");
+        let refusal = (!of_bird.iter().any(is_choice)).then(|| {
+            quote!(
+                const REFUSES_RENAMES: bool = true;
+            )
+        });
         quote! {
             impl ::flock_actix::__private::actix::Actor for #bird {
                 type Context = ::flock_actix::__private::actix::Context<Self>;
@@ -89,6 +96,7 @@ impl Hooks {
             }
             impl ::flock_actix::Bird for #bird {
                 type Args = #args;
+                #refusal
                 #hatch
                 #(#of_bird)*
             }

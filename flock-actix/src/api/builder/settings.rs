@@ -50,6 +50,13 @@ impl Builder {
         self
     }
 
+    /// Lifts this nest's [refusal](crate::Bird::REFUSES_RENAMES) of what looks like a renamed field, for
+    /// the species with this wire name. The old field is then dropped, and the new one gets its default.
+    pub fn allow_renames(mut self, species: impl Into<String>) -> Self {
+        self.chosen.allow_renames.get_or_insert_default().push(species.into());
+        self
+    }
+
     /// Gives the core and the data plane the chosen values, and fills in their defaults for the
     /// others. Afterwards `self.chosen` describes the nest.
     pub(super) fn apply_settings(&mut self) {
@@ -65,6 +72,7 @@ impl Builder {
         limit(&mut chosen.keep_copies_for, MAX_KEY_DAYS);
         limit(&mut chosen.deliver_within, MAX_DELIVERY_DAYS);
         chosen.insecure.get_or_insert(false);
+        plane.allow_renames = chosen.allow_renames.clone().unwrap_or_default();
         plane.app_version = chosen.app_version.as_ref().map(|it| it.chars().take(255).collect());
 
         settle(&mut chosen.form_after, &mut core.form_after);

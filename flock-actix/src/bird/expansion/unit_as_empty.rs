@@ -5,6 +5,8 @@ use std::{fmt, iter};
 use serde::de::value::MapDeserializer;
 use serde::de::{Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
+use crate::codec;
+
 /// Wraps the deserializer of a struct, and then its visitor, so that a unit is a struct without fields.
 #[derive(Debug)]
 pub struct UnitAsEmpty<T>(pub T);
@@ -17,9 +19,23 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for UnitAsEmpty<D> {
         self.0.deserialize_any(UnitAsEmpty(visitor))
     }
 
+    /// Flock's decoder needs the names to notice a rename. Other formats take no unit for a struct.
+    #[inline]
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, D::Error> {
+        match codec::is_own_error::<D::Error>() {
+            true => self.0.deserialize_struct(name, fields, UnitAsEmpty(visitor)),
+            false => self.deserialize_any(visitor),
+        }
+    }
+
     serde::forward_to_deserialize_any! {
         bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf option
-        unit unit_struct newtype_struct seq tuple tuple_struct map struct enum identifier ignored_any
+        unit unit_struct newtype_struct seq tuple tuple_struct map enum identifier ignored_any
     }
 }
 

@@ -65,9 +65,9 @@ impl<'de, J: Job> Deserialize<'de> for Done<J> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let EncodedDone { name, key, attempts, job, result } =
             EncodedDone::deserialize(deserializer)?;
-        let job = codec::decode(&job).map_err(D::Error::custom)?;
+        let job = codec::decode_embedded(&job).map_err(D::Error::custom)?;
         let result = match result {
-            Ok(output) => Ok(codec::decode(&output).map_err(D::Error::custom)?),
+            Ok(output) => Ok(codec::decode_embedded(&output).map_err(D::Error::custom)?),
             Err(failure) => Err(failure),
         };
         Ok(Self { name, key, attempts, job, result })

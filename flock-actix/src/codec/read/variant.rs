@@ -55,9 +55,9 @@ impl<'de> VariantAccess<'de> for Variant<'_, 'de> {
     #[inline]
     fn struct_variant<V: Visitor<'de>>(
         self,
-        _: &'static [&'static str],
+        names: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        self.values("a struct variant")?.deserialize_any(visitor)
+        self.values("a struct variant")?.fields(names, visitor)
     }
 }

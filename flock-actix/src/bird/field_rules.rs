@@ -1,0 +1,45 @@
+//! Applies a species' rules for dropped and renamed fields to what is sent to and from its birds.
+
+use std::sync::Arc;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::bird::Bird;
+use crate::delivery::DataPlane;
+use crate::delivery::field_rules::FieldRules;
+use crate::error::CallError;
+
+pub(crate) const fn of<B: Bird>() -> FieldRules {
+    FieldRules {
+        species: B::SPECIES,
+        refuses_renames: B::REFUSES_RENAMES,
+        dropped: B::DROPPED_FIELDS,
+        shows_state: B::SHOWS_STATE,
+    }
+}
+
+#[inline(always)]
+pub(crate) fn decode_message<B: Bird, M: Serialize + DeserializeOwned>(
+    plane: &Arc<DataPlane>,
+    bytes: &[u8],
+) -> Result<M, CallError> {
+    plane.decode_by(&const { of::<B>() }, "the message is refused, and wasn't handled", bytes)
+}
+
+pub(crate) fn decode_answer<B: Bird, R: Serialize + DeserializeOwned>(
+    plane: &Arc<DataPlane>,
+    bytes: &[u8],
+) -> Result<R, CallError> {
+    let refusal = "the call has taken effect, but its answer is refused";
+    plane.decode_by(&const { of::<B>() }, refusal, bytes)
+}
+
+/// The error is the reason why the bird doesn't hatch.
+pub(crate) fn decode_args<B: Bird>(
+    plane: &Arc<DataPlane>,
+    bytes: &[u8],
+) -> Result<B::Args, String> {
+    let args = plane.decode_by(&const { of::<B>() }, "their encoding is refused", bytes);
+    args.map_err(|error| format!("its arguments are {error}"))
+}

@@ -1,0 +1,135 @@
+//! Finds the fields of a payload that a type drops, and tells a drop from what looks like a rename.
+//!
+//! The ordinary decoding only raises [`Doubts`]. All else happens after that, by decoding the payload
+//! again, also with single keys added or changed.
+//!
+//! - `trial`: one such decoding.
+//! - `ignored`: the fields that a struct skips.
+//! - `buffered`: the fields that vanish in `flatten`, `tag` and `untagged`.
+
+mod buffered;
+mod ignored;
+#[cfg(test)]
+mod tests;
+mod trial;
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::codec::format::Format;
+pub(crate) use crate::codec::loss::trial::decode_embedded;
+use crate::codec::loss::trial::{Run, Trials};
+use crate::codec::read::notes::Doubts;
+use crate::codec::read::raw::Raw;
+use crate::codec::write::{Encoded, write_value};
+
+/// The most names in each list of a [`Loss`].
+const MAX_NAMES: usize = 16;
+
+const MAX_NAME_BYTES: usize = 64;
+
+/// Stands for a key that doesn't look like the name of a field, and so may be data.
+const NO_NAME: &str = "(not a name)";
+
+/// What a type drops of a payload. Nil and empty collections don't count.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Loss {
+    /// The dropped fields that the program hasn't declared.
+    pub(crate) fields: BTreeSet<String>,
+    /// Whether a field is dropped that the program has declared.
+    pub(crate) has_declared: bool,
+    pub(crate) rename: Option<Rename>,
+}
+
+/// One struct drops fields that aren't declared, and gives others their defaults.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Rename {
+    pub(crate) from: BTreeSet<String>,
+    pub(crate) to: BTreeSet<String>,
+}
+
+/// A payload whose decoding has raised doubts.
+pub(crate) struct Doubted<'a> {
+    pub(crate) bytes: &'a [u8],
+    pub(crate) doubts: Doubts,
+    /// The fields that the program drops on purpose.
+    pub(crate) declared: &'a [&'a str],
+}
+
+/// The work on one payload.
+struct Search<'a> {
+    trials: Trials<'a>,
+    declared: &'a [&'a str],
+    loss: Loss,
+}
+
+impl Doubted<'_> {
+    /// Returns what `value`, which was decoded from the payload, lacks of it.
+    #[cold]
+    pub(crate) fn loss<T: Serialize + DeserializeOwned>(&self, value: &T) -> Loss {
+        if !self.doubts.has_buffered() {
+            return self.visible_loss::<T>();
+        }
+        let format = Format::of(self.bytes);
+        let encode = |value: &T| {
+            let mut encoded = Encoded::empty();
+            write_value(&mut encoded.0, format, value).ok().map(|_| encoded)
+        };
+        if !self.doubts.has_ignored() && encode(value).is_some_and(|it| it.0 == self.bytes) {
+            return Loss::default();
+        }
+        self.search(&|bytes, swap| trial::run(bytes, swap, |it| Some(encode(it)?.0.clone())))
+    }
+
+    /// Like [`Self::loss`], for a type that can't be encoded. This misses what `buffered` finds.
+    #[cold]
+    pub(crate) fn visible_loss<T: DeserializeOwned>(&self) -> Loss {
+        if !self.doubts.has_ignored() {
+            return Loss::default();
+        }
+        self.search(&|bytes, swap| trial::run::<T>(bytes, swap, |_| None))
+    }
+
+    fn search(&self, run: Run<'_>) -> Loss {
+        let Ok(first) = run(self.bytes, None) else { return Loss::default() };
+        let trials = Trials::new(self.bytes, run);
+        let mut search = Search { trials, declared: self.declared, loss: Loss::default() };
+        for payload in &first.payloads {
+            ignored::search(&mut search, payload);
+        }
+        buffered::search(&mut search, &first);
+        search.loss
+    }
+}
+
+impl Search<'_> {
+    /// Notes that the field with this key is dropped. Unless it is declared, adds it to `siblings`.
+    fn note_drop(&mut self, key: Raw<'_>, siblings: &mut BTreeSet<String>) {
+        if key.text().is_some_and(|it| self.declared.contains(&it)) {
+            self.loss.has_declared = true;
+        } else {
+            add_name(&mut self.loss.fields, key.text());
+            add_name(siblings, key.text());
+        }
+    }
+
+    fn note_rename(&mut self, from: BTreeSet<String>, to: BTreeSet<String>) {
+        if !from.is_empty() && !to.is_empty() {
+            self.loss.rename.get_or_insert(Rename { from, to });
+        }
+    }
+}
+
+fn add_name(names: &mut BTreeSet<String>, key: Option<&str>) {
+    let is_name = |key: &&str| {
+        key.len() <= MAX_NAME_BYTES
+            && key.starts_with(|c: char| c.is_alphabetic() || c == '_')
+            && key.chars().all(|c| c.is_alphanumeric() || c == '_' || c == '-')
+    };
+    let name = key.filter(is_name).unwrap_or(NO_NAME);
+    if names.len() < MAX_NAMES && !names.contains(name) {
+        names.insert(name.into());
+    }
+}

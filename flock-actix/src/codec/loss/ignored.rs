@@ -1,0 +1,59 @@
+//! Finds the fields that a struct skips, and those of its own that get their defaults.
+
+use std::collections::{BTreeSet, HashSet};
+
+use crate::codec::loss::trial::{Payload, Swap};
+use crate::codec::loss::{MAX_NAMES, Search, add_name};
+use crate::codec::read::raw::Raw;
+
+struct Walk<'w, 'a> {
+    search: &'w mut Search<'a>,
+    payload: &'w Payload,
+    /// Each struct's names that were tried for a rename: all, and the absent ones.
+    tried: HashSet<(&'static [&'static str], Vec<&'static str>)>,
+}
+
+pub(super) fn search(search: &mut Search<'_>, payload: &Payload) {
+    Walk { search, payload, tried: HashSet::new() }.visit(Raw::root(&payload.bytes));
+}
+
+impl Walk<'_, '_> {
+    fn visit(&mut self, value: Raw<'_>) {
+        value.elements().for_each(|it| self.visit(it));
+        let fields = self.payload.notes.fields(value.place()).unwrap_or_default();
+        let mut dropped = BTreeSet::new();
+        for (key, value) in value.entries() {
+            if !self.payload.notes.is_ignored(value.place()) {
+                self.visit(value);
+            } else if key.text().is_some_and(|it| fields.contains(&it)) {
+                // The struct has the field, with the type `IgnoredAny`.
+                self.search.loss.has_declared |= !value.is_empty();
+            } else if !value.is_empty() {
+                self.search.note_drop(key, &mut dropped);
+            }
+        }
+        if !dropped.is_empty() && self.search.loss.rename.is_none() {
+            let defaulted = self.defaulted(value, fields);
+            self.search.note_rename(dropped, defaulted);
+        }
+    }
+
+    fn defaulted(&mut self, map: Raw<'_>, fields: &'static [&'static str]) -> BTreeSet<String> {
+        let mut absent = fields.to_vec();
+        map.entries().for_each(|(key, _)| absent.retain(|it| Some(*it) != key.text()));
+        let mut names = BTreeSet::new();
+        if self.tried.insert((fields, absent.clone())) {
+            let defaulted = absent.into_iter().filter(|it| !self.is_alias(map, it));
+            defaulted.take(MAX_NAMES).for_each(|it| add_name(&mut names, Some(it)));
+        }
+        names
+    }
+
+    /// Whether this is another name of a field that the map has. serde lists names and aliases alike, but
+    /// refuses a field that comes twice.
+    fn is_alias(&mut self, map: Raw<'_>, name: &str) -> bool {
+        let Payload { index, bytes, .. } = self.payload;
+        let trial = self.search.trials.run(|| Swap(*index, map.with_key(bytes, name)));
+        matches!(trial, Some(Err(why)) if why.contains("duplicate field"))
+    }
+}

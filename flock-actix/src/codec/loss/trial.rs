@@ -1,0 +1,108 @@
+//! Decodes a payload with notes, together with the payloads that are embedded in it.
+
+use std::cell::RefCell;
+
+use serde::de::DeserializeOwned;
+
+use crate::codec::read::notes::Notes;
+use crate::codec::read::{decode, decode_noting};
+use crate::error::CallError;
+
+/// How many changed copies of one payload are decoded.
+const MAX_TRIALS: usize = 64;
+
+thread_local! {
+    static RUNNING: RefCell<Option<Running>> = const { RefCell::new(None) };
+}
+
+struct Running {
+    payloads: Vec<Payload>,
+    swap: Option<Swap>,
+}
+
+pub(super) struct Trial {
+    /// The whole payload, and then the embedded ones.
+    pub(super) payloads: Vec<Payload>,
+    /// The decoded value, encoded again.
+    encoded: Option<Vec<u8>>,
+}
+
+#[derive(Default)]
+pub(super) struct Payload {
+    /// The position in [`Trial::payloads`].
+    pub(super) index: usize,
+    pub(super) bytes: Vec<u8>,
+    pub(super) notes: Notes,
+}
+
+/// Bytes that are decoded in place of the payload with this index.
+pub(super) struct Swap(pub(super) usize, pub(super) Vec<u8>);
+
+/// [`run`] for one type.
+pub(super) type Run<'a> = &'a dyn Fn(&[u8], Option<Swap>) -> Result<Trial, String>;
+
+/// Decodes changed copies of one payload.
+pub(super) struct Trials<'a> {
+    bytes: &'a [u8],
+    run: Run<'a>,
+    left: usize,
+}
+
+impl<'a> Trials<'a> {
+    pub(super) const fn new(bytes: &'a [u8], run: Run<'a>) -> Self {
+        Self { bytes, run, left: MAX_TRIALS }
+    }
+
+    /// Returns `None` once the trials are used up.
+    pub(super) fn run(&mut self, swap: impl FnOnce() -> Swap) -> Option<Result<Trial, String>> {
+        self.left = self.left.checked_sub(1)?;
+        Some((self.run)(self.bytes, Some(swap())))
+    }
+
+    /// What each payload of the trial has become when its value was encoded again.
+    pub(super) fn encoded(&self, trial: &Trial) -> Vec<Vec<u8>> {
+        match &trial.encoded {
+            Some(whole) if trial.payloads.len() > 1 => {
+                let again = (self.run)(whole, None).map(|it| it.payloads).unwrap_or_default();
+                again.into_iter().map(|it| it.bytes).collect()
+            }
+            whole => whole.iter().cloned().collect(),
+        }
+    }
+}
+
+pub(super) fn run<T: DeserializeOwned>(
+    bytes: &[u8],
+    swap: Option<Swap>,
+    encode: impl FnOnce(&T) -> Option<Vec<u8>>,
+) -> Result<Trial, String> {
+    let outer = RUNNING.replace(Some(Running { payloads: Vec::new(), swap }));
+    let value = decode_embedded::<T>(bytes);
+    let payloads = RUNNING.replace(outer).map(|it| it.payloads).unwrap_or_default();
+    let value = value.map_err(|error| error.text().to_owned())?;
+    Ok(Trial { payloads, encoded: encode(&value) })
+}
+
+/// Decodes a value that another one carries as bytes, so that its dropped fields are found with those
+/// of the other.
+pub(crate) fn decode_embedded<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {
+    let begun = RUNNING.try_with(|running| Some(running.borrow_mut().as_mut()?.begin(bytes)));
+    let Ok(Some((index, bytes))) = begun else { return decode(bytes) };
+    let notes = RefCell::default();
+    let value = decode_noting(&bytes, Some(&notes));
+    RUNNING.with_borrow_mut(|running| {
+        if let Some(payload) = running.as_mut().and_then(|it| it.payloads.get_mut(index)) {
+            *payload = Payload { index, bytes, notes: notes.take() };
+        }
+    });
+    value
+}
+
+impl Running {
+    /// Returns the index of the next payload, and the bytes to decode for it.
+    fn begin(&mut self, bytes: &[u8]) -> (usize, Vec<u8>) {
+        let index = self.payloads.len();
+        self.payloads.push(Payload::default());
+        (index, self.swap.take_if(|it| it.0 == index).map_or_else(|| bytes.to_vec(), |it| it.1))
+    }
+}

@@ -1,0 +1,122 @@
+//! Walks through a payload without knowing its type.
+
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::codec::format::{ESCAPE, EXTENDED, Format};
+use crate::codec::read::{Head, Input};
+
+/// A value in a payload that has been decoded once, so that its depth is bounded. Holds the bytes from
+/// the value's start to the payload's end.
+#[derive(Clone, Copy)]
+pub(in crate::codec) struct Raw<'a>(&'a [u8]);
+
+impl<'a> Raw<'a> {
+    pub(in crate::codec) fn root(payload: &'a [u8]) -> Self {
+        Self(payload.strip_prefix(&[ESCAPE, EXTENDED]).unwrap_or(payload))
+    }
+
+    /// The distance from the value's start to the payload's end.
+    pub(in crate::codec) const fn place(self) -> usize {
+        self.0.len()
+    }
+
+    pub(in crate::codec) fn bytes(self) -> &'a [u8] {
+        &self.0[..self.place() - self.following().place()]
+    }
+
+    pub(in crate::codec) fn text(self) -> Option<&'a str> {
+        if let (Head::Str(text), _) = self.open() { Some(text) } else { None }
+    }
+
+    /// Whether this is nil or an empty collection.
+    pub(in crate::codec) fn is_empty(self) -> bool {
+        let (head, _) = self.open();
+        matches!(
+            head,
+            Head::Nil | Head::List(0) | Head::Map(0) | Head::Bytes([]) | Head::ByteList([])
+        )
+    }
+
+    /// Whether this is the default of its kind of value.
+    pub(in crate::codec) fn is_zero(self) -> bool {
+        let (head, _) = self.open();
+        self.is_empty()
+            || matches!(head, Head::Bool(false) | Head::Unsigned(0) | Head::Str(""))
+            || matches!(head, Head::F32(0.0) | Head::F64(0.0))
+    }
+
+    /// The elements of a list, or the value in a `Some`.
+    pub(in crate::codec) fn elements(self) -> impl Iterator<Item = Self> {
+        let (head, first) = self.open();
+        first.and_following().take(if matches!(head, Head::Map(_)) { 0 } else { parts(&head) })
+    }
+
+    /// The keys and values of a map or a struct.
+    pub(in crate::codec) fn entries(self) -> impl Iterator<Item = (Self, Self)> {
+        let (head, first) = self.open();
+        let count = if matches!(head, Head::Map(_)) { parts(&head) } else { 0 };
+        let mut parts = first.and_following().take(count);
+        std::iter::from_fn(move || parts.next().zip(parts.next()))
+    }
+
+    /// A hash that ignores all order, because sets and maps are encoded in any.
+    pub(in crate::codec) fn fingerprint(self) -> u64 {
+        let (_, first) = self.open();
+        let entry = |(key, value): (Self, Self)| {
+            xxh3_64_with_seed(&value.fingerprint().to_le_bytes(), key.fingerprint())
+        };
+        let parts = self.elements().map(Self::fingerprint).chain(self.entries().map(entry));
+        xxh3_64_with_seed(&self.0[..self.place() - first.place()], parts.fold(0, u64::wrapping_add))
+    }
+
+    /// Returns `payload` with one more entry at the end of this map. The entry's value is nil.
+    pub(in crate::codec) fn with_key(self, payload: &[u8], key: &str) -> Vec<u8> {
+        let (head, first) = self.open();
+        let at = |value: Self| payload.len() - value.place();
+        let (start, end) = (at(self), at(self.following()));
+        let mut longer = payload[..start].to_vec();
+        longer.push(0xdf);
+        longer.extend((parts(&head) as u32 / 2 + 1).to_be_bytes());
+        longer.extend(&payload[at(first)..end]);
+        longer.push(0xdb);
+        longer.extend((key.len() as u32).to_be_bytes());
+        longer.extend(key.bytes().chain([0xc0]));
+        longer.extend(&payload[end..]);
+        longer
+    }
+
+    /// Overwrites this text in a copy of its payload.
+    pub(in crate::codec) fn blot_out(self, copy: &mut [u8]) {
+        let end = copy.len() - self.following().place();
+        copy[end - self.text().map_or(0, str::len)..end].fill(b'?');
+    }
+
+    /// The first token, and what follows it.
+    fn open(self) -> (Head<'a>, Self) {
+        let mut input = Input { rest: self.0, format: Format::Extended, notes: None };
+        input.head().map_or((Head::Nil, Self(&[])), |head| (head, Self(input.rest)))
+    }
+
+    fn following(mut self) -> Self {
+        let mut left = 1_usize;
+        while left > 0 && !self.0.is_empty() {
+            let (head, next) = self.open();
+            (left, self) = ((left - 1).saturating_add(parts(&head)), next);
+        }
+        self
+    }
+
+    fn and_following(self) -> impl Iterator<Item = Self> {
+        let mut last = None::<Self>;
+        std::iter::repeat_with(move || *last.insert(last.map_or(self, Self::following)))
+    }
+}
+
+const fn parts(head: &Head<'_>) -> usize {
+    match *head {
+        Head::List(len) => len as usize,
+        Head::Map(len) => (len as usize).saturating_mul(2),
+        Head::Some => 1,
+        _ => 0,
+    }
+}

@@ -1,0 +1,47 @@
+//! The stored fields that this build drops, although the program hasn't declared that.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
+
+use flock_proto::{BirdName, Shown};
+
+use crate::runtime::lock;
+
+/// The most fields of one species that are remembered.
+const MAX_FIELDS: usize = 32;
+
+/// By the wire name of the species, and by field: the bird that has last hatched without the field.
+#[derive(Debug, Default)]
+pub(crate) struct DroppedFields(Mutex<BTreeMap<&'static str, BTreeMap<String, BirdName>>>);
+
+impl DroppedFields {
+    /// Notes the fields that a hatching bird drops, and logs each of them once.
+    pub(crate) fn note(&self, species: &'static str, bird: &BirdName, fields: &BTreeSet<String>) {
+        for field in fields {
+            let mut all = lock(&self.0);
+            let known = all.entry(species).or_default();
+            let has_room = known.len() < MAX_FIELDS || known.contains_key(field);
+            if has_room && known.insert(field.clone(), bird.clone()).is_none() {
+                drop(all);
+                tracing::warn!(bird = %Shown(bird.as_str()), "{}", describe_drop(species, field));
+            }
+        }
+    }
+
+    /// Each species and field, with the last bird.
+    pub(crate) fn all(&self) -> Vec<(&'static str, String, BirdName)> {
+        let all = lock(&self.0);
+        let each = all.iter().flat_map(|(species, fields)| {
+            fields.iter().map(|(field, bird)| (*species, field.clone(), bird.clone()))
+        });
+        each.collect()
+    }
+}
+
+pub(crate) fn describe_drop(species: &str, field: &str) -> String {
+    format!(
+        "birds of species {species} have a stored field `{field}` that this build doesn't know, and \
+         lose it when they write; deploy a build that has the field, or add {field:?} to the \
+         species' `DROPPED_FIELDS`"
+    )
+}

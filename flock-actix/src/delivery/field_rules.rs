@@ -1,0 +1,140 @@
+//! Decodes a species' values by its rules for fields that a type drops or seems to have renamed.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::codec::{self, Doubted, Doubts, Loss, Rename, Watch};
+use crate::delivery::DataPlane;
+use crate::error::CallError;
+
+/// What a species has declared: see the constants of `Bird`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FieldRules {
+    pub(crate) species: &'static str,
+    pub(crate) refuses_renames: bool,
+    pub(crate) dropped: &'static [&'static str],
+    pub(crate) shows_state: bool,
+}
+
+/// Decodes the stored values of one species.
+#[derive(Clone)]
+pub(crate) struct Decoder {
+    pub(crate) rules: FieldRules,
+    /// The nest to which bird references are bound.
+    plane: Option<Arc<DataPlane>>,
+}
+
+/// Why a value isn't taken.
+#[derive(Clone, Debug, thiserror::Error)]
+pub(crate) enum Unfit {
+    #[error("{0}")]
+    Unreadable(String),
+    /// The text has the remedy.
+    #[error("{0}")]
+    Renamed(String),
+}
+
+impl FieldRules {
+    /// The rules on a nest that allows renames for these species.
+    pub(crate) fn allowing(self, species: &[String]) -> Self {
+        let is_allowed = species.iter().any(|it| it == self.species);
+        Self { refuses_renames: self.refuses_renames && !is_allowed, ..self }
+    }
+
+    /// Passes a loss on, unless it is refused.
+    fn judge(&self, loss: Loss) -> Result<Loss, Unfit> {
+        let Some(Rename { from, to }) = loss.rename.as_ref().filter(|_| self.refuses_renames)
+        else {
+            return Ok(loss);
+        };
+        let list = |names: &BTreeSet<String>| {
+            names.iter().take(4).map(|it| format!("`{it}`")).collect::<Vec<_>>().join(", ")
+        };
+        let first = from.first().map_or("", String::as_str);
+        Err(Unfit::Renamed(format!(
+            "it has {}, which this build would drop, and lacks {}, which would get a default. If a \
+             field was renamed, give it `#[serde(rename = {first:?})]`. If not, add {first:?} to the \
+             species' `DROPPED_FIELDS`. FLOCK_ALLOW_RENAMES={} lifts this refusal",
+            list(from),
+            list(to),
+            self.species
+        )))
+    }
+}
+
+impl Decoder {
+    /// Decodes a value, and tells what it lacks of the bytes.
+    pub(crate) fn read<T: Serialize + DeserializeOwned>(
+        &self,
+        bytes: &[u8],
+    ) -> Result<(T, Loss), Unfit> {
+        self.read_with(bytes, |doubted, value| doubted.loss(value))
+    }
+
+    /// Like [`Self::read`], but blind to what `flatten`, `tag` and `untagged` drop.
+    pub(crate) fn read_unencodable<T: DeserializeOwned>(
+        &self,
+        bytes: &[u8],
+    ) -> Result<(T, Loss), Unfit> {
+        self.read_with(bytes, |doubted, _| doubted.visible_loss::<T>())
+    }
+
+    fn read_with<T: DeserializeOwned>(
+        &self,
+        bytes: &[u8],
+        loss: fn(&Doubted<'_>, &T) -> Loss,
+    ) -> Result<(T, Loss), Unfit> {
+        let watch = Watch::begin();
+        let value = self.plane.as_ref().map_or_else(|| codec::decode(bytes), |it| it.decode(bytes));
+        let doubted =
+            watch.end().map(|doubts| Doubted { bytes, doubts, declared: self.rules.dropped });
+        let value = value.map_err(|error| Unfit::Unreadable(error.text().to_owned()))?;
+        let loss = self.rules.judge(doubted.map(|it| loss(&it, &value)).unwrap_or_default())?;
+        Ok((value, loss))
+    }
+}
+
+impl DataPlane {
+    pub(crate) fn decoder(self: &Arc<Self>, rules: FieldRules) -> Decoder {
+        Decoder { rules: rules.allowing(&self.settings.allow_renames), plane: Some(self.clone()) }
+    }
+
+    /// Decodes a value that is never written back, so that only a rename matters. `refusal` begins the
+    /// error for that.
+    #[inline(always)]
+    pub(crate) fn decode_by<T: Serialize + DeserializeOwned>(
+        self: &Arc<Self>,
+        rules: &FieldRules,
+        refusal: &str,
+        bytes: &[u8],
+    ) -> Result<T, CallError> {
+        if !rules.refuses_renames {
+            return self.decode(bytes);
+        }
+        let watch = Watch::begin();
+        let value = self.decode(bytes);
+        if let (Some(doubts), Ok(value)) = (watch.end(), &value) {
+            self.refuse_rename(rules, (bytes, doubts), value)
+                .map_err(|why| CallError::NotDecodable(format!("{refusal}: {why}")))?;
+        }
+        value
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn refuse_rename<T: Serialize + DeserializeOwned>(
+        &self,
+        rules: &FieldRules,
+        (bytes, doubts): (&[u8], Doubts),
+        value: &T,
+    ) -> Result<(), Unfit> {
+        let rules = rules.allowing(&self.settings.allow_renames);
+        if rules.refuses_renames {
+            rules.judge(Doubted { bytes, doubts, declared: rules.dropped }.loss(value))?;
+        }
+        Ok(())
+    }
+}
