@@ -6,7 +6,6 @@ use flock_actix::views::{ViewRow, view};
 use serde::{Deserialize, Serialize};
 
 #[derive(Default, Serialize, Deserialize)]
-#[serde(default)] // stored orders still load after you add a field
 pub struct OrderState {
     customer: Option<String>,
     is_confirmed: bool,
