@@ -18,7 +18,10 @@ use crate::store::views::{Progress, ViewId};
 /// A hash of one source's rows.
 pub(crate) type Digest = u128;
 
-/// A view's function without its types. With a digest, it updates that, and returns `None` if it is the same.
+/// A view's function without its types. It returns the encoded rows of one source.
+///
+/// The second argument can hold the digest of the source's last rows. The function then replaces it
+/// by that of the new rows, and returns `None` if the two are equal.
 pub(crate) type Function = dyn Fn(Input<'_>, Option<&mut Option<Digest>>) -> Result<Option<Vec<StoredRow>>, String>
     + Send
     + Sync;

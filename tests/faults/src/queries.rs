@@ -31,7 +31,7 @@ pub(crate) type Tenants = BTreeMap<String, Vec<u64>>;
 pub(crate) enum Subject {
     /// The place and the number of a clerk's last turns.
     Turns,
-    /// The value and the key of each entry in one map of a clerk.
+    /// A row for each entry of a clerk's map `file`, with the entry's value and then its key.
     Entries,
     /// The place and the number of all that a tenant has.
     Rents,

@@ -40,7 +40,8 @@ struct UndoLog<K, V> {
     cleared: Option<BTreeMap<K, V>>,
 }
 
-/// Takes the encoded key of an entry, and its key and value unless it was removed.
+/// A callback for each entry that a turn has written. It gets the encoded key, and the typed key and
+/// value, which are `None` if the turn has removed the entry.
 pub(crate) type Visit<'a> =
     dyn FnMut(&[u8], Option<(&dyn Any, &dyn Any)>) -> Result<(), String> + 'a;
 

@@ -26,10 +26,12 @@ struct Open {
     prepared: ViewChanges,
 }
 
-/// Those of the state's rows in one view.
+/// The digests of the rows that the state has in one view. `None` until the instance has made rows.
 #[derive(Clone, Copy, Default)]
 struct Digests {
+    /// As of the last sealed turn.
     sealed: Option<Digest>,
+    /// With the open turn.
     prepared: Option<Digest>,
 }
 
@@ -37,7 +39,7 @@ struct Digests {
 struct Run<'a> {
     turn: Turn<'a>,
     view: &'a KeptView,
-    /// That of the turn's rows so far, in all views.
+    /// The weight of the rows that the turn has made so far, in all views.
     weight: &'a mut usize,
 }
 
