@@ -26,7 +26,9 @@ pub use crate::store::views::catalog::{
     Column, ColumnType, Declaration, LEASE, ListedView, Progress, ViewId,
 };
 pub use crate::store::views::changes::{Kept, RowChanges, Sources, StoredRow, ViewChanges};
-pub use crate::store::views::fill::{Basis, BirdFill, EntriesFill, EntryFill, Gap, ScanStep};
+pub use crate::store::views::fill::{
+    Basis, BirdFill, EntriesFill, EntryFill, Filled, Gap, ScanStep,
+};
 
 /// How long a query may take.
 pub(crate) const QUERY_LIMIT: Duration = Duration::from_secs(30);
@@ -85,16 +87,16 @@ pub trait ViewStore: Send + Sync {
         limit: usize,
     ) -> StoreFuture<'a, Vec<Gap>>;
 
-    /// Applies each fill whose [`Basis`] holds, and returns for each whether it did. If the scan takes
-    /// its step, every other bird gets a gap, unless it has one. If there are several birds, the store may
-    /// refuse one that is being written. No name occurs twice.
+    /// Applies each fill whose [`Basis`] holds. If the scan takes its step, every other bird gets a gap,
+    /// unless it has one. If there are several birds, the store may refuse one that is being written. No
+    /// name occurs twice.
     fn fill<'a>(
         &'a self,
         flock: &'a str,
         view: ViewId,
         birds: &'a [BirdFill],
         scan: Option<&'a ScanStep>,
-    ) -> StoreFuture<'a, Vec<bool>>;
+    ) -> StoreFuture<'a, Filled>;
 
     /// Puts `claim` on the bird's gap, and returns whether there is one. If the name has no row,
     /// removes the gap instead, and returns false.

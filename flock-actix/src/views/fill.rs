@@ -14,8 +14,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::durable::views::Trouble;
 use crate::store::views::{
-    AFTER_ALL_SOURCES, Basis, BirdFill, EntriesFill, EntryFill, ScanStep, Sources, StoredRow,
-    ViewId,
+    AFTER_ALL_SOURCES, Basis, BirdFill, EntriesFill, EntryFill, Filled, ScanStep, Sources,
+    StoredRow, ViewId,
 };
 use crate::store::{Bounds, Preview, StoreError};
 use crate::views::recompute::Recompute;
@@ -93,7 +93,9 @@ impl Fill {
         let listed = self.source.views()?.list(self.flock()).await?;
         let Some(own) = listed.into_iter().find(|it| it.id == self.id()) else { return Ok(()) };
         if let Some(from) = own.scanned_to {
-            self.scan(from).await?;
+            if !self.scan(from).await? {
+                return Ok(());
+            }
             tracing::info!("the view {} has passed all stored birds", own.name);
         }
         let has_gaps = self.close_gaps().await?;
@@ -108,7 +110,8 @@ impl Fill {
         Ok(())
     }
 
-    async fn scan(&mut self, mut from: String) -> Result<(), StoreError> {
+    /// Returns false if the store refuses a step: it has lost earlier ones, or the view has another filler.
+    async fn scan(&mut self, mut from: String) -> Result<bool, StoreError> {
         let mut left = match self.counted.clone() {
             Some((at, left)) if at == from => left,
             _ => self.count_after(from.clone()).await?,
@@ -120,19 +123,24 @@ impl Fill {
             if has_errors && !self.has_failing_birds {
                 self.report_failing_birds().await?;
             }
-            let Some(to) = step.to else { return Ok(()) };
+            let Some(step) = step else { return Ok(false) };
+            let Some(to) = step.to else { return Ok(true) };
             (from, left) = (to, step.left);
         }
     }
 
-    /// Also returns whether the view has failed for a bird.
-    async fn scan_step(&self, from: String, left: u64) -> Result<(ScanStep, bool), StoreError> {
+    /// Returns the step if the store has taken it, and whether the view has failed for a bird.
+    async fn scan_step(
+        &self,
+        from: String,
+        left: u64,
+    ) -> Result<(Option<ScanStep>, bool), StoreError> {
         let birds = self.read(self.names_after(&from, BIRDS_AT_ONCE).await?).await?;
         let to = birds.last().map(|it| it.name.as_str().to_owned());
         let step =
             ScanStep { filler: self.nest, from, to, left: left.saturating_sub(birds.len() as u64) };
-        self.write(&birds, Some(&step)).await?;
-        Ok((step, birds.iter().any(|it| it.rows.is_err())))
+        let Filled { has_stepped, .. } = self.write(&birds, Some(&step)).await?;
+        Ok((has_stepped.then_some(step), birds.iter().any(|it| it.rows.is_err())))
     }
 
     async fn count_after(&self, mut after: String) -> Result<u64, StoreError> {
@@ -148,7 +156,7 @@ impl Fill {
     async fn names_after(&self, after: &str, limit: usize) -> Result<Vec<BirdName>, StoreError> {
         let (after, species) = (BirdName::new(after).ok(), self.source.declaration().species);
         let birds =
-            self.source.storage.store.list(self.flock(), species, after.as_ref(), limit).await?;
+            self.source.storage.store.browse(self.flock(), species, after.as_ref(), limit).await?;
         Ok(birds.into_iter().map(|it| it.name).collect())
     }
 
@@ -166,7 +174,7 @@ impl Fill {
                 gaps.into_iter().filter(|it| retries || !it.has_error).map(|it| it.name).collect();
             while !names.is_empty() {
                 let batch = async { self.write(&self.read(names.clone()).await?, None).await };
-                let accepted = self.pace.step(batch).await?;
+                let Filled { accepted, .. } = self.pace.step(batch).await?;
                 for (name, _) in names.drain(..accepted.len()).zip(accepted).filter(|(_, it)| !it) {
                     let filled = self.fill_alone(&name).await;
                     outcome = outcome.and(
@@ -215,18 +223,18 @@ impl Fill {
         &self,
         birds: &[BirdFill],
         scan: Option<&ScanStep>,
-    ) -> Result<Vec<bool>, StoreError> {
+    ) -> Result<Filled, StoreError> {
         let views = self.source.views()?;
-        let mut accepted = match views.fill(self.flock(), self.id(), birds, scan).await {
+        let mut filled = match views.fill(self.flock(), self.id(), birds, scan).await {
             Err(error) if error.culprits().is_some() => {
                 let unread: Vec<_> =
                     birds.iter().map(|it| BirdFill { basis: Basis::None, ..it.clone() }).collect();
                 views.fill(self.flock(), self.id(), &unread, scan).await?
             }
-            accepted => accepted?,
+            filled => filled?,
         };
-        accepted.resize(birds.len(), false);
-        Ok(accepted)
+        filled.accepted.resize(birds.len(), false);
+        Ok(filled)
     }
 
     async fn fill_alone(&self, name: &BirdName) -> Result<(), StoreError> {

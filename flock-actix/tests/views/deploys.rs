@@ -235,3 +235,28 @@ async fn sql_follows_a_changed_view_and_its_rollback(site: &Site) {
     )
     .await;
 }
+
+on!(sqlite: a_scan_goes_back_at_once_if_the_store_has_lost_its_steps);
+async fn a_scan_goes_back_at_once_if_the_store_has_lost_its_steps(site: &Site) {
+    let nest = site.nest(|it| it.view::<Tag>()).await;
+    place(&nest, 0, "ada", 5).await;
+    nest.leave().await.unwrap();
+    copy_order(site.source(), 1..1000).await;
+    site.sql(
+        "CREATE TABLE losses (n); CREATE TABLE ahead (name);
+         CREATE TRIGGER lose AFTER UPDATE ON flock_views
+         WHEN NEW.scanned_to > 'order-2' AND NOT EXISTS (SELECT 1 FROM losses) BEGIN
+             INSERT INTO losses VALUES (1);
+             DELETE FROM flock_view_rows;
+             UPDATE flock_views SET scanned_to = '' WHERE id = NEW.id;
+         END;
+         CREATE TRIGGER note AFTER INSERT ON flock_view_rows BEGIN
+             INSERT INTO ahead SELECT NEW.name FROM flock_views WHERE id = NEW.view_id AND scanned_to < NEW.name;
+         END",
+    )
+    .unwrap();
+    let nest = site.nest(|it| it.view::<ByCustomer>()).await;
+    assert_eq!(filled::<ByCustomer>(&nest).await.len(), 1000);
+    let ahead: u32 = site.sql("SELECT count(*) FROM ahead").unwrap().parse().unwrap();
+    assert!((1..300).contains(&ahead), "{ahead} birds were filled ahead of the scan");
+}

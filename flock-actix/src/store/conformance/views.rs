@@ -5,7 +5,8 @@ use bytes::Bytes;
 use crate::store::conformance::trial::{AWKWARD, SPECIES, Trial, Verdict, row, same, same_list};
 use crate::store::views::{
     AFTER_ALL_SOURCES, Basis, BirdFill, Column, ColumnType, Declaration, EntriesFill, EntryFill,
-    Found, Kept, Progress, Read, RowChanges, ScanStep, Sources, StoredRow, Take, ViewId, ViewStore,
+    Filled, Found, Kept, Progress, Read, RowChanges, ScanStep, Sources, StoredRow, Take, ViewId,
+    ViewStore,
 };
 use crate::store::{Status, Write};
 
@@ -104,16 +105,14 @@ pub(super) async fn a_scan_leaves_gaps_for_the_birds_that_it_cannot_fill(trial: 
     trial.insert(&["a", "b", "c", "d"].map(|name| row(name, 1))).await?;
     let Some(view) = View::new(&trial, 1).await? else { return Ok(()) };
     view.expect("the declaration", "", 4).await?;
-    view.fill(&[], Some(ScanStep { filler: NEST + 1, ..step("", None, 0) })).await?;
-    view.fill(&[], Some(step("c", None, 0))).await?;
+    for step in [ScanStep { filler: NEST + 1, ..step("", None, 0) }, step("c", None, 0)] {
+        same("a step that is refused", view.fill(&[], Some(step)).await?, Filled::default())?;
+    }
     view.expect("steps by another nest, and from another name", "", 4).await?;
     let failure = BirdFill { rows: Err("it's bad".into()), ..bird("c", Basis::Stamp(1), "") };
     let birds = [bird("a", Basis::Stamp(1), "a"), bird("b", Basis::Stamp(9), "x"), failure];
-    same_list(
-        "the fills",
-        view.fill(&birds, Some(step("", Some("c"), 1))).await?,
-        &[true, false, true],
-    )?;
+    let filled = Filled { accepted: vec![true, false, true], has_stepped: true };
+    same("the fills", view.fill(&birds, Some(step("", Some("c"), 1))).await?, filled)?;
     view.expect("the first step", "a", 3).await?;
     view.fill(&[bird("d", Basis::Stamp(1), "d")], Some(step("c", None, 0))).await?;
     let progress = Progress {
@@ -151,7 +150,8 @@ pub(super) async fn a_claim_survives_only_writes_that_keep_the_view(trial: Trial
         .await?;
     let birds =
         [("a", "a"), ("b", "x"), ("c", "y")].map(|(name, rows)| bird(name, Basis::Claim(7), rows));
-    same_list("fills under claims", view.fill(&birds, None).await?, &[true, false, false])?;
+    let filled = Filled { accepted: vec![true, false, false], has_stepped: false };
+    same("fills under claims", view.fill(&birds, None).await?, filled)?;
     view.expect("fills under claims", "ac", 1).await
 }
 
@@ -263,7 +263,7 @@ impl<'a> View<'a> {
         write
     }
 
-    async fn fill(&self, birds: &[BirdFill], step: Option<ScanStep>) -> Verdict<Vec<bool>> {
+    async fn fill(&self, birds: &[BirdFill], step: Option<ScanStep>) -> Verdict<Filled> {
         Ok(self.writer.fill(&self.trial.flock, self.id, birds, step.as_ref()).await?)
     }
 

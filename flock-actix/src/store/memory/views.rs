@@ -8,8 +8,8 @@ use tokio::time::Instant;
 
 use crate::store::memory::MemoryStore;
 use crate::store::views::{
-    Basis, BirdFill, Declaration, EntriesFill, Found, FoundRow, Gap, LEASE, ListedView, Progress,
-    Read, ScanStep, Sources, Take, ViewChanges, ViewId, ViewStore,
+    Basis, BirdFill, Declaration, EntriesFill, Filled, Found, FoundRow, Gap, LEASE, ListedView,
+    Progress, Read, ScanStep, Sources, Take, ViewChanges, ViewId, ViewStore,
 };
 use crate::store::{Row, Status, StoreFuture};
 
@@ -204,9 +204,9 @@ impl ViewStore for MemoryStore {
         view: ViewId,
         birds: &'a [BirdFill],
         scan: Option<&'a ScanStep>,
-    ) -> StoreFuture<'a, Vec<bool>> {
+    ) -> StoreFuture<'a, Filled> {
         self.with_tables(flock, move |tables| {
-            let Some(view) = tables.views.get(view) else { return vec![false; birds.len()] };
+            let Some(view) = tables.views.get(view) else { return Filled::refusing(birds) };
             let ListedView { filler, scanned_to, .. } = &mut view.listed;
             let scan =
                 scan.filter(|it| it.filler == *filler && scanned_to.as_ref() == Some(&it.from));
@@ -229,7 +229,7 @@ impl ViewStore for MemoryStore {
                 }
                 holds
             };
-            birds.iter().map(fill).collect()
+            Filled { accepted: birds.iter().map(fill).collect(), has_stepped: scan.is_some() }
         })
     }
 

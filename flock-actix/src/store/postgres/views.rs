@@ -19,12 +19,12 @@ use crate::store::postgres::connection::Db;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::pool::Lane;
 use crate::store::postgres::queries::{Values, column, select};
-use crate::store::postgres::views::arguments::{Arguments, Put};
+use crate::store::postgres::views::arguments::Put;
 use crate::store::sql::{integer, parse_name};
 use crate::store::views::sql::REMOVED_AT_ONCE;
 use crate::store::views::{
-    Basis, BirdFill, Declaration, EntriesFill, Found, FoundRow, Gap, LEASE, ListedView, Progress,
-    QUERY_LIMIT, Read, ScanStep, Take, ViewId, ViewStore,
+    Basis, BirdFill, Declaration, EntriesFill, Filled, Found, FoundRow, Gap, LEASE, ListedView,
+    Progress, QUERY_LIMIT, Read, ScanStep, Take, ViewId, ViewStore,
 };
 
 impl PostgresStore {
@@ -140,7 +140,7 @@ impl ViewStore for PostgresStore {
         view: ViewId,
         birds: &'a [BirdFill],
         scan: Option<&'a ScanStep>,
-    ) -> StoreFuture<'a, Vec<bool>> {
+    ) -> StoreFuture<'a, Filled> {
         self.pool
             .run(Lane::Upkeep, move |db| async move { fill(&db, flock, view, birds, scan).await })
     }
@@ -210,7 +210,7 @@ async fn fill(
     view: ViewId,
     birds: &[BirdFill],
     scan: Option<&ScanStep>,
-) -> Result<Vec<bool>, Failure> {
+) -> Result<Filled, Failure> {
     let mut put = Put::default();
     for (place, bird) in (1..).zip(birds) {
         bird.rows.iter().for_each(|rows| put.whole((place, view, bird.name.as_str()), rows));
@@ -234,8 +234,14 @@ async fn fill(
         (&scan.map(|it| integer(it.left)), Type::INT8),
     ];
     let call = "flock_view_fill($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)";
-    let accepted = put_after(db, call, values.to_vec(), &put).await?.unwrap_or_default();
-    Ok((1..).take(birds.len()).map(|place| accepted.contains(&place)).collect())
+    // The subquery sees the scan as it was before the statement.
+    let steps = "EXISTS (SELECT FROM flock_views WHERE id = $2 AND is_active AND filler = $7 AND scanned_to = $8)";
+    let mut values = values.to_vec();
+    let sql = format!("SELECT {}, {steps}", put.call("ARRAY[$2]", call, &mut values));
+    let row = db.query_typed_one(&sql, &values).await?;
+    let places: Vec<i64> = row.try_get(0)?;
+    let accepted = (1..).take(birds.len()).map(|place| places.contains(&place)).collect();
+    Ok(Filled { accepted, has_stepped: row.try_get(1)? })
 }
 
 async fn fill_entries(
@@ -260,16 +266,7 @@ async fn fill_entries(
         (&column(&part.entries, |it| &it.value[..]), Type::BYTEA_ARRAY),
     ];
     let call = "flock_view_fill_entries($1, $2, $3, $4, $5, $6, $7, $8, $9)";
-    Ok(put_after(db, call, values.to_vec(), &put).await?.is_some())
-}
-
-/// Writes the rows whose positions `call` returns, and returns these. The second value is the view.
-async fn put_after<'v>(
-    db: &Client,
-    call: &str,
-    mut values: Arguments<'v>,
-    put: &'v Put<'_>,
-) -> Result<Option<Vec<i64>>, Failure> {
-    let sql = format!("SELECT {}", put.call("ARRAY[$2]", call, &mut values));
+    let mut values = values.to_vec();
+    let sql = format!("SELECT {} IS NOT NULL", put.call("ARRAY[$2]", call, &mut values));
     Ok(db.query_typed_one(&sql, &values).await?.try_get(0)?)
 }

@@ -20,8 +20,8 @@ use crate::store::sqlite::worker::Worker;
 use crate::store::sqlite::{SqliteStore, run};
 use crate::store::views::sql::QUERIES_AT_ONCE;
 use crate::store::views::{
-    BirdFill, Declaration, EntriesFill, Found, Gap, ListedView, Progress, QUERY_LIMIT, Read,
-    ScanStep, ViewId, ViewStore,
+    BirdFill, Declaration, EntriesFill, Filled, Found, Gap, ListedView, Progress, QUERY_LIMIT,
+    Read, ScanStep, ViewId, ViewStore,
 };
 use crate::store::{StoreError, StoreFuture};
 
@@ -134,7 +134,7 @@ impl ViewStore for SqliteStore {
         view: ViewId,
         birds: &'a [BirdFill],
         scan: Option<&'a ScanStep>,
-    ) -> StoreFuture<'a, Vec<bool>> {
+    ) -> StoreFuture<'a, Filled> {
         let (birds, scan) = (birds.to_vec(), scan.cloned());
         run(&self.writer, flock, move |db, flock| rows::fill(db, flock, view, &birds, scan))
     }

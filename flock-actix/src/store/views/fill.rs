@@ -53,6 +53,16 @@ pub struct ScanStep {
     pub left: u64,
 }
 
+/// What a [fill](super::ViewStore::fill) has done.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Filled {
+    /// For each bird, whether its [`Basis`] has held.
+    pub accepted: Vec<bool>,
+    /// Whether the scan has taken its [step](ScanStep). This only saves work, so it may be wrong if
+    /// the scan is moved at the same moment.
+    pub has_stepped: bool,
+}
+
 /// The rows of a range of one bird's entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -82,4 +92,11 @@ pub struct EntryFill {
     pub value: Bytes,
     /// The new rows.
     pub rows: Vec<StoredRow>,
+}
+
+impl Filled {
+    /// The result for a view that isn't active.
+    pub(crate) fn refusing(birds: &[BirdFill]) -> Self {
+        Self { accepted: vec![false; birds.len()], has_stepped: false }
+    }
 }

@@ -9,8 +9,8 @@ use crate::store::sqlite::failure::Failure;
 use crate::store::sqlite::queries::select;
 use crate::store::sqlite::views::catalog;
 use crate::store::views::{
-    AFTER_ALL_SOURCES, Basis, BirdFill, EntriesFill, Found, FoundRow, Gap, Read, ScanStep, Sources,
-    StoredRow, Take, ViewId,
+    AFTER_ALL_SOURCES, Basis, BirdFill, EntriesFill, Filled, Found, FoundRow, Gap, Read, ScanStep,
+    Sources, StoredRow, Take, ViewId,
 };
 
 /// Changes the rows and gaps of one view.
@@ -127,9 +127,9 @@ pub(super) fn fill(
     view: ViewId,
     birds: &[BirdFill],
     scan: Option<ScanStep>,
-) -> Result<Vec<bool>, Failure> {
+) -> Result<Filled, Failure> {
     if catalog::activity(db, flock, view)? != Some(true) {
-        return Ok(vec![false; birds.len()]);
+        return Ok(Filled::refusing(birds));
     }
     let mut has_stepped = false;
     if let Some(ScanStep { filler, from, to, left }) = scan {
@@ -153,7 +153,7 @@ pub(super) fn fill(
         }
         Ok(holds)
     };
-    birds.iter().map(fill).collect()
+    Ok(Filled { accepted: birds.iter().map(fill).collect::<Result<_, Failure>>()?, has_stepped })
 }
 
 pub(super) fn claim(
