@@ -68,6 +68,7 @@ pub(crate) struct NestViews {
 pub(crate) enum Trouble {
     BirdsFail,
     FillFails,
+    NotDeclared,
     RowsDiffer,
     NotInSql,
 }

@@ -46,6 +46,8 @@ struct Upkeep {
     nest: i64,
     pace: Arc<Pace>,
     duties: BTreeMap<ViewId, Duty>,
+    /// The end of the pause after a failed attempt to add a view.
+    add_at: Instant,
     removal: JoinSet<Result<(), StoreError>>,
 }
 
@@ -87,8 +89,9 @@ impl OwnViews {
     ) -> Option<impl Future<Output = ()>> {
         storage.views.set(self.views.iter().map(|it| it.kept.clone()));
         let (pace, duties, removal) = Default::default();
-        let mut upkeep = Upkeep { plane, storage, nest: self.nest, pace, duties, removal };
         (!self.views.is_empty()).then_some(async move {
+            let (nest, add_at) = (self.nest, Instant::now());
+            let mut upkeep = Upkeep { plane, storage, nest, pace, duties, add_at, removal };
             loop {
                 // Queries and fills report a store that fails.
                 if let Err(error) = upkeep.look(&self.views).await {
@@ -109,13 +112,13 @@ impl Upkeep {
             let declaration @ Declaration { id, name, .. } = &view.kept.declaration;
             let listed = all.iter().find(|it| it.id == *id);
             let is_filler = listed.is_some_and(|it| it.filler == self.nest);
-            if listed.is_none_or(|it| it.age > if is_filler { RENEW_AFTER } else { LEASE }) {
-                views.declare(flock, declaration, self.nest).await?;
-            }
-            if is_filler && listed.is_some_and(|it| it.is_active) {
-                self.serve(view, &all).await?;
-            } else if self.duties.remove(id).is_some() {
+            let is_on_duty = is_filler && listed.is_some_and(|it| it.is_active);
+            if !is_on_duty && self.duties.remove(id).is_some() {
                 storage.views.forget_troubles(name);
+            }
+            self.declare_if_due(views, declaration, listed).await;
+            if is_on_duty {
+                self.serve(view, &all).await?;
             }
             if is_filler {
                 let is_spent =
@@ -126,6 +129,29 @@ impl Upkeep {
             }
         }
         Ok(())
+    }
+
+    /// Adds a view that the store lacks, renews this nest's lease, or takes over one that has ended.
+    async fn declare_if_due(
+        &mut self,
+        views: &dyn ViewStore,
+        own: &Declaration,
+        listed: Option<&ListedView>,
+    ) {
+        let is_due = match listed {
+            None if Instant::now() < self.add_at => return,
+            None => true,
+            Some(it) => it.age > if it.filler == self.nest { RENEW_AFTER } else { LEASE },
+        };
+        let error = match is_due {
+            true => views.declare(&self.storage.flock, own, self.nest).await.err(),
+            false => None,
+        };
+        if error.is_some() && listed.is_none() {
+            self.add_at = Instant::now() + DECLARE_AGAIN_AFTER;
+        }
+        let why = error.map(|it| format!("it can't be declared: {it}"));
+        self.storage.views.report(own.name, Trouble::NotDeclared, why);
     }
 
     async fn serve(&mut self, view: &OwnView, all: &[ListedView]) -> Result<(), StoreError> {

@@ -1,5 +1,7 @@
 //! Roles, indexes, locks and plans in PostgreSQL.
 
+use std::time::{Duration, Instant};
+
 use futures_util::future::join_all;
 use harness::PATIENCE;
 use tokio_postgres::{Client, NoTls};
@@ -152,4 +154,22 @@ async fn no_operation_reads_through_a_large_view(site: &Site) {
     site.until_sql("SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()", "0").await;
     let read = site.sql("SELECT max(seq_tup_read) + sum(idx_tup_read) FROM pg_stat_user_tables AS t JOIN pg_stat_user_indexes USING (relid) WHERE t.relname = 'flock_view_rows'");
     assert!((1..1000).contains(&read.clone().unwrap().parse::<u32>().unwrap()), "{read:?}");
+}
+
+on!(postgres: a_declaration_that_fails_is_reported_and_repeated_after_pauses);
+async fn a_declaration_that_fails_is_reported_and_repeated_after_pauses(site: &Site) {
+    let (nest, begun) = (site.nest(all_views).await, Instant::now());
+    site.sql(
+        "CREATE SEQUENCE attempts;
+         ALTER TABLE flock_views ADD CONSTRAINT picky CHECK (declared_at < '2000-01-01') NOT VALID;
+         DELETE FROM flock_views;
+         ALTER TABLE flock_views ADD CONSTRAINT counting CHECK (nextval('attempts') > 0)",
+    )
+    .unwrap();
+    until_reported(&nest, &["the view orders", "can't be declared", "picky"]).await;
+    site.until_sql("SELECT last_value >= 3 FROM attempts", "t").await;
+    assert!(begun.elapsed() >= Duration::from_secs(6), "each attempt makes all commits wait");
+    site.sql("ALTER TABLE flock_views DROP CONSTRAINT picky").unwrap();
+    site.until_sql("SELECT count(*) FROM flock_views", "3").await;
+    eventually(async || nest.health().problems.is_empty()).await;
 }
