@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -55,6 +56,8 @@ pub(super) struct Fill {
     source: Arc<Recompute>,
     pace: Arc<Pace>,
     nest: i64,
+    /// Set by the upkeep, which lists the views anyway.
+    has_scan: Arc<AtomicBool>,
     /// Where this nest has left the scan, and how many birds came after that.
     counted: Option<(String, u64)>,
     retry_at: Instant,
@@ -65,11 +68,17 @@ pub(super) struct Fill {
 }
 
 impl Fill {
-    pub(super) fn new(source: Recompute, pace: Arc<Pace>, nest: i64) -> Self {
+    pub(super) fn new(
+        source: Recompute,
+        pace: Arc<Pace>,
+        nest: i64,
+        has_scan: Arc<AtomicBool>,
+    ) -> Self {
         Self {
             source: Arc::new(source),
             pace,
             nest,
+            has_scan,
             counted: None,
             retry_at: Instant::now(),
             retry_pause: FIRST_RETRY,
@@ -90,13 +99,14 @@ impl Fill {
     }
 
     async fn pass(&mut self) -> Result<(), StoreError> {
-        let listed = self.source.views()?.list(self.flock()).await?;
-        let Some(own) = listed.into_iter().find(|it| it.id == self.id()) else { return Ok(()) };
-        if let Some(from) = own.scanned_to {
+        if let Some(from) = self.scanned_to().await? {
             if !self.scan(from).await? {
                 return Ok(());
             }
-            tracing::info!("the view {} has passed all stored birds", own.name);
+            tracing::info!(
+                "the view {} has passed all stored birds",
+                self.source.declaration().name
+            );
         }
         let has_gaps = self.close_gaps().await?;
         if has_gaps || self.has_failing_birds {
@@ -108,6 +118,15 @@ impl Fill {
             self.report(Trouble::RowsDiffer, verdict.and_then(Result::err));
         }
         Ok(())
+    }
+
+    /// Where the scan is, unless it is over.
+    async fn scanned_to(&self) -> Result<Option<String>, StoreError> {
+        if !self.has_scan.load(Ordering::Relaxed) {
+            return Ok(None);
+        }
+        let listed = self.source.views()?.list(self.flock()).await?;
+        Ok(listed.into_iter().find(|it| it.id == self.id()).and_then(|it| it.scanned_to))
     }
 
     /// Returns false if the store refuses a step: it has lost earlier ones, or the view has another filler.

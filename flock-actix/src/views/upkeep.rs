@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use flock_proto::NestName;
@@ -55,6 +56,8 @@ struct Upkeep {
 struct Duty {
     /// Dropping this ends the fill.
     fill: JoinSet<()>,
+    /// Whether the view's scan was under way at the last look.
+    has_scan: Arc<AtomicBool>,
     has_shown: bool,
     show_at: Instant,
 }
@@ -158,13 +161,22 @@ impl Upkeep {
         let Self { plane, storage, .. } = &*self;
         let (plane, storage, declaration) =
             (plane.clone(), storage.clone(), &view.kept.declaration);
-        let new = || Duty { fill: JoinSet::new(), has_shown: false, show_at: Instant::now() };
+        let new = || Duty {
+            fill: JoinSet::new(),
+            has_scan: Arc::default(),
+            has_shown: false,
+            show_at: Instant::now(),
+        };
         let duty = self.duties.entry(declaration.id).or_insert_with(new);
+        let has_scan = all.iter().any(|it| it.id == declaration.id && it.scanned_to.is_some());
+        duty.has_scan.store(has_scan, Ordering::Relaxed);
         // A fill ends only if a store of the user's panics.
         duty.fill.try_join_next();
         if duty.fill.is_empty() {
             let source = Recompute { view: view.clone(), plane, storage: storage.clone() };
-            duty.fill.spawn(Fill::new(source, self.pace.clone(), self.nest).run());
+            duty.fill.spawn(
+                Fill::new(source, self.pace.clone(), self.nest, duty.has_scan.clone()).run(),
+            );
         }
         let (views, flock) = (views_of(&*storage.store)?, &storage.flock);
         let is_done = duty.has_shown && all.iter().any(|it| it.id == declaration.id && it.is_shown);

@@ -173,3 +173,14 @@ async fn a_declaration_that_fails_is_reported_and_repeated_after_pauses(site: &S
     site.until_sql("SELECT count(*) FROM flock_views", "3").await;
     eventually(async || nest.health().problems.is_empty()).await;
 }
+
+on!(counting_statements: idle_fills_do_not_list_the_views);
+async fn idle_fills_do_not_list_the_views(site: &Site) {
+    let _nest = site.nest(all_views).await;
+    site.sql("CREATE EXTENSION pg_stat_statements; SELECT pg_stat_statements_reset()").unwrap();
+    let calls =
+        |part| format!("(SELECT sum(calls) FROM pg_stat_statements WHERE query LIKE '%{part}%')");
+    let (passes, lists) = (calls("flock_view_list_gaps"), calls("ORDER BY number"));
+    site.until_sql(&format!("SELECT {passes} >= 20"), "t").await;
+    assert_eq!(site.sql(&format!("SELECT {lists} < {passes}")).unwrap(), "t");
+}

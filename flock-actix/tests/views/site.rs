@@ -58,6 +58,10 @@ impl Site {
         Self::postgres_with("default_transaction_isolation = 'repeatable read'")
     }
 
+    pub(crate) fn counting_statements() -> Option<Self> {
+        Self::postgres_with("shared_preload_libraries = pg_stat_statements")
+    }
+
     fn postgres_with(settings: &str) -> Option<Self> {
         Postgres::is_installed().then(|| Self::Postgres(Postgres::start_with(settings).unwrap()))
     }
