@@ -13,8 +13,8 @@ use tokio::time::{sleep, timeout};
 use crate::delivery::DataPlane;
 use crate::error::ViewError;
 use crate::flock::Flock;
-use crate::store::views::{Found, FoundRow, QUERY_LIMIT, Read, Take};
-use crate::store::{StoreError, StoreErrorKind};
+use crate::store::views::{Found, FoundRow, QUERY_LIMIT, Read, Take, ViewId, ViewStore};
+use crate::store::{StoreError, StoreErrorKind, StoreFuture};
 use crate::views::cursor::Cursor;
 use crate::views::definition::View;
 use crate::views::key::{Text, ViewKey};
@@ -22,9 +22,12 @@ use crate::views::row::{FIRST_BYTE, ViewRow};
 
 const MAX_ROWS: usize = 10_000;
 
-/// How often [`Query::filled`] looks, and when it gives up.
+/// How often [`Query::filled`] looks. A look counts all gaps, so it pauses longer if there may be many.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-const LOOKS_WITHOUT_CHANGE: u32 = 300;
+const LOOK_AT_MANY_EVERY: Duration = Duration::from_secs(1);
+const MANY: u64 = 10_000;
+
+const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
 
 /// A query of the view `V`, from [`Flock::view`]. `Keys` are the key fields that have no condition yet.
 #[must_use = "a query does nothing until `.page(n)`, `.all()` or `.count()` is awaited"]
@@ -185,7 +188,7 @@ impl<V: View, Keys> Query<V, Keys> {
     pub async fn page(self, limit: usize) -> Result<Page<V>, ViewError> {
         let limit = limit.clamp(1, MAX_ROWS);
         let take = if self.selection.descends { Take::Last } else { Take::First };
-        let Found { rows, missing, .. } = self.read(take(limit + 1), Duration::ZERO).await?;
+        let Found { rows, missing, .. } = self.read(take(limit + 1)).await?;
         let next = (rows.len() > limit).then(|| Cursor::at::<V>(&rows[limit - 1].position));
         let decode = |FoundRow { name, value, .. }| {
             let row = self.selection.plane.decode(&value);
@@ -216,7 +219,7 @@ impl<V: View, Keys> Query<V, Keys> {
     /// # Errors
     /// See [`ViewError`].
     pub async fn count(self) -> Result<u64, ViewError> {
-        Ok(self.read(Take::Count, Duration::ZERO).await?.count)
+        Ok(self.read(Take::Count).await?.count)
     }
 
     /// Waits until the view is complete.
@@ -225,12 +228,20 @@ impl<V: View, Keys> Query<V, Keys> {
     /// [`Incomplete`](ViewError::Incomplete) once the number of missing birds has stayed the same for
     /// about 30 s, for example because the function fails for a bird, or no nest fills the view.
     pub async fn filled(self) -> Result<(), ViewError> {
-        let query = self.partial();
-        let (mut last, mut looks) = (query.read(Take::First(0), Duration::ZERO).await?.missing, 0);
+        let (plane, view) = (&self.selection.plane, self.id()?);
+        // A `Read` may stop counting gaps, and so wouldn't show that a large backlog shrinks.
+        let look = |pause| async move {
+            let progress =
+                ask(plane, pause, view, |views, flock, view| views.progress(flock, *view));
+            progress.await?.map(|it| it.missing).ok_or(ViewError::Unknown(V::NAME))
+        };
+        let (mut last, mut unchanged) = (look(Duration::ZERO).await?, Duration::ZERO);
         while last > 0 {
-            let missing = query.read(Take::First(0), LOOK_EVERY).await?.missing;
-            (last, looks) = (missing, if missing == last { looks + 1 } else { 0 });
-            if looks == LOOKS_WITHOUT_CHANGE {
+            let pause = if last < MANY { LOOK_EVERY } else { LOOK_AT_MANY_EVERY };
+            let missing = look(pause).await?;
+            unchanged = if missing == last { unchanged + pause } else { Duration::ZERO };
+            last = missing;
+            if unchanged >= GIVE_UP_AFTER {
                 return Err(ViewError::Incomplete { view: V::NAME, missing });
             }
         }
@@ -247,7 +258,11 @@ impl<V: View, Keys> Query<V, Keys> {
         Query { selection: Selection { positions, ..self.selection }, types: PhantomData }
     }
 
-    async fn read(&self, take: Take, pause: Duration) -> Result<Found, ViewError> {
+    fn id(&self) -> Result<ViewId, ViewError> {
+        Ok(V::definition().id(&self.selection.plane.storage.get().ok_or(ViewError::NoStore)?.flock))
+    }
+
+    async fn read(&self, take: Take) -> Result<Found, ViewError> {
         let Selection { plane, positions, descends, after, is_partial } = &self.selection;
         let Range { mut start, mut end } = positions.clone();
         // A cursor can only narrow the range.
@@ -256,8 +271,9 @@ impl<V: View, Keys> Query<V, Keys> {
             Some(last) => start = start.max([last, &[0]].concat()),
             None => {}
         }
-        let view = V::definition().id(&plane.storage.get().ok_or(ViewError::NoStore)?.flock);
-        match read(plane, Read { view, positions: start.into()..end.into(), take }, pause).await? {
+        let read = Read { view: self.id()?, positions: start.into()..end.into(), take };
+        match ask(plane, Duration::ZERO, read, |views, flock, read| views.read(flock, read)).await?
+        {
             None => Err(ViewError::Unknown(V::NAME)),
             Some(Found { missing: missing @ 1.., .. }) if !is_partial => {
                 Err(ViewError::Incomplete { view: V::NAME, missing })
@@ -267,8 +283,13 @@ impl<V: View, Keys> Query<V, Keys> {
     }
 }
 
-/// Pauses and reads on a thread of the nest, because the caller's runtime may have no timers.
-async fn read(plane: &DataPlane, read: Read, pause: Duration) -> Result<Option<Found>, ViewError> {
+/// Pauses and asks the store on a thread of the nest, because the caller's runtime may have no timers.
+async fn ask<Q: Send + Sync + 'static, T: Send + 'static>(
+    plane: &DataPlane,
+    pause: Duration,
+    question: Q,
+    operation: for<'a> fn(&'a dyn ViewStore, &'a str, &'a Q) -> StoreFuture<'a, T>,
+) -> Result<T, ViewError> {
     let storage =
         plane.storage.get().filter(|_| !plane.is_closed()).ok_or(ViewError::Closed)?.clone();
     let found = async move {
@@ -280,7 +301,7 @@ async fn read(plane: &DataPlane, read: Read, pause: Duration) -> Result<Option<F
             let text = format!("the query has taken {QUERY_LIMIT:?}. Select fewer rows");
             Err(StoreError::new(StoreErrorKind::Unavailable, text))
         };
-        let found = timeout(QUERY_LIMIT, views.read(&storage.flock, &read)).await;
+        let found = timeout(QUERY_LIMIT, operation(views, &storage.flock, &question)).await;
         found.unwrap_or_else(late).map_err(ViewError::Store)
     };
     let (answer, answered) = oneshot::channel();

@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use flock_actix::views::{ViewError, ViewRow, view};
 use flock_actix::{BirdName, Hatch, OldState, Stored, Versioned, species, versioned};
@@ -138,13 +138,22 @@ async fn a_bird_that_a_view_cannot_take_in_is_named_until_it_is_mended(site: &Si
     eventually(async || nest.health().problems.is_empty()).await;
 }
 
-on!(memory: a_wait_for_a_view_that_nobody_fills_ends);
-async fn a_wait_for_a_view_that_nobody_fills_ends(site: &Site) {
+on!(sqlite: a_wait_for_a_view_ends_once_its_backlog_has_stopped_shrinking);
+async fn a_wait_for_a_view_ends_once_its_backlog_has_stopped_shrinking(site: &Site) {
     site.nest(all_views).await.leave().await.unwrap();
     let nest = site.nest(no_views).await;
-    place(&nest, 1, "ada", 5).await;
-    let waited = tokio::time::timeout(3 * PATIENCE, nest.view::<Line>().filled()).await;
-    assert!(matches!(waited, Ok(Err(ViewError::Incomplete { missing: 1, .. }))), "{waited:?}");
+    // More than a query counts.
+    site.sql("INSERT INTO flock_view_gaps (view_id, name) SELECT id, value FROM flock_views, generate_series(1, 12000)").unwrap();
+    let shrink = async {
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        let shrunk = Instant::now();
+        site.sql("DELETE FROM flock_view_gaps WHERE name = '1'").unwrap();
+        shrunk
+    };
+    let wait = tokio::time::timeout(3 * PATIENCE, nest.view::<Line>().filled());
+    let (waited, shrunk) = tokio::join!(wait, shrink);
+    assert!(matches!(waited, Ok(Err(ViewError::Incomplete { missing: 11_999, .. }))), "{waited:?}");
+    assert!(shrunk.elapsed() >= Duration::from_secs(29));
 }
 
 #[derive(Default, Serialize, Deserialize)]
