@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use flock_actix::views::ViewError;
 use futures_util::future::join_all;
 use harness::PATIENCE;
 use tokio_postgres::{Client, NoTls};
@@ -183,4 +184,28 @@ async fn idle_fills_do_not_list_the_views(site: &Site) {
     let (passes, lists) = (calls("flock_view_list_gaps"), calls("ORDER BY number"));
     site.until_sql(&format!("SELECT {passes} >= 20"), "t").await;
     assert_eq!(site.sql(&format!("SELECT {lists} < {passes}")).unwrap(), "t");
+}
+
+on!(postgres: the_server_ends_a_count_that_takes_too_long);
+async fn the_server_ends_a_count_that_takes_too_long(site: &Site) {
+    site.nest(all_views).await.leave().await.unwrap();
+    site.sql(
+        "CREATE FUNCTION slow() RETURNS bigint LANGUAGE sql AS 'SELECT pg_sleep(600); SELECT 0';
+         CREATE OR REPLACE VIEW flock_view_missing AS SELECT id, flock, name, is_shown, slow() AS missing, slow() AS at_least FROM flock_views;
+         CREATE ROLE hasty LOGIN SUPERUSER; ALTER ROLE hasty SET statement_timeout = '5s'",
+    )
+    .unwrap();
+    let nest = site.nest(no_views).await;
+    let hasty = site.builder().name("hasty").store(url(site).replace("//postgres@", "//hasty@"));
+    let hasty = hasty.local().await.unwrap();
+    let sleeping = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
+    let count_hastily = async {
+        site.until_sql(sleeping, "2").await;
+        let error = hasty.view::<Tag>().count().await.unwrap_err();
+        assert!(format!("{error:?}").contains("statement timeout"), "{error:?}");
+    };
+    let (count, wait, ()) =
+        tokio::join!(nest.view::<Tag>().count(), nest.view::<Tag>().filled(), count_hastily);
+    assert!(matches!((&count, &wait), (Err(ViewError::Store(_)), Err(ViewError::Store(_)))));
+    site.until_sql(sleeping, "0").await;
 }

@@ -38,6 +38,6 @@ pub(super) async fn locked_birds(
 }
 
 /// Writes each byte as an escape, so that no text and no setting of the server can end the literal.
-fn literal(text: &str) -> String {
+pub(super) fn literal(text: &str) -> String {
     format!("E'{}'", text.bytes().map(|byte| format!("\\x{byte:02x}")).collect::<String>())
 }

@@ -1,10 +1,12 @@
 //! Views in PostgreSQL. The functions are in `schema-views.sql`.
 //!
 //! - `catalog`: creates the tables and the database views, and reads the list of views.
+//! - `counts`: the queries whose work grows with a view.
 //! - `arguments`: view rows as the arguments of a function.
 
 pub(super) mod arguments;
 pub(super) mod catalog;
+mod counts;
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -109,7 +111,7 @@ impl ViewStore for PostgresStore {
     fn progress<'a>(&'a self, flock: &'a str, view: ViewId) -> StoreFuture<'a, Option<Progress>> {
         self.on_views(
             Lane::Query,
-            move |db| async move { catalog::progress(&db, flock, view).await },
+            move |db| async move { counts::progress(&db, flock, view).await },
         )
     }
 
@@ -181,8 +183,8 @@ impl ViewStore for PostgresStore {
 
 async fn read(db: &Client, flock: &str, read: &Read) -> Result<Option<Found>, Failure> {
     let most = match read.take {
-        Take::First(most) | Take::Last(most) => Some(integer(most)),
-        Take::Count => None,
+        Take::First(most) | Take::Last(most) => integer(most),
+        Take::Count => return counts::rows(db, flock, read).await,
     };
     let values: &Values<'_> = &[
         (&flock, Type::TEXT),
@@ -194,14 +196,14 @@ async fn read(db: &Client, flock: &str, read: &Read) -> Result<Option<Found>, Fa
     ];
     let row =
         db.query_typed_one("SELECT * FROM flock_view_read($1, $2, $3, $4, $5, $6)", values).await?;
-    let number = |at| row.try_get(at).map(|it: Option<i64>| it.map(i64::cast_unsigned));
     let bytes = |at| row.try_get(at).map(Option::<Vec<Vec<u8>>>::unwrap_or_default);
     let names = row.try_get::<_, Option<Vec<&str>>>(2)?.unwrap_or_default();
     let rows = names.into_iter().zip(bytes(3)?).zip(bytes(4)?).map(|((name, position), value)| {
         Ok(FoundRow { name: parse_name(name)?, position: position.into(), value: value.into() })
     });
-    let (rows, count) = (rows.collect::<Result<_, Failure>>()?, number(1)?.unwrap_or(0));
-    Ok(number(0)?.map(|missing| Found { rows, count, missing }))
+    let (rows, missing) =
+        (rows.collect::<Result<_, Failure>>()?, row.try_get::<_, Option<i64>>(0)?);
+    Ok(missing.map(|it| Found { rows, count: 0, missing: it.cast_unsigned() }))
 }
 
 async fn fill(

@@ -8,9 +8,9 @@ use crate::store::StoreError;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::queries::{Values, column, select};
 use crate::store::postgres::schema::{BESIDE_THE_FIRST, create};
-use crate::store::sql::{age, parse_name};
+use crate::store::sql::age;
 use crate::store::views::sql::{Dialect, FORMAT, unknown_format};
-use crate::store::views::{ColumnType, Declaration, ListedView, Progress, ViewId};
+use crate::store::views::{ColumnType, Declaration, ListedView, ViewId};
 
 /// Whether the tables exist, and what the user lacks to work with them.
 const ACCESS: &str = "
@@ -94,28 +94,6 @@ pub(super) async fn list(db: &Client, flock: &str) -> Result<Vec<ListedView>, Fa
         })
     })
     .await
-}
-
-pub(super) async fn progress(
-    db: &Client,
-    flock: &str,
-    view: ViewId,
-) -> Result<Option<Progress>, Failure> {
-    let sql = "
-        SELECT missing, failing, bird, (SELECT error FROM flock_view_gaps WHERE view_id = $2 AND name = bird)
-        FROM flock_view_missing,
-            (SELECT count(*), min(name) FROM flock_view_gaps WHERE view_id = $2 AND error IS NOT NULL) AS f (failing, bird)
-        WHERE flock = $1 AND id = $2";
-    let read = |row: &tokio_postgres::Row| {
-        let number = |at| row.try_get(at).map(i64::cast_unsigned);
-        let bird = row.try_get::<_, Option<&str>>(2)?.map(parse_name).transpose()?;
-        Ok(Progress {
-            missing: number(0)?,
-            failing: number(1)?,
-            first_failure: bird.zip(row.try_get(3)?),
-        })
-    };
-    Ok(select(db, sql, &[(&flock, Type::TEXT), (&view.0, Type::INT8)], read).await?.pop())
 }
 
 pub(super) async fn show(db: &Client, flock: &str, view: &Declaration) -> Result<(), Failure> {
