@@ -12,6 +12,7 @@ use crate::durable::storage::Storage;
 use crate::durable::version::Version;
 use crate::error::{CallError, RequestError};
 use crate::runtime::lock;
+use crate::store::views::ViewChanges;
 use crate::store::{Changes, Row, Status, StoreError, StoreErrorKind};
 
 /// What must become of a row.
@@ -90,18 +91,22 @@ impl<'a> RowEnd<'a> {
                 let receipt = storage.patiently(|| storage.receipt(name, deletion.key())).await?;
                 self.has_effect = receipt.is_some();
                 let remains = !self.has_effect && row.status != Status::Deleted;
-                remains.then(|| marker_for(&row).after(deletion.changes()))
+                remains.then(|| marker_for(storage, &row).after(deletion.changes()))
             }
         };
         Ok(version.map(|version| (row, version)))
     }
 }
 
-fn marker_for(row: &Row) -> Version {
-    match Record::decode(&row.record) {
+fn marker_for(storage: &Storage, row: &Row) -> Version {
+    let mut marker = match Record::decode(&row.record) {
         Ok(record) => Version::new(1, Status::Deleted, record),
         Err(_) => Version::unchanged(None).after(Changes::clearing()),
+    };
+    if let Some(views) = storage.views.of(&row.species).filter(|_| marker.changes.clears_entries) {
+        marker.changes.views.erased = views.maps().count() * ViewChanges::ROWS_OF_UNKNOWN_MAP;
     }
+    marker
 }
 
 /// The deletions that are about to stop birds on this nest, with their ids and deadlines.

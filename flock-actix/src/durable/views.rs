@@ -95,6 +95,16 @@ impl<'a> Input<'a> {
     }
 }
 
+impl SpeciesViews {
+    /// The map of each view of entries.
+    pub(super) fn maps(&self) -> impl Iterator<Item = &KeySpace> {
+        self.views.iter().filter_map(|it| match &it.source {
+            Source::Entries(space) => Some(space),
+            Source::State { .. } => None,
+        })
+    }
+}
+
 impl NestViews {
     /// Call this once, before the first bird hatches.
     pub(crate) fn set(&self, views: impl Iterator<Item = Arc<KeptView>>) {

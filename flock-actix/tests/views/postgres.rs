@@ -186,6 +186,21 @@ async fn idle_fills_do_not_list_the_views(site: &Site) {
     assert_eq!(site.sql(&format!("SELECT {lists} < {passes}")).unwrap(), "t");
 }
 
+on!(postgres: deleting_a_sleeping_bird_with_views_of_maps_counts_as_huge);
+async fn deleting_a_sleeping_bird_with_views_of_maps_counts_as_huge(site: &Site) {
+    let nest = site.nest(all_views).await;
+    order(&nest, 1).tag("red".into()).await.unwrap();
+    nest.leave().await.unwrap();
+    site.sql(
+        "CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(7); RETURN OLD; END';
+         CREATE TRIGGER slow BEFORE DELETE ON flock_view_rows FOR EACH ROW EXECUTE FUNCTION slow()",
+    )
+    .unwrap();
+    let nest = site.nest(all_views).await;
+    let _ = tokio::join!(nest.delete("order-1"), until_reported(&nest, &["order-1", "takes long"]));
+    site.until_sql("SELECT count(*) FROM shop_tags", "0").await;
+}
+
 on!(postgres: the_server_ends_a_count_that_takes_too_long);
 async fn the_server_ends_a_count_that_takes_too_long(site: &Site) {
     site.nest(all_views).await.leave().await.unwrap();

@@ -2,13 +2,14 @@
 
 use flock_actix::testing::TestFlock;
 use flock_actix::views::{ViewRow, view};
-use flock_actix::{CallError, Flock, StartError};
+use flock_actix::{CallError, Flock, Problem, StartError};
 use futures_util::future::join_all;
 use harness::PATIENCE;
 use serde::{Deserialize, Serialize};
 
 use crate::shop::*;
 use crate::site::Site;
+use crate::waiting::eventually;
 
 /// The cents of all orders, the numbers of all lines, and the number of tags.
 async fn content(nest: &Flock) -> (Vec<i64>, Vec<u32>, u64) {
@@ -132,4 +133,20 @@ async fn a_view_that_does_not_fit_is_refused_with_the_cause(site: &Site) {
         all_views(Flock::builder("shop")).local().await,
         Err(StartError::NoStore("order"))
     ));
+}
+
+on!(memory: a_commit_that_erases_many_rows_counts_as_huge);
+async fn a_commit_that_erases_many_rows_counts_as_huge(site: &Site) {
+    let (nest, Site::Memory(store)) = (site.nest(all_views).await, site) else { unreachable!() };
+    for id in 0..3 {
+        let lines = 0..if id == 2 { 1 } else { 40_000 };
+        order(&nest, id).set_lines(lines, Some(0)).deadline(PATIENCE).await.unwrap();
+    }
+    // Health names the huge commits that take long, and no others.
+    store.set_delay(std::time::Duration::from_secs(600));
+    order(&nest, 0).do_send(OrderKeepOneLineMessage { number: 7 });
+    order(&nest, 1).do_send(OrderCancelMessage {});
+    order(&nest, 2).do_send(OrderKeepOneLineMessage { number: 7 });
+    let is_it = |it: &Problem| matches!(it, Problem::CommitsHeldUp { birds: 2, .. });
+    eventually(async || nest.health().problems.iter().any(is_it)).await;
 }

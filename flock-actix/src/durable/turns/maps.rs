@@ -111,6 +111,11 @@ impl Maps {
         Ok(clears_all || changes.clears_entries)
     }
 
+    /// The number of entries in this map before the open turn.
+    pub(super) fn sealed_len(&self, space: &KeySpace) -> usize {
+        self.open.iter().find(|it| it.space == *space).map_or(0, |it| it.sizes.len())
+    }
+
     /// Whether the bird has a named map in the store once the open turn is sealed.
     fn will_have_named(&self) -> bool {
         self.has_named || self.open.iter().any(|it| it.is_changed && it.space.name().is_some())

@@ -55,10 +55,14 @@ impl Views {
         state: &StatePart,
         maps: &Maps,
     ) -> Result<(), Unsealed> {
-        let Some(open) = self.0.as_deref_mut().filter(|_| turn.has_changes && !turn.deletes) else {
+        let Some(open) = self.0.as_deref_mut().filter(|_| turn.has_changes) else {
             return Ok(());
         };
-        let mut weight = 0;
+        if turn.deletes {
+            open.prepared.erased = open.species.maps().map(|it| maps.sealed_len(it)).sum();
+            return Ok(());
+        }
+        let (mut weight, mut erased) = (0, 0);
         for (view, digests) in open.species.views.iter().zip(&mut open.digests) {
             let run = Run { turn, view, weight: &mut weight };
             let rows = match &view.source {
@@ -71,8 +75,14 @@ impl Views {
                     "the view {name} fails, and the change is undone: {why}"
                 ))
             })?;
+            if let Source::Entries(space) = &view.source
+                && rows.as_ref().is_some_and(|it| it.is_whole)
+            {
+                erased += maps.sealed_len(space);
+            }
             open.prepared.rows.extend(rows.map(|rows| (view.declaration.id, rows)));
         }
+        open.prepared.erased = erased;
         Ok(())
     }
 }

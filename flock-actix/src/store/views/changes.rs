@@ -10,12 +10,15 @@ use crate::store::views::ViewId;
 /// What a row or a source weighs apart from its bytes.
 const WEIGHT_OF_EACH: usize = 256;
 
+/// What it weighs to erase a row together with all others of its bird.
+const WEIGHT_OF_ERASED: usize = 64;
+
 /// The rows of each source. Every source is less than the bytes `ff ff`.
 pub type Sources = BTreeMap<Bytes, Vec<StoredRow>>;
 
 /// What an accepted [`Write`](crate::store::Write) does to the active views of its flock.
 ///
-/// If the bird is [deleted](crate::store::Status::Deleted), the store ignores both fields, and removes
+/// If the bird is [deleted](crate::store::Status::Deleted), the store ignores the fields, and removes
 /// the bird's rows and gaps from all views.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -24,6 +27,8 @@ pub struct ViewChanges {
     pub kept: Kept,
     /// The changes to some of the views that are kept.
     pub rows: BTreeMap<ViewId, RowChanges>,
+    /// About how many rows go with the maps that are cleared or deleted, in all views.
+    pub(crate) erased: usize,
 }
 
 /// The views that a write keeps up.
@@ -73,9 +78,13 @@ impl Kept {
 }
 
 impl ViewChanges {
+    /// The estimate of the erased rows in one view, for a map of unknown size.
+    pub(crate) const ROWS_OF_UNKNOWN_MAP: usize = 15_000;
+
     /// Adds the changes of a later version of the same writer.
     pub(crate) fn absorb(&mut self, later: Self) {
         self.kept = later.kept;
+        self.erased += later.erased;
         if self.rows.is_empty() {
             self.rows = later.rows;
             return;
@@ -90,7 +99,8 @@ impl ViewChanges {
 
     /// An estimate of the work for the store, in bytes.
     pub(crate) fn weight(&self) -> usize {
-        self.rows.values().flat_map(|it| it.sources.values()).map(|it| StoredRow::weigh(it)).sum()
+        let sources = self.rows.values().flat_map(|it| it.sources.values());
+        sources.map(|it| StoredRow::weigh(it)).sum::<usize>() + self.erased * WEIGHT_OF_ERASED
     }
 }
 
