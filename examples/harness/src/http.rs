@@ -38,6 +38,11 @@ impl Http {
     pub fn put(&self, url: &str) -> Result<Answer> {
         Ok(Answer(self.0.put(url).send("")?))
     }
+
+    /// Sends a POST request without a body.
+    pub fn post(&self, url: &str) -> Result<Answer> {
+        Ok(Answer(self.0.post(url).send("")?))
+    }
 }
 
 /// An HTTP response whose body hasn't been read yet.

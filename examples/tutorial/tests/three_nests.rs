@@ -1,0 +1,71 @@
+//! Follows the tutorial's commands: three processes on one file, of which one is killed.
+
+use std::io::{self, BufRead as _, BufReader};
+use std::process::{Child, Command, Stdio};
+
+use anyhow::{Context as _, Result, ensure};
+use harness::{Http, TempDir, retry};
+
+/// A process of the tutorial's program. Dropping it is a `kill -9`.
+struct Nest {
+    process: Child,
+    url: String,
+}
+
+impl Nest {
+    fn start(name: &str, folder: &TempDir) -> Result<Self> {
+        let process = Command::new(env!("CARGO_BIN_EXE_tutorial"))
+            .current_dir(folder.path())
+            .envs([("FLOCK_NEST", name), ("FLOCK_PAGE", "127.0.0.1:0"), ("WEB", "127.0.0.1:0")])
+            .stdout(Stdio::piped())
+            .spawn()?;
+        let mut nest = Self { process, url: String::new() };
+        let mut output = BufReader::new(nest.process.stdout.take().context("no output")?);
+        let mut line = String::new();
+        output.read_line(&mut line)?;
+        let address = line.trim().strip_prefix("listening on ").context("it didn't start")?;
+        nest.url = format!("http://{address}");
+        // The jobs print, too, and would panic at a closed pipe.
+        std::thread::spawn(move || io::copy(&mut output, &mut io::sink()));
+        Ok(nest)
+    }
+
+    fn place(&self, id: u64, customer: &str) -> Result<(u16, String)> {
+        Http::default().post(&format!("{}/orders/{id}/{customer}", self.url))?.finish()
+    }
+
+    /// Waits until the customer has exactly these orders, and all are confirmed.
+    fn confirms(&self, customer: &str, ids: impl Iterator<Item = u64>) -> Result<()> {
+        let row = |id| format!(r#"{{"customer":"{customer}","id":{id},"is_confirmed":true}}"#);
+        let expected = format!("[{}]", ids.map(row).collect::<Vec<_>>().join(","));
+        let url = format!("{}/customers/{customer}", self.url);
+        retry(|| {
+            let (_, orders) = Http::default().get(&url, None)?.finish()?;
+            ensure!(orders == expected, "{orders}");
+            Ok(())
+        })
+    }
+}
+
+impl Drop for Nest {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+#[test]
+fn all_orders_are_confirmed_although_a_nest_is_killed() -> Result<()> {
+    let folder = TempDir::new()?;
+    let first = Nest::start("nest-1", &folder)?;
+    assert_eq!(first.place(7, "ada")?, (200, "placed".into()));
+    assert_eq!(first.place(7, "bob")?.0, 409);
+    first.confirms("ada", 7..=7)?;
+
+    let (second, third) = (Nest::start("nest-2", &folder)?, Nest::start("nest-3", &folder)?);
+    for id in 11..=19 {
+        assert_eq!(first.place(id, "bob")?.0, 200);
+    }
+    drop(second);
+    third.confirms("bob", 11..=19)
+}
