@@ -23,9 +23,9 @@ use crate::views::recompute::Recompute;
 use crate::views::sample;
 
 /// A commit may have to wait for one write of a fill, so these are small.
-const BIRDS_AT_ONCE: usize = 128;
-const ENTRIES_AT_ONCE: Bounds = Bounds::new(128, WEIGHT_AT_ONCE);
-const WEIGHT_AT_ONCE: usize = 128 << 10;
+const BIRDS_AT_ONCE: usize = 32;
+const ENTRIES_AT_ONCE: Bounds = Bounds::new(32, WEIGHT_AT_ONCE);
+const WEIGHT_AT_ONCE: usize = 32 << 10;
 
 const COUNTED_AT_ONCE: usize = 4096;
 

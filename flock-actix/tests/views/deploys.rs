@@ -98,7 +98,7 @@ on!(memory: another_nest_goes_on_where_a_fill_has_stopped);
 async fn another_nest_goes_on_where_a_fill_has_stopped(site: &Site) {
     let (nest, Site::Memory(store)) = (site.nest(no_views).await, site) else { unreachable!() };
     place_all(&nest, 0..1000).await;
-    store.set_delay(Duration::from_millis(200));
+    store.set_delay(Duration::from_millis(50));
     let first = site.builder().name("first").view::<ByCustomer>().local().await.unwrap();
     eventually(async || missing::<ByCustomer>(&nest).await < 800).await;
     drop(first);

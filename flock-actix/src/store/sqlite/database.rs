@@ -1,5 +1,6 @@
 //! Opens a connection, and runs transactions.
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use rusqlite::{Connection, OpenFlags};
@@ -44,6 +45,8 @@ pub(super) struct Database {
     connection: Connection,
     role: Role,
     identity: Identity,
+    /// Whether `COMMIT` waits for the disk now.
+    syncs: Cell<bool>,
 }
 
 impl Database {
@@ -57,11 +60,28 @@ impl Database {
             )));
         }
         let connection = connect(location, role).map_err(Failure::before_commit)?;
-        Ok(Self { connection, role, identity: location.identify()? })
+        Ok(Self { connection, role, identity: location.identify()?, syncs: Cell::new(true) })
     }
 
     pub(super) fn transact<T>(
         &self,
+        query: impl FnOnce(&Connection) -> Result<T, Failure>,
+    ) -> Result<T, StoreError> {
+        self.transact_with(true, query)
+    }
+
+    /// Like [`Self::transact`], but a power failure may undo the whole transaction, until the next one
+    /// that syncs.
+    pub(super) fn transact_without_sync<T>(
+        &self,
+        query: impl FnOnce(&Connection) -> Result<T, Failure>,
+    ) -> Result<T, StoreError> {
+        self.transact_with(false, query)
+    }
+
+    fn transact_with<T>(
+        &self,
+        syncs: bool,
         query: impl FnOnce(&Connection) -> Result<T, Failure>,
     ) -> Result<T, StoreError> {
         self.identity.check()?;
@@ -69,7 +89,8 @@ impl Database {
             Role::Reader => ("BEGIN", Failure::before_commit),
             Role::Writer => ("BEGIN IMMEDIATE", Failure::in_commit),
         };
-        let result = (self.execute(begin).and_then(|()| query(&self.connection)))
+        let begun = self.set_syncs(syncs).and_then(|()| self.execute(begin));
+        let result = (begun.and_then(|()| query(&self.connection)))
             .map_err(Failure::before_commit)
             .and_then(|value| self.execute("COMMIT").map(|()| value).map_err(failed_commit));
         // SQLite rolls back by itself after some errors only. If this fails, so does the next
@@ -78,6 +99,18 @@ impl Database {
             let _ = self.execute("ROLLBACK");
         }
         result
+    }
+
+    fn set_syncs(&self, syncs: bool) -> Result<(), Failure> {
+        if self.syncs.get() != syncs {
+            self.connection.pragma_update(
+                None,
+                "synchronous",
+                if syncs { "FULL" } else { "NORMAL" },
+            )?;
+            self.syncs.set(syncs);
+        }
+        Ok(())
     }
 
     fn execute(&self, sql: &str) -> Result<(), Failure> {
@@ -99,7 +132,12 @@ impl Database {
     pub(super) fn for_export_on(connection: Connection) -> Result<Self, Failure> {
         schema::inspect(&connection)?;
         connection.execute_batch(SETTINGS)?;
-        Ok(Self { connection, role: Role::Reader, identity: Identity::default() })
+        Ok(Self {
+            connection,
+            role: Role::Reader,
+            identity: Identity::default(),
+            syncs: Cell::new(true),
+        })
     }
 
     pub(super) fn begin(&self) -> Result<(), StoreError> {
@@ -150,4 +188,21 @@ fn prepare_for_writes(db: &Connection) -> Result<(), Failure> {
         return Err(StoreError::misconfigured(text).into());
     }
     Ok(db.execute_batch(WRITER_SETTINGS)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::store::sqlite::database::*;
+
+    #[test]
+    fn a_transaction_syncs_even_if_the_one_before_has_failed_without_syncing() {
+        let folder = harness::TempDir::new().unwrap();
+        let location = Location::of(&folder.path().join("flock.db")).unwrap();
+        let database = Database::open(&location, Role::Writer).unwrap();
+        let level =
+            |db: &Connection| Ok(db.query_row("PRAGMA synchronous", [], |it| it.get::<_, u8>(0))?);
+        assert_eq!(database.transact_without_sync(level), Ok(1));
+        database.transact_without_sync(|db| Ok(db.execute_batch("nonsense")?)).unwrap_err();
+        assert_eq!(database.transact(level), Ok(2));
+    }
 }

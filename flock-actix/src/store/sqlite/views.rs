@@ -77,6 +77,17 @@ impl SqliteStore {
             worker.run_longer(QUERY_LIMIT, query).await
         })
     }
+
+    /// Commits needn't wait for a fill's disk. If the fill is lost, so is all that it has done to the gaps
+    /// and the scan.
+    fn write_fill<T: Send + 'static>(
+        &self,
+        flock: &str,
+        write: impl FnOnce(&Connection, &str) -> Result<T, Failure> + Send + 'static,
+    ) -> StoreFuture<'_, T> {
+        let flock = flock.to_owned();
+        Box::pin(self.writer.run_without_sync(move |db| write(db, &flock)))
+    }
 }
 
 impl ViewStore for SqliteStore {
@@ -136,7 +147,7 @@ impl ViewStore for SqliteStore {
         scan: Option<&'a ScanStep>,
     ) -> StoreFuture<'a, Filled> {
         let (birds, scan) = (birds.to_vec(), scan.cloned());
-        run(&self.writer, flock, move |db, flock| rows::fill(db, flock, view, &birds, scan))
+        self.write_fill(flock, move |db, flock| rows::fill(db, flock, view, &birds, scan))
     }
 
     fn claim<'a>(
@@ -157,6 +168,6 @@ impl ViewStore for SqliteStore {
         part: &'a EntriesFill,
     ) -> StoreFuture<'a, bool> {
         let part = part.clone();
-        run(&self.writer, flock, move |db, flock| rows::fill_entries(db, flock, view, &part))
+        self.write_fill(flock, move |db, flock| rows::fill_entries(db, flock, view, &part))
     }
 }

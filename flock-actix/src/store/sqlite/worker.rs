@@ -81,9 +81,25 @@ impl Worker {
         longer: Duration,
         query: impl FnOnce(&Connection) -> Result<T, Failure> + Send + 'static,
     ) -> Result<T, StoreError> {
+        self.with_database(longer, |database| database.transact(query)).await
+    }
+
+    /// Like [`Self::run`], with [`Database::transact_without_sync`].
+    pub(super) async fn run_without_sync<T: Send + 'static>(
+        &self,
+        query: impl FnOnce(&Connection) -> Result<T, Failure> + Send + 'static,
+    ) -> Result<T, StoreError> {
+        self.with_database(Duration::ZERO, |database| database.transact_without_sync(query)).await
+    }
+
+    async fn with_database<T: Send + 'static>(
+        &self,
+        longer: Duration,
+        job: impl FnOnce(&Database) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, StoreError> {
         let (sender, mut result) = oneshot::channel();
         let ticket = self.0.push(Box::new(move |database| {
-            let result = database.and_then(|database| database.transact(query));
+            let result = database.and_then(job);
             Box::new(move || drop(sender.send(result)))
         }));
         let result = match timeout(OPERATION_LIMIT, &mut result).await {
