@@ -293,7 +293,15 @@ impl Links {
                 && self.now().since(old.opened) < self.config.handshake
                 && old.dialled == (me < peer.id)
         });
-        if open.closed || stays {
+        if open.closed {
+            return;
+        }
+        if stays {
+            drop(open);
+            // The protocol core can't tell which nest a host name leads to, and waits for the result.
+            if let Some(address) = dialled {
+                self.control.on_input(Input::Reached { address, nest: peer.name.clone() });
+            }
             return;
         }
         open.departed.remove(&peer.id);

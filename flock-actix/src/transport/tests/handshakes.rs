@@ -9,9 +9,10 @@ use tokio::net::TcpStream;
 
 use crate::runtime::clock::Clock;
 use crate::runtime::lock;
+use crate::transport::LinkConfig;
 use crate::transport::hello::{HandshakeFrame, Reason};
 use crate::transport::tests::fixture::{
-    FOREIGN, answered, body, body_of, control, stranger, until,
+    FOREIGN, answered, body, body_of, body_with, control, stranger, until,
 };
 
 /// Sends these bytes to the nest at `address`, and returns its answer.
@@ -217,6 +218,19 @@ async fn simultaneous_dials_end_in_one_link() {
         .await;
         assert_eq!(a.closed() + b.closed(), 0, "round {round}");
     }
+}
+
+#[tokio::test]
+async fn a_dial_whose_link_gives_way_to_the_one_of_its_peer_is_reported() {
+    let plan = || LinkConfig { handshake: Duration::from_secs(60), ..LinkConfig::default() };
+    let a = body_with("canaries", "a", 1, plan()).await;
+    let b = body_with("canaries", "b", 2, plan()).await;
+    a.is_linked_to(&b).await;
+    until(|| lock(&a.links.open).dialling.is_empty()).await;
+    b.links.dial(a.address.clone());
+    let is_reached = |it: &Input| matches!(it, Input::Reached { address, nest } if *address == a.address && *nest == a.name);
+    until(|| b.inputs(is_reached) == 1).await;
+    assert_eq!((a.opened(), b.opened()), (1, 1));
 }
 
 #[tokio::test]
