@@ -207,6 +207,13 @@ pub trait Store: Debug + Send + Sync + 'static {
         self.list(flock, species, after, limit)
     }
 
+    /// Returns each species that has a row for [`list`](Self::list) or [`due`](Self::due), once and in any
+    /// order. The cost must not grow with the number of birds. The default returns `None`, and then no nest
+    /// notices the birds of a species that it doesn't know. A store that wraps another one passes this call on.
+    fn species<'a>(&'a self, _flock: &'a str) -> StoreFuture<'a, Option<Vec<String>>> {
+        Box::pin(std::future::ready(Ok(None)))
+    }
+
     /// Adds a nest's row, or replaces the row with the same id. Its age becomes zero.
     fn announce<'a>(&'a self, flock: &'a str, nest: &'a NestRow) -> StoreFuture<'a, ()>;
 

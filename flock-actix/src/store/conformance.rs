@@ -73,6 +73,7 @@ const CHECKS: &[(&str, Check)] = checks![
     queries::due_birds_are_selected_by_time_species_and_slot,
     queries::due_birds_come_in_pages,
     queries::birds_are_listed_in_pages,
+    queries::each_stored_species_is_listed_once,
     queries::nests_are_announced_and_withdrawn,
     queries::only_old_markers_and_nests_expire,
     queries::flocks_do_not_see_each_other,

@@ -2,7 +2,7 @@
 
 mod views;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -261,6 +261,14 @@ impl Store for MemoryStore {
                 tables.rows().filter(|row| row.species == species && Some(&row.name) > after);
             let rows = rows.filter(|row| row.status != Status::Deleted).take(limit);
             rows.map(|row| ListedBird { name: row.name.clone(), status: row.status }).collect()
+        })
+    }
+
+    fn species<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, Option<Vec<String>>> {
+        self.with_tables(flock, |tables| {
+            let rows =
+                tables.rows().filter(|it| it.status != Status::Deleted || it.wake_at.is_some());
+            Some(rows.map(|it| &it.species).collect::<BTreeSet<_>>().into_iter().cloned().collect())
         })
     }
 

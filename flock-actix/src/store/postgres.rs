@@ -258,6 +258,11 @@ impl Store for PostgresStore {
         })
     }
 
+    fn species<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, Option<Vec<String>>> {
+        self.pool
+            .run(Lane::Read, move |db| async move { queries::species(&db, flock).await.map(Some) })
+    }
+
     fn announce<'a>(&'a self, flock: &'a str, nest: &'a NestRow) -> StoreFuture<'a, ()> {
         self.pool
             .run(Lane::Write, move |db| async move { queries::announce(&db, flock, nest).await })

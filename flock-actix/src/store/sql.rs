@@ -103,3 +103,25 @@ impl StoreError {
         Self::new(StoreErrorKind::Unavailable, text)
     }
 }
+
+/// The query for [`Store::species`](super::Store::species). It skips from one species to the next in the two
+/// indexes that have them. `flock` is a parameter or a literal, and `hint` may demand the named index.
+pub(super) fn select_species(flock: &str, hint: impl Fn(&str) -> String) -> String {
+    let skip = |name: &str, condition: &str| {
+        let from = hint(&format!("flock_birds_{name}"));
+        let rows =
+            format!("SELECT species FROM flock_birds {from} WHERE flock = {flock} AND {condition}");
+        format!(
+            "{name} (found) AS (
+                SELECT ({rows} ORDER BY species LIMIT 1)
+                UNION ALL SELECT ({rows} AND species > found ORDER BY species LIMIT 1)
+                FROM {name} WHERE found IS NOT NULL)"
+        )
+    };
+    format!(
+        "WITH RECURSIVE {}, {}
+         SELECT found FROM listed WHERE found IS NOT NULL UNION SELECT found FROM due WHERE found IS NOT NULL",
+        skip("listed", "status <> 'deleted'"),
+        skip("due", "wake_at IS NOT NULL"),
+    )
+}

@@ -217,6 +217,10 @@ impl Store for SqliteStore {
         self.on_querier(flock, move |db, flock| queries::list(db, flock, &species, &after, limit))
     }
 
+    fn species<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, Option<Vec<String>>> {
+        run(&self.reader, flock, |db, flock| queries::species(db, flock).map(Some))
+    }
+
     fn announce<'a>(&'a self, flock: &'a str, nest: &'a NestRow) -> StoreFuture<'a, ()> {
         let nest = nest.clone();
         run(&self.writer, flock, move |db, flock| queries::announce(db, flock, &nest))

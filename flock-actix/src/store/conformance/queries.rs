@@ -76,6 +76,26 @@ pub(super) async fn birds_are_listed_in_pages(trial: Trial) -> Verdict {
     same_list("all birds", listed, &birds)
 }
 
+pub(super) async fn each_stored_species_is_listed_once(trial: Trial) -> Verdict {
+    let of = |species: &str, row| Row { species: species.into(), ..row };
+    let rows = [
+        of("it's", row("a", 1)),
+        of("it's", Row { wake_at: Some(1), ..row("b", 1) }),
+        of("stopped", Row { status: Status::Stopped, ..row("c", 1) }),
+        of("deleted", marker("d")),
+        of("with an outbox", Row { wake_at: Some(1), ..marker("e") }),
+    ];
+    trial.insert(&rows).await?;
+    trial.in_flock(format!("{}'", trial.flock)).insert(&[row("a", 1)]).await?;
+    let Some(mut species) = trial.reader().species(&trial.flock).await? else { return Ok(()) };
+    species.sort();
+    same_list(
+        "the stored species",
+        species,
+        &["it's", "stopped", "with an outbox"].map(String::from),
+    )
+}
+
 pub(super) async fn nests_are_announced_and_withdrawn(trial: Trial) -> Verdict {
     let (store, flock) = (trial.writer(), &trial.flock);
     let mut rows = [nest(0), NestRow { address: None, ..nest(u64::MAX) }];

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use flock_proto::BirdName;
-use tokio_postgres::Client;
 use tokio_postgres::types::{ToSql, Type};
+use tokio_postgres::{Client, SimpleQueryMessage};
 
 use crate::store::postgres::changes::Columns;
 use crate::store::postgres::failure::Failure;
@@ -12,7 +12,8 @@ use crate::store::postgres::schema::Functions;
 use crate::store::postgres::views::arguments::Commit;
 use crate::store::postgres::{access, locks};
 use crate::store::sql::{
-    EXPIRED_AT_ONCE, age, damaged, integer, page_start, parse_name, parse_status, status_text,
+    EXPIRED_AT_ONCE, age, damaged, integer, page_start, parse_name, parse_status, select_species,
+    status_text,
 };
 use crate::store::{DueQuery, ListedBird, ListedNest, NestRow, Row, StoreError, WakeUp, Write};
 
@@ -197,6 +198,23 @@ pub(super) async fn list(
         })
     })
     .await
+}
+
+/// Has no function, so that it works with the tables of every version. Its settings need one message
+/// without parameters.
+pub(super) async fn species(db: &Client, flock: &str) -> Result<Vec<String>, Failure> {
+    let sql = format!(
+        "SET LOCAL lock_timeout = 3000; SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off;
+         SET LOCAL enable_sort = off; SET LOCAL jit = off; {}",
+        select_species(&locks::literal(flock), |_| String::new())
+    );
+    let mut species = Vec::new();
+    for message in db.simple_query(&sql).await? {
+        if let SimpleQueryMessage::Row(row) = message {
+            species.extend(row.try_get(0)?.map(String::from));
+        }
+    }
+    Ok(species)
 }
 
 pub(super) async fn announce(db: &Client, flock: &str, nest: &NestRow) -> Result<(), Failure> {

@@ -8,7 +8,8 @@ use flock_proto::BirdName;
 use rusqlite::{Connection, Params, params};
 
 use crate::store::sql::{
-    EXPIRED_AT_ONCE, age, integer, page_start, parse_name, parse_status, status_text,
+    EXPIRED_AT_ONCE, age, integer, page_start, parse_name, parse_status, select_species,
+    status_text,
 };
 use crate::store::sqlite::changes;
 use crate::store::sqlite::failure::Failure;
@@ -113,6 +114,11 @@ pub(super) fn list(
         let (name, status): (String, String) = (row.get(0)?, row.get(1)?);
         Ok(ListedBird { name: parse_name(&name)?, status: parse_status(&status)? })
     })
+}
+
+pub(super) fn species(db: &Connection, flock: &str) -> Result<Vec<String>, Failure> {
+    let sql = select_species("?1", |index| format!("INDEXED BY {index}"));
+    select(db, &sql, [flock], |row| Ok(row.get(0)?))
 }
 
 pub(super) fn announce(db: &Connection, flock: &str, nest: &NestRow) -> Result<(), Failure> {
