@@ -10,6 +10,7 @@
 //! - `message_handler`: decodes a message, calls the actor's `Handler`, and passes on the answer.
 //! - `method`: handlers whose error undoes their turn.
 //! - `gated_answers`: ends the turns of a durable bird's handlers, and holds their answers.
+//! - `repeats`: recognises a keyed call that another build has sent first.
 //! - `undelivered`: the message as which one from the outbox returns.
 //! - `stored`: the state of a durable bird. `stored_map`: the maps beside it.
 //! - `old_state`: a state as the store has it. `field_rules`: refuses renamed fields in messages.
@@ -41,6 +42,7 @@ pub(crate) mod method;
 mod migrate;
 mod old_state;
 mod on_demand;
+pub(crate) mod repeats;
 mod stored;
 mod stored_map;
 mod traced_response;
@@ -394,8 +396,10 @@ pub enum Never {}
 /// partition, or after its process was frozen. It can't be `durable`, which includes this, and it
 /// can't be `migrates`, which merges the states of two instances instead.
 ///
-/// Never change a wire name while nests of different builds share a flock: the builds would not
-/// recognize each other's messages. Without `as "…"` the wire name is the last segment of the
+/// `Credit as "Credit" alias "Deposit"` also accepts the message under its former wire name, which
+/// stored messages, reminders and keys may have. Older nests don't know the new one.
+///
+/// Without `as "…"` the wire name is the last segment of the
 /// type's path. Within a species, each message needs a unique wire name with a unique hash. So the
 /// following doesn't compile:
 ///
@@ -479,7 +483,7 @@ macro_rules! bird {
     };
     // `#[species]` enters here, and appends the handlers of its methods.
     (@bird $b:ty, $species:expr, [$($habit:ident)*],
-        { $($m:ty $(as $name:literal)?),* $(,)? } $($methods:tt)*) => {
+        { $($m:ty $(as $name:literal $(alias $alias:literal)*)?),* $(,)? } $($methods:tt)*) => {
         impl $crate::__private::SpeciesInfo for $b {
             const SPECIES: &'static str = $species;
             $($crate::bird!(@habit $habit);)*
@@ -503,6 +507,7 @@ macro_rules! bird {
             const HANDLERS: &'static [$crate::__private::MessageHandler<Self>] = &[
                 $crate::__private::MessageHandler::new::<$crate::Chirp>(),
                 $($crate::__private::MessageHandler::new::<$m>(),)*
+                $($($($crate::__private::MessageHandler::new::<$m>().named($alias),)*)?)*
                 $($methods)*
             ];
         }

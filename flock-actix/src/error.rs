@@ -455,9 +455,11 @@ pub enum CallError {
         reason: String,
     },
     /// The bird has already handled another message with this [key](crate::Outgoing::once). This
-    /// message wasn't handled.
+    /// message wasn't handled. It may be the same request as a build with other fields has written it,
+    /// so a new key could repeat its effect.
     #[error(
-        "the key was already used for another message to this bird; give each request a key of its own"
+        "the key was already used for another message to this bird; if this call is a retry, the first \
+         has already run, and a new key would repeat its effect; only a new request needs a new key"
     )]
     KeyReused,
     /// The handler of a call with this [key](crate::Outgoing::once) has taken several turns, and was

@@ -71,7 +71,11 @@ impl Species {
     /// Reports and removes each method whose wire name or message type is taken.
     fn remove_duplicates(&self, methods: &mut Vec<Method>, mistakes: &mut Mistakes) {
         let listed = self.options.handlers.iter();
-        let mut names: BTreeSet<_> = listed.clone().map(|it| it.name.value()).collect();
+        let mut names: BTreeSet<_> = listed
+            .clone()
+            .flat_map(|it| [&it.name].into_iter().chain(&it.aliases))
+            .map(|it| it.value())
+            .collect();
         let mut types: BTreeSet<_> = listed.map(|it| it.message.to_string()).collect();
         let mut check = |method: &Method| {
             if !types.insert(method.message.to_string()) {
@@ -94,7 +98,9 @@ impl Species {
         let SpeciesOptions { name, habits, handlers, .. } = options;
         let durable = options.is_durable().then(|| quote!(durable));
         let entries = methods.iter().map(handler::entries);
-        let listed = handlers.iter().map(|Listed { message, name }| quote!(#message as #name));
+        let listed = handlers
+            .iter()
+            .map(|Listed { message, name, aliases }| quote!(#message as #name #(alias #aliases)*));
         let by_id = options.id.as_ref().map(|id| {
             let prefix = options.prefix.as_ref().map_or(format!("{name}-"), |it| it.value());
             quote_spanned! {at(id)=>

@@ -41,7 +41,7 @@
 /// | `args = Type` | the arguments of a bird without an id |
 /// | `in_memory` | the species isn't durable, and needs no store |
 /// | `migrates`, `rehatches`, `fenced` | as in [`bird!`](crate::bird!) |
-/// | `handlers(A, B as "b")` | further messages, with hand-written handlers |
+/// | `handlers(A, B as "b" alias "c")` | further messages, with hand-written handlers |
 ///
 /// | attribute | on | meaning |
 /// |---|---|---|

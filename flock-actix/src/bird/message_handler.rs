@@ -17,7 +17,7 @@ use crate::bird::gated_answers;
 use crate::bird::job::JobType;
 use crate::bird::method::{Returned, warn_of_unheard_error};
 use crate::bird::traced_response;
-use crate::bird::{Bird, Hears, Migration, Wire};
+use crate::bird::{Bird, Hears, Migration, Wire, repeats};
 use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
 use crate::delivery::boxed_call::BoxedCall;
@@ -84,6 +84,7 @@ pub struct MessageHandler<B: Actor<Context = Context<B>>> {
     run: fn(&mut B, &mut Context<B>, &LazyInFlight, BoxedCall),
     /// Set if the species is durable, whose reminders don't pass through the inbox.
     fire: Option<Fire<B>>,
+    pub(super) rewrite: fn(&[u8]) -> Option<Vec<u8>>,
 }
 
 type Fire<B> = fn(&mut B, &mut Context<B>, &Arc<DataPlane>, &[u8]) -> Result<Fired, CallError>;
@@ -109,6 +110,7 @@ impl<B: Actor<Context = Context<B>>> MessageHandler<B> {
             message_type: TypeId::of::<M>(),
             run: handle_encoded::<B, M>,
             fire: if B::DURABLE { Some(fire::<B, M>) } else { None },
+            rewrite: if B::DURABLE { repeats::rewrite::<M> } else { |_| None },
         }
     }
 
@@ -245,7 +247,7 @@ fn run_on_terms<B: Bird>(
     };
     let settings = &call.reply.plane.settings;
     let rules = KeyRules { life: settings.keep_keys_for, max_answer: settings.snapshot_bytes };
-    let claim = match claims::judge(&wrapped, rules, turns) {
+    let claim = match claims::judge((&wrapped, repeats::was_sent_as::<B>), rules, turns) {
         Ok(Verdict::Handle(claim)) => claim,
         Ok(Verdict::Answer(it)) => {
             return claims::answer(turns, turns.version(), call.into_reply(), it);

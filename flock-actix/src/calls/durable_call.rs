@@ -10,7 +10,7 @@ use flock_proto::{Hlc, MessageId};
 use serde::de::DeserializeOwned;
 
 use crate::bird::field_rules::decode_answer;
-use crate::bird::{Durable, Hears, Wire};
+use crate::bird::{Durable, Hears, Wire, repeats};
 use crate::calls::request::{Attempt, Callee, Deferred, Outgoing, Reply, Unsent};
 use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
@@ -91,6 +91,7 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
                 message: B::ID,
                 payload,
                 decode,
+                was_sent_as: repeats::was_sent_as::<B>,
                 key,
                 deadline,
                 wait,
@@ -116,6 +117,7 @@ struct Call<R> {
     message: MessageId,
     payload: Vec<u8>,
     decode: DecodeAnswer<R>,
+    was_sent_as: claims::WasSentAs,
     /// `None` for a fresh read.
     key: Option<Box<[u8]>>,
     deadline: Option<Duration>,
@@ -251,7 +253,8 @@ impl<R: Send + 'static> Call<R> {
         // A handler that has begun can store its answer only while its bird exists.
         let is_live = row.is_some_and(|row| row.status == Status::Live);
         let begun = if is_live { CallError::OutcomeUnknown } else { CallError::Unfinished };
-        let digest = claims::digest(&self.wrapped(Terms::Fresh));
+        let digest =
+            claims::digest(&self.wrapped(Terms::Fresh), self.was_sent_as, receipt.as_ref());
         Some(claims::first_outcome(&receipt?, digest).unwrap_or(Err(begun)))
     }
 }

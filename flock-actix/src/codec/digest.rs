@@ -2,6 +2,10 @@
 //!
 //! It doesn't hash the raw bytes, because equal `HashMap`s encode their entries in different orders.
 //! Digests are stored, so they must never change.
+//!
+//! - `earlier`: the digests that a message had before it gained fields.
+
+pub(super) mod earlier;
 
 use std::fmt;
 
@@ -14,7 +18,7 @@ pub(crate) fn digest(payload: &[u8]) -> u64 {
     decode::<Digest>(payload).unwrap_or_else(|_| Digest::of(b'?', payload)).0
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 struct Digest(u64);
 
 impl Digest {
@@ -26,6 +30,12 @@ impl Digest {
 
     fn then(self, next: Self) -> Self {
         Self(xxh3_64_with_seed(&next.0.to_le_bytes(), self.0))
+    }
+
+    /// Each entry is the digest of a key, [`then`](Self::then) that of its value.
+    fn of_map(entries: impl IntoIterator<Item = Self>) -> Self {
+        let sum = entries.into_iter().fold(0_u64, |sum, it| sum.wrapping_add(it.0));
+        Self::of(b'm', &sum.to_le_bytes())
     }
 }
 
@@ -82,7 +92,7 @@ impl<'de> Visitor<'de> for Digest {
         while let Some((key, value)) = map.next_entry::<Self, Self>()? {
             sum = sum.wrapping_add(key.then(value).0);
         }
-        Ok(Self::of(b'm', &sum.to_le_bytes()))
+        Ok(Self::of_map([Self(sum)]))
     }
 }
 

@@ -33,6 +33,15 @@ pub(crate) fn compact(wire_name: &str) -> String {
     })
 }
 
+/// The error for stored work whose bytes don't fit the type that has this wire name now.
+pub(crate) fn unreadable(what: &str, wire_name: &str, why: &str) -> String {
+    format!(
+        "this build can't read {what}: {why}; give new fields `#[serde(default)]`, or keep a handler \
+         with the old type under the wire name {:?}",
+        compact(wire_name)
+    )
+}
+
 /// Rounds a time up to one that [`is_marked`] recognises.
 pub(super) const fn marked(time: i64) -> i64 {
     time.saturating_add((MARK - time % 1000).rem_euclid(1000))

@@ -17,7 +17,7 @@ use crate::delivery::due::EncodedDue;
 use crate::delivery::reminders::Reminder;
 use crate::delivery::unanswered_calls::InFlight;
 use crate::durable::reminders::StoredReminder;
-use crate::durable::retry::compact;
+use crate::durable::retry::{compact, unreadable};
 use crate::durable::turns::Turns;
 use crate::durable::turns::firing::{Failure, Outcome};
 use crate::durable::turns::machine::End;
@@ -109,12 +109,15 @@ fn start<B: Bird>(
     });
     let handler = handler.ok_or_else(|| {
         let message = compact(reminder.value.as_ref().map_or("Reminder", |value| &value.message));
-        format!("the species has no handler with the wire name {message:?}")
+        format!("the species has no handler with the wire name {message:?}; if that was renamed, add it as an `alias`")
     })?;
     reminder.cron.as_ref().map(|cron| cron.after(reminder.due)).transpose()?;
     message_handler::count::<B>(plane, handler.id());
     let body = encode(reminder, B::SPECIES).map_err(|error| error.to_string())?;
-    handler.fire(bird, ctx, plane, &body).map_err(|error| error.to_string())
+    handler.fire(bird, ctx, plane, &body).map_err(|error| match error {
+        CallError::NotDecodable(why) => unreadable("its value", handler.name(), &why),
+        error => error.to_string(),
+    })
 }
 
 fn encode(reminder: &StoredReminder, species: &str) -> Result<Vec<u8>, CallError> {

@@ -31,6 +31,7 @@ use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::unanswered_calls::InFlight;
 use crate::durable::jobs::slots::{Slot, Slots, Waiter};
 use crate::durable::jobs::{FailureKind, JobResult, Stage, StoredJob};
+use crate::durable::retry::unreadable;
 use crate::durable::storage::Storage;
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
@@ -217,9 +218,8 @@ impl JobRunner {
     ) -> Result<(JobType, Work, Slot), String> {
         let ((_, job_type), slot) = job_type::<B>(job).zip(slot).ok_or_else(|| no_method(job))?;
         let attempt = Attempt::new(job, self.entry.name.clone(), Flock::clone(&self.flock));
-        let work = (job_type.prepare)(&field_rules::of::<B>(), &job.input, attempt).map_err(|error| {
-            format!("this build can't read the job: {error}; a field that is new needs `#[serde(default)]`")
-        })?;
+        let work = (job_type.prepare)(&field_rules::of::<B>(), &job.input, attempt)
+            .map_err(|error| unreadable("the job", &job.message, error.text()))?;
         Ok((job_type, work, slot))
     }
 
@@ -284,7 +284,9 @@ impl JobRunner {
         let fired = handler::<B>(job).ok_or_else(|| no_method(job)).and_then(|handler| {
             message_handler::count::<B>(&self.entry.home, handler.id());
             let body = codec::encode_args(B::SPECIES, Format::Extended, &done)?;
-            handler.fire(bird, ctx, &self.entry.home, &body).map_err(|error| error.to_string())
+            handler
+                .fire(bird, ctx, &self.entry.home, &body)
+                .map_err(|error| unreadable("the job or its output", &job.message, error.text()))
         });
         let error = match fired {
             Ok(Fired::Method(error)) => error,

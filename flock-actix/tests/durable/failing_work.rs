@@ -113,7 +113,7 @@ async fn a_return_without_a_handler_names_its_receiver_and_a_wire_name_that_mend
     assert_eq!(
         example(&bench, 1).await,
         "payer-1 can't take back its message to payer-2: the species has no handler with the wire \
-         name \"Undelivered<Deposit>\""
+         name \"Undelivered<Deposit>\"; if that was renamed, add it as an `alias`"
     );
     bench.flock.restart_all().await;
     bench.flock.advance(HOUR).await;

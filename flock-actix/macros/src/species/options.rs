@@ -12,6 +12,10 @@ use crate::syntax::wire_name;
 
 const MAX_NAME_BYTES: usize = 255;
 
+mod word {
+    syn::custom_keyword!(alias);
+}
+
 #[derive(Default)]
 pub(super) struct SpeciesOptions {
     pub(super) name: String,
@@ -29,6 +33,7 @@ pub(super) struct SpeciesOptions {
 pub(super) struct Listed {
     pub(super) message: TokenStream,
     pub(super) name: LitStr,
+    pub(super) aliases: Vec<LitStr>,
 }
 
 #[derive(Default)]
@@ -119,7 +124,11 @@ impl Parse for Listed {
             Some(_) => read_name(input)?,
             None => LitStr::new(&wire_name(&message), message.span()),
         };
-        Ok(Self { message, name })
+        let mut aliases = Vec::new();
+        while input.parse::<Option<word::alias>>()?.is_some() {
+            aliases.push(read_name(input)?);
+        }
+        Ok(Self { message, name, aliases })
     }
 }
 

@@ -34,6 +34,9 @@ pub(crate) struct KeyRules {
     pub(crate) max_answer: usize,
 }
 
+/// Tells whether another build has given this message that digest.
+pub(crate) type WasSentAs = fn(&Wrapped<'_>, u64) -> bool;
+
 /// The receipt that a handler must leave.
 pub(crate) enum Claim {
     Call { key: Bytes, digest: u64, rules: KeyRules },
@@ -49,7 +52,7 @@ pub(crate) enum Verdict {
 
 /// Decides whether the handler runs. The bird must know the message's receipt.
 pub(crate) fn judge(
-    wrapped: &Wrapped<'_>,
+    (wrapped, was_sent_as): (&Wrapped<'_>, WasSentAs),
     rules: KeyRules,
     turns: &Turns,
 ) -> Result<Verdict, CallError> {
@@ -62,7 +65,7 @@ pub(crate) fn judge(
         Terms::Outbox { number, after, .. } => (number, Some(after)),
         Terms::Withdrawal { number, .. } => (number, None),
         Terms::Once { .. } | Terms::Fresh => {
-            let digest = digest(wrapped);
+            let digest = digest(wrapped, was_sent_as, receipt.as_ref());
             let Some(receipt) = receipt else {
                 return Ok(Verdict::Handle(Some(Claim::Call { key, digest, rules })));
             };
@@ -93,9 +96,16 @@ pub(crate) fn judge(
     }
 }
 
-/// Tells this message from all others, whatever its terms.
-pub(crate) fn digest(wrapped: &Wrapped<'_>) -> u64 {
-    codec::digest(wrapped.payload) ^ wrapped.message.0
+/// Tells this message from all others, whatever its terms. It is the digest in the `receipt` of its key,
+/// if that is from the same message in another build.
+pub(crate) fn digest(
+    wrapped: &Wrapped<'_>,
+    was_sent_as: WasSentAs,
+    receipt: Option<&Bytes>,
+) -> u64 {
+    let own = codec::digest(wrapped.payload) ^ wrapped.message.0;
+    let stored = receipt.and_then(|it| CallReceipt::decode(it).ok()).map(|it| it.digest);
+    stored.filter(|stored| *stored != own && was_sent_as(wrapped, *stored)).unwrap_or(own)
 }
 
 /// What a repeat of a keyed call gets. `None` if the handler has begun, and not finished.

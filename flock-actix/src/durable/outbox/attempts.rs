@@ -20,6 +20,7 @@ use crate::durable::outbox::test_attempts::TestAttempt;
 use crate::durable::outbox::{Batch, Failure, OutboxMessage};
 use crate::durable::receipts::{OUTBOX_RECEIPT_LIFE, OutboxReceipt};
 use crate::durable::reminders::micros;
+use crate::durable::retry::{compact, unreadable};
 use crate::durable::storage::Storage;
 use crate::durable::version::Version;
 use crate::error::CallError;
@@ -81,7 +82,7 @@ impl Route<'_> {
             None => self.attempt(&batch.first, &batch.others).await.unwrap_or_else(|error| {
                 #[cfg(feature = "testing")]
                 test.on_error(&batch.first, &error);
-                Round::Failed(Obstacle::Error(Refusal::explain(&error)))
+                Round::Failed(Obstacle::Error(explain(&batch.first, &error)))
             }),
         };
         #[cfg(feature = "testing")]
@@ -187,7 +188,7 @@ impl Route<'_> {
             }
             Err(error) if self.is_hopeless(first, &error) => {
                 let may_run = error != CallError::NoSuchBird;
-                return Ok(self.give_up(first, failure(Refusal::explain(&error)), may_run).await);
+                return Ok(self.give_up(first, failure(explain(first, &error)), may_run).await);
             }
             Err(error) => return Err(error),
         }
@@ -310,5 +311,16 @@ impl Route<'_> {
             }
         }
         None
+    }
+}
+
+/// Why an attempt at this message has failed, with the remedy if the receiver's build is the cause.
+fn explain(message: &OutboxMessage, error: &CallError) -> String {
+    match error {
+        CallError::NotHeard => {
+            format!("{error}; if {:?} was renamed, add that as an `alias`", compact(&message.name))
+        }
+        CallError::NotDecodable(why) => unreadable("the message", &message.name, why),
+        error => Refusal::explain(error),
     }
 }
