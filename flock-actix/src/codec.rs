@@ -13,6 +13,7 @@
 //! - `format`: the format's marker bytes, limits and errors.
 //! - `write`: encodes messages and answers. `read`: decodes all values.
 //! - `kept`: encodes the values that nests store.
+//! - `versions`: the versions of stored values.
 //! - `digest`: tells whether two encoded messages are the same.
 //! - `loss`: finds the fields that a type drops.
 //! - `weight`: estimates the memory of a value.
@@ -24,6 +25,7 @@ mod loss;
 mod read;
 #[cfg(test)]
 mod tests;
+mod versions;
 mod weight;
 mod write;
 
@@ -34,6 +36,10 @@ pub(crate) use crate::codec::kept::{Kept, encode_args, keep};
 pub(crate) use crate::codec::loss::{Doubted, Loss, Rename, decode_embedded};
 pub(crate) use crate::codec::read::decode;
 pub(crate) use crate::codec::read::notes::{Doubts, Watch};
+pub use crate::codec::versions::TypeVersion;
+pub(crate) use crate::codec::versions::{
+    encode_versioned, is_search, own_version, refuse_inner_versions, refuse_versions, split_version,
+};
 pub(crate) use crate::codec::weight::weigh;
 #[cfg(any(test, all(feature = "testing", feature = "noise")))]
 pub(crate) use crate::codec::write::encode;

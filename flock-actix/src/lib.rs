@@ -224,6 +224,7 @@ pub mod __private {
         Demand, DemandProbe, MessageHandler, MigrateProbe, Migration, Never, NotMigrating,
         NotOnDemand, SpeciesInfo, all_distinct, last_segment,
     };
+    pub use crate::codec::TypeVersion;
     pub use flock_proto::MessageId;
     pub use {actix, anyhow, inventory, serde};
 

@@ -24,6 +24,11 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
             ::flock_actix::__private::inventory::submit! {
                 ::flock_actix::__private::StateType::of::<#state>()
             }
+            ::flock_actix::__private::inventory::submit! {
+                ::flock_actix::__private::TypeVersion::of::<#state>(
+                    <#state as ::flock_actix::Versioned>::VERSION,
+                )
+            }
         }
     });
     if registration.is_none() {

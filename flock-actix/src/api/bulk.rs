@@ -116,7 +116,7 @@ impl<B: Bird> StartMany<B> {
     ) -> Self {
         let format = flock.plane().format();
         let birds = List::new(birds.into_iter().map(|(name, args)| {
-            let args = codec::encode_args(B::SPECIES, format, &args);
+            let args = codec::encode_versioned(B::SPECIES, format, &args);
             (name.into(), args.map_err(RequestError::NotEncodable))
         }));
         Self {

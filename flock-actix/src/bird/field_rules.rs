@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::bird::Bird;
+use crate::bird::{Bird, versioned};
 use crate::delivery::DataPlane;
 use crate::delivery::field_rules::FieldRules;
 use crate::error::CallError;
@@ -40,6 +40,7 @@ pub(crate) fn decode_args<B: Bird>(
     plane: &Arc<DataPlane>,
     bytes: &[u8],
 ) -> Result<B::Args, String> {
-    let args = plane.decode_by(&const { of::<B>() }, "their encoding is refused", bytes);
-    args.map_err(|error| format!("its arguments are {error}"))
+    let args = versioned::decode(&plane.decoder(of::<B>()), bytes);
+    args.map(|(args, _)| args)
+        .map_err(|why| format!("its arguments are {}", CallError::NotDecodable(why.to_string())))
 }

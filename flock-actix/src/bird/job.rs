@@ -106,6 +106,7 @@ impl JobType {
 
 fn prepare<J: Job>(rules: &FieldRules, input: &[u8], attempt: Attempt) -> Result<Work, CallError> {
     let job: J = attempt.flock().plane().decode_by(rules, "the job is refused", input)?;
+    codec::refuse_versions(&job).map_err(CallError::NotDecodable)?;
     Ok(Box::pin(async move {
         let output = job.run(attempt).await?;
         encode(&output).map_err(|why| {
@@ -115,6 +116,7 @@ fn prepare<J: Job>(rules: &FieldRules, input: &[u8], attempt: Attempt) -> Result
 }
 
 fn encode<T: Serialize + DeserializeOwned>(value: &T) -> Result<Bytes, String> {
+    codec::refuse_versions(value)?;
     match codec::encode_args("a job", Format::Extended, value)? {
         bytes if bytes.len() <= MAX_VALUE => Ok(bytes),
         bytes => Err(format!("it has {} bytes, more than the limit of {MAX_VALUE}", bytes.len())),

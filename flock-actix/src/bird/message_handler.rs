@@ -294,12 +294,20 @@ fn handle_encoded<B: Hears<M>, M: Wire>(
     {
         return call.into_reply().fail(CallError::NotHeard);
     }
-    let decoded = decode_message::<B, M>(&call.reply.plane, &call.body);
+    let mut decoded = decode_message::<B, M>(&call.reply.plane, &call.body);
+    if B::DURABLE && matches!(call.reply.claim.as_deref(), Some(Claim::Outbox { .. })) {
+        decoded = decoded.and_then(unversioned);
+    }
     let reply = call.into_reply();
     match decoded {
         Ok(message) => handle(bird, ctx, message, in_flight, AnswerTo::Nest(reply, B::SPECIES)),
         Err(error) => reply.fail(error),
     }
+}
+
+/// Refuses a stored message with a part whose type has a version, since nothing has upgraded that.
+fn unversioned<M: Wire>(message: M) -> Result<M, CallError> {
+    codec::refuse_versions(&message).map(|()| message).map_err(CallError::NotDecodable)
 }
 
 fn fire<B: Hears<M>, M: Wire>(
@@ -308,7 +316,7 @@ fn fire<B: Hears<M>, M: Wire>(
     plane: &Arc<DataPlane>,
     body: &[u8],
 ) -> Result<Fired, CallError> {
-    let message = decode_message::<B, M>(plane, body)?;
+    let message = decode_message::<B, M>(plane, body).and_then(unversioned)?;
     if let Some(method) = B::METHOD {
         return Ok(Fired::Method(activity::handling(B::ID, || method(bird, message, ctx)).error));
     }

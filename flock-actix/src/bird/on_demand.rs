@@ -59,7 +59,7 @@ pub struct Demand(pub(crate) ArgsOfName);
 impl<B: OnDemand> DemandProbe<B> {
     /// Takes precedence over the constant of [`NotOnDemand`], because it is inherent.
     pub const DEMAND: Option<Demand> = Some(Demand(|name, format| {
-        <B as OnDemand>::args(name).map(|args| codec::encode_args(B::SPECIES, format, &args))
+        <B as OnDemand>::args(name).map(|args| codec::encode_versioned(B::SPECIES, format, &args))
     }));
 }
 

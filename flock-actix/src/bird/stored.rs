@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::bird::{Hatching, OldState, versioned};
-use crate::codec::Loss;
+use crate::codec::{self, Loss};
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::due::encode_value;
 use crate::delivery::field_rules::Decoder;
@@ -132,6 +132,7 @@ impl Hatching {
                 value
             }
         };
+        codec::refuse_inner_versions(&value).map_err(anyhow::Error::msg)?;
         let value = Rc::new(RefCell::new(value));
         let decode = self.decoder_for_undoing();
         turns.parts().state.attach(Typed {

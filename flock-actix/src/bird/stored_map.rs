@@ -11,7 +11,7 @@ use flock_proto::BirdName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::bird::Hatching;
+use crate::bird::{Hatching, versioned};
 use crate::codec::{self, Loss};
 use crate::delivery::field_rules::{Decoder, Unfit};
 use crate::durable::key_space::KeySpace;
@@ -42,8 +42,8 @@ pub struct StoredMap<K, V> {
 impl Hatching {
     /// Returns the unnamed map of a durable bird as it was last committed. It is empty for a new bird.
     ///
-    /// Fields of `V` are stored by name, so a new field only needs `#[serde(default)]`. The encoding
-    /// of `K` must never change.
+    /// Fields of `V` are stored by name, so a new field only needs `#[serde(default)]`. For other
+    /// changes, make `V` [`Versioned`](crate::Versioned). The encoding of `K` must never change.
     ///
     /// # Errors
     /// An entry doesn't have these types, or seems to have a [renamed](crate::Bird::REFUSES_RENAMES)
@@ -106,7 +106,7 @@ pub(super) fn read_entry<K, V>(
 ) -> Result<((K, V), Loss), Unfit>
 where
     K: Serialize + DeserializeOwned,
-    V: Serialize + DeserializeOwned,
+    V: Serialize + DeserializeOwned + 'static,
 {
     let entry = || format!("the entry {} in {space} of {bird}", show_key(decoder, key));
     let typed_key = decoder.read::<K>(key).map_err(|why| why.to_string()).and_then(|(typed, _)| {
@@ -121,16 +121,13 @@ where
             entry()
         ))
     })?;
-    let (value, loss) = decoder.read(value).map_err(|unfit| match unfit {
+    let (value, loss) = versioned::decode(decoder, value).map_err(|unfit| match unfit {
         Unfit::Renamed(why) => {
             Unfit::Renamed(format!("{} is refused, and stays untouched: {why}", entry()))
         }
-        Unfit::Unreadable(why) => Unfit::Unreadable(format!(
-            "{} can't be read, and stays untouched: {why}; give a new field `#[serde(default)]` and \
-             a renamed one `#[serde(rename = \"its old name\")]`, or read both forms of the value \
-             with `#[serde(from = \"…\")]` and an untagged enum",
-            entry()
-        )),
+        Unfit::Unreadable(why) => {
+            Unfit::Unreadable(format!("{} can't be read, and stays untouched: {why}", entry()))
+        }
     })?;
     Ok(((typed_key, value), loss))
 }

@@ -36,6 +36,9 @@ impl<M> Message for Undelivered<M> {
 
 impl<M: Serialize + DeserializeOwned> Serialize for Undelivered<M> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if codec::is_search::<S>() {
+            return serializer.serialize_some(&self.message);
+        }
         let message = codec::encode_args("Undelivered", Format::Extended, &self.message);
         let (to, why, message) =
             (self.to.clone(), self.why.clone(), message.map_err(S::Error::custom)?);

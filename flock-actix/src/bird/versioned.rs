@@ -1,16 +1,24 @@
-//! [`Versioned`]: the version and upgrade of a state's type.
+//! [`Versioned`]: the version and upgrade of a stored type.
 //!
 //! `Hatching::state` takes any serde type, and generic code can't ask whether a type implements a
 //! trait. So each impl is registered when the program loads, and is found by its `TypeId`.
 
 use std::any::{Any, TypeId, type_name};
+use std::cmp::Ordering;
 
 use anyhow::{Context as _, bail, ensure};
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use crate::bird::OldState;
+use crate::codec::{self, Loss};
+use crate::delivery::field_rules::{Decoder, Unfit};
+use crate::durable::record::State;
+use crate::runtime::panics::caught;
 
-/// The version of a [state](crate::Stored)'s type, and how to upgrade older states. A type without
-/// this trait has version 1.
+/// The version of a [state](crate::Stored), of a [map](crate::StoredMap)'s values or of a bird's
+/// arguments, and how to upgrade older ones. A type without this trait has version 1.
 ///
 /// ```
 /// use flock_actix::{OldState, Versioned, versioned};
@@ -34,8 +42,9 @@ use crate::bird::OldState;
 /// ```
 ///
 /// It applies wherever the state is read: in a derived or hand-written `hatch`, and in
-/// [`Flock::stored_state`](crate::Flock::stored_state). Only the whole state has a version, not its
-/// fields or the values of a map. A state such as `Option<Profile>` is refused for that reason.
+/// [`Flock::stored_state`](crate::Flock::stored_state). Only a whole value has a version. So such a
+/// type is refused as a field, as a key, in a job, in a reminder and in an outbox, and so is a state such
+/// as `Option<Profile>`. Calls, answers and events carry no version.
 pub trait Versioned: Registered + Sized + 'static {
     /// The version with which this build stores the state, from 1. A state of a higher version is
     /// refused, so an older build never overwrites it.
@@ -45,7 +54,8 @@ pub trait Versioned: Registered + Sized + 'static {
     /// [snapshot](crate::Migrate) of a bird whose species has become durable.
     ///
     /// A hatching bird commits the result at once. `Flock::stored_state` doesn't, so this may run
-    /// several times for one state.
+    /// several times for one state. A map's value is upgraded at each hatch until the bird changes it,
+    /// and arguments always are.
     ///
     /// # Errors
     /// After an error, the stored state stays untouched, and the bird doesn't hatch.
@@ -139,4 +149,46 @@ pub(crate) fn read<T: 'static>(
         type_name::<T>()
     );
     if stored == own { decode(&state) } else { upgrade(state, |migrated| decode(&migrated)) }
+}
+
+/// Reads a map's value or a bird's arguments, and upgrades them in memory. The error has the remedy.
+pub(crate) fn decode<T: Serialize + DeserializeOwned + 'static>(
+    decoder: &Decoder,
+    bytes: &[u8],
+) -> Result<(T, Loss), Unfit> {
+    let ((version, bytes), own) =
+        (codec::split_version(bytes), codec::own_version::<T>().unwrap_or(1));
+    let unfit = |why: String| format!("it is stored with version {version}, and {why}");
+    let (value, loss) = match version.cmp(&own) {
+        Ordering::Equal => decoder.read(bytes).map_err(|unfit| match unfit {
+            Unfit::Unreadable(why) => Unfit::Unreadable(format!(
+                "{why}; give a new field `#[serde(default)]` and a renamed one \
+                 `#[serde(rename = \"its old name\")]`, or upgrade the type with `Versioned`"
+            )),
+            renamed @ Unfit::Renamed(_) => renamed,
+        })?,
+        Ordering::Greater => {
+            let why = format!("this build knows only version {own}; deploy the newer build");
+            return Err(Unfit::Unreadable(unfit(why)));
+        }
+        Ordering::Less => {
+            let old = State { version, value: Bytes::copy_from_slice(bytes) };
+            let old = OldState::new(old, decoder.clone());
+            let loss = old.loss();
+            // The error's `Display` is user code and may panic, so it runs within `caught`, too.
+            let run = || {
+                upgrade(old, |it| it.decode_encodable()).map_err(|error| {
+                    let why = unfit(format!("its upgrade has failed: {error:#}"));
+                    match error.downcast_ref() {
+                        Some(Unfit::Renamed(_)) => Unfit::Renamed(why),
+                        _ => Unfit::Unreadable(why),
+                    }
+                })
+            };
+            let panicked = |panic| Unfit::Unreadable(unfit(format!("its upgrade {panic}")));
+            (caught(run).map_err(panicked)??, loss.take())
+        }
+    };
+    codec::refuse_inner_versions(&value).map_err(Unfit::Unreadable)?;
+    Ok((value, loss))
 }

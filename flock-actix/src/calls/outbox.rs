@@ -100,6 +100,7 @@ impl<T> Stored<T> {
         {
             return Err(OutboxError::OldNest(nest));
         }
+        codec::refuse_versions(message).map_err(OutboxError::NotEncodable)?;
         let body = codec::encode_args(B::NAME, Format::Extended, message);
         let body = body.map_err(OutboxError::NotEncodable)?;
         if body.len() > MAX_MESSAGE {

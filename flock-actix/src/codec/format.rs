@@ -16,6 +16,8 @@ pub(super) const BYTE_LIST: u8 = 4;
 /// Marks a number that fits in neither `u64` nor `i64`. The number's 16 bytes follow.
 pub(super) const U128: u8 = 5;
 pub(super) const I128: u8 = 6;
+/// Starts a stored value whose type has a version above 1. Four bytes follow, and then the payload.
+pub(super) const VERSION: u8 = 7;
 
 pub(super) const NIL: u8 = 0xc0;
 /// The marker for a one-entry map, which is how an enum variant with data is encoded.

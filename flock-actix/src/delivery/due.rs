@@ -72,6 +72,9 @@ pub(crate) struct EncodedDue {
 impl<T: Serialize + DeserializeOwned> Serialize for Due<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Self { name, due, every, attempt, value } = self;
+        if codec::is_search::<S>() {
+            return serializer.serialize_some(value);
+        }
         let value = codec::encode_args("Due", Format::Extended, value).map_err(S::Error::custom)?;
         EncodedDue { name: name.clone(), due: *due, every: *every, attempt: *attempt, value }
             .serialize(serializer)
@@ -95,6 +98,7 @@ pub(crate) fn encode_value<T: Serialize + DeserializeOwned + 'static>(
 ) -> Result<(&'static str, Bytes), RequestError> {
     let message = (species.message_of_type)(TypeId::of::<Due<T>>());
     let message = message.ok_or(RequestError::NoReminderHandler)?;
+    codec::refuse_versions(value).map_err(RequestError::BadReminderValue)?;
     let value = codec::encode_args(species.name, Format::Extended, value);
     match value.map_err(RequestError::BadReminderValue)? {
         value if value.len() <= MAX_REMINDER_VALUE => Ok((message, value)),

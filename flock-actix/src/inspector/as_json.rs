@@ -14,7 +14,8 @@ const MAX_DEPTH: usize = 64;
 const MAX_EXACT: u128 = 1 << 53;
 
 pub(super) fn of(encoded: &[u8]) -> Result<Value, String> {
-    let Json(mut value) = codec::decode(encoded).map_err(|error| error.text().to_owned())?;
+    let Json(mut value) =
+        codec::decode(codec::split_version(encoded).1).map_err(|error| error.text().to_owned())?;
     prune(&mut value, MAX_DEPTH);
     Ok(value)
 }

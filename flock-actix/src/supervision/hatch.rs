@@ -12,6 +12,7 @@ use flock_proto::Event;
 
 use crate::bird::field_rules::decode_args;
 use crate::bird::{Bird, FenceHandle, Gone, HatchWhy, Hatching};
+use crate::codec::Format;
 use crate::delivery::effects::InstanceEnd;
 use crate::durable::turns::Turns;
 use crate::runtime::panics::{caught, explained};
@@ -67,7 +68,7 @@ impl<B: Bird> Hatch<B> {
         let future: Pin<Box<dyn Future<Output = _>>> = match restored {
             Some(restored) => Box::pin(ready(Ok(restored))),
             None => {
-                match decode_args::<B>(bird.plane(), loaded.map_or(&bird.args, |it| &it.args)) {
+                match arguments::<B>(bird) {
                     Ok(args) => Box::pin(async move {
                         B::hatch(args, &hatching).await.map_err(|error| failed(&error, is_first))
                     }),
@@ -85,6 +86,18 @@ impl<B: Bird> Hatch<B> {
             turns: loaded.map(|it| it.turns.clone()),
         }
     }
+}
+
+/// The name of a bird that a call has started also tells its arguments, so the type of an id can change.
+fn arguments<B: Bird>(bird: &Restarter) -> Result<B::Args, String> {
+    let (loaded, decode) = (bird.loaded::<B>(), |it: &[u8]| decode_args::<B>(bird.plane(), it));
+    decode(loaded.map_or(&bird.args, |it| &it.args)).or_else(|error| {
+        let demand = B::DEMAND.filter(|_| loaded.is_some_and(|it| it.is_on_demand));
+        match demand.map(|it| caught(|| it.0(bird.name().as_str(), Format::Extended))) {
+            Some(Ok(Some(Ok(args)))) => decode(&args),
+            _ => Err(error),
+        }
+    })
 }
 
 fn failed(error: &anyhow::Error, is_first_hatch: bool) -> InstanceEnd {

@@ -59,6 +59,8 @@ pub(super) struct StoredBird {
 pub(super) struct Loaded {
     pub(super) turns: Rc<Turns>,
     pub(super) args: Bytes,
+    /// Whether a call has created the bird.
+    pub(super) is_on_demand: bool,
     /// Whether the bird existed in the store. If not, it is new, or takes over a stopped bird's state.
     pub(super) has_row: bool,
     /// The epoch of trust in which the row was read.
@@ -180,10 +182,10 @@ impl StoredBird {
         self.birth = Some(record.birth);
         let gate =
             Gate::new(self.storage.clone(), self.entry.name.clone(), species.name.into(), base);
-        let args = record.args.clone();
+        let (args, is_on_demand) = (record.args.clone(), matches!(record.birth, Birth::Call(_)));
         let views = self.storage.views.of(species.name);
         let turns = Turns::new(gate, Committed { record, entries, has_row, views });
-        let loaded = Loaded { turns, args, has_row, epoch, era };
+        let loaded = Loaded { turns, args, is_on_demand, has_row, epoch, era };
         if self.is_created_by(&loaded) {
             loaded.turns.change(|parts, turn| parts.state.write(turn));
         }

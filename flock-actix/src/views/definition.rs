@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 
 use crate::bird::by_id::ById;
 use crate::bird::{Durable, OldState, OnDemand, field_rules, versioned};
+use crate::codec;
 use crate::delivery::field_rules::{Decoder, FieldRules};
 use crate::durable::key_space::KeySpace;
 use crate::durable::views::{Function, KeptView, Source};
@@ -92,6 +93,8 @@ impl Definition {
         V: Serialize + DeserializeOwned + 'static,
     {
         let space = map.map_or(Ok(KeySpace::default()), KeySpace::named);
+        let version = codec::own_version::<V>().filter(|it| *it > 1);
+        let code = version.map_or(code, |it| shape("value", &[code, it.into()]));
         Self::new::<B, _, _, _>(code, space.map(Source::Entries), rows)
     }
 
@@ -165,6 +168,8 @@ fn typed<T: 'static>(value: &dyn Any) -> Result<&T, String> {
 
 fn decode<T: Serialize + DeserializeOwned + 'static>(decoder: &Decoder, bytes: &[u8]) -> Decoded {
     Ok(Box::new(
-        decoder.read::<T>(bytes).map_err(|why| format!("an entry can't be read: {why}"))?.0,
+        versioned::decode::<T>(decoder, bytes)
+            .map_err(|why| format!("an entry can't be read: {why}"))?
+            .0,
     ))
 }

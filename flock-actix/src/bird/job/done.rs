@@ -49,6 +49,9 @@ pub(crate) struct EncodedDone {
 impl<J: Job> Serialize for Done<J> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Self { name, key, attempts, job, result } = self;
+        if codec::is_search::<S>() {
+            return (job, result).serialize(serializer);
+        }
         let job = codec::encode_args("Done", Format::Extended, job).map_err(S::Error::custom)?;
         let result =
             match result {

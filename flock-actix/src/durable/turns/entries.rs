@@ -152,7 +152,9 @@ where
         // A key that can't be stored was added in this turn.
         changes.entries.extend(map.removed.iter().flat_map(encode_key).map(|key| (key, None)));
         for (key, value) in map.changed.iter().filter_map(|key| map.all.get_key_value(key)) {
-            let value = encode(value, map.max_value, "a value").map_err(unstorable)?;
+            let value = codec::encode_versioned("a value", Format::Extended, value);
+            let value =
+                value.and_then(|it| within(map.max_value, it, "a value")).map_err(unstorable)?;
             Limit::ValueBytes.watch(gate, value.len(), map.max_value);
             changes.entries.insert(encode_key(key).map_err(unstorable)?, Some(value));
         }
@@ -190,15 +192,11 @@ pub(super) fn unstorable(why: String) -> Unsealed {
 }
 
 pub(crate) fn encode_key<K: Serialize + DeserializeOwned>(key: &K) -> Result<Bytes, String> {
-    encode(key, MAX_KEY, "a key")
+    codec::refuse_versions(key)?;
+    within(MAX_KEY, codec::encode_args("a key", Format::Extended, key)?, "a key")
 }
 
-fn encode<T: Serialize + DeserializeOwned>(
-    it: &T,
-    limit: usize,
-    what: &str,
-) -> Result<Bytes, String> {
-    let bytes = codec::encode_args(what, Format::Extended, it)?;
+fn within(limit: usize, bytes: Bytes, what: &str) -> Result<Bytes, String> {
     match bytes.len() {
         length if length <= limit => Ok(bytes),
         length => Err(format!("{what} has {length} bytes, more than the limit of {limit}")),

@@ -149,7 +149,9 @@ impl Participant for StatePart {
 impl<T: Serialize + DeserializeOwned + 'static> Value for Typed<T> {
     fn encode(&self, gate: &Gate) -> Result<State, Unsealed> {
         let (state, limit) = (self.value.try_borrow().or(Err(Unsealed::Guarded))?, self.max_bytes);
-        Err(Unsealed::Unstorable(match codec::keep(Format::Extended, &*state) {
+        let kept = codec::refuse_inner_versions(&*state)
+            .and_then(|()| codec::keep(Format::Extended, &*state));
+        Err(Unsealed::Unstorable(match kept {
             Ok(Kept { bytes, flaw: None }) if bytes.len() <= limit => {
                 Limit::StateBytes.watch(gate, bytes.len(), limit);
                 return Ok(State { version: self.version, value: bytes });
