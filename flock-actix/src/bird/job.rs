@@ -92,11 +92,19 @@ pub struct JobType {
     type_id: TypeId,
     pub(crate) policy: JobPolicy,
     pub(crate) prepare: fn(&FieldRules, &[u8], Attempt) -> Result<Work, CallError>,
+    pub(crate) can_read: fn(&[u8]) -> bool,
 }
 
 impl JobType {
     pub(crate) const fn of<J: Job>() -> Self {
-        Self { type_id: TypeId::of::<J>(), policy: J::POLICY, prepare: prepare::<J> }
+        Self {
+            type_id: TypeId::of::<J>(),
+            policy: J::POLICY,
+            prepare: prepare::<J>,
+            can_read: |input| {
+                codec::decode::<J>(input).is_ok_and(|it| codec::refuse_versions(&it).is_ok())
+            },
+        }
     }
 
     pub(crate) const fn kind(&self, message: &'static str) -> JobKind {

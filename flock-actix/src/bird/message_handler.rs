@@ -32,6 +32,7 @@ use crate::delivery::stored_names::{CHECK, WAKE};
 use crate::delivery::unanswered_calls::LazyInFlight;
 use crate::durable::calls::claims::{self, Claim, KeyRules, Verdict};
 use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
+use crate::durable::jobs::StoredJob;
 use crate::durable::turns::Turns;
 use crate::durable::turns::firing::{Failure, Outcome};
 use crate::durable::turns::machine::End;
@@ -189,7 +190,7 @@ pub(crate) fn run<B: Bird>(
                     if B::DURABLE
                         && let Some(turns) = turns_of(in_flight) =>
                 {
-                    remedies::apply(call, turns, |job| B::HANDLERS.iter().any(|it| it.name == job));
+                    remedies::apply(call, turns, can_take::<B>);
                 }
                 message => run_encoded(message, call, bird, ctx, in_flight),
             }
@@ -206,6 +207,12 @@ pub(crate) fn count<B: Bird>(plane: &DataPlane, message: MessageId) {
     {
         species.handled.count(position);
     }
+}
+
+/// Whether the bird has a method for the result of this job, and can read the job that comes with it.
+fn can_take<B: Bird>(job: &StoredJob) -> bool {
+    let own = B::HANDLERS.iter().find(|it| it.name == job.message).and_then(|it| it.job);
+    own.is_some_and(|it| (it.can_read)(&job.input))
 }
 
 fn turns_of(in_flight: &LazyInFlight) -> Option<&Turns> {

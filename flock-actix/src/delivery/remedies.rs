@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::codec::{self, Format};
 use crate::delivery::boxed_call::BoxedCall;
 use crate::durable::calls::claims;
+use crate::durable::jobs::StoredJob;
 use crate::durable::retry::Remedy;
 use crate::durable::turns::Turns;
 use crate::error::CallError;
@@ -22,9 +23,9 @@ pub(crate) struct Order {
     pub(crate) reminders: Vec<String>,
 }
 
-/// Handles the message in a turn of its own. `is_known` says whether the species takes a job's result.
+/// Handles the message in a turn of its own. `is_known` says whether the species can take a job's result.
 #[cold]
-pub(crate) fn apply(call: BoxedCall, turns: &Turns, is_known: impl Fn(&str) -> bool) {
+pub(crate) fn apply(call: BoxedCall, turns: &Turns, is_known: impl Fn(&StoredJob) -> bool) {
     let (since, now) = (turns.version(), turns.gate().storage().system_time());
     let answer =
         call.reply.plane.decode(&call.body).and_then(|Order { remedy, jobs, reminders }| {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec;
 use crate::durable::jobs::queue::Queue;
-use crate::durable::jobs::{Stage, StoredJob, type_name};
+use crate::durable::jobs::{FailureKind, Stage, StoredJob, type_name};
 use crate::durable::outbox::EncodedUndelivered;
 use crate::durable::record::Record;
 use crate::durable::reminders::StoredReminder;
@@ -19,6 +19,9 @@ use crate::store::{Row, Status};
 /// Work is a problem once it has failed this often, or is this many microseconds old.
 const LASTING_FAILURES: u32 = 3;
 const LASTING_AGE: i64 = 30_000_000;
+
+/// What work waits for whose bird can't wake.
+const ITS_BIRD: &str = "its bird";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -96,6 +99,8 @@ impl FailingWork {
                 Stage::Ready { since } | Stage::Running { since, .. } => since,
             };
             match missed(due) {
+                // Only its bird has yet to learn of that.
+                Some(_) if job.ends_as == Some(FailureKind::Dropped) => None,
                 Some(wake_ups) => Some(Self::of_job(row, job).held_up_by(wake_ups)),
                 None => (!is_live || job.error.is_some()).then(|| Self::of_job(row, job)),
             }
@@ -158,9 +163,14 @@ impl FailingWork {
             attempts: self.attempts.max(Some(*count)),
             error: format!("its bird can't wake: {why}"),
             next_attempt_ms: None,
-            waits_for: Some("its bird".into()),
+            waits_for: Some(ITS_BIRD.into()),
             ..self
         }
+    }
+
+    #[cfg(feature = "http")]
+    pub(crate) fn waits_for_its_bird(&self) -> bool {
+        self.waits_for.as_deref() == Some(ITS_BIRD)
     }
 
     /// Whether this is more than the occasional error that a retry mends.

@@ -187,21 +187,22 @@ impl JobList {
     }
 
     /// Retries or drops the job with this key. Returns whether anything has changed. A job that is dropped
-    /// ends with a result if `is_taken` says of its wire name that the bird can take one.
+    /// ends with a result if `is_taken` says that the bird can take one.
     pub(crate) fn mend(
         &mut self,
         key: &str,
         remedy: Remedy,
         now: i64,
-        is_taken: impl Fn(&str) -> bool,
+        is_taken: impl Fn(&StoredJob) -> bool,
     ) -> bool {
         let Some(at) = self.list.iter().position(|job| job.key == key) else { return false };
         let job = &mut self.list[at];
+        let is_taken = is_taken(job);
         match (remedy, &mut job.stage) {
             (Remedy::Retry, Stage::Pausing { until } | Stage::Ended { until, .. }) => *until = now,
             (Remedy::Retry, Stage::Ready { .. } | Stage::Running { .. }) => return false,
             (Remedy::Drop, Stage::Ended { .. }) => _ = self.list.remove(at),
-            (Remedy::Drop, _) if !is_taken(&job.message) => _ = self.list.remove(at),
+            (Remedy::Drop, _) if !is_taken => _ = self.list.remove(at),
             (Remedy::Drop, _) => return job.ends_as.replace(FailureKind::Dropped).is_none(),
         }
         true

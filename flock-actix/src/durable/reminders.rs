@@ -336,6 +336,15 @@ impl ReminderList {
         true
     }
 
+    /// Drops the firing with this name, which is due but whose bird can't wake. Returns whether there is one.
+    #[cfg(feature = "http")]
+    pub(crate) fn drop_overdue(&mut self, name: &str, now: i64) -> bool {
+        let is_meant = |it: &&StoredReminder| it.name.as_str() == name && it.due <= now;
+        let Some(old) = self.0.iter().find(is_meant).cloned() else { return false };
+        self.put(&old.name, self.successor_of(&old).or_else(|| old.next(now)));
+        true
+    }
+
     /// Fails if there is no room for a reminder with this name.
     pub(crate) fn check_room(&self, name: &BirdName) -> Result<(), RequestError> {
         let has_room = self.named(name).next().is_some() || self.count() < MAX_REMINDERS;

@@ -112,18 +112,20 @@ impl Inspector {
     ) -> Result<(usize, bool), RequestError> {
         let plane = self.flock.plane().clone();
         let storage = plane.storage.get().cloned().ok_or(RequestError::NoStore)?;
-        let species = match (&selection.bird, &selection.species) {
-            (Some(_), _) => Vec::new(),
-            (None, Some(species)) => vec![species.clone()],
-            (None, None) => self.shares().await.0.birds.into_keys().collect(),
+        let Share { birds, work, .. } = match selection.bird {
+            Some(_) => Share::default(),
+            None => self.shares().await.0,
         };
+        let species = selection.species.clone().map_or(birds.into_keys().collect(), |it| vec![it]);
+        let unwoken =
+            work.into_iter().filter(FailingWork::waits_for_its_bird).map(|it| it.bird).collect();
         let (changed, (done, outcome)) = (watch::Sender::new(0), oneshot::channel());
         let (count, began) = (changed.subscribe(), storage.system_time());
         let treatment =
             Treatment { plane: plane.clone(), storage, remedy, selection, began, changed };
         plane.spawn(async move {
             let treatment = Arc::new(treatment);
-            let Err(outcome) = done.send(treatment.run(species).await) else { return };
+            let Err(outcome) = done.send(treatment.run(species, unwoken).await) else { return };
             let (count, outcome) = (*treatment.changed.borrow(), outcome.map_err(|it| it.to_string()));
             let why = outcome.err().unwrap_or("it is complete".into());
             tracing::info!(target: "flock_actix::audit", "{remedy:?} has changed {count}: {}", Shown(&why));

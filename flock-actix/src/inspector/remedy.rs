@@ -1,5 +1,6 @@
 //! Carries out an operator's request to retry or drop failing work.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flock_proto::{BirdName, Shown, SpeciesId};
@@ -11,7 +12,7 @@ use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
 use crate::delivery::envelope::CallInfo;
 use crate::delivery::remedies::{Order, REMEDY};
-use crate::durable::failing::{FailingWork, WorkKind, may_fail};
+use crate::durable::failing::{FailedWakeUps, FailingWork, WorkKind, may_fail};
 use crate::durable::gate::Gate;
 use crate::durable::jobs::queue::Queue;
 use crate::durable::outbox::WAKE_AFTER;
@@ -73,8 +74,13 @@ impl Selection {
 }
 
 impl Treatment {
-    /// Goes on after a bird that fails, and returns the first such error at the end.
-    pub(super) async fn run(self: &Arc<Self>, species: Vec<String>) -> Result<(), RequestError> {
+    /// Goes on after a bird that fails, and returns the first such error at the end. Nests have failed
+    /// to wake the birds in `unwoken`, of which their rows show no sign.
+    pub(super) async fn run(
+        self: &Arc<Self>,
+        species: Vec<String>,
+        unwoken: BTreeSet<BirdName>,
+    ) -> Result<(), RequestError> {
         if let Some(bird) = &self.selection.bird {
             return self.treat(bird).await;
         }
@@ -83,10 +89,11 @@ impl Treatment {
         for species in species {
             let mut scan = Scan::new(&self.storage, &species, 0..SLOTS);
             while let Some(page) = scan.next_page().await.map_err(RequestError::Store)? {
-                for row in page
-                    .into_iter()
-                    .filter(|it| may_fail(it.at) || Queue::time_of(it.at) <= stalled)
-                {
+                for row in page.into_iter().filter(|it| {
+                    may_fail(it.at)
+                        || Queue::time_of(it.at) <= stalled
+                        || unwoken.contains(&it.name)
+                }) {
                     if birds.len() >= AT_ONCE {
                         outcome = outcome
                             .and(birds.join_next().await.and_then(Result::ok).unwrap_or(Ok(())));
@@ -109,14 +116,25 @@ impl Treatment {
                 Record::decode(&row.record).map_err(|why| RequestError::Store(damaged(why)))?
             }
         };
-        let work = self.selected(&row, &record);
+        let wake_ups = self.try_to_wake(&row, &record).await;
+        let work = self.selected(&row, &record, wake_ups.as_ref());
         if !work.is_empty() {
             let ids = |is_job| {
                 let of_kind = work.iter().filter(|it| (it.kind == WorkKind::Job) == is_job);
                 of_kind.map(|it| it.id.clone()).collect()
             };
             let order = Order { remedy: self.remedy, jobs: ids(true), reminders: ids(false) };
-            let changed = self.apply(&row, record.clone(), order).await?;
+            let changed = match (self.remedy, &wake_ups) {
+                (_, None) => self.apply(&row, record.clone(), order).await?,
+                (Remedy::Drop, Some(_)) => {
+                    self.apply_in_store(&row, record.clone(), order, true).await?
+                }
+                // The wake-up was the retry of all that is due. The rest becomes due.
+                (Remedy::Retry, Some(_)) => self
+                    .apply_in_store(&row, record.clone(), order, true)
+                    .await
+                    .map(|_| work.len())?,
+            };
             self.changed.send_modify(|count| *count += changed);
             for it in work.iter().filter(|_| self.remedy == Remedy::Drop) {
                 log_drop(bird, it.kind, &it.name, &it.id);
@@ -125,8 +143,31 @@ impl Treatment {
         self.treat_messages(&row, &record).await
     }
 
-    fn selected(&self, row: &Row, record: &Record) -> Vec<FailingWork> {
-        let mut work = FailingWork::in_row(row, record, None);
+    /// Wakes a bird if any selected work is due. Returns the failure if the bird can't run.
+    async fn try_to_wake(&self, row: &Row, record: &Record) -> Option<FailedWakeUps> {
+        let failed = |why: String| FailedWakeUps { count: 1, last_at: self.began, why: why.into() };
+        let due = self.selected(row, record, Some(&failed(String::new())));
+        due.iter().find(|it| it.waits_for_its_bird())?;
+        let (plane, species) = (&self.plane, SpeciesId::of(&row.species));
+        match plane.wake(&row.name, species, plane.hlc(), plane.settings.call_deadline).await {
+            Err(
+                error @ (CallError::NotHatched { .. }
+                | CallError::Grounded { .. }
+                | CallError::NoEligibleNest
+                | CallError::UnknownSpecies
+                | CallError::NoSuchBird),
+            ) => Some(failed(error.to_string())),
+            _ => None,
+        }
+    }
+
+    fn selected(
+        &self,
+        row: &Row,
+        record: &Record,
+        wake_ups: Option<&FailedWakeUps>,
+    ) -> Vec<FailingWork> {
+        let mut work = FailingWork::in_row(row, record, wake_ups);
         work.retain(|it| self.selection.has(row, it.kind, [&it.name, &it.type_name, &it.id]));
         if self.remedy == Remedy::Retry && self.selection.bird.is_none() {
             work.retain(|it| record.failed_at(it.kind, &it.id) <= self.began);
@@ -135,12 +176,7 @@ impl Treatment {
     }
 
     /// The bird applies the order itself if it can run, because a write from here would supersede it.
-    async fn apply(
-        &self,
-        row: &Row,
-        mut record: Record,
-        order: Order,
-    ) -> Result<usize, RequestError> {
+    async fn apply(&self, row: &Row, record: Record, order: Order) -> Result<usize, RequestError> {
         if row.status == Status::Live {
             match self.send(row, &order).await {
                 Ok(changed) => return Ok(changed),
@@ -150,10 +186,22 @@ impl Treatment {
                 Err(_) => {}
             }
         }
-        let Order { remedy, jobs, reminders } = order;
+        self.apply_in_store(row, record, order, false).await
+    }
+
+    async fn apply_in_store(
+        &self,
+        row: &Row,
+        mut record: Record,
+        Order { remedy, jobs, reminders }: Order,
+        cannot_wake: bool,
+    ) -> Result<usize, RequestError> {
         let (now, is_live) = (self.storage.system_time(), row.status == Status::Live);
-        let mut changed =
-            reminders.iter().filter(|it| record.reminders.mend(it, remedy, now)).count();
+        let mend = |name: &&String| match remedy {
+            Remedy::Drop if cannot_wake => record.reminders.drop_overdue(name, now),
+            _ => record.reminders.mend(name, remedy, now),
+        };
+        let mut changed = reminders.iter().filter(mend).count();
         if let Some(list) = record.jobs.as_mut().filter(|_| is_live || remedy == Remedy::Drop) {
             changed += jobs.iter().filter(|key| list.mend(key, remedy, now, |_| is_live)).count();
         }

@@ -75,7 +75,7 @@ impl Jobs {
         key: &str,
         remedy: Remedy,
         now: i64,
-        is_taken: impl Fn(&str) -> bool,
+        is_taken: impl Fn(&StoredJob) -> bool,
     ) -> bool {
         self.all().list.iter().any(|it| it.key == key)
             && self.edit().mend(key, remedy, now, is_taken)

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job};
 use flock_actix::testing::{TestClock, TestFlock};
-use flock_actix::{Due, Flock, Hatch, MethodError, Stored, Undelivered, species};
+use flock_actix::{Bird, Due, Flock, Hatch, Hatching, MethodError, Stored, Undelivered, species};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -57,6 +57,10 @@ impl Till {
         self.log.remind_with("tea", Duration::ZERO, &())?;
         self.log.send(&self.flock.by_id::<Self>(8)?, Note { is_welcome: false })?;
         Ok(self.log.deliver(&self.flock.by_id::<Self>(9)?, Note { is_welcome: false })?)
+    }
+
+    pub(crate) fn remind_in_a_minute(&mut self) -> Result<(), MethodError> {
+        Ok(self.log.remind_with("tea", Duration::from_secs(60), &())?)
     }
 
     fn reminded(&mut self, _: Due<()>) -> Result<(), MethodError> {
@@ -204,4 +208,87 @@ async fn a_retry_sends_a_stalled_message_at_once_and_it_takes_effect_once() {
     assert_eq!(till(9).log().await.unwrap().0, ["billed 5"]);
     has_log(&flock, 1, &[]).await;
     has_log(&flock, 9, &["billed 5"]).await;
+}
+
+/// A flock with one till, which has a failing job and a reminder that is due in a minute. It runs the build
+/// `B` from then on, and `Till` again once that is mended and restarted.
+async fn with_faulty_build<B: Bird>() -> (TestFlock, Mended) {
+    let (is_deployed, mended) = (Arc::new(AtomicBool::new(false)), Mended::default());
+    let shared = (is_deployed.clone(), mended.clone());
+    let mut flock = TestFlock::with(1, move |nest| {
+        let nest = operated(nest).data(shared.1.clone());
+        match shared.0.load(Ordering::SeqCst) && shared.1.check().is_err() {
+            true => nest.species::<B>(),
+            false => nest.species::<Till>(),
+        }
+    })
+    .await;
+    let till = flock.nest(0).by_id::<Till>(1).unwrap();
+    till.pay().await.unwrap().unwrap();
+    flock.advance(Duration::from_secs(86_340)).await;
+    till.remind_in_a_minute().await.unwrap().unwrap();
+    is_deployed.store(true, Ordering::SeqCst);
+    flock.restart_all().await;
+    flock.advance(Duration::from_secs(120)).await;
+    (flock, mended)
+}
+
+struct BrokenTill;
+
+#[species("till", id = u64)]
+impl BrokenTill {
+    async fn hatch(_: u64, _: &Hatching) -> anyhow::Result<Self> {
+        anyhow::bail!("a bug in the build")
+    }
+
+    fn reminded(&self, _: Due<()>) {}
+}
+
+#[tokio::test]
+async fn the_work_of_a_bird_that_can_not_wake_can_be_retried_and_dropped() {
+    let (mut flock, mended) = with_faulty_build::<BrokenTill>().await;
+    let ctl = Ctl::of(flock.nest(0));
+    listed(&ctl, 2);
+    assert_eq!(ctl.ok("retry till-1"), "retried: 2\n");
+    assert_eq!(ctl.ok("drop --all -y"), "dropped: 2\n");
+    listed(&ctl, 0);
+    mended.0.store(true, Ordering::SeqCst);
+    flock.restart_all().await;
+    flock.advance(Duration::from_secs(120)).await;
+    has_log(&flock, 1, &["Err(Dropped)"]).await;
+}
+
+#[derive(Serialize, Deserialize)]
+struct ChargeInCurrency {
+    currency: String,
+}
+
+impl Job for ChargeInCurrency {
+    type Output = ();
+
+    async fn run(self, _: Attempt) -> Result<(), AttemptError> {
+        Ok(())
+    }
+}
+
+#[derive(Hatch)]
+struct ForeignTill;
+
+#[species("till", id = u64)]
+impl ForeignTill {
+    #[message(name = "Done<Charge>")]
+    fn charged(&self, _: Done<ChargeInCurrency>) {}
+
+    fn reminded(&self, _: Due<()>) {}
+}
+
+#[tokio::test]
+async fn one_drop_removes_a_job_that_the_build_can_not_read() {
+    let (mut flock, mended) = with_faulty_build::<ForeignTill>().await;
+    let ctl = Ctl::of(flock.nest(0));
+    ctl.until("failing --json", |run| run.out.contains("this build can't read the job"));
+    assert_eq!(ctl.ok("drop till-1 -y"), "dropped: 1\n");
+    mended.0.store(true, Ordering::SeqCst);
+    flock.restart_all().await;
+    has_log(&flock, 1, &[]).await;
 }
