@@ -396,6 +396,9 @@ pub enum Never {}
 /// partition, or after its process was frozen. It can't be `durable`, which includes this, and it
 /// can't be `migrates`, which merges the states of two instances instead.
 ///
+/// `bird!(Purchase as "purchase" formerly "order", durable { Pay });` renames a species. Its first name
+/// stays its wire name, so keep `formerly` and the [prefix](crate::ById::PREFIX) for good.
+///
 /// `Credit as "Credit" alias "Deposit"` also accepts the message under its former wire name, which
 /// stored messages, reminders and keys may have. Older nests don't know the new one.
 ///
@@ -481,11 +484,24 @@ macro_rules! bird {
     ($b:ty as $species:literal $(, $habit:ident)* { $($rest:tt)* }) => {
         $crate::bird!(@bird $b, $species, [$($habit)*], { $($rest)* });
     };
+    ($b:ty as $now:literal formerly $first:literal $(formerly $also:literal)* $(, $habit:ident)*
+        { $($rest:tt)* }) => {
+        $crate::bird!(@bird $b, $first, now $now $(also $also)*, [$($habit)*], { $($rest)* });
+    };
     // `#[species]` enters here, and appends the handlers of its methods.
-    (@bird $b:ty, $species:expr, [$($habit:ident)*],
+    (@bird $b:ty, $species:expr, $(now $now:literal $(also $also:literal)*,)? [$($habit:ident)*],
         { $($m:ty $(as $name:literal $(alias $alias:literal)*)?),* $(,)? } $($methods:tt)*) => {
         impl $crate::__private::SpeciesInfo for $b {
             const SPECIES: &'static str = $species;
+            $(
+                const SHOWN_AS: &'static str = $now;
+                const ALSO_STORED_AS: &'static [&'static str] = &[$($also),*];
+            )?
+            const ID_PREFIX: ::core::option::Option<&'static str> = {
+                use $crate::__private::Otherwise as _;
+                let _ = <$crate::__private::Probe<()>>::ID_PREFIX;
+                <$crate::__private::Probe<$b>>::ID_PREFIX
+            };
             $($crate::bird!(@habit $habit);)*
             const IMPLEMENTS_MIGRATE: bool = {
                 use $crate::__private::{MigrateProbe, NotMigrating};

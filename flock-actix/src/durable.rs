@@ -25,6 +25,7 @@
 //! - `failing`: the work in a row that fails, as operators see it. `retry`: what its kinds share.
 //! - `version`: what one commit writes of a bird. `views`: the functions that make its view rows.
 //! - `warnings`: risky patterns in a bird's code. `headroom`: birds that come near their limits.
+//! - `strays`: the stored birds that no call reaches.
 //! - `row_end`: stops or erases a row from outside its instance.
 //! - `reads`: reads rows, maps and receipts. `loader`: does so for many birds together.
 //! - `trust`: whether another instance of a bird may have run unnoticed.
@@ -53,6 +54,7 @@ pub(crate) mod reminders;
 pub(crate) mod retry;
 pub(crate) mod row_end;
 pub(crate) mod storage;
+pub(crate) mod strays;
 pub(crate) mod trust;
 pub(crate) mod turns;
 pub(crate) mod version;

@@ -126,7 +126,7 @@ pub enum StartError {
         /// to fix that.
         seeds: BTreeMap<String, String>,
     },
-    /// A species was added twice, or two species have the same wire name.
+    /// A species was added twice, or two species have the same present or former name.
     #[error("the species {0:?} was added twice, or another species has the same wire name")]
     DuplicateSpecies(&'static str),
     /// The weight is larger than 64.

@@ -8,6 +8,7 @@
 //! - `failing`: finds the work that fails, for operators. `sample`: the rows that it reads.
 //! - `unwoken`: the birds whose wake-ups fail.
 //! - `residents`: starts the birds without an idle time again after all nests were down.
+//! - `strays`: finds the stored birds that no nest runs, and takes over those of a former name.
 //! - `share`: which nest looks after which birds.
 //! - `pace`: limits the wake-ups, so that callers go first.
 
@@ -19,6 +20,7 @@ mod residents;
 mod sample;
 mod search;
 mod share;
+mod strays;
 mod unwoken;
 
 use std::sync::Arc;
@@ -39,6 +41,7 @@ pub(crate) fn start(
     let pace = Arc::new(Pace::new(plane.clone(), storage.clone()));
     thread.spawn(reminders::wake_when_due(pace.clone()));
     thread.spawn(failing::keep_searching(pace.clone()));
+    thread.spawn(strays::keep_looking(plane.clone(), core.clone(), storage.clone()));
     for species in plane.all_species().filter(|species| species.rules.durable) {
         if species.rules.idle_after.is_none() {
             thread.spawn(residents::keep_running(pace.clone(), core.clone(), species.name));

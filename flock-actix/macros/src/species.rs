@@ -110,10 +110,14 @@ impl Species {
                 }
             }
         });
+        let names = match &options.former_names[..] {
+            [] => quote!(#name),
+            [first, others @ ..] => quote!(#first, now #name #(also #others)*),
+        };
         quote! {
             #by_id
             ::flock_actix::bird!(
-                @bird #bird, #name, [#durable #(#habits)*], { #(#listed),* } #(#entries)*
+                @bird #bird, #names, [#durable #(#habits)*], { #(#listed),* } #(#entries)*
             );
         }
     }

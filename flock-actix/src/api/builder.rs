@@ -189,7 +189,12 @@ impl Builder {
         // Two species must not share a wire name, so the nest refuses to start if a name is added
         // twice. Adding the same species twice would be harmless, but is refused too. Recognizing
         // that case would mean comparing function pointers, which is unreliable.
-        let before = self.species.insert(SpeciesId::of(B::SPECIES), species::<B>());
+        let new = species::<B>();
+        let taken = self
+            .species
+            .values()
+            .find_map(|it| it.names().intersection(&new.names()).next().copied());
+        self.species.insert(SpeciesId::of(B::SPECIES), new);
         self.launchers.add::<B>();
         if B::IMPLEMENTS_MIGRATE && B::MIGRATION.is_none() {
             tracing::warn!(
@@ -199,7 +204,7 @@ impl Builder {
                 name = B::SPECIES
             );
         }
-        self.duplicate = before.map(|species| species.name).or(self.duplicate);
+        self.duplicate = taken.or(self.duplicate);
         self
     }
 

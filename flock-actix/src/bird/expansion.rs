@@ -17,6 +17,7 @@ use actix::Message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::bird::by_id::ById;
 pub use crate::bird::expansion::error_text::{ByDebug, ByDisplay, ByName, NoError, Output};
 pub use crate::bird::expansion::notice::{CheckNotice, Notice, NoticeOutput};
 pub use crate::bird::expansion::unit_as_empty::UnitAsEmpty;
@@ -50,6 +51,11 @@ impl<T: Hatch> Probe<T> {
     pub const NEEDS: Capabilities = T::FIELDS_NEED;
 }
 
+impl<T: ById> Probe<T> {
+    /// What precedes the id in a bird's name.
+    pub const ID_PREFIX: Option<&'static str> = Some(T::PREFIX);
+}
+
 impl<J: Job> Probe<Done<J>> {
     /// The job whose result this message is.
     pub const JOB: Option<JobType> = Some(JobType::of::<J>());
@@ -65,6 +71,8 @@ pub trait Otherwise {
     const PART: Part = Part::Other;
     /// Without `Hatch`.
     const NEEDS: Capabilities = Capabilities::NONE;
+    /// Without `ById`.
+    const ID_PREFIX: Option<&'static str> = None;
     /// For any message but `Done`.
     const JOB: Option<JobType> = None;
 }

@@ -38,6 +38,7 @@
 /// |---|---|
 /// | `id = Type` | one bird for each id, started by its first call |
 /// | `prefix = "…"` | what precedes the id in a bird's name; by default the wire name and `-` |
+/// | `formerly = "…"` | the first name of a species that was renamed, which stays its wire name |
 /// | `args = Type` | the arguments of a bird without an id |
 /// | `in_memory` | the species isn't durable, and needs no store |
 /// | `migrates`, `rehatches`, `fenced` | as in [`bird!`](crate::bird!) |

@@ -50,8 +50,15 @@ use crate::transport::interface::LinkError;
     note = "put `#[species(\"…\")]` on `impl {Self}`, or write `bird!({Self} as \"…\" {{ … }})`"
 )]
 pub trait SpeciesInfo: Actor<Context = Context<Self>> {
-    /// The wire name of the species.
+    /// The wire name of the species. A species that was renamed keeps its first, so that builds from
+    /// before and after can share a flock and a store.
     const SPECIES: &'static str;
+    /// The name that the species has now.
+    const SHOWN_AS: &'static str = Self::SPECIES;
+    /// Further names under which builds have stored its birds.
+    const ALSO_STORED_AS: &'static [&'static str] = &[];
+    /// Set if the species implements [`ById`](crate::ById).
+    const ID_PREFIX: Option<&'static str> = None;
     /// The messages that the species accepts.
     const HANDLERS: &'static [MessageHandler<Self>];
     /// How the state is taken and restored when a bird moves; `None` if the species doesn't

@@ -119,7 +119,8 @@ impl<B> BirdRef<B> {
     {
         let to = &self.to;
         let (mut info, within) = (info::<B, M>(plane, made), plane.settings.call_deadline);
-        let parent = spans::are_on().then(|| spans::cast(to.name(), B::SPECIES, B::NAME)).flatten();
+        let parent =
+            spans::are_on().then(|| spans::cast(to.name(), B::SHOWN_AS, B::NAME)).flatten();
         let way = if parent.is_none() { to.way(plane, info.species) } else { Way::Unknown };
         let sent = match plane.send_to(&way, to.name(), &info, within, (B::SPECIES, &message)) {
             Some(sent) => sent,
@@ -269,7 +270,7 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
             return Reply::failed(CallError::Overloaded);
         };
         let measurement = (TRACED || info.weight > 0).then(|| {
-            let span = TRACED.then(|| spans::call(to.name(), B::SPECIES, B::NAME));
+            let span = TRACED.then(|| spans::call(to.name(), B::SHOWN_AS, B::NAME));
             Measurement::begin(plane, info.weight, span)
         });
         let parent = measurement

@@ -13,6 +13,7 @@ use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::effects::fail_all;
 use crate::delivery::envelope::{CallInfo, Envelope};
 use crate::delivery::reply::ReplyTo;
+use crate::delivery::species::Species;
 use crate::durable::calls::admission::{Inbox, Need};
 use crate::durable::calls::claims::Reply;
 use crate::durable::calls::terms::{TERMS, Wrapped};
@@ -51,6 +52,11 @@ impl Reply for ReplyTo {
 
 impl Transport for DataPlane {
     fn call(self: Arc<Self>, to: &BirdName, species: SpeciesId, message: Wrapped<'_>) -> Answer {
+        // The build that has stored the message may have had another wire name for its receiver.
+        let is_heir =
+            |it: &&Species| it.also_stored_as.iter().any(|it| SpeciesId::of(it) == species);
+        let heir = self.all_species().find(is_heir).filter(|_| !self.view().is_durable(species));
+        let species = heir.map_or(species, |it| SpeciesId::of(it.name));
         let info = CallInfo { made: self.hlc(), ..CallInfo::new(self.me(), species, TERMS) };
         Box::pin(self.call_encoded(
             to.as_str(),

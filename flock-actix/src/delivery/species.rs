@@ -1,7 +1,7 @@
 //! What a nest knows about each species that it can run.
 
 use std::any::TypeId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -9,6 +9,7 @@ use std::time::Duration;
 use flock_proto::{MessageId, SpeciesId, Time};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use crate::delivery::DataPlane;
 use crate::delivery::field_rules::FieldRules;
 use crate::delivery::handled::Handled;
 use crate::delivery::save_limit::SaveLimit;
@@ -28,8 +29,14 @@ pub(crate) type SpeciesTable = BTreeMap<SpeciesId, Species>;
 
 #[derive(Debug)]
 pub(crate) struct Species {
-    /// The wire name of the species.
+    /// The wire name of the species, which is also that in the store. It is the first that it had.
     pub(crate) name: &'static str,
+    /// The name that the species has now, for operators.
+    pub(crate) shown_as: &'static str,
+    /// Further names under which builds have stored its birds.
+    pub(crate) also_stored_as: &'static [&'static str],
+    /// What precedes the id in a bird's name.
+    pub(crate) prefix: Option<&'static str>,
     pub(crate) fenced: bool,
     /// Whether a bird hatches again whenever another instance of it may have run.
     pub(crate) rehatches: bool,
@@ -69,7 +76,23 @@ pub(crate) enum Restart {
     Revived,
 }
 
+/// The present name of the species with this wire name, as far as this nest knows.
+pub(crate) fn shown(plane: &DataPlane, wire_name: &'static str) -> &'static str {
+    plane.species(SpeciesId::of(wire_name)).map_or(wire_name, |it| it.shown_as)
+}
+
+/// The wire name of the species that is shown under this name, as far as this nest knows.
+#[cfg(feature = "http")]
+pub(crate) fn wire_name<'a>(plane: &DataPlane, name: &'a str) -> &'a str {
+    plane.all_species().find(|it| it.shown_as == name).map_or(name, |it| it.name)
+}
+
 impl Species {
+    /// All names that the species has or had.
+    pub(crate) fn names(&self) -> BTreeSet<&'static str> {
+        [self.name, self.shown_as].iter().chain(self.also_stored_as).copied().collect()
+    }
+
     pub(crate) fn count_restart(&self, cause: Restart) {
         self.restarts[cause as usize].fetch_add(1, Ordering::Relaxed);
     }

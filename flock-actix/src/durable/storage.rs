@@ -24,6 +24,7 @@ use crate::durable::outbox::backlog::Backlog;
 use crate::durable::reads::Reads;
 use crate::durable::reminders::since_1970;
 use crate::durable::row_end::AnnouncedDeletions;
+use crate::durable::strays::KnownStrays;
 use crate::durable::trust::Trust;
 use crate::durable::views::NestViews;
 use crate::durable::warnings::Warnings;
@@ -74,6 +75,7 @@ pub(crate) struct Storage {
     pub(crate) outboxes: Backlog,
     pub(crate) jobs: NestJobs,
     pub(crate) failing: Findings,
+    pub(crate) strays: KnownStrays,
     pub(crate) views: NestViews,
     pub(crate) deletions: AnnouncedDeletions,
     pub(super) warnings: Warnings,
@@ -122,6 +124,7 @@ impl Storage {
             outboxes: Backlog::default(),
             jobs: NestJobs::default(),
             failing: Findings::default(),
+            strays: KnownStrays::default(),
             views: NestViews::default(),
             deletions: AnnouncedDeletions::default(),
             warnings: Warnings::default(),

@@ -151,6 +151,11 @@ async fn ready(state: State) -> HttpResponse {
         crate::Problem::WorkFails { species, .. } => {
             format!("work of the species {species} keeps failing; see `flockctl failing`\n")
         }
+        crate::Problem::UnknownStoredSpecies { species, .. }
+        | crate::Problem::BirdsWithoutId { species, .. } => {
+            let species = flock_proto::Shown(species);
+            format!("no call reaches some stored birds of the species {species}; see the log\n")
+        }
         crate::Problem::ViewNeedsAttention { view, .. } => {
             format!("the view {view} needs attention; see `flockctl status`\n")
         }

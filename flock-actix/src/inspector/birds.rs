@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use crate::control::events::journal::Line;
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdPhase;
+use crate::delivery::species::wire_name;
 use crate::feeds::Feeds;
 use crate::flock::Flock;
 use crate::inspector::sleepers::Sleepers;
@@ -226,7 +227,8 @@ fn waits_for(
 }
 
 impl Inspector {
-    pub(crate) async fn birds(&self, search: Search) -> Option<Value> {
+    pub(crate) async fn birds(&self, mut search: Search) -> Option<Value> {
+        search.species = wire_name(self.flock.plane(), &search.species).into();
         let (view, mut all) = (self.flock.plane().view(), Found::default());
         let sleepers = async {
             if search.includes_store() {

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::{oneshot, watch};
 
+use crate::delivery::species::wire_name;
 use crate::durable::failing::{FailingWork, WorkKind};
 use crate::durable::outbox::backlog::Stall;
 use crate::durable::retry::Remedy;
@@ -108,10 +109,11 @@ impl Inspector {
     pub(crate) async fn treat(
         &self,
         remedy: Remedy,
-        selection: Selection,
+        mut selection: Selection,
     ) -> Result<(usize, bool), RequestError> {
         let plane = self.flock.plane().clone();
         let storage = plane.storage.get().cloned().ok_or(RequestError::NoStore)?;
+        selection.species = selection.species.map(|it| wire_name(&plane, &it).into());
         let Share { birds, work, .. } = match selection.bird {
             Some(_) => Share::default(),
             None => self.shares().await.0,

@@ -20,6 +20,8 @@ pub(super) struct AllSpecies(BTreeMap<String, Species>);
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Species {
+    /// The present name of a species that was renamed.
+    renamed_to: Option<String>,
     durable: bool,
     birds: BTreeMap<String, u64>,
     restarts: u64,
@@ -65,6 +67,7 @@ impl Windows {
             let id = SpeciesId::of(species.name);
             let birds = census.birds.iter().filter(|((its, _), _)| *its == id);
             let figures = Species {
+                renamed_to: (species.shown_as != species.name).then(|| species.shown_as.into()),
                 durable: species.rules.durable,
                 birds: birds.map(|((_, state), count)| ((*state).into(), *count as u64)).collect(),
                 restarts: species.restarts.iter().map(|count| count.load(Relaxed)).sum(),
@@ -106,6 +109,7 @@ impl AllSpecies {
     pub(super) fn merge(&mut self, other: &Self) {
         for (name, more) in &other.0 {
             let species = self.0.entry(name.clone()).or_default();
+            species.renamed_to = species.renamed_to.take().or_else(|| more.renamed_to.clone());
             species.durable |= more.durable;
             species.restarts = species.restarts.saturating_add(more.restarts);
             species.failing = species.failing.saturating_add(more.failing);
@@ -122,21 +126,23 @@ impl AllSpecies {
 
     /// The answer to `/api/species`.
     pub(super) fn document(&self) -> Value {
-        let species =
-            self.0.iter().map(|(name, Species { durable, birds, restarts, failing, messages })| {
+        let species = self.0.iter().map(
+            |(name, Species { renamed_to, durable, birds, restarts, failing, messages })| {
                 let mut all = CallFigures::default();
                 messages.values().for_each(|calls| all.merge(calls));
                 let messages =
                     messages.iter().map(|(name, calls)| calls.with(json!({ "name": name })));
                 all.with(json!({
                     "name": name,
+                    "renamed_to": renamed_to,
                     "durable": durable,
                     "birds": birds,
                     "restarts": restarts,
                     "failing": failing,
                     "messages": messages.collect::<Value>(),
                 }))
-            });
+            },
+        );
         species.collect()
     }
 }

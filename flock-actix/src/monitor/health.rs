@@ -3,13 +3,16 @@
 use std::fmt;
 use std::time::Duration;
 
-use flock_proto::{BirdName, Event, NestName, Shown};
+use flock_proto::{BirdName, Event, NestName, Shown, SpeciesId};
 
+use crate::delivery::DataPlane;
 use crate::delivery::dropped_fields::describe_drop;
 use crate::delivery::failed_hatches::RecentFailures;
 use crate::delivery::missing_labels::MissingLabel;
+use crate::delivery::species::shown;
 use crate::durable::failing::{FailingWork, Found, WorkKind};
 use crate::durable::outbox::backlog::Stall;
+use crate::durable::strays::{Cause, Strays};
 use crate::flock::Flock;
 use crate::memory::describe_excess;
 use crate::runtime::lock;
@@ -83,7 +86,7 @@ pub enum Problem {
     /// for example because their stored state can't be read. Each call tries again.
     #[non_exhaustive]
     NotHatched {
-        /// The wire name of the birds' species.
+        /// The name of the birds' species.
         species: &'static str,
         /// How many birds have failed. Counts up to 256.
         birds: usize,
@@ -94,7 +97,7 @@ pub enum Problem {
     },
     /// Birds can't hatch, and the nest keeps trying.
     HatchesFail {
-        /// The wire name of the birds' species.
+        /// The name of the birds' species.
         species: &'static str,
         /// How many birds can't hatch.
         birds: usize,
@@ -128,12 +131,30 @@ pub enum Problem {
     /// of the birds, whether they are awake or asleep. `flockctl failing` lists the work.
     #[non_exhaustive]
     WorkFails {
-        /// The wire name of the birds' species.
+        /// The name of the birds' species.
         species: &'static str,
         /// How many birds have such work.
         birds: usize,
         /// Describes the oldest such work that this nest has read, with its last error.
         example: String,
+    },
+    /// The store has birds of a species that is durable on no nest, for example because it was renamed.
+    /// They stay as they are, and their reminders, jobs and messages wait.
+    #[non_exhaustive]
+    UnknownStoredSpecies {
+        /// The name under which the birds are stored.
+        species: String,
+        /// One of these birds.
+        example: BirdName,
+    },
+    /// The store has birds that calls have started, and whose names belong to no id any more. Their
+    /// species has another prefix or type of id now.
+    #[non_exhaustive]
+    BirdsWithoutId {
+        /// The name of the birds' species.
+        species: String,
+        /// One of these birds.
+        example: BirdName,
     },
     /// A [view](crate::views) can't be completed, has wrong rows, or is missing in SQL. The nest that
     /// fills the view reports this.
@@ -183,7 +204,7 @@ pub enum Problem {
     /// isn't ready until it has had the store again for a while, and the birds return.
     #[non_exhaustive]
     StoreLost {
-        /// The wire names of the species that run on the other nests.
+        /// The names of the species that run on the other nests.
         species: Vec<&'static str>,
     },
     /// The nest exceeds its [budget of memory](crate::Builder::memory_bytes), and for 5 s no bird could
@@ -226,7 +247,7 @@ impl Flock {
         let refusals = directory.map(|it| lock(&it.standing).refusals()).unwrap_or_default();
         let is_refused = !refusals.is_empty();
         let withheld = status.withheld.iter().filter_map(|id| plane.species(*id));
-        let species: Vec<_> = withheld.map(|it| it.name).collect();
+        let species: Vec<_> = withheld.map(|it| it.shown_as).collect();
         let has_lost_store = !species.is_empty();
         let problems = [
             (!alive).then_some(Problem::Stuck),
@@ -247,13 +268,18 @@ impl Flock {
             problems.push(Problem::MissingLabel { species, label, similar });
         }
         for RecentFailures { species, birds, last, reason } in plane.recent_failed_hatches() {
-            problems.push(Problem::NotHatched { species, birds, last, reason });
+            problems.push(Problem::NotHatched {
+                species: shown(plane, species),
+                birds,
+                last,
+                reason,
+            });
         }
-        for (species, birds) in plane.all_species().map(|it| (it.name, it.outage.birds())) {
+        for (species, birds) in plane.all_species().map(|it| (it.shown_as, it.outage.birds())) {
             problems.extend((birds > 0).then_some(Problem::HatchesFail { species, birds }));
         }
         for (species, field, last) in plane.dropped_fields.all() {
-            problems.push(Problem::FieldDropped { species, field, last });
+            problems.push(Problem::FieldDropped { species: shown(plane, species), field, last });
         }
         if let Some(it) = plane.storage.get().and_then(|it| it.held_up()) {
             problems.push(Problem::CommitsHeldUp { birds: it.birds, first: it.first, why: it.why });
@@ -263,8 +289,14 @@ impl Flock {
         problems.extend(rollback.map(|_| Problem::StoreWentBack));
         problems.extend(plane.storage.get().and_then(|it| stalled(&it.outboxes.stalls(it.now()))));
         problems.extend(
-            plane.storage.get().into_iter().flat_map(|it| it.failing.each(fails)).flatten(),
+            plane
+                .storage
+                .get()
+                .into_iter()
+                .flat_map(|it| it.failing.each(|name, it| fails(shown(plane, name), it)))
+                .flatten(),
         );
+        problems.extend(strays(plane));
         let views = plane.storage.get().into_iter().flat_map(|it| it.views.troubles());
         problems.extend(views.map(|(view, why)| Problem::ViewNeedsAttention { view, why }));
         let troubles = directory.map(|it| lock(&it.upkeep).troubles()).unwrap_or_default();
@@ -281,6 +313,16 @@ impl Flock {
             && (!is_alone || plane.settings.ready_when_alone);
         Health { alive, ready, problems }
     }
+}
+
+fn strays(plane: &DataPlane) -> impl Iterator<Item = Problem> {
+    let found = plane.storage.get().into_iter().flat_map(|it| it.strays.all());
+    found.filter_map(|Strays { species, example, cause }| match cause {
+        // A nest with the species has joined since.
+        Cause::UnknownSpecies if plane.view().is_durable(SpeciesId::of(&species)) => None,
+        Cause::UnknownSpecies => Some(Problem::UnknownStoredSpecies { species, example }),
+        Cause::NoId => Some(Problem::BirdsWithoutId { species, example }),
+    })
 }
 
 fn stalled(stalls: &[Stall]) -> Option<Problem> {
@@ -402,6 +444,14 @@ impl fmt::Display for Problem {
                 "birds of species {species} with work that keeps failing: {birds}; for example {}",
                 Shown(example)
             ),
+            Self::UnknownStoredSpecies { species, example } => {
+                let (species, example) = (species.clone(), example.clone());
+                Strays { species, example, cause: Cause::UnknownSpecies }.fmt(f)
+            }
+            Self::BirdsWithoutId { species, example } => {
+                let (species, example) = (species.clone(), example.clone());
+                Strays { species, example, cause: Cause::NoId }.fmt(f)
+            }
             Self::ViewNeedsAttention { view, why } => {
                 write!(f, "the view {view} needs attention: {}", Shown(why))
             }

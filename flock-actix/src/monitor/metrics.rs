@@ -16,7 +16,7 @@ use prometheus_client::registry::Registry;
 
 use crate::control::core_handle::Core;
 use crate::delivery::DataPlane;
-use crate::delivery::species::Restart;
+use crate::delivery::species::{Restart, shown};
 use crate::durable::storage::{Operation, Storage};
 use crate::feeds::{FeedCounts, Feeds};
 use crate::flock::Flock;
@@ -80,7 +80,7 @@ impl Collector for NestCollector {
         feeds(out, &Feeds::of(plane).counts)?;
         memory(out, &plane.memory)?;
         plane.storage.get().map_or(Ok(()), |storage| store(out, storage))?;
-        plane.storage.get().map_or(Ok(()), |storage| work::write(out, storage))?;
+        plane.storage.get().map_or(Ok(()), |storage| work::write(out, plane, storage))?;
         plane.storage.get().map_or(Ok(()), |storage| views::write(out, plane, storage))?;
         let read = |nest: &Nest| CoreFigures {
             counters: nest.counters(),
@@ -137,7 +137,9 @@ fn process(out: &mut Writer<'_>, plane: &DataPlane) -> fmt::Result {
 
 fn calls(out: &mut Writer<'_>, plane: &DataPlane) -> fmt::Result {
     const ROUTES: [&str; 2] = ["local", "remote"];
-    let kinds = Calls::by_kind(plane);
+    let kinds = Calls::by_kind(plane).into_iter();
+    let kinds: BTreeMap<_, _> =
+        kinds.map(|([species, message], it)| ([shown(plane, species), message], it)).collect();
     let Calls { outcomes, times } = Calls::sum(kinds.values());
     let rows = outcomes.into_iter().map(|((route, how), n)| ([ROUTES[route as usize], how], n));
     out.counters("calls", "Calls made on this nest.", ["route", "outcome"], rows)?;
@@ -152,7 +154,7 @@ fn calls(out: &mut Writer<'_>, plane: &DataPlane) -> fmt::Result {
     let help = "Durations of calls for each message, sampled.";
     out.coarse_histograms("message_seconds", help, ["species", "message"], rows)?;
     let rows = plane.all_species().flat_map(|species| {
-        species.handled.all().map(|(message, count)| ([species.name, message], count))
+        species.handled.all().map(|(message, count)| ([species.shown_as, message], count))
     });
     let help = "Messages of all kinds that this nest's birds have taken.";
     out.counters("handled_messages", help, ["species", "message"], rows)?;
@@ -225,7 +227,7 @@ fn birds(out: &mut Writer<'_>, plane: &DataPlane, census: &Census) -> fmt::Resul
     for species in plane.all_species() {
         for state in ["hatching", "retrying", "running", "ending", "grounded", "asleep"] {
             let count = census.birds.get(&(SpeciesId::of(species.name), state));
-            birds.insert([species.name, state], count.copied().unwrap_or(0));
+            birds.insert([species.shown_as, state], count.copied().unwrap_or(0));
         }
         for (cause, label) in [
             (Restart::Panic, "panic"),
@@ -233,14 +235,15 @@ fn birds(out: &mut Writer<'_>, plane: &DataPlane, census: &Census) -> fmt::Resul
             (Restart::NestLost, "nest_lost"),
             (Restart::Revived, "revived"),
         ] {
-            restarts.push(([species.name, label], species.restarts[cause as usize].load(Relaxed)));
+            restarts
+                .push(([species.shown_as, label], species.restarts[cause as usize].load(Relaxed)));
         }
     }
     out.gauges("birds", "Birds on this nest.", ["species", "state"], birds)?;
     out.gauge("owned_names", "Birds that belong on this nest.", census.owned)?;
     out.gauge("unplaced_birds", "Birds for which no nest is eligible.", census.unplaced)?;
     out.counters("restarts", "Restarts of birds.", ["species", "cause"], restarts)?;
-    let rows = plane.all_species().map(|it| ([it.name], plane.failed_hatches_of(it.name)));
+    let rows = plane.all_species().map(|it| ([it.shown_as], plane.failed_hatches_of(it.name)));
     out.counters("failed_hatches", "Failed hatches that aren't retried.", ["species"], rows)?;
     let rows = [(["inbox"], census.queued), (["routing"], plane.parked_messages())];
     out.gauges("queued_messages", "Messages that wait on this nest.", ["queue"], rows)

@@ -68,6 +68,9 @@ pub(crate) fn species<B: Bird>() -> Species {
     }
     Species {
         name: B::SPECIES,
+        shown_as: B::SHOWN_AS,
+        also_stored_as: B::ALSO_STORED_AS,
+        prefix: B::ID_PREFIX,
         fenced: B::FENCED,
         rehatches: B::REHATCHES,
         fields: field_rules::of::<B>(),

@@ -62,7 +62,7 @@ impl<B: Bird> Hatch<B> {
             gate: loaded.map(|loaded| loaded.turns.gate().clone()),
         };
         let span =
-            spans::hatch(&bird.plane().name, bird.name(), B::SPECIES, bird.attempt).entered();
+            spans::hatch(&bird.plane().name, bird.name(), B::SHOWN_AS, bird.attempt).entered();
         let restored =
             snapshot.and_then(|state| running.run(|| restore::<B>(bird, state, &hatching)));
         let future: Pin<Box<dyn Future<Output = _>>> = match restored {

@@ -245,7 +245,7 @@ impl JobRunner {
             let _excuse = in_flight.reminders.begin();
             self.turns.change(|parts, _| parts.jobs.remove(&job.key));
             let place = (&self.entry.home.name, &self.entry.name);
-            let span = spans::result(job.trace.as_ref(), place, B::SPECIES, &job.message);
+            let span = spans::result(job.trace.as_ref(), place, B::SHOWN_AS, &job.message);
             let error = span.in_scope(|| self.call_method(actor, &job, &result));
             if error.is_some() && self.turns.is_halted() {
                 return;

@@ -309,7 +309,7 @@ impl Pump {
         let handler = B::HANDLERS.iter().find(|it| it.id() == envelope.message());
         let message = handler.map_or("unknown", |it| it.name());
         let (nest, name) = (&self.entry.home.name, &self.entry.name);
-        let span = spans::handler(envelope.parent(), nest, name, B::SPECIES, message);
+        let span = spans::handler(envelope.parent(), nest, name, B::SHOWN_AS, message);
         span.in_scope(|| message_handler::run(envelope, bird, ctx, &self.in_flight));
     }
 }

@@ -19,6 +19,8 @@ mod word {
 #[derive(Default)]
 pub(super) struct SpeciesOptions {
     pub(super) name: String,
+    /// The first is the wire name.
+    pub(super) former_names: Vec<LitStr>,
     pub(super) id: Option<Type>,
     /// Also set by `id`.
     pub(super) args: Option<Type>,
@@ -84,6 +86,7 @@ impl SpeciesOptions {
             }
             "args" => set_once(&mut self.args, ty()?, word)?,
             "prefix" => set_once(&mut self.prefix, option.value()?.parse()?, word)?,
+            "formerly" => self.former_names.push(read_name(option.value()?)?),
             "in_memory" => set_once(&mut self.in_memory, (), word)?,
             "migrates" | "rehatches" | "fenced" => self.habits.push(word.clone()),
             "handlers" => self.handlers.extend(read_list(option.input)?),
@@ -93,7 +96,7 @@ impl SpeciesOptions {
             _ => refuse(
                 word,
                 "unknown option; use `id = Type`, `prefix = \"…\"`, `args = Type`, `handlers(…)`, \
-                 `in_memory`, `migrates`, `rehatches` or `fenced`",
+                 `formerly = \"…\"`, `in_memory`, `migrates`, `rehatches` or `fenced`",
             )?,
         }
         Ok(())
@@ -112,6 +115,16 @@ impl SpeciesOptions {
         }
         match (&self.prefix, &self.id) {
             (Some(prefix), None) => refuse(prefix, "a prefix stands before an id; add `id = Type`"),
+            (None, Some(_)) if let Some(first) = self.former_names.first() => {
+                let remedy = format!(
+                    "add `prefix = {:?}`, or the prefix that they have",
+                    first.value() + "-"
+                );
+                refuse(
+                    first,
+                    format!("birds keep their names when their species is renamed; {remedy}"),
+                )
+            }
             _ => Ok(()),
         }
     }

@@ -25,7 +25,7 @@ function birds({ name, birds, failing }) {
 
 function title(row) {
   if (row.more) return link("species", {}, `${row.more} more`);
-  return row.messages ? [link("birds", { species: row.name }, row.name), row.durable && html("span", { class: "muted" }, " durable")] : row.name;
+  return row.messages ? [link("birds", { species: row.name }, row.renamed_to ? `${row.renamed_to} (${row.name})` : row.name), row.durable && html("span", { class: "muted" }, " durable")] : row.name;
 }
 
 const ofSpecies = (cell) => (row) => row.messages && cell(row);

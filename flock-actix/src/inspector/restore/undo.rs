@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use crate::delivery::DataPlane;
+use crate::delivery::species::wire_name;
 use crate::durable::copies::Reason;
 use crate::durable::copies::read::Copies;
 use crate::durable::record::Record;
@@ -69,7 +70,8 @@ struct Undo {
 }
 
 impl Inspector {
-    pub(crate) async fn undo_upgrade(&self, request: Request) -> Result<Page, Refusal> {
+    pub(crate) async fn undo_upgrade(&self, mut request: Request) -> Result<Page, Refusal> {
+        request.species = wire_name(self.flock.plane(), &request.species).into();
         self.beside(|plane, storage| Undo { plane, storage, request }.page()).await
     }
 }

@@ -3,11 +3,13 @@
 use std::fmt;
 use std::sync::atomic::Ordering::Relaxed;
 
+use crate::delivery::DataPlane;
+use crate::delivery::species::shown;
 use crate::durable::storage::Storage;
 use crate::monitor::metrics::writer::Writer;
 
-pub(super) fn write(out: &mut Writer<'_>, storage: &Storage) -> fmt::Result {
-    let rows = storage.failing.each(|species, found| ([species], found.lasting));
+pub(super) fn write(out: &mut Writer<'_>, plane: &DataPlane, storage: &Storage) -> fmt::Result {
+    let rows = storage.failing.each(|species, found| ([shown(plane, species)], found.lasting));
     let help = "Birds in this nest's share whose jobs, reminders or returns keep failing.";
     out.gauges("failing_birds", help, ["species"], rows)?;
     // Two types may have one name, and a series must occur once.

@@ -1,0 +1,63 @@
+//! The stored birds that no call reaches, as operators see them. `sleepers/strays` finds them.
+
+use std::fmt;
+use std::sync::Mutex;
+
+use flock_proto::{BirdName, Shown};
+
+use crate::runtime::lock;
+
+/// Birds of one species.
+#[derive(Clone, Debug)]
+pub(crate) struct Strays {
+    pub(crate) species: String,
+    pub(crate) example: BirdName,
+    pub(crate) cause: Cause,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cause {
+    /// No nest keeps birds of their species in the store.
+    UnknownSpecies,
+    /// Calls have created them, but their species now gives ids other names.
+    NoId,
+}
+
+/// What the last look at the store has found.
+#[derive(Debug, Default)]
+pub(crate) struct KnownStrays(Mutex<Vec<Strays>>);
+
+impl KnownStrays {
+    /// Logs those that are new.
+    pub(crate) fn set(&self, found: Vec<Strays>) {
+        let mut known = lock(&self.0);
+        let is_new = |new: &&Strays| {
+            !known.iter().any(|it| (&it.species, it.cause) == (&new.species, new.cause))
+        };
+        found.iter().filter(is_new).for_each(|it| tracing::warn!("{it}"));
+        *known = found;
+    }
+
+    pub(crate) fn all(&self) -> Vec<Strays> {
+        lock(&self.0).clone()
+    }
+}
+
+impl fmt::Display for Strays {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (species, example) = (Shown(&self.species), Shown(self.example.as_str()));
+        match self.cause {
+            Cause::UnknownSpecies => write!(
+                f,
+                "the store has birds of the species {species}, such as {example}, but no nest runs it, \
+                 so their reminders, jobs and messages wait; start a nest with it, add \
+                 `formerly = \"{species}\"` to a species that was renamed, or delete these birds"
+            ),
+            Cause::NoId => write!(
+                f,
+                "the store has birds of the species {species} that no id reaches, such as {example}, \
+                 so their ids get new birds; restore the former `prefix` and type of id, or delete these birds"
+            ),
+        }
+    }
+}
