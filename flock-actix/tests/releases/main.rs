@@ -2,12 +2,20 @@
 //!
 //! - `site`: a store of any kind.
 //! - `wallets`: builds of one species, whose fields differ. `fields`: dropped and renamed fields.
+//! - `deploys`: a flock that goes from build to build.
+//! - `values`: states, entries and arguments. `work`: reminders, jobs and outbox messages.
+//! - `keys`: keyed calls and their answers. `species`: species that are renamed or removed.
 
 #[macro_use]
 mod site;
 
+mod deploys;
 #[macro_use]
 mod fields;
+mod keys;
+mod species;
+mod values;
 #[path = "../common/waiting.rs"]
 mod waiting;
 mod wallets;
+mod work;

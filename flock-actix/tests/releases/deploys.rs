@@ -1,0 +1,66 @@
+//! A flock that goes from build to build.
+
+use std::fmt::Debug;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use flock_actix::testing::TestFlock;
+use flock_actix::{Bird, Builder, CallError, Flock};
+use harness::PATIENCE;
+
+/// The nests' data. It says whether their build is the flock's first.
+#[derive(Clone, Copy)]
+pub(crate) struct IsFirstBuild(pub(crate) bool);
+
+type Build = fn(Builder) -> Builder;
+
+/// One nest, which is restarted with each build.
+pub(crate) struct Deploys {
+    pub(crate) flock: TestFlock,
+    build: Arc<Mutex<Build>>,
+}
+
+impl Deploys {
+    pub(crate) async fn of<B: Bird>() -> Self {
+        let first: Build = |nest| nest.species::<B>().data(IsFirstBuild(true));
+        let build = Arc::new(Mutex::new(first));
+        let next = build.clone();
+        let describe = move |nest: Builder| next.lock().unwrap()(nest);
+        Self { flock: TestFlock::with(1, describe).await, build }
+    }
+
+    pub(crate) async fn deploy<B: Bird>(&mut self) {
+        *self.build.lock().unwrap() = |nest| nest.species::<B>().data(IsFirstBuild(false));
+        self.flock.restart_all().await;
+    }
+
+    pub(crate) fn nest(&self) -> &Flock {
+        self.flock.nest(0)
+    }
+}
+
+/// A call with a key is encoded, so a reference of any build's type reaches the bird.
+pub(crate) fn new_key() -> String {
+    static LAST: AtomicU64 = AtomicU64::new(0);
+    LAST.fetch_add(1, Ordering::Relaxed).to_string()
+}
+
+/// Waits until one of the nest's problems has all these words.
+pub(crate) async fn has_problem(nest: &Flock, words: &[&str]) {
+    let problems = || nest.health().problems.iter().map(ToString::to_string).collect::<Vec<_>>();
+    let wait = async {
+        while !problems().iter().any(|it| words.iter().all(|word| it.contains(word))) {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    let is_found = tokio::time::timeout(PATIENCE, wait).await.is_ok();
+    assert!(is_found, "none of {:#?} has {words:?}", problems());
+}
+
+#[track_caller]
+pub(crate) fn assert_not_hatched(answer: Result<impl Debug, CallError>, cause: &str) {
+    let is_refused =
+        matches!(&answer, Err(CallError::NotHatched { reason }) if reason.contains(cause));
+    assert!(is_refused, "{answer:?} lacks {cause:?}");
+}

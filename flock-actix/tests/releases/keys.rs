@@ -1,0 +1,175 @@
+//! A keyed call is repeated after a release.
+
+use actix::prelude::*;
+use flock_actix::{Bird, ById, CallError, Hatch, Hatching, Stored, bird, species};
+use serde::{Deserialize, Serialize};
+
+use crate::deploys::Deploys;
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct Receipt {
+    total: u64,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct WiderReceipt {
+    total: u64,
+    tax: Option<u64>,
+}
+
+fn add(total: &mut Stored<u64>, cents: u64) -> u64 {
+    *total.write() += cents;
+    *total.read()
+}
+
+#[derive(Hatch)]
+struct First(Stored<u64>);
+
+#[species("till", id = u32)]
+impl First {
+    fn pay(&mut self, cents: u64) -> Receipt {
+        Receipt { total: add(&mut self.0, cents) }
+    }
+}
+
+#[derive(Hatch)]
+struct Wider(Stored<u64>);
+
+#[species("till", id = u32)]
+impl Wider {
+    fn pay(&mut self, cents: u64, tip: Option<u64>, #[serde(default)] fee: u64) -> WiderReceipt {
+        WiderReceipt { total: add(&mut self.0, cents + tip.unwrap_or(0) + fee), tax: Some(0) }
+    }
+}
+
+#[derive(Hatch)]
+struct Renamed(Stored<u64>);
+
+#[species("till", id = u32)]
+impl Renamed {
+    #[message(alias = "Pay")]
+    fn charge(&mut self, cents: u64, tip: Option<u64>) -> Receipt {
+        Receipt { total: add(&mut self.0, cents + tip.unwrap_or(0)) }
+    }
+
+    fn refund(&self, _cents: u64) -> Receipt {
+        Receipt { total: 0 }
+    }
+}
+
+#[derive(Hatch)]
+struct Retyped(Stored<u64>);
+
+#[species("till", id = u32)]
+impl Retyped {
+    fn pay(&mut self, cents: u64) -> String {
+        add(&mut self.0, cents).to_string()
+    }
+}
+
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "Receipt")]
+struct Charge {
+    cents: u64,
+}
+
+struct ByHand(Stored<u64>);
+
+bird!(ByHand as "checkout" formerly "till", durable { Charge as "Charge" alias "Pay" });
+
+impl Actor for ByHand {
+    type Context = Context<Self>;
+}
+
+impl ById for ByHand {
+    const PREFIX: &str = "till-";
+}
+
+impl Bird for ByHand {
+    type Args = u32;
+
+    async fn hatch(_: u32, bird: &Hatching) -> anyhow::Result<Self> {
+        Ok(Self(bird.state()?))
+    }
+}
+
+impl Handler<Charge> for ByHand {
+    type Result = MessageResult<Charge>;
+
+    fn handle(&mut self, Charge { cents }: Charge, _: &mut Context<Self>) -> Self::Result {
+        MessageResult(Receipt { total: add(&mut self.0, cents) })
+    }
+}
+
+macro_rules! till {
+    ($flock:ident, $build:ty) => {
+        $flock.nest().by_id::<$build>(1).unwrap()
+    };
+}
+
+const PAID_ONCE: Result<Receipt, CallError> = Ok(Receipt { total: 500 });
+
+/// The first build has taken 500 cents with the key "a", and `B` runs now.
+async fn paid_before<B: Bird>() -> Deploys {
+    let mut flock = Deploys::of::<First>().await;
+    assert_eq!(till!(flock, First).pay(500).once("a").await, PAID_ONCE);
+    flock.deploy::<B>().await;
+    flock
+}
+
+#[actix::test]
+async fn a_retry_gets_the_first_answer_after_message_and_answer_have_gained_fields() {
+    let mut flock = paid_before::<Wider>().await;
+    let answer = till!(flock, Wider).pay(500, None, 0).once("a").await;
+    assert_eq!(answer, Ok(WiderReceipt { total: 500, tax: None }));
+
+    // A client of the old build repeats what one of the new build has sent.
+    till!(flock, Wider).pay(1, None, 0).once("b").await.unwrap();
+    assert_eq!(till!(flock, First).pay(1).once("b").await, Ok(Receipt { total: 501 }));
+
+    flock.deploy::<First>().await;
+    assert_eq!(till!(flock, First).pay(500).once("a").await, PAID_ONCE);
+    assert_eq!(till!(flock, First).pay(1).once("b").await, Err(CallError::KeyReused));
+    assert_eq!(till!(flock, First).pay(0).await, Ok(Receipt { total: 501 }));
+}
+
+#[actix::test]
+async fn a_retry_gets_the_first_answer_under_each_name_of_its_message() {
+    let mut flock = paid_before::<Renamed>().await;
+    assert_eq!(till!(flock, Renamed).charge(500, None).once("a").await, PAID_ONCE);
+    till!(flock, Renamed).charge(1, None).once("b").await.unwrap();
+    assert_eq!(till!(flock, First).pay(1).once("b").await, Ok(Receipt { total: 501 }));
+
+    flock.deploy::<ByHand>().await;
+    assert_eq!(till!(flock, ByHand).send(Charge { cents: 500 }).once("a").await, PAID_ONCE);
+}
+
+#[actix::test]
+async fn a_retry_is_recognised_after_its_bird_was_stopped_or_deleted() {
+    let flock = paid_before::<Renamed>().await;
+    till!(flock, Renamed).charge(0, None).await.unwrap();
+    flock.nest().stop("till-1").await.unwrap();
+    assert_eq!(till!(flock, Renamed).charge(500, None).once("a").await, PAID_ONCE);
+    flock.nest().delete("till-1").await.unwrap();
+    assert_eq!(till!(flock, Renamed).charge(500, None).once("a").await, PAID_ONCE);
+}
+
+#[actix::test]
+async fn another_value_or_message_is_still_refused_and_no_new_key_is_advised_for_a_retry() {
+    let flock = paid_before::<Renamed>().await;
+    let till = till!(flock, Renamed);
+    assert_eq!(till.charge(501, None).once("a").await, Err(CallError::KeyReused));
+    assert_eq!(till.charge(500, Some(1)).once("a").await, Err(CallError::KeyReused));
+    let error = till.refund(500).once("a").await.unwrap_err().to_string();
+    assert!(error.contains("a new key would repeat its effect"), "{error}");
+}
+
+#[actix::test]
+async fn a_stored_answer_of_another_type_stays_and_its_call_has_no_second_effect() {
+    let mut flock = paid_before::<Retyped>().await;
+    let answer = till!(flock, Retyped).pay(500).once("a").await;
+    assert!(matches!(answer, Err(CallError::NotDecodable(_))), "{answer:?}");
+    assert_eq!(till!(flock, Retyped).pay(0).await.as_deref(), Ok("500"));
+    flock.deploy::<First>().await;
+    assert_eq!(till!(flock, First).pay(500).once("a").await, PAID_ONCE);
+}
