@@ -14,6 +14,7 @@
 //! - `undelivered`: the message as which one from the outbox returns.
 //! - `stored`: the state of a durable bird. `stored_map`: the maps beside it.
 //! - `old_state`: a state as the store has it. `field_rules`: refuses renamed fields in messages.
+//! - `stored_part`: reads a state or an entry without its bird.
 //! - `job`: work in the outside world that a durable bird starts.
 //! - `versioned`: the version and upgrade of a state's type.
 //! - `feed`: the events that a bird publishes to its followers.
@@ -45,6 +46,7 @@ mod on_demand;
 pub(crate) mod repeats;
 mod stored;
 mod stored_map;
+pub(crate) mod stored_part;
 mod traced_response;
 pub(crate) mod undelivered;
 pub(crate) mod versioned;
@@ -519,6 +521,11 @@ macro_rules! bird {
                 use $crate::__private::Otherwise as _;
                 let _ = <$crate::__private::Probe<()>>::NEEDS;
                 <$crate::__private::Probe<$b>>::NEEDS
+            };
+            const STORED_FIELDS: &'static [$crate::__private::StoredField] = {
+                use $crate::__private::Otherwise as _;
+                let _ = <$crate::__private::Probe<()>>::STORED_FIELDS;
+                <$crate::__private::Probe<$b>>::STORED_FIELDS
             };
             const HANDLERS: &'static [$crate::__private::MessageHandler<Self>] = &[
                 $crate::__private::MessageHandler::new::<$crate::Chirp>(),

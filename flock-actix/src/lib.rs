@@ -56,6 +56,7 @@
 //! | query across birds | [`views`] |
 //! | send events to browsers, and show who is there | [`feeds`] |
 //! | start, configure and shut down a nest | [`Builder`], [`Settings`], [`Flock::leave`] |
+//! | check a new build against the store | [`Builder::check`] |
 //! | observe the flock | [`Flock::health`], [`Flock::events`] |
 //! | test with several nests in one process | `testing::TestFlock` (feature `testing`) |
 //!
@@ -84,6 +85,7 @@
 // - `prelude`, `birds`, `state`, `reminders`, `jobs`, `requests`, `nests`, `watching`, `in_memory`: the
 //   public names, by subject. These modules only re-export.
 // - `api`: what a program calls on `Flock`: build, start, stop, find, leave, rebalance.
+// - `check`: reads a store with this build, before it is deployed.
 // - `views`: defines, fills and queries views.
 // - `http`: probes, the JSON API and the live page. `inspector`: the state of the whole flock.
 // - `settings`: what can be set from outside a program.
@@ -135,6 +137,7 @@ mod transport;
 
 pub mod birds;
 pub mod calls;
+pub mod check;
 pub mod feeds;
 pub mod in_memory;
 pub mod jobs;
@@ -219,6 +222,7 @@ pub mod __private {
     pub use crate::bird::fields::Part;
     pub use crate::bird::job::JobType;
     pub use crate::bird::method::{Method, Returned, handle_with};
+    pub use crate::bird::stored_part::{StoredField, StoredPart};
     pub use crate::bird::versioned::{Registered, StateType};
     pub use crate::bird::{
         Demand, DemandProbe, MessageHandler, MigrateProbe, Migration, Never, NotMigrating,

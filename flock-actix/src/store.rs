@@ -83,6 +83,13 @@ pub trait Store: Debug + Send + Sync + 'static {
     /// at the same time.
     fn open(&self) -> StoreFuture<'_, ()>;
 
+    /// Connects for a [check](crate::Builder::check), which only reads. It should create and change
+    /// nothing, and fail if the tables are missing. The default calls [`open`](Self::open). A store that
+    /// wraps another one passes this call on.
+    fn open_for_reading(&self) -> StoreFuture<'_, ()> {
+        self.open()
+    }
+
     /// Returns the rows of these names, in any order. Names without a row are left out. No name
     /// occurs twice in `names`.
     fn load<'a>(&'a self, flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>>;

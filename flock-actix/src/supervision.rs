@@ -27,7 +27,7 @@
 //! - `footprint`: counts the instance against the nest's budget of memory.
 //! - `jobs`: runs the bird's jobs, and passes their results to it.
 
-mod alarm;
+pub(crate) mod alarm;
 pub(crate) mod bird_supervisor;
 mod bird_task;
 mod checkpointer;
@@ -40,7 +40,7 @@ mod idle_save;
 mod idle_timer;
 mod instance;
 mod instance_ends;
-mod jobs;
+pub(crate) mod jobs;
 mod last_turn;
 mod pump;
 mod restart_limit;

@@ -3,10 +3,11 @@
 mod room;
 
 use std::env;
+use std::process::ExitCode;
 
 use actix_web::error::{ErrorBadRequest, ErrorNotFound, ErrorServiceUnavailable};
 use actix_web::{App, HttpServer, post, web};
-use anyhow::Context;
+use anyhow::{Context, bail};
 use flock_actix::nests::Settings;
 use flock_actix::prelude::*;
 use tracing_subscriber::EnvFilter;
@@ -35,12 +36,12 @@ async fn join(
 }
 
 #[actix_web::main]
-async fn main() -> anyhow::Result<()> {
+async fn main() -> anyhow::Result<ExitCode> {
     tracing_subscriber::fmt()
         .with_env_filter(EnvFilter::new(setting("RUST_LOG", LOG_FILTER)))
         .init();
 
-    let flock = Flock::builder("starter")
+    let nest = Flock::builder("starter")
         .species::<Room>()
         .app_version(env!("CARGO_PKG_VERSION"))
         .worker_per_core()
@@ -49,10 +50,21 @@ async fn main() -> anyhow::Result<()> {
         .bind("127.0.0.1:7101")
         .http("127.0.0.1:9101")
         // FLOCK_STORE, FLOCK_BIND, FLOCK_PAGE and the other variables replace these defaults.
-        .settings(Settings::from_env()?)
-        .join()
-        .await?;
+        .settings(Settings::from_env()?);
 
+    match env::args().nth(1).as_deref() {
+        None => serve(nest.join().await?).await.map(|()| ExitCode::SUCCESS),
+        // Run this before each deploy. It only reads the store.
+        Some("--check") => {
+            let report = nest.check().await?;
+            println!("{report}");
+            Ok(report.exit_code())
+        }
+        Some(other) => bail!("unknown argument {other:?}; pass `--check`, or none"),
+    }
+}
+
+async fn serve(flock: Flock) -> anyhow::Result<()> {
     let (data, address) = (web::Data::new(flock.clone()), setting("WEB", "127.0.0.1:8081"));
     let server = HttpServer::new(move || App::new().app_data(data.clone()).service(join));
     let served = async {

@@ -48,6 +48,7 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
     }
     let (members, values) = (data.fields.members(), fields.iter().map(Field::value));
     let has_named_maps = fields.iter().any(|it| matches!(it.source, Source::Map(_)));
+    let stored = fields.iter().filter_map(Field::stored);
     let needs = if has_named_maps { quote!(NAMED_MAPS) } else { quote!(NONE) };
     Ok(quote_spanned! {Span::mixed_site()=>
         #mistakes
@@ -55,6 +56,10 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
         impl ::flock_actix::Hatch for #bird {
             const FIELDS_NEED: ::flock_actix::store::Capabilities =
                 ::flock_actix::store::Capabilities::#needs;
+            const FIELDS_STORE: &'static [::flock_actix::__private::StoredField] = {
+                use ::flock_actix::__private::Otherwise as _;
+                &[#(#stored),*]
+            };
 
             fn fill(
                 args: <Self as ::flock_actix::Bird>::Args,
@@ -130,6 +135,19 @@ impl Field {
             Source::Map(name) => quote_spanned!(span=> bird.named_map(#name)?),
             Source::Mistaken => quote!(::core::option::Option::None.unwrap()),
         }
+    }
+
+    /// The field's `StoredField`, if it may keep something in the store.
+    fn stored(&self) -> Option<TokenStream> {
+        let (ty, span) = (&self.ty, at(&self.ty));
+        let name = match &self.source {
+            Source::Type => quote!(None),
+            Source::Map(name) => quote!(Some(#name)),
+            _ => return None,
+        };
+        Some(quote_spanned! {span=>
+            (::core::option::Option::#name, <::flock_actix::__private::Probe<#ty>>::STORED)
+        })
     }
 
     /// Checks that the bird can have this field beside the earlier ones.

@@ -29,6 +29,7 @@ use tokio::sync::{oneshot, watch};
 use tracing::Instrument;
 
 use crate::bird::Bird;
+use crate::check::reader::Reader;
 use crate::control::core_handle::Core;
 use crate::control::events::{Events, Hub};
 use crate::control::nest_actor::NestActor;
@@ -107,6 +108,8 @@ pub struct Builder {
     species: SpeciesTable,
     launchers: Launchers,
     views: Vec<fn() -> Definition>,
+    /// What a check needs of each durable species.
+    readers: Vec<fn(&[String]) -> Reader>,
     /// The idle timeout of each species, keyed by the species' wire name.
     idle_times: Vec<(&'static str, Duration)>,
     hosting: flock_proto::Hosting,
@@ -149,6 +152,7 @@ impl Builder {
             species: SpeciesTable::default(),
             launchers: Launchers::default(),
             views: Vec::new(),
+            readers: Vec::new(),
             directory: None,
             duplicate: None,
             idle_times: Vec::new(),
@@ -196,6 +200,9 @@ impl Builder {
             .find_map(|it| it.names().intersection(&new.names()).next().copied());
         self.species.insert(SpeciesId::of(B::SPECIES), new);
         self.launchers.add::<B>();
+        if B::DURABLE {
+            self.readers.push(Reader::of::<B>);
+        }
         if B::IMPLEMENTS_MIGRATE && B::MIGRATION.is_none() {
             tracing::warn!(
                 "birds of species {name} lose their state when they move, although the species \

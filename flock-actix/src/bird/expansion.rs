@@ -24,6 +24,7 @@ pub use crate::bird::expansion::unit_as_empty::UnitAsEmpty;
 use crate::bird::fields::{FromHatching, Hatch, Part};
 use crate::bird::job::done::Done;
 use crate::bird::job::{Job, JobType};
+use crate::bird::stored_part::{StoredField, StoredPart};
 use crate::store::Capabilities;
 
 /// Finds out which traits a concrete type implements. An inherent constant takes precedence over that
@@ -44,11 +45,15 @@ impl<T: Serialize + DeserializeOwned + Send> Probe<T> {
 impl<T: FromHatching> Probe<T> {
     /// What a field of this type is to its bird.
     pub const PART: Part = T::PART;
+    /// What such a field keeps in the store.
+    pub const STORED: Option<StoredPart> = T::STORED;
 }
 
 impl<T: Hatch> Probe<T> {
     /// What the bird's fields need of the store.
     pub const NEEDS: Capabilities = T::FIELDS_NEED;
+    /// What they keep there.
+    pub const STORED_FIELDS: &'static [StoredField] = T::FIELDS_STORE;
 }
 
 impl<T: ById> Probe<T> {
@@ -69,6 +74,10 @@ pub trait Otherwise {
     const IS_ANSWER: bool = false;
     /// Without `FromHatching`.
     const PART: Part = Part::Other;
+    /// Without `FromHatching`.
+    const STORED: Option<StoredPart> = None;
+    /// Without `Hatch`.
+    const STORED_FIELDS: &'static [StoredField] = &[];
     /// Without `Hatch`.
     const NEEDS: Capabilities = Capabilities::NONE;
     /// Without `ById`.

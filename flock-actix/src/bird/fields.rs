@@ -4,6 +4,7 @@ use flock_proto::{BirdName, NestName};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::bird::stored_part::{StoredField, StoredPart};
 use crate::bird::{
     Awake, Bird, Checkpoints, Clock, Feed, FenceHandle, HatchWhy, Hatching, Publishes, Stored,
     StoredMap,
@@ -20,6 +21,8 @@ use crate::store::Capabilities;
 pub trait Hatch: Bird {
     #[doc(hidden)]
     const FIELDS_NEED: Capabilities = Capabilities::NONE;
+    #[doc(hidden)]
+    const FIELDS_STORE: &'static [StoredField] = &[];
 
     /// Builds the bird. [`#[species]`](macro@crate::species) calls this unless you write `hatch`,
     /// which can call it, too.
@@ -38,6 +41,8 @@ pub trait Hatch: Bird {
 pub trait FromHatching: Sized {
     #[doc(hidden)]
     const PART: Part = Part::Other;
+    #[doc(hidden)]
+    const STORED: Option<StoredPart> = None;
 
     /// Returns the value for a new instance of the bird.
     ///
@@ -48,6 +53,7 @@ pub trait FromHatching: Sized {
 
 impl<T: Serialize + DeserializeOwned + Default + 'static> FromHatching for Stored<T> {
     const PART: Part = Part::State;
+    const STORED: Option<StoredPart> = Some(StoredPart::state::<T>());
 
     fn from_hatching(bird: &Hatching) -> anyhow::Result<Self> {
         bird.state()
@@ -60,6 +66,7 @@ where
     V: Serialize + DeserializeOwned + 'static,
 {
     const PART: Part = Part::UnnamedMap;
+    const STORED: Option<StoredPart> = Some(StoredPart::map::<K, V>());
 
     fn from_hatching(bird: &Hatching) -> anyhow::Result<Self> {
         bird.map()

@@ -16,6 +16,7 @@ use crate::bird::field_rules::decode_message;
 use crate::bird::gated_answers;
 use crate::bird::job::JobType;
 use crate::bird::method::{Returned, warn_of_unheard_error};
+use crate::bird::stored_part::{self, ReadMessage, StoredField};
 use crate::bird::traced_response;
 use crate::bird::{Bird, Hears, Migration, Wire, repeats};
 use crate::codec::{self, Format};
@@ -76,6 +77,8 @@ pub trait SpeciesInfo: Actor<Context = Context<Self>> {
     const DURABLE: bool = false;
     /// What its birds need of the store, as far as that is known before they hatch.
     const NEEDS: Capabilities = Capabilities::NONE;
+    /// What its fields keep in the store, as far as that is known before they hatch.
+    const STORED_FIELDS: &'static [StoredField] = &[];
     /// Set if the species implements [`OnDemand`](crate::OnDemand).
     const DEMAND: Option<super::Demand> = None;
     /// The idle time, unless the nest sets another.
@@ -88,6 +91,8 @@ pub struct MessageHandler<B: Actor<Context = Context<B>>> {
     message_type: TypeId,
     id: MessageId,
     pub(crate) is_method: bool,
+    /// Decodes a stored message without handling it.
+    pub(crate) read: ReadMessage,
     pub(crate) job: Option<JobType>,
     run: fn(&mut B, &mut Context<B>, &LazyInFlight, BoxedCall),
     /// Set if the species is durable, whose reminders don't pass through the inbox.
@@ -114,6 +119,11 @@ impl<B: Actor<Context = Context<B>>> MessageHandler<B> {
             name: B::NAME,
             id: B::ID,
             is_method: B::METHOD.is_some(),
+            read: if B::DURABLE {
+                stored_part::read_message::<M>
+            } else {
+                |_, _| Err(String::new())
+            },
             job: B::JOB,
             message_type: TypeId::of::<M>(),
             run: handle_encoded::<B, M>,

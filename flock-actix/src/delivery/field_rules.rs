@@ -66,6 +66,11 @@ impl FieldRules {
 }
 
 impl Decoder {
+    /// A decoder that leaves bird references unbound.
+    pub(crate) const fn unbound(rules: FieldRules) -> Self {
+        Self { rules, plane: None }
+    }
+
     /// Decodes a value, and tells what it lacks of the bytes.
     pub(crate) fn read<T: Serialize + DeserializeOwned>(
         &self,

@@ -137,6 +137,16 @@ impl Store for PostgresStore {
         })
     }
 
+    fn open_for_reading(&self) -> StoreFuture<'_, ()> {
+        Box::pin(async move {
+            self.connect().await?;
+            let find = |db: connection::Db| async move { schema::find_for_reading(&db).await };
+            let functions = self.pool.run(Lane::Read, find).await?;
+            *lock(&self.functions) = functions;
+            Ok(())
+        })
+    }
+
     fn reconnects(&self) -> u64 {
         self.pool.supply.lost_connections()
     }

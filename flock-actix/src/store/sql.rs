@@ -98,6 +98,10 @@ pub(super) fn damaged(how: impl std::fmt::Display) -> StoreError {
     StoreError::new(StoreErrorKind::Corrupt, text)
 }
 
+pub(super) fn no_store() -> StoreError {
+    StoreError::misconfigured("it holds no store. Correct the URL")
+}
+
 impl StoreError {
     pub(super) fn unavailable(text: impl Into<String>) -> Self {
         Self::new(StoreErrorKind::Unavailable, text)

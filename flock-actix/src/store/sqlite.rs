@@ -98,6 +98,19 @@ impl Store for SqliteStore {
         })
     }
 
+    fn open_for_reading(&self) -> StoreFuture<'_, ()> {
+        Box::pin(async {
+            if matches!(self.location.path().try_exists(), Ok(false)) {
+                return Err(sql::no_store().of(&self.location));
+            }
+            let inspect = |db: &Connection| match schema::inspect(db)? {
+                schema::Content::Store => Ok(()),
+                _ => Err(sql::no_store().into()),
+            };
+            self.reader.run(inspect).await
+        })
+    }
+
     fn load<'a>(&'a self, flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>> {
         let whole = self.preview(flock, names, Bounds::new(0, usize::MAX));
         Box::pin(async { Ok(whole.await?.into_iter().map(|it| it.row).collect()) })

@@ -10,7 +10,7 @@ use actix::Context;
 use tokio::time::{Sleep, sleep};
 
 use crate::bird::message_handler::Fired;
-use crate::bird::{Bird, message_handler, method};
+use crate::bird::{Bird, MessageHandler, message_handler, method};
 use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
 use crate::delivery::due::EncodedDue;
@@ -98,6 +98,18 @@ fn start<B: Bird>(
     ctx: &mut Context<B>,
     plane: &Arc<DataPlane>,
 ) -> Result<Fired, String> {
+    let (handler, body) = message_of::<B>(reminder)?;
+    message_handler::count::<B>(plane, handler.id());
+    handler.fire(bird, ctx, plane, &body).map_err(|error| match error {
+        CallError::NotDecodable(why) => unreadable("its value", handler.name(), &why),
+        error => error.to_string(),
+    })
+}
+
+/// The handler of a reminder, and the encoded message for it.
+pub(crate) fn message_of<B: Bird>(
+    reminder: &StoredReminder,
+) -> Result<(&'static MessageHandler<B>, Vec<u8>), String> {
     let handler = B::HANDLERS.iter().find(|handler| match &reminder.value {
         Some(value) => handler.name() == value.message,
         None => handler.message_type() == std::any::TypeId::of::<Reminder>(),
@@ -112,12 +124,7 @@ fn start<B: Bird>(
         format!("the species has no handler with the wire name {message:?}; if that was renamed, add it as an `alias`")
     })?;
     reminder.cron.as_ref().map(|cron| cron.after(reminder.due)).transpose()?;
-    message_handler::count::<B>(plane, handler.id());
-    let body = encode(reminder, B::SPECIES).map_err(|error| error.to_string())?;
-    handler.fire(bird, ctx, plane, &body).map_err(|error| match error {
-        CallError::NotDecodable(why) => unreadable("its value", handler.name(), &why),
-        error => error.to_string(),
-    })
+    Ok((handler, encode(reminder, B::SPECIES).map_err(|error| error.to_string())?))
 }
 
 fn encode(reminder: &StoredReminder, species: &str) -> Result<Vec<u8>, CallError> {

@@ -274,16 +274,8 @@ impl JobRunner {
         job: &StoredJob,
         result: &JobResult,
     ) -> Option<String> {
-        let done = EncodedDone {
-            name: job.name.as_str().into(),
-            key: job.key.clone(),
-            attempts: job.attempts,
-            job: job.input.clone(),
-            result: result.clone(),
-        };
-        let fired = handler::<B>(job).ok_or_else(|| no_method(job)).and_then(|handler| {
+        let fired = message_of::<B>(job, result.clone()).and_then(|(handler, body)| {
             message_handler::count::<B>(&self.entry.home, handler.id());
-            let body = codec::encode_args(B::SPECIES, Format::Extended, &done)?;
             handler
                 .fire(bird, ctx, &self.entry.home, &body)
                 .map_err(|error| unreadable("the job or its output", &job.message, error.text()))
@@ -311,6 +303,22 @@ impl JobRunner {
     fn storage(&self) -> &Arc<Storage> {
         self.turns.gate().storage()
     }
+}
+
+/// The handler of a job's result, and the encoded message for it.
+pub(crate) fn message_of<B: Bird>(
+    job: &StoredJob,
+    result: JobResult,
+) -> Result<(&'static MessageHandler<B>, bytes::Bytes), String> {
+    let handler = handler::<B>(job).ok_or_else(|| no_method(job))?;
+    let done = EncodedDone {
+        name: job.name.as_str().into(),
+        key: job.key.clone(),
+        attempts: job.attempts,
+        job: job.input.clone(),
+        result,
+    };
+    Ok((handler, codec::encode_args(B::SPECIES, Format::Extended, &done)?))
 }
 
 fn handler<B: Bird>(job: &StoredJob) -> Option<&'static MessageHandler<B>> {

@@ -5,6 +5,7 @@
 //! - `deploys`: a flock that goes from build to build.
 //! - `values`: states, entries and arguments. `work`: reminders, jobs and outbox messages.
 //! - `keys`: keyed calls and their answers. `species`: species that are renamed or removed.
+//! - `check`: a build reads a store before it is deployed.
 
 #[macro_use]
 mod site;
@@ -19,3 +20,5 @@ mod values;
 mod waiting;
 mod wallets;
 mod work;
+
+mod check;

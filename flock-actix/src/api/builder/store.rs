@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use flock_proto::NestName;
 
+use crate::check::Check;
 use crate::control::core_handle::Core;
 use crate::delivery::DataPlane;
 use crate::delivery::species::Species;
@@ -65,6 +66,26 @@ impl Builder {
     pub fn deliver_within(mut self, time: Duration) -> Self {
         self.chosen.deliver_within = Some(time);
         self
+    }
+
+    /// Reads the store with this build instead of starting a nest, and reports what the build would
+    /// upgrade, drop or fail to read. It writes nothing and runs no bird. Its memory doesn't grow with the
+    /// store.
+    ///
+    /// ```no_run
+    /// # async fn run(nest: flock_actix::Builder) -> anyhow::Result<std::process::ExitCode> {
+    /// let report = nest.check().await?;
+    /// println!("{report}");
+    /// Ok(report.exit_code())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// The check fails if the store doesn't exist, or is away for 10 s.
+    pub fn check(mut self) -> Check {
+        self.apply_settings();
+        let readers = self.readers.iter().map(|of| of(&self.settings.allow_renames)).collect();
+        Check::new((self.flock, self.chosen.store), readers, self.settings.snapshot_bytes)
     }
 
     /// Sets the store if the nest needs one and has none.

@@ -8,7 +8,7 @@ use crate::store::StoreError;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::place::Place;
 use crate::store::postgres::settings::Settings;
-use crate::store::sql::{check_format, damaged, log_opening};
+use crate::store::sql::{check_format, damaged, log_opening, no_store};
 
 /// The first version with `plan_cache_mode`.
 const OLDEST_SERVER: i32 = 120_000;
@@ -114,6 +114,19 @@ pub(super) async fn open(db: &Client, settings: &Settings) -> Result<(Place, Fun
         );
     }
     Ok((place, functions))
+}
+
+/// Returns the functions that reads can use, and creates nothing.
+pub(super) async fn find_for_reading(db: &Client) -> Result<Functions, Failure> {
+    if !has_tables(db).await? {
+        return Err(no_store().into());
+    }
+    match can_call(db, "flock_preview", "SELECT flock_preview('', '{}', 0, 0) LIMIT 0").await {
+        Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
+            Ok(Functions::Required)
+        }
+        exists => Ok(if exists? { Functions::ForBatches } else { Functions::Required }),
+    }
 }
 
 /// Creates what is optional. A user who may not do so keeps all that version 0.1.2 can do.

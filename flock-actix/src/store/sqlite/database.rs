@@ -60,7 +60,11 @@ impl Database {
             )));
         }
         let connection = connect(location, role).map_err(Failure::before_commit)?;
-        Ok(Self { connection, role, identity: location.identify()?, syncs: Cell::new(true) })
+        // Only a writer turns the log on, and a check may read a backup that has none.
+        let mode = connection.query_row("PRAGMA journal_mode", [], |row| row.get::<_, String>(0));
+        let has_log = mode.map_err(|error| Failure::from(error).before_commit())? == "wal";
+        let identity = if has_log { location.identify()? } else { Identity::default() };
+        Ok(Self { connection, role, identity, syncs: Cell::new(true) })
     }
 
     pub(super) fn transact<T>(

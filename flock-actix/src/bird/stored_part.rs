@@ -1,0 +1,86 @@
+//! Reads a state, an entry or a message as its bird would, but without the bird.
+
+use anyhow::{Error, ensure};
+use flock_proto::BirdName;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::bird::{OldState, stored_map, versioned};
+use crate::codec::{self, Format, Loss};
+use crate::delivery::field_rules::{Decoder, Unfit};
+use crate::durable::key_space::KeySpace;
+
+/// The name of a field's map, and what the field keeps in the store.
+pub type StoredField = (Option<&'static str>, Option<StoredPart>);
+
+/// A state or a map with its types erased.
+#[derive(Clone, Copy, Debug)]
+pub struct StoredPart(pub(crate) Read);
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Read {
+    /// Takes the size limit, and returns the version of this build.
+    State(fn(OldState, usize) -> anyhow::Result<u32>),
+    Map(ReadEntry),
+}
+
+/// Takes a key and a value, and also returns the version of this build.
+pub(crate) type ReadEntry =
+    fn(&Decoder, (&BirdName, &KeySpace), &[u8], &[u8]) -> Result<(u32, Loss), Unfit>;
+
+pub(crate) type ReadMessage = fn(&Decoder, &[u8]) -> Result<Loss, String>;
+
+impl StoredPart {
+    pub(crate) const fn state<T: Serialize + DeserializeOwned + 'static>() -> Self {
+        Self(Read::State(|old, limit| {
+            let migrated = |old: OldState| old.decode_encodable::<T>();
+            read_state(old, (versioned::version_of::<T>()?, migrated), limit)
+        }))
+    }
+
+    pub(crate) const fn map<K, V>() -> Self
+    where
+        K: Serialize + DeserializeOwned + 'static,
+        V: Serialize + DeserializeOwned + 'static,
+    {
+        Self(Read::Map(|decoder, map, key, value| {
+            let (_, loss) = stored_map::read_entry::<K, V>(decoder, map, key, value)?;
+            Ok((codec::own_version::<V>().unwrap_or(1), loss))
+        }))
+    }
+}
+
+/// Also fails if the upgraded state couldn't be committed. Returns `version`.
+pub(crate) fn read_state<T: Serialize + DeserializeOwned + 'static>(
+    old: OldState,
+    (version, upgrade): (u32, impl FnOnce(OldState) -> anyhow::Result<T>),
+    limit: usize,
+) -> anyhow::Result<u32> {
+    versioned::check_version::<T>(version)?;
+    let stored = old.version();
+    ensure!(
+        stored <= version,
+        "it has version {stored}, but this build knows only version {version}; deploy the newer \
+         build, or undo the upgrade"
+    );
+    if stored == version {
+        codec::refuse_inner_versions(&old.decode_encodable::<T>()?).map_err(Error::msg)?;
+        return Ok(version);
+    }
+    let state = versioned::upgrade(old, upgrade)?;
+    let encoded = codec::encode_versioned("the upgraded state", Format::Extended, &state);
+    let size = codec::split_version(&encoded.map_err(Error::msg)?).1.len();
+    ensure!(
+        size <= limit,
+        "the upgraded state has {size} bytes, more than the limit of {limit}; raise `snapshot_bytes`"
+    );
+    Ok(version)
+}
+
+pub(super) fn read_message<M: Serialize + DeserializeOwned>(
+    decoder: &Decoder,
+    bytes: &[u8],
+) -> Result<Loss, String> {
+    let (message, loss) = decoder.read::<M>(bytes).map_err(|why| why.to_string())?;
+    codec::refuse_versions(&message).map(|()| loss)
+}

@@ -1,0 +1,139 @@
+//! Reads a store with this build before it is deployed. Start with [`Builder::check`](crate::Builder::check).
+
+// For contributors:
+//
+// - `scan`: reads the store page by page.
+// - `examination`: judges what one bird has stored.
+// - `reader`: the types of one species.
+// - `report`: what was found.
+
+mod examination;
+pub(crate) mod reader;
+mod report;
+mod scan;
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::pin::Pin;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::bird::stored_part::{self, StoredPart};
+use crate::bird::{Durable, OldState};
+use crate::check::reader::{Build, Reader};
+pub use crate::check::report::{Finding, Report, SpeciesReport, Verdict};
+use crate::check::scan::Scan;
+use crate::store::{StoreError, StoreErrorKind, StoreSource};
+
+/// A check that hasn't begun. Await it on a tokio runtime.
+///
+/// It decodes each stored state, entry, argument, reminder, job and outbox message, and runs their
+/// [upgrades](crate::Versioned) in memory. It hatches no bird, so it learns the types of states and maps
+/// from `#[derive(Hatch)]`. For a species without that, name them with [`state`](Self::state) and
+/// [`map`](Self::map).
+///
+/// The flock may keep running. The check then sees each bird at another moment.
+#[must_use = "a check does nothing until it is awaited"]
+pub struct Check {
+    flock: String,
+    store: Option<StoreSource>,
+    build: Build,
+    on_progress: Box<dyn FnMut(&Progress<'_>) + Send>,
+    /// The first misuse of a method.
+    mistake: Option<String>,
+}
+
+/// How far a check is.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Progress<'a> {
+    /// The species that it is reading.
+    pub species: &'a str,
+    /// The birds that it has read, of all species.
+    pub birds: u64,
+    /// The entries of maps that it has read.
+    pub entries: u64,
+}
+
+impl Check {
+    pub(crate) fn new(
+        (flock, store): (String, Option<StoreSource>),
+        readers: Vec<Reader>,
+        max_state_bytes: usize,
+    ) -> Self {
+        let build = Build { readers, skipped: BTreeSet::new(), max_state_bytes };
+        Self { flock, store, build, on_progress: Box::new(|_| ()), mistake: None }
+    }
+
+    /// Says that the `hatch` of `B` calls [`state::<T>`](crate::Hatching::state).
+    pub fn state<B: Durable, T: Serialize + DeserializeOwned + 'static>(self) -> Self {
+        self.declare::<B>(|it| it.add(None, StoredPart::state::<T>()))
+    }
+
+    /// Says that the `hatch` of `B` calls [`state_with`](crate::Hatching::state_with) with this version,
+    /// and how it upgrades an older state.
+    pub fn state_with<B: Durable, T: Serialize + DeserializeOwned + 'static>(
+        self,
+        version: u32,
+        upgrade: impl Fn(OldState) -> anyhow::Result<T> + Send + Sync + 'static,
+    ) -> Self {
+        let read = move |old, limit| stored_part::read_state(old, (version, &upgrade), limit);
+        self.declare::<B>(|it| {
+            it.state = Some(Box::new(read));
+            Ok(())
+        })
+    }
+
+    /// Says that `B` has a map with these types, and with this [name](crate::Hatching::named_map) or none.
+    pub fn map<B: Durable, K, V>(self, name: Option<&str>) -> Self
+    where
+        K: Serialize + DeserializeOwned + 'static,
+        V: Serialize + DeserializeOwned + 'static,
+    {
+        self.declare::<B>(|it| it.add(name, StoredPart::map::<K, V>()))
+    }
+
+    /// Leaves out the species with this wire name, and the messages to it, for example because another
+    /// program runs it.
+    pub fn skip(mut self, species: impl Into<String>) -> Self {
+        self.build.skipped.insert(species.into());
+        self
+    }
+
+    /// Calls `report` after each page that the check has read. The progress is also logged every 2 s.
+    pub fn on_progress(mut self, report: impl FnMut(&Progress<'_>) + Send + 'static) -> Self {
+        self.on_progress = Box::new(report);
+        self
+    }
+
+    fn declare<B: Durable>(mut self, add: impl FnOnce(&mut Reader) -> Result<(), String>) -> Self {
+        let reader = self.build.readers.iter_mut().find(|it| it.stored_as[0] == B::SPECIES);
+        let lacking = || format!("the builder lacks the species {}; add it there", B::SHOWN_AS);
+        self.mistake = self.mistake.or(reader.ok_or_else(lacking).and_then(add).err());
+        self
+    }
+
+    async fn run(mut self) -> Result<Report, StoreError> {
+        let refusal = |why| StoreError::new(StoreErrorKind::Misconfigured, why);
+        self.mistake.map_or(Ok(()), |why| Err(refusal(why)))?;
+        let lacking = || refusal("the check needs a store; call `Builder::store`".to_owned());
+        let store = self.store.ok_or_else(lacking)?.into_store()?;
+        Scan::new(&*store, &self.flock, &self.build, &mut *self.on_progress).run().await
+    }
+}
+
+impl IntoFuture for Check {
+    type Output = Result<Report, StoreError>;
+    type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(self.run())
+    }
+}
+
+impl fmt::Debug for Check {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Check").field("flock", &self.flock).finish_non_exhaustive()
+    }
+}

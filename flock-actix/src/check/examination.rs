@@ -1,0 +1,165 @@
+//! Judges what one bird has stored.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use flock_proto::BirdName;
+
+use crate::bird::OldState;
+use crate::check::reader::{Build, Reader};
+use crate::check::report::{SpeciesReport, Verdict};
+use crate::codec::{self, Loss};
+use crate::durable::jobs::type_name;
+use crate::durable::key_space::KeySpace;
+use crate::durable::outbox::OutboxMessage;
+use crate::durable::record::{Birth, Record, State};
+use crate::runtime::panics::caught;
+use crate::store::{Row, Status};
+
+pub(super) struct Examination<'a> {
+    build: &'a Build,
+    /// `None` if the build lacks the bird's species.
+    reader: Option<&'a Reader>,
+    bird: &'a BirdName,
+    report: &'a mut SpeciesReport,
+    /// Those for which the bird is counted already.
+    verdicts: BTreeSet<Verdict>,
+}
+
+impl<'a> Examination<'a> {
+    pub(super) fn new(build: &'a Build, row: &'a Row, report: &'a mut SpeciesReport) -> Self {
+        report.birds += 1;
+        let reader = build.reader(&row.species);
+        Self { build, reader, bird: &row.name, report, verdicts: BTreeSet::new() }
+    }
+
+    /// Returns whether the bird's entries must be read, too.
+    pub(super) fn row(&mut self, row: &Row) -> bool {
+        let record = match Record::decode(&row.record) {
+            Ok(record) => record,
+            Err(why) => {
+                self.note(Verdict::Unreadable, "the row", || why);
+                return false;
+            }
+        };
+        record.outbox.iter().flat_map(|it| it.messages()).for_each(|it| self.message(it));
+        if row.status == Status::Deleted {
+            return false;
+        }
+        let Some(reader) = self.reader else {
+            self.note(Verdict::Unreadable, "the species", || no_species(&row.species));
+            return false;
+        };
+        if row.status == Status::Live {
+            self.arguments(reader, &record);
+        }
+        self.work(reader, &record);
+        record.state.into_iter().for_each(|it| self.state(reader, it));
+        record.has_map
+    }
+
+    pub(super) fn entry(&mut self, key: &Bytes, value: &[u8]) {
+        let (Some(reader), (space, key)) = (self.reader, KeySpace::split(key)) else { return };
+        let what = format!("an entry of {space}");
+        let Some(read) = reader.maps.get(&space) else {
+            let why = "no field that Flock knows has this map. If it was renamed or removed, the bird \
+                       won't see these entries. If `hatch` opens it, name its types with `Check::map`";
+            return self.note(Verdict::Unchecked, &what, || why.into());
+        };
+        let read = guarded(|| {
+            read(&reader.decoder, (self.bird, &space), &key, value).map_err(|why| why.to_string())
+        });
+        self.versioned(&what, codec::split_version(value).0, read);
+    }
+
+    fn state(&mut self, reader: &Reader, state: State) {
+        let Some(read) = &reader.state else {
+            let why = "no field that Flock knows has a state. If `hatch` asks for one, name its type \
+                       with `Check::state`";
+            return self.note(Verdict::Unchecked, "the state", || why.into());
+        };
+        let old = OldState::new(state, reader.decoder.clone());
+        let (stored, loss) = (old.version(), old.loss());
+        let own =
+            guarded(|| read(old, self.build.max_state_bytes).map_err(|why| format!("{why:#}")));
+        self.versioned("the state", stored, own.map(|own| (own, loss.take())));
+    }
+
+    fn arguments(&mut self, reader: &Reader, record: &Record) {
+        let was_called = matches!(record.birth, Birth::Call(_));
+        let has_id = (reader.accepts_name)(self.bird).filter(|_| was_called);
+        if has_id == Some(false) {
+            let why = "no id of the species leads to it; give the species its old `prefix` and type of id";
+            self.note(Verdict::Unreadable, "the name", || why.into());
+        }
+        let read = guarded(|| (reader.args)(&reader.decoder, &record.args));
+        // A bird with an id takes unreadable arguments from its name.
+        if read.is_ok() || has_id.is_none() {
+            let stored = codec::split_version(&record.args).0;
+            self.versioned("the arguments", stored, read.map(|loss| (reader.args_version, loss)));
+        }
+    }
+
+    fn work(&mut self, reader: &Reader, record: &Record) {
+        for reminder in record.reminders.all() {
+            let message = reminder.value.as_ref().map_or("Reminder", |it| &it.message);
+            let read = guarded(|| (reader.reminder)(&reader.decoder, reminder));
+            self.settle(&format!("a reminder with {message}"), read);
+        }
+        for job in record.jobs.iter().flat_map(|it| &it.list) {
+            let read = guarded(|| (reader.job)(&reader.decoder, job));
+            self.settle(&format!("a job {}", type_name(&job.message)), read);
+        }
+    }
+
+    fn message(&mut self, message: &OutboxMessage) {
+        let what = format!("a message {} to {}", message.name, message.species);
+        match self.build.reader(&message.species) {
+            _ if self.build.skips(&message.species) => {}
+            Some(to) => self.settle(&what, guarded(|| (to.message)(&to.decoder, message))),
+            None => self.note(Verdict::Unchecked, &what, || no_species(&message.species)),
+        }
+    }
+
+    fn versioned(&mut self, what: &str, stored: u32, read: Result<(u32, Loss), String>) {
+        if let Some((own, _)) = read.as_ref().ok().filter(|(own, _)| *own != stored) {
+            let what = format!("{what}, from version {stored} to {own}");
+            self.note(Verdict::Upgraded, &what, String::new);
+        }
+        self.settle(what, read.map(|(_, loss)| loss));
+    }
+
+    fn settle(&mut self, what: &str, read: Result<Loss, String>) {
+        let loss = match read {
+            Ok(loss) => loss,
+            Err(why) => return self.note(Verdict::Unreadable, what, || why),
+        };
+        for field in &loss.fields {
+            self.note(Verdict::Dropped, &format!("the field `{field}` of {what}"), || {
+                format!("keep the field, or add {field:?} to the species' `DROPPED_FIELDS`")
+            });
+        }
+        if loss.has_declared {
+            self.note(Verdict::DroppedAsDeclared, &format!("a field of {what}"), String::new);
+        }
+    }
+
+    fn note(&mut self, verdict: Verdict, what: &str, why: impl FnOnce() -> String) {
+        if self.verdicts.insert(verdict) {
+            self.report.count_bird(verdict);
+        }
+        self.report.add(verdict, what, self.bird, why);
+    }
+}
+
+/// Upgrades and serde's traits are the user's code.
+fn guarded<T>(read: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+    caught(read).unwrap_or_else(|panic| Err(format!("reading it {panic}")))
+}
+
+fn no_species(name: &str) -> String {
+    format!(
+        "this build has no durable species {name:?}. If that was renamed, add `formerly = {name:?}`. \
+         If another program runs it, use `Check::skip`"
+    )
+}

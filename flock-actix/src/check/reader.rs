@@ -1,0 +1,121 @@
+//! The types of a build's species, erased.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use flock_proto::BirdName;
+
+use crate::bird::stored_part::{Read, ReadEntry, StoredPart};
+use crate::bird::{Bird, OldState, field_rules, versioned};
+use crate::codec::{self, Format, Loss};
+use crate::delivery::field_rules::Decoder;
+use crate::durable::jobs::{FailureKind, JobFailure, Stage, StoredJob};
+use crate::durable::key_space::KeySpace;
+use crate::durable::outbox::OutboxMessage;
+use crate::durable::reminders::StoredReminder;
+use crate::runtime::panics::caught;
+use crate::supervision::{alarm, jobs};
+
+pub(super) struct Build {
+    pub(super) readers: Vec<Reader>,
+    pub(super) skipped: BTreeSet<String>,
+    pub(super) max_state_bytes: usize,
+}
+
+/// See [`Read::State`].
+type ReadState = Box<dyn Fn(OldState, usize) -> anyhow::Result<u32> + Send + Sync>;
+
+type ReadWork<T> = fn(&Decoder, &T) -> Result<Loss, String>;
+
+/// Reads what the birds of one durable species store.
+pub(crate) struct Reader {
+    pub(super) shown_as: &'static str,
+    /// The wire name, and then the other names that its rows may have.
+    pub(super) stored_as: Vec<&'static str>,
+    pub(super) decoder: Decoder,
+    pub(super) state: Option<ReadState>,
+    pub(super) maps: BTreeMap<KeySpace, ReadEntry>,
+    /// Whether a call can start a bird of this name. `None` if the species isn't on demand.
+    pub(super) accepts_name: fn(&BirdName) -> Option<bool>,
+    pub(super) args_version: u32,
+    pub(super) args: ReadWork<[u8]>,
+    pub(super) reminder: ReadWork<StoredReminder>,
+    pub(super) job: ReadWork<StoredJob>,
+    pub(super) message: ReadWork<OutboxMessage>,
+}
+
+impl Build {
+    pub(super) fn reader(&self, stored_as: &str) -> Option<&Reader> {
+        self.readers.iter().find(|it| it.stored_as.contains(&stored_as))
+    }
+
+    pub(super) fn skips(&self, stored_as: &str) -> bool {
+        let is_skipped = |name: &str| self.skipped.contains(name);
+        is_skipped(stored_as) || self.reader(stored_as).is_some_and(|it| is_skipped(it.shown_as))
+    }
+}
+
+impl Reader {
+    /// Takes the species whose renames are allowed.
+    pub(crate) fn of<B: Bird>(allow_renames: &[String]) -> Self {
+        let mut reader = Self {
+            shown_as: B::SHOWN_AS,
+            stored_as: [&[B::SPECIES][..], B::ALSO_STORED_AS].concat(),
+            decoder: Decoder::unbound(field_rules::of::<B>().allowing(allow_renames)),
+            state: None,
+            maps: BTreeMap::new(),
+            accepts_name: |name| {
+                let args = B::DEMAND?.0;
+                Some(matches!(caught(|| args(name.as_str(), Format::Extended)), Ok(Some(Ok(_)))))
+            },
+            args_version: codec::own_version::<B::Args>().unwrap_or(1),
+            args: |decoder, bytes| {
+                let read = versioned::decode::<B::Args>(decoder, bytes);
+                read.map(|(_, loss)| loss).map_err(|why| why.to_string())
+            },
+            reminder: |decoder, reminder| {
+                let (handler, body) = alarm::message_of::<B>(reminder)?;
+                (handler.read)(decoder, &body)
+            },
+            job: read_job::<B>,
+            message: read_message::<B>,
+        };
+        for (name, part) in B::STORED_FIELDS {
+            // A name that is refused here has no entries.
+            let _ = part.map(|part| reader.add(*name, part));
+        }
+        reader
+    }
+
+    pub(super) fn add(&mut self, map: Option<&str>, part: StoredPart) -> Result<(), String> {
+        match part.0 {
+            Read::State(read) => self.state = Some(Box::new(read)),
+            Read::Map(read) => {
+                self.maps.insert(map.map_or(Ok(KeySpace::default()), KeySpace::named)?, read);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The `Done` of a job holds its input, and its output if it has one.
+fn read_job<B: Bird>(decoder: &Decoder, job: &StoredJob) -> Result<Loss, String> {
+    let none = JobFailure { kind: FailureKind::Cancelled, why: String::new(), may_have_run: false };
+    let result = match &job.stage {
+        Stage::Ended { result, .. } => result.clone(),
+        _ => Err(none),
+    };
+    let (handler, body) = jobs::message_of::<B>(job, result)?;
+    (handler.read)(decoder, &body)
+}
+
+fn read_message<B: Bird>(decoder: &Decoder, message: &OutboxMessage) -> Result<Loss, String> {
+    let handler = B::HANDLERS.iter().find(|it| it.name() == message.name).ok_or_else(|| {
+        format!(
+            "the species {} has no handler with the wire name {:?}; if that was renamed, add it as \
+             an `alias`",
+            B::SHOWN_AS,
+            message.name
+        )
+    })?;
+    (handler.read)(decoder, &message.body)
+}

@@ -1,0 +1,184 @@
+//! What a check has found.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::process::ExitCode;
+
+use flock_proto::{BirdName, Shown};
+
+/// The most findings of one species and verdict. One more counts all others.
+const MAX_FINDINGS: usize = 32;
+const OTHERS: &str = "other values";
+
+/// The result of a [check](super::Check). Its `Display` is a text for people.
+///
+/// No check covers the stored answers of keyed calls, the functions of views, what `hatch` does besides
+/// reading, or the calls between this build and another.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Report {
+    /// Ordered by name. Skipped species are left out.
+    pub species: Vec<SpeciesReport>,
+    /// What couldn't be checked of the store as a whole.
+    pub gaps: Vec<String>,
+}
+
+/// What was found in the birds of one species.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct SpeciesReport {
+    /// The species' name in this build, or else in the store.
+    pub name: String,
+    /// The birds that were read. Stopped birds count, and so do deleted ones that have messages to deliver.
+    pub birds: u64,
+    /// Ordered by verdict. Beyond 32 of one verdict, a single finding counts the rest.
+    pub findings: Vec<Finding>,
+    birds_by_verdict: BTreeMap<Verdict, u64>,
+}
+
+/// Stored values of one kind that have the same verdict.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Finding {
+    /// What this build would do with them.
+    pub verdict: Verdict,
+    /// Which values, such as "the field `phone` of the state".
+    pub what: String,
+    /// How many there are.
+    pub count: u64,
+    /// The first bird that has one.
+    pub bird: BirdName,
+    /// That bird's error, or the remedy. It may quote stored data, and may be empty.
+    pub why: String,
+}
+
+/// What a build would do with a stored value, the worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub enum Verdict {
+    /// It can't read the value, or refuses it.
+    Unreadable,
+    /// It would drop a field that isn't in [`DROPPED_FIELDS`](crate::Bird::DROPPED_FIELDS).
+    Dropped,
+    /// The check doesn't know the value's type.
+    Unchecked,
+    /// It would drop a field on purpose.
+    DroppedAsDeclared,
+    /// It would upgrade the value.
+    Upgraded,
+}
+
+impl Report {
+    /// Returns how many birds have a value with this verdict.
+    pub fn birds_with(&self, verdict: Verdict) -> u64 {
+        self.species.iter().map(|it| it.birds_with(verdict)).sum()
+    }
+
+    /// Returns 2 if a value is [unreadable](Verdict::Unreadable) or [dropped](Verdict::Dropped), else 3 if
+    /// one is [unchecked](Verdict::Unchecked) or the report has [gaps](Self::gaps), and else 0.
+    pub fn exit_code(&self) -> ExitCode {
+        self.outcome().0.into()
+    }
+
+    fn outcome(&self) -> (u8, &'static str) {
+        let has = |verdict| self.birds_with(verdict) > 0;
+        if has(Verdict::Unreadable) || has(Verdict::Dropped) {
+            (2, "FAILED: this build would drop stored values, or can't read them.")
+        } else if has(Verdict::Unchecked) || !self.gaps.is_empty() {
+            (3, "INCOMPLETE: no fault was found, but not everything could be checked.")
+        } else {
+            (0, "PASSED: this build reads all these values.")
+        }
+    }
+}
+
+impl SpeciesReport {
+    pub(super) const fn new(name: String) -> Self {
+        Self { name, birds: 0, findings: Vec::new(), birds_by_verdict: BTreeMap::new() }
+    }
+
+    /// Returns how many birds have a value with this verdict.
+    pub fn birds_with(&self, verdict: Verdict) -> u64 {
+        self.birds_by_verdict.get(&verdict).copied().unwrap_or(0)
+    }
+
+    pub(super) fn count_bird(&mut self, verdict: Verdict) {
+        *self.birds_by_verdict.entry(verdict).or_default() += 1;
+    }
+
+    pub(super) fn add(
+        &mut self,
+        verdict: Verdict,
+        what: &str,
+        bird: &BirdName,
+        why: impl FnOnce() -> String,
+    ) {
+        let start = self.findings.partition_point(|it| it.verdict < verdict);
+        let end = self.findings.partition_point(|it| it.verdict <= verdict);
+        let alike = &mut self.findings[start..end];
+        let is_full = alike.len() >= MAX_FINDINGS;
+        match alike.iter_mut().find(|it| it.what == what || it.what == OTHERS) {
+            Some(finding) => finding.count += 1,
+            None => {
+                let (what, bird) = (if is_full { OTHERS } else { what }.to_owned(), bird.clone());
+                self.findings.insert(end, Finding { verdict, what, count: 1, bird, why: why() });
+            }
+        }
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.species.iter().try_for_each(|it| it.fmt(f))?;
+        self.gaps.iter().try_for_each(|it| writeln!(f, "unchecked: {}", Shown(it)))?;
+        writeln!(f, "Never checked: the answers of keyed calls, views, and the code of `hatch`.")?;
+        f.write_str(self.outcome().1)
+    }
+}
+
+impl fmt::Display for SpeciesReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let plural = if self.birds == 1 { "" } else { "s" };
+        write!(f, "{}: {} bird{plural}", Shown(&self.name), self.birds)?;
+        for (verdict, birds) in &self.birds_by_verdict {
+            write!(f, ", {birds} {verdict}")?;
+        }
+        writeln!(f)?;
+        for Finding { verdict, what, count, bird, why } in &self.findings {
+            let (what, bird) = (Shown(what), Shown(bird.as_str()));
+            writeln!(f, "  {verdict}: {what} ({count}, first in {bird})")?;
+            if !why.is_empty() {
+                writeln!(f, "    {}", Shown(why))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Unreadable => "unreadable",
+            Self::Dropped => "dropped",
+            Self::Unchecked => "unchecked",
+            Self::DroppedAsDeclared => "dropped as declared",
+            Self::Upgraded => "upgraded",
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn findings_are_few_and_count_everything() {
+        let (mut report, bird) = (SpeciesReport::new("a".into()), BirdName::new("a-1").unwrap());
+        for n in 0..1000 {
+            report.add(Verdict::Upgraded, &(n % 100).to_string(), &bird, String::new);
+        }
+        report.add(Verdict::Unreadable, "the row", &bird, String::new);
+        let counts: Vec<_> = report.findings.iter().map(|it| it.count).collect();
+        assert_eq!(counts, [&[1][..], &[10; MAX_FINDINGS], &[680]].concat());
+    }
+}

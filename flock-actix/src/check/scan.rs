@@ -1,0 +1,196 @@
+//! Reads a store page by page. It holds one page of rows and one of entries at a time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bytes::Bytes;
+use flock_proto::{BirdName, Shown};
+use tokio::time::{Instant, sleep};
+
+use crate::check::Progress;
+use crate::check::examination::Examination;
+use crate::check::reader::Build;
+use crate::check::report::{Report, SpeciesReport};
+use crate::store::{Bounds, DueQuery, Preview, SLOTS, Status, Store, StoreError, StoreFuture};
+
+const PAGE: usize = 128;
+
+/// What comes with each row of a page. A larger bird is read alone.
+const SMALL_BIRD: Bounds = Bounds::new(64, 32 << 10);
+const ENTRY_PAGE: Bounds = Bounds::new(1000, 1 << 20);
+
+/// How long a read is repeated while the store is away.
+const PATIENCE: Duration = Duration::from_secs(10);
+const RETRY_EVERY: Duration = Duration::from_millis(250);
+
+const LOG_EVERY: Duration = Duration::from_secs(2);
+
+type OnProgress<'a> = &'a mut (dyn FnMut(&Progress<'_>) + Send);
+
+pub(super) struct Scan<'a> {
+    store: &'a dyn Store,
+    flock: &'a str,
+    build: &'a Build,
+    on_progress: OnProgress<'a>,
+    birds: u64,
+    entries: u64,
+    logged_at: Instant,
+}
+
+impl<'a> Scan<'a> {
+    pub(super) fn new(
+        store: &'a dyn Store,
+        flock: &'a str,
+        build: &'a Build,
+        on_progress: OnProgress<'a>,
+    ) -> Self {
+        Self { store, flock, build, on_progress, birds: 0, entries: 0, logged_at: Instant::now() }
+    }
+
+    pub(super) async fn run(mut self) -> Result<Report, StoreError> {
+        let Self { store, flock, build, .. } = self;
+        patiently(|| store.open_for_reading()).await?;
+        let (listed, mut gaps) = (patiently(|| store.species(flock)).await?, Vec::new());
+        if listed.is_none() {
+            gaps.push("species that this build lacks, as the store has no `Store::species`".into());
+        }
+        let mut names: BTreeSet<String> = listed.into_iter().flatten().collect();
+        for reader in &build.readers {
+            names.extend(reader.stored_as.iter().map(ToString::to_string));
+        }
+        names.retain(|it| !build.skips(it));
+        let mut reports = BTreeMap::new();
+        for name in &names {
+            let shown = build.reader(name).map_or(name.as_str(), |it| it.shown_as);
+            let report = reports.entry(shown).or_insert_with(|| SpeciesReport::new(shown.into()));
+            self.listed(name, report).await?;
+            self.deleted(name, report).await?;
+        }
+        if self.birds == 0 {
+            gaps.push(format!(
+                "no bird of the flock {flock:?} was found; is this the right store?"
+            ));
+        }
+        Ok(Report { species: reports.into_values().collect(), gaps })
+    }
+
+    async fn listed(
+        &mut self,
+        species: &str,
+        report: &mut SpeciesReport,
+    ) -> Result<(), StoreError> {
+        let (store, flock, mut after) = (self.store, self.flock, None);
+        loop {
+            let page = patiently(|| store.browse(flock, species, after.as_ref(), PAGE)).await?;
+            let mut names: Vec<_> = page.into_iter().map(|it| it.name).collect();
+            if names.is_empty() {
+                return Ok(());
+            }
+            self.page(&names, (species, false), report).await?;
+            after = names.pop();
+        }
+    }
+
+    /// A deleted bird isn't listed, but is due while it has messages to deliver.
+    async fn deleted(
+        &mut self,
+        species: &str,
+        report: &mut SpeciesReport,
+    ) -> Result<(), StoreError> {
+        let (store, flock) = (self.store, self.flock);
+        let mut query = DueQuery::new(species.into(), 0..SLOTS, i64::MAX, None, PAGE);
+        loop {
+            let mut page = patiently(|| store.due(flock, &query)).await?;
+            let names: Vec<_> = page.iter().map(|it| it.name.clone()).collect();
+            if !names.is_empty() {
+                self.page(&names, (species, true), report).await?;
+            }
+            // A running flock keeps moving rows to the end, so an empty page may never come.
+            if names.len() < PAGE {
+                return Ok(());
+            }
+            query.after = page.pop();
+        }
+    }
+
+    async fn page(
+        &mut self,
+        names: &[BirdName],
+        (species, is_deleted): (&str, bool),
+        report: &mut SpeciesReport,
+    ) -> Result<(), StoreError> {
+        let (store, flock) = (self.store, self.flock);
+        let bounds = if is_deleted { Bounds::new(0, 0) } else { SMALL_BIRD };
+        let mut previews = patiently(|| store.preview(flock, names, bounds)).await?;
+        previews.sort_by(|a, b| a.row.name.cmp(&b.row.name));
+        // A running flock may change a row at any time.
+        let is_wanted = |it: &Preview| {
+            it.row.species == species && (it.row.status == Status::Deleted) == is_deleted
+        };
+        for mut preview in previews {
+            if preview.omitted > 0 && is_wanted(&preview) {
+                let name = [preview.row.name];
+                let Some(row) = patiently(|| store.load(flock, &name)).await?.pop() else {
+                    continue;
+                };
+                preview = Preview::new(row, 0, None);
+            }
+            if is_wanted(&preview) && !(is_deleted && preview.row.wake_at.is_none()) {
+                self.bird(preview, report).await?;
+            }
+        }
+        self.tell_progress(species);
+        Ok(())
+    }
+
+    async fn bird(&mut self, bird: Preview, report: &mut SpeciesReport) -> Result<(), StoreError> {
+        let (store, flock, Preview { row, mut entries, .. }) = (self.store, self.flock, bird);
+        let mut examination = Examination::new(self.build, &row, report);
+        self.birds += 1;
+        if !examination.row(&row) {
+            return Ok(());
+        }
+        let mut after = Bytes::new();
+        loop {
+            let (page, has_more) = match entries.take() {
+                Some(all) => (all, false),
+                None => {
+                    let read = || store.entries_within(flock, &row.name, &after, ENTRY_PAGE);
+                    let page = patiently(read).await?;
+                    let has_more = ENTRY_PAGE.are_reached_by(&page);
+                    (page, has_more)
+                }
+            };
+            for (key, value) in page {
+                examination.entry(&key, &value);
+                self.entries += 1;
+                after = key;
+            }
+            if !has_more {
+                return Ok(());
+            }
+            self.tell_progress(&row.species);
+        }
+    }
+
+    fn tell_progress(&mut self, stored_as: &str) {
+        let species = self.build.reader(stored_as).map_or(stored_as, |it| it.shown_as);
+        let (birds, entries) = (self.birds, self.entries);
+        (self.on_progress)(&Progress { species, birds, entries });
+        if self.logged_at.elapsed() >= LOG_EVERY {
+            self.logged_at = Instant::now();
+            tracing::info!(species = %Shown(species), birds, entries, "checking the store");
+        }
+    }
+}
+
+async fn patiently<'a, T>(read: impl Fn() -> StoreFuture<'a, T>) -> Result<T, StoreError> {
+    let begun = Instant::now();
+    loop {
+        match read().await {
+            Err(error) if error.may_pass() && begun.elapsed() < PATIENCE => {}
+            result => return result,
+        }
+        sleep(RETRY_EVERY).await;
+    }
+}
