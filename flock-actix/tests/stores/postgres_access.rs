@@ -1,7 +1,7 @@
 //! Users who search other schemas, can't see all rows, or lack a permission.
 
-use flock_actix::Flock;
 use flock_actix::store::StoreErrorKind::Misconfigured;
+use flock_actix::{Flock, Problem};
 use harness::Postgres;
 
 use crate::helpers::{
@@ -107,7 +107,9 @@ async fn failing_expiry_and_missing_permissions_are_reported_by_name() {
         until_logged(&[trouble, permission]).await;
         server.query(&format!("GRANT {permission} TO {user}")).unwrap();
     }
-    until("all is well", async || nest.health().problems.is_empty()).await;
+    // The nest doesn't run the species of the bird `a`.
+    let is_about_a = |it: &Problem| matches!(it, Problem::UnknownStoredSpecies { .. });
+    until("all is well", async || nest.health().problems.iter().all(is_about_a)).await;
     server.query("REVOKE SELECT ON flock_format FROM ada").unwrap();
     assert_refused(&url, "Grant the user ada: SELECT ON flock_format").await;
 }
