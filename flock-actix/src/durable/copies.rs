@@ -75,10 +75,6 @@ pub(crate) struct Content {
     pub(crate) entries: BTreeMap<Bytes, Bytes>,
 }
 
-pub(super) fn is_part_of_copy(receipt_key: &[u8]) -> bool {
-    receipt_key.starts_with(b"c")
-}
-
 impl CopyId {
     pub(crate) fn new(storage: &Storage) -> Self {
         Self((storage.system_time().unsigned_abs() / 1000) << 12 | storage.random() & 0xfff)

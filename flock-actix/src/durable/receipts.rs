@@ -17,6 +17,11 @@ const REQUEST_RECEIPT_LIFE: Duration = Duration::from_secs(86_400);
 const ANSWERED: u8 = 0;
 const BEGUN: u8 = 255;
 
+/// Whether this receipt holds a piece of a kept copy.
+pub(super) fn is_part_of_copy(receipt_key: &[u8]) -> bool {
+    receipt_key.starts_with(b"c")
+}
+
 /// The receipt of a keyed call.
 pub(crate) struct CallReceipt {
     /// The digest of the message.

@@ -2,8 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::durable::copies;
-use crate::durable::receipts::RequestReceipt;
+use crate::durable::receipts::{RequestReceipt, is_part_of_copy};
 use crate::durable::record::{Birth, Record};
 use crate::store::views::Kept;
 use crate::store::{Changes, Row, Status};
@@ -81,7 +80,7 @@ impl Version {
     /// What is written beside the row. A deletion leaves no copy, not even one from the same commit.
     pub(super) fn into_changes(mut self) -> Changes {
         if self.status == Status::Deleted {
-            self.changes.receipts.retain(|key, _| !copies::is_part_of_copy(key));
+            self.changes.receipts.retain(|key, _| !is_part_of_copy(key));
         }
         self.changes
     }
