@@ -25,6 +25,7 @@ pub(crate) mod recipient;
 pub(crate) mod request;
 pub(crate) mod router;
 
+pub use crate::bird::Chirp;
 pub use crate::calls::durable_call::DurableCall;
 pub use crate::calls::recipient::{BirdRecipient, RecipientRequest};
 pub use crate::calls::request::{Outgoing, Reply};

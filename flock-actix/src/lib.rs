@@ -173,12 +173,13 @@ pub use crate::birds::{
 };
 #[doc(hidden)]
 pub use crate::calls::{
-    BirdRecipient, Call, CallError, Cast, DurableCall, Outgoing, RecipientRequest, Reply, Router,
+    BirdRecipient, Call, CallError, Cast, Chirp, DurableCall, Outgoing, RecipientRequest, Reply,
+    Router,
 };
 #[doc(hidden)]
 pub use crate::feeds::{
-    Chirp, Feed, Follow, FollowError, FollowRequest, Following, Forwarding, PresenceChange,
-    PublishError, Publishes, Topic, TopicEvent,
+    Feed, Follow, FollowError, FollowRequest, Following, Forwarding, PresenceChange, PublishError,
+    Publishes, Topic, TopicEvent,
 };
 #[doc(hidden)]
 pub use crate::in_memory::{
