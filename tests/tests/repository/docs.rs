@@ -119,7 +119,10 @@ fn every_guarantee_names_a_test_that_runs() {
                 .split_once(&format!("fn {name}("))
                 .unwrap_or_else(|| panic!("there is no test {name}"));
             let attributes = before.rsplit("\n\n").next().unwrap_or_default();
-            assert!(attributes.contains("test]"), "{name} isn't a test");
+            assert!(
+                ["test]", "::test("].iter().any(|it| attributes.contains(it)),
+                "{name} isn't a test"
+            );
             assert!(!attributes.contains("#[ignore"), "{name} is ignored");
             checked += 1;
         }
