@@ -1,6 +1,6 @@
 //! Follows the tutorial's commands: three processes on one file, of which one is killed.
 
-use std::io::{self, BufRead as _, BufReader};
+use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
@@ -20,13 +20,12 @@ impl Nest {
             .stdout(Stdio::piped())
             .spawn()?;
         let mut nest = Self { process, url: String::new() };
-        let mut output = BufReader::new(nest.process.stdout.take().context("no output")?);
-        let mut line = String::new();
-        output.read_line(&mut line)?;
-        let address = line.trim().strip_prefix("listening on ").context("it didn't start")?;
+        // The pipe stays open, because the jobs print, too.
+        let output = nest.process.stdout.as_mut().context("no output")?;
+        let line = BufReader::new(output).lines().next().context("it didn't start")??;
+        let address =
+            line.strip_prefix("listening on ").context("it didn't say where it listens")?;
         nest.url = format!("http://{address}");
-        // The jobs print, too, and would panic at a closed pipe.
-        std::thread::spawn(move || io::copy(&mut output, &mut io::sink()));
         Ok(nest)
     }
 
