@@ -1,61 +1,16 @@
 //! The live page in a browser, behind nginx.
 
-use std::fs;
-use std::net::TcpListener;
-use std::os::fd::OwnedFd;
-use std::process::Command;
-
 use actix_web::{App, HttpServer};
 use flock_actix::Flock;
-use flock_browser::{Browser, SITE};
+use flock_browser::{Browser, Nginx, SITE};
 use serde_json::json;
 
-use crate::client::{BEARER, Server, TOKEN, fetch, is_available, is_installed, url};
+use crate::client::{BEARER, TOKEN, fetch, is_installed, url};
 use crate::common::{Counter, lone};
 use crate::fixtures::{scratch, start_browser, watched};
 
-/// Debian installs nginx in a folder that only root has in its path.
-fn nginx() -> Command {
-    let mut command = Command::new("nginx");
-    command.env("PATH", format!("{}:/usr/sbin", std::env::var("PATH").unwrap_or_default()));
-    command
-}
-
 fn has_programs() -> bool {
-    is_available("nginx", nginx().arg("-v")) && is_installed("chromedriver")
-}
-
-/// A port for nginx, which can't report a port that it has picked itself.
-struct Port(TcpListener);
-
-impl Port {
-    fn new() -> Self {
-        Self(TcpListener::bind("127.0.0.1:0").unwrap())
-    }
-
-    /// The origin under which the browser sees nginx.
-    fn origin(&self) -> String {
-        format!("http://{SITE}:{}", self.0.local_addr().unwrap().port())
-    }
-
-    fn serve(self, name: &str, locations: &str) -> Server {
-        let (folder, address) = (scratch(&format!("nginx-{name}")), self.0.local_addr().unwrap());
-        let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
-            .map(|kind| format!("{kind}_temp_path {kind};"))
-            .concat();
-        let config = format!(
-            "daemon off; pid nginx.pid; events {{}}
-             http {{ access_log off; proxy_max_temp_file_size 0; {temporary}
-                server {{ listen {address}; {locations} }} }}"
-        );
-        fs::write(folder.join("nginx.conf"), config).unwrap();
-        self.0.set_nonblocking(true).unwrap();
-        let mut command = nginx();
-        command.args(["-e", "error.log", "-c", "nginx.conf", "-p"]).arg(folder);
-        // The variable lists the file descriptors of sockets that nginx takes over.
-        command.env("NGINX", "0;").stdin(OwnedFd::from(self.0));
-        Server::at(command, format!("http://{address}"))
-    }
+    Nginx::is_installed() && is_installed("chromedriver")
 }
 
 fn visit(browser: &Browser, origin: &str, path: &str) {
@@ -79,9 +34,10 @@ async fn behind_a_bare_proxy_the_page_loads_and_a_refused_action_names_the_remed
     if !has_programs() {
         return;
     }
-    let (nest, port) = (watched(Flock::builder("test")).local().await.unwrap(), Port::new());
+    let (nest, port) = (watched(Flock::builder("test")).local().await.unwrap(), Nginx::bind());
     let (browser, origin) = (start_browser("bare"), port.origin());
-    let _nginx = port.serve("bare", &format!("location / {{ proxy_pass {}; }}", url(&nest, "")));
+    let _nginx = port
+        .serve(&scratch("nginx-bare"), &format!("location / {{ proxy_pass {}; }}", url(&nest, "")));
     visit(&browser, &origin, "/");
     browser.wait_for("#totals", "1 of 1");
     stop(&browser, &nest, (&origin, "/"), "proxy_set_header Host $http_host").await;
@@ -94,7 +50,7 @@ async fn under_a_prefix_the_page_works_with_and_without_slashes() {
     if !has_programs() {
         return;
     }
-    let (browser, port) = (start_browser("prefix"), Port::new());
+    let (browser, port) = (start_browser("prefix"), Nginx::bind());
     let origin = port.origin();
     let nest = watched(Flock::builder("test")).http_hosts([&origin]).local().await.unwrap();
     let served = nest.clone();
@@ -110,7 +66,7 @@ async fn under_a_prefix_the_page_works_with_and_without_slashes() {
          location /doubled {{ proxy_pass {mounted}/flock/; }}
          location /kept {{ proxy_pass {own}; }}"
     );
-    let nginx = port.serve("prefix", &locations);
+    let nginx = port.serve(&scratch("nginx-prefix"), &locations);
     for prefix in ["/closed", "/open", "/flock", "/renamed", "/doubled"] {
         // The slash comes first, because nginx's redirect drops the token from the address.
         for path in [&format!("{prefix}/"), prefix] {
@@ -125,15 +81,37 @@ async fn under_a_prefix_the_page_works_with_and_without_slashes() {
 }
 
 #[tokio::test]
+async fn behind_a_rewrite_without_a_redirect_the_page_moves_into_its_prefix() {
+    if !has_programs() {
+        return;
+    }
+    let (browser, port) = (start_browser("rewrite"), Nginx::bind());
+    let (origin, folder) = (port.origin(), scratch("nginx-rewrite"));
+    let nest = watched(Flock::builder("test")).http_hosts([&origin]).local().await.unwrap();
+    let locations = format!(
+        "location /flock {{ rewrite ^/flock/?(.*)$ /$1 break; proxy_pass {}; }}
+         location = /favicon.ico {{ return 404; }}
+         location / {{ access_log outside.log; return 404; }}",
+        url(&nest, "")
+    );
+    let _nginx = port.serve(&folder, &locations);
+    stop(&browser, &nest, (&origin, "/flock"), ": done").await;
+    assert_eq!(browser.evaluate("location.pathname"), "/flock/index.html");
+    // The browser may preload the page's files before its first script runs.
+    let outside = std::fs::read_to_string(folder.join("outside.log")).unwrap();
+    assert!(!outside.contains("/api/"), "{outside}");
+}
+
+#[tokio::test]
 async fn a_proxy_that_passes_the_host_on_needs_only_its_name() {
     if !has_programs() {
         return;
     }
     let nest = watched(Flock::builder("test")).http_hosts([SITE]).local().await.unwrap();
-    let (browser, port) = (start_browser("host"), Port::new());
+    let (browser, port) = (start_browser("host"), Nginx::bind());
     let (origin, own) = (port.origin(), url(&nest, ""));
     let location = format!("location / {{ proxy_pass {own}; proxy_set_header Host $http_host; }}");
-    let _nginx = port.serve("host", &location);
+    let _nginx = port.serve(&scratch("nginx-host"), &location);
     stop(&browser, &nest, (&origin, "/"), ": done").await;
 }
 
@@ -142,9 +120,10 @@ async fn without_a_token_the_page_behind_a_proxy_only_asks_for_one() {
     if !has_programs() {
         return;
     }
-    let (nest, port) = (lone("test").http("127.0.0.1:0").local().await.unwrap(), Port::new());
+    let (nest, port) = (lone("test").http("127.0.0.1:0").local().await.unwrap(), Nginx::bind());
     let (browser, origin) = (start_browser("open"), port.origin());
-    let _nginx = port.serve("open", &format!("location / {{ proxy_pass {}; }}", url(&nest, "")));
+    let _nginx = port
+        .serve(&scratch("nginx-open"), &format!("location / {{ proxy_pass {}; }}", url(&nest, "")));
     visit(&browser, &origin, "/");
     browser.wait_for("#banners", "set a token");
     assert_eq!(browser.text("#totals"), "Loading…");

@@ -54,7 +54,7 @@ impl Browser {
             screenshots: scratch(&format!("screenshots/{name}")),
             _driver: driver,
         };
-        let wanted = json!({ "goog:chromeOptions": { "args": args }, "goog:loggingPrefs": { "browser": "SEVERE" } });
+        let wanted = json!({ "acceptInsecureCerts": true, "goog:chromeOptions": { "args": args }, "goog:loggingPrefs": { "browser": "SEVERE" } });
         let session =
             browser.post("session", &json!({ "capabilities": { "alwaysMatch": wanted } }));
         browser.session += &format!("/session/{}", session["sessionId"].as_str().unwrap());

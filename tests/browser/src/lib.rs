@@ -1,18 +1,21 @@
-//! Tools for the tests of web pages: the live page, and the page of the example `chat`. All
-//! functions panic if they fail.
+//! Tools for the tests of web pages: the live page, and the pages of the examples. All functions
+//! panic if they fail.
 //!
 //! - `browser`: drives headless Chromium.
 //! - `http`: an HTTP client.
+//! - `nginx`: a reverse proxy.
 //! - `program`: finds and runs external programs.
 
 mod browser;
 mod http;
+mod nginx;
 mod program;
 
 use std::time::{Duration, Instant};
 
 pub use browser::{Browser, SITE};
 pub use http::{JSON, fetch, open};
+pub use nginx::Nginx;
 pub use program::{Server, is_available, is_installed};
 
 /// Time limit for every wait.
