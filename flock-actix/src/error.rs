@@ -5,6 +5,7 @@
 //!
 //! - `cron`: why a schedule is refused.
 //! - `feeds`: the errors of followers and of publishing.
+//! - `http`: the status and the text that a web client gets for an error.
 //! - `jobs`: why a bird couldn't start a job.
 //! - `method`: the error that a method returns to its caller.
 //! - `views`: why a query has failed.
@@ -12,6 +13,7 @@
 #[cfg(feature = "cron")]
 mod cron;
 mod feeds;
+mod http;
 mod jobs;
 mod method;
 mod views;
@@ -26,6 +28,8 @@ use flock_proto::{BirdName, CheckpointFailure, NameError, NestName, Shown};
 #[cfg(feature = "cron")]
 pub use crate::error::cron::CronError;
 pub use crate::error::feeds::{FollowError, PublishError};
+pub(crate) use crate::error::http::ForClient;
+pub use crate::error::http::{HttpError, HttpResult};
 pub use crate::error::jobs::JobError;
 pub use crate::error::method::MethodError;
 pub use crate::error::views::ViewError;

@@ -55,6 +55,7 @@
 //! | do something later, or in the outside world | [`reminders`], [`jobs`] |
 //! | query across birds | [`views`] |
 //! | send events to browsers, and show who is there | [`feeds`] |
+//! | return errors and feeds from an HTTP handler | [`web`] |
 //! | start, configure and shut down a nest | [`Builder`], [`Settings`], [`Flock::leave`] |
 //! | check a new build against the store | [`Builder::check`] |
 //! | observe the flock | [`Flock::health`], [`Flock::events`] |
@@ -68,6 +69,7 @@
 //! |---|---|
 //! | `sqlite` | a [store] in one file; `sqlite-system` is the same with the system's library |
 //! | `postgres` | a [store] in PostgreSQL, for nests on several machines |
+//! | `actix-web` | its handlers can return Flock's errors and feeds: [web] |
 //! | `http` | the live page, a JSON API, health probes and metrics: `Builder::http` |
 //! | `metrics` | only the metrics for Prometheus: `Flock::metrics` |
 //! | `cron` | reminders that follow the calendar of a time zone: `reminders::Cron` |
@@ -86,6 +88,7 @@
 //   public names, by subject. These modules only re-export.
 // - `api`: what a program calls on `Flock`: build, start, stop, find, leave, rebalance.
 // - `check`: reads a store with this build, before it is deployed.
+// - `web`: errors and feeds as HTTP responses, for a program's own handlers.
 // - `views`: defines, fills and queries views.
 // - `http`: probes, the JSON API and the live page. `inspector`: the state of the whole flock.
 // - `settings`: what can be set from outside a program.
@@ -155,6 +158,7 @@ mod tests;
 pub mod turmoil;
 pub mod views;
 pub mod watching;
+pub mod web;
 
 pub use crate::api::builder::Builder;
 pub use crate::bird::Stored;

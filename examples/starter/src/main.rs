@@ -5,11 +5,11 @@ mod room;
 use std::env;
 use std::process::ExitCode;
 
-use actix_web::error::{ErrorBadRequest, ErrorNotFound, ErrorServiceUnavailable};
 use actix_web::{App, HttpServer, post, web};
 use anyhow::{Context, bail};
 use flock_actix::nests::Settings;
 use flock_actix::prelude::*;
+use flock_actix::web::HttpResult;
 use tracing_subscriber::EnvFilter;
 
 use crate::room::{Room, RoomCalls};
@@ -18,21 +18,11 @@ use crate::room::{Room, RoomCalls};
 const LOG_FILTER: &str = concat!("warn,flock_actix=info,", env!("CARGO_CRATE_NAME"), "=info");
 
 #[post("/rooms/{id}/{user}")]
-async fn join(
-    flock: web::Data<Flock>,
-    path: web::Path<(u64, String)>,
-) -> actix_web::Result<String> {
+async fn join(flock: web::Data<Flock>, path: web::Path<(u64, String)>) -> HttpResult<String> {
     let (id, user) = path.into_inner();
-    let room = flock.by_id::<Room>(id).map_err(ErrorBadRequest)?;
-    match room.join(user).await {
-        Ok(users) => Ok(users.join(", ") + "\n"),
-        Err(error @ CallError::NoSuchBird) => Err(ErrorNotFound(error)),
-        Err(error) => {
-            // The error is for the log. It may quote a panic, and with it another user's input.
-            tracing::warn!(room = id, %error, "a join has failed");
-            Err(ErrorServiceUnavailable("the room isn't available; try again\n"))
-        }
-    }
+    // `?` gives the client a status, such as 503, and the log the error's text.
+    let users = flock.by_id::<Room>(id)?.join(user).await?;
+    Ok(users.join(", ") + "\n")
 }
 
 #[actix_web::main]

@@ -3,9 +3,9 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use actix_web::error::ErrorBadRequest;
 use actix_web::web::{Bytes, Data, Path};
-use actix_web::{HttpRequest, HttpResponse, Result, get};
+use actix_web::{HttpRequest, HttpResponse, get};
+use flock_actix::web::{HttpError, HttpResult, Sse};
 use flock_actix::{BirdRef, Flock, KeepAwake};
 use futures_util::stream;
 
@@ -18,22 +18,26 @@ pub(crate) async fn prices(
     flock: Data<Flock>,
     user: Path<String>,
     request: HttpRequest,
-) -> Result<HttpResponse> {
-    let ticker = flock.bird::<Ticker>(user.as_str()).map_err(ErrorBadRequest)?;
+) -> HttpResult<HttpResponse> {
+    let ticker = flock.bird::<Ticker>(user.as_str())?;
     let after = last_event_id(&request)?;
     let subscription = Subscription { _awake: ticker.keep_awake(IDLE_AFTER / 3), ticker, after };
     let events = stream::unfold(subscription, async |mut subscription| {
         actix_web::rt::time::sleep(INTERVAL).await;
         Some((Ok::<_, Infallible>(subscription.next_event().await), subscription))
     });
-    Ok(HttpResponse::Ok().content_type("text/event-stream").streaming(events))
+    let mut response = HttpResponse::Ok();
+    for header in Sse::HEADERS {
+        response.insert_header(header); // without them, nginx holds the events back
+    }
+    Ok(response.streaming(events))
 }
 
 /// Parses the header that a browser's `EventSource` sends when it reconnects.
-fn last_event_id(request: &HttpRequest) -> Result<Option<i64>> {
+fn last_event_id(request: &HttpRequest) -> HttpResult<Option<i64>> {
     let Some(header) = request.headers().get("last-event-id") else { return Ok(None) };
     let id = header.to_str().ok().and_then(|id| id.parse().ok());
-    id.map(Some).ok_or_else(|| ErrorBadRequest("Last-Event-ID must be a number"))
+    id.map(Some).ok_or_else(|| HttpError::new(400, "Last-Event-ID must be a number"))
 }
 
 struct Subscription {

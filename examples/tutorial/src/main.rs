@@ -2,32 +2,24 @@
 
 mod order;
 
-use actix_web::error::{ErrorBadRequest, ErrorConflict, ErrorServiceUnavailable};
 use actix_web::{App, HttpServer, Responder, get, post, web};
 use flock_actix::nests::Settings;
 use flock_actix::prelude::*;
+use flock_actix::web::{HttpError, HttpResult};
 
 use crate::order::{Order, OrderCalls, Orders};
 
 #[post("/orders/{id}/{customer}")]
-async fn place(
-    flock: web::Data<Flock>,
-    path: web::Path<(u64, String)>,
-) -> actix_web::Result<&'static str> {
+async fn place(flock: web::Data<Flock>, path: web::Path<(u64, String)>) -> HttpResult<String> {
     let (id, customer) = path.into_inner();
-    let order = flock.by_id::<Order>(id).map_err(ErrorBadRequest)?;
-    let answer = order.place(customer).await.map_err(|_| ErrorServiceUnavailable("try again"))?;
-    answer.map_err(ErrorConflict)?;
-    Ok("placed\n")
+    let answer = flock.by_id::<Order>(id)?.place(customer).await?; // `?` picks the status
+    answer.map_err(|why| HttpError::new(409, why.to_string()))?;
+    Ok("placed\n".into())
 }
 
 #[get("/customers/{customer}")]
-async fn list(
-    flock: web::Data<Flock>,
-    customer: web::Path<String>,
-) -> actix_web::Result<impl Responder> {
-    let page = flock.view::<Orders>().key(customer.as_str()).page(50).await;
-    Ok(web::Json(page.map_err(|_| ErrorServiceUnavailable("try again"))?.rows))
+async fn list(flock: web::Data<Flock>, customer: web::Path<String>) -> HttpResult<impl Responder> {
+    Ok(web::Json(flock.view::<Orders>().key(customer.as_str()).page(50).await?.rows))
 }
 
 #[actix_web::main]

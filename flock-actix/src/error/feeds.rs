@@ -3,9 +3,11 @@
 use flock_proto::Shown;
 use serde::{Serialize, Serializer};
 
-use crate::error::CallError;
+use crate::error::{CallError, ForClient as _};
 
-/// Why a follower was refused, or why it has ended. It is serialized as its text.
+/// Why a follower was refused, or why it has ended. It is serialized as its text, for a browser.
+/// The text of a [`CallError`] may quote a panic, so that of its [`HttpError`](crate::web::HttpError)
+/// takes its place.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum FollowError {
@@ -39,7 +41,10 @@ pub enum FollowError {
 
 impl Serialize for FollowError {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
+        match self {
+            Self::Call(error) => serializer.collect_str(&error.for_client()),
+            _ => serializer.collect_str(self),
+        }
     }
 }
 

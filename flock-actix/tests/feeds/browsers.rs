@@ -1,9 +1,17 @@
-//! A follower behind actix-web, as in the guide.
+//! What a browser gets from the module `web`: server-sent events, and errors as statuses.
 
+use std::collections::BTreeMap;
 use std::net::TcpListener;
+use std::time::Duration;
 
-use actix_web::{App, HttpResponse, HttpServer, web};
-use flock_actix::BirdRef;
+use actix_web::{App, HttpServer, test as http, web};
+use flock_actix::testing::TestFlock;
+use flock_actix::views::ViewError;
+use flock_actix::web::{HttpError, HttpResult, Sse};
+use flock_actix::{
+    BirdRef, CallError, Feed, Flock, FollowError, Hatch, MethodError, Publishes, RequestError,
+    Stored, species,
+};
 use futures_util::StreamExt;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
@@ -11,28 +19,26 @@ use tokio::net::TcpStream;
 use crate::bench::{bird_on, eventually, flock, soon};
 use crate::birds::{Board, Count, Look};
 
-async fn live(board: web::Data<BirdRef<Board>>) -> HttpResponse {
-    let items = board.follow(Count).present_as("ada", "red".into()).await.unwrap();
-    let lines = items
-        .map(|item| serde_json::to_string(&item).map(|json| format!("data: {json}\n\n").into()));
-    HttpResponse::Ok().content_type("text/event-stream").streaming(lines)
+async fn live(board: web::Data<BirdRef<Board>>) -> HttpResult<Sse> {
+    let events = board.follow(Count).present_as("ada", "red".into()).await?.sse();
+    Ok(events.heartbeat(Duration::from_millis(20)))
 }
 
 #[actix_web::test]
-async fn a_stream_of_server_sent_events_is_present_until_its_connection_closes() {
+async fn a_stream_has_heartbeats_which_also_find_out_that_its_connection_is_closed() {
     let flock = flock(2).await;
     let board = web::Data::new(bird_on::<Board>(&flock, 0).remove(1));
     let (listener, data) = (TcpListener::bind("127.0.0.1:0").unwrap(), board.clone());
     let mut browser = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
     let server =
         HttpServer::new(move || App::new().app_data(data.clone()).route("/", web::get().to(live)));
-    let server = server.h1_allow_half_closed(false).workers(1).disable_signals();
-    actix_web::rt::spawn(server.listen(listener).unwrap().run());
+    actix_web::rt::spawn(server.workers(1).disable_signals().listen(listener).unwrap().run());
     browser.write_all(b"GET / HTTP/1.1\r\nhost: localhost\r\n\r\n").await.unwrap();
-    let (mut lines, mut items) = (BufReader::new(browser).lines(), Vec::new());
-    while items.len() < 2 {
+    let (mut lines, mut items, mut beats) = (BufReader::new(browser).lines(), Vec::new(), 0);
+    while items.len() < 2 || beats < 2 {
         let line = soon(lines.next_line()).await.unwrap().unwrap();
         items.extend(line.strip_prefix("data: ").map(str::to_owned));
+        beats += usize::from(line == ":");
     }
     let expected = [
         r#"{"start":{"snapshot":0,"present":{}}}"#,
@@ -41,4 +47,124 @@ async fn a_stream_of_server_sent_events_is_present_until_its_connection_closes()
     assert_eq!(items, expected);
     drop(lines);
     eventually(async || board.send(Look).await.unwrap().present.is_empty()).await;
+}
+
+#[derive(Hatch)]
+struct Vault {
+    _state: Stored<()>,
+    feed: Feed<Self>,
+}
+
+impl Publishes for Vault {
+    /// JSON has no such keys.
+    type Event = BTreeMap<(u8, u8), u8>;
+    type Presence = ();
+}
+
+#[species("vault", id = String)]
+impl Vault {
+    #[message(type = Peek)]
+    fn peek(&self) {}
+
+    fn publish_grid(&self) {
+        self.feed.publish(&[((1, 2), 3)].into());
+    }
+
+    fn open(&self, code: String) -> Result<String, MethodError> {
+        assert_ne!(code, "panic", "the secret");
+        if code == "right" { Ok("gold".into()) } else { Err("the secret".into()) }
+    }
+}
+
+async fn vaults() -> TestFlock {
+    TestFlock::with(1, |nest| nest.species::<Vault>().restarts(1, Duration::from_hours(1))).await
+}
+
+async fn rest_of(events: Sse) -> Vec<String> {
+    let events = events.map(|it| String::from_utf8(it.unwrap().into()).unwrap());
+    soon(events.skip(1).filter(|it| std::future::ready(it != ":\n\n")).collect()).await
+}
+
+#[actix_web::test]
+async fn an_item_that_json_cannot_express_ends_the_stream() {
+    let nests = vaults().await;
+    let vault = nests.nest(0).by_id::<Vault>("a").unwrap();
+    let events = vault.follow(Peek {}).await.unwrap().sse();
+    vault.publish_grid().await.unwrap();
+    assert_eq!(rest_of(events).await, ["data: {\"end\":\"internal error\"}\n\n"]);
+}
+
+async fn open(flock: web::Data<Flock>, path: web::Path<(String, String)>) -> HttpResult<String> {
+    let (id, code) = path.into_inner();
+    Ok(flock.by_id::<Vault>(id)?.open(code).await??)
+}
+
+async fn open_once(flock: web::Data<Flock>, code: web::Path<String>) -> actix_web::Result<String> {
+    Ok(flock.by_id::<Vault>("b").unwrap().open(code.into_inner()).once("key").await??)
+}
+
+#[actix_web::test]
+async fn errors_become_statuses_and_no_client_sees_the_text_of_a_panic() {
+    let nests = vaults().await;
+    let app = App::new().app_data(web::Data::new(nests.nest(0).clone()));
+    let app = app.route("/once/{code}", web::to(open_once)).route("/{id}/{code}", web::to(open));
+    let app = http::init_service(app).await;
+    let vault = nests.nest(0).by_id::<Vault>("a").unwrap();
+    let events = vault.follow(Peek {}).await.unwrap().sse();
+    for (path, expected) in [
+        ("/a/right", "200 gold"),
+        ("/%07/right", "400 the name or id is invalid\n"),
+        ("/a/wrong", "500 internal error\n"),
+        ("/once/wrong", "500 internal error\n"),
+        ("/once/right", "422 the key was used for another request\n"),
+        ("/a/panic", "500 internal error\n"),
+        ("/a/panic", "500 internal error\n"),
+        ("/a/right", "503 unavailable; try again later\n"),
+    ] {
+        let response =
+            http::call_service(&app, http::TestRequest::with_uri(path).to_request()).await;
+        let (status, body) = (response.status().as_u16(), http::read_body(response).await);
+        assert_eq!(format!("{status} {}", str::from_utf8(&body).unwrap()), expected, "{path}");
+    }
+    let grounded = vault.peek().await.unwrap_err();
+    assert!(grounded.to_string().contains("the secret"), "{grounded}");
+    let end = rest_of(events).await.pop().unwrap();
+    assert_eq!(end, "data: {\"end\":\"unavailable; try again later\"}\n\n");
+}
+
+#[test]
+fn each_kind_of_error_has_its_status() {
+    let errors: [(HttpError, u16); 11] = [
+        (CallError::BadKey.into(), 400),
+        (ViewError::BadCursor.into(), 400),
+        (FollowError::BadPresence(String::new()).into(), 400),
+        (FollowError::Call(CallError::NoSuchBird).into(), 404),
+        (RequestError::NoSuchBird.into(), 404),
+        (CallError::Erased.into(), 410),
+        (anyhow::anyhow!("the secret").into(), 500),
+        (HttpError::new(200, "no error"), 500),
+        (CallError::Overloaded.into(), 503),
+        (CallError::NotStored { reason: "the secret".into() }.into(), 503),
+        (CallError::TimedOut.into(), 504),
+    ];
+    for (error, status) in errors {
+        assert!(error.status() == status && !error.to_string().contains("secret"), "{error:?}");
+    }
+}
+
+#[test]
+fn the_log_gets_what_the_client_does_not() {
+    let folder = harness::TempDir::new().unwrap();
+    let path = folder.path().join("log");
+    let log = tracing_subscriber::fmt().with_writer(std::fs::File::create(&path).unwrap());
+    let _guard = tracing::subscriber::set_default(log.finish());
+    // Another test's thread may have been the first at the log line, without a subscriber.
+    let read = || {
+        tracing::callsite::rebuild_interest_cache();
+        let _ = HttpError::from(CallError::NoSuchBird);
+        let _ = HttpError::from(anyhow::anyhow!("the\nsecret").context("outer"));
+        std::fs::read_to_string(&path).unwrap()
+    };
+    let text = flock_browser::poll(read, |text| !text.is_empty());
+    assert!(text.contains("outer: the\\u{a}secret") && text.lines().count() == 1, "{text}");
 }

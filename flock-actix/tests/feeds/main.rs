@@ -5,8 +5,8 @@
 //! - `recovery`: crashes, moves, kills, partitions and stops. `panics`: messages that panic when repeated.
 //! - `limits`: slow followers, and refusals.
 //! - `presence`: who is there. `actors`: followers that are actors or birds. `topics`: `Topic`.
-//! - `browsers`: followers behind actix-web. `other_builds`: callers that disagree with the bird.
-//! - `guide`: the code that the manual quotes.
+//! - `browsers`: server-sent events, and errors as statuses. `other_builds`: callers that disagree with the bird.
+//! - `guide`: the code that the manual quotes, also behind nginx.
 
 mod actors;
 mod bench;

@@ -1,0 +1,208 @@
+//! [`HttpError`], and what the client of a web service learns about each of Flock's errors.
+
+use std::borrow::Cow;
+use std::error::Error;
+
+use flock_proto::{NameError, Shown};
+
+use crate::error::{CallError, FollowError, MethodError, RequestError, ViewError};
+
+/// The result of an HTTP handler that uses `?` on Flock's errors.
+pub type HttpResult<T> = Result<T, HttpError>;
+
+/// An HTTP status, and a text that is fit for the client. With the feature `actix-web`, a handler can
+/// return it.
+///
+/// `?` converts Flock's errors into it. Their own texts may quote a panic, the database or another
+/// user's input, so the client gets a fixed text. For a status from 500 on, the conversion logs the
+/// whole error as a warning with the target `flock_actix::web`.
+///
+/// | status | error |
+/// |---|---|
+/// | 400 | an invalid name, id, key, cursor or presence |
+/// | 404 | No such bird exists. |
+/// | 409 | The bird exists already. |
+/// | 410 | The answer for this key was erased with its bird. |
+/// | 422 | The key was used for another request. |
+/// | 500 | a panic, a [`MethodError`], an `anyhow::Error`, or a mistake in the program |
+/// | 503 | The bird, the view or the store is unavailable or overloaded. |
+/// | 504 | No answer has come, and the request may have taken effect. |
+///
+/// Implement `From` for the errors of your own methods:
+///
+/// ```
+/// use flock_actix::MethodError;
+/// use flock_actix::web::HttpError;
+///
+/// enum PayError { Declined, Flock(MethodError) }
+///
+/// impl From<PayError> for HttpError {
+///     fn from(error: PayError) -> Self {
+///         match error {
+///             PayError::Declined => Self::new(402, "the card was declined"),
+///             PayError::Flock(error) => error.into(),
+///         }
+///     }
+/// }
+/// assert_eq!(HttpError::from(PayError::Declined).status(), 402);
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text}")]
+pub struct HttpError {
+    status: u16,
+    text: Cow<'static, str>,
+}
+
+impl HttpError {
+    const BAD_NAME: Self = Self::fixed(400, "the name or id is invalid");
+    const NOT_FOUND: Self = Self::fixed(404, "not found");
+    const INTERNAL: Self = Self::fixed(500, "internal error");
+    const UNAVAILABLE: Self = Self::fixed(503, "unavailable; try again later");
+    const UNAVAILABLE_IN_DOUBT: Self =
+        Self::fixed(503, "unavailable; the request may have taken effect");
+    const NO_ANSWER: Self = Self::fixed(504, "no answer; the request may have taken effect");
+
+    /// Makes an error whose text the client gets. A status outside 400 to 599 becomes 500.
+    pub fn new(status: u16, text: impl Into<Cow<'static, str>>) -> Self {
+        let status = if (400..600).contains(&status) { status } else { 500 };
+        Self { status, text: text.into() }
+    }
+
+    /// Returns the status, which is from 400 to 599.
+    pub const fn status(&self) -> u16 {
+        self.status
+    }
+
+    const fn fixed(status: u16, text: &'static str) -> Self {
+        Self { status, text: Cow::Borrowed(text) }
+    }
+}
+
+/// An error that a handler can pass on to its client.
+pub(crate) trait ForClient: Error + Sized + 'static {
+    fn for_client(&self) -> HttpError;
+
+    /// Like `for_client`, and logs what the client doesn't learn.
+    fn reported(&self) -> HttpError {
+        let error = self.for_client();
+        if error.status >= 500 {
+            log(error.status, self);
+        }
+        error
+    }
+}
+
+fn log(status: u16, error: &(dyn Error + 'static)) {
+    let texts: Vec<_> = anyhow::Chain::new(error).map(ToString::to_string).collect();
+    let text = texts.join(": ");
+    tracing::warn!(target: "flock_actix::web", status, "a request has failed: {}", Shown(&text));
+}
+
+impl ForClient for CallError {
+    fn for_client(&self) -> HttpError {
+        match self {
+            Self::BadKey => HttpError::fixed(400, "a key has 1 to 255 bytes"),
+            Self::NoSuchBird | Self::WrongSpecies { .. } => HttpError::NOT_FOUND,
+            Self::Erased => {
+                HttpError::fixed(410, "the request was handled, and its answer is erased")
+            }
+            Self::KeyReused => HttpError::fixed(422, "the key was used for another request"),
+            Self::Crashed
+            | Self::Unfinished
+            | Self::NotDecodable(_)
+            | Self::NotEncodable(_)
+            | Self::Unbound => HttpError::INTERNAL,
+            Self::NotHeard
+            | Self::Grounded { .. }
+            | Self::NotHatched { .. }
+            | Self::OldNests
+            | Self::NoEligibleNest
+            | Self::UnknownSpecies
+            | Self::NoQuorum
+            | Self::NotStored { .. } => HttpError::UNAVAILABLE,
+            Self::Overloaded | Self::Leaving => HttpError::UNAVAILABLE_IN_DOUBT,
+            Self::TimedOut | Self::OutcomeUnknown | Self::Interrupted => HttpError::NO_ANSWER,
+        }
+    }
+}
+
+impl ForClient for FollowError {
+    fn for_client(&self) -> HttpError {
+        match self {
+            Self::Call(error) => error.for_client(),
+            Self::BadPresence(_) => HttpError::fixed(400, "the name or its value is invalid"),
+            Self::Stopped => HttpError::NOT_FOUND,
+            Self::NoFeed => HttpError::INTERNAL,
+            Self::OldNest | Self::TooManyFollowers { .. } | Self::TooManyPresent => {
+                HttpError::UNAVAILABLE
+            }
+        }
+    }
+}
+
+impl ForClient for RequestError {
+    fn for_client(&self) -> HttpError {
+        match self {
+            Self::BadName(_) => HttpError::BAD_NAME,
+            Self::NoSuchBird | Self::NoSuchNest | Self::NoSuchMessage => HttpError::NOT_FOUND,
+            Self::AlreadyExists { .. } => HttpError::fixed(409, "it exists already"),
+            Self::HatchFailed(_)
+            | Self::NoEligibleNest
+            | Self::OldNests
+            | Self::UnknownSpecies { .. }
+            | Self::RolledBack
+            | Self::Withdrawn
+            | Self::Leaving
+            | Self::NoQuorum => HttpError::UNAVAILABLE,
+            Self::Store(_) | Self::MessagesLeft(_) | Self::Closed => {
+                HttpError::UNAVAILABLE_IN_DOUBT
+            }
+            Self::TimedOut | Self::NotRolledBack(_) => HttpError::NO_ANSWER,
+            _ => HttpError::INTERNAL,
+        }
+    }
+}
+
+impl ForClient for ViewError {
+    fn for_client(&self) -> HttpError {
+        match self {
+            Self::BadCursor => HttpError::fixed(400, "the cursor is invalid"),
+            Self::Incomplete { .. } | Self::Unknown(_) | Self::Store(_) | Self::Closed => {
+                HttpError::UNAVAILABLE
+            }
+            _ => HttpError::INTERNAL,
+        }
+    }
+}
+
+impl ForClient for NameError {
+    fn for_client(&self) -> HttpError {
+        HttpError::BAD_NAME
+    }
+}
+
+/// Its text may be that of any error that the method has passed on with `?`.
+impl ForClient for MethodError {
+    fn for_client(&self) -> HttpError {
+        HttpError::INTERNAL
+    }
+}
+
+macro_rules! convert {
+    ($($source:ty),*) => {
+        $(impl From<$source> for HttpError {
+            fn from(error: $source) -> Self {
+                error.reported()
+            }
+        })*
+    };
+}
+
+convert!(CallError, FollowError, MethodError, NameError, RequestError, ViewError);
+
+impl From<anyhow::Error> for HttpError {
+    fn from(error: anyhow::Error) -> Self {
+        log(Self::INTERNAL.status, &*error);
+        Self::INTERNAL
+    }
+}

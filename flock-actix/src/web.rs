@@ -1,0 +1,48 @@
+//! Birds behind a web server: errors as HTTP statuses, and feeds as server-sent events.
+//!
+//! With the feature `actix-web`, a handler can return these types. They also fit any other server
+//! that runs on tokio, such as axum.
+//!
+//! ```
+//! # #[cfg(feature = "actix-web")] mod handlers {
+//! use actix_web::web::{Data, Path};
+//! use flock_actix::prelude::*;
+//! use flock_actix::web::{HttpResult, Sse};
+//!
+//! #[derive(Hatch)]
+//! struct Counter { count: Stored<u64>, feed: Feed<Self> }
+//!
+//! impl Publishes for Counter {
+//!     type Event = u64;
+//!     type Presence = ();
+//! }
+//!
+//! #[species("counter", id = u64)]
+//! impl Counter {
+//!     pub fn add(&mut self) {
+//!         *self.count.write() += 1;
+//!         self.feed.publish(&self.get());
+//!     }
+//!
+//!     #[message(type = Get)]
+//!     pub fn get(&self) -> u64 {
+//!         *self.count.read()
+//!     }
+//! }
+//!
+//! async fn watch(flock: Data<Flock>, id: Path<u64>) -> HttpResult<Sse> {
+//!     Ok(flock.by_id::<Counter>(*id)?.follow(Get {}).await?.sse())
+//! }
+//! # }
+//! # fn main() {}
+//! ```
+
+// - `sse`: a follower's items as server-sent events.
+// - `responses`: the traits of actix-web for `Sse` and for Flock's errors.
+
+#[cfg(feature = "actix-web")]
+mod responses;
+mod sse;
+
+pub use crate::error::{HttpError, HttpResult};
+pub use crate::web::sse::Sse;
