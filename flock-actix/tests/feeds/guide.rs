@@ -1,8 +1,9 @@
-//! The code that the manual's pages on feeds quote.
+//! The code that the manual's pages on feeds quote. `proxied` runs the handlers and the script.
 
-#![allow(dead_code, unreachable_pub, reason = "written as in a user's program, and only compiled")]
+#![allow(dead_code, unreachable_pub, reason = "written as in a user's program")]
 
 mod board;
 mod events;
 mod followers;
+mod proxied;
 mod socket;

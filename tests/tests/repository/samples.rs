@@ -74,3 +74,12 @@ fn no_sample_has_lines_that_only_rustdoc_would_hide() {
         assert_eq!(hidden, None, "{page} would show this as plain Markdown");
     }
 }
+
+#[test]
+fn the_page_on_feeds_shows_the_script_and_the_proxy_that_the_tests_run() {
+    let page = read("docs/build/feeds.md");
+    for file in ["script.js", "nginx.conf"] {
+        let code = read(format!("flock-actix/tests/feeds/guide/{file}"));
+        assert!(page.contains(&code), "docs/build/feeds.md differs from {file}");
+    }
+}

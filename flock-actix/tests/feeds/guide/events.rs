@@ -2,33 +2,24 @@
 
 use super::board::{Board, Cards};
 
-use actix_web::{App, HttpResponse, HttpServer, error, get, web};
-use flock_actix::{Flock, feeds::FollowError};
-use futures_util::StreamExt;
+use actix_web::web::{Data, Path};
+use actix_web::{App, HttpServer, get};
+use flock_actix::Flock;
+use flock_actix::web::{HttpResult, Sse};
 
 #[get("/boards/{id}/live/{user}")]
-async fn live(
-    flock: web::Data<Flock>,
-    path: web::Path<(u64, String)>,
-) -> actix_web::Result<HttpResponse> {
+pub async fn live(flock: Data<Flock>, path: Path<(u64, String)>) -> HttpResult<Sse> {
     let (id, user) = path.into_inner(); // a real service takes the user from its session
-    let board = flock.by_id::<Board>(id).map_err(error::ErrorBadRequest)?;
-    let items = board.follow(Cards {}).present_as(&user, ()).await.map_err(|why| match why {
-        FollowError::BadPresence(_) => error::ErrorBadRequest(why),
-        _ => error::ErrorServiceUnavailable("the board isn't available"),
-    })?;
-    let lines = items
-        .map(|item| serde_json::to_string(&item).map(|json| format!("data: {json}\n\n").into()));
-    Ok(HttpResponse::Ok().content_type("text/event-stream").streaming(lines))
+    Ok(flock.by_id::<Board>(id)?.follow(Cards {}).present_as(&user, ()).await?.sse())
 }
 
 #[actix_web::main]
 async fn main() -> anyhow::Result<()> {
     let flock =
         Flock::builder("boards").store("sqlite:boards.db").species::<Board>().join().await?;
-    let data = web::Data::new(flock.clone());
+    let data = Data::new(flock.clone());
     HttpServer::new(move || App::new().app_data(data.clone()).service(live))
-        .h1_allow_half_closed(false) // or a closed tab stays present until the next events
+        .h1_allow_half_closed(false) // or a closed tab stays present for two heartbeats
         .shutdown_timeout(1) // the streams never end by themselves
         .bind("127.0.0.1:8080")?
         .run()

@@ -2,22 +2,34 @@
 
 use super::board::{Board, BoardCalls, Cards};
 
-use actix_web::{HttpRequest, HttpResponse, error, get, web};
-use actix_ws::Message::{Close, Ping, Text};
+use std::time::{Duration, Instant};
+
+use actix_web::http::header::ORIGIN;
+use actix_web::web::{Data, Path, Payload};
+use actix_web::{HttpRequest, HttpResponse, error, get, rt};
+use actix_ws::AggregatedMessage::{Close, Ping, Text};
 use flock_actix::Flock;
+use flock_actix::web::HttpError;
 
 #[get("/boards/{id}/socket")]
-async fn socket(
-    flock: web::Data<Flock>,
-    id: web::Path<u64>,
+pub async fn socket(
+    flock: Data<Flock>,
+    id: Path<u64>,
     request: HttpRequest,
-    body: web::Payload,
+    body: Payload,
 ) -> actix_web::Result<HttpResponse> {
-    let (response, mut session, mut browser) = actix_ws::handle(&request, body)?;
-    let board = flock.by_id::<Board>(*id).map_err(error::ErrorBadRequest)?;
-    let mut items = board.follow(Cards {}).await.map_err(error::ErrorServiceUnavailable)?;
-    actix_web::rt::spawn(async move {
-        loop {
+    // A page of any site can open a WebSocket, with the user's cookies.
+    let own = format!("://{}", request.connection_info().host());
+    if request.headers().get(ORIGIN).is_some_and(|it| !it.as_bytes().ends_with(own.as_bytes())) {
+        return Err(error::ErrorForbidden("the page comes from another site"));
+    }
+    let (response, mut session, browser) = actix_ws::handle(&request, body)?;
+    let mut browser = browser.aggregate_continuations().max_continuation_size(64 * 1024);
+    let board = flock.by_id::<Board>(*id).map_err(HttpError::from)?;
+    let mut items = board.follow(Cards {}).await?;
+    let (mut pings, mut heard) = (rt::time::interval(Duration::from_secs(15)), Instant::now());
+    rt::spawn(async move {
+        while heard.elapsed() < Duration::from_secs(60) {
             tokio::select! {
                 item = items.next() => match item {
                     Some(item) => session.text(serde_json::to_string(&item)?).await?,
@@ -27,8 +39,9 @@ async fn socket(
                     Some(Ok(Text(card))) => board.add_card(card.to_string()).await?,
                     Some(Ok(Ping(bytes))) => session.pong(&bytes).await?,
                     Some(Ok(Close(_)) | Err(_)) | None => break,
-                    Some(Ok(_)) => {}
+                    Some(Ok(_)) => heard = Instant::now(), // browsers answer each ping
                 },
+                _ = pings.tick() => session.ping(b"").await?,
             }
         }
         anyhow::Ok(session.close(None).await?)
