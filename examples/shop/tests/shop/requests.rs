@@ -1,0 +1,44 @@
+//! What the HTTP handlers refuse.
+
+use serde_json::{Value, json};
+use shop::order::Step;
+use shop::random_id;
+
+use crate::client::{Client, eventually};
+use crate::nests::Nests;
+
+#[test]
+fn bad_requests_are_refused_and_change_nothing() {
+    let nests = Nests::alone();
+    let [ada, bob] = ["ada", "bob"].map(|name| Client::sign_up(&nests, name));
+    let stranger = Client::with_token(&nests, &format!("{}.{}", random_id(), random_id()));
+    let (id, new, none) = (ada.place(&json!({ "0": [1] })), random_id(), Value::Null);
+    let (order, other) = (format!("orders/{id}"), || format!("orders/{}", random_id()));
+    let payment = format!("{order}/payments/{new}");
+    for (client, method, path, body, status) in [
+        (&stranger, "POST", "customers", json!({ "name": "a\nb", "email": "a@example.com" }), 400),
+        (&stranger, "GET", "orders", none.clone(), 401),
+        (&stranger, "GET", &format!("shows/3/live/{new}"), none.clone(), 404),
+        (&ada, "PUT", &other(), json!({ "0": [96] }), 400),
+        (&ada, "PUT", &other(), json!({ "3": [0] }), 400),
+        (&ada, "PUT", &other(), json!({ "0": [0], "1": [] }), 400),
+        (&ada, "PUT", &other(), json!({ "0": [0, 1, 2, 3, 4], "1": [0, 1, 2, 3] }), 400),
+        (&ada, "PUT", &order, json!({ "0": [1] }), 200),
+        (&ada, "PUT", &order, json!({ "0": [2] }), 422),
+        (&ada, "GET", "orders?after=x", none.clone(), 400),
+        (&ada, "GET", "admin/orders", none.clone(), 401),
+        (&ada, "GET", "admin/revenue", none.clone(), 401),
+        (&ada, "POST", "webhook", json!({ "order": id, "charge": "ch_1" }), 401),
+        (&bob, "PUT", &payment, json!("good"), 404),
+        (&bob, "DELETE", &order, none.clone(), 404),
+    ] {
+        let (got, text) = client.send(method, path, &body);
+        assert_eq!(got, status, "{method} {path} {body}: {text}");
+    }
+    assert_eq!(bob.page("orders").0.len(), 0);
+    eventually(|| {
+        let orders: Vec<_> = ada.page("orders").0.iter().map(|it| (it.id, it.state.step)).collect();
+        anyhow::ensure!(orders == [(id, Step::Unpaid)], "{orders:?}");
+        Ok(())
+    });
+}
