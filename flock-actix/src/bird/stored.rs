@@ -120,15 +120,19 @@ impl Hatching {
             ),
             Some(stored) => {
                 let old = OldState::new(stored, self.decoder()?);
-                let loss = old.loss();
+                let (loss, life) = (old.loss(), self.entry.home.settings.keep_copies_for);
                 let value = if old.version() == version {
                     old.decode_encodable()?
                 } else {
-                    turns.parts().copies.before_upgrade(self.entry.home.settings.keep_copies_for);
+                    turns.parts().copies.before_upgrade(life);
                     versioned::upgrade(old, |old| make(Some(old)))
                         .inspect(|_| turns.change(|parts, turn| parts.state.write(turn)))?
                 };
-                self.report_drops(&loss.take());
+                let loss = loss.take();
+                self.report_drops(&loss);
+                if loss.drops_a_field() {
+                    turns.parts().copies.watch_state(life);
+                }
                 value
             }
         };

@@ -83,10 +83,14 @@ impl Hatching {
     {
         let (turns, plane) = (self.turns()?, &self.entry.home);
         let stored = turns.parts().maps.loaded(&space).map_err(Error::msg)?;
-        let decoder = self.decoder()?;
+        let (decoder, version) = (self.decoder()?, codec::own_version::<V>().unwrap_or(1));
         let entries = stored.iter().map(|(key, value)| {
             let (entry, loss) = read_entry::<K, V>(&decoder, (self.name(), &space), key, value)?;
             self.report_drops(&loss);
+            if loss.drops_a_field() || codec::split_version(value).0 != version {
+                let life = plane.settings.keep_copies_for;
+                turns.parts().copies.watch_entry(space.stored_key(key), life);
+            }
             Ok(entry)
         });
         let entries = entries.collect::<Result<_, Unfit>>()?;

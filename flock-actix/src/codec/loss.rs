@@ -43,6 +43,13 @@ pub(crate) struct Loss {
     pub(crate) rename: Option<Rename>,
 }
 
+impl Loss {
+    /// Declared or not.
+    pub(crate) fn drops_a_field(&self) -> bool {
+        self.has_declared || !self.fields.is_empty()
+    }
+}
+
 /// One struct drops fields that aren't declared, and gives others their defaults.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Rename {

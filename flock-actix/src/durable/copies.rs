@@ -53,7 +53,8 @@ pub(crate) enum Reason {
         to: u32,
         left: u64,
     },
-    DroppedField,
+    /// A value has lost a field, or an entry was upgraded.
+    ChangedType,
     Restore,
 }
 

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::bench::*;
 use crate::birds::List;
+use crate::log::Log;
 
 /// Adds a point, and returns the state as text.
 #[derive(Debug, Message, Serialize, Deserialize)]
@@ -111,6 +112,21 @@ async fn an_upgrade_runs_once_and_an_older_build_never_overwrites_its_result() {
     assert!(is_refused(score::<First>(&store).await, "has version 2"));
     assert_eq!(store.row("player-1").await, row);
     assert_eq!(score::<Upgraded>(&store).await.unwrap(), "Strict { level: 1, points: 12 }");
+}
+
+#[actix::test]
+async fn a_store_without_copies_upgrades_with_a_warning_and_refuses_an_erasure() {
+    let log = Log::of(|line| *line.level() <= tracing::Level::WARN).installed();
+    let store = Valve::without_capabilities();
+    score::<First>(&store).await.unwrap();
+    assert_eq!(score::<Upgraded>(&store).await.unwrap(), "Strict { level: 1, points: 11 }");
+    assert_eq!(store.memory.receipt_count(), 0);
+    log.wait_for("no copy is kept: the store lacks `Capabilities::COPIES`");
+
+    let nest = Flock::builder("test").store(store.clone()).local().await.unwrap();
+    let erased = nest.erase("player-1").await;
+    assert!(matches!(erased, Err(flock_actix::RequestError::StoreLacks(_))), "{erased:?}");
+    assert_eq!(store.row("player-1").await.unwrap().status, flock_actix::store::Status::Live);
 }
 
 #[actix::test]

@@ -46,6 +46,8 @@ mod jobs;
 mod keys;
 mod limits;
 mod lives;
+#[path = "../common/log.rs"]
+mod log;
 mod long_polls;
 mod map;
 mod method_deploys;
@@ -64,3 +66,5 @@ mod timers;
 mod undo;
 #[path = "../common/waiting.rs"]
 mod waiting;
+
+use bench::PATIENCE;

@@ -2,6 +2,7 @@
 //!
 //! - `site`: a store of any kind.
 //! - `wallets`: builds of one species, whose fields differ. `fields`: dropped and renamed fields.
+//! - `kept`: the copies of what a build overwrites.
 //! - `deploys`: a flock that goes from build to build.
 //! - `values`: states, entries and arguments. `work`: reminders, jobs and outbox messages.
 //! - `keys`: keyed calls and their answers. `species`: species that are renamed or removed.
@@ -13,6 +14,7 @@ mod site;
 mod deploys;
 #[macro_use]
 mod fields;
+mod kept;
 mod keys;
 mod species;
 mod values;

@@ -31,7 +31,7 @@ struct Watched {
     /// All that was loaded. Empty after the turn of `hatch`.
     loaded: Content,
     is_upgrading: bool,
-    /// The values that lose a field when they are written.
+    /// The values that lose a field, or are upgraded, when they are written.
     lossy: Content,
     life: Duration,
     /// The copy that may still grow, and until when.
@@ -42,6 +42,18 @@ impl Copies {
     /// Keeps the state, and all entries that the turn of `hatch` changes along with it.
     pub(crate) fn before_upgrade(&mut self, life: Duration) {
         self.watch(life, |it| it.is_upgrading = true);
+    }
+
+    /// Keeps the stored state when a turn first writes it.
+    pub(crate) fn watch_state(&mut self, life: Duration) {
+        self.watch(life, |it| it.lossy.state.clone_from(&it.loaded.state));
+    }
+
+    /// Keeps the entry with this key of the store when a turn first changes or removes it.
+    pub(crate) fn watch_entry(&mut self, key: Bytes, life: Duration) {
+        self.watch(life, |it| {
+            it.lossy.set_entry(key.clone(), it.loaded.entries.get(&key).cloned())
+        });
     }
 
     fn watch(&mut self, life: Duration, note: impl FnOnce(&mut Watched)) {
@@ -105,7 +117,7 @@ impl Watched {
         if !std::mem::take(&mut self.is_upgrading) {
             let entries = lost_entries.into_iter().map(|(key, it)| Part::Entry(key, Some(it)));
             let state = lost_state.map(|it| Part::State(Some(it)));
-            return (Reason::DroppedField, state.into_iter().chain(entries).collect());
+            return (Reason::ChangedType, state.into_iter().chain(entries).collect());
         }
         let before = std::mem::take(&mut self.loaded);
         let mut after = Content { state: state.cloned(), entries: before.entries.clone() };
@@ -119,7 +131,7 @@ impl Watched {
         let (storage, now) = (turn.gate.storage(), turn.gate.storage().now());
         let growing = self.growing.filter(|(_, until)| now < *until);
         let (id, until) = growing.unwrap_or_else(|| {
-            let may_grow = reason == Reason::DroppedField && !self.is_done();
+            let may_grow = reason == Reason::ChangedType && !self.is_done();
             let time = if may_grow { GROWS_FOR.min(self.life) } else { Duration::ZERO };
             let head = Head { made_at: storage.system_time(), reason, effects: Some(self.effects) };
             let id = CopyId::new(storage);

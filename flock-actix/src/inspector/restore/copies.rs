@@ -43,7 +43,7 @@ impl Inspector {
 fn describe(Listed { id, head, expires_in }: &Listed, now: i64) -> Value {
     let reason = match head.reason {
         Reason::Upgrade { from, to, .. } => format!("upgrade from version {from} to {to}"),
-        Reason::DroppedField => "dropped field".into(),
+        Reason::ChangedType => "dropped field or upgraded entry".into(),
         Reason::Restore => "restore".into(),
     };
     let expires_ms = now.unsigned_abs() / 1000 + expires_in.as_millis() as u64;

@@ -285,3 +285,19 @@ async fn copies_expire_as_the_setting_says() {
     let life = copy["expires_ms"].as_u64().unwrap() - copy["made_ms"].as_u64().unwrap();
     assert_eq!((life + 1_800_000) / 3_600_000, 14 * 24);
 }
+
+/// In the fixture, `purse-0` was upgraded, and `purse-1` was restored from an export.
+#[tokio::test]
+async fn copies_of_format_1_can_be_restored() {
+    let (folder, server) = (TempDir::new().unwrap(), postgres());
+    let fixture = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stores/fixtures/copies-1.jsonl");
+    for store in both(&folder, server.as_ref()) {
+        on(&store).ok(&format!("store import {fixture}"));
+        let nest = nest(&store, "first").await;
+        let ctl = Ctl::of(&nest);
+        assert_eq!(ctl.json("undo-upgrade purse 2 --yes")["undone"], 1);
+        ctl.ok(&format!("restore purse-1 --copy {} --yes", newest_copy(&ctl, 1)));
+        assert_eq!([coins(&nest, 0).await, coins(&nest, 1).await], ["a b", "a b"]);
+        assert_eq!(purse(&nest, 1).notes().await.unwrap(), ["new"]);
+    }
+}
