@@ -47,8 +47,8 @@ struct Upkeep {
     nest: i64,
     pace: Arc<Pace>,
     duties: BTreeMap<ViewId, Duty>,
-    /// The end of the pause after a failed attempt to add a view.
-    add_at: Instant,
+    /// The end of the pause after a failed attempt to add each view.
+    add_at: BTreeMap<ViewId, Instant>,
     removal: JoinSet<Result<(), StoreError>>,
 }
 
@@ -91,10 +91,9 @@ impl OwnViews {
         storage: Arc<Storage>,
     ) -> Option<impl Future<Output = ()>> {
         storage.views.set(self.views.iter().map(|it| it.kept.clone()));
-        let (pace, duties, removal) = Default::default();
+        let (pace, duties, add_at, removal) = Default::default();
+        let mut upkeep = Upkeep { plane, storage, nest: self.nest, pace, duties, add_at, removal };
         (!self.views.is_empty()).then_some(async move {
-            let (nest, add_at) = (self.nest, Instant::now());
-            let mut upkeep = Upkeep { plane, storage, nest, pace, duties, add_at, removal };
             loop {
                 // Queries and fills report a store that fails.
                 if let Err(error) = upkeep.look(&self.views).await {
@@ -142,7 +141,7 @@ impl Upkeep {
         listed: Option<&ListedView>,
     ) {
         let is_due = match listed {
-            None if Instant::now() < self.add_at => return,
+            None if self.add_at.get(&own.id).is_some_and(|it| Instant::now() < *it) => return,
             None => true,
             Some(it) => it.age > if it.filler == self.nest { RENEW_AFTER } else { LEASE },
         };
@@ -151,7 +150,7 @@ impl Upkeep {
             false => None,
         };
         if error.is_some() && listed.is_none() {
-            self.add_at = Instant::now() + DECLARE_AGAIN_AFTER;
+            self.add_at.insert(own.id, Instant::now() + DECLARE_AGAIN_AFTER);
         }
         let why = error.map(|it| format!("it can't be declared: {it}"));
         self.storage.views.report(own.name, Trouble::NotDeclared, why);
