@@ -34,6 +34,12 @@ impl World {
             self.run(LOOK);
             unrest = self.unrest();
         }
+        // Nests whose machines sleep at the same time keep their views, and only seem to have converged.
+        let thawed =
+            self.hosts.iter().filter(|it| it.nest.is_some()).map(|it| it.frozen_until).max();
+        if let Some(thawed) = thawed.filter(|it| *it > self.now) {
+            return self.come_to_rest(thawed.since(self.now) + at_least);
+        }
         self.check_repairs();
         self.check_facts();
         self.check_fences();
