@@ -22,7 +22,7 @@
 //! Existing features cover most rules. To keep all birds off a nest, give it weight 0. To restrict
 //! single birds, use a label: older releases understand labels, and an idle or stored bird keeps
 //! them. A nest's settings are in `Hosting`. Users set them through `api/builder/hosting.rs` and
-//! `settings.rs` of `flock-actix`, and `docs/configuration.md` lists them.
+//! `settings.rs` of `flock-actix`, and `docs/reference/configuration.md` lists them.
 //!
 //! **A rule about a species and a nest's own settings** changes no message or record. Add it to
 //! `SpeciesRules` (`base/hosting.rs`), and leave the species out in `own_profile`

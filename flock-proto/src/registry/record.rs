@@ -30,7 +30,7 @@
 //! 5. To show the field to users, add it to `BirdInfo` and `BirdSummary` in `nest/inspect.rs`. In
 //!    `api/info.rs` of `flock-actix`, add it to `Whereabouts`, which describes one bird, and to
 //!    `BirdInfo`, which is used in lists. For the JSON API and its clients, update
-//!    `inspector/birds.rs`, `http/page/birds.js`, `flockctl` and `docs/api.md`.
+//!    `inspector/birds.rs`, `http/page/birds.js`, `flockctl` and `docs/reference/api.md`.
 //!
 //! The simulator, tests and benches build these values, too. The compiler finds them with
 //! `--workspace --all-targets --all-features`.
