@@ -5,6 +5,7 @@ use quote::quote;
 use syn::{Error, ItemImpl, Result};
 
 use crate::mistakes::Mistakes;
+use crate::views::spelled;
 
 pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStream> {
     let block = syn::parse2::<ItemImpl>(item).ok().filter(|it| it.trait_.is_some());
@@ -15,6 +16,9 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
         mistakes.add(options, "`#[versioned]` has no options; set `const VERSION` in the `impl`");
     }
     let (generics, _, bounds) = block.generics.split_for_impl();
+    let items = &block.items;
+    let code = spelled(&quote!(#(#items)*));
+    let code = quote!(::flock_actix::__private::views::shape(#code, &[]));
     let registration = block.generics.params.is_empty().then(|| {
         quote! {
             const _: () = ::core::assert!(
@@ -22,7 +26,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
                 "versions begin at 1, which a state also has without `Versioned`; raise `VERSION`"
             );
             ::flock_actix::__private::inventory::submit! {
-                ::flock_actix::__private::StateType::of::<#state>()
+                ::flock_actix::__private::StateType::of::<#state>(#code)
             }
             ::flock_actix::__private::inventory::submit! {
                 ::flock_actix::__private::TypeVersion::of::<#state>(

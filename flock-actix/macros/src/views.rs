@@ -11,7 +11,7 @@ use quote::ToTokens;
 
 /// Code as a text that depends on neither its layout nor the compiler. The id of a view is a hash of
 /// such texts, so a change here makes all views fill again.
-fn spelled(code: &impl ToTokens) -> String {
+pub(crate) fn spelled(code: &impl ToTokens) -> String {
     fn spell(tokens: TokenStream) -> String {
         let word = |token| match token {
             TokenTree::Group(it) if it.delimiter() == Delimiter::None => spell(it.stream()),

@@ -75,6 +75,8 @@ pub struct StateType {
     id: TypeId,
     name: fn() -> &'static str,
     version: u32,
+    /// A hash of the impl.
+    code: u64,
     upgrade: fn(OldState) -> anyhow::Result<Box<dyn Any>>,
 }
 
@@ -82,11 +84,12 @@ inventory::collect!(StateType);
 
 impl StateType {
     /// Erases the type.
-    pub const fn of<T: Versioned>() -> Self {
+    pub const fn of<T: Versioned>(code: u64) -> Self {
         Self {
             id: TypeId::of::<T>(),
             name: type_name::<T>,
             version: T::VERSION,
+            code,
             upgrade: |old| Ok(Box::new(T::upgrade(old)?)),
         }
     }
@@ -118,6 +121,11 @@ pub(crate) fn version_of<T: 'static>() -> anyhow::Result<u32> {
             (inner.name)()
         ),
     }
+}
+
+/// A hash of the code that upgrades the type `T`, if there is anything to upgrade.
+pub(crate) fn code_of<T: 'static>() -> Option<u64> {
+    StateType::find::<T>().filter(|it| it.version > 1).map(|it| it.code)
 }
 
 /// Refuses a version that contradicts the type's own.

@@ -112,6 +112,8 @@ impl Definition {
             Ok(Box::new(state.map_err(|why| format!("{why:#}"))?) as _)
         };
         let rules = field_rules::of::<B>();
+        // A fill upgrades in memory, so the rows of a faulty upgrade must not outlive its repair.
+        let code = versioned::code_of::<V>().map_or(code, |it| shape("upgrade", &[code, it]));
         Self {
             name: R::NAME,
             species: B::SPECIES,

@@ -156,45 +156,62 @@ async fn a_wait_for_a_view_ends_once_its_backlog_has_stopped_shrinking(site: &Si
     assert!(shrunk.elapsed() >= Duration::from_secs(29));
 }
 
-#[derive(Default, Serialize, Deserialize)]
-struct Millis(i64);
+/// A build whose upgrade multiplies the cents by this factor.
+macro_rules! later_build {
+    ($build:ident, $factor:literal) => {
+        mod $build {
+            use super::*;
 
-#[versioned]
-impl Versioned for Millis {
-    const VERSION: u32 = 2;
+            #[derive(Default, Serialize, Deserialize)]
+            struct Millis(i64);
 
-    fn upgrade(old: OldState) -> anyhow::Result<Self> {
-        Ok(Self(old.decode::<OrderState>()?.cents * 10))
-    }
+            #[versioned]
+            impl Versioned for Millis {
+                const VERSION: u32 = 2;
+
+                fn upgrade(old: OldState) -> anyhow::Result<Self> {
+                    Ok(Self(old.decode::<OrderState>()?.cents * $factor))
+                }
+            }
+
+            #[derive(Hatch)]
+            pub(super) struct LaterOrder {
+                _state: Stored<Millis>,
+            }
+
+            #[species("order", id = u32)]
+            impl LaterOrder {}
+
+            #[derive(Debug, PartialEq, ViewRow, Serialize, Deserialize)]
+            pub(super) struct Price {
+                pub(super) millis: i64,
+            }
+
+            #[view("prices", of = LaterOrder)]
+            fn prices(_: u32, state: &Millis) -> Price {
+                Price { millis: state.0 }
+            }
+        }
+    };
 }
 
-#[derive(Hatch)]
-struct LaterOrder {
-    _state: Stored<Millis>,
-}
+later_build!(faulty, 100);
+later_build!(mended, 10);
 
-#[species("order", id = u32)]
-impl LaterOrder {}
-
-#[derive(Debug, PartialEq, ViewRow, Serialize, Deserialize)]
-struct Price {
-    millis: i64,
-}
-
-#[view("prices", of = LaterOrder)]
-fn prices(_: u32, state: &Millis) -> Price {
-    Price { millis: state.0 }
-}
-
-on!(sqlite: a_fill_upgrades_a_state_in_memory_only);
-async fn a_fill_upgrades_a_state_in_memory_only(site: &Site) {
+on!(sqlite: a_fill_upgrades_in_memory_only_and_again_when_the_upgrade_changes);
+async fn a_fill_upgrades_in_memory_only_and_again_when_the_upgrade_changes(site: &Site) {
     let nest = site.nest(no_views).await;
     place(&nest, 1, "ada", 7).await;
     nest.leave().await.unwrap();
     let (store, names) = (site.source().into_store().unwrap(), [BirdName::new("order-1").unwrap()]);
     let before = store.load("shop", &names).await.unwrap();
-    let nest = site.builder().species::<LaterOrder>().view::<Price>().local().await.unwrap();
-    assert_eq!(filled::<Price>(&nest).await, [Price { millis: 70 }]);
+    let nest = site.builder().species::<faulty::LaterOrder>().view::<faulty::Price>();
+    let nest = nest.local().await.unwrap();
+    assert_eq!(filled::<faulty::Price>(&nest).await[0].millis, 700);
+    nest.leave().await.unwrap();
+    let nest = site.builder().species::<mended::LaterOrder>().view::<mended::Price>();
+    let nest = nest.local().await.unwrap();
+    assert_eq!(filled::<mended::Price>(&nest).await[0].millis, 70);
     assert_eq!(store.load("shop", &names).await, Ok(before));
 }
 
