@@ -112,7 +112,7 @@ where
     K: Serialize + DeserializeOwned,
     V: Serialize + DeserializeOwned + 'static,
 {
-    let entry = || format!("the entry {} in {space} of {bird}", show_key(decoder, key));
+    let entry = || format!("the entry {} in {space} of {bird}", decoder.show(key, SHOWN_KEY_BYTES));
     let typed_key = decoder.read::<K>(key).map_err(|why| why.to_string()).and_then(|(typed, _)| {
         // Otherwise a change would add a second entry to the store, and leave this one.
         let is_same = encode_key(&typed)? == key;
@@ -134,19 +134,6 @@ where
         }
     })?;
     Ok(((typed_key, value), loss))
-}
-
-/// The key as JSON, or else its bytes.
-fn show_key(decoder: &Decoder, key: &[u8]) -> String {
-    if !decoder.rules.shows_state {
-        return "(hidden)".into();
-    }
-    let json = codec::decode::<serde_json::Value>(key).map(|it| it.to_string());
-    let text = json.unwrap_or_else(|_| format!("0x{}", data_encoding::HEXLOWER.encode(key)));
-    match text.floor_char_boundary(SHOWN_KEY_BYTES) {
-        end if end < text.len() => format!("{}…", &text[..end]),
-        _ => text,
-    }
 }
 
 impl<K: Ord + Clone, V> StoredMap<K, V> {

@@ -9,6 +9,7 @@ use crate::bird::{OldState, stored_map, versioned};
 use crate::codec::{self, Format, Loss};
 use crate::delivery::field_rules::{Decoder, Unfit};
 use crate::durable::key_space::KeySpace;
+use crate::durable::record::State;
 
 /// The name of a field's map, and what the field keeps in the store.
 pub type StoredField = (Option<&'static str>, Option<StoredPart>);
@@ -19,8 +20,8 @@ pub struct StoredPart(pub(crate) Read);
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Read {
-    /// Takes the size limit, and returns the version of this build.
-    State(fn(OldState, usize) -> anyhow::Result<u32>),
+    /// Takes the size limit, and returns the upgraded state, if it is of an older version.
+    State(fn(OldState, usize) -> anyhow::Result<Option<State>>),
     Map(ReadEntry),
 }
 
@@ -50,12 +51,12 @@ impl StoredPart {
     }
 }
 
-/// Also fails if the upgraded state couldn't be committed. Returns `version`.
+/// Also fails if the upgraded state couldn't be committed.
 pub(crate) fn read_state<T: Serialize + DeserializeOwned + 'static>(
     old: OldState,
     (version, upgrade): (u32, impl FnOnce(OldState) -> anyhow::Result<T>),
     limit: usize,
-) -> anyhow::Result<u32> {
+) -> anyhow::Result<Option<State>> {
     versioned::check_version::<T>(version)?;
     let stored = old.version();
     ensure!(
@@ -65,16 +66,18 @@ pub(crate) fn read_state<T: Serialize + DeserializeOwned + 'static>(
     );
     if stored == version {
         codec::refuse_inner_versions(&old.decode_encodable::<T>()?).map_err(Error::msg)?;
-        return Ok(version);
+        return Ok(None);
     }
     let state = versioned::upgrade(old, upgrade)?;
     let encoded = codec::encode_versioned("the upgraded state", Format::Extended, &state);
-    let size = codec::split_version(&encoded.map_err(Error::msg)?).1.len();
+    let encoded = encoded.map_err(Error::msg)?;
+    let value = encoded.slice_ref(codec::split_version(&encoded).1);
+    let size = value.len();
     ensure!(
         size <= limit,
         "the upgraded state has {size} bytes, more than the limit of {limit}; raise `snapshot_bytes`"
     );
-    Ok(version)
+    Ok(Some(State { version, value }))
 }
 
 pub(super) fn read_message<M: Serialize + DeserializeOwned>(

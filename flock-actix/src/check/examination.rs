@@ -16,6 +16,9 @@ use crate::durable::record::{Birth, Record, State};
 use crate::runtime::panics::caught;
 use crate::store::{Row, Status};
 
+/// How much the report shows of a state before and after its upgrade.
+const SAMPLE_BYTES: usize = 400;
+
 pub(super) struct Examination<'a> {
     build: &'a Build,
     /// `None` if the build lacks the bird's species.
@@ -78,11 +81,18 @@ impl<'a> Examination<'a> {
                        with `Check::state`";
             return self.note(Verdict::Unchecked, "the state", || why.into());
         };
-        let old = OldState::new(state, reader.decoder.clone());
-        let (stored, loss) = (old.version(), old.loss());
-        let own =
+        let old = OldState::new(state.clone(), reader.decoder.clone());
+        let loss = old.loss();
+        let read =
             guarded(|| read(old, self.build.max_state_bytes).map_err(|why| format!("{why:#}")));
-        self.versioned("the state", stored, own.map(|own| (own, loss.take())));
+        if let Ok(Some(new)) = &read {
+            let what = format!("the state, from version {} to {}", state.version, new.version);
+            let show = |it: &State| reader.decoder.show(&it.value, SAMPLE_BYTES);
+            self.note(Verdict::Upgraded, &what, || {
+                format!("{} becomes {}", show(&state), show(new))
+            });
+        }
+        self.settle("the state", read.map(|_| loss.take()));
     }
 
     fn arguments(&mut self, reader: &Reader, record: &Record) {

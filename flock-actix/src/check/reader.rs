@@ -11,6 +11,7 @@ use crate::delivery::field_rules::Decoder;
 use crate::durable::jobs::{FailureKind, JobFailure, Stage, StoredJob};
 use crate::durable::key_space::KeySpace;
 use crate::durable::outbox::OutboxMessage;
+use crate::durable::record::State;
 use crate::durable::reminders::StoredReminder;
 use crate::runtime::panics::caught;
 use crate::supervision::{alarm, jobs};
@@ -22,7 +23,7 @@ pub(super) struct Build {
 }
 
 /// See [`Read::State`].
-type ReadState = Box<dyn Fn(OldState, usize) -> anyhow::Result<u32> + Send + Sync>;
+type ReadState = Box<dyn Fn(OldState, usize) -> anyhow::Result<Option<State>> + Send + Sync>;
 
 type ReadWork<T> = fn(&Decoder, &T) -> Result<Loss, String>;
 

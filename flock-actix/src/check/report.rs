@@ -12,7 +12,7 @@ const OTHERS: &str = "other values";
 
 /// The result of a [check](super::Check). Its `Display` is a text for people.
 ///
-/// No check covers the stored answers of keyed calls, the functions of views, what `hatch` does besides
+/// No check covers keyed calls and their stored answers, the functions of views, what `hatch` does besides
 /// reading, or the calls between this build and another.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
@@ -48,7 +48,8 @@ pub struct Finding {
     pub count: u64,
     /// The first bird that has one.
     pub bird: BirdName,
-    /// That bird's error, or the remedy. It may quote stored data, and may be empty.
+    /// That bird's error, the remedy, or its state before and after the upgrade.
+    /// It may quote stored data, and may be empty.
     pub why: String,
 }
 
@@ -131,7 +132,10 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.species.iter().try_for_each(|it| it.fmt(f))?;
         self.gaps.iter().try_for_each(|it| writeln!(f, "unchecked: {}", Shown(it)))?;
-        writeln!(f, "Never checked: the answers of keyed calls, views, and the code of `hatch`.")?;
+        writeln!(
+            f,
+            "Never checked: keyed calls and their answers, views, and the code of `hatch`."
+        )?;
         f.write_str(self.outcome().1)
     }
 }

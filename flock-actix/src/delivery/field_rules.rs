@@ -66,6 +66,19 @@ impl FieldRules {
 }
 
 impl Decoder {
+    /// A stored value for operators: as JSON, or else its bytes.
+    pub(crate) fn show(&self, value: &[u8], max_bytes: usize) -> String {
+        if !self.rules.shows_state {
+            return "(hidden)".into();
+        }
+        let json = codec::decode::<serde_json::Value>(value).map(|it| it.to_string());
+        let text = json.unwrap_or_else(|_| format!("0x{}", data_encoding::HEXLOWER.encode(value)));
+        match text.floor_char_boundary(max_bytes) {
+            end if end < text.len() => format!("{}…", &text[..end]),
+            _ => text,
+        }
+    }
+
     /// A decoder that leaves bird references unbound.
     pub(crate) const fn unbound(rules: FieldRules) -> Self {
         Self { rules, plane: None }

@@ -72,7 +72,9 @@ async fn each_build_gets_its_verdict_and_nothing_is_written(site: &Site) {
         "1 unchecked wallet-2: an entry of the map \"pots\"",
         "2 upgraded wallet-1: the state, from version 1 to 2",
     ];
-    assert_finds(&check::<Thorough>(site).await, 3, &upgraded);
+    let report = check::<Thorough>(site).await;
+    assert_finds(&report, 3, &upgraded);
+    assert_says(report, &[r#"{"bonus":0,"cents":5000} becomes 5000"#]);
     assert_eq!(check::<Forgetful>(site).await.birds_with(Verdict::Dropped), 2);
     assert_eq!(rows(site).await, before);
 }
