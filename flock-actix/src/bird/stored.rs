@@ -116,7 +116,7 @@ impl Hatching {
             None => make(None)?,
             Some(State { version: stored, .. }) if stored > version => bail!(
                 "its stored state has version {stored}, but this build knows only version \
-                 {version}; deploy the newer build"
+                 {version}; deploy the newer build, or run `flockctl undo-upgrade`"
             ),
             Some(stored) => {
                 let old = OldState::new(stored, self.decoder()?);
