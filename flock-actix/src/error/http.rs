@@ -2,8 +2,10 @@
 
 use std::borrow::Cow;
 use std::error::Error;
+use std::io::Write as _;
 
 use flock_proto::{NameError, Shown};
+use tracing::subscriber::NoSubscriber;
 
 use crate::error::{CallError, FollowError, MethodError, RequestError, ViewError};
 
@@ -15,7 +17,7 @@ pub type HttpResult<T> = Result<T, HttpError>;
 ///
 /// `?` converts Flock's errors into it. Their own texts may quote a panic, the database or another
 /// user's input, so the client gets a fixed text. For a status from 500 on, the conversion logs the
-/// whole error as a warning with the target `flock_actix::web`.
+/// whole error as a warning with the target `flock_actix::web`, or without a subscriber to standard error.
 ///
 /// | status | error |
 /// |---|---|
@@ -96,6 +98,10 @@ fn log(status: u16, error: &(dyn Error + 'static)) {
     let texts: Vec<_> = anyhow::Chain::new(error).map(ToString::to_string).collect();
     let text = texts.join(": ");
     tracing::warn!(target: "flock_actix::web", status, "a request has failed: {}", Shown(&text));
+    // Otherwise nobody would learn the cause.
+    if tracing::dispatcher::get_default(|it| it.is::<NoSubscriber>()) {
+        let _ = writeln!(std::io::stderr(), "a request has failed with {status}: {}", Shown(&text));
+    }
 }
 
 impl ForClient for CallError {

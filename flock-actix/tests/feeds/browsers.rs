@@ -168,3 +168,15 @@ fn the_log_gets_what_the_client_does_not() {
     let text = flock_browser::poll(read, |text| !text.is_empty());
     assert!(text.contains("outer: the\\u{a}secret") && text.lines().count() == 1, "{text}");
 }
+
+#[test]
+fn a_program_without_a_subscriber_prints_the_cause_of_an_internal_error() {
+    if std::env::var_os("FAILS_A_REQUEST").is_some() {
+        let error = flock_actix::web::HttpError::from(anyhow::anyhow!("the till is \x1b[1mempty"));
+        return assert_eq!(error.to_string(), "internal error");
+    }
+    let mut program = std::process::Command::new(std::env::current_exe().unwrap());
+    let output = program.arg("a_program_without_a_subscriber").env("FAILS_A_REQUEST", "1").output();
+    let text = String::from_utf8(output.unwrap().stderr).unwrap();
+    assert!(text.contains("failed with 500: the till is") && !text.contains('\x1b'), "{text}");
+}
