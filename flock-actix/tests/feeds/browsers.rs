@@ -35,11 +35,14 @@ async fn a_stream_has_heartbeats_which_also_find_out_that_its_connection_is_clos
     actix_web::rt::spawn(server.workers(1).disable_signals().listen(listener).unwrap().run());
     browser.write_all(b"GET / HTTP/1.1\r\nhost: localhost\r\n\r\n").await.unwrap();
     let (mut lines, mut items, mut beats) = (BufReader::new(browser).lines(), Vec::new(), 0);
-    while items.len() < 2 || beats < 2 {
-        let line = soon(lines.next_line()).await.unwrap().unwrap();
-        items.extend(line.strip_prefix("data: ").map(str::to_owned));
-        beats += usize::from(line == ":");
-    }
+    soon(async {
+        while items.len() < 2 || beats < 2 {
+            let line = lines.next_line().await.unwrap().unwrap();
+            items.extend(line.strip_prefix("data: ").map(str::to_owned));
+            beats += usize::from(line == ":");
+        }
+    })
+    .await;
     let expected = [
         r#"{"start":{"snapshot":0,"present":{}}}"#,
         r#"{"presence":{"joined":{"ada":"red"},"left":[]}}"#,
