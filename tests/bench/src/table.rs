@@ -47,9 +47,8 @@ const COMMANDS: &[(&str, &[&str])] = &[
 ];
 
 fn run(options: &Options, progress: &Progress) -> Result<Report> {
-    let mut table =
-        format!("{}\n\n| what is measured | result | target |\n|---|---|---|\n", host()?);
-    let mut report = Report::default();
+    let mut table = format!("{}\n\n| what is measured | result |\n|---|---|\n", host()?);
+    let (mut report, mut targets, mut all_missed) = (Report::default(), 0, 0);
     for (command, shown) in COMMANDS {
         progress.now(command);
         let begun = Instant::now();
@@ -63,6 +62,8 @@ fn run(options: &Options, progress: &Progress) -> Result<Report> {
         progress.note(format_args!("{section}({:.0?})", begun.elapsed()));
         table.push_str(&section);
         let missed = rows.iter().filter(|row| matches!(row.promise, Some((_, false)))).count();
+        targets += rows.iter().filter(|row| row.promise.is_some()).count();
+        all_missed += missed;
         report.promise(
             format!("missed targets of `{command}`"),
             missed.to_string(),
@@ -70,6 +71,10 @@ fn run(options: &Options, progress: &Progress) -> Result<Report> {
             missed == 0,
         );
     }
+    writeln!(
+        table,
+        "\nThis run has missed {all_missed} of the {targets} targets that the benchmarks print."
+    )?;
     match options.text("--into") {
         "none" => report.note(table),
         file => {
@@ -91,12 +96,10 @@ fn rows_of(command: &str) -> Result<Vec<Row>> {
 }
 
 fn section(command: &str, rows: &[Row]) -> String {
-    let mut text = format!("| **`{command}`** | | |\n");
-    for Row { what, found, promise } in rows {
-        let (must, is_met) = promise.as_ref().map_or(("", true), |(must, is_met)| (must, *is_met));
-        let missed = if is_met { "" } else { "**missed:** " };
+    let mut text = format!("| **`{command}`** | |\n");
+    for Row { what, found, .. } in rows {
         // Writing to a `String` can't fail.
-        let _ = writeln!(text, "| {what} | {missed}{found} | {must} |");
+        let _ = writeln!(text, "| {what} | {found} |");
     }
     text
 }
@@ -127,12 +130,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_text_between_the_marks_is_replaced_and_a_miss_is_shown() {
+    fn only_the_text_between_the_marks_is_replaced() {
         let row =
             Row { what: "a".into(), found: "3".into(), promise: Some(("≤ 2".into(), false)) };
         let [from, to] = MARKS;
         let page = replace(&format!("head\n{from}old\n{to}tail\n"), &section("idle", &[row]));
-        let table = "| **`idle`** | | |\n| a | **missed:** 3 | ≤ 2 |\n";
+        let table = "| **`idle`** | |\n| a | 3 |\n";
         assert_eq!(page.unwrap(), format!("head\n{from}\n{table}\n{to}tail\n"));
         assert!(replace("head\n", "").is_err());
     }
