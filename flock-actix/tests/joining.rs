@@ -153,8 +153,9 @@ async fn nests_that_share_one_seed_form_one_flock_even_if_each_reaches_itself_fi
         let nest = Flock::builder("shop").bind(own.to_string()).seeds([EVERYWHERE]);
         nest.species::<Counter>().resolver(move |_| Ok(found.clone())).join()
     });
-    for nest in futures(nests).await {
-        sees(&nest.expect("up"), 3).await;
+    // A nest that is dropped leaves, so all are kept until the last has seen the others.
+    for nest in &futures(nests).await {
+        sees(nest.as_ref().expect("up"), 3).await;
     }
 }
 
