@@ -37,7 +37,10 @@ fn keys_maps_and_reminders_pass_to_the_other_build_after_a_kill() {
             pair.until(heir, bird, Read, |it: &Journal| it.reminded.contains(&reminded));
             assert_eq!(["a", "b", "c"].map(|line| pair.write(heir, bird, line)), [1, 2, 3]);
             let reused = pair.ask::<u64>(heir, bird, Write { key: "a".into(), line: "z".into() });
-            assert_eq!(reused, Err(CallError::KeyReused.to_string()));
+            assert!(
+                reused.as_ref().is_err_and(|it| it.starts_with("the key was already used")),
+                "{reused:?}"
+            );
             assert_eq!(pair.read(heir, bird).lines, ["a", "b", "c"]);
         }
     });
