@@ -168,7 +168,7 @@ async fn a_declaration_that_fails_is_reported_and_repeated_after_pauses(site: &S
     )
     .unwrap();
     until_reported(&nest, &["the view orders", "can't be declared", "picky"]).await;
-    site.until_sql("SELECT last_value >= 3 FROM attempts", "t").await;
+    site.until_sql("SELECT last_value > 2 * 3 FROM attempts", "t").await; // two rounds of three views
     assert!(begun.elapsed() >= Duration::from_secs(6), "each attempt makes all commits wait");
     site.sql("ALTER TABLE flock_views DROP CONSTRAINT picky").unwrap();
     site.until_sql("SELECT count(*) FROM flock_views", "3").await;
