@@ -143,6 +143,8 @@ pub(super) struct Checks {
     shares: BTreeMap<usize, Due>,
     /// When a user last asked all nests to take over their shares of the birds.
     called_at: Option<Time>,
+    /// Whether the flock hasn't converged since then.
+    is_call_open: bool,
 }
 
 impl Checks {
@@ -228,6 +230,7 @@ impl Checks {
     pub(super) fn calm(&mut self) {
         self.calm_states();
         self.torn = false;
+        self.is_call_open = false;
         if std::mem::take(&mut self.rough) {
             // During the fault, several instances of a bird may have counted their crashes
             // separately, so the total is unknown.

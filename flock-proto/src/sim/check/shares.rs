@@ -47,6 +47,7 @@ impl Checks {
     /// over their shares of the birds. For joining nests this is optional.
     pub(in crate::sim) fn on_call_for_shares(&mut self, up: &[usize]) {
         self.called_at = Some(self.now);
+        self.is_call_open = true;
         // After a fault, don't require the rebalance to happen: the requesting nest may die before
         // it has told any other nest.
         for host in up.iter().filter(|_| !self.rough) {
@@ -83,7 +84,9 @@ impl World {
         let must = std::mem::take(&mut due.must);
         let cooled = changed.is_some_and(|at| now >= at + self.config.cool_down);
         let by_time = !self.is_passive(host) && (self.config.cool_down.is_zero() || cooled);
-        let asked = self.checks.called_at.is_some_and(|at| now < at + ON_ITS_WAY);
+        // A partition can hold a request up for any time.
+        let asked = self.checks.called_at.is_some_and(|at| now < at + ON_ITS_WAY)
+            || (self.checks.is_call_open && self.checks.rough);
         let idle = self.hosts[host].nest.as_ref().is_some_and(|nest| nest.records() == 0);
         let alone = others(after).next().is_none();
         if !(had || by_time || must || asked || idle || alone) {
