@@ -96,6 +96,7 @@ pub struct EntryFill {
 
 impl Filled {
     /// The result for a view that isn't active.
+    #[cfg(any(feature = "testing", feature = "sqlite-system"))]
     pub(crate) fn refusing(birds: &[BirdFill]) -> Self {
         Self { accepted: vec![false; birds.len()], has_stepped: false }
     }
