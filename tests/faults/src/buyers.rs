@@ -14,8 +14,9 @@ use tokio::net::TcpStream;
 use crate::nest::lock;
 use crate::purchases::{Ledger, Purchase, Step};
 
-/// The keys of the jobs whose results have been refused in this process.
-static REFUSED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+/// The jobs that this process has started, and whose first result it will refuse. If every process refused
+/// once, a job that passes through many faults would back off for minutes.
+static TO_REFUSE: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 #[derive(Serialize, Deserialize)]
 struct Charge(Purchase);
@@ -62,31 +63,35 @@ pub(crate) struct Buyer(Stored<Ledger>);
 impl Buyer {
     pub(crate) fn buy(&mut self, purchase: Purchase) -> Result<(), MethodError> {
         let key = self.0.run("charge", Charge(purchase))?;
-        self.0.write().started.push((key, purchase.id, Step::Charge));
+        self.note_start(purchase, key, Step::Charge);
         if purchase.is_undone { Err("the call asked for an error".into()) } else { Ok(()) }
     }
 
     fn charged(&mut self, done: Done<Charge>) -> Result<(), MethodError> {
         let Charge(purchase) = done.job;
         let key = self.0.run("mail", Mail(purchase))?;
-        self.0.write().started.push((key, purchase.id, Step::Mail));
-        self.note(purchase, done.key, done.result)
+        self.note_start(purchase, key, Step::Mail);
+        self.note_end(done.key, done.result)
     }
 
     fn mailed(&mut self, done: Done<Mail>) -> Result<(), MethodError> {
-        self.note(done.job.0, done.key, done.result)
+        self.note_end(done.key, done.result)
     }
 }
 
 impl Buyer {
-    fn note(
+    fn note_start(&mut self, purchase: Purchase, key: String, step: Step) {
+        lock(&TO_REFUSE).extend(purchase.fails_at_first.then(|| key.clone()));
+        self.0.write().started.push((key, purchase.id, step));
+    }
+
+    fn note_end(
         &mut self,
-        purchase: Purchase,
         key: String,
         result: Result<u64, JobFailure>,
     ) -> Result<(), MethodError> {
         self.0.write().ended.push((key.clone(), result.map_err(|it| it.may_have_run)));
-        let fails = purchase.fails_at_first && lock(&REFUSED).insert(key);
+        let fails = lock(&TO_REFUSE).remove(&key);
         if fails { Err("this is the first offer".into()) } else { Ok(()) }
     }
 }
