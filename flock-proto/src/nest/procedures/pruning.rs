@@ -3,12 +3,13 @@
 use crate::NestState;
 use crate::nest::Nest;
 use crate::nest::birds::Horizon;
+use crate::nest::membership::card_gossip::Gossip;
 
 impl Nest {
     /// Prunes the dead nests that are due.
     pub(crate) fn retire_dead(&mut self) {
         if self.birds.retire_dead(&mut self.io) {
-            self.forget_lost_cards();
+            self.on_pruned();
         }
     }
 
@@ -29,12 +30,20 @@ impl Nest {
     pub(super) fn try_follow(&mut self) -> bool {
         let has_followed = self.birds.try_follow(&mut self.io);
         if has_followed {
-            self.forget_lost_cards();
+            self.on_pruned();
         }
         has_followed
     }
 
+    fn on_pruned(&mut self) {
+        // Peers without a link to a nest learn only from this gossip that it has left.
+        Gossip::pass_news_on(&mut self.io);
+        self.forget_lost_cards();
+    }
+
     pub(super) fn forget_lost_cards(&mut self) {
+        // Without its card, a nest that has left would be reported as down.
+        self.views.report_gone(&mut self.io);
         let kept = self.io.config.lost_nests;
         self.io.peers_mut().forget_lost_cards(self.birds.registry().vector(), kept);
     }
