@@ -158,6 +158,15 @@ impl<T> Stored<T> {
     /// # Errors
     /// See [`JobError`]. Nothing has changed then.
     pub fn run<J: Job>(&mut self, name: &str, job: J) -> Result<String, JobError> {
+        self.run_with_key_prefix("", name, job)
+    }
+
+    pub(crate) fn run_with_key_prefix<J: Job>(
+        &mut self,
+        prefix: &str,
+        name: &str,
+        job: J,
+    ) -> Result<String, JobError> {
         let (name, storage) = (BirdName::new(name)?, self.turns.gate().storage());
         let kinds = self.entry.species().map_or(&[][..], |it| &it.jobs);
         let kind = kinds.iter().find(|it| it.type_id == TypeId::of::<J>());
@@ -165,8 +174,8 @@ impl<T> Stored<T> {
         if let Some(nest) = storage.nest_before_format(WITH_JOBS) {
             return Err(JobError::OldNest(nest));
         }
-        let (key, now) =
-            (StoredJob::new_key(storage.random(), storage.random()), storage.system_time());
+        let key = [prefix, &StoredJob::new_key(storage.random(), storage.random())].concat();
+        let now = storage.system_time();
         let job = StoredJob {
             name,
             key: key.clone(),

@@ -13,6 +13,7 @@ use crate::bird::job::policy::JobPolicy;
 use crate::bird::{Durable, Hears, Stored, Wire};
 use crate::calls::durable_call::KEYED_DEADLINE;
 use crate::calls::request::{Deferred, Outgoing, Unsent};
+use crate::durable::receipts::ASK_PREFIX;
 use crate::error::{CallError, JobError};
 
 /// The job that [`Stored::ask`] starts: a call with the message `M` to a bird of the species `B`. Its
@@ -45,7 +46,8 @@ impl<T> Stored<T> {
         let Deferred::Unsent(Some(Unsent { to, message, .. })) = call.0 else {
             return Err(JobError::NotEncodable("the call has been sent already".into()));
         };
-        self.run(name, Ask::<B, M> { to: to.name().clone(), message, species: PhantomData })
+        let job = Ask::<B, M> { to: to.name().clone(), message, species: PhantomData };
+        self.run_with_key_prefix(ASK_PREFIX, name, job)
     }
 }
 

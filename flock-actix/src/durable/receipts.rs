@@ -17,6 +17,15 @@ const REQUEST_RECEIPT_LIFE: Duration = Duration::from_secs(86_400);
 const ANSWERED: u8 = 0;
 const BEGUN: u8 = 255;
 
+/// Begins the key of each `ask`, so that its receiver can tell it from a client's keyed call.
+pub(crate) const ASK_PREFIX: &str = "ask-";
+
+/// Whether this receipt is for an outbox message or an `ask`, on whose effect another bird relies.
+pub(super) fn is_from_bird(receipt_key: &[u8]) -> bool {
+    receipt_key.starts_with(OutboxReceipt::KEYS.0)
+        || receipt_key.strip_prefix(b"k").is_some_and(|it| it.starts_with(ASK_PREFIX.as_bytes()))
+}
+
 /// Whether this receipt holds a piece of a kept copy.
 pub(super) fn is_part_of_copy(receipt_key: &[u8]) -> bool {
     receipt_key.starts_with(b"c")

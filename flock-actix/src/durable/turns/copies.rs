@@ -9,7 +9,7 @@ use flock_proto::Time;
 
 use crate::durable::copies::{Content, CopyId, Head, Part, Reason};
 use crate::durable::effects::Effects;
-use crate::durable::receipts::OutboxReceipt;
+use crate::durable::receipts::is_from_bird;
 use crate::durable::record::{Record, State};
 use crate::durable::turns::participant::{Committed, Participant, Turn};
 use crate::store::{Capabilities, Changes};
@@ -78,8 +78,7 @@ impl Copies {
         (state, changes_jobs): (Option<&State>, bool),
         changes: &mut Changes,
     ) {
-        let is_receipt = |key: &Bytes| key.starts_with(OutboxReceipt::KEYS.0);
-        if changes_jobs || changes.receipts.keys().any(is_receipt) {
+        if changes_jobs || changes.receipts.keys().any(|key| is_from_bird(key)) {
             self.mark = Some(turn.gate.id().cast_unsigned().wrapping_add(turn.version));
         }
         if self.watched.is_some() && turn.has_changes && !turn.deletes {

@@ -62,7 +62,7 @@ impl Job for Mail {
 macro_rules! release {
     ($module:ident, $state:ident) => {
         pub(super) mod $module {
-            use flock_actix::jobs::Done;
+            use flock_actix::jobs::{Ask, Done};
             use flock_actix::{
                 Feed, Flock, Hatch, MethodError, Publishes, Stored, StoredMap, species,
             };
@@ -114,6 +114,13 @@ macro_rules! release {
                     self.state.write().coins.insert(coin.clone(), 1);
                     if coin.starts_with("fake") { Err("it is a fake".into()) } else { Ok(()) }
                 }
+
+                pub(crate) fn lend(&mut self, to: u32) -> Result<String, MethodError> {
+                    let other = self.flock.by_id::<Self>(to)?;
+                    Ok(self.state.ask("lend", other.put("loan".into(), 1))?)
+                }
+
+                fn lent(&mut self, _: Done<Ask<Purse, PursePutMessage>>) {}
 
                 pub(crate) fn mail(&mut self) -> Result<String, MethodError> {
                     Ok(self.state.run("mail", Mail)?)

@@ -173,21 +173,22 @@ async fn a_restore_across_a_job_or_a_message_must_be_forced() {
     let folder = TempDir::new().unwrap();
     let store = sqlite(&folder, "store.db");
     let nest = nest(&store, "first").await;
-    for id in 0..4 {
+    for id in 0..5 {
         put(&nest, id, "a").await;
     }
     let (ctl, export) = (Ctl::of(&nest), export(&folder, &store));
     purse(&nest, 0).mail().await.unwrap().unwrap();
     purse(&nest, 1).give(2, "gift".into()).await.unwrap().unwrap();
     put(&nest, 1, "b").await;
+    purse(&nest, 5).lend(4).await.unwrap().unwrap();
+    wait_until("the bird was asked", async || coins(&nest, 4).await == "a loan").await;
     wait_until("both have ended", async || {
         coins(&nest, 0).await == "a stamp" && coins(&nest, 2).await == "a gift"
     })
     .await;
     nest.delete("purse-3").await.unwrap();
-    for (id, words) in
-        [(0, "error: jobs"), (1, "error: jobs"), (2, "error: jobs"), (3, "is unknown")]
-    {
+    for id in 0..5 {
+        let words = if id == 3 { "is unknown" } else { "error: jobs" };
         let restore = format!("restore purse-{id} --export {export} --yes");
         ctl.fails(&restore, 1, words);
         assert_ne!(coins(&nest, id).await, "a");
