@@ -99,7 +99,8 @@ impl<'a> Examination<'a> {
         let was_called = matches!(record.birth, Birth::Call(_));
         let has_id = (reader.accepts_name)(self.bird).filter(|_| was_called);
         if has_id == Some(false) {
-            let why = "no id of the species leads to it; give the species its old `prefix` and type of id";
+            let why = "no id of the species leads to it; give the species its old `prefix` and type of \
+                       id, or if both names have birds, carry this one's `stored_state` over";
             self.note(Verdict::Unreadable, "the name", || why.into());
         }
         let read = guarded(|| (reader.args)(&reader.decoder, &record.args));
@@ -169,7 +170,7 @@ fn guarded<T>(read: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
 
 fn no_species(name: &str) -> String {
     format!(
-        "this build has no durable species {name:?}. If that was renamed, add `formerly = {name:?}`. \
-         If another program runs it, use `Check::skip`"
+        "no durable species of this build is stored as {name:?}. If one was renamed, add \
+         `formerly = {name:?}`, after any other. If another program runs it, use `Check::skip`"
     )
 }

@@ -56,7 +56,8 @@ impl fmt::Display for Strays {
             Cause::NoId => write!(
                 f,
                 "the store has birds of the species {species} that no id reaches, such as {example}, \
-                 so their ids get new birds; restore the former `prefix` and type of id, or delete these birds"
+                 so their ids get new birds; restore the former `prefix` and type of id. If both \
+                 names have birds, carry the `stored_state` of these over, and then delete them"
             ),
         }
     }
