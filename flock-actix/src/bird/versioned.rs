@@ -176,7 +176,10 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned + 'static>(
             renamed @ Unfit::Renamed(_) => renamed,
         })?,
         Ordering::Greater => {
-            let why = format!("this build knows only version {own}; deploy the newer build");
+            let why = format!(
+                "this build knows only version {own}; deploy the newer build, or for an entry run \
+                 `flockctl undo-upgrade` with `--map`"
+            );
             return Err(Unfit::Unreadable(unfit(why)));
         }
         Ordering::Less => {

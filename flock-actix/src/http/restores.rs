@@ -5,20 +5,19 @@ use actix_web::web::{Data, Payload, Query};
 use actix_web::{HttpRequest, HttpResponse};
 use serde::de::DeserializeOwned;
 
-use crate::http::routes::Named;
 use crate::http::{Context, actions, error};
 use crate::inspector::restore::request::{Refusal, Request};
-use crate::inspector::restore::undo;
+use crate::inspector::restore::{copies, undo};
 
 /// Has room for the largest bird of an export, in base64.
 const MAX_BODY: usize = 128 << 20;
 
 pub(super) async fn copies(
     context: Data<Context>,
-    Query(Named { name }): Query<Named>,
+    Query(wanted): Query<copies::Request>,
 ) -> HttpResponse {
     let with_values = context.site.access.token.is_some();
-    actions::answer(context.inspector.copies(name, with_values).await.map_err(refused))
+    actions::answer(context.inspector.copies(wanted, with_values).await.map_err(refused))
 }
 
 pub(super) async fn restore(
@@ -58,7 +57,8 @@ pub(super) async fn undo_upgrade(
         Ok(request) => request,
         Err(response) => return response,
     };
-    let undo::Request { species, version, apply, changed, force, .. } = request.clone();
+    let undo::Request { species, apply, changed, force, .. } = request.clone();
+    let versions = request.versions();
     let options = [(changed, ", with changed birds"), (force, ", by force")];
     let options: String =
         options.into_iter().filter_map(|(is_set, text)| is_set.then_some(text)).collect();
@@ -70,7 +70,7 @@ pub(super) async fn undo_upgrade(
             Err((_, why)) => Some(why.clone()),
         };
         if let Some(result) = result.filter(|_| apply) {
-            let asked = format!("undo the upgrade of {species} to version {version}{options}");
+            let asked = format!("undo the upgrade of {species} to {versions}{options}");
             actions::log(&context.inspector, &http, &asked, &result);
         }
         actions::answer(outcome)

@@ -223,8 +223,8 @@ async fn birds(state: State, Query(search): Query<Search>) -> HttpResponse {
 }
 
 #[derive(Deserialize)]
-pub(super) struct Named {
-    pub(super) name: BirdName,
+struct Named {
+    name: BirdName,
 }
 
 async fn bird(state: State, Query(Named { name }): Query<Named>) -> HttpResponse {

@@ -3,15 +3,18 @@
 //! A restore is a new commit. It rewinds neither keys, outbox, jobs nor reminders, and keeps a copy of what
 //! it overwrites.
 //!
-//! - `request`: what the API takes and answers. `copies`: lists a bird's copies.
+//! - `request`: what the API takes and answers. `copies`: lists and shows copies.
 //! - `target`: what the bird is, and what it shall become. `differences`: shows that.
-//! - `undo`: takes back the upgrades of a species.
+//! - `undo`: takes back the upgrades of a species. `old_entries`: finds their part in maps.
+//! - `walk`: visits the birds of a species.
 
-mod copies;
+pub(crate) mod copies;
 mod differences;
+mod old_entries;
 pub(crate) mod request;
 mod target;
 pub(crate) mod undo;
+mod walk;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -26,7 +26,7 @@ const LISTED: usize = 20;
 const LISTED_MAPS: usize = 32;
 
 /// The largest encoded value of a map, and the largest message, that are shown.
-const MAX_VALUE: usize = 8 << 10;
+pub(super) const MAX_VALUE: usize = 8 << 10;
 const MAX_MESSAGE: usize = 1 << 10;
 
 /// What the store keeps under one name.
@@ -181,9 +181,13 @@ impl Kept {
     }
 }
 
-pub(super) fn entry((key, value): &(Bytes, Bytes)) -> Value {
+fn entry(entry: &(Bytes, Bytes)) -> Value {
+    entry_within(entry, MAX_VALUE)
+}
+
+pub(super) fn entry_within((key, value): &(Bytes, Bytes), limit: usize) -> Value {
     let (space, key) = KeySpace::split(key);
-    let mut entry = json!({ "key": part(&key, MAX_VALUE), "value": part(value, MAX_VALUE) });
+    let mut entry = json!({ "key": part(&key, MAX_VALUE), "value": part(value, limit) });
     space.name().into_iter().for_each(|name| entry["map"] = name.into());
     entry
 }

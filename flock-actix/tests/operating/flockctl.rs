@@ -23,4 +23,5 @@ mod released;
 mod restores;
 mod sleepers;
 mod stores;
+mod upgraded_maps;
 mod views;

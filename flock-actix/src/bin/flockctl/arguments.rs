@@ -55,11 +55,8 @@ pub(crate) enum Command {
     Delete(Confirmed),
     /// Delete a bird, and also erase the stored answers of its keyed calls
     Erase(Confirmed),
-    /// List the copies that the store has kept of a bird
-    Copies {
-        /// The bird's name
-        name: String,
-    },
+    /// List the copies that the store has kept of a bird or a species
+    Copies(Copies),
     /// Put a bird's state and maps back, from a kept copy or an export
     Restore(Restore),
     /// Put back the birds of a species that a release has upgraded
@@ -191,6 +188,19 @@ pub(crate) struct Resume {
 }
 
 #[derive(Args)]
+pub(crate) struct Copies {
+    /// The bird's name
+    #[arg(required_unless_present = "species")]
+    pub(crate) name: Option<String>,
+    /// Show all values of this copy
+    #[arg(long, value_name = "ID")]
+    pub(crate) copy: Option<String>,
+    /// List the birds of this species that have copies
+    #[arg(long, conflicts_with_all = ["name", "copy"])]
+    pub(crate) species: Option<String>,
+}
+
+#[derive(Args)]
 pub(crate) struct Restore {
     /// The bird's name
     pub(crate) name: String,
@@ -213,12 +223,15 @@ pub(crate) struct UndoUpgrade {
     /// The wire name of the species
     pub(crate) species: String,
     /// The version of the state to which the release has upgraded
-    #[arg(id = "state-version", value_name = "VERSION")]
-    pub(crate) version: u32,
-    /// Also the birds that have changed since; their states lose these changes
+    #[arg(id = "state-version", value_name = "VERSION", required_unless_present = "maps")]
+    pub(crate) version: Option<u32>,
+    /// The same for the values of a map; only VERSION for the map without a name
+    #[arg(long = "map", value_name = "NAME=VERSION", value_parser = map_version)]
+    pub(crate) maps: Vec<(String, u32)>,
+    /// Also the birds that have changed since; the upgraded values lose these changes
     #[arg(long)]
     pub(crate) changed: bool,
-    /// Also the birds whose jobs or messages may have begun or ended since
+    /// Also the birds whose jobs or messages may have begun or ended since; removes new entries
     #[arg(long)]
     pub(crate) force: bool,
     /// Don't ask for confirmation
@@ -268,4 +281,10 @@ pub(crate) enum Store {
         #[arg(long)]
         accept_damaged: bool,
     },
+}
+
+fn map_version(text: &str) -> Result<(String, u32), &'static str> {
+    let (name, version) = text.rsplit_once('=').unwrap_or(("", text));
+    let version = version.parse().ok().filter(|it| *it > 1);
+    Ok((name.into(), version.ok_or("write a map's name and a version above 1, as in lines=2")?))
 }

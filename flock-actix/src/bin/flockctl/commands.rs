@@ -4,13 +4,14 @@
 //! - `species`, `sleepers`, `stored`: sections of the output of `status` and `bird`.
 //! - `actions`: the commands that change a bird or a nest with one request.
 //! - `failing`: lists, retries and drops the work that fails.
-//! - `restore`: lists kept copies, and restores a bird. `undo_upgrade`: does so for a species.
+//! - `copies`: shows kept copies. `restore`: restores a bird. `undo_upgrade`: does so for a species.
 //! - `views`: lists and removes views.
 //! - `drain`: drains a nest, and waits for that.
 //! - `store`: exports and imports a store.
 
 mod actions;
 mod birds;
+mod copies;
 mod drain;
 mod events;
 mod failing;
@@ -31,10 +32,12 @@ use serde_json::json;
 use crate::arguments::{Arguments, Command, Views};
 use crate::client::Client;
 use crate::environment;
-use crate::failure::{Code, Result};
+use crate::failure::{Code, Failure, Result};
 use crate::output::{self, Output};
 
 const NO_SUCH_BIRD: &str = "`flockctl birds PART` searches by a part of the name";
+
+const NO_SUCH_COPY: &str = "`flockctl copies NAME` lists a bird's copies";
 
 const NO_SUCH_NEST: &str = "`flockctl nests` lists their names";
 
@@ -53,7 +56,7 @@ pub(crate) fn run(arguments: Arguments, output: &Output) -> Result {
         Command::Revive { name } => actions::revive(&client()?, output, &name),
         Command::Delete(bird) => actions::delete(&client()?, output, &bird),
         Command::Erase(bird) => actions::erase(&client()?, output, &bird),
-        Command::Copies { name } => restore::copies(&client()?, output, &name),
+        Command::Copies(wanted) => copies::run(&client()?, output, &wanted),
         Command::Restore(wanted) => restore::run(&client()?, output, &wanted),
         Command::UndoUpgrade(wanted) => undo_upgrade::run(&client()?, output, &wanted),
         Command::Views { action: None } => views::list(&client()?, output),
@@ -84,4 +87,9 @@ pub(crate) fn run(arguments: Arguments, output: &Output) -> Result {
             }
         }
     }
+}
+
+fn no_bird_of(species: &str) -> Failure {
+    let failure = Code::NotFound.because(format!("the store has no bird of the species {species}"));
+    failure.hint("`flockctl status` lists the species")
 }

@@ -12,6 +12,9 @@ use crate::store::{Receipt, StoreError, StoreErrorKind};
 
 const PAGE: usize = 2048;
 
+/// Where the key of a part says what it holds.
+const KIND_AT: usize = PART.len() + size_of::<CopyId>();
+
 /// Follows the keys of all heads.
 const AFTER_HEADS: &[u8] = b"ci";
 
@@ -44,20 +47,38 @@ impl Copies<'_> {
         Ok(all)
     }
 
+    pub(crate) async fn find(self, id: &str) -> Result<Option<Listed>, StoreError> {
+        Ok(self.list().await?.into_iter().find(|it| it.id.to_string() == id))
+    }
+
     /// Returns up to `most` entries, and all other parts.
     pub(crate) async fn parts(self, id: CopyId, most: usize) -> Result<Vec<Part>, StoreError> {
         let [first, others, end] = [b"e", b"f", b"z"].map(|it| id.key(PART, &[it]));
-        let kind_at = first.len() - 1;
         let entries = self.between(first, &others, most).await?;
-        let part = |(key, Receipt { value, .. }): (Bytes, Receipt)| match key.get(kind_at)? {
+        self.decode(self.between(others, &end, usize::MAX).await?.into_iter().chain(entries))
+    }
+
+    /// Returns the parts of one read, and the place after which more may follow. The first place is empty.
+    pub(crate) async fn page(
+        self,
+        id: CopyId,
+        after: &[u8],
+    ) -> Result<(Vec<Part>, Option<Bytes>), StoreError> {
+        let [after, end] = [after, b"z"].map(|it| id.key(PART, &[it]));
+        let page = self.storage.list_receipts(self.name, (&after, &end), PAGE).await?;
+        let next = page.last().map(|(key, _)| key.slice(KIND_AT..));
+        Ok((self.decode(page.into_iter())?, next))
+    }
+
+    fn decode(self, all: impl Iterator<Item = (Bytes, Receipt)>) -> Result<Vec<Part>, StoreError> {
+        let part = |(key, Receipt { value, .. }): (Bytes, Receipt)| match key.get(KIND_AT)? {
             b'e' => {
-                Some(Part::Entry(key.slice(kind_at + 1..), rmp_serde::from_slice(&value).ok()?))
+                Some(Part::Entry(key.slice(KIND_AT + 1..), rmp_serde::from_slice(&value).ok()?))
             }
             b'r' => Some(Part::Damaged(value)),
             b's' => rmp_serde::from_slice(&value).ok().map(Part::State),
             _ => None,
         };
-        let all = self.between(others, &end, usize::MAX).await?.into_iter().chain(entries);
         all.map(part).collect::<Option<_>>().ok_or_else(|| self.unreadable())
     }
 

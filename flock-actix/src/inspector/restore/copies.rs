@@ -1,12 +1,18 @@
-//! Lists the kept copies of a bird.
+//! Lists the kept copies of a bird or a species, and shows one copy whole.
 
+use data_encoding::BASE64URL_NOPAD;
 use flock_proto::BirdName;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::delivery::DataPlane;
+use crate::delivery::species::wire_name;
 use crate::durable::copies::read::{Copies, Listed};
 use crate::durable::copies::{Part, Reason};
+use crate::durable::storage::Storage;
 use crate::error::RequestError;
 use crate::inspector::restore::request::Refusal;
+use crate::inspector::restore::walk;
 use crate::inspector::{Inspector, stored};
 use crate::store::Capabilities;
 
@@ -16,28 +22,98 @@ const ENTRIES: usize = 10;
 
 const LISTED: usize = 1000;
 
+#[derive(Deserialize)]
+pub(crate) struct Request {
+    name: Option<BirdName>,
+    copy: Option<String>,
+    species: Option<String>,
+    /// The `next` of the previous page of the copy or the species.
+    #[serde(default)]
+    after: String,
+}
+
 impl Inspector {
     /// `with_values` says whether the client may see them.
-    pub(crate) async fn copies(&self, name: BirdName, with_values: bool) -> Result<Value, Refusal> {
+    pub(crate) async fn copies(
+        &self,
+        wanted: Request,
+        with_values: bool,
+    ) -> Result<Value, Refusal> {
         self.beside(|plane, storage| async move {
             let capabilities = storage.store.capabilities();
             capabilities.require(Capabilities::COPIES).map_err(RequestError::StoreLacks)?;
-            let row = storage.patiently(|| storage.reads.preview(&name)).await?;
-            let species = row.ok_or(RequestError::NoSuchBird)?.row.species;
-            let withheld = stored::why_withheld(&plane, &species, with_values);
-            let copies = Copies { storage: &storage, name: &name };
-            let (all, mut shown) = (copies.list().await?, Vec::new());
-            for copy in all.iter().take(LISTED) {
-                let mut listed = describe(copy, storage.system_time());
-                if withheld.is_none() && shown.len() < WITH_VALUES {
-                    add_values(&mut listed, copies.parts(copy.id, ENTRIES + 1).await?);
+            match wanted {
+                Request { name: Some(name), species: None, copy, after } => {
+                    let row = storage.patiently(|| storage.reads.preview(&name)).await?;
+                    let species = row.ok_or(RequestError::NoSuchBird)?.row.species;
+                    let withheld = stored::why_withheld(&plane, &species, with_values);
+                    let copies = Copies { storage: &storage, name: &name };
+                    match copy {
+                        Some(id) => page_of_copy(copies, &id, &after, withheld).await,
+                        None => of_bird(copies, withheld).await,
+                    }
                 }
-                shown.push(listed);
+                Request { name: None, copy: None, species: Some(species), after } => {
+                    page_of_species(&plane, &storage, &species, &after).await
+                }
+                _ => Err(Refusal::Invalid("give either a `name` or a `species`".into())),
             }
-            Ok(json!({ "copies": shown, "more": all.len() > LISTED, "withheld": withheld }))
         })
         .await
     }
+}
+
+async fn of_bird(copies: Copies<'_>, withheld: Option<&str>) -> Result<Value, Refusal> {
+    let (all, mut shown) = (copies.list().await?, Vec::new());
+    for copy in all.iter().take(LISTED) {
+        let mut listed = describe(copy, copies.storage.system_time());
+        if withheld.is_none() && shown.len() < WITH_VALUES {
+            let mut parts = copies.parts(copy.id, ENTRIES + 1).await?;
+            let entries = parts.iter().filter(|it| matches!(it, Part::Entry(..))).count();
+            listed["more_entries"] = parts.pop_if(|_| entries > ENTRIES).is_some().into();
+            add_values(&mut listed, parts, [stored::MAX_STATE, stored::MAX_VALUE]);
+        }
+        shown.push(listed);
+    }
+    Ok(json!({ "copies": shown, "more": all.len() > LISTED, "withheld": withheld }))
+}
+
+async fn page_of_copy(
+    copies: Copies<'_>,
+    id: &str,
+    after: &str,
+    withheld: Option<&str>,
+) -> Result<Value, Refusal> {
+    if let Some(why) = withheld {
+        return Err(Refusal::Impossible(format!("the values aren't shown: {why}")));
+    }
+    let after = BASE64URL_NOPAD.decode(after.as_bytes());
+    let after = after.map_err(|_| Refusal::Invalid("`after` isn't a page's `next`".into()))?;
+    let copy = copies.find(id).await?.ok_or(Refusal::NoSuchCopy)?;
+    let (parts, next) = copies.page(copy.id, &after).await?;
+    let mut page = json!({ "next": next.map(|it| BASE64URL_NOPAD.encode(&it)) });
+    add_values(&mut page, parts, [usize::MAX; 2]);
+    Ok(page)
+}
+
+async fn page_of_species(
+    plane: &DataPlane,
+    storage: &Storage,
+    species: &str,
+    after: &str,
+) -> Result<Value, Refusal> {
+    let after = (!after.is_empty()).then(|| BirdName::new(after)).transpose();
+    let after = after.map_err(RequestError::from)?;
+    let summary = |name: BirdName| async move {
+        let all = Copies { storage, name: &name }.list().await?;
+        let newest = all.first().map(|it| describe(it, storage.system_time()));
+        Ok(newest.map(|it| json!({ "name": name, "copies": all.len(), "newest": it })))
+    };
+    let page = walk::page(storage, wire_name(plane, species), after.as_ref(), summary).await?;
+    let (read, next) = (page.len(), page.last().map(|(name, _)| name.clone()));
+    let birds: Result<Vec<_>, Refusal> =
+        page.into_iter().filter_map(|(_, it)| it.transpose()).collect();
+    Ok(json!({ "birds": birds?, "read": read, "next": next }))
 }
 
 fn describe(Listed { id, head, expires_in }: &Listed, now: i64) -> Value {
@@ -50,18 +126,16 @@ fn describe(Listed { id, head, expires_in }: &Listed, now: i64) -> Value {
     json!({ "id": id.to_string(), "made_ms": head.made_at / 1000, "expires_ms": expires_ms, "reason": reason })
 }
 
-fn add_values(copy: &mut Value, parts: Vec<Part>) {
+fn add_values(copy: &mut Value, parts: Vec<Part>, [max_state, max_value]: [usize; 2]) {
     let mut entries = Vec::new();
     for part in parts {
         match part {
-            Part::State(Some(state)) => {
-                copy["state"] = stored::part(&state.value, stored::MAX_STATE)
+            Part::State(Some(state)) => copy["state"] = stored::part(&state.value, max_state),
+            Part::Entry(key, Some(value)) => {
+                entries.push(stored::entry_within(&(key, value), max_value))
             }
-            Part::Entry(key, Some(value)) => entries.push(stored::entry(&(key, value))),
             _ => {}
         }
     }
-    copy["more_entries"] = (entries.len() > ENTRIES).into();
-    entries.truncate(ENTRIES);
     copy["entries"] = entries.into();
 }

@@ -56,10 +56,12 @@ pub(crate) struct Report {
 /// Why a bird wasn't restored.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Refusal {
-    #[error("the body is invalid: {}", Shown(.0))]
+    #[error("the request is invalid: {}", Shown(.0))]
     Invalid(String),
     #[error("the bird has no such copy; copies expire, and a deletion removes them")]
     NoSuchCopy,
+    #[error("{0} of its entries were added with this version, or their copies have expired")]
+    EntriesWithoutCopy(usize),
     #[error("the bird has changed since")]
     Changed,
     #[error("{}", match .0 {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use flock_proto::{BirdName, SpeciesId};
 
 use crate::delivery::rewrite::Rewrite;
-use crate::durable::copies::read::{Copies, Listed};
+use crate::durable::copies::read::Copies;
 use crate::durable::copies::{Content, Head, Part, Reason};
 use crate::durable::effects::{Effects, Since};
 use crate::durable::key_space::KeySpace;
@@ -112,16 +112,12 @@ impl Source {
                 let capabilities = storage.store.capabilities();
                 capabilities.require(Capabilities::COPIES).map_err(RequestError::StoreLacks)?;
                 let copies = Copies { storage, name };
-                let copy = copies.list().await?.into_iter().find(|it| it.id.to_string() == id);
-                Self::of_copy(copies, copy.ok_or(Refusal::NoSuchCopy)?).await
+                let copy = copies.find(&id).await?.ok_or(Refusal::NoSuchCopy)?;
+                Ok(Self::Copy(copy.head, copies.parts(copy.id, usize::MAX).await?))
             }
             (None, Some(export)) => Self::of_export(export),
             _ => Err(Refusal::Invalid("name either a `copy` or an `export`".into())),
         }
-    }
-
-    pub(super) async fn of_copy(copies: Copies<'_>, copy: Listed) -> Result<Self, Refusal> {
-        Ok(Self::Copy(copy.head, copies.parts(copy.id, usize::MAX).await?))
     }
 
     fn of_export(

@@ -1,38 +1,37 @@
-//! Takes back the upgrades of a species to one version, a page of birds for each request.
+//! Takes back the upgrades of a species' states and entries, a page of birds for each request.
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, Mutex};
 
 use flock_proto::BirdName;
-use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use crate::delivery::DataPlane;
 use crate::delivery::species::wire_name;
-use crate::durable::copies::Reason;
 use crate::durable::copies::read::Copies;
+use crate::durable::copies::{Content, Head, Part, Reason};
 use crate::durable::record::Record;
-use crate::durable::storage::{Operation, Storage};
+use crate::durable::storage::Storage;
 use crate::error::RequestError;
 use crate::inspector::Inspector;
-use crate::inspector::restore::Restore;
+use crate::inspector::restore::old_entries::{MapVersions, OldEntries, version_of};
 use crate::inspector::restore::request::Refusal;
 use crate::inspector::restore::target::Source;
+use crate::inspector::restore::{Restore, walk};
+use crate::runtime::lock;
 use crate::store::Capabilities;
 
-/// A request takes no further birds after this many, or this long.
-const PAGE: usize = 2048;
-const PAGE_TIME: Duration = Duration::from_secs(2);
-
-/// Each of these birds is in memory with its maps.
-const AT_ONCE: usize = 16;
+/// A page names at most this many [other maps](Page::other_maps).
+const OTHER_MAPS: usize = 32;
 
 #[derive(Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Request {
     pub(crate) species: String,
-    /// The version to which the birds were upgraded.
-    pub(crate) version: u32,
+    /// The version to which the release has upgraded the states.
+    version: Option<u32>,
+    /// The same for the values of maps.
+    #[serde(default)]
+    maps: MapVersions,
     /// The `next` of the previous page.
     after: Option<BirdName>,
     /// Without this, nothing is written.
@@ -53,6 +52,8 @@ pub(crate) struct Page {
     pub(crate) undone: usize,
     /// The birds that stay at the version.
     pub(crate) left: Vec<Left>,
+    /// The maps with versioned values that the request doesn't name. The release may have upgraded them, too.
+    other_maps: MapVersions,
     next: Option<BirdName>,
 }
 
@@ -67,12 +68,35 @@ struct Undo {
     plane: Arc<DataPlane>,
     storage: Arc<Storage>,
     request: Request,
+    other_maps: Mutex<MapVersions>,
+}
+
+impl Request {
+    /// The versions, for the log.
+    pub(crate) fn versions(&self) -> String {
+        let maps = self.maps.iter().map(|(map, it)| format!("version {it} of the map {map:?}"));
+        let state = self.version.map(|it| format!("version {it}"));
+        state.into_iter().chain(maps).collect::<Vec<_>>().join(" and ")
+    }
+
+    fn check(&self) -> Result<(), Refusal> {
+        let why = match self {
+            Self { version: None, maps, .. } if maps.is_empty() => "name a `version`, or `maps`",
+            Self { maps, .. } if maps.values().any(|it| *it < 2) => {
+                "an upgraded map has at least version 2"
+            }
+            _ => return Ok(()),
+        };
+        Err(Refusal::Invalid(why.into()))
+    }
 }
 
 impl Inspector {
     pub(crate) async fn undo_upgrade(&self, mut request: Request) -> Result<Page, Refusal> {
         request.species = wire_name(self.flock.plane(), &request.species).into();
-        self.beside(|plane, storage| Undo { plane, storage, request }.page()).await
+        request.check()?;
+        let other_maps = Mutex::default();
+        self.beside(|plane, storage| Undo { plane, storage, request, other_maps }.page()).await
     }
 }
 
@@ -84,55 +108,109 @@ impl Undo {
             .capabilities()
             .require(Capabilities::COPIES)
             .map_err(RequestError::StoreLacks)?;
-        BirdName::new(species).map_err(RequestError::from)?;
-        let birds = storage
-            .run(Operation::Read, |it, flock| it.browse(flock, species, after.as_ref(), PAGE));
-        let (birds, until) = (birds.await?, storage.now() + PAGE_TIME);
-        let mut page = Page::default();
-        for birds in birds.chunks(AT_ONCE) {
-            let outcomes = join_all(birds.iter().map(|it| self.undo(&it.name))).await;
-            for (bird, outcome) in birds.iter().zip(outcomes) {
-                match outcome {
-                    Ok(is_undone) => page.undone += usize::from(is_undone),
-                    Err(refusal) => page.left.push(Left::new(bird.name.clone(), refusal)),
-                }
-            }
-            (page.read, page.next) =
-                (page.read + birds.len(), birds.last().map(|it| it.name.clone()));
-            if storage.now() >= until {
-                break;
+        let birds = walk::page(storage, species, after.as_ref(), |name| self.undo(name)).await?;
+        let mut page = Page {
+            read: birds.len(),
+            next: birds.last().map(|(name, _)| name.clone()),
+            other_maps: lock(&self.other_maps).clone(),
+            ..Page::default()
+        };
+        for (name, outcome) in birds {
+            match outcome {
+                Ok(is_undone) => page.undone += usize::from(is_undone),
+                Err(refusal) => page.left.push(Left::new(name, refusal)),
             }
         }
         Ok(page)
     }
 
-    /// Returns `false` for a bird of another version.
-    async fn undo(&self, name: &BirdName) -> Result<bool, Refusal> {
-        let Self { plane, storage, request } = self;
-        let Some(row) = storage.load_patiently(name).await? else { return Ok(false) };
-        let record = (!row.record.is_empty()).then(|| Record::decode(&row.record)).transpose();
-        let state = record.map_err(Refusal::Impossible)?.and_then(|it| it.state);
-        if state.is_none_or(|it| it.version != request.version) {
-            return Ok(false);
-        }
-        let copies = Copies { storage, name };
-        let newest = copies.list().await?.into_iter().find_map(|copy| match copy.head.reason {
-            Reason::Upgrade { to, left, .. } if to == request.version => Some((copy, left)),
-            _ => None,
-        });
-        let (copy, left) = newest.ok_or(Refusal::NoSuchCopy)?;
-        let restore = Restore {
-            plane: plane.clone(),
-            storage: storage.clone(),
-            name: name.clone(),
-            source: Source::of_copy(copies, copy).await?,
-            expects: (!request.changed).then_some(left),
-            is_forced: request.force,
-        };
-        match request.apply {
+    /// Returns `false` for a bird that has none of the versions.
+    async fn undo(&self, name: BirdName) -> Result<bool, Refusal> {
+        let now = self.read(&name).await?;
+        self.note_other_maps(&now);
+        let Some((source, expects)) = self.source(&name, now).await? else { return Ok(false) };
+        let (plane, storage) = (self.plane.clone(), self.storage.clone());
+        let restore =
+            Restore { plane, storage, name, source, expects, is_forced: self.request.force };
+        match self.request.apply {
             true => restore.apply().await.map(|_| true),
             false => restore.check(&restore.plan().await?).map(|()| true),
         }
+    }
+
+    /// Doesn't pause a busy bird, so its entries may be newer than its state.
+    async fn read(&self, name: &BirdName) -> Result<Content, Refusal> {
+        let storage = &self.storage;
+        let (row, entries) = storage.patiently(|| storage.reads.bird(name, None)).await?;
+        let Some(row) = row.filter(|it| !it.record.is_empty()) else {
+            return Ok(Content::default());
+        };
+        let record = Record::decode(&row.record).map_err(Refusal::Impossible)?;
+        let entries = match entries {
+            _ if !record.has_map => Vec::new(),
+            Some(entries) => entries,
+            None => storage.reads.pages(storage, name).await?,
+        };
+        Ok(Content { state: record.state, entries: entries.into_iter().collect() })
+    }
+
+    fn note_other_maps(&self, bird: &Content) {
+        let mut others = lock(&self.other_maps);
+        for (map, version) in bird.entries.iter().map(|(key, value)| version_of(key, value)) {
+            let is_covered = self.request.maps.get(&map).is_some_and(|it| version <= *it);
+            let is_news = version > others.get(&map).copied().unwrap_or(1);
+            if is_news && !is_covered && others.len() < OTHER_MAPS {
+                others.insert(map, version);
+            }
+        }
+    }
+
+    /// Returns what to put back, and the digest that the bird must have for that.
+    async fn source(
+        &self,
+        name: &BirdName,
+        mut bird: Content,
+    ) -> Result<Option<(Source, Option<u64>)>, Refusal> {
+        let Request { version, maps, changed, force, .. } = &self.request;
+        let has_new_state = bird.state.as_ref().is_some_and(|it| Some(it.version) == *version);
+        if !has_new_state && !OldEntries::is_needed(&bird, maps) {
+            return Ok(None);
+        }
+        let (copies, digest) = (Copies { storage: &self.storage, name }, bird.digest());
+        let listed = copies.list().await?;
+        let (mut heads, mut parts, mut expects) = (Vec::new(), Vec::new(), None);
+        if has_new_state {
+            let newest = listed.iter().find_map(|copy| match copy.head.reason {
+                Reason::Upgrade { to, left, .. } if Some(to) == *version => Some((copy, left)),
+                _ => None,
+            });
+            let (copy, left) = newest.ok_or(Refusal::NoSuchCopy)?;
+            parts = copies.parts(copy.id, usize::MAX).await?;
+            for part in parts.iter().cloned() {
+                if let Part::Entry(key, value) = part {
+                    bird.set_entry(key, value);
+                }
+            }
+            heads.push(copy.head.clone());
+            expects = (!changed).then_some(left);
+        }
+        if OldEntries::is_needed(&bird, maps) {
+            // Only a change gives an entry its new version.
+            if !changed {
+                return Err(Refusal::Changed);
+            }
+            let old = OldEntries::find(copies, &listed, &bird, maps).await?;
+            if !old.without_copy.is_empty() && !force {
+                return Err(Refusal::EntriesWithoutCopy(old.without_copy.len()));
+            }
+            parts.extend(old.parts);
+            parts.extend(old.without_copy.into_iter().map(|key| Part::Entry(key, None)));
+            heads.extend(old.head);
+            expects = Some(digest);
+        }
+        let unknown = Head { made_at: 0, reason: Reason::ChangedType, effects: None };
+        let oldest = heads.into_iter().min_by_key(|it| it.made_at).unwrap_or(unknown);
+        Ok(Some((Source::Copy(oldest, parts), expects)))
     }
 }
 
@@ -141,6 +219,7 @@ impl Left {
         let (cause, why) = match refusal {
             Refusal::Changed => ("changed", "it has changed since its upgrade".into()),
             Refusal::Effects(_) => ("effects", refusal.to_string()),
+            Refusal::EntriesWithoutCopy(_) => ("new_entries", refusal.to_string()),
             Refusal::NoSuchCopy => {
                 ("no_copy", "it was created with this version, or its copy has expired".into())
             }

@@ -1,36 +1,16 @@
-//! `copies` and `restore`: what the store has kept of a bird, and putting it back.
+//! `restore`: puts a bird back, from a kept copy or an export.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::arguments::Restore;
 use crate::client::Client;
-use crate::commands::{NO_SUCH_BIRD, store};
+use crate::commands::{NO_SUCH_COPY, store};
 use crate::failure::{Code, Result};
-use crate::output::{Field, Output, count, json_line, time};
+use crate::output::{Field, Output, count, json_line};
 
 const IF_FORCED: &str = "a restore undoes no effect, so the restored state may cause one \
                                     again, or wait for one that is over. Check the bird, and add --force";
-
-#[derive(Deserialize)]
-struct Copies {
-    copies: Vec<Copy>,
-    more: bool,
-    withheld: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct Copy {
-    id: String,
-    made_ms: u64,
-    expires_ms: u64,
-    reason: String,
-    state: Option<Value>,
-    #[serde(default)]
-    entries: Vec<Value>,
-    #[serde(default)]
-    more_entries: bool,
-}
 
 #[derive(Deserialize)]
 struct Report {
@@ -44,37 +24,6 @@ struct Report {
     undo: Option<String>,
 }
 
-pub(super) fn copies(client: &Client, output: &Output, name: &str) -> Result {
-    let answer = client.get("copies", &[("name", name)]);
-    let answer = answer.map_err(|it| it.hint_for(Code::NotFound, NO_SUCH_BIRD))?;
-    let Copies { copies, more, withheld } = client.read(&answer)?;
-    if output.is_json || copies.is_empty() {
-        return output.result(&answer, format!("the store keeps no copy of {name}"));
-    }
-    let rows = copies.iter().map(|it| {
-        [&it.id, &time(it.made_ms), &it.reason, &time(it.expires_ms)].map(Field::text).into()
-    });
-    output.table(&["COPY", "MADE", "BEFORE", "EXPIRES"], rows.collect())?;
-    for Copy { id, state, entries, more_entries, .. } in &copies {
-        let state = state.iter().map(|it| ("state".to_owned(), it));
-        let entries = entries.iter().map(|it| {
-            (
-                format!("{}[{}]", it["map"].as_str().unwrap_or("map"), json_line(&it["key"])),
-                &it["value"],
-            )
-        });
-        let rows =
-            state.chain(entries).map(|(place, it)| [place, json_line(it)].map(Field::text).into());
-        let part = if *more_entries { ", in part" } else { "" };
-        output.section(&format!("Copy {id}{part}"), &["PLACE", "VALUE"], rows.collect())?;
-    }
-    withheld.inspect(|why| output.note(format!("the values aren't shown: {why}")));
-    if more {
-        output.note("older copies aren't listed");
-    }
-    Ok(())
-}
-
 pub(super) fn run(client: &Client, output: &Output, wanted: &Restore) -> Result {
     let Restore { name, copy, export, force, yes } = wanted;
     let mut body = json!({ "name": name, "copy": copy, "force": force });
@@ -84,9 +33,7 @@ pub(super) fn run(client: &Client, output: &Output, wanted: &Restore) -> Result 
     }
     let post = |body: &Value| {
         let answer = client.post_json("restore", body);
-        answer.map_err(|it| {
-            it.hint_for(Code::NotFound, "`flockctl copies NAME` lists a bird's copies")
-        })
+        answer.map_err(|it| it.hint_for(Code::NotFound, NO_SUCH_COPY))
     };
     let plan = post(&body)?;
     let report: Report = client.read(&plan)?;

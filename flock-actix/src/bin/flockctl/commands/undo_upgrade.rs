@@ -1,20 +1,24 @@
-//! `undo-upgrade`: puts back the states that a release has upgraded.
+//! `undo-upgrade`: puts back the states and entries that a release has upgraded.
+
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::arguments::UndoUpgrade;
 use crate::client::Client;
+use crate::commands::no_bird_of;
 use crate::failure::{Code, Result};
 use crate::output::{Field, Output, count};
 
 /// What can be done for the birds that are left, by their cause.
-const HINTS: [(&str, &str); 4] = [
+const HINTS: [(&str, &str); 5] = [
     (
         "changed",
         "`flockctl restore` shows what one bird would lose; --changed includes all that have changed",
     ),
     ("effects", "--force includes the birds whose effects may then repeat"),
+    ("new_entries", "--force removes the entries without a copy, and keeps them in a new one"),
     ("no_copy", "a bird without a copy needs a build that knows its version, or an export"),
     ("failed", "run the command again for those that have failed"),
 ];
@@ -24,6 +28,8 @@ struct Page {
     read: u64,
     undone: u64,
     left: Vec<Left>,
+    #[serde(default)]
+    other_maps: BTreeMap<String, u32>,
     next: Option<String>,
 }
 
@@ -35,17 +41,15 @@ struct Left {
 }
 
 pub(super) fn run(client: &Client, output: &Output, wanted: &UndoUpgrade) -> Result {
-    let UndoUpgrade { species, version, changed, yes, .. } = wanted;
+    let UndoUpgrade { species, changed, yes, .. } = wanted;
     let mut all = pass(client, output, wanted, *yes, 0)?;
     if all.read == 0 {
-        let failure =
-            Code::NotFound.because(format!("the store has no bird of the species {species}"));
-        return Err(failure.hint("`flockctl status` lists the species"));
+        return Err(no_bird_of(species));
     }
     if !yes && all.undone > 0 {
-        let losing = if *changed { " They lose all changes to their states since." } else { "" };
+        let losing = if *changed { " The upgraded values lose all changes since." } else { "" };
         let birds = count(all.undone, "bird");
-        let question = format!("Put {birds} back to before version {version}?{losing}");
+        let question = format!("Put {birds} back to before the upgrade?{losing}");
         report(output, wanted, &all, false)?;
         output.confirm(question)?;
         all = pass(client, output, wanted, true, all.read)?;
@@ -55,8 +59,7 @@ pub(super) fn run(client: &Client, output: &Output, wanted: &UndoUpgrade) -> Res
     match hints.map(|(_, hint)| *hint).collect::<Vec<_>>().join(". ") {
         hint if hint.is_empty() => Ok(()),
         hint => {
-            let left =
-                format!("still at version {version}: {}", count(all.left.len() as u64, "bird"));
+            let left = format!("still upgraded: {}", count(all.left.len() as u64, "bird"));
             Err(Code::Problems.because(left).hint(hint))
         }
     }
@@ -71,13 +74,18 @@ fn pass(
     birds: u64,
 ) -> Result<Page> {
     let UndoUpgrade { species, version, changed, force, .. } = wanted;
+    let maps: BTreeMap<_, _> = wanted.maps.iter().cloned().collect();
     let (bar, mut all) =
         (output.progress(if apply { "undoing" } else { "reading" }, birds), Page::default());
     loop {
-        let body = json!({
+        let mut body = json!({
             "species": species, "version": version, "after": all.next,
             "apply": apply, "changed": changed, "force": force,
         });
+        // After a rollback, the nest may be older than this program, and refuse the field.
+        if !maps.is_empty() {
+            body["maps"] = json!(maps);
+        }
         let hint = "run the command again: it skips the birds that are undone";
         let answer = client
             .post_json("undo-upgrade", &body)
@@ -86,6 +94,10 @@ fn pass(
         (all.read, all.undone, all.next) =
             (all.read + page.read, all.undone + page.undone, page.next);
         all.left.extend(page.left);
+        for (map, version) in page.other_maps {
+            let highest = all.other_maps.entry(map).or_default();
+            *highest = version.max(*highest);
+        }
         bar.set_length(birds.max(all.read));
         bar.set_position(all.read);
         if all.next.is_none() {
@@ -95,13 +107,22 @@ fn pass(
 }
 
 fn report(output: &Output, wanted: &UndoUpgrade, all: &Page, done: bool) -> Result {
-    let Page { read, undone, left, .. } = all;
+    let Page { read, undone, left, other_maps, .. } = all;
     if !output.is_json && !left.is_empty() {
         let rows = left.iter().map(|it| [&it.name, &it.why].map(Field::text).into());
         output.table(&["LEFT ALONE", "WHY"], rows.collect())?;
     }
+    for (map, version) in other_maps.iter().filter(|_| !output.is_json) {
+        output.note(format!(
+            "warning: entries of version {version} stay. If this release has upgraded them, add \
+             --map {map}={version}"
+        ));
+    }
     let verb = if done { "undone" } else { "to undo" };
     let sentence =
         format!("{verb}: {undone} of {} of the species {}", count(*read, "bird"), wanted.species);
-    output.result(&json!({ "done": done, "read": read, "undone": undone, "left": left }), sentence)
+    let document = json!({
+        "done": done, "read": read, "undone": undone, "left": left, "other_maps": other_maps,
+    });
+    output.result(&document, sentence)
 }

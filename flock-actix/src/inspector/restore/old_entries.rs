@@ -1,0 +1,84 @@
+//! Finds what a bird's entries were before a release wrote them with a new version.
+//!
+//! An entry is upgraded in the store only when it is written, so the old values may be in many copies.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+
+use crate::codec;
+use crate::durable::copies::read::{Copies, Listed};
+use crate::durable::copies::{Content, Head, Part, Reason};
+use crate::durable::key_space::KeySpace;
+use crate::store::StoreError;
+
+/// Versions of maps' values, by the map's name. That is empty for the map without a name.
+pub(super) type MapVersions = BTreeMap<String, u32>;
+
+/// The name of the entry's map, and the version of its value.
+pub(super) fn version_of(key: &Bytes, value: &[u8]) -> (String, u32) {
+    (KeySpace::split(key).0.name().unwrap_or_default().into(), codec::split_version(value).0)
+}
+
+#[derive(Default)]
+pub(super) struct OldEntries {
+    /// What to put back.
+    pub(super) parts: Vec<Part>,
+    /// That of the oldest copy that was needed.
+    pub(super) head: Option<Head>,
+    /// The keys that have a new version, and no older value: they were added, or their copy has expired.
+    pub(super) without_copy: BTreeSet<Bytes>,
+}
+
+impl OldEntries {
+    pub(super) fn is_needed(now: &Content, new: &MapVersions) -> bool {
+        upgraded(now, new).next().is_some()
+    }
+
+    /// Goes back through the `listed` copies until each upgraded entry has its old value. The entries that
+    /// were removed in that time come back, too.
+    pub(super) async fn find(
+        copies: Copies<'_>,
+        listed: &[Listed],
+        now: &Content,
+        new: &MapVersions,
+    ) -> Result<Self, StoreError> {
+        let mut wanted: BTreeSet<Bytes> = upgraded(now, new).cloned().collect();
+        let (mut found, mut decided) = (Self::default(), BTreeSet::new());
+        let mut removed = Vec::new();
+        for Listed { id, head, .. } in listed {
+            if wanted.is_empty() {
+                break;
+            }
+            let (is_restore, before) = (head.reason == Reason::Restore, found.parts.len());
+            for part in copies.parts(*id, usize::MAX).await? {
+                let Part::Entry(key, value) = &part else { continue };
+                let (map, version) = version_of(key, value.as_deref().unwrap_or_default());
+                let is_old = new.get(&map).is_some_and(|new| version < *new);
+                // What a restore has replaced makes all earlier values of its key stale.
+                if !(is_old || is_restore) || !decided.insert(key.clone()) {
+                    continue;
+                }
+                match (wanted.remove(key), is_old) {
+                    (true, true) => found.parts.push(part),
+                    (true, false) => _ = found.without_copy.insert(key.clone()),
+                    _ if is_restore || now.entries.contains_key(key) => {}
+                    _ => removed.push(part),
+                }
+            }
+            if found.parts.len() > before {
+                found.parts.append(&mut removed);
+                found.head = Some(head.clone());
+            }
+        }
+        found.without_copy.append(&mut wanted);
+        Ok(found)
+    }
+}
+
+fn upgraded<'a>(now: &'a Content, new: &'a MapVersions) -> impl Iterator<Item = &'a Bytes> {
+    now.entries.iter().filter_map(|(key, value)| {
+        let (map, version) = version_of(key, value);
+        (new.get(&map) == Some(&version)).then_some(key)
+    })
+}

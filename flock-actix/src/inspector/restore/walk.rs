@@ -1,0 +1,37 @@
+//! Visits the stored birds of a species, a page for each request.
+
+use std::time::Duration;
+
+use flock_proto::BirdName;
+use futures_util::future::join_all;
+
+use crate::durable::storage::{Operation, Storage};
+use crate::error::RequestError;
+use crate::inspector::restore::request::Refusal;
+
+/// A page takes no further birds after this many, or this long.
+const PAGE: usize = 2048;
+const PAGE_TIME: Duration = Duration::from_secs(2);
+
+/// Each of these birds may be in memory with its maps.
+const AT_ONCE: usize = 16;
+
+/// Returns each visited bird with its result. The page after the last bird is empty.
+pub(super) async fn page<F: Future>(
+    storage: &Storage,
+    species: &str,
+    after: Option<&BirdName>,
+    visit: impl Fn(BirdName) -> F,
+) -> Result<Vec<(BirdName, F::Output)>, Refusal> {
+    BirdName::new(species).map_err(RequestError::from)?;
+    let birds = storage.run(Operation::Read, |it, flock| it.browse(flock, species, after, PAGE));
+    let names: Vec<BirdName> = birds.await?.into_iter().map(|it| it.name).collect();
+    let (until, mut results) = (storage.now() + PAGE_TIME, Vec::new());
+    for names in names.chunks(AT_ONCE) {
+        results.extend(join_all(names.iter().cloned().map(&visit)).await);
+        if storage.now() >= until {
+            break;
+        }
+    }
+    Ok(names.into_iter().zip(results).collect())
+}
