@@ -20,10 +20,11 @@ const BEGUN: u8 = 255;
 /// Begins the key of each `ask`, so that its receiver can tell it from a client's keyed call.
 pub(crate) const ASK_PREFIX: &str = "ask-";
 
-/// Whether this receipt is for an outbox message or an `ask`, on whose effect another bird relies.
+/// The ranges of the receipts for outbox messages and asks, on whose effects other birds rely.
+pub(crate) const FROM_BIRDS: [(&[u8], &[u8]); 2] = [OutboxReceipt::KEYS, (b"kask-", b"kask.")];
+
 pub(super) fn is_from_bird(receipt_key: &[u8]) -> bool {
-    receipt_key.starts_with(OutboxReceipt::KEYS.0)
-        || receipt_key.strip_prefix(b"k").is_some_and(|it| it.starts_with(ASK_PREFIX.as_bytes()))
+    FROM_BIRDS.iter().any(|(prefix, _)| receipt_key.starts_with(prefix))
 }
 
 /// Whether this receipt holds a piece of a kept copy.

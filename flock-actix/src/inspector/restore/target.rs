@@ -8,7 +8,7 @@ use crate::durable::copies::read::Copies;
 use crate::durable::copies::{Content, Head, Part, Reason};
 use crate::durable::effects::{Effects, Since};
 use crate::durable::key_space::KeySpace;
-use crate::durable::receipts::OutboxReceipt;
+use crate::durable::receipts::FROM_BIRDS;
 use crate::durable::record::{FORMAT, Record, WITH_NAMED_MAPS};
 use crate::durable::storage::Storage;
 use crate::durable::version::Version;
@@ -179,10 +179,15 @@ impl Source {
     }
 }
 
-/// Whether the bird has a receipt for an outbox. An older build notes such messages nowhere else.
+/// Whether the bird has a receipt for an outbox or an ask. An older build notes these nowhere else.
 async fn may_have_received(storage: &Storage, name: &BirdName) -> Result<bool, Refusal> {
     let can_list = storage.store.capabilities().contains(Capabilities::COPIES);
-    Ok(!can_list || !storage.list_receipts(name, OutboxReceipt::KEYS, 1).await?.is_empty())
+    for keys in FROM_BIRDS {
+        if !can_list || !storage.list_receipts(name, keys, 1).await?.is_empty() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 impl Target {
