@@ -2,6 +2,7 @@
 //!
 //! An entry is upgraded in the store only when it is written, so the old values may be in many copies.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
@@ -35,8 +36,8 @@ impl OldEntries {
         upgraded(now, new).next().is_some()
     }
 
-    /// Goes back through the `listed` copies until each upgraded entry has its old value. The entries that
-    /// were removed in that time come back, too.
+    /// Goes back through the `listed` copies until each upgraded entry has its old value. Removed entries
+    /// don't come back, because a copy doesn't say which release has removed them.
     pub(super) async fn find(
         copies: Copies<'_>,
         listed: &[Listed],
@@ -44,31 +45,27 @@ impl OldEntries {
         new: &MapVersions,
     ) -> Result<Self, StoreError> {
         let mut wanted: BTreeSet<Bytes> = upgraded(now, new).cloned().collect();
-        let (mut found, mut decided) = (Self::default(), BTreeSet::new());
-        let mut removed = Vec::new();
+        let mut found = Self::default();
         for Listed { id, head, .. } in listed {
             if wanted.is_empty() {
                 break;
             }
-            let (is_restore, before) = (head.reason == Reason::Restore, found.parts.len());
             for part in copies.parts(*id, usize::MAX).await? {
                 let Part::Entry(key, value) = &part else { continue };
-                let (map, version) = version_of(key, value.as_deref().unwrap_or_default());
-                let is_old = new.get(&map).is_some_and(|new| version < *new);
-                // What a restore has replaced makes all earlier values of its key stale.
-                if !(is_old || is_restore) || !decided.insert(key.clone()) {
-                    continue;
+                let Some(key) = wanted.take(key) else { continue };
+                let version = value.as_ref().map(|it| version_of(&key, it));
+                match version.map(|(map, it)| Some(&it).cmp(&new.get(&map))) {
+                    Some(Ordering::Less) => {
+                        found.parts.push(part);
+                        found.head = Some(head.clone());
+                    }
+                    Some(Ordering::Greater) => _ = wanted.insert(key),
+                    Some(Ordering::Equal) if head.reason != Reason::Restore => {
+                        _ = wanted.insert(key)
+                    }
+                    // The entry was new here, or this version was taken back before. Older values are stale.
+                    _ => _ = found.without_copy.insert(key),
                 }
-                match (wanted.remove(key), is_old) {
-                    (true, true) => found.parts.push(part),
-                    (true, false) => _ = found.without_copy.insert(key.clone()),
-                    _ if is_restore || now.entries.contains_key(key) => {}
-                    _ => removed.push(part),
-                }
-            }
-            if found.parts.len() > before {
-                found.parts.append(&mut removed);
-                found.head = Some(head.clone());
             }
         }
         found.without_copy.append(&mut wanted);

@@ -126,9 +126,10 @@ impl Undo {
 
     /// Returns `false` for a bird that has none of the versions.
     async fn undo(&self, name: BirdName) -> Result<bool, Refusal> {
-        let now = self.read(&name).await?;
-        self.note_other_maps(&now);
-        let Some((source, expects)) = self.source(&name, now).await? else { return Ok(false) };
+        let mut bird = self.read(&name).await?;
+        let source = self.source(&name, &mut bird).await;
+        self.note_other_maps(&bird);
+        let Some((source, expects)) = source? else { return Ok(false) };
         let (plane, storage) = (self.plane.clone(), self.storage.clone());
         let restore =
             Restore { plane, storage, name, source, expects, is_forced: self.request.force };
@@ -165,15 +166,16 @@ impl Undo {
         }
     }
 
-    /// Returns what to put back, and the digest that the bird must have for that.
+    /// Returns what to put back, and the digest that the bird must have for that. Gives `bird` the
+    /// entries from before the upgrade of its state.
     async fn source(
         &self,
         name: &BirdName,
-        mut bird: Content,
+        bird: &mut Content,
     ) -> Result<Option<(Source, Option<u64>)>, Refusal> {
         let Request { version, maps, changed, force, .. } = &self.request;
         let has_new_state = bird.state.as_ref().is_some_and(|it| Some(it.version) == *version);
-        if !has_new_state && !OldEntries::is_needed(&bird, maps) {
+        if !has_new_state && !OldEntries::is_needed(bird, maps) {
             return Ok(None);
         }
         let (copies, digest) = (Copies { storage: &self.storage, name }, bird.digest());
@@ -194,12 +196,12 @@ impl Undo {
             heads.push(copy.head.clone());
             expects = (!changed).then_some(left);
         }
-        if OldEntries::is_needed(&bird, maps) {
+        if OldEntries::is_needed(bird, maps) {
             // Only a change gives an entry its new version.
             if !changed {
                 return Err(Refusal::Changed);
             }
-            let old = OldEntries::find(copies, &listed, &bird, maps).await?;
+            let old = OldEntries::find(copies, &listed, bird, maps).await?;
             if !old.without_copy.is_empty() && !force {
                 return Err(Refusal::EntriesWithoutCopy(old.without_copy.len()));
             }

@@ -27,6 +27,18 @@ impl Versioned for Faulty {
     }
 }
 
+#[derive(Serialize, Deserialize)]
+struct Later(u32);
+
+#[versioned]
+impl Versioned for Later {
+    const VERSION: u32 = 3;
+
+    fn upgrade(old: OldState) -> anyhow::Result<Self> {
+        Ok(Self(old.decode::<Cents>()?.0))
+    }
+}
+
 macro_rules! release {
     ($module:ident, $state:ident, $value:ident) => {
         mod $module {
@@ -61,6 +73,7 @@ macro_rules! release {
 
 release!(first, Cents, Cents);
 release!(new_map, Cents, Faulty);
+release!(later_map, Cents, Later);
 release!(new_state_and_map, Faulty, Faulty);
 
 /// Runs a release for as long as it takes to set the pots of these tills.
@@ -99,15 +112,19 @@ async fn entries_come_back_from_several_copies_and_new_ones_go_only_by_force() {
         deploy!(first, &store, 0: before, 1: before, 2: before);
         deploy!(new_map, &store, 0: [(1, 11), (3, 0)], 1: [(5, 50)], 2: []);
         deploy!(new_map, &store, 0: [(1, 12), (2, 21)]);
+        deploy!(later_map, &store, 0: [(1, 13)]);
 
         let nest = nest::<first::Till>(&store).await;
         let ctl = Ctl::of(&nest);
+        assert_eq!(undo(&ctl, "--map pots=3 --changed"), json!([1, []]));
         assert!(ctl.run("undo-upgrade till 2 --yes").err.contains("--map pots=2"));
         ctl.fails("undo-upgrade till --map pots=1", 2, "above 1");
         assert_eq!(undo(&ctl, "--map pots=2"), json!([0, ["changed", "changed"]]));
         assert_eq!(undo(&ctl, "--map pots=2 --changed"), json!([1, ["new_entries"]]));
         assert_eq!(undo(&ctl, "--map pots=2 --changed --force"), json!([1, []]));
-        for till in 0..3 {
+        assert_eq!(pots(&nest, 0).await, [(1, 10), (2, 20), (4, 40)].into());
+        assert_eq!(row(&ctl.ok("copies till-0"), "pots[3]"), ["pots[3]", "30"]);
+        for till in 1..3 {
             assert_eq!(pots(&nest, till).await, before.into());
         }
         assert_eq!(row(&ctl.ok("copies till-1"), "pots"), ["pots[5]", "50"]);
