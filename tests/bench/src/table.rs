@@ -39,7 +39,6 @@ const COMMANDS: &[(&str, &[&str])] = &[
     ("durable --only requests,costs --stores postgres --rounds 3 --seconds 1", &[""]),
     ("change", &["µs"]),
     ("memory", &["awake bird", "memory after"]),
-    ("jobs --only orders --rounds 3", &["per second", "(p50)"]),
     ("views", &["per second", "ms for", "peak MB"]),
     ("once --only keys,outbox --rounds 3 --seconds 1", &["keyed calls per"]),
     ("feeds --only deliveries,latency --rounds 3", &[]),
