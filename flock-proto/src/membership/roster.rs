@@ -76,6 +76,11 @@ impl Roster {
         news.iter().filter_map(|id| self.cards.get(id).cloned()).collect()
     }
 
+    /// The metadata that waits to be gossiped.
+    pub(crate) fn news(&self) -> impl Iterator<Item = &Card> {
+        self.news.iter().filter_map(|id| self.cards.get(id))
+    }
+
     pub(crate) fn has_news(&self) -> bool {
         !self.news.is_empty()
     }

@@ -37,7 +37,10 @@ impl Nest {
 
     fn on_pruned(&mut self) {
         // Peers without a link to a nest learn only from this gossip that it has left.
-        Gossip::pass_news_on(&mut self.io);
+        let vector = self.birds.registry().vector();
+        if self.io.peers().roster.news().any(|card| card.left && vector.is_retired(card.id)) {
+            Gossip::pass_news_on(&mut self.io);
+        }
         self.forget_lost_cards();
     }
 
