@@ -5,7 +5,7 @@
 //!
 //! - `request`: what the API takes and answers. `copies`: lists and shows copies.
 //! - `target`: what the bird is, and what it shall become. `differences`: shows that.
-//! - `undo`: takes back the upgrades of a species. `old_entries`: finds their part in maps.
+//! - `undo`: takes back the upgrades of a species. `old_entries`: finds the old values of upgraded entries.
 //! - `walk`: visits the birds of a species.
 
 pub(crate) mod copies;

@@ -12,7 +12,7 @@ use crate::store::{Receipt, StoreError, StoreErrorKind};
 
 const PAGE: usize = 2048;
 
-/// Where the key of a part says what it holds.
+/// The offset of the byte in a part's key that gives its kind: state, entry or damaged record.
 const KIND_AT: usize = PART.len() + size_of::<CopyId>();
 
 /// Follows the keys of all heads.
@@ -58,7 +58,7 @@ impl Copies<'_> {
         self.decode(self.between(others, &end, usize::MAX).await?.into_iter().chain(entries))
     }
 
-    /// Returns the parts of one read, and the place after which more may follow. The first place is empty.
+    /// Returns a page of a copy's parts, and the cursor for the next. `after` is empty for the first page.
     pub(crate) async fn page(
         self,
         id: CopyId,

@@ -13,7 +13,7 @@ use crate::durable::copies::{Content, Head, Part, Reason};
 use crate::durable::key_space::KeySpace;
 use crate::store::StoreError;
 
-/// Versions of maps' values, by the map's name. That is empty for the map without a name.
+/// Versions of maps' values, by the map's name. The unnamed map has the empty name.
 pub(super) type MapVersions = BTreeMap<String, u32>;
 
 /// The name of the entry's map, and the version of its value.
@@ -25,7 +25,7 @@ pub(super) fn version_of(key: &Bytes, value: &[u8]) -> (String, u32) {
 pub(super) struct OldEntries {
     /// What to put back.
     pub(super) parts: Vec<Part>,
-    /// That of the oldest copy that was needed.
+    /// The head of the oldest copy that was needed.
     pub(super) head: Option<Head>,
     /// The keys that have a new version, and no older value: they were added, or their copy has expired.
     pub(super) without_copy: BTreeSet<Bytes>,

@@ -139,7 +139,7 @@ impl Undo {
         }
     }
 
-    /// Doesn't pause a busy bird, so its entries may be newer than its state.
+    /// Reads a bird's state and entries without pausing it, so the entries may be newer than the state.
     async fn read(&self, name: &BirdName) -> Result<Content, Refusal> {
         let storage = &self.storage;
         let (row, entries) = storage.patiently(|| storage.reads.bird(name, None)).await?;
@@ -197,7 +197,7 @@ impl Undo {
             expects = (!changed).then_some(left);
         }
         if OldEntries::is_needed(bird, maps) {
-            // Only a change gives an entry its new version.
+            // An entry gets its new version only when the bird writes it, so this bird has changed.
             if !changed {
                 return Err(Refusal::Changed);
             }

@@ -9,11 +9,11 @@ use crate::durable::storage::{Operation, Storage};
 use crate::error::RequestError;
 use crate::inspector::restore::request::Refusal;
 
-/// A page takes no further birds after this many, or this long.
+/// The limits of one page: its number of birds, and the time after which no further visit begins.
 const PAGE: usize = 2048;
 const PAGE_TIME: Duration = Duration::from_secs(2);
 
-/// Each of these birds may be in memory with its maps.
+/// How many birds are visited concurrently. Each may be in memory with its maps.
 const AT_ONCE: usize = 16;
 
 /// Returns each visited bird with its result. The page after the last bird is empty.
