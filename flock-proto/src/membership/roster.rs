@@ -72,8 +72,9 @@ impl Roster {
 
     /// Returns the metadata that changed since the last call, for gossiping.
     pub(crate) fn take_news(&mut self) -> Vec<Card> {
-        let news = std::mem::take(&mut self.news);
-        news.iter().filter_map(|id| self.cards.get(id).cloned()).collect()
+        let news = self.news().cloned().collect();
+        self.news.clear();
+        news
     }
 
     /// The metadata that waits to be gossiped.
