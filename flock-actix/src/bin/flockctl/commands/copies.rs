@@ -41,6 +41,13 @@ struct Values {
     entries: Vec<Value>,
 }
 
+/// A nest that ignores the parameter `copy` answers without `entries`, which must be an error.
+#[derive(Deserialize)]
+struct PageOfCopy {
+    state: Option<Value>,
+    entries: Vec<Value>,
+}
+
 #[derive(Default, Serialize, Deserialize)]
 struct OfSpecies {
     birds: Vec<Bird>,
@@ -86,7 +93,7 @@ fn of_bird(client: &Client, output: &Output, name: &str) -> Result {
 fn whole(client: &Client, output: &Output, name: &str, id: &str) -> Result {
     let mut all = Values::default();
     let read = each_page(client, &[("name", name), ("copy", id)], |page| {
-        let Values { state, entries } = client.read(page)?;
+        let PageOfCopy { state, entries } = client.read(page)?;
         all.state = all.state.take().or(state);
         all.entries.extend(entries);
         Ok(())
