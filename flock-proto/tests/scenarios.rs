@@ -319,9 +319,11 @@ fn a_half_open_control_link_is_replaced() {
 #[test]
 fn requests_go_round_a_link_that_drops_frames_silently() {
     let birds = names(60);
-    for seed in 1..=3 {
+    // Each half has its turn, so that whichever relay a nest prefers is once behind a silent link.
+    // With seed 23, the operations on which an answer depends are dropped, too.
+    for (seed, half) in [1, 2, 3, 23].into_iter().flat_map(|seed| [(seed, 1..10), (seed, 10..20)]) {
         let mut world = flock(seed, 20, &birds);
-        (10..20).for_each(|other| world.deafen(0, other));
+        half.for_each(|other| world.deafen(0, other));
         let stops: Vec<_> = birds.iter().map(|name| world.stop(0, name)).collect();
         world.run(Duration::from_secs(2));
         for req in stops {

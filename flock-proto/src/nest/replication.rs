@@ -72,9 +72,8 @@ impl Replication {
         self.sent.insert(id, seq);
     }
 
-    /// Forgets which operations were sent to nest `id`, because the previous link may have lost
-    /// them.
-    pub(super) fn on_link_opened(&mut self, id: NestId) {
+    /// Forgets which operations were sent to nest `id`, because a link may have lost them.
+    pub(super) fn forget_in_flight(&mut self, id: NestId) {
         self.sent.remove(&id);
     }
 

@@ -163,7 +163,7 @@ impl Birds {
 
     /// Call this before anything is sent over the new link to nest `id`.
     pub(crate) fn on_link_opened(&mut self, id: NestId) {
-        self.replication.on_link_opened(id);
+        self.replication.forget_in_flight(id);
     }
 
     pub(crate) fn send_digests(&mut self, io: &mut Io, to: NestId) {

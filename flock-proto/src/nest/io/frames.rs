@@ -54,11 +54,18 @@ impl Io {
         }
         let link = self.peers.links.get(&to);
         // A link that drops frames silently takes seconds to notice, the more the larger the flock.
-        // Requests can't wait that long, so they take both ways once a link is quiet.
+        // Requests can't wait that long, so they also take detours once a link is quiet.
         let is_quiet = |link: &Link| self.now >= link.last_received + self.config.retry_every;
-        let needs_relay = link.is_none_or(|link| is_quiet(link) && frame.holds_up_a_request());
-        let relay = if needs_relay { self.peers.relay_to(to) } else { None };
-        for over in link.map(|_| to).into_iter().chain(relay) {
+        let relays = match link {
+            None => [self.peers.relay_to(to), None],
+            Some(link) if is_quiet(link) && frame.holds_up_a_request() => {
+                let quiet_for = self.now.since(link.last_received);
+                self.peers
+                    .detours_to(to, quiet_for.div_duration_f64(self.config.retry_every) as usize)
+            }
+            Some(_) => [None; 2],
+        };
+        for over in link.map(|_| to).into_iter().chain(relays.into_iter().flatten()) {
             self.note_frame_sent(over);
             let frame =
                 frame.encode(Header { hops: 0, stamp: self.stamp(), author: self.id(), dest: to });

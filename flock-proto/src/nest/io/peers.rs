@@ -122,10 +122,22 @@ impl Peers {
     /// The relay is the first linked peer that has its own link to `to`, judging by the `unlinked`
     /// list that each nest publishes. Always choosing the same peer keeps the frames in order.
     pub(super) fn relay_to(&self, to: NestId) -> Option<NestId> {
-        if !self.alive().contains(&to) || self.is_unproven(to) {
-            return None;
-        }
-        self.linked().find(|&over| {
+        self.relays_to(to).next()
+    }
+
+    /// Chooses up to two relays for the copies of a frame whose own link may drop it. Their links may
+    /// do so, too. So one is the peer that was heard last, and the other changes with each `turn`.
+    pub(super) fn detours_to(&self, to: NestId, turn: usize) -> [Option<NestId>; 2] {
+        let mut relays: Vec<_> = self.relays_to(to).collect();
+        let heard = |over: &NestId| self.links.get(over).map(|link| link.last_received);
+        let heard_last = relays.iter().copied().max_by_key(heard);
+        relays.retain(|&over| Some(over) != heard_last);
+        [heard_last, turn.checked_rem(relays.len()).map(|index| relays[index])]
+    }
+
+    fn relays_to(&self, to: NestId) -> impl Iterator<Item = NestId> + '_ {
+        let is_reachable = self.alive().contains(&to) && !self.is_unproven(to);
+        self.linked().take_while(move |_| is_reachable).filter(move |&over| {
             over != to
                 && self.alive().contains(&over)
                 && self.roster.card(over).is_some_and(|card| !card.unlinked.contains(&to))

@@ -133,6 +133,10 @@ impl Requests {
         let wire::Requests { origin, hops, known, oldest, requests } = requests;
         if header.author == origin && hops == 0 {
             replication.note_acked(origin, known);
+            // After a detour, the answers must bring again what the link may have dropped.
+            if header.hops > 0 && io.peers().is_linked(origin) {
+                replication.forget_in_flight(origin);
+            }
         }
         let asker = self.askers.entry(origin).or_default();
         if asker.oldest < oldest {
