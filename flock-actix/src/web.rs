@@ -38,11 +38,16 @@
 //! ```
 
 // - `sse`: a follower's items as server-sent events.
+// - `idempotency_key`: the extractor for that header.
 // - `responses`: the traits of actix-web for `Sse` and for Flock's errors.
 
+#[cfg(feature = "actix-web")]
+mod idempotency_key;
 #[cfg(feature = "actix-web")]
 mod responses;
 mod sse;
 
 pub use crate::error::{HttpError, HttpResult};
+#[cfg(feature = "actix-web")]
+pub use crate::web::idempotency_key::IdempotencyKey;
 pub use crate::web::sse::Sse;

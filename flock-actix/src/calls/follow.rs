@@ -6,6 +6,7 @@ use std::pin::Pin;
 use actix::Recipient;
 use actix::prelude::SendError;
 use flock_proto::SpeciesId;
+use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
 use crate::bird::{Hears, Publishes, Wire};
@@ -26,10 +27,11 @@ impl<B: Publishes> BirdRef<B> {
     /// ends. The bird stays awake while it has followers.
     ///
     /// Await the request for a stream, or [forward](FollowRequest::forward_to) the items to an
-    /// actor. See [`Feed`](crate::Feed) for an example.
+    /// actor. See [`Feed`](crate::Feed) for an example. A snapshot that is an `Err` refuses the
+    /// follower only with [`while_ok`](FollowRequest::while_ok).
     ///
     /// # Errors
-    /// A [`FollowError`] if the bird refuses the follower, or if the first call fails.
+    /// A [`FollowError`] if the feed can't take the follower, or if the first call fails.
     pub fn follow<M: Wire>(&self, message: M) -> FollowRequest<B, M>
     where
         B: Hears<M>,
@@ -53,6 +55,27 @@ impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
     /// The name has 1 to 255 bytes, and the encoded value at most 1 KiB.
     pub fn present_as(self, name: &str, value: B::Presence) -> Self {
         Self { presence: Some((name.into(), value)), ..self }
+    }
+
+    /// Begins to follow with a method that returns a `Result`, and may so refuse the follower:
+    /// `board.follow(Cards { user }).while_ok().await??`. The snapshots are the values in `Ok`, and no
+    /// event follows an `Err`.
+    ///
+    /// The method runs only for a snapshot, so it can't end a follower at once. The
+    /// [name](Self::present_as) of a refused follower may be present for about a second.
+    ///
+    /// # Errors
+    /// The outer error is that of [`follow`](BirdRef::follow), and the inner one is the first snapshot's.
+    /// A later `Err` ends the follower with [`FollowError::Refused`].
+    pub async fn while_ok<S, X>(
+        self,
+    ) -> Result<Result<Following<S, B::Event, B::Presence>, X>, FollowError>
+    where
+        M: actix::Message<Result = Result<S, X>>,
+        S: DeserializeOwned + 'static,
+        X: DeserializeOwned + 'static,
+    {
+        Ok(Following::new(self.begin()).started().await?.while_ok())
     }
 
     /// Begins to follow, and sends the items to an actor, which may be a bird. A refusal arrives as

@@ -14,7 +14,7 @@ use serde::{Serialize, Serializer};
 
 use crate::bird::PresenceChange;
 use crate::delivery::DataPlane;
-use crate::error::{CallError, FollowError};
+use crate::error::FollowError;
 use crate::feeds::follower::{Read, Reader};
 use crate::feeds::record::Content;
 
@@ -59,6 +59,29 @@ pub struct Following<S, E, V = ()> {
     reader: Option<Reader>,
     /// An item that was read, but not returned yet.
     first: Option<Box<Follow<S, E, V>>>,
+    decode_snapshot: DecodeSnapshot<S>,
+}
+
+type DecodeSnapshot<S> = fn(&Arc<DataPlane>, &[u8]) -> Result<S, FollowError>;
+
+impl<S, X, E, V> Following<Result<S, X>, E, V>
+where
+    S: DeserializeOwned,
+    X: DeserializeOwned,
+{
+    /// Unwraps the snapshots of a follower that has just [started](Self::started).
+    pub(super) fn while_ok(self) -> Result<Following<S, E, V>, X> {
+        let Some(Follow::Start { snapshot, present }) = self.first.map(|it| *it) else {
+            unreachable!("a follower begins with a snapshot");
+        };
+        Ok(Following {
+            first: Some(Box::new(Follow::Start { snapshot: snapshot?, present })),
+            reader: self.reader,
+            decode_snapshot: |plane, bytes| {
+                plane.decode::<Result<S, X>>(bytes)?.map_err(|_| FollowError::Refused)
+            },
+        })
+    }
 }
 
 impl<S, E, V> Following<S, E, V>
@@ -68,10 +91,11 @@ where
     V: DeserializeOwned + Send + Sync + 'static,
 {
     pub(super) fn new(reader: Result<Reader, FollowError>) -> Self {
-        match reader {
-            Ok(reader) => Self { reader: Some(reader), first: None },
-            Err(error) => Self { reader: None, first: Some(Box::new(Follow::End(error))) },
-        }
+        let (reader, first) = match reader {
+            Ok(reader) => (Some(reader), None),
+            Err(error) => (None, Some(Box::new(Follow::End(error)))),
+        };
+        Self { reader, first, decode_snapshot: |plane, bytes| Ok(plane.decode(bytes)?) }
     }
 
     /// Waits for the first snapshot.
@@ -88,7 +112,11 @@ where
         poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
     }
 
-    fn decode(plane: &Arc<DataPlane>, read: Read<E>) -> Result<Follow<S, E, V>, CallError> {
+    fn decode(
+        plane: &Arc<DataPlane>,
+        read: Read<E>,
+        decode_snapshot: DecodeSnapshot<S>,
+    ) -> Result<Follow<S, E, V>, FollowError> {
         Ok(match read {
             Read::Event(event) => Follow::Event(event),
             Read::Record(record) => match record.content() {
@@ -98,7 +126,7 @@ where
                 }
             },
             Read::Start(start) => Follow::Start {
-                snapshot: plane.decode(&start.snapshot)?,
+                snapshot: decode_snapshot(plane, &start.snapshot)?,
                 present: start.present.decoded(|| {
                     start
                         .present
@@ -124,12 +152,13 @@ where
         if let Some(first) = self.first.take() {
             return Poll::Ready(Some(*first));
         }
+        let decode_snapshot = self.decode_snapshot;
         let Some(reader) = &mut self.reader else { return Poll::Ready(None) };
         let read = match ready!(reader.poll(cx.waker())) {
             Read::Event(event) => return Poll::Ready(Some(Follow::Event(event))),
             read => read,
         };
-        let item = Self::decode(reader.plane(), read).unwrap_or_else(|it| Follow::End(it.into()));
+        let item = Self::decode(reader.plane(), read, decode_snapshot).unwrap_or_else(Follow::End);
         if matches!(item, Follow::End(_)) {
             self.reader = None;
         }

@@ -37,6 +37,9 @@ pub enum FollowError {
     /// The name or the value in [`present_as`](crate::FollowRequest::present_as) is invalid.
     #[error("the presence is invalid: {}", Shown(.0))]
     BadPresence(String),
+    /// A later snapshot of a follower from [`while_ok`](crate::FollowRequest::while_ok) is an `Err`.
+    #[error("the bird has refused the follower")]
+    Refused,
 }
 
 impl Serialize for FollowError {

@@ -137,6 +137,7 @@ impl ForClient for FollowError {
         match self {
             Self::Call(error) => error.for_client(),
             Self::BadPresence(_) => HttpError::fixed(400, "the name or its value is invalid"),
+            Self::Refused => HttpError::fixed(403, "refused"),
             Self::Stopped => HttpError::NOT_FOUND,
             Self::NoFeed => HttpError::INTERNAL,
             Self::OldNest | Self::TooManyFollowers { .. } | Self::TooManyPresent => {

@@ -2,15 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
+use std::sync::Arc;
 use std::time::Duration;
 
+use actix_web::dev::ServiceResponse;
 use actix_web::{App, HttpServer, test as http, web};
 use flock_actix::testing::TestFlock;
 use flock_actix::views::ViewError;
-use flock_actix::web::{HttpError, HttpResult, Sse};
+use flock_actix::web::{HttpError, HttpResult, IdempotencyKey, Sse};
 use flock_actix::{
-    BirdRef, CallError, Feed, Flock, FollowError, Hatch, MethodError, Publishes, RequestError,
-    Stored, species,
+    BirdRef, CallError, Feed, Flock, Follow, FollowError, Hatch, MethodError, Publishes,
+    RequestError, Stored, species,
 };
 use futures_util::StreamExt;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -54,7 +56,7 @@ async fn a_stream_has_heartbeats_which_also_find_out_that_its_connection_is_clos
 
 #[derive(Hatch)]
 struct Vault {
-    _state: Stored<()>,
+    locks: Stored<u32>,
     feed: Feed<Self>,
 }
 
@@ -68,6 +70,16 @@ impl Publishes for Vault {
 impl Vault {
     #[message(type = Peek)]
     fn peek(&self) {}
+
+    #[message(type = Enter)]
+    fn enter(&self) -> Result<u8, String> {
+        if *self.locks.read() == 0 { Ok(7) } else { Err("locked".into()) }
+    }
+
+    fn lock(&mut self) -> u32 {
+        *self.locks.write() += 1;
+        *self.locks.read()
+    }
 
     fn publish_grid(&self) {
         self.feed.publish(&[((1, 2), 3)].into());
@@ -95,6 +107,54 @@ async fn an_item_that_json_cannot_express_ends_the_stream() {
     let events = vault.follow(Peek {}).await.unwrap().sse();
     vault.publish_grid().await.unwrap();
     assert_eq!(rest_of(events).await, ["data: {\"end\":\"internal error\"}\n\n"]);
+}
+
+#[actix_web::test]
+async fn an_error_as_the_snapshot_refuses_a_new_follower_and_ends_an_old_one() {
+    let nests = TestFlock::with(1, |nest| nest.species::<Vault>()).await;
+    let vault = nests.nest(0).by_id::<Vault>("a").unwrap();
+    // axum needs a future that is `Send`, as `spawn` does.
+    let admitted = tokio::spawn(vault.follow(Enter {}).while_ok()).await.unwrap();
+    let mut admitted = admitted.unwrap().unwrap();
+    let start = Some(Follow::Start { snapshot: 7, present: Arc::default() });
+    assert_eq!(soon(admitted.next()).await, start);
+    vault.open("panic".into()).await.unwrap_err();
+    assert_eq!(soon(admitted.next()).await, start);
+
+    vault.lock().await.unwrap();
+    assert_eq!(vault.follow(Enter {}).while_ok().await.unwrap().unwrap_err(), "locked");
+    vault.open("panic".into()).await.unwrap_err();
+    assert_eq!(soon(admitted.next()).await, Some(Follow::End(FollowError::Refused)));
+    vault.publish_grid().await.unwrap();
+    assert_eq!(soon(admitted.next()).await, None);
+}
+
+async fn status_and_text(response: ServiceResponse) -> String {
+    let (status, body) = (response.status().as_u16(), http::read_body(response).await);
+    format!("{status} {}", str::from_utf8(&body).unwrap())
+}
+
+async fn lock(flock: web::Data<Flock>, key: IdempotencyKey) -> HttpResult<String> {
+    Ok(flock.by_id::<Vault>("a")?.lock().once(key).await?.to_string())
+}
+
+#[actix_web::test]
+async fn a_request_takes_effect_once_for_each_idempotency_key_and_never_without_one() {
+    let nests = vaults().await;
+    let app = App::new().app_data(web::Data::new(nests.nest(0).clone()));
+    let app = http::init_service(app.route("/", web::to(lock))).await;
+    for (header, expected) in [
+        (("Idempotency-Key", "a"), "200 1"),
+        (("Other", "b"), "400 the header Idempotency-Key is missing\n"),
+        (("Idempotency-Key", ""), "400 a key has 1 to 255 bytes\n"),
+        (("Idempotency-Key", &"b".repeat(256)), "400 a key has 1 to 255 bytes\n"),
+        (("Idempotency-Key", "ä"), "200 2"),
+        (("idempotency-key", "a"), "200 1"),
+    ] {
+        let request = http::TestRequest::post().insert_header(header).to_request();
+        let response = http::call_service(&app, request).await;
+        assert_eq!(status_and_text(response).await, expected, "{header:?}");
+    }
 }
 
 async fn open(flock: web::Data<Flock>, path: web::Path<(String, String)>) -> HttpResult<String> {
@@ -126,8 +186,7 @@ async fn errors_become_statuses_and_no_client_sees_the_text_of_a_panic() {
     ] {
         let response =
             http::call_service(&app, http::TestRequest::with_uri(path).to_request()).await;
-        let (status, body) = (response.status().as_u16(), http::read_body(response).await);
-        assert_eq!(format!("{status} {}", str::from_utf8(&body).unwrap()), expected, "{path}");
+        assert_eq!(status_and_text(response).await, expected, "{path}");
     }
     let grounded = vault.peek().await.unwrap_err();
     assert!(grounded.to_string().contains("the secret"), "{grounded}");
