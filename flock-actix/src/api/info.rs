@@ -220,7 +220,7 @@ impl Flock {
         }
     }
 
-    /// Waits until the bird ends for good, and returns the cause.
+    /// Waits until the bird ends for good or [goes idle](Cause::Idle), and returns the cause.
     ///
     /// # Errors
     /// - [`NoSuchBird`](RequestError::NoSuchBird): no bird of this name exists, as far as this nest
