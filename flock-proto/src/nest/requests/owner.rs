@@ -108,6 +108,8 @@ pub(crate) struct Asker {
     /// The ID of the requester's oldest pending request. All requests with lower IDs were answered
     /// or have timed out.
     oldest: u64,
+    /// Until then, no detour makes this nest send its operations again. They can be megabytes.
+    resend_after: Option<Time>,
     /// Recent answers, kept to answer duplicate requests.
     pub(super) answered: BTreeMap<u64, Answered>,
 }
@@ -131,14 +133,16 @@ impl Requests {
         requests: wire::Requests,
     ) {
         let wire::Requests { origin, hops, known, oldest, requests } = requests;
+        let asker = self.askers.entry(origin).or_default();
         if header.author == origin && hops == 0 {
             replication.note_acked(origin, known);
             // After a detour, the answers must bring again what the link may have dropped.
-            if header.hops > 0 && io.peers().is_linked(origin) {
+            let is_detour = header.hops > 0 && io.peers().is_linked(origin);
+            if is_detour && asker.resend_after.is_none_or(|it| it <= io.now()) {
+                asker.resend_after = Some(io.now() + io.config.retry_every / 2);
                 replication.forget_in_flight(origin);
             }
         }
-        let asker = self.askers.entry(origin).or_default();
         if asker.oldest < oldest {
             asker.oldest = oldest;
             asker.answered = asker.answered.split_off(&oldest);
