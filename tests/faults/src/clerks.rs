@@ -79,9 +79,9 @@ impl Clerk {
 
     pub(crate) fn settled_files(&self) -> Result<Files, String> {
         let maps = [&self.unnamed, &self.first, &self.second].map(|it| it.read().clone());
-        match (self.state.outbox_len(), self.state.reminders().len()) {
-            (0, 0) => Ok(Files { list: self.state.read().list.clone(), maps }),
-            (messages, due) => Err(format!("{messages} messages and {due} reminders are left")),
+        match (self.state.outbox_len(), self.state.reminders().as_slice()) {
+            (0, []) => Ok(Files { list: self.state.read().list.clone(), maps }),
+            (messages, due) => Err(format!("{messages} messages are left, and {due:?}")),
         }
     }
 }
@@ -111,7 +111,7 @@ impl Clerk {
     fn follow_up(&mut self, step: Step, filing: Filing) -> Result<(), MethodError> {
         let number = step.number(filing.id);
         self.write(number);
-        if filing.fails_at_first && lock(&FAILED).insert(number) {
+        if filing.may_fail() && lock(&FAILED).insert(number) {
             self.cancel_reminders();
             return Err("this is the first attempt".into());
         }

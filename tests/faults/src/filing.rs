@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::time::{Duration, SystemTime};
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt as _, SeedableRng as _};
@@ -15,6 +16,10 @@ pub(crate) const MAPS: usize = 3;
 /// Few, so that one turn often changes an entry twice.
 const KEYS: u8 = 6;
 
+/// The pause after a failed step doubles. One that met a new process each time would soon pause for
+/// longer than the test waits.
+const FAILS_FOR: Duration = Duration::from_secs(20);
+
 pub(crate) type Map = BTreeMap<String, u64>;
 
 /// A call to a clerk.
@@ -25,8 +30,9 @@ pub(crate) struct Filing {
     pub(crate) clerk: usize,
     pub(crate) is_keyed: bool,
     pub(crate) ending: Ending,
-    /// Whether each later step returns `Err` when a process first takes it.
+    /// Whether each later step returns `Err` when a process first takes it, for [`FAILS_FOR`].
     pub(crate) fails_at_first: bool,
+    pub(crate) made: SystemTime,
 }
 
 /// How the call's turn ends, after it has made all its changes.
@@ -98,7 +104,12 @@ impl Filing {
             is_keyed: random.random(),
             ending: failure.copied().unwrap_or(Ending::Ok),
             fails_at_first: random.random_ratio(1, 3),
+            made: SystemTime::now(),
         }
+    }
+
+    pub(crate) fn may_fail(&self) -> bool {
+        self.fails_at_first && SystemTime::now() < self.made + FAILS_FOR
     }
 }
 

@@ -130,7 +130,14 @@ mod tests {
     /// The rules that are broken by one filing, and these steps of its clerk and of the neighbour.
     fn broken(reply: fn(Glance) -> Reply, steps: [&[Step]; 2], spoil: fn(&mut Files)) -> Vec<Rule> {
         let (clerk, ending) = (CLERKS.start, Ending::Ok);
-        let filing = Filing { id: 7, clerk, is_keyed: false, ending, fails_at_first: true };
+        let filing = Filing {
+            id: 7,
+            clerk,
+            is_keyed: false,
+            ending,
+            fails_at_first: true,
+            made: std::time::UNIX_EPOCH,
+        };
         let filings = vec![(filing, vec![reply(replay(&[]).0[0])])];
         let (mut all, mut findings) = (vec![Files::default(); CLERKS.len()], Findings::default());
         for (files, steps) in all.iter_mut().zip(steps) {
