@@ -38,7 +38,7 @@
 //! ```
 
 // - `sse`: a follower's items as server-sent events.
-// - `idempotency_key`: the extractor for that header.
+// - `idempotency_key`: the extractor for the header `Idempotency-Key`.
 // - `responses`: the traits of actix-web for `Sse` and for Flock's errors.
 
 #[cfg(feature = "actix-web")]

@@ -319,8 +319,8 @@ fn a_half_open_control_link_is_replaced() {
 #[test]
 fn requests_go_round_a_link_that_drops_frames_silently() {
     let birds = names(60);
-    // Each half has its turn, so that whichever relay a nest prefers is once behind a silent link.
-    // With seed 23, the operations on which an answer depends are dropped, too.
+    // Nest 0's links to half of its peers drop frames. Both halves are tested, so any fixed choice of
+    // relay fails in one case. Seed 23 also loses the registry operations that a response depends on.
     for (seed, half) in [1, 2, 3, 23].into_iter().flat_map(|seed| [(seed, 1..10), (seed, 10..20)]) {
         let mut world = flock(seed, 20, &birds);
         half.for_each(|other| world.deafen(0, other));

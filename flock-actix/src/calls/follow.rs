@@ -57,16 +57,18 @@ impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
         Self { presence: Some((name.into(), value)), ..self }
     }
 
-    /// Begins to follow with a method that returns a `Result`, and may so refuse the follower:
-    /// `board.follow(Cards { user }).while_ok().await??`. The snapshots are the values in `Ok`, and no
-    /// event follows an `Err`.
+    /// Follows the bird for as long as its snapshot method returns `Ok`, so that this method can check
+    /// permissions: `board.follow(Cards { user }).while_ok().await??`. Each snapshot is the value inside
+    /// the `Ok`. The follower gets no event after an `Err`.
     ///
-    /// The method runs only for a snapshot, so it can't end a follower at once. The
-    /// [name](Self::present_as) of a refused follower may be present for about a second.
+    /// The method runs only when the follower needs a snapshot, so a revoked permission doesn't end the
+    /// stream at once. A refused follower may appear in the [presence list](Self::present_as) for about a
+    /// second.
     ///
     /// # Errors
-    /// The outer error is that of [`follow`](BirdRef::follow), and the inner one is the first snapshot's.
-    /// A later `Err` ends the follower with [`FollowError::Refused`].
+    /// The outer `Result` has the errors of [`follow`](BirdRef::follow). The inner one has the method's
+    /// error for the first snapshot. If the method fails for a later snapshot, the stream ends with
+    /// [`FollowError::Refused`].
     pub async fn while_ok<S, X>(
         self,
     ) -> Result<Result<Following<S, B::Event, B::Presence>, X>, FollowError>

@@ -37,7 +37,8 @@ pub enum FollowError {
     /// The name or the value in [`present_as`](crate::FollowRequest::present_as) is invalid.
     #[error("the presence is invalid: {}", Shown(.0))]
     BadPresence(String),
-    /// A later snapshot of a follower from [`while_ok`](crate::FollowRequest::while_ok) is an `Err`.
+    /// The snapshot method has returned an `Err` after the stream began. Only followers that use
+    /// [`while_ok`](crate::FollowRequest::while_ok) end this way.
     #[error("the bird has refused the follower")]
     Refused,
 }

@@ -41,7 +41,7 @@ impl FromRequest for IdempotencyKey {
     type Error = HttpError;
     type Future = Ready<Result<Self, HttpError>>;
 
-    // `once` checks the length. If this did, `Option<Self>` would take a bad key for no key.
+    // The length is checked by `once`, because actix-web turns an error here into `None` for an `Option`.
     fn from_request(request: &HttpRequest, _: &mut Payload) -> Self::Future {
         let key = request.headers().get("idempotency-key").cloned().map(Self);
         ready(key.ok_or_else(|| HttpError::new(400, "the header Idempotency-Key is missing")))

@@ -16,8 +16,8 @@ pub(crate) const MAPS: usize = 3;
 /// Few, so that one turn often changes an entry twice.
 const KEYS: u8 = 6;
 
-/// The pause after a failed step doubles. One that met a new process each time would soon pause for
-/// longer than the test waits.
+/// How long after a filing is made its steps may fail on purpose. A step fails once in each process,
+/// and its backoff doubles each time. Without this limit, the backoff could exceed the test's timeout.
 const FAILS_FOR: Duration = Duration::from_secs(20);
 
 pub(crate) type Map = BTreeMap<String, u64>;

@@ -54,7 +54,7 @@ impl Io {
         }
         let link = self.peers.links.get(&to);
         // A link that drops frames silently takes seconds to notice, the more the larger the flock.
-        // Requests can't wait that long, so they also take detours once a link is quiet.
+        // Requests can't wait that long, so they also go through relays once a link is quiet.
         let is_quiet = |link: &Link| self.now >= link.last_received + self.config.retry_every;
         let relays = match link {
             None => [self.peers.relay_to(to), None],

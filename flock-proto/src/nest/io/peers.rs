@@ -125,8 +125,10 @@ impl Peers {
         self.relays_to(to).next()
     }
 
-    /// Chooses up to two relays for the copies of a frame whose own link may drop it. Their links may
-    /// do so, too. So one is the peer that was heard last, and the other changes with each `turn`.
+    /// Chooses up to two relays for extra copies of a frame, when the direct link to `to` is quiet.
+    ///
+    /// A relay's links may drop frames, too. So the first relay is the peer that this nest has heard from
+    /// most recently, and `turn` selects the second among the others, round-robin.
     pub(super) fn detours_to(&self, to: NestId, turn: usize) -> [Option<NestId>; 2] {
         let mut relays: Vec<_> = self.relays_to(to).collect();
         let heard = |over: &NestId| self.links.get(over).map(|link| link.last_received);

@@ -108,7 +108,8 @@ pub(crate) struct Asker {
     /// The ID of the requester's oldest pending request. All requests with lower IDs were answered
     /// or have timed out.
     oldest: u64,
-    /// Until then, no detour makes this nest send its operations again. They can be megabytes.
+    /// The earliest time at which a relayed request may make this nest resend registry operations.
+    /// Resending is rate-limited, because the operations can take megabytes.
     resend_after: Option<Time>,
     /// Recent answers, kept to answer duplicate requests.
     pub(super) answered: BTreeMap<u64, Answered>,
@@ -136,7 +137,8 @@ impl Requests {
         let asker = self.askers.entry(origin).or_default();
         if header.author == origin && hops == 0 {
             replication.note_acked(origin, known);
-            // After a detour, the answers must bring again what the link may have dropped.
+            // A request that was relayed despite a direct link suggests that this link drops frames. So
+            // the next response resends the unacknowledged registry operations.
             let is_detour = header.hops > 0 && io.peers().is_linked(origin);
             if is_detour && asker.resend_after.is_none_or(|it| it <= io.now()) {
                 asker.resend_after = Some(io.now() + io.config.retry_every / 2);
