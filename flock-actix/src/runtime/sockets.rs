@@ -2,10 +2,13 @@
 //!
 //! - `address`: checks addresses that users have written.
 //! - `dns`: resolves host names. `tcp`: opens TCP sockets of this machine.
+//! - `held_ports` (feature `testing`): keeps the flocks of parallel tests apart.
 //! - `turmoil` (feature): sockets of a simulated host.
 
 pub(crate) mod address;
 pub(crate) mod dns;
+#[cfg(all(feature = "testing", target_os = "linux"))]
+mod held_ports;
 pub(crate) mod tcp;
 #[cfg(feature = "turmoil")]
 pub(crate) mod turmoil;
@@ -46,10 +49,14 @@ pub(crate) enum Listener {
 
 impl Listener {
     /// Listens on these addresses, and skips those that aren't available. Fails if none is
-    /// available.
-    pub(crate) async fn open(host: &Host, addresses: &[SocketAddr]) -> io::Result<Self> {
+    /// available. In tests, `seeds` tell with which nests it holds its port.
+    pub(crate) async fn open(
+        host: &Host,
+        addresses: &[SocketAddr],
+        seeds: &[String],
+    ) -> io::Result<Self> {
         match host {
-            Host::Machine(_) => tcp::Listener::open(addresses).await.map(Self::Tcp),
+            Host::Machine(_) => tcp::Listener::open(addresses, seeds).await.map(Self::Tcp),
             #[cfg(feature = "turmoil")]
             Host::Turmoil(host) => turmoil::Listener::open(host, addresses).map(Self::Turmoil),
         }

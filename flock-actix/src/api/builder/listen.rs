@@ -121,9 +121,11 @@ impl Builder {
         if !self.is_loopback_only() && !self.has_credentials() {
             tracing::warn!(bind = %self.bind_address(), "anyone who can reach this address may join the flock, because it has no key and no certificates");
         }
-        let host = self.host.clone();
-        let listener =
-            executors.control.spawn(async move { Listener::open(&host, &found).await }).await;
+        let (host, seeds) = (self.host.clone(), self.chosen.seeds.clone().unwrap_or_default());
+        let listener = executors
+            .control
+            .spawn(async move { Listener::open(&host, &found, &seeds).await })
+            .await;
         let listener =
             listener.map_err(|_| StartError::Closed)?.map_err(|source| self.cant_bind(source))?;
         if let Some(own) = own {

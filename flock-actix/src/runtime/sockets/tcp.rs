@@ -13,6 +13,8 @@ use bytes::BytesMut;
 use tokio::io::{AsyncWrite as _, Interest};
 use tokio::net::{TcpListener, TcpStream};
 
+#[cfg(all(feature = "testing", target_os = "linux"))]
+use crate::runtime::sockets::held_ports::HeldPorts;
 use crate::runtime::sockets::{ReadHalf, Stream, WriteHalf};
 
 /// Listening sockets for all addresses that a host name resolves to.
@@ -22,10 +24,18 @@ pub(crate) struct Listener {
     /// Which listener is polled first. The listeners take turns, so that a busy one can't starve
     /// the others.
     next: AtomicUsize,
+    #[cfg(all(feature = "testing", target_os = "linux"))]
+    _held: Arc<HeldPorts>,
 }
 
 impl Listener {
-    pub(super) async fn open(addresses: &[SocketAddr]) -> io::Result<Self> {
+    #[cfg_attr(
+        not(all(feature = "testing", target_os = "linux")),
+        expect(unused_variables, reason = "no ports are held")
+    )]
+    pub(super) async fn open(addresses: &[SocketAddr], seeds: &[String]) -> io::Result<Self> {
+        #[cfg(all(feature = "testing", target_os = "linux"))]
+        let held = HeldPorts::of(seeds);
         let (mut listeners, mut failure, mut port) = (Vec::new(), None, 0);
         for &address in addresses {
             let mut at = address;
@@ -34,6 +44,9 @@ impl Listener {
                 // addresses, too.
                 at.set_port(port);
             }
+            // If the address is at fault, `bind` reports that.
+            #[cfg(all(feature = "testing", target_os = "linux"))]
+            let at = held.choose(at).unwrap_or(at);
             match TcpListener::bind(at).await {
                 Ok(listener) => {
                     port = listener.local_addr()?.port();
@@ -56,7 +69,12 @@ impl Listener {
         if listeners.is_empty() {
             return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, "the name has no address"));
         }
-        Ok(Self { listeners, next: AtomicUsize::new(0) })
+        Ok(Self {
+            listeners,
+            next: AtomicUsize::new(0),
+            #[cfg(all(feature = "testing", target_os = "linux"))]
+            _held: held,
+        })
     }
 
     pub(super) fn address(&self) -> io::Result<SocketAddr> {

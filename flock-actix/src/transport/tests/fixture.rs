@@ -96,7 +96,8 @@ pub(super) async fn body_of(flock: &str, name: &str, id: u64) -> Body {
 }
 
 pub(super) async fn body_with(flock: &str, name: &str, id: u64, plan: LinkConfig) -> Body {
-    let door = Listener::open(&Host::default(), &["127.0.0.1:0".parse().unwrap()]).await.unwrap();
+    let door =
+        Listener::open(&Host::default(), &["127.0.0.1:0".parse().unwrap()], &[]).await.unwrap();
     let (id, name) = (NestId(id), NestName::new(name).unwrap());
     let address = door.address().unwrap().to_string();
     let me = Identity {
