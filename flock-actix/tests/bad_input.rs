@@ -65,10 +65,7 @@ async fn an_unresolvable_seed_is_reported_and_retried_and_other_seeds_work() {
 
 #[tokio::test]
 async fn a_nest_whose_seeds_are_all_down_reports_that_and_joins_when_one_is_up() {
-    // A socket that doesn't listen refuses connections, and keeps other tests off the port.
-    let reserved = tokio::net::TcpSocket::new_v4().expect("a socket");
-    reserved.bind(([127, 0, 0, 1], 0).into()).expect("a port");
-    let seed = reserved.local_addr().expect("an address").to_string();
+    let seed = harness::reserve_address().to_string();
     let early = in_time(lone("early").name("early").seeds([&seed]).join())
         .await
         .expect("it forms its own flock");
@@ -81,7 +78,6 @@ async fn a_nest_whose_seeds_are_all_down_reports_that_and_joins_when_one_is_up()
         assert!(why.await.contains(&seed), "each event names the seed");
     }
     early.start::<Counter>("robin", 7).await.expect("it starts");
-    drop(reserved);
     let late = in_time(lone("early").name("late").bind(&seed).join()).await.expect("up");
     until(&mut events, |event| match event {
         Event::NestUp(nest) if nest.as_str() == "late" => Some(()),

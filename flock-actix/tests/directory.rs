@@ -1,6 +1,5 @@
 //! Nests that find each other through their store, and refuse each other if their stores differ.
 
-use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
 use flock_actix::store::{NestRow, Store};
@@ -89,7 +88,7 @@ async fn flocks_that_were_founded_apart_merge() {
 #[tokio::test]
 async fn rows_that_lead_to_a_closed_port_or_another_flock_neither_fail_nor_delay_the_join() {
     let (store, other) = (MemoryStore::new(), up(lone("other")).await);
-    let closed = TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr()).expect("a port");
+    let closed = harness::reserve_address();
     announce(&store, 1, closed.to_string()).await;
     announce(&store, 2, seed(&other)).await;
     let begun = Instant::now();

@@ -1,14 +1,7 @@
 //! The names and addresses of nests.
 
-use std::net::TcpListener;
-
 use crate::common::*;
 use flock_actix::{Flock, NameError, StartError};
-
-fn free_port() -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    listener.local_addr().expect("an address").port()
-}
 
 #[tokio::test]
 async fn port_0_binds_a_free_port_and_peers_learn_which_one() {
@@ -27,7 +20,7 @@ async fn a_nest_without_a_name_is_named_by_its_advertised_address() {
     assert_eq!(named.name(), "nest-3");
     let nameless = lone("names").join().await.expect("up");
     assert_eq!(nameless.name(), nameless.address().expect("an address").to_string());
-    let port = free_port();
+    let port = harness::reserve_address().port();
     let advertised = format!("localhost:{port}");
     let shown = lone("names").bind(format!("127.0.0.1:{port}")).advertise(&advertised);
     assert_eq!(shown.join().await.expect("up").name(), advertised);
@@ -35,7 +28,7 @@ async fn a_nest_without_a_name_is_named_by_its_advertised_address() {
 
 #[tokio::test]
 async fn peers_dial_what_a_nest_advertises() {
-    let port = free_port();
+    let port = harness::reserve_address().port();
     let advertised = format!("localhost:{port}");
     let first = lone("advertised")
         .name("a")
@@ -90,7 +83,7 @@ async fn listening_on_several_addresses_or_none_without_an_advertised_one_is_a_s
 
 #[tokio::test]
 async fn listening_everywhere_with_an_advertised_address_works() {
-    let port = free_port();
+    let port = harness::reserve_address().port();
     let nest = lone("everywhere")
         .bind(format!("0.0.0.0:{port}"))
         .advertise(format!("127.0.0.1:{port}"))
@@ -136,4 +129,23 @@ async fn birds_are_shared_by_weight() {
     let nests = heavy.nests().await;
     let share = nests.iter().find(|nest| nest.name.as_str() == "heavy").expect("a nest").share;
     assert!((0.6..0.9).contains(&share), "about three quarters: {share}");
+}
+
+/// Its peers go on dialling the port. A nest of another test there would merge the two flocks.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn the_port_of_an_ended_nest_is_kept_from_other_tests() {
+    use std::io::ErrorKind;
+
+    let mut flock = flock_actix::testing::TestFlock::new(2).await;
+    let address = flock.nest(1).address().expect("an address");
+    flock.kill(1).await;
+    flock.agree().await;
+    let dialled = std::net::TcpStream::connect(address);
+    assert_eq!(dialled.map(drop).map_err(|e| e.kind()), Err(ErrorKind::ConnectionRefused));
+    // Without `SO_REUSEADDR`, a socket gets only a port that Linux could choose for port 0.
+    let taken = tokio::net::TcpSocket::new_v4().expect("a socket").bind(address);
+    assert_eq!(taken.map_err(|e| e.kind()), Err(ErrorKind::AddrInUse));
+    let again = lone("test").name("nest-1").bind(address.to_string()).join();
+    in_time(again).await.expect("a nest that asks for the port gets it");
 }

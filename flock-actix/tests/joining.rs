@@ -15,8 +15,7 @@ const FORM_AFTER: Duration = Duration::from_millis(700);
 
 /// An address of this machine where no process listens.
 fn closed_port() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    listener.local_addr().expect("an address").to_string()
+    harness::reserve_address().to_string()
 }
 
 /// Expects [`StartError::NotJoined`], and returns its failed seeds and its error message.
@@ -129,11 +128,8 @@ async fn a_nest_with_join_only_fails_without_an_answer_and_frees_its_port() {
 /// The one seed that all nests of a deployment share.
 const EVERYWHERE: &str = "flock:7101";
 
-/// Finds this many free ports. They aren't reserved, so another process could still take one.
 fn ports(count: usize) -> Vec<SocketAddr> {
-    let open: Vec<_> =
-        (0..count).map(|_| TcpListener::bind("127.0.0.1:0").expect("a port")).collect();
-    open.iter().map(|listener| listener.local_addr().expect("an address")).collect()
+    (0..count).map(|_| harness::reserve_address()).collect()
 }
 
 async fn sees(nest: &Flock, count: usize) {

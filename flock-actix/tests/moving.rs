@@ -44,9 +44,7 @@ async fn homes_now(flock: &TestFlock) -> BTreeMap<String, String> {
 #[tokio::test]
 async fn a_nest_joins_through_any_one_of_its_seeds() {
     let flock = counters(3).await;
-    let free = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-    let dead = free.local_addr().expect("an address").to_string();
-    drop(free);
+    let dead = harness::reserve_address().to_string();
     for (n, nest) in flock.nests().enumerate() {
         let good = nest.address().expect("an address").to_string();
         let seeds = [dead.clone(), "no.such.host.invalid:1".into(), good];

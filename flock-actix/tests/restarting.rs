@@ -1,6 +1,5 @@
 //! Nests that restart under the same name.
 
-use std::net::TcpListener;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -87,7 +86,7 @@ async fn one_of_several_successors_joins_after_the_old_nest_has_left() {
 
 #[tokio::test]
 async fn a_nest_without_seeds_finds_its_flock_again_and_living_birds_keep_their_state() {
-    let port = TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("an address");
+    let port = harness::reserve_address();
     let nest = |name: &str| -> Builder { Flock::builder("again").name(name).species::<Counter>() };
     let first = || nest("nest-1").bind(port.to_string()).join();
     let one = first().await.expect("up");
@@ -121,7 +120,7 @@ async fn a_nest_without_seeds_finds_its_flock_again_and_living_birds_keep_their_
 
 #[tokio::test]
 async fn a_nest_without_seeds_that_is_dialled_learns_that_its_name_is_taken() {
-    let port = TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("an address");
+    let port = harness::reserve_address();
     let nest = |name: &str| Flock::builder("twins").name(name);
     let holder = nest("nest-1").join().await.expect("up");
     let seeds = [holder.address().expect("an address").to_string(), port.to_string()];

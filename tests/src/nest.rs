@@ -217,6 +217,7 @@ impl Drop for Nest {
         }
         let _ = self.process.kill();
         let _ = self.process.wait();
+        harness::retire_address(&self.listens_at);
     }
 }
 

@@ -5,6 +5,7 @@
 //! - `server`: one child process.
 //! - `control`: executes the demonstration's commands inside a child process.
 //! - `http`: an HTTP client.
+//! - `ports`: keeps ports from other tests.
 //! - `postgres`: a temporary database server, also for the tests of the stores.
 //! - `readme`: compares the output of a demonstration with its README.
 //! - `temp_dir`: a directory for a database.
@@ -12,6 +13,7 @@
 mod cluster;
 mod control;
 mod http;
+mod ports;
 mod postgres;
 mod readme;
 mod server;
@@ -22,6 +24,7 @@ use std::time::{Duration, Instant};
 pub use cluster::{Cluster, NESTS};
 pub use control::attach;
 pub use http::{Answer, Http};
+pub use ports::{reserve_address, retire_address};
 pub use postgres::Postgres;
 pub use readme::{assert_output, assert_output_of};
 pub use temp_dir::TempDir;

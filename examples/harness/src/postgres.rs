@@ -2,13 +2,14 @@
 //! on a port of the loopback address.
 //!
 //! - `programs`: finds PostgreSQL's programs.
+//! - `template`: creates data directories.
 
 mod programs;
+mod template;
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::Write as _;
-use std::net::TcpListener;
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, chown};
 use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
@@ -16,7 +17,7 @@ use std::process::{Child, Command};
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::{TempDir, retry};
+use crate::{TempDir, reserve_address, retry};
 
 /// The user id and group id of `nobody`. PostgreSQL refuses to run as root, so if we are root, we
 /// start it as this user.
@@ -56,8 +57,7 @@ impl Postgres {
     /// Starts a server with these further lines in `postgresql.conf`, such as `fsync = on`.
     pub fn start_with(settings: &str) -> Result<Self> {
         let mut server = Self::without_data()?;
-        let options = ["--username=postgres", "--auth=trust", "--no-sync", "--encoding=UTF8"];
-        output(server.postgres_command("initdb")?.args(options))?;
+        template::create_data(&server)?;
         // With `mmap`, a killed server leaves nothing in /dev/shm.
         server
             .configure("fsync = off\nlisten_addresses = ''\ndynamic_shared_memory_type = mmap")?;
@@ -96,7 +96,7 @@ impl Postgres {
     pub fn listen(&mut self) -> Result<u16> {
         self.configure("listen_addresses = '127.0.0.1'")?;
         // PostgreSQL can't bind port 0 itself.
-        self.port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
+        self.port = reserve_address().port();
         self.restart()?;
         Ok(self.port)
     }
@@ -153,6 +153,9 @@ impl Postgres {
                 command.args(["-p", &self.port.to_string(), "-k"]).arg(self.dir.path());
                 self.process = Some(command.stderr(File::create(&log)?).spawn()?);
             }
+            // Reading the server's status costs far less than a refused query.
+            let status = fs::read_to_string(self.dir.path().join("data/postmaster.pid"))?;
+            ensure!(status.trim_end().ends_with("ready"), "the server isn't ready");
             self.query("SELECT").map(drop)
         })
         .with_context(|| fs::read_to_string(&log).unwrap_or_default())

@@ -6,8 +6,8 @@ use std::sync::mpsc;
 
 use anyhow::{Context as _, Result};
 
-use crate::PATIENCE;
 use crate::control::CONTROLLED;
+use crate::{PATIENCE, retire_address};
 
 #[derive(Debug)]
 pub(crate) struct Server {
@@ -59,5 +59,6 @@ impl Drop for Server {
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
+        retire_address(&self.seed);
     }
 }

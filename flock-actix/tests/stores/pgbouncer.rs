@@ -1,6 +1,5 @@
 //! The PostgreSQL store behind PgBouncer in transaction mode.
 
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Stdio};
 
@@ -26,7 +25,7 @@ async fn postgres_conforms_behind_pgbouncer() {
     };
     let Some(mut server) = postgres("") else { return };
     let behind = server.listen().unwrap();
-    let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let port = harness::reserve_address().port();
     let users = server.write_file("users.txt", r#""postgres" "right""#).unwrap();
     // Fewer connections than the nests have. Each is reset after each transaction, so that any use
     // of a session's state fails.
