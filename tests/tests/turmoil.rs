@@ -1,9 +1,10 @@
 //! Random scenarios for real nests on simulated hosts.
 
+use std::collections::BTreeSet;
 use std::num::NonZero;
 use std::ops::Range;
 use std::process::Command;
-use std::sync::Mutex;
+use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
 use flock_tests::turmoil::{
@@ -48,6 +49,15 @@ fn seeds(count: u64) -> Range<u64> {
     first..first + number("FLOCK_TURMOIL_SEEDS").unwrap_or(count)
 }
 
+/// The result of a scenario without a key. Several tests need the low seeds, so those run once.
+fn scenario(seed: u64) -> ScenarioResult {
+    static RESULTS: [OnceLock<ScenarioResult>; 40] = [const { OnceLock::new() }; _];
+    match usize::try_from(seed).ok().and_then(|seed| RESULTS.get(seed)) {
+        Some(result) => result.get_or_init(|| run_scenario(seed)).clone(),
+        None => run_scenario(seed),
+    }
+}
+
 /// Runs these scenarios on all cores. Returns how often each kind of event happened, and the
 /// violations with their seeds.
 fn tell_all(seeds: impl Iterator<Item = u64> + Send) -> (Tally, Vec<(u64, Broken)>) {
@@ -57,7 +67,7 @@ fn tell_all(seeds: impl Iterator<Item = u64> + Send) -> (Tally, Vec<(u64, Broken
         for _ in 0..std::thread::available_parallelism().map_or(1, NonZero::get) {
             scope.spawn(|| {
                 while let Some(seed) = { seeds.lock().unwrap().next() } {
-                    let ScenarioResult { did, broken, .. } = run_scenario(seed);
+                    let ScenarioResult { did, broken, .. } = scenario(seed);
                     let mut sum = sum.lock().unwrap();
                     sum.0.add(&did);
                     sum.1.extend(broken.map(|broken| (seed, broken)));
@@ -70,7 +80,8 @@ fn tell_all(seeds: impl Iterator<Item = u64> + Send) -> (Tally, Vec<(u64, Broken
 
 #[test]
 fn no_scenario_violates_an_invariant() {
-    let (did, mut broken) = tell_all(seeds(4).chain(ONCE_BROKEN.iter().copied()));
+    let seeds: BTreeSet<_> = seeds(4).chain(ONCE_BROKEN.iter().copied()).collect();
+    let (did, mut broken) = tell_all(seeds.into_iter());
     broken.sort_by_key(|(seed, _)| *seed);
     if let Some((seed, broken)) = broken.first() {
         panic!("seed {seed}: {broken}\nreplay it:\n  {}", replay(*seed));
@@ -82,19 +93,22 @@ fn no_scenario_violates_an_invariant() {
 /// give the same trace.
 #[test]
 fn no_scenario_with_a_key_violates_an_invariant_and_traces_are_reproducible() {
-    let mut all = Tally::default();
+    let (mut all, mut one) = (Tally::default(), None);
     // In the last one, a call waits for a deleted bird whose name is reused beyond a partition.
     for seed in seeds(3).chain([1_356_012]) {
-        let ScenarioResult { did, broken, .. } = run_with_key(seed);
+        let ScenarioResult { did, broken, trace, .. } = run_with_key(seed);
         if let Some(broken) = broken {
             panic!("seed {seed}: {broken}\nreplay it:\n  {}", replay_keyed(seed));
         }
         all.add(&did);
+        if seed == 2 {
+            one = Some(trace);
+        }
     }
     assert!(all.calls > 0 && all.moves > 0 && all.recoveries > 0 && all.partitions > 0, "{all:?}");
-    let (one, again) = (run_with_key(2).trace, run_with_key(2).trace);
+    let (one, again) = (one.unwrap_or_else(|| run_with_key(2).trace), run_with_key(2).trace);
     assert!(one == again, "{}", first_difference(&one, &again));
-    let plain = run_scenario(2).trace;
+    let plain = scenario(2).trace;
     let sent =
         |trace: &str| trace.lines().rev().find(|line| line.contains("sent ")).map(str::to_owned);
     assert_ne!(sent(&one), sent(&plain), "the links aren't encrypted");
@@ -103,18 +117,20 @@ fn no_scenario_with_a_key_violates_an_invariant_and_traces_are_reproducible() {
 /// A planted bug makes nests keep using dead connections. At least one scenario must detect that.
 #[test]
 fn a_scenario_finds_nests_that_keep_using_dead_connections() {
-    let broken = (2..40).find_map(|seed| {
+    // The search starts at a seed that shows the bug. If the scenarios change, it may take longer.
+    let broken = (11..40).chain(2..11).find_map(|seed| {
         let broken =
             run_with_dead_connections(seed).broken.filter(|broken| broken.invariant == "L4")?;
         Some((seed, broken))
     });
     let (seed, _) = broken.expect("no scenario showed the planted bug");
-    assert_eq!(run_scenario(seed).broken, None, "seed {seed} fails without the planted bug, too");
+    println!("seed {seed} shows the planted bug");
+    assert_eq!(scenario(seed).broken, None, "seed {seed} fails without the planted bug, too");
 }
 
 #[test]
 fn the_same_seed_gives_the_same_trace() {
-    let here = run_scenario(3).trace;
+    let here = scenario(3).trace;
     // Run scenario 3 again on another thread, right after scenario 4. Neither the thread nor the
     // earlier scenario may affect the trace.
     let again = std::thread::spawn(|| (run_scenario(4).trace, run_scenario(3).trace));
