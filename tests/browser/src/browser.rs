@@ -93,13 +93,24 @@ impl Browser {
         poll(|| self.text(selector), |seen| seen.contains(text));
     }
 
-    /// Waits until the first matching element shows a text, and clicks it.
+    /// Waits until the first matching element shows a text and nothing covers it, and clicks it.
+    ///
+    /// One script does both. WebDriver's own click aims first, and misses without an error if the
+    /// page moves in between, as it does for a new banner.
     #[track_caller]
     pub fn click(&self, selector: &str) {
-        poll(|| self.text(selector), |text| !text.is_empty());
-        let found = self.post("element", &json!({ "using": "css selector", "value": selector }));
-        let id = found.as_object().unwrap().values().next().unwrap().as_str().unwrap();
-        self.post(&format!("element/{id}/click"), &json!({}));
+        let script = "
+            const it = document.querySelector(arguments[0]);
+            if (!it?.checkVisibility() || !it.innerText) return 'not shown';
+            if (it.matches(':disabled')) return 'disabled';
+            it.scrollIntoView({ block: 'nearest', inline: 'nearest' });
+            const { x, y, width, height } = it.getClientRects()[0];
+            const above = document.elementFromPoint(x + width / 2, y + height / 2);
+            if (!it.contains(above)) return `covered by ${above?.cloneNode().outerHTML}`;
+            it.focus();
+            it.click();";
+        let command = json!({ "script": script, "args": [selector] });
+        poll(|| self.post("execute/sync", &command), Value::is_null);
     }
 
     /// Sends keystrokes. `\t` presses Tab, and `\n` presses Enter.
