@@ -18,6 +18,8 @@ use crate::api::builder::Builder;
 use crate::flock::Flock;
 use crate::runtime::host::Host;
 use crate::runtime::sockets::dns::Resolver;
+#[cfg(target_os = "linux")]
+use crate::runtime::sockets::held_ports::HeldPorts;
 use crate::runtime::test_time::{NestTime, TestTime};
 pub use crate::store::memory::MemoryStore;
 pub use crate::testing::advance::Advanced;
@@ -144,6 +146,9 @@ pub struct TestFlock {
     delivers_twice: Arc<AtomicBool>,
     time: Arc<TestTime>,
     settle_within: Duration,
+    /// The store keeps the addresses while no nest runs, and later nests dial them.
+    #[cfg(target_os = "linux")]
+    ports: HeldPorts,
 }
 
 impl TestFlock {
@@ -167,6 +172,8 @@ impl TestFlock {
             delivers_twice: Arc::default(),
             time: Arc::default(),
             settle_within: advance::SETTLE_WITHIN,
+            #[cfg(target_os = "linux")]
+            ports: HeldPorts::default(),
         };
         for i in 0..nests {
             flock.start_nest(&format!("nest-{i}")).await;
@@ -209,11 +216,16 @@ impl TestFlock {
         // The nests of a test then enter the ring in one change, which is faster.
         builder.settings.settle_timeout = Duration::ZERO;
         let builder = (self.describe)(builder).default_store(self.store.clone());
-        match tokio::time::timeout(PATIENCE, builder.join()).await {
-            Ok(Ok(nest)) => self.nests.push(Some(nest)),
+        let nest = match tokio::time::timeout(PATIENCE, builder.join()).await {
+            Ok(Ok(nest)) => nest,
             Ok(Err(e)) => panic!("{name} doesn't start: {e:?}"),
             Err(_) => panic!("{name} isn't up after {PATIENCE:?}"),
+        };
+        #[cfg(target_os = "linux")]
+        if let Some(address) = nest.address() {
+            self.ports.share(address);
         }
+        self.nests.push(Some(nest));
         self.nests.len() - 1
     }
 

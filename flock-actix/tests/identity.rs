@@ -149,3 +149,14 @@ async fn the_port_of_an_ended_nest_is_kept_from_other_tests() {
     let again = lone("test").name("nest-1").bind(address.to_string()).join();
     in_time(again).await.expect("a nest that asks for the port gets it");
 }
+
+/// The store still has the address, and the next nests dial it.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_test_flock_keeps_its_ports_while_no_nest_runs() {
+    let mut flock = flock_actix::testing::TestFlock::new(1).await;
+    let address = flock.nest(0).address().expect("an address");
+    flock.restart_all().await;
+    let taken = tokio::net::TcpSocket::new_v4().expect("a socket").bind(address);
+    assert_eq!(taken.map_err(|e| e.kind()), Err(std::io::ErrorKind::AddrInUse));
+}

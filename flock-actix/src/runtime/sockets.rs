@@ -8,7 +8,7 @@
 pub(crate) mod address;
 pub(crate) mod dns;
 #[cfg(all(feature = "testing", target_os = "linux"))]
-mod held_ports;
+pub(crate) mod held_ports;
 pub(crate) mod tcp;
 #[cfg(feature = "turmoil")]
 pub(crate) mod turmoil;

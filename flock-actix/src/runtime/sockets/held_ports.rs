@@ -23,7 +23,7 @@ static FLOCKS: Mutex<Vec<Weak<HeldPorts>>> = Mutex::new(Vec::new());
 
 /// The ports that the system has chosen for the nests of one flock, newest first.
 #[derive(Debug, Default)]
-pub(super) struct HeldPorts(Mutex<VecDeque<(u16, TcpSocket)>>);
+pub(crate) struct HeldPorts(Mutex<VecDeque<(u16, Arc<TcpSocket>)>>);
 
 impl HeldPorts {
     /// Those of the flock that holds the port of one of these seeds, or else of a new flock.
@@ -48,9 +48,23 @@ impl HeldPorts {
         let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
         socket.set_reuseaddr(true)?;
         socket.bind(address)?;
-        let (chosen, mut held) = (socket.local_addr()?, lock(&self.0));
-        held.push_front((chosen.port(), socket));
-        held.truncate(MAX_PORTS);
+        let chosen = socket.local_addr()?;
+        self.hold(chosen.port(), socket.into());
         Ok(chosen)
+    }
+
+    /// Holds the port of a running nest here as well, so that it stays held after its flock.
+    pub(crate) fn share(&self, address: SocketAddr) {
+        let flock = Self::of(&[address.to_string()]);
+        let found = lock(&flock.0).iter().find(|(port, _)| *port == address.port()).cloned();
+        if let Some((port, socket)) = found {
+            self.hold(port, socket);
+        }
+    }
+
+    fn hold(&self, port: u16, socket: Arc<TcpSocket>) {
+        let mut held = lock(&self.0);
+        held.push_front((port, socket));
+        held.truncate(MAX_PORTS);
     }
 }
