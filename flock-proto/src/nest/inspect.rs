@@ -358,6 +358,13 @@ impl Nest {
         )
     }
 
+    /// The birds whose hand-over data this nest keeps, and hasn't offered to another nest.
+    #[cfg(feature = "sim")]
+    pub(crate) fn kept_birds(&self) -> impl Iterator<Item = &BirdName> {
+        let suspended = self.birds.parts().instances.suspended();
+        suspended.filter(|(_, handover)| handover.sent_to.is_none()).map(|(name, _)| name)
+    }
+
     #[cfg(feature = "sim")]
     pub(crate) fn quorum_lost_since(&self) -> Option<Time> {
         self.birds.parts().quorum.quorum_lost_since()

@@ -17,6 +17,7 @@ impl World {
         if !nest.view().members().iter().any(stays) {
             self.checks.reminders.on_loss();
         }
+        nest.kept_birds().for_each(|name| self.checks.on_keeper_gone(name));
         self.checks.on_host_gone(host);
         self.forget_states_of(host);
         self.close_links_of(host, Duration::ZERO);

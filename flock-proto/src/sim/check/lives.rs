@@ -91,6 +91,14 @@ impl Checks {
         self.on_fault();
     }
 
+    /// Forgets the fencing token of a bird whose hand-over data was lost with a host. Unless the
+    /// clocks differ, a new token must still exceed it.
+    pub(in crate::sim) fn on_keeper_gone(&mut self, name: &BirdName) {
+        if self.skewed && self.lives_of(name) == 0 {
+            self.fences.remove(name);
+        }
+    }
+
     /// Called when a host's nest has left or died. After a fault, the other nests may never have
     /// learned the fencing tokens that this host issued, so the checks forget those tokens.
     pub(in crate::sim) fn on_silence(&mut self, host: usize) {
