@@ -1,10 +1,13 @@
 //! Input that the page itself never sends, and the limits of a room.
 
-use flock_browser::{fetch, is_installed};
+use flock_browser::{fetch, is_installed, poll};
 use serde_json::{Value, json};
 
 use crate::nests::Nests;
 use crate::visitor::Visitor;
+
+/// The close code of a server that can't follow the room.
+const TRY_AGAIN_LATER: u16 = 1013;
 
 #[test]
 fn a_page_of_another_site_gets_no_socket() {
@@ -47,31 +50,34 @@ fn a_room_refuses_bad_input_ignores_repeats_and_keeps_its_last_lines() {
         (line("1", "once"), json!("stored")),
         (line("2", "next"), json!("stored")),
     ] {
-        assert_eq!(last_answer(&visitor, std::slice::from_ref(&frame)), answer, "{frame:.50}");
+        assert_eq!(answer_to(&visitor, &frame), answer, "{frame:.50}");
     }
     visitor.sees(&[("Bob", "once"), ("Bob", "next")]);
 
     // The largest lines there are must fit into the room's state.
     let largest = "🐦".repeat(1000);
-    let frames: Vec<_> = (3..103).map(|id| line(&id.to_string(), &largest)).collect();
-    assert_eq!(last_answer(&visitor, &frames), "stored");
+    for id in 3..103 {
+        assert_eq!(answer_to(&visitor, &line(&id.to_string(), &largest)), "stored", "line {id}");
+    }
     visitor.open("?room=lobby&name=Ada");
     visitor.browser.wait_for("#status", "The room is on");
     assert_eq!(visitor.all("#lines .text", "[...it.textContent].length"), json!(vec![1000; 100]));
 }
 
-/// Sends frames over a new socket. Returns the type of the last answer, or the close code.
-fn last_answer(visitor: &Visitor, frames: &[String]) -> Value {
+/// Sends a frame as Bob, and returns the type of the answer, or the close code. Like the page, it
+/// repeats a line that has `failed`, which happens while the disk stalls.
+fn answer_to(visitor: &Visitor, frame: &str) -> Value {
     let script = "
-        const [frames, done] = arguments;
-        const socket = new WebSocket(`ws://${location.host}/socket?room=lobby&name=Bob`);
-        socket.onopen = () => socket.send(frames.shift());
-        socket.onclose = ({ code }) => done(code);
-        socket.onmessage = ({ data }) => {
+        const [frame, done] = arguments;
+        if (window.bob?.readyState === WebSocket.OPEN) bob.send(frame);
+        else window.bob = new WebSocket(`ws://${location.host}/socket?room=lobby&name=Bob`);
+        bob.onopen = () => bob.send(frame);
+        bob.onclose = ({ code }) => done(code);
+        bob.onmessage = ({ data }) => {
             const [type] = Object.keys(JSON.parse(data));
-            if (!['stored', 'refused', 'failed'].includes(type)) return;
-            if (frames.length) socket.send(frames.shift());
-            else done(type);
+            if (['stored', 'refused', 'failed'].includes(type)) done(type);
         };";
-    visitor.browser.post("execute/async", &json!({ "script": script, "args": [frames] }))
+    let command = json!({ "script": script, "args": [frame] });
+    let is_final = |answer: &Value| answer != "failed" && answer != TRY_AGAIN_LATER;
+    poll(|| visitor.browser.post("execute/async", &command), is_final)
 }
