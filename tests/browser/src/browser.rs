@@ -25,9 +25,7 @@ impl Browser {
     /// profile.
     pub fn start(folder: &str, name: &str) -> Self {
         let scratch = |name: &str| emptied(Path::new(folder).join(name));
-        let mut command = Command::new("chromedriver");
-        command.arg("--port=0");
-        let driver = Server::start(command, "successfully on port ");
+        let driver = start_driver();
         let profile = format!("--user-data-dir={}", scratch(&format!("chromium-{name}")).display());
         let names = format!(
             "--host-resolver-rules=MAP {SITE} 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"
@@ -66,7 +64,7 @@ impl Browser {
     #[track_caller]
     pub fn post(&self, path: &str, body: &Value) -> Value {
         let (status, text) = fetch(&format!("{}/{path}", self.session), &[JSON], &body.to_string());
-        assert_eq!(status, 200, "{path} {body}: {text}");
+        assert_eq!(status, 200, "{path}: {text}\nfor {body}");
         serde_json::from_str::<Value>(&text).unwrap()["value"].take()
     }
 
@@ -95,8 +93,8 @@ impl Browser {
 
     /// Waits until the first matching element shows a text and nothing covers it, and clicks it.
     ///
-    /// One script does both. WebDriver's own click aims first, and misses without an error if the
-    /// page moves in between, as it does for a new banner.
+    /// A script clicks, because WebDriver's own click misses without an error if the page moves
+    /// under the pointer, as it does for a new banner.
     #[track_caller]
     pub fn click(&self, selector: &str) {
         let script = "
@@ -150,6 +148,16 @@ impl Browser {
         let png = data_encoding::BASE64.decode(picture["data"].as_str().unwrap().as_bytes());
         std::fs::write(self.screenshots.join(format!("{name}.png")), png.unwrap()).unwrap();
     }
+}
+
+/// The driver chooses a port that is free for IPv6, and exits if that port is in use for IPv4.
+fn start_driver() -> Server {
+    let attempt = |_| {
+        let mut command = Command::new("chromedriver");
+        command.arg("--port=0");
+        Server::try_start(command, "successfully on port ")
+    };
+    (0..20).find_map(attempt).expect("chromedriver starts")
 }
 
 fn emptied(folder: PathBuf) -> PathBuf {

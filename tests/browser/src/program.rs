@@ -38,7 +38,12 @@ impl Server {
     }
 
     /// Starts the server, and waits until it prints its port after the text `before_port`.
-    pub fn start(mut command: Command, before_port: &str) -> Self {
+    pub fn start(command: Command, before_port: &str) -> Self {
+        Self::try_start(command, before_port).expect("the server prints its port")
+    }
+
+    /// Like [`Self::start`], but returns `None` if the server exits first.
+    pub(crate) fn try_start(mut command: Command, before_port: &str) -> Option<Self> {
         let (output, to) = std::io::pipe().unwrap();
         command.stdin(Stdio::null()).stdout(to.try_clone().unwrap()).stderr(to).process_group(0);
         let mut server = Self { process: command.spawn().unwrap(), url: String::new() };
@@ -48,10 +53,10 @@ impl Server {
             output.by_ref().lines().map(Result::unwrap).inspect(|line| println!("{line}"));
         let port = lines.find_map(|line| {
             Some(line.split_once(before_port)?.1.trim_end_matches('.').to_owned())
-        });
-        server.url = format!("http://127.0.0.1:{}", port.expect("the server prints its port"));
+        })?;
+        server.url = format!("http://127.0.0.1:{port}");
         std::thread::spawn(move || std::io::copy(&mut output, &mut std::io::sink()));
-        server
+        Some(server)
     }
 }
 
