@@ -129,7 +129,7 @@ impl Registry {
     /// have been stopped concurrently, so the record is queued for `remove_outdone` to check.
     pub(super) fn note_late(&mut self, hash: u64, entry: &Entry<'_>) {
         if entry.dot != entry.birth
-            && self.remembers(entry.birth)
+            && self.covers(entry.birth)
             && !self.live.group(hash).any(|other| other.birth == entry.birth)
         {
             self.outdone.extend(Outdone::of(entry, None));

@@ -70,6 +70,17 @@ fn a_removal_that_arrived_before_the_copy_is_found_in_the_log() {
 }
 
 #[test]
+fn a_removal_is_found_in_the_log_after_the_birds_first_nest_is_retired() {
+    let [_, mut three, mut four] = after_a_death();
+    write_anew(&mut four);
+    assert!(three.remove(&name("robin"), Cause::Stopped).is_some());
+    assert!(three.retire(NestId(2), &[NestId(2)]));
+    assert_eq!(sync(&four, &mut three).len(), 1, "the copy arrives as a change");
+    assert_eq!(three.remove_outdone().len(), 1);
+    assert!(three.is_empty());
+}
+
+#[test]
 fn removing_one_copy_removes_the_other_copies() {
     let [mut one, mut three, four] = after_a_death();
     let [left, right] = [&mut one, &mut three].map(write_anew);
