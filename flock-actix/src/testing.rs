@@ -146,7 +146,7 @@ pub struct TestFlock {
     delivers_twice: Arc<AtomicBool>,
     time: Arc<TestTime>,
     settle_within: Duration,
-    /// The store keeps the addresses while no nest runs, and later nests dial them.
+    /// The ports of earlier nests, too: later nests find their addresses in the store, and dial them.
     #[cfg(target_os = "linux")]
     ports: HeldPorts,
 }

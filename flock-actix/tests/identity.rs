@@ -150,7 +150,7 @@ async fn the_port_of_an_ended_nest_is_kept_from_other_tests() {
     in_time(again).await.expect("a nest that asks for the port gets it");
 }
 
-/// The store still has the address, and the next nests dial it.
+/// After `restart_all`, the new nests dial the old addresses, which they find in the store.
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn a_test_flock_keeps_its_ports_while_no_nest_runs() {

@@ -30,7 +30,7 @@ impl HeldPorts {
     pub(super) fn of(seeds: &[String]) -> Arc<Self> {
         let ports: Vec<u16> =
             seeds.iter().filter_map(|seed| seed.rsplit_once(':')?.1.parse().ok()).collect();
-        let has_seed = |it: &Arc<Self>| lock(&it.0).iter().any(|(port, _)| ports.contains(port));
+        let has_seed = |it: &Arc<Self>| ports.iter().any(|&port| it.socket(port).is_some());
         let mut flocks = lock(&FLOCKS);
         flocks.retain(|it| it.strong_count() > 0);
         flocks.iter().filter_map(Weak::upgrade).find(has_seed).unwrap_or_else(|| {
@@ -53,13 +53,18 @@ impl HeldPorts {
         Ok(chosen)
     }
 
-    /// Holds the port of a running nest here as well, so that it stays held after its flock.
+    /// Holds the port of a running nest here as well, so that it stays held after all nests of its
+    /// flock have ended.
     pub(crate) fn share(&self, address: SocketAddr) {
-        let flock = Self::of(&[address.to_string()]);
-        let found = lock(&flock.0).iter().find(|(port, _)| *port == address.port()).cloned();
-        if let Some((port, socket)) = found {
+        let port = address.port();
+        let found = lock(&FLOCKS).iter().find_map(|flock| flock.upgrade()?.socket(port));
+        if let Some(socket) = found {
             self.hold(port, socket);
         }
+    }
+
+    fn socket(&self, port: u16) -> Option<Arc<TcpSocket>> {
+        lock(&self.0).iter().find(|(held, _)| *held == port).map(|(_, socket)| socket.clone())
     }
 
     fn hold(&self, port: u16, socket: Arc<TcpSocket>) {
