@@ -258,11 +258,8 @@ async fn shows_names_as_text(browser: &Browser, nest: &Flock) {
     // move.
     bird.do_send(Ponder);
     let home = owner(nest, HOSTILE).await.unwrap();
-    // The tables above the buttons grow meanwhile, so a click at a position could miss.
     let act = |label: &str| {
-        let button = format!("[aria-label^='{label}']");
-        poll(|| browser.text(&button), |text| !text.is_empty());
-        browser.evaluate(&format!("document.querySelector({button:?}).click()"));
+        browser.click(&format!("[aria-label^='{label}']"));
         browser.post("alert/accept", &json!({}));
     };
     act(&format!("Drain {home}"));
