@@ -166,7 +166,7 @@ impl Registry {
         if late.is_empty() {
             return;
         }
-        for logged in &self.log {
+        for logged in self.log.iter().filter(|logged| logged.removal.is_some()) {
             for removed in &logged.covers {
                 if let Some(late) = late.get_mut(removed) {
                     late.removal = logged.removal.filter(|it| late.yields_to(*it)).or(late.removal);

@@ -81,6 +81,17 @@ fn a_removal_is_found_in_the_log_after_the_birds_first_nest_is_retired() {
 }
 
 #[test]
+fn a_restored_record_survives_an_idle_end_after_the_birds_first_nest_is_retired() {
+    let [_, mut three, mut four] = after_a_death();
+    let _change = four.re_add(&four.winner(&name("robin")).unwrap(), Hlc(7));
+    assert!(three.remove(&name("robin"), Cause::Idle).is_some());
+    assert!(three.retire(NestId(2), &[NestId(2)]));
+    sync(&four, &mut three);
+    assert_eq!(three.remove_outdone(), vec![]);
+    assert!(three.winner(&name("robin")).is_some());
+}
+
+#[test]
 fn removing_one_copy_removes_the_other_copies() {
     let [mut one, mut three, four] = after_a_death();
     let [left, right] = [&mut one, &mut three].map(write_anew);
