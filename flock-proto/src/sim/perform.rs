@@ -544,11 +544,7 @@ impl<'a> ScriptRunner<'a> {
             self.boot(1);
         }
         if self.script.majority {
-            // Restart the dead nests. They still count as members, so without them the live nests
-            // might never regain a majority.
-            for host in 0..self.world.len() {
-                self.boot(host);
-            }
+            self.restart_missing_nests();
         }
         let begun = self.world.elapsed();
         let nests = self.world.running().len();
@@ -557,6 +553,16 @@ impl<'a> ScriptRunner<'a> {
         self.world.check_reminders();
         self.world.call_everyone();
         self.nest_seconds += nests as f64 * (self.world.elapsed() - begun).as_secs_f64();
+    }
+
+    /// Dead nests still count as members, so without them the live nests might never regain a
+    /// majority. So does a nest that began to leave behind a partition, and ends before it is heard.
+    fn restart_missing_nests(&mut self) {
+        (0..self.world.len()).for_each(|host| self.boot(host));
+        let leavers = self.leaving_now();
+        let have_left = |world: &World| leavers.iter().all(|host| world.nest(*host).is_none());
+        self.world.run_until(LEAVE_FOR, have_left);
+        leavers.into_iter().for_each(|host| self.boot(host));
     }
 
     fn finish(mut self, lines: usize) -> RunResult {
