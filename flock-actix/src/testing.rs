@@ -146,7 +146,7 @@ pub struct TestFlock {
     delivers_twice: Arc<AtomicBool>,
     time: Arc<TestTime>,
     settle_within: Duration,
-    /// The ports of earlier nests, too: later nests find their addresses in the store, and dial them.
+    /// Reserves the ports of ended nests, because new nests dial the old addresses in the store.
     #[cfg(target_os = "linux")]
     ports: HeldPorts,
 }

@@ -555,8 +555,8 @@ impl<'a> ScriptRunner<'a> {
         self.nest_seconds += nests as f64 * (self.world.elapsed() - begun).as_secs_f64();
     }
 
-    /// Dead nests still count as members, so without them the live nests might never regain a
-    /// majority. So does a nest that began to leave behind a partition, and ends before it is heard.
+    /// Restarts dead nests, and leaving nests once they have ended, so that a majority can form.
+    /// Peers still count a nest as a member if it died, or if a partition hid that it was leaving.
     fn restart_missing_nests(&mut self) {
         (0..self.world.len()).for_each(|host| self.boot(host));
         let leavers = self.leaving_now();

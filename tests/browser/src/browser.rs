@@ -93,8 +93,8 @@ impl Browser {
 
     /// Waits until the first matching element shows a text and nothing covers it, and clicks it.
     ///
-    /// A script clicks, because WebDriver's own click misses without an error if the page moves
-    /// under the pointer, as it does for a new banner.
+    /// The click is made in JavaScript. WebDriver's own click misses without an error if the layout
+    /// shifts, as it does when a banner appears.
     #[track_caller]
     pub fn click(&self, selector: &str) {
         let script = "
@@ -150,7 +150,8 @@ impl Browser {
     }
 }
 
-/// The driver chooses a port that is free for IPv6, and exits if that port is in use for IPv4.
+/// Starts `chromedriver`, with retries: it chooses a port that is free for IPv6, and exits if that
+/// port is in use for IPv4.
 fn start_driver() -> Server {
     let attempt = |_| {
         let mut command = Command::new("chromedriver");

@@ -42,7 +42,7 @@ impl Server {
         Self::try_start(command, before_port).expect("the server prints its port")
     }
 
-    /// Like [`Self::start`], but returns `None` if the server exits first.
+    /// Like [`Self::start`], but returns `None` if the server exits before it prints its port.
     pub(crate) fn try_start(mut command: Command, before_port: &str) -> Option<Self> {
         let (output, to) = std::io::pipe().unwrap();
         command.stdin(Stdio::null()).stdout(to.try_clone().unwrap()).stderr(to).process_group(0);

@@ -64,8 +64,8 @@ fn a_room_refuses_bad_input_ignores_repeats_and_keeps_its_last_lines() {
     assert_eq!(visitor.all("#lines .text", "[...it.textContent].length"), json!(vec![1000; 100]));
 }
 
-/// Sends a frame as Bob, and returns the type of the answer, or the close code. Like the page, it
-/// repeats a line that has `failed`, which happens while the disk stalls.
+/// Sends a frame as Bob, and returns the type of the answer, or the close code. Retries, as the
+/// page does, while the server reports a temporary failure such as a stalled disk.
 fn answer_to(visitor: &Visitor, frame: &str) -> Value {
     let script = "
         const [frame, done] = arguments;
