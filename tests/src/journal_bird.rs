@@ -1,15 +1,15 @@
 //! `JournalBird`: a durable bird with a map, an outbox, a reminder and a feed. Also implements the
 //! test commands for this species. This code runs in the nest under test.
 //!
-//! Releases declare the species with `bird!`. The current build adds methods, a named map and a job, as a
-//! user's next version would.
+//! Version 0.1.2 declares the species with `bird!`. Later versions add methods, a named map and jobs, as
+//! a user's next version would.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use actix::{Context, Handler, Message, MessageResult};
-#[cfg(feature = "unreleased")]
+#[cfg(feature = "since-0-1-3")]
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job};
 use flock_actix::{
     Builder, Due, Feed, Flock, Follow, Following, Gone, Hatching, Publishes, Retry, Schedule,
@@ -54,13 +54,13 @@ async fn execute(flock: &Flock, name: String, command: JournalCommand) -> anyhow
         }
         JournalCommand::Post { to, line } => bird.send(Post(to, line)).deadline(PATIENCE).await?,
         JournalCommand::Offer(to) => bird.send(MakeOffer(to)).deadline(PATIENCE).await?,
-        #[cfg(feature = "unreleased")]
+        #[cfg(feature = "since-0-1-3")]
         JournalCommand::Deliver(to) => bird.deliver_title(to).deadline(PATIENCE).await??,
-        #[cfg(feature = "unreleased")]
+        #[cfg(feature = "since-0-1-3")]
         JournalCommand::Index(line) => bird.index(line).deadline(PATIENCE).await?,
-        #[cfg(feature = "unreleased")]
+        #[cfg(feature = "since-0-1-3")]
         JournalCommand::Run(line) => bird.run_echo(line).deadline(PATIENCE).await??,
-        #[cfg(not(feature = "unreleased"))]
+        #[cfg(not(feature = "since-0-1-3"))]
         JournalCommand::Deliver(_) | JournalCommand::Index(_) | JournalCommand::Run(_) => {
             anyhow::bail!("not in this release")
         }
@@ -111,8 +111,8 @@ struct Letter(String);
 struct MakeOffer(String);
 
 #[derive(Message, Serialize, Deserialize)]
-#[cfg_attr(feature = "unreleased", rtype(result = "Result<(), String>"))]
-#[cfg_attr(not(feature = "unreleased"), rtype(result = "()"))]
+#[cfg_attr(feature = "since-0-1-3", rtype(result = "Result<(), String>"))]
+#[cfg_attr(not(feature = "since-0-1-3"), rtype(result = "()"))]
 struct Offer;
 
 #[derive(Message, Serialize, Deserialize)]
@@ -123,11 +123,11 @@ struct Remind(String);
 #[rtype(result = "Journal")]
 struct Read;
 
-#[cfg(feature = "unreleased")]
+#[cfg(feature = "since-0-1-3")]
 #[derive(Serialize, Deserialize)]
 struct Echo(String);
 
-#[cfg(feature = "unreleased")]
+#[cfg(feature = "since-0-1-3")]
 impl Job for Echo {
     type Output = String;
 
@@ -143,7 +143,7 @@ pub(crate) struct JournalBird {
     nest: String,
     state: Stored<State>,
     lines: StoredMap<u64, String>,
-    /// `None` in a release.
+    /// `None` in version 0.1.2.
     index: Option<StoredMap<String, u64>>,
     feed: Feed<Self>,
     flock: Flock,
@@ -155,8 +155,8 @@ pub(crate) struct State {
     reminded: BTreeSet<String>,
 }
 
-#[cfg(not(feature = "unreleased"))]
-mod released {
+#[cfg(not(feature = "since-0-1-3"))]
+mod without_methods {
     use crate::journal_bird::*;
 
     flock_actix::bird!(JournalBird as "journal", durable {
@@ -187,7 +187,7 @@ mod released {
     }
 }
 
-#[cfg(feature = "unreleased")]
+#[cfg(feature = "since-0-1-3")]
 #[flock_actix::species("journal", id = String, handlers(
     Write, Post, Letter, MakeOffer, Remind, Read, Due<String> as "due",
     Undelivered<Letter> as "returned", Undelivered<Offer> as "refused"

@@ -1,4 +1,4 @@
-//! Views of a `JournalBird`'s state and of its map, which no release has. This code runs in the nest
+//! Views of a `JournalBird`'s state and of its map, from version 0.1.3 on. This code runs in the nest
 //! under test.
 
 use flock_actix::views::{View, ViewError, ViewRow, view};

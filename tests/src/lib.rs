@@ -33,7 +33,7 @@ mod deployment;
 pub mod heap;
 #[cfg(feature = "since-0-1-2")]
 pub mod journal_bird;
-#[cfg(all(feature = "since-0-1-2", feature = "unreleased"))]
+#[cfg(feature = "since-0-1-3")]
 mod journal_views;
 mod key;
 mod latency_proxy;

@@ -159,7 +159,7 @@ async fn serve(
     if let Some(store) = orders.store {
         builder = crate::journal_bird::host(builder, store);
     }
-    #[cfg(all(feature = "since-0-1-2", feature = "unreleased"))]
+    #[cfg(feature = "since-0-1-3")]
     if orders.has_views {
         builder = crate::journal_views::host(builder);
     }
@@ -334,9 +334,9 @@ async fn answer(flock: &Flock, state: &Arc<State>, command: Command) -> Value {
         Command::Journal(name, command) => crate::journal_bird::answer(flock, name, command).await,
         #[cfg(not(feature = "since-0-1-2"))]
         Command::Journal(..) => Value::Null,
-        #[cfg(all(feature = "since-0-1-2", feature = "unreleased"))]
+        #[cfg(feature = "since-0-1-3")]
         Command::JournalViews => json!(crate::journal_views::query(flock).await),
-        #[cfg(not(all(feature = "since-0-1-2", feature = "unreleased")))]
+        #[cfg(not(feature = "since-0-1-3"))]
         Command::JournalViews => Value::Null,
         #[cfg(feature = "http")]
         Command::HttpAddress => json!(flock.http_address()),

@@ -35,7 +35,7 @@ pub struct Orders {
     pub rooms: Option<RoomOrders>,
     /// The URL of a store. If set, the nest runs `JournalBird`s. Needs version 0.1.2 or later.
     pub store: Option<String>,
-    /// Whether the nest keeps the views of `JournalBird`s up. No release can.
+    /// Whether the nest keeps the views of `JournalBird`s up. Needs version 0.1.3 or later.
     pub has_views: bool,
     /// Whether the nest serves HTTP on a free port of the loopback. Needs the feature `http`.
     pub serves_http: bool,
@@ -215,8 +215,8 @@ pub enum Command {
     Room(RoomCommand),
     /// A command for the `JournalBird` of this name. Needs version 0.1.2 or later.
     Journal(String, JournalCommand),
-    /// Query the views of all `JournalBird`s: their numbers of lines, and their lines. No release can.
-    /// Answer: `Result<[Viewed; 2], String>`.
+    /// Query the views of all `JournalBird`s: their numbers of lines, and their lines. Needs version
+    /// 0.1.3 or later. Answer: `Result<[Viewed; 2], String>`.
     JournalViews,
     /// Where the nest serves HTTP. Needs the feature `http`. Answer: `String`.
     HttpAddress,
@@ -278,14 +278,14 @@ pub enum JournalCommand {
         /// The text. If it comes back, the sender adds it after `returned: `.
         line: String,
     },
-    /// Make the bird send a message to this one, whose method refuses it. Releases ignore it instead.
+    /// Make the bird send a message to this one, whose method refuses it. Version 0.1.2 ignores it.
     /// If it comes back, the sender adds the reason as a line.
     Offer(String),
-    /// Make the bird add its title to this one, with a message that never gives up. No release can.
+    /// Make the bird add its title to this one, with a message that never gives up. Since 0.1.3.
     Deliver(String),
-    /// Add a line, and put it into a named map, too. No release can.
+    /// Add a line, and put it into a named map, too. Since 0.1.3.
     Index(String),
-    /// Start a job, whose result adds this line. No release can.
+    /// Start a job, whose result adds this line. Since 0.1.3.
     Run(String),
     /// Make the bird set a periodic reminder with this value.
     Remind(String),

@@ -25,10 +25,12 @@ pub enum Release {
     V0_1_1,
     /// Version 0.1.2.
     V0_1_2,
+    /// Version 0.1.3.
+    V0_1_3,
 }
 
 impl Release {
-    const ALL: [Self; 3] = [Self::V0_1_0, Self::V0_1_1, Self::V0_1_2];
+    const ALL: [Self; 4] = [Self::V0_1_0, Self::V0_1_1, Self::V0_1_2, Self::V0_1_3];
     const NEWEST: Self = Self::ALL[Self::ALL.len() - 1];
 
     /// The version in the environment variable `FLOCK_RELEASE`, or else the newest.
@@ -67,6 +69,7 @@ impl Release {
             Self::V0_1_0 => "0.1.0",
             Self::V0_1_1 => "0.1.1",
             Self::V0_1_2 => "0.1.2",
+            Self::V0_1_3 => "0.1.3",
         }
     }
 
@@ -76,6 +79,7 @@ impl Release {
             Self::V0_1_0 => "0810eca",
             Self::V0_1_1 => "de0757b9",
             Self::V0_1_2 => "fded7f6c",
+            Self::V0_1_3 => "349623b9",
         }
     }
 

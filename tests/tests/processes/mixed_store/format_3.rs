@@ -1,19 +1,21 @@
 //! Named maps, `deliver` and methods that fail, beside a nest of version 0.1.2, which knows none of them.
 
 use flock_actix::store::Status;
+use flock_tests::Release;
 use flock_tests::protocol::Journal;
 use flock_tests::protocol::JournalCommand::{
     Delete, Deliver, Index, Offer, Read, Remind, Start, Stop,
 };
 
-use crate::mixed_store::pair::{BOTH, Pair, on_each_store};
+use crate::mixed_store::pair::{BOTH, Pair, on_each_store, on_each_store_with};
 
 const OLD: &str = BOTH[0];
 const NEW: &str = BOTH[1];
 
 #[test]
+#[ignore = "builds version 0.1.2; .ci/long runs it"]
 fn named_maps_and_deliver_are_refused_until_the_old_nest_has_left() {
-    on_each_store(|pair| {
+    on_each_store_with(Release::V0_1_2, |pair| {
         let (mut pair, [other, bird]) = with_a_bird_on_each(pair);
         let (index, deliver) = (Index("a".into()), Deliver(other.clone()));
         let before = pair.stored(&bird);
@@ -46,8 +48,9 @@ fn an_old_sender_gets_back_the_message_that_a_method_refuses() {
 }
 
 #[test]
+#[ignore = "builds version 0.1.2; .ci/long runs it"]
 fn a_deletion_by_an_old_nest_leaves_no_entries_of_named_maps() {
-    on_each_store(|pair| {
+    on_each_store_with(Release::V0_1_2, |pair| {
         let (mut pair, [stopped, running]) = with_a_bird_on_each(pair);
         let birds = [&stopped, &running, "journal-asleep"];
         pair.nests.leave(OLD);
@@ -70,8 +73,9 @@ fn a_deletion_by_an_old_nest_leaves_no_entries_of_named_maps() {
 }
 
 #[test]
+#[ignore = "builds version 0.1.2; .ci/long runs it"]
 fn an_old_nest_that_comes_back_refuses_the_format_and_leaves_its_birds_untouched() {
-    on_each_store(|mut pair| {
+    on_each_store_with(Release::V0_1_2, |mut pair| {
         pair.join(NEW);
         for bird in ["started", "stopped"] {
             pair.tell(NEW, bird, Start("first".into()));

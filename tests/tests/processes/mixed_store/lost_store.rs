@@ -1,10 +1,10 @@
-//! The current nest loses PostgreSQL beside a released one, which knows nothing of such a loss.
+//! The current nest loses PostgreSQL beside a released one. Version 0.1.2 knows nothing of such a loss.
 
 use std::time::Duration;
 
 use flock_tests::protocol::Journal;
 use flock_tests::protocol::JournalCommand::{Read, Remind};
-use flock_tests::{LatencyProxy, Nests, released_nest, throughout};
+use flock_tests::{LatencyProxy, Nests, Release, throughout};
 use harness::Postgres;
 
 use super::pair::{BOTH, Pair};
@@ -12,13 +12,14 @@ use crate::NEST;
 
 #[test]
 fn the_released_nest_takes_the_birds_only_while_it_has_the_store_and_the_current_one_does_not() {
-    released_nest();
+    let release = Release::tested();
+    release.nest();
     if !Postgres::is_installed() {
         return;
     }
     let mut server = Postgres::start().unwrap();
     let address = format!("127.0.0.1:{}", server.listen().unwrap());
-    let mut pair = Pair { nests: Nests::keyed(NEST, 0), store: String::new() };
+    let mut pair = Pair { nests: Nests::keyed(NEST, 0), store: String::new(), release };
     let [released, current] = BOTH.map(|nest| {
         let way = LatencyProxy::of(Duration::ZERO);
         way.lead_to(&address);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use flock_actix::BirdName;
 use flock_actix::store::{Bytes, Row, StoreSource};
 use flock_tests::protocol::{Command, Journal, JournalCommand, Orders};
-use flock_tests::{Build, Nests, eventually, released_nest};
+use flock_tests::{Build, Nests, Release, eventually};
 use harness::{Postgres, TempDir};
 use serde::de::DeserializeOwned;
 
@@ -19,21 +19,27 @@ pub(super) const BOTH: [&str; 2] = ["released", "current"];
 pub(super) struct Pair {
     pub(super) nests: Nests,
     pub(super) store: String,
+    pub(super) release: Release,
 }
 
 /// Runs a test on a new SQLite file and on a new PostgreSQL database, with the names of the two
 /// nests in each order. No nest runs at first.
 pub(super) fn both_ways_on_each_store(test: impl Fn(Pair, &str, &str)) {
-    in_orders(&[BOTH, [BOTH[1], BOTH[0]]], test);
+    in_orders(Release::tested(), &[BOTH, [BOTH[1], BOTH[0]]], test);
 }
 
 /// Runs a test once on each kind of store.
 pub(super) fn on_each_store(test: impl Fn(Pair)) {
-    in_orders(&[BOTH], |pair, _, _| test(pair));
+    on_each_store_with(Release::tested(), test);
 }
 
-fn in_orders(orders: &[[&str; 2]], test: impl Fn(Pair, &str, &str)) {
-    released_nest();
+/// Runs a test once on each kind of store, with this release whatever `FLOCK_RELEASE` says.
+pub(super) fn on_each_store_with(release: Release, test: impl Fn(Pair)) {
+    in_orders(release, &[BOTH], |pair, _, _| test(pair));
+}
+
+fn in_orders(release: Release, orders: &[[&str; 2]], test: impl Fn(Pair, &str, &str)) {
+    release.nest();
     let folder = TempDir::new().unwrap();
     let server = Postgres::is_installed().then(|| Postgres::start().unwrap());
     for [one, other] in orders {
@@ -44,7 +50,7 @@ fn in_orders(orders: &[[&str; 2]], test: impl Fn(Pair, &str, &str)) {
         }
         for store in stores {
             println!("{one} and {other} on {store}");
-            test(Pair { nests: Nests::keyed(NEST, 0), store }, one, other);
+            test(Pair { nests: Nests::keyed(NEST, 0), store, release }, one, other);
         }
     }
 }
@@ -61,7 +67,7 @@ impl Pair {
     }
 
     fn start(&mut self, nest: &str, has_views: bool) {
-        let build = if nest == "released" { Build::Released } else { Build::Current };
+        let build = if nest == "released" { Build::Of(self.release) } else { Build::Current };
         let store = Some(self.store.clone());
         self.nests.join_of(build, nest, |orders| Orders {
             store,

@@ -1,4 +1,4 @@
-//! Views beside a nest of version 0.1.2, which changes birds without knowing of them.
+//! Views beside a released nest that lacks them, and changes birds. Version 0.1.2 knows no views at all.
 
 use std::collections::BTreeMap;
 
