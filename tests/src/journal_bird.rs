@@ -9,16 +9,24 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use actix::{Context, Handler, Message, MessageResult};
-#[cfg(feature = "since-0-1-3")]
-use flock_actix::jobs::{Attempt, AttemptError, Done, Job};
 use flock_actix::{
     Builder, Due, Feed, Flock, Follow, Following, Gone, Hatching, Publishes, Retry, Schedule,
     Stored, StoredMap, Undelivered,
 };
+#[cfg(feature = "since-0-1-3")]
+use flock_actix::{
+    Cron, MethodError, Reminder,
+    jobs::{Ask, Done},
+};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::protocol::{Followed, Journal, JournalCommand};
+use crate::protocol::{Followed, JobSeen, Journal, JournalCommand};
+#[cfg(feature = "since-0-1-3")]
+use crate::{
+    journal_jobs::Echo,
+    protocol::{Errand, Hitch},
+};
 
 /// Time-out of calls and requests, all of which should be answered.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -60,10 +68,16 @@ async fn execute(flock: &Flock, name: String, command: JournalCommand) -> anyhow
         JournalCommand::Index(line) => bird.index(line).deadline(PATIENCE).await?,
         #[cfg(feature = "since-0-1-3")]
         JournalCommand::Run(line) => bird.run_echo(line).deadline(PATIENCE).await??,
-        #[cfg(not(feature = "since-0-1-3"))]
-        JournalCommand::Deliver(_) | JournalCommand::Index(_) | JournalCommand::Run(_) => {
-            anyhow::bail!("not in this release")
+        #[cfg(feature = "since-0-1-3")]
+        JournalCommand::RunErrand(errand) => {
+            return Ok(json!(bird.run_errand(errand).deadline(PATIENCE).await??));
         }
+        #[cfg(feature = "since-0-1-3")]
+        JournalCommand::Ask { to, line } => bird.ask_to_sign(to, line).deadline(PATIENCE).await??,
+        #[cfg(feature = "since-0-1-3")]
+        JournalCommand::Spoil { line, to } => bird.spoil(line, to).deadline(PATIENCE).await??,
+        #[cfg(feature = "since-0-1-3")]
+        JournalCommand::Chime => bird.start_chiming().deadline(PATIENCE).await??,
         JournalCommand::Remind(value) => bird.send(Remind(value)).deadline(PATIENCE).await?,
         JournalCommand::Read => {
             return Ok(json!(bird.send(Read).fresh().deadline(PATIENCE).await?));
@@ -72,6 +86,8 @@ async fn execute(flock: &Flock, name: String, command: JournalCommand) -> anyhow
             tokio::spawn(follow(name, bird.follow(Read).present_as(&reader, ()).await?));
         }
         JournalCommand::Followed => return Ok(json!(followed().entry(name).or_default())),
+        #[cfg(not(feature = "since-0-1-3"))]
+        _ => anyhow::bail!("not in this release"),
     }
     Ok(Value::Null)
 }
@@ -122,19 +138,6 @@ struct Remind(String);
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "Journal")]
 struct Read;
-
-#[cfg(feature = "since-0-1-3")]
-#[derive(Serialize, Deserialize)]
-struct Echo(String);
-
-#[cfg(feature = "since-0-1-3")]
-impl Job for Echo {
-    type Output = String;
-
-    async fn run(self, _: Attempt) -> Result<String, AttemptError> {
-        Ok(self.0)
-    }
-}
 
 /// Birds named `journal-…` start on demand. `journal-gone` doesn't exist, and `journal-on-NEST` fails
 /// to hatch on all other nests.
@@ -202,17 +205,61 @@ impl JournalBird {
         self.index.as_mut().expect("this build has the map").insert(line, number);
     }
 
-    pub(crate) fn deliver_title(&mut self, to: String) -> Result<(), flock_actix::MethodError> {
+    pub(crate) fn deliver_title(&mut self, to: String) -> Result<(), MethodError> {
         Ok(self.state.deliver(&self.flock.bird::<Self>(&to)?, Letter(self.title.clone()))?)
     }
 
-    pub(crate) fn run_echo(&mut self, line: String) -> Result<(), flock_actix::MethodError> {
+    pub(crate) fn run_echo(&mut self, line: String) -> Result<(), MethodError> {
         self.state.run("echo", Echo(line))?;
         Ok(())
     }
 
     fn echoed(&mut self, done: Done<Echo>) {
         self.write(done.result.unwrap_or_else(|failure| failure.why));
+    }
+
+    pub(crate) fn run_errand(&mut self, errand: Errand) -> Result<String, MethodError> {
+        Ok(self.state.run("errand", errand)?)
+    }
+
+    fn errand_ended(&mut self, done: Done<Errand>) -> Result<(), &'static str> {
+        self.write(done.result.unwrap_or_else(|failure| failure.why));
+        let is_refused = done.job.elsewhere == Hitch::ResultIsRefused && done.job.nest != self.nest;
+        if is_refused { Err("not on this nest") } else { Ok(()) }
+    }
+
+    pub(crate) fn ask_to_sign(&mut self, to: String, line: String) -> Result<(), MethodError> {
+        self.state.ask(&line, self.flock.bird::<Self>(&to)?.sign(line.clone()))?;
+        Ok(())
+    }
+
+    #[message(type = Sign)]
+    pub(crate) fn sign(&mut self, line: String) -> Result<u64, String> {
+        let number = self.write(line.clone());
+        if line == "forgery" { Err("it is forged".into()) } else { Ok(number) }
+    }
+
+    fn signed(&mut self, done: Done<Ask<JournalBird, Sign>>) {
+        self.write(format!("{}: {:?}", done.name, done.result));
+    }
+
+    pub(crate) fn spoil(&mut self, line: String, to: String) -> Result<(), MethodError> {
+        self.index(line.clone());
+        self.deliver_title(to)?;
+        self.run_echo(line.clone())?;
+        self.start_chiming()?;
+        Err(format!("{line} is undone").into())
+    }
+
+    pub(crate) fn start_chiming(&mut self) -> Result<(), MethodError> {
+        Ok(self.state.remind("chime", Cron::new("* * * * * *", "Europe/Berlin")?)?)
+    }
+
+    fn chime(&mut self, _: Reminder) {
+        let reminded = &mut self.state.write().reminded;
+        if !reminded.insert(format!("chime on {}", self.nest)) {
+            reminded.insert(format!("second chime on {}", self.nest));
+        }
     }
 
     fn refuse(&mut self, #[message] _offer: Offer) -> Result<(), String> {
@@ -241,6 +288,15 @@ impl JournalBird {
         self.feed.publish(&line);
         self.lines.insert(number, line);
         number
+    }
+
+    fn jobs(&self) -> BTreeMap<String, JobSeen> {
+        #[cfg(feature = "since-0-1-3")]
+        return (self.state.jobs().into_iter())
+            .map(|it| (it.key, JobSeen { attempts: it.attempts, is_running: it.is_running }))
+            .collect();
+        #[cfg(not(feature = "since-0-1-3"))]
+        BTreeMap::new()
     }
 }
 
@@ -323,6 +379,7 @@ impl Handler<Read> for JournalBird {
             lines: self.lines.read().values().cloned().collect(),
             index: self.index.iter().flat_map(|it| it.read().clone().into_keys()).collect(),
             outbox: self.state.outbox_len(),
+            jobs: self.jobs(),
             reminders: self.state.reminders().len(),
             reminded,
         })

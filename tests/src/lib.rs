@@ -5,7 +5,7 @@
 //! - `checkpointing_bird`: a bird whose acknowledged state survives the death of its nest.
 //! - `room_bird`: a bird that starts on demand, ends when it is idle, and has reminders.
 //! - `journal_bird`: a durable bird with a map, an outbox, a reminder and a feed.
-//!   `journal_views`: its views.
+//!   `journal_jobs`, `journal_views`: its jobs and its views.
 //! - `protocol`: the messages between a test and its nests, which are child processes.
 //! - `nest_program`: what runs in such a process.
 //! - `nest`: one nest, seen from the test. `nests`: several nests, with checks of flock-wide
@@ -33,6 +33,8 @@ mod deployment;
 pub mod heap;
 #[cfg(feature = "since-0-1-2")]
 pub mod journal_bird;
+#[cfg(feature = "since-0-1-3")]
+mod journal_jobs;
 #[cfg(feature = "since-0-1-3")]
 mod journal_views;
 mod key;

@@ -287,6 +287,27 @@ pub enum JournalCommand {
     Index(String),
     /// Start a job, whose result adds this line. Since 0.1.3.
     Run(String),
+    /// Start this job. Its result adds the line `KEY ran on NEST`. Result: the key. Since 0.1.3.
+    RunErrand(Errand),
+    /// Make the bird ask another one to add a line, which that refuses if it is `forgery`. The answer
+    /// adds the line `LINE: ANSWER`. Since 0.1.3.
+    Ask {
+        /// The other bird's name.
+        to: String,
+        /// The text.
+        line: String,
+    },
+    /// Call a method that changes the state and both maps, delivers a message, starts a job, sets a
+    /// reminder, and then fails with `LINE is undone`. Since 0.1.3.
+    Spoil {
+        /// The text for the maps and the job.
+        line: String,
+        /// The receiver of the message.
+        to: String,
+    },
+    /// Make the bird set a reminder with a cron schedule, for each second. Its firings count as `chime`
+    /// and `second chime`. Since 0.1.3.
+    Chime,
     /// Make the bird set a periodic reminder with this value.
     Remind(String),
     /// Make a fresh read. Result: `Journal`.
@@ -295,6 +316,35 @@ pub enum JournalCommand {
     Follow(String),
     /// What this nest has got from the bird's feed. Result: `Followed`.
     Followed,
+}
+
+/// A job that only one nest can finish.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Errand {
+    /// That nest.
+    pub nest: String,
+    /// What happens on all others.
+    pub elsewhere: Hitch,
+}
+
+/// What keeps an [`Errand`] from ending.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Hitch {
+    /// Its attempt never ends.
+    AttemptHangs,
+    /// Each attempt fails.
+    AttemptFails,
+    /// The attempt succeeds, but the bird's method refuses the result.
+    ResultIsRefused,
+}
+
+/// How far a job has come.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct JobSeen {
+    /// How many attempts have begun.
+    pub attempts: u32,
+    /// Whether one is under way.
+    pub is_running: bool,
 }
 
 /// All that a `JournalBird` holds.
@@ -310,6 +360,8 @@ pub struct Journal {
     pub index: Vec<String>,
     /// Number of messages in its outbox.
     pub outbox: usize,
+    /// Its jobs, by their keys.
+    pub jobs: BTreeMap<String, JobSeen>,
     /// Number of its reminders.
     pub reminders: usize,
     /// The reminders that have fired, each as `VALUE on NEST`.

@@ -2,6 +2,7 @@
 //! outboxes, maps, reminders, feeds, and names that are used again. Needs version 0.1.2 or later.
 //!
 //! - `pair`: the two nests.
+//! - `since_0_1_3`: methods, named maps, `deliver`, jobs, cron and views, on both nests.
 //! - `format_3`: what version 0.1.2 can't read, and methods that fail.
 //! - `jobs`: jobs, which it can't read either.
 //! - `lost_store`: the current nest's packets to PostgreSQL vanish.
@@ -11,6 +12,7 @@ mod format_3;
 mod jobs;
 mod lost_store;
 mod pair;
+mod since_0_1_3;
 mod views;
 
 use flock_actix::{CallError, FollowError};

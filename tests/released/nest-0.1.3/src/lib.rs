@@ -9,6 +9,8 @@ pub mod counter_bird;
 pub mod counter_commands;
 #[path = "../../../src/journal_bird.rs"]
 pub mod journal_bird;
+#[path = "../../../src/journal_jobs.rs"]
+mod journal_jobs;
 #[path = "../../../src/journal_views.rs"]
 mod journal_views;
 #[path = "../../../src/key.rs"]

@@ -19,7 +19,8 @@ fn the_released_nest_takes_the_birds_only_while_it_has_the_store_and_the_current
     }
     let mut server = Postgres::start().unwrap();
     let address = format!("127.0.0.1:{}", server.listen().unwrap());
-    let mut pair = Pair { nests: Nests::keyed(NEST, 0), store: String::new(), release };
+    let mut pair =
+        Pair { nests: Nests::keyed(NEST, 0), store: String::new(), release, has_views: false };
     let [released, current] = BOTH.map(|nest| {
         let way = LatencyProxy::of(Duration::ZERO);
         way.lead_to(&address);

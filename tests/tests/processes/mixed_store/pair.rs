@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use flock_actix::BirdName;
 use flock_actix::store::{Bytes, Row, StoreSource};
-use flock_tests::protocol::{Command, Journal, JournalCommand, Orders};
+use flock_tests::protocol::{Command, Journal, JournalCommand, Orders, Viewed};
 use flock_tests::{Build, Nests, Release, eventually};
 use harness::{Postgres, TempDir};
 use serde::de::DeserializeOwned;
@@ -20,6 +20,8 @@ pub(super) struct Pair {
     pub(super) nests: Nests,
     pub(super) store: String,
     pub(super) release: Release,
+    /// Whether the nests that [join](Self::join) keep the views of the journals up.
+    pub(super) has_views: bool,
 }
 
 /// Runs a test on a new SQLite file and on a new PostgreSQL database, with the names of the two
@@ -50,7 +52,11 @@ fn in_orders(release: Release, orders: &[[&str; 2]], test: impl Fn(Pair, &str, &
         }
         for store in stores {
             println!("{one} and {other} on {store}");
-            test(Pair { nests: Nests::keyed(NEST, 0), store, release }, one, other);
+            test(
+                Pair { nests: Nests::keyed(NEST, 0), store, release, has_views: false },
+                one,
+                other,
+            );
         }
     }
 }
@@ -58,7 +64,7 @@ fn in_orders(release: Release, orders: &[[&str; 2]], test: impl Fn(Pair, &str, &
 impl Pair {
     /// Starts one of [`BOTH`]. It has no seeds, and finds the other in the store.
     pub(super) fn join(&mut self, nest: &str) {
-        self.start(nest, false);
+        self.start(nest, self.has_views);
     }
 
     /// Starts the current nest, with views of the journals.
@@ -131,6 +137,12 @@ impl Pair {
     #[track_caller]
     pub(super) fn post(&self, nest: &str, from: &str, to: &str, line: &str) {
         self.tell(nest, from, JournalCommand::Post { to: to.into(), line: line.into() });
+    }
+
+    /// Queries the views of the journals.
+    #[track_caller]
+    pub(super) fn query(&self, nest: &str) -> [Viewed; 2] {
+        self.nests.nest(nest).ask::<Result<_, String>>(Command::JournalViews).unwrap()
     }
 
     /// Reads a bird's row and entries from the store.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flock_tests::eventually;
 use flock_tests::protocol::JournalCommand::{Delete, Start, Stop};
-use flock_tests::protocol::{Command, Viewed};
+use flock_tests::protocol::Viewed;
 
 use crate::mixed_store::pair::{BOTH, Pair, SOON, on_each_store};
 
@@ -106,7 +106,7 @@ impl Journals {
     }
 
     fn query(&self) -> [Viewed; 2] {
-        self.pair.nests.nest(NEW).ask::<Result<_, String>>(Command::JournalViews).unwrap()
+        self.pair.query(NEW)
     }
 
     fn wanted(&self) -> [Viewed; 2] {
