@@ -5,9 +5,11 @@
 //!
 //! - `survey`: the outcome of one survey.
 //! - `nests`: the work in progress, and the reminders in memory.
+//! - `residents`: the birds that should run, but don't yet.
 //! - `rows`: the reminders and messages in the store.
 
 mod nests;
+mod residents;
 mod rows;
 mod survey;
 
@@ -19,6 +21,7 @@ use tokio::time::{Instant, timeout};
 use crate::runtime::clock::SystemClock;
 use crate::testing::TestFlock;
 use crate::testing::advance::nests::Nests;
+use crate::testing::advance::residents::Residents;
 use crate::testing::advance::rows::Rows;
 use crate::testing::advance::survey::Survey;
 
@@ -88,6 +91,7 @@ impl TestFlock {
 /// The time stands still until this is dropped.
 struct Advance<'a> {
     flock: &'a TestFlock,
+    residents: Residents,
     rows: Rows,
     now: Time,
     end: Time,
@@ -103,7 +107,14 @@ impl<'a> Advance<'a> {
         assert!(ahead <= MAX_AHEAD, "`advance` can move the clock by 100 years in all");
         flock.time.stand_at(now);
         Nests::of(flock).tick();
-        Self { flock, rows: Rows::default(), now, end: now + span, steps: 0 }
+        Self {
+            flock,
+            residents: Residents::default(),
+            rows: Rows::default(),
+            now,
+            end: now + span,
+            steps: 0,
+        }
     }
 
     fn jump(&mut self, span: Duration) {
@@ -153,6 +164,7 @@ impl<'a> Advance<'a> {
     async fn survey(&mut self, nests: &Nests<'_>, survey: &mut Survey) -> Result<(), String> {
         if self.steps == 0 {
             nests.check_agreement().await?;
+            self.residents.wake(nests).await?;
         }
         nests.check_work()?;
         self.rows.survey(nests, &self.flock.time, survey).await?;

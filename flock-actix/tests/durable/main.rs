@@ -20,7 +20,8 @@
 //!   ends and other builds. `job_slots`: jobs that wait. `asks`: calls as jobs.
 //! - `failing_work`: what health says about work that a build can't do.
 //! - `cron`: reminders that follow the calendar. `guide`: the test that the manual quotes.
-//! - `timers`: birds that note the time. `time`: `TestFlock::advance`.
+//! - `timers`: birds that note the time. `time`: `TestFlock::advance`. `residents`: the birds that it
+//!   must wake first.
 
 mod asks;
 mod bench;
@@ -58,6 +59,7 @@ mod order;
 mod outages;
 mod outbox;
 mod reminders;
+mod residents;
 mod reuse;
 mod rivals;
 mod till;

@@ -1,8 +1,14 @@
 //! Surveys the running nests: their work in progress, and their reminders in memory.
 
-use flock_proto::{Input, Nest, Time};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use flock_proto::{BirdName, Input, Nest, Time};
+
+use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::{BirdPhase, State};
+use crate::delivery::species::Species;
+use crate::durable::storage::Storage;
 use crate::flock::Flock;
 use crate::runtime::test_time::NestTime;
 use crate::testing::TestFlock;
@@ -11,9 +17,35 @@ use crate::testing::advance::survey::Survey;
 /// The errors of the methods say what to wait for.
 pub(super) struct Nests<'a>(pub(super) Vec<&'a Flock>);
 
+/// A durable species, and one of the nests that have it.
+pub(super) struct SpeciesHost<'a> {
+    pub(super) species: &'a Species,
+    pub(super) plane: &'a Arc<DataPlane>,
+    pub(super) storage: &'a Arc<Storage>,
+}
+
 impl<'a> Nests<'a> {
     pub(super) fn of(flock: &'a TestFlock) -> Self {
         Self(flock.nests().filter(|nest| !nest.plane().is_closed()).collect())
+    }
+
+    /// Each durable species once.
+    pub(super) fn durable_species(&self) -> impl Iterator<Item = SpeciesHost<'a>> + use<'a> {
+        let mut hosts = BTreeMap::new();
+        for plane in self.0.iter().map(|nest| nest.plane()) {
+            let Some(storage) = plane.storage.get() else { continue };
+            for species in plane.all_species().filter(|it| it.rules.durable) {
+                hosts.insert(species.name, SpeciesHost { species, plane, storage });
+            }
+        }
+        hosts.into_values()
+    }
+
+    /// Whether a nest runs this bird, or keeps trying to hatch it.
+    pub(super) fn has_tried_to_hatch(&self, bird: &BirdName) -> bool {
+        let mut entries =
+            self.0.iter().filter_map(|it| it.plane().table.find(bird.as_str(), bird.hash64()));
+        entries.any(|it| matches!(it.phase(), BirdPhase::Running | BirdPhase::Retrying(_)))
     }
 
     fn with_times(&self) -> impl Iterator<Item = (&Flock, &NestTime)> {

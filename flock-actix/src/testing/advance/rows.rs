@@ -20,7 +20,7 @@ use crate::error::CallError;
 use crate::runtime::test_time::TestTime;
 use crate::sleepers::outboxes;
 use crate::store::{DueQuery, Row, SLOTS, Status, StoreError};
-use crate::testing::advance::nests::Nests;
+use crate::testing::advance::nests::{Nests, SpeciesHost};
 use crate::testing::advance::survey::Survey;
 
 /// How many rows are read, and how many birds are woken, at a time.
@@ -45,14 +45,11 @@ impl Rows {
         time: &TestTime,
         survey: &mut Survey,
     ) -> Result<(), String> {
-        let (now, mut hosts) = (since_1970(nests.now()), BTreeMap::new());
-        for plane in nests.0.iter().map(|nest| nest.plane()) {
-            let durable = plane.all_species().filter(|it| it.rules.durable);
-            hosts.extend(durable.filter_map(|it| Some((it.name, (plane, plane.storage.get()?)))));
-        }
-        let (mut unfinished, mut wake_ups) = (None, JoinSet::new());
-        for (species, (plane, storage)) in hosts {
-            let rows = earliest_rows(storage, species, now).await;
+        let now = since_1970(nests.now());
+        let mut unfinished = None;
+        let mut wake_ups = JoinSet::new();
+        for SpeciesHost { species, plane, storage } in nests.durable_species() {
+            let rows = earliest_rows(storage, species.name, now).await;
             for row in rows.map_err(|error| format!("the store, which fails: {error}"))? {
                 let Some(what) = self.due_in(&row, now, time, survey) else { continue };
                 unfinished.get_or_insert(what);
