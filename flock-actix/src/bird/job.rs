@@ -89,7 +89,7 @@ pub(crate) type Work = Pin<Box<dyn Future<Output = Result<Bytes, AttemptError>> 
 /// What Flock needs to run the stored jobs of one type.
 #[derive(Clone, Copy, Debug)]
 pub struct JobType {
-    type_id: TypeId,
+    pub(crate) type_id: TypeId,
     pub(crate) policy: JobPolicy,
     pub(crate) prepare: fn(&FieldRules, &[u8], Attempt) -> Result<Work, CallError>,
     pub(crate) can_read: fn(&[u8]) -> bool,

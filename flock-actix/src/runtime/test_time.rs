@@ -1,6 +1,7 @@
 //! The time that the nests of a `TestFlock` share, and what they tell `TestFlock::advance` about
 //! their work.
 
+use std::any::TypeId;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -11,6 +12,7 @@ use slab::Slab;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use crate::runtime::clock::SystemClock;
 use crate::runtime::lock;
 
 /// While the time stands still, the pause after an error that passes by itself.
@@ -31,6 +33,8 @@ pub(crate) struct Calendar {
     pub(crate) ahead: i64,
     /// Set during `advance`.
     pub(crate) stands_at: Option<Time>,
+    /// Set during `advance_while_hanging`: the type of job whose attempts don't hold the time up.
+    pub(crate) hanging: Option<TypeId>,
     /// Grows with each change.
     pub(crate) step: u64,
 }
@@ -52,15 +56,25 @@ impl TestTime {
         *self.calendar.borrow()
     }
 
+    pub(crate) fn now(&self) -> Time {
+        let Calendar { ahead, stands_at, .. } = self.calendar();
+        stands_at.unwrap_or_else(|| SystemClock::default().read().shifted(ahead))
+    }
+
     /// Makes the time stand at this value.
-    pub(crate) fn stand_at(&self, time: Time) {
-        self.calendar.send_modify(|it| (it.stands_at, it.step) = (Some(time), it.step + 1));
+    pub(crate) fn stand_at(&self, time: Time, hanging: Option<TypeId>) {
+        self.calendar.send_modify(|it| {
+            it.stands_at = Some(time);
+            it.hanging = hanging;
+            it.step += 1;
+        });
     }
 
     /// Lets the time run on from where it stands. `now` is the machine's time.
     pub(crate) fn resume(&self, now: Time) {
         self.calendar.send_modify(|it| {
             it.ahead = it.stands_at.take().map_or(it.ahead, |at| at.ahead_of(now));
+            it.hanging = None;
             it.step += 1;
         });
         lock(&self.refusals).clear();
@@ -95,6 +109,23 @@ impl TestTime {
         while self.refusal(outbox, to).is_some() && calendar.changed().await.is_ok() {}
     }
 
+    /// Waits until the attempt's time is over. While the time stands still, real time counts instead,
+    /// unless the attempt is expected to hang.
+    pub(crate) async fn time_out(&self, attempt: &PendingAttempt) {
+        let mut calendar = self.calendar.subscribe();
+        loop {
+            let is_expected = calendar.borrow_and_update().hanging == Some(attempt.job_type);
+            let left = match attempt.times_out_at.since(self.now()) {
+                Duration::ZERO => return,
+                _ if is_expected => Duration::MAX,
+                left => left,
+            };
+            if timeout(left, calendar.changed()).await.is_err() {
+                return;
+            }
+        }
+    }
+
     /// Sleeps, but not while the time stands still.
     pub(crate) async fn sleep(&self, span: Duration) {
         let mut calendar = self.calendar.subscribe();
@@ -106,13 +137,29 @@ impl TestTime {
 #[derive(Debug, Default)]
 pub(crate) struct NestTime {
     pub(crate) shared: Arc<TestTime>,
-    work: Mutex<Slab<(&'static str, BirdName)>>,
+    work: Mutex<Slab<Item>>,
     /// When the time last jumped, by the nest's own clock.
     jumped_at: Mutex<Option<Time>>,
     has_cast: AtomicBool,
 }
 
-/// The time doesn't move until this is dropped.
+#[derive(Debug)]
+struct Item {
+    what: &'static str,
+    bird: BirdName,
+    pending: Option<PendingAttempt>,
+}
+
+/// An attempt at a job whose code has begun, and waits for something.
+#[derive(Clone, Debug)]
+pub(crate) struct PendingAttempt {
+    pub(crate) job_type: TypeId,
+    pub(crate) key: String,
+    /// By [`TestTime::now`].
+    pub(crate) times_out_at: Time,
+}
+
+/// The time doesn't move until this is dropped, unless it is an attempt that is expected to hang.
 pub(crate) struct Work(Arc<NestTime>, usize);
 
 impl NestTime {
@@ -121,14 +168,24 @@ impl NestTime {
     }
 
     pub(crate) fn begin(self: &Arc<Self>, what: &'static str, bird: &BirdName) -> Work {
-        let key = lock(&self.work).insert((what, bird.clone()));
+        let key = lock(&self.work).insert(Item { what, bird: bird.clone(), pending: None });
         self.shared.note_change();
         Work(self.clone(), key)
     }
 
-    /// Describes some work that is in progress.
+    /// Describes some work that holds the time up.
     pub(crate) fn work(&self) -> Option<String> {
-        lock(&self.work).iter().next().map(|(_, (what, bird))| format!("{what} of {bird}"))
+        let calendar = self.shared.calendar();
+        let work = lock(&self.work);
+        let (_, item) = work.iter().find(|(_, it)| it.hanging(calendar).is_none())?;
+        Some(format!("{} of {}", item.what, item.bird))
+    }
+
+    /// The attempts that are expected to hang, and have time left.
+    pub(crate) fn hanging(&self) -> Vec<(BirdName, PendingAttempt)> {
+        let calendar = self.shared.calendar();
+        let with_bird = |it: &Item| Some((it.bird.clone(), it.hanging(calendar)?.clone()));
+        lock(&self.work).iter().filter_map(|(_, it)| with_bird(it)).collect()
     }
 
     pub(crate) fn note_jump(&self, now: Time) {
@@ -149,6 +206,28 @@ impl NestTime {
     /// Whether there was such a cast since the last call.
     pub(crate) fn take_cast(&self) -> bool {
         self.has_cast.swap(false, Ordering::SeqCst)
+    }
+}
+
+impl Item {
+    fn hanging(&self, calendar: Calendar) -> Option<&PendingAttempt> {
+        let now = calendar.stands_at?;
+        let attempt = self.pending.as_ref()?;
+        (calendar.hanging == Some(attempt.job_type) && now < attempt.times_out_at)
+            .then_some(attempt)
+    }
+}
+
+impl Work {
+    pub(crate) fn time(&self) -> &TestTime {
+        &self.0.shared
+    }
+
+    pub(crate) fn set_pending(&self, pending: Option<PendingAttempt>) {
+        let Self(nest, key) = self;
+        let mut work = lock(&nest.work);
+        work[*key].pending = pending;
+        nest.shared.note_change();
     }
 }
 

@@ -7,10 +7,13 @@
 //! - `steps`: what follows from a job's stage and from the outcome of its attempt.
 //! - `attempts`: the attempts of one bird, which outlive its instances. Also delays its move.
 //! - `supervised`: one attempt, from its commit to its outcome.
+//! - `test_attempt` (feature `testing`): how an attempt follows the time of a test.
 
 pub(super) mod attempts;
 mod steps;
 mod supervised;
+#[cfg(feature = "testing")]
+mod test_attempt;
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -204,7 +207,14 @@ impl JobRunner {
         let stage = Stage::Running { claim, nest, since: now };
         let job = StoredJob { attempts: job.attempts.saturating_add(1), stage, ..job };
         let span = spans::attempt(job.trace.as_ref(), &self.entry.name, slot.of.name, job.attempts);
-        let attempt = Supervised { work, slot, span, policy: job_type.policy };
+        let attempt = Supervised {
+            work,
+            slot,
+            span,
+            policy: job_type.policy,
+            #[cfg(feature = "testing")]
+            test: test_attempt::TestAttempt::begin(self.turns.gate(), job_type.type_id, &job.key),
+        };
         let key = job.key.clone();
         self.turns.change(|parts, _| parts.jobs.replace(job));
         self.attempts.begin((key, claim), attempt, &self.turns);

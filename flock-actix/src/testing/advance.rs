@@ -5,19 +5,23 @@
 //!
 //! - `survey`: the outcome of one survey.
 //! - `nests`: the work in progress, and the reminders in memory.
+//! - `hanging`: the attempts that aren't waited for.
 //! - `residents`: the birds that should run, but don't yet.
 //! - `rows`: the reminders and messages in the store.
 
+mod hanging;
 mod nests;
 mod residents;
 mod rows;
 mod survey;
 
+use std::any::TypeId;
 use std::time::Duration;
 
 use flock_proto::Time;
 use tokio::time::{Instant, timeout};
 
+use crate::bird::job::Job;
 use crate::runtime::clock::SystemClock;
 use crate::testing::TestFlock;
 use crate::testing::advance::nests::Nests;
@@ -51,15 +55,36 @@ impl TestFlock {
     /// reminder, a job or an outbox message is due, and waits for all that this causes. The clock stands still
     /// meanwhile, and runs on afterwards. With `Duration::ZERO`, it only waits.
     ///
-    /// Deadlines of calls, time-outs of jobs, idle times and the timers of actix and tokio stay in real
-    /// time. Keys expire by this clock only in [the flock's own store](Self::store).
+    /// It waits for each attempt at a job. To pass time during one, use
+    /// [`advance_while_hanging`](Self::advance_while_hanging).
+    ///
+    /// Deadlines of calls, idle times and the timers of actix and tokio stay in real time. Keys expire by
+    /// this clock only in [the flock's own store](Self::store).
     ///
     /// # Panics
     /// - If the flock doesn't [settle in time](Self::settle_within), for example because the store is
     ///   away or a handler hangs. The message says what is unfinished.
     /// - If the clock would be more than 100 years ahead, or another `advance` is in progress.
     pub async fn advance(&self, span: Duration) -> Advanced {
-        let (mut advance, begun) = (Advance::begin(self, span), Instant::now());
+        self.advance_with(span, None).await
+    }
+
+    /// Like [`advance`](Self::advance), but doesn't wait for attempts at jobs of type `J`. Use it to test
+    /// what a bird does while its provider doesn't answer.
+    ///
+    /// Each such attempt runs until it first awaits something. The time then moves on, reminders fire, and
+    /// the attempt [times out](crate::jobs::JobPolicy::timeout) by that time. So let these attempts
+    /// hang: one that would end by itself may time out first.
+    ///
+    /// # Panics
+    /// As `advance` does.
+    pub async fn advance_while_hanging<J: Job>(&self, span: Duration) -> Advanced {
+        self.advance_with(span, Some(TypeId::of::<J>())).await
+    }
+
+    async fn advance_with(&self, span: Duration, hanging: Option<TypeId>) -> Advanced {
+        let mut advance = Advance::begin(self, span, hanging);
+        let begun = Instant::now();
         loop {
             let Survey { next, overdue, .. } = advance.settle().await;
             let left = advance.end.since(advance.now);
@@ -91,6 +116,8 @@ impl TestFlock {
 /// The time stands still until this is dropped.
 struct Advance<'a> {
     flock: &'a TestFlock,
+    /// The type of job whose attempts are expected to hang.
+    hanging: Option<TypeId>,
     residents: Residents,
     rows: Rows,
     now: Time,
@@ -99,16 +126,17 @@ struct Advance<'a> {
 }
 
 impl<'a> Advance<'a> {
-    fn begin(flock: &'a TestFlock, span: Duration) -> Self {
+    fn begin(flock: &'a TestFlock, span: Duration, hanging: Option<TypeId>) -> Self {
         let (calendar, machine) = (flock.time.calendar(), SystemClock::default().read());
         assert!(calendar.stands_at.is_none(), "another `advance` is in progress; await it first");
         let now = machine.shifted(calendar.ahead);
         let ahead = now.since(machine).saturating_add(span);
         assert!(ahead <= MAX_AHEAD, "`advance` can move the clock by 100 years in all");
-        flock.time.stand_at(now);
+        flock.time.stand_at(now, hanging);
         Nests::of(flock).tick();
         Self {
             flock,
+            hanging,
             residents: Residents::default(),
             rows: Rows::default(),
             now,
@@ -123,7 +151,7 @@ impl<'a> Advance<'a> {
         // First, so that no nest takes an expired receipt for a lost one.
         nests.note_jump();
         self.flock.store.age(span);
-        self.flock.time.stand_at(self.now);
+        self.flock.time.stand_at(self.now, self.hanging);
         nests.tick();
     }
 
@@ -151,7 +179,8 @@ impl<'a> Advance<'a> {
             panic!(
                 "the flock hasn't settled within {:?}, with {:?} left to advance. It waits for {}. Is \
                  the store away, does a handler hang, or does a bird keep setting a reminder that is \
-                 due at once? Compute times from `Clock::now`, not from `SystemTime::now`.",
+                 due at once? Compute times from `Clock::now`, not from `SystemTime::now`. To pass time \
+                 while a job hangs, use `advance_while_hanging`.",
                 flock.settle_within,
                 self.end.since(self.now),
                 what.as_deref().unwrap_or("a busy thread or the store"),

@@ -21,7 +21,7 @@
 //! - `failing_work`: what health says about work that a build can't do.
 //! - `cron`: reminders that follow the calendar. `guide`: the test that the manual quotes.
 //! - `timers`: birds that note the time. `time`: `TestFlock::advance`. `residents`: the birds that it
-//!   must wake first.
+//!   must wake first. `hanging`: time that passes while attempts hang.
 
 mod asks;
 mod bench;
@@ -41,6 +41,7 @@ mod failover;
 mod fresh;
 mod gate;
 mod guide;
+mod hanging;
 mod job_moves;
 mod job_slots;
 mod jobs;

@@ -42,7 +42,7 @@ struct Entry {
     is_stopping: bool,
     /// A test's time stands still until the outcome is recorded.
     #[cfg(feature = "testing")]
-    work: Option<crate::runtime::test_time::Work>,
+    test: Option<super::test_attempt::TestAttempt>,
 }
 
 struct DelayedMove {
@@ -78,13 +78,13 @@ impl Attempts {
         let entry = Entry {
             key,
             claim,
+            #[cfg(feature = "testing")]
+            test: attempt.test.clone(),
             task: actix_rt::spawn(attempt.run(storage.clone(), turns.committed(), stop.clone())),
             outcome: None,
             recorded_in: None,
             stop,
             is_stopping: false,
-            #[cfg(feature = "testing")]
-            work: storage.test_time().map(|it| it.begin("a job", turns.gate().name())),
         };
         self.entries.borrow_mut().insert(at, entry);
     }
@@ -129,7 +129,7 @@ impl Attempts {
         for entry in entries.iter_mut().filter(|it| it.key == key && it.outcome.is_some()) {
             entry.recorded_in.get_or_insert(version);
             #[cfg(feature = "testing")]
-            drop(entry.work.take());
+            drop(entry.test.take());
         }
         self.delayed_move.borrow().iter().flat_map(|it| &it.task).for_each(Waker::wake_by_ref);
     }

@@ -26,6 +26,8 @@ pub(super) struct Supervised {
     pub(super) slot: Slot,
     pub(super) span: Span,
     pub(super) policy: JobPolicy,
+    #[cfg(feature = "testing")]
+    pub(super) test: Option<super::test_attempt::TestAttempt>,
 }
 
 #[derive(Clone)]
@@ -46,7 +48,12 @@ impl Supervised {
         committed: impl Future<Output = Result<(), CallError>>,
         stop: Arc<Notify>,
     ) -> Outcome {
-        let Self { work, slot, span, policy } = self;
+        let Self { work, slot, span, policy, .. } = self;
+        #[cfg(feature = "testing")]
+        let work = match &self.test {
+            Some(test) => test.watch(work),
+            None => work,
+        };
         if committed.await.is_err() || storage.jobs.is_leaving() {
             return Outcome::NotBegun;
         }
@@ -68,12 +75,19 @@ impl Supervised {
                 sleep_until(at).await;
             }
         };
+        let time_out = async {
+            #[cfg(feature = "testing")]
+            if let Some(test) = &self.test {
+                return test.time_out(policy.timeout).await;
+            }
+            sleep(policy.timeout).await;
+        };
         let outcome = tokio::select! {
             biased;
             result = result => result.map_or_else(Outcome::Failed, Outcome::Succeeded),
             () = stop.notified() => Outcome::Interrupted,
             () = leave => Outcome::Interrupted,
-            () = sleep(policy.timeout) => {
+            () = time_out => {
                 let why = format!("it took longer than {:?}", policy.timeout);
                 Outcome::Failed(AttemptError::passing(why))
             }

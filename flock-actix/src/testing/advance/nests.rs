@@ -48,7 +48,7 @@ impl<'a> Nests<'a> {
         entries.any(|it| matches!(it.phase(), BirdPhase::Running | BirdPhase::Retrying(_)))
     }
 
-    fn with_times(&self) -> impl Iterator<Item = (&Flock, &NestTime)> {
+    pub(super) fn with_times(&self) -> impl Iterator<Item = (&Flock, &NestTime)> {
         self.0
             .iter()
             .filter_map(|it| Some((*it, it.plane().settings.system_clock.test.as_deref()?)))

@@ -20,6 +20,7 @@ use crate::error::CallError;
 use crate::runtime::test_time::TestTime;
 use crate::sleepers::outboxes;
 use crate::store::{DueQuery, Row, SLOTS, Status, StoreError};
+use crate::testing::advance::hanging::Hanging;
 use crate::testing::advance::nests::{Nests, SpeciesHost};
 use crate::testing::advance::survey::Survey;
 
@@ -37,6 +38,14 @@ pub(super) struct Rows {
     unable: BTreeMap<(BirdName, i64), CallError>,
 }
 
+/// What decides whether something in a row is due.
+struct Moment<'a> {
+    /// In microseconds since 1970.
+    now: i64,
+    time: &'a TestTime,
+    hanging: Hanging<'a>,
+}
+
 impl Rows {
     /// The error says what to wait for.
     pub(super) async fn survey(
@@ -46,12 +55,14 @@ impl Rows {
         survey: &mut Survey,
     ) -> Result<(), String> {
         let now = since_1970(nests.now());
+        let moment = Moment { now, time, hanging: Hanging::of(nests) };
+        moment.hanging.note_time_outs(time, survey);
         let mut unfinished = None;
         let mut wake_ups = JoinSet::new();
         for SpeciesHost { species, plane, storage } in nests.durable_species() {
             let rows = earliest_rows(storage, species.name, now).await;
             for row in rows.map_err(|error| format!("the store, which fails: {error}"))? {
-                let Some(what) = self.due_in(&row, now, time, survey) else { continue };
+                let Some(what) = self.due_in(&row, &moment, survey) else { continue };
                 unfinished.get_or_insert(what);
                 if wake_ups.len() < PAGE && self.may_wake(&row, time.calendar().step) {
                     let may_run = row.status == Status::Live && self.why_unable(&row).is_none();
@@ -68,14 +79,18 @@ impl Rows {
     }
 
     /// Describes something in this row that must happen now, and notes the rest in `survey`.
-    fn due_in(&self, row: &Row, now: i64, time: &TestTime, survey: &mut Survey) -> Option<String> {
-        let (bird, mut due) = (&row.name, None);
+    fn due_in(&self, row: &Row, moment: &Moment<'_>, survey: &mut Survey) -> Option<String> {
+        let &Moment { now, time, ref hanging } = moment;
+        let bird = &row.name;
+        let mut due = None;
         row.wake_at?;
         let unreadable = |why| survey.overdue.push(format!("the row of {bird}: {why}"));
         let record = Record::decode(&row.record).map_err(unreadable).ok()?;
         let reminder =
             record.reminders.all().first().map(|it| ("reminder", &it.name, it.fires_at()));
-        let jobs = record.jobs.iter().flat_map(|it| &it.list).map(|job| match job.stage {
+        let jobs =
+            record.jobs.iter().flat_map(|it| &it.list).filter(|job| !hanging.blocks(row, job));
+        let jobs = jobs.map(|job| match job.stage {
             Stage::Ended { until, .. } => ("job", &job.name, until),
             Stage::Pausing { until } if job.ends_as.is_none() => ("job", &job.name, until),
             _ => ("job", &job.name, now),
