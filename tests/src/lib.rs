@@ -20,7 +20,6 @@
 //! - `poll`: waits for a condition.
 //! - `samples`: valid frames of each kind.
 //! - `heap`: measures heap memory.
-//! - `turmoil` (feature): random scenarios for real nests on simulated hosts.
 //!
 //! The tests are in `tests/`, and the benches in `bench/`.
 
@@ -49,8 +48,6 @@ mod released;
 #[cfg(feature = "since-0-1-1")]
 pub mod room_bird;
 pub mod samples;
-#[cfg(feature = "turmoil")]
-pub mod turmoil;
 
 pub use call_ledger::CallLedger;
 pub use deployment::Deployment;

@@ -170,7 +170,7 @@ fn report(seeds: u64, sum: &Sum) -> Report {
     }
     for seed in first.map(|violation| &violation.seed).into_iter().chain(&sum.differ) {
         report.note(format!(
-            "for the trace of seed {seed}: cargo run --release -p flock-tests --features turmoil --bin story -- {seed}"
+            "for the trace of seed {seed}: cargo run --release -p flock-simulator --features turmoil --bin story -- {seed}"
         ));
     }
     report
@@ -178,7 +178,7 @@ fn report(seeds: u64, sum: &Sum) -> Report {
 
 /// Builds the program `story`. Returns its path.
 fn build() -> anyhow::Result<PathBuf> {
-    let options = "--release -p flock-tests --features turmoil --bin story".split(' ');
+    let options = "--release -p flock-simulator --features turmoil --bin story".split(' ');
     flock_tests::cargo::build(Path::new(env!("CARGO_MANIFEST_DIR")), ".", options)
 }
 

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use flock_actix::CallError;
 
 use super::{Ledger, with};
-use crate::turmoil::birds::diary::Line;
+use crate::birds::diary::Line;
 
 #[derive(Default)]
 pub(super) struct Diaries {
@@ -30,7 +30,7 @@ pub(super) struct Diaries {
 
 /// What was true when a call began.
 #[derive(Clone, Copy)]
-pub(in crate::turmoil) struct Begun {
+pub(crate) struct Begun {
     /// How many lines the answer must have at least.
     known: usize,
     failovers: u64,
@@ -39,16 +39,16 @@ pub(in crate::turmoil) struct Begun {
 
 /// A call to a diary.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::turmoil) struct Errand {
-    pub(in crate::turmoil) diary: u64,
+pub(crate) struct Errand {
+    pub(crate) diary: u64,
     /// `None` for a read.
-    pub(in crate::turmoil) line: Option<Line>,
+    pub(crate) line: Option<Line>,
     /// Whether a write has a key, or a read is fresh.
-    pub(in crate::turmoil) is_careful: bool,
+    pub(crate) is_careful: bool,
 }
 
 /// Records that a call is made.
-pub(in crate::turmoil) fn errand_begins(number: u64, errand: Errand) -> Begun {
+pub(crate) fn errand_begins(number: u64, errand: Errand) -> Begun {
     with(|ledger| {
         ledger.note("", format_args!("#{number} is {errand:?}"));
         let Diaries { histories, asked, has_stranger, .. } = &mut ledger.diaries;
@@ -63,11 +63,11 @@ pub(in crate::turmoil) fn errand_begins(number: u64, errand: Errand) -> Begun {
     })
 }
 
-pub(in crate::turmoil) fn set_stranger(has_stranger: bool) {
+pub(crate) fn set_stranger(has_stranger: bool) {
     with(|ledger| ledger.diaries.has_stranger = has_stranger);
 }
 
-pub(in crate::turmoil) fn line_written(life: u64, line: Line) {
+pub(crate) fn line_written(life: u64, line: Line) {
     with(|ledger| {
         ledger.note("", format_args!("instance {life} writes {line:?}"));
         ledger.diaries.written.insert(line);
@@ -75,12 +75,12 @@ pub(in crate::turmoil) fn line_written(life: u64, line: Line) {
 }
 
 /// Records a request to stop a diary, which may remove its reminders until this time.
-pub(in crate::turmoil) fn diary_may_stop(diary: u64, until: u64) {
+pub(crate) fn diary_may_stop(diary: u64, until: u64) {
     with(|ledger| ledger.diaries.stops.insert(diary, until));
 }
 
 /// Checks the result of a call.
-pub(in crate::turmoil) fn errand_ends(
+pub(crate) fn errand_ends(
     number: u64,
     errand: Errand,
     begun: Begun,
@@ -248,7 +248,7 @@ impl Diaries {
 }
 
 /// Describes a letter or a reminder whose handler has never run, if there is one.
-pub(in crate::turmoil) fn unhandled_line() -> Option<String> {
+pub(crate) fn unhandled_line() -> Option<String> {
     with(|ledger| {
         let diaries = &ledger.diaries;
         // A stopped bird keeps its returns until a call starts it again. Only answers can show these.
@@ -264,12 +264,12 @@ pub(in crate::turmoil) fn unhandled_line() -> Option<String> {
 }
 
 /// Describes a letter or a reminder whose effect no answer has shown, if there is one.
-pub(in crate::turmoil) fn unanswered_line() -> Option<String> {
+pub(crate) fn unanswered_line() -> Option<String> {
     with(|ledger| ledger.diaries.unfinished(|diary, line| ledger.diaries.has(diary, line)))
 }
 
 /// Checks the letters, once the histories are complete.
-pub(in crate::turmoil) fn check_letters() {
+pub(crate) fn check_letters() {
     with(|ledger| match ledger.diaries.check_all_letters() {
         Ok(letters) => {
             let reminded = ledger.diaries.count(|line| matches!(line, Line::Reminded(_)));

@@ -7,7 +7,7 @@ use flock_actix::testing::MemoryStore;
 use tokio::runtime::Runtime;
 use tokio::time::Instant;
 
-use crate::turmoil::ledger;
+use crate::ledger;
 
 /// Repeats an operation that has changed the store.
 type Redo = Box<dyn Fn(MemoryStore) -> StoreFuture<'static, ()>>;

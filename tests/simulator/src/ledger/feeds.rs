@@ -8,7 +8,7 @@ use flock_actix::{CallError, Follow, FollowError, PresenceChange};
 use tokio::sync::oneshot;
 
 use super::{Ledger, with};
-use crate::turmoil::birds::{Handled, Position};
+use crate::birds::{Handled, Position};
 
 type Names = BTreeSet<String>;
 
@@ -39,7 +39,7 @@ struct Follower {
 }
 
 /// Records a new follower. Returns its number, and a future that ends when it must be dropped.
-pub(in crate::turmoil) fn follower_begins(
+pub(crate) fn follower_begins(
     host: &str,
     bird: &str,
     name: Option<&'static str>,
@@ -55,7 +55,7 @@ pub(in crate::turmoil) fn follower_begins(
     })
 }
 
-pub(in crate::turmoil) fn follower_ends(number: u64, why: impl Display) {
+pub(crate) fn follower_ends(number: u64, why: impl Display) {
     with(|ledger| {
         if let Some(follower) = ledger.feeds.followers.remove(&number) {
             ledger.note(&follower.host, format_args!("follower {number} {why}"));
@@ -64,24 +64,24 @@ pub(in crate::turmoil) fn follower_ends(number: u64, why: impl Display) {
 }
 
 /// Drops the followers of a host whose process has died.
-pub(in crate::turmoil) fn followers_gone(host: &str) {
+pub(crate) fn followers_gone(host: &str) {
     with(|ledger| ledger.feeds.followers.retain(|_, follower| follower.host != host));
     with(|ledger| ledger.readers.drop_those_on(host));
 }
 
-pub(in crate::turmoil) fn followers() -> Vec<u64> {
+pub(crate) fn followers() -> Vec<u64> {
     with(|ledger| ledger.feeds.followers.keys().copied().collect())
 }
 
-pub(in crate::turmoil) fn published(Position { life, count }: Position) {
+pub(crate) fn published(Position { life, count }: Position) {
     with(|ledger| ledger.feeds.published.insert(life, count));
 }
 
-pub(in crate::turmoil) fn bird_sees(life: u64, names: Names) {
+pub(crate) fn bird_sees(life: u64, names: Names) {
     with(|ledger| ledger.feeds.present.insert(life, names));
 }
 
-pub(in crate::turmoil) fn bird_is_told(life: u64, change: &PresenceChange<()>) {
+pub(crate) fn bird_is_told(life: u64, change: &PresenceChange<()>) {
     with(|ledger| apply(change, ledger.feeds.told.entry(life).or_default()));
 }
 
@@ -90,7 +90,7 @@ fn apply(change: &PresenceChange<()>, names: &mut Names) {
     names.extend(change.joined.keys().cloned());
 }
 
-pub(in crate::turmoil) fn feed_item(number: u64, item: &Follow<Position, Handled>) {
+pub(crate) fn feed_item(number: u64, item: &Follow<Position, Handled>) {
     with(|ledger| {
         let Some(mut follower) = ledger.feeds.followers.remove(&number) else { return };
         if let Err(what) = ledger.take_item(number, &mut follower, item) {
@@ -156,9 +156,7 @@ impl Ledger {
 
 /// Returns what isn't as it must be at rest. Each bird must run at most once by now. The followers
 /// of a grounded bird may wait for its revival.
-pub(in crate::turmoil) fn feeds_amiss(
-    is_grounded: impl Fn(&str) -> bool,
-) -> Option<(&'static str, String)> {
+pub(crate) fn feeds_amiss(is_grounded: impl Fn(&str) -> bool) -> Option<(&'static str, String)> {
     with(|ledger| {
         let feeds = &ledger.feeds;
         for (number, follower) in feeds.followers.iter().filter(|it| !is_grounded(&it.1.bird)) {
@@ -192,7 +190,7 @@ pub(in crate::turmoil) fn feeds_amiss(
 }
 
 /// Counts the names that [`feeds_amiss`] has found present.
-pub(in crate::turmoil) fn count_present() {
+pub(crate) fn count_present() {
     with(|ledger| {
         let names = ledger.lives.values().map(|life| ledger.must_be_present(&life.bird).len());
         ledger.did.present += names.sum::<usize>() as u64;

@@ -10,13 +10,13 @@ use flock_actix::{
 use serde::{Deserialize, Serialize};
 
 use super::{Instance, Noted};
-use crate::turmoil::ledger;
-use crate::turmoil::panics::WANTED;
-use crate::turmoil::scenario_runner::system_time;
+use crate::ledger;
+use crate::panics::WANTED;
+use crate::scenario_runner::system_time;
 
 /// One change of a diary. The number is that of the first call that asked for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(in crate::turmoil) enum Line {
+pub(crate) enum Line {
     Plain(u64),
     /// The turn that wrote this line panics.
     Doomed(u64),
@@ -35,25 +35,25 @@ pub(in crate::turmoil) enum Line {
 /// Adds the line, if there is one.
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "(Noted, Vec<Line>)")]
-pub(in crate::turmoil) struct Visit {
-    pub(in crate::turmoil) call: u64,
-    pub(in crate::turmoil) line: Option<Line>,
+pub(crate) struct Visit {
+    pub(crate) call: u64,
+    pub(crate) line: Option<Line>,
 }
 
 /// Adds the line. Sent with a key, so the handler may run several times.
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "Vec<Line>")]
-pub(in crate::turmoil) struct Insist(pub(in crate::turmoil) Line);
+pub(crate) struct Insist(pub(crate) Line);
 
 /// Adds `Opened`, and `Closed` in a later turn. Sent with or without a key.
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "Vec<Line>")]
-pub(in crate::turmoil) struct Dwell(pub(in crate::turmoil) u64);
+pub(crate) struct Dwell(pub(crate) u64);
 
 /// Asks for the snapshot with which a follower starts.
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "Vec<Line>")]
-pub(in crate::turmoil) struct Browse;
+pub(crate) struct Browse;
 
 /// The value of a reminder whose handler writes in a later turn.
 #[derive(Serialize, Deserialize)]
@@ -63,7 +63,7 @@ struct Slow(u64);
 #[rtype(result = "()")]
 struct Letter(u64);
 
-pub(in crate::turmoil) struct Diary {
+pub(crate) struct Diary {
     id: u64,
     instance: Instance,
     lines: Stored<Vec<Line>>,

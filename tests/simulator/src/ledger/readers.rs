@@ -7,7 +7,7 @@ use flock_actix::Follow;
 use tokio::sync::oneshot;
 
 use super::{Ledger, with};
-use crate::turmoil::birds::diary::Line;
+use crate::birds::diary::Line;
 
 #[derive(Default)]
 pub(super) struct Readers {
@@ -30,7 +30,7 @@ impl Readers {
 }
 
 /// Records a new reader. Returns its number, and a future that ends when it must be dropped.
-pub(in crate::turmoil) fn reader_begins(host: &str, diary: u64) -> (u64, oneshot::Receiver<()>) {
+pub(crate) fn reader_begins(host: &str, diary: u64) -> (u64, oneshot::Receiver<()>) {
     with(|ledger| {
         ledger.readers.last += 1;
         let (number, (_keep, dropped)) = (ledger.readers.last, oneshot::channel());
@@ -43,15 +43,15 @@ pub(in crate::turmoil) fn reader_begins(host: &str, diary: u64) -> (u64, oneshot
     })
 }
 
-pub(in crate::turmoil) fn reader_ends(number: u64) {
+pub(crate) fn reader_ends(number: u64) {
     with(|ledger| ledger.readers.all.remove(&number));
 }
 
-pub(in crate::turmoil) fn drop_readers() {
+pub(crate) fn drop_readers() {
     with(|ledger| ledger.readers.all.clear());
 }
 
-pub(in crate::turmoil) fn reader_gets(number: u64, item: Follow<Vec<Line>, Line>) {
+pub(crate) fn reader_gets(number: u64, item: Follow<Vec<Line>, Line>) {
     with(|ledger| {
         let Some(reader) = ledger.readers.all.get_mut(&number) else { return };
         match item {
@@ -72,7 +72,7 @@ pub(in crate::turmoil) fn reader_gets(number: u64, item: Follow<Vec<Line>, Line>
 }
 
 /// Checks that no reader shows a line that the store doesn't have.
-pub(in crate::turmoil) fn check_readers() {
+pub(crate) fn check_readers() {
     with(|ledger| (1..=ledger.readers.last).for_each(|number| ledger.check_reader(number)));
 }
 
@@ -86,7 +86,7 @@ impl Ledger {
 }
 
 /// Describes a reader that lacks a committed line, if there is one.
-pub(in crate::turmoil) fn reader_behind() -> Option<String> {
+pub(crate) fn reader_behind() -> Option<String> {
     with(|ledger| {
         ledger.readers.all.iter().find_map(|(number, Reader { diary, lines, .. })| {
             let (has, stored) = (lines.len(), ledger.commits.lines(*diary).count());

@@ -7,7 +7,7 @@ use std::process::Command;
 use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
-use flock_tests::turmoil::{
+use flock_simulator::{
     Broken, ScenarioResult, Tally, replay, replay_keyed, run_scenario, run_with_dead_connections,
     run_with_key,
 };

@@ -6,7 +6,7 @@
 use std::io::Write as _;
 use std::process::ExitCode;
 
-use flock_tests::turmoil::{ScenarioResult, replay, replay_keyed, run_scenario, run_with_key};
+use flock_simulator::{ScenarioResult, replay, replay_keyed, run_scenario, run_with_key};
 use serde_json::json;
 
 fn main() -> ExitCode {

@@ -29,7 +29,7 @@ impl Promises {
 }
 
 /// Records whether the flock may be split. No checkpoint is then sure to be the one that is restored.
-pub(in crate::turmoil) fn set_torn(is_torn: bool) {
+pub(crate) fn set_torn(is_torn: bool) {
     with(|ledger| {
         ledger.promises.is_torn = is_torn;
         ledger.promises.checkpointed.retain(|_, _| !is_torn);
@@ -38,11 +38,11 @@ pub(in crate::turmoil) fn set_torn(is_torn: bool) {
 
 /// Records that a nest goes before the flock has recovered from another fault. It may have had the
 /// last copy of a reminder.
-pub(in crate::turmoil) fn double_fault() {
+pub(crate) fn double_fault() {
     with(|ledger| ledger.promises.reminders.clear());
 }
 
-pub(in crate::turmoil) fn lodger_changes(bird: &str, call: u64) {
+pub(crate) fn lodger_changes(bird: &str, call: u64) {
     with(|ledger| {
         if ledger.strict {
             ledger.promises.unsaved.insert(call, bird.into());
@@ -50,12 +50,12 @@ pub(in crate::turmoil) fn lodger_changes(bird: &str, call: u64) {
     });
 }
 
-pub(in crate::turmoil) fn lodger_saves(calls: &[u64]) {
+pub(crate) fn lodger_saves(calls: &[u64]) {
     with(|ledger| ledger.promises.unsaved.retain(|call, _| !calls.contains(call)));
 }
 
 /// Checks that the earlier instances of a lodger have saved all their changes.
-pub(in crate::turmoil) fn lodger_loads(bird: &str) {
+pub(crate) fn lodger_loads(bird: &str) {
     with(|ledger| {
         if let Some((&call, _)) = ledger.promises.unsaved.iter().find(|(_, of)| *of == bird) {
             ledger.fail("I17", format!("{bird} hatches before #{call} was saved"));
@@ -63,7 +63,7 @@ pub(in crate::turmoil) fn lodger_loads(bird: &str) {
     });
 }
 
-pub(in crate::turmoil) fn checkpoint_confirmed(bird: &str, call: u64) {
+pub(crate) fn checkpoint_confirmed(bird: &str, call: u64) {
     with(|ledger| {
         ledger.note(bird, format_args!("#{call} is in a checkpoint"));
         if !ledger.promises.is_torn {
@@ -74,7 +74,7 @@ pub(in crate::turmoil) fn checkpoint_confirmed(bird: &str, call: u64) {
 
 /// Checks that a hoarder hatches with all calls of its confirmed checkpoints. A later merge isn't
 /// enough, because the bird answers calls before it.
-pub(in crate::turmoil) fn hoarder_hatches(bird: &str, calls: &BTreeSet<u64>, why: HatchWhy) {
+pub(crate) fn hoarder_hatches(bird: &str, calls: &BTreeSet<u64>, why: HatchWhy) {
     with(|ledger| {
         let owed = ledger.promises.checkpointed.iter().filter(|(_, of)| *of == bird);
         let owed: BTreeSet<u64> = owed.map(|(call, _)| *call).collect();
@@ -85,14 +85,14 @@ pub(in crate::turmoil) fn hoarder_hatches(bird: &str, calls: &BTreeSet<u64>, why
     });
 }
 
-pub(in crate::turmoil) fn reminder_confirmed(bird: &str, call: u64) {
+pub(crate) fn reminder_confirmed(bird: &str, call: u64) {
     with(|ledger| {
         ledger.note(bird, format_args!("the reminder of #{call} is confirmed"));
         ledger.promises.reminders.insert(call, bird.into());
     });
 }
 
-pub(in crate::turmoil) fn reminder_fires(bird: &str, call: u64) {
+pub(crate) fn reminder_fires(bird: &str, call: u64) {
     with(|ledger| {
         ledger.note(bird, format_args!("the reminder of #{call} fires"));
         ledger.did.reminders += u64::from(ledger.promises.fired.insert(call));
@@ -100,7 +100,7 @@ pub(in crate::turmoil) fn reminder_fires(bird: &str, call: u64) {
 }
 
 /// Describes a confirmed reminder that hasn't fired, if there is one.
-pub(in crate::turmoil) fn open_reminder() -> Option<String> {
+pub(crate) fn open_reminder() -> Option<String> {
     with(|ledger| {
         let Promises { reminders, fired, .. } = &ledger.promises;
         let (call, bird) = reminders.iter().find(|(call, _)| !fired.contains(call))?;

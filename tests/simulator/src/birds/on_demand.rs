@@ -11,20 +11,20 @@ use flock_actix::{
 use serde::{Deserialize, Serialize};
 
 use super::{Instance, Noted};
-use crate::turmoil::ledger;
-use crate::turmoil::scenario_runner::system_time;
+use crate::ledger;
+use crate::scenario_runner::system_time;
 
 /// A call that a lodger saves when its instance ends. It sets a reminder, if it has a time for one.
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "Noted")]
-pub(in crate::turmoil) struct Lodge {
-    pub(in crate::turmoil) call: u64,
-    pub(in crate::turmoil) remind_at: Option<u64>,
+pub(crate) struct Lodge {
+    pub(crate) call: u64,
+    pub(crate) remind_at: Option<u64>,
 }
 
 /// A bird that ends when it is idle, and saves to a database of its own. Saves are slow, and some
 /// of those at an idle end fail.
-pub(in crate::turmoil) struct Lodger {
+pub(crate) struct Lodger {
     name: String,
     instance: Instance,
     calls: Vec<u64>,
@@ -91,13 +91,13 @@ impl Handler<Reminder> for Lodger {
 /// A call that a hoarder answers after a checkpoint and a pause. The pause holds up a move.
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "Noted")]
-pub(in crate::turmoil) struct Hoard {
-    pub(in crate::turmoil) call: u64,
-    pub(in crate::turmoil) millis: u64,
+pub(crate) struct Hoard {
+    pub(crate) call: u64,
+    pub(crate) millis: u64,
 }
 
 /// A bird that takes its state along when it moves, and has a checkpoint on another nest.
-pub(in crate::turmoil) struct Hoarder {
+pub(crate) struct Hoarder {
     name: String,
     instance: Instance,
     calls: BTreeSet<u64>,

@@ -24,6 +24,7 @@
 //! - `one_order`: whether the answers to starts and stops fit one order.
 //! - `rest`: what must hold once the flock has settled.
 //! - `panics`: distinguishes intended panics from all others.
+#![cfg(feature = "turmoil")]
 
 mod birds;
 mod expected_state;
@@ -190,7 +191,7 @@ impl fmt::Display for Broken {
 
 /// The command that replays this seed's scenario and prints its trace.
 pub fn replay(seed: u64) -> String {
-    format!("cargo run --release -p flock-tests --features turmoil --bin story -- {seed}")
+    format!("cargo run --release -p flock-simulator --features turmoil --bin story -- {seed}")
 }
 
 /// Like [`replay`], for nests with a key.

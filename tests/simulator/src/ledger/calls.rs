@@ -4,7 +4,7 @@
 use flock_actix::CallError;
 
 use super::{Ledger, with};
-use crate::turmoil::birds::Noted;
+use crate::birds::Noted;
 
 /// How far a call may overrun its deadline, in milliseconds. Some slack is needed because Flock
 /// checks deadlines only every 20 ms, and the simulated time advances in discrete steps.
@@ -12,15 +12,15 @@ const SLACK: u64 = 25;
 
 /// A call or cast.
 #[derive(Clone, Debug)]
-pub(in crate::turmoil) struct Call {
+pub(crate) struct Call {
     /// The host of the caller.
     by: String,
     bird: String,
     is_call: bool,
     made: u64,
     deadline: u64,
-    pub(in crate::turmoil) handled: Vec<Noted>,
-    pub(in crate::turmoil) outcome: Option<Result<Noted, CallError>>,
+    pub(crate) handled: Vec<Noted>,
+    pub(crate) outcome: Option<Result<Noted, CallError>>,
     /// Whether the caller has crashed or stopped waiting. If so, the call doesn't need a result.
     orphan: bool,
 }
@@ -41,7 +41,7 @@ impl Ledger {
 }
 
 /// Records that the calls which this host makes from now on can't end for this many milliseconds.
-pub(in crate::turmoil) fn host_freezes(host: &str, millis: u64) {
+pub(crate) fn host_freezes(host: &str, millis: u64) {
     with(|ledger| {
         ledger.note(host, format_args!("is frozen for {millis} ms"));
         ledger.did.freezes += 1;
@@ -50,11 +50,11 @@ pub(in crate::turmoil) fn host_freezes(host: &str, millis: u64) {
 }
 
 /// The number that the next call gets.
-pub(in crate::turmoil) fn next_call() -> u64 {
+pub(crate) fn next_call() -> u64 {
     with(|ledger| ledger.last_call + 1)
 }
 
-pub(in crate::turmoil) fn called(host: &str, bird: &str, is_call: bool, within: u64) -> u64 {
+pub(crate) fn called(host: &str, bird: &str, is_call: bool, within: u64) -> u64 {
     with(|ledger| {
         ledger.last_call += 1;
         let (made, number) = (ledger.now, ledger.last_call);
@@ -77,7 +77,7 @@ pub(in crate::turmoil) fn called(host: &str, bird: &str, is_call: bool, within: 
 
 /// Records that a bird has handled a call or cast. It is a violation if the message was handled
 /// before, or if the caller already got an error that means "not handled".
-pub(in crate::turmoil) fn call_handled(noted: Noted) {
+pub(crate) fn call_handled(noted: Noted) {
     with(|ledger| {
         let number = noted.call;
         let nest = ledger.lives.get(&noted.life).map(|life| life.nest.clone()).unwrap_or_default();
@@ -103,7 +103,7 @@ pub(in crate::turmoil) fn call_handled(noted: Noted) {
 
 /// Records the result of a call, and checks it. Each call must end only once and in time, and the
 /// result must agree with what the bird did.
-pub(in crate::turmoil) fn call_ended(number: u64, outcome: Result<Noted, CallError>) {
+pub(crate) fn call_ended(number: u64, outcome: Result<Noted, CallError>) {
     with(|ledger| {
         let Some(call) = ledger.calls.get_mut(&number) else { return };
         if call.outcome.is_some() {
@@ -147,7 +147,7 @@ pub(in crate::turmoil) fn call_ended(number: u64, outcome: Result<Noted, CallErr
 
 /// Records the end of a call whose handler doesn't report to the log, and checks that it is in time.
 /// The handler of a keyed call may run any number of times.
-pub(in crate::turmoil) fn unnoted_call_ended(number: u64, error: Option<&CallError>) {
+pub(crate) fn unnoted_call_ended(number: u64, error: Option<&CallError>) {
     with(|ledger| {
         let Some(call) = ledger.calls.remove(&number) else { return };
         let said = error.map_or("answered".into(), |error| format!("{error:?}"));
@@ -157,7 +157,7 @@ pub(in crate::turmoil) fn unnoted_call_ended(number: u64, error: Option<&CallErr
 }
 
 /// Records that the caller has stopped waiting for the answer to this call.
-pub(in crate::turmoil) fn call_given_up(number: u64) {
+pub(crate) fn call_given_up(number: u64) {
     with(|ledger| {
         if let Some(call) = ledger.calls.get_mut(&number) {
             call.orphan = true;
@@ -168,7 +168,7 @@ pub(in crate::turmoil) fn call_given_up(number: u64) {
 }
 
 /// Describes each pending call, along with its caller's host.
-pub(in crate::turmoil) fn open_calls() -> Vec<(String, String)> {
+pub(crate) fn open_calls() -> Vec<(String, String)> {
     with(|ledger| {
         let open = |(number, call): (&u64, &Call)| {
             let waits = call.is_call && call.outcome.is_none() && !call.orphan;
@@ -179,7 +179,7 @@ pub(in crate::turmoil) fn open_calls() -> Vec<(String, String)> {
 }
 
 /// The log entry of one call.
-pub(in crate::turmoil) fn call(number: u64) -> Option<Call> {
+pub(crate) fn call(number: u64) -> Option<Call> {
     with(|ledger| ledger.calls.get(&number).cloned())
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use flock_actix::store::Write;
 
 use super::with;
-use crate::turmoil::birds::diary::Line;
+use crate::birds::diary::Line;
 
 /// The lines of each diary, with the times of their commits.
 type Lines = BTreeMap<u64, Vec<(u64, Line)>>;
@@ -57,7 +57,7 @@ fn lines_of(all: &Lines, diary: u64) -> impl Iterator<Item = Line> {
 }
 
 /// Records a write that the store has accepted. A diary's new lines are the new entries of its map.
-pub(in crate::turmoil) fn committed(write: &Write) {
+pub(crate) fn committed(write: &Write) {
     let name = write.row.name.as_str();
     let Some(diary) = name.strip_prefix("diary-").and_then(|id| id.parse().ok()) else { return };
     for (key, value) in &write.changes.entries {
@@ -76,7 +76,7 @@ pub(in crate::turmoil) fn committed(write: &Write) {
 }
 
 /// Checks that the turn which has set this reminder is committed.
-pub(in crate::turmoil) fn stored_reminder_fires(diary: u64, number: u64) {
+pub(crate) fn stored_reminder_fires(diary: u64, number: u64) {
     with(|ledger| {
         let has_cause =
             |all| lines_of(all, diary).any(|it| matches!(it, Line::Planned(n, _) if n == number));
@@ -90,7 +90,7 @@ pub(in crate::turmoil) fn stored_reminder_fires(diary: u64, number: u64) {
 }
 
 /// Records that the store has lost the commits from the time `since` on.
-pub(in crate::turmoil) fn store_goes_back(since: u64, noticed_by: u64) {
+pub(crate) fn store_goes_back(since: u64, noticed_by: u64) {
     with(|ledger| {
         let commits = &mut ledger.commits;
         (commits.former, commits.noticed_by) = (commits.stored.clone(), noticed_by);

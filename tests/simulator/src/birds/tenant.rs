@@ -7,14 +7,14 @@ use flock_actix::{Bird, Hatching, Stored, bird};
 use serde::{Deserialize, Serialize};
 
 use super::Instance;
-use crate::turmoil::ledger;
+use crate::ledger;
 
 /// Adds the number, and answers with all.
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "Vec<u64>")]
-pub(in crate::turmoil) struct Rent(pub(in crate::turmoil) u64);
+pub(crate) struct Rent(pub(crate) u64);
 
-pub(in crate::turmoil) struct Tenant {
+pub(crate) struct Tenant {
     numbers: Stored<Vec<u64>>,
     _instance: Instance,
 }
