@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::check::{Findings, Rule};
+use flock_workloads::findings::{Findings, Rule};
+
 use crate::protocol::{ACCOUNTS, Book, Transfer};
 
 /// `transfers` says for each whether it was acknowledged.

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use actix::prelude::*;
 use flock_actix::{Bird, ById, Feed, HatchWhy, Hatching, Publishes, Stored, bird};
+use flock_workloads::list::{View, Whole};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use crate::protocol::{Action, View, Work};
+use crate::protocol::{Action, Work};
 
 /// The text of the panics that [`Action::AppendAndPanic`] asks for.
 pub(crate) const ORDERED_PANIC: &str = "the call asked for a panic";
@@ -43,10 +44,6 @@ pub(crate) struct InActorFuture(pub(crate) Work);
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "Answer")]
 pub(crate) struct Atomic(pub(crate) Work);
-
-#[derive(Message, Serialize, Deserialize)]
-#[rtype(result = "Vec<u64>")]
-pub(crate) struct Whole;
 
 bird!(Sleeper as "sleeper", durable { Plain, InFuture, InActorFuture, Atomic, Whole });
 bird!(Resident as "resident", durable { Plain, InFuture, InActorFuture, Atomic, Whole });

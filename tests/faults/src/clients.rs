@@ -4,21 +4,21 @@ use std::ops::Range;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context as _, Result, ensure};
+use flock_workloads::filing::{Filing, Reply};
+use flock_workloads::purchases::Purchase;
+use flock_workloads::queries::{Found, Known, Query};
 use harness::retry;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt as _, SeedableRng as _};
 
 use crate::cluster::{Cluster, PLACES};
-use crate::filing::{Filing, Reply};
 use crate::history::{History, RecordedCall};
 use crate::landlord::Tenancy;
 use crate::nest::{Nest, Pending, lock};
 use crate::protocol::{ACCOUNTS, Action, BIRDS, Call, Kind, Order, Outcome, Transfer, Way, Work};
-use crate::purchases::Purchase;
-use crate::queries::{Found, Known, Query};
 
 const CLIENTS_PER_NEST: usize = 8;
 
@@ -102,7 +102,7 @@ impl<'a> Clients<'a> {
 
     fn keep_filing(&self, own: usize, mut random: Xoshiro256PlusPlus) {
         while !self.is_over.load(Ordering::Relaxed) {
-            let filing = Filing::random(self.new_number(), &mut random);
+            let filing = Filing::random(self.new_number(), SystemTime::now(), &mut random);
             let places = own..=own + usize::from(filing.is_keyed);
             let replies = places.map(|place| {
                 let reply = self.cluster.nest(place % PLACES.len()).ask(&Order::File(filing));

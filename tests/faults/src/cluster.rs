@@ -6,19 +6,17 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use flock_workloads::filing::{CLERKS, Files};
+use flock_workloads::list::{Sighting, View};
+use flock_workloads::purchases::{BUYERS, Ledger};
+use flock_workloads::queries::{Found, Row, Subject};
 use harness::{Postgres, TempDir, retry};
 use serde::de::DeserializeOwned;
 
 use crate::Plan;
-use crate::filing::Files;
 use crate::nest::{Nest, lock};
-use crate::protocol::{
-    ACCOUNTS, BIRDS, Book, CLERKS, FOLLOWED, Link, Order, Settings, Sighting, Tally, View,
-    is_resident,
-};
+use crate::protocol::{ACCOUNTS, BIRDS, Book, FOLLOWED, Link, Order, Settings, Tally, is_resident};
 use crate::provider::Provider;
-use crate::purchases::{BUYERS, Ledger};
-use crate::queries::{Found, Row, Subject};
 
 pub(crate) const PLACES: [usize; 3] = [0, 1, 2];
 

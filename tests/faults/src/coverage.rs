@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use flock_workloads::filing::{CLERKS, Ending, Files, Reply, Step};
+use flock_workloads::purchases::{Ledger, Seen};
+use flock_workloads::queries::{Found, Known, Query, Row, Subject};
+use flock_workloads::tenants::Letting;
+
 use crate::cluster::Store;
 use crate::faults::Fault;
-use crate::filing::{Ending, Files, Reply, Step};
 use crate::history::{History, RecordedCall};
-use crate::protocol::{ACCOUNTS, Action, BIRDS, CLERKS, Kind, Letting, Outcome, Tally, Way};
-use crate::purchases::{Ledger, Seen};
-use crate::queries::{Found, Known, Query, Row, Subject};
+use crate::protocol::{ACCOUNTS, Action, BIRDS, Kind, Outcome, Tally, Way};
 
 const MIN_ACKNOWLEDGED: u64 = 1000;
 

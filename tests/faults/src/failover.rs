@@ -2,15 +2,15 @@
 //! comes after the clients' history, because no rule about that history holds across it.
 
 use anyhow::{Result, ensure};
+use flock_workloads::filing::CLERKS;
+use flock_workloads::findings::{Findings, Rule};
+use flock_workloads::list::View;
 use harness::retry;
 
 use crate::audit;
-use crate::check::{Findings, Rule};
 use crate::cluster::{Cluster, PLACES};
 use crate::nest::lock;
-use crate::protocol::{
-    ACCOUNTS, Action, BIRDS, Book, CLERKS, Call, Link, Order, Outcome, Transfer, View, Way,
-};
+use crate::protocol::{ACCOUNTS, Action, BIRDS, Book, Call, Link, Order, Outcome, Transfer, Way};
 
 const TABLES: [&str; 4] = ["flock_birds", "flock_entries", "flock_receipts", "flock_nests"];
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
+use flock_workloads::tenants::{Letting, Told};
 use harness::{PATIENCE, retry};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::SliceRandom as _;
@@ -14,7 +15,7 @@ use crate::clients::Clients;
 use crate::cluster::{Cluster, PLACES, Store};
 use crate::history::RecordedCall;
 use crate::nest::{Nest, lock};
-use crate::protocol::{Action, BIRDS, Call, Letting, Link, Order, Outcome, Told, Way, is_resident};
+use crate::protocol::{Action, BIRDS, Call, Link, Order, Outcome, Way, is_resident};
 
 /// How many appends each nest must acknowledge before a fault ends, and before the next begins.
 const APPENDS: usize = 60;

@@ -5,11 +5,13 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::filing::{Filing, Reply};
+use flock_workloads::filing::{Filing, Reply};
+use flock_workloads::list::{Sighting, View};
+use flock_workloads::purchases::Purchase;
+use flock_workloads::queries::Query;
+
 use crate::landlord::Tenancy;
-use crate::protocol::{Action, Call, Outcome, Sighting, Transfer, View, Way};
-use crate::purchases::Purchase;
-use crate::queries::Query;
+use crate::protocol::{Action, Call, Outcome, Transfer, Way};
 
 #[derive(Debug, Default)]
 pub(crate) struct History {

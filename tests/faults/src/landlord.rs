@@ -3,12 +3,13 @@
 
 use std::time::Duration;
 
+use flock_workloads::queries::Known;
+use flock_workloads::tenants::{Letting, Told};
 use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
 
 use crate::cluster::{Cluster, PLACES};
-use crate::protocol::{Letting, Order, Told};
-use crate::queries::Known;
+use crate::protocol::Order;
 
 /// A hatch takes most of a round, so that a kill usually hits one.
 const HATCH: Duration = Duration::from_millis(400);

@@ -7,12 +7,12 @@
 //! Yet others follow birds, use names again, call methods that fail, start jobs, or query views. Last of
 //! all, the store loses its newest commits.
 //!
+//! The birds with methods, jobs and views, and their checkers, are in `flock-workloads`.
+//!
 //! In the nests:
 //!
 //! - `birds`: the birds, with a handler for each kind of result. `accounts`: those with money.
-//!   `tenants`: those that are stopped and deleted. `clerks`: those with methods, whose turns
-//!   `filing` defines. `buyers`: those with jobs. `views`: the views of clerks and tenants.
-//! - `followers`: follow birds. `store_link`: the way to the store, which can fail.
+//! - `store_link`: the way to the store, which can fail.
 //! - `stall`: holds up the control thread.
 //! - `nest_program`: executes the orders that `protocol` defines.
 //!
@@ -23,24 +23,18 @@
 //! - `clients`: make the calls, and write the `history`. `landlord`: the client of a tenant.
 //! - `faults`: what happens to the cluster. `failover`: the last fault, and its checks.
 //! - `check`: whether the history is one that durable birds allow. `linearizable`: asks a checker that
-//!   this project didn't write. `audit`: whether the money adds up. `replay`: whether the clerks'
-//!   turns are whole or undone. `purchases`: whether jobs and provider agree. `queries`: whether views
-//!   agree with answers and states.
+//!   this project didn't write. `audit`: whether the money adds up.
 //! - `coverage`: whether enough has happened for that to mean something.
 
 mod accounts;
 mod audit;
 mod birds;
-mod buyers;
 mod check;
-mod clerks;
 mod clients;
 mod cluster;
 mod coverage;
 mod failover;
 mod faults;
-mod filing;
-mod followers;
 mod history;
 mod landlord;
 mod linearizable;
@@ -48,27 +42,24 @@ mod nest;
 pub mod nest_program;
 mod protocol;
 mod provider;
-mod purchases;
-mod queries;
-mod replay;
 mod stall;
 mod store_link;
-mod tenants;
-mod views;
 
 use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context as _;
+pub use flock_workloads::findings::{Findings, Rule};
+use flock_workloads::list::View;
+use flock_workloads::{purchases, queries, replay};
 
-pub use crate::check::{Findings, Rule};
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 pub use crate::cluster::Store;
 pub use crate::coverage::Coverage;
 use crate::faults::Faults;
-use crate::protocol::{Order, View};
+use crate::protocol::Order;
 
 /// What to run.
 #[derive(Clone, Debug)]
@@ -117,9 +108,9 @@ pub fn run(plan: &Plan, progress: &dyn Fn(&str)) -> anyhow::Result<Verdict> {
     let mut findings = check::check(&history, &lists);
     linearizable::check(&history, &lists, &mut findings);
     audit::check(&history.transfers, &books, &mut findings);
-    replay::check(&history, &files, &mut findings);
+    replay::check(&history.filings, &history.sightings, &files, &mut findings);
     purchases::check(&history.purchases, &ledger, &requests, &mut findings);
-    queries::check(&history, &files, &mut findings);
+    queries::check(&history.queries, &history.rollbacks, &files, &mut findings);
     queries::recompute(&views, &files, &tenants, &mut findings);
     followed.unwrap_or_else(|why| findings.add(Rule::Followed, why));
     progress("the store loses its newest commits");

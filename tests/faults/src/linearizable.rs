@@ -7,13 +7,13 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::time::Duration;
 
+use flock_workloads::findings::{Findings, Rule};
+use flock_workloads::list::View;
 use todc_utils::linearizability::WGLChecker;
 use todc_utils::linearizability::history::{Action as Step, History as Steps};
 use todc_utils::specifications::Specification;
 
-use crate::check::{Findings, Rule};
 use crate::history::{History, RecordedCall};
-use crate::protocol::View;
 
 /// A list that only grows.
 struct List;

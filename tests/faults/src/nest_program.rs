@@ -7,26 +7,26 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use flock_actix::{BirdRef, CallError, Durable, Flock, Hears, NestState, Wire};
+use flock_workloads::buyers::{self, Buyer};
+use flock_workloads::clerks::{self, Clerk, ClerkCalls as _};
+use flock_workloads::errors::is_refusal;
+use flock_workloads::filing::CLERKS;
+use flock_workloads::followers::Followers;
+use flock_workloads::list::Whole;
+use flock_workloads::purchases::Ledger;
+use flock_workloads::tenants::{self, Tenant};
+use flock_workloads::views;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
 use crate::accounts::{Account, Pay, Show};
 use crate::birds::{
     Answer, Atomic, InActorFuture, InFuture, ORDERED_PANIC, Plain, Resident, SUPERSEDED, Sleeper,
-    Whole,
 };
-use crate::buyers::{Buyer, BuyerCalls as _};
-use crate::clerks::{Clerk, ClerkCalls as _};
-use crate::filing::{Filing, Reply};
-use crate::followers::Followers;
-use crate::protocol::{
-    CLERKS, Call, FOLLOWED, Kind, Order, Outcome, Settings, Tally, Way, is_resident,
-};
-use crate::purchases::Ledger;
+use crate::protocol::{Call, FOLLOWED, Kind, Order, Outcome, Settings, Tally, Way, is_resident};
+use crate::provider;
 use crate::stall;
 use crate::store_link::StoreLink;
-use crate::tenants::{self, Tenant};
-use crate::views;
 
 /// Shorter than the usual pause between two calls to a bird that is rarely called.
 const IDLE_AFTER: Duration = Duration::from_millis(150);
@@ -71,8 +71,9 @@ async fn join(settings: &Settings, link: &StoreLink, followers: &Followers) -> R
     }
     let nest = nest.species::<Sleeper>().idle_after::<Sleeper>(IDLE_AFTER);
     let nest = nest.species::<Tenant>().idle_after::<Tenant>(DEADLINE);
-    let nest = nest.species::<Clerk>().idle_after::<Clerk>(IDLE_AFTER);
-    let nest = nest.species::<Buyer>().idle_after::<Buyer>(IDLE_AFTER).data(settings.provider);
+    let nest = clerks::add_to(nest).idle_after::<Clerk>(IDLE_AFTER);
+    let nest =
+        buyers::add_to(nest, provider::Client(settings.provider)).idle_after::<Buyer>(IDLE_AFTER);
     let nest = if settings.has_views { views::add_to(nest) } else { nest };
     let flock = nest.species::<Account>().join().await?;
     for bird in FOLLOWED {
@@ -114,12 +115,9 @@ async fn execute(flock: &Flock, link: &StoreLink, followers: &Followers, order: 
             json!(as_text(call.once(transfer.id.to_le_bytes()).deadline(DEADLINE).await).flatten())
         }
         Order::Book(id) => json!(as_text(account(flock, id).send(Show).fresh().await).flatten()),
-        Order::File(filing) => json!(file(flock, filing).await),
+        Order::File(filing) => json!(clerks::file(flock, filing, DEADLINE).await),
         Order::Files(id) => json!(as_text(clerk(flock, id).settled_files().await).flatten()),
-        Order::Buy(purchase) => {
-            let call = buyer(flock, purchase.buyer).buy(purchase).deadline(DEADLINE);
-            json!(matches!(call.await, Ok(Ok(()))))
-        }
+        Order::Buy(purchase) => json!(buyers::buy(flock, purchase, DEADLINE).await),
         Order::Ledger(id) => {
             let ledger = flock.stored_state::<Ledger>(&buyer(flock, id)).await;
             json!(as_text(ledger.map(Option::unwrap_or_default)))
@@ -225,23 +223,6 @@ async fn send<B: Durable + Hears<M>, M: Wire>(
     }
 }
 
-async fn file(flock: &Flock, filing: Filing) -> Reply {
-    let call = clerk(flock, filing.clerk).file(filing);
-    let result = match filing.is_keyed {
-        true => call.once(filing.id.to_le_bytes()).deadline(DEADLINE).await,
-        false => call.deadline(DEADLINE).await,
-    };
-    match result {
-        Ok(answer) => answer.map_or_else(Reply::Err, Reply::Ok),
-        Err(CallError::NotEncodable(_)) => Reply::OverLimit,
-        Err(error) => match outcome(Err(error)) {
-            Outcome::Refused(why) => Reply::Refused(why),
-            Outcome::Unknown(why) => Reply::Unknown(why),
-            other => Reply::Wrong(format!("{other:?}")),
-        },
-    }
-}
-
 /// Sorts the errors by what their documentation promises.
 fn outcome(result: Result<Answer, CallError>) -> Outcome {
     match result {
@@ -249,18 +230,7 @@ fn outcome(result: Result<Answer, CallError>) -> Outcome {
         Err(CallError::NoSuchBird) => Outcome::NoSuchBird,
         Err(CallError::KeyReused) => Outcome::KeyReused,
         Err(CallError::Crashed) => Outcome::Crashed,
-        Err(
-            error @ (CallError::NotStored { .. }
-            | CallError::NotHatched { .. }
-            | CallError::Grounded { .. }
-            | CallError::WrongSpecies { .. }
-            | CallError::NotHeard
-            | CallError::Unbound
-            | CallError::OldNests
-            | CallError::NoEligibleNest
-            | CallError::UnknownSpecies
-            | CallError::NoQuorum),
-        ) => Outcome::Refused(format!("{error:?}")),
+        Err(error) if is_refusal(&error) => Outcome::Refused(format!("{error:?}")),
         Err(error) => Outcome::Unknown(format!("{error:?}")),
     }
 }

@@ -3,28 +3,23 @@
 //! The first line to a nest is its [`Settings`]. Each further line is a number and an [`Order`], and
 //! the nest answers with that number and the order's result.
 
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::net::SocketAddr;
-use std::ops::Range;
-use std::time::Duration;
 
+use flock_workloads::filing::{CLERKS, Filing};
+use flock_workloads::list::View;
+use flock_workloads::purchases::Purchase;
+use flock_workloads::queries::Subject;
+use flock_workloads::tenants::Letting;
 use serde::{Deserialize, Serialize};
 
-use crate::filing::Filing;
-use crate::purchases::Purchase;
-use crate::queries::Subject;
-
-/// The birds are numbered from 0.
-pub(crate) const BIRDS: usize = 48;
+/// The birds are numbered from 0, and the clerks follow them.
+pub(crate) const BIRDS: usize = CLERKS.start;
 
 /// Birds with an even number are started by a request and never sleep. The others start on demand,
 /// and end when they are idle.
 pub(crate) const fn is_resident(bird: usize) -> bool {
     bird.is_multiple_of(2)
 }
-
-/// The numbers of the clerks follow those of the birds.
-pub(crate) const CLERKS: Range<usize> = BIRDS..BIRDS + 12;
 
 /// Each nest follows these birds: a busy and a quiet one of each species, and the busy clerk.
 pub(crate) const FOLLOWED: [usize; 5] = [0, 1, BIRDS - 2, BIRDS - 1, CLERKS.start];
@@ -190,55 +185,6 @@ pub(crate) enum Outcome {
     Crashed,
     /// The call has failed, and may have taken effect.
     Unknown(String),
-}
-
-/// A list as an answer has seen it. Whole lists would make the history quadratic.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct View {
-    pub(crate) length: usize,
-    digest: u64,
-}
-
-impl View {
-    pub(crate) fn of(list: &[u64]) -> Self {
-        list.iter().fold(Self::default(), |view, number| view.then(*number))
-    }
-
-    /// The view of the same list with one more number.
-    pub(crate) fn then(self, number: u64) -> Self {
-        // `new` has fixed keys, so all processes of one build agree.
-        let mut hasher = DefaultHasher::new();
-        (self.digest, number).hash(&mut hasher);
-        Self { length: self.length + 1, digest: hasher.finish() }
-    }
-}
-
-/// The list that a follower had after a snapshot or an event.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Sighting {
-    pub(crate) bird: usize,
-    pub(crate) view: View,
-    pub(crate) is_event: bool,
-}
-
-/// What a landlord does with its tenant.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Letting {
-    /// The hatch takes this long.
-    Start(Duration),
-    Call(u64),
-    Stop,
-    Delete,
-}
-
-/// The result of a [`Letting`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Told {
-    Done,
-    List(Vec<u64>),
-    /// A call has found no bird.
-    NoSuchBird,
-    Failed(String),
 }
 
 /// The state of a nest's link to the store.

@@ -1,25 +1,20 @@
-//! A service in the test's process, which jobs call. It records each request, has one effect for each key,
-//! and often fails before or after that.
-//!
-//! A request is a line with a key. The answer is a receipt, `declined`, or nothing.
+//! The provider of jobs, as a server in the test's process. A request is a line with a key.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Result, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex, Weak};
 use std::thread;
-use std::time::Duration;
 
+use flock_workloads::provider::{self, Answer, Records};
+use flock_workloads::purchases::Seen;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt as _, SeedableRng as _};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::nest::lock;
-use crate::purchases::Seen;
 
-/// The longest time before an answer. So each fault of a nest meets attempts that run.
-const SLOWEST_MS: u64 = 400;
-
-type Keys = Mutex<BTreeMap<String, Seen>>;
+type Keys = Mutex<Records>;
 
 pub(crate) struct Provider {
     pub(crate) address: SocketAddr,
@@ -42,7 +37,7 @@ impl Provider {
     }
 
     pub(crate) fn seen(&self) -> BTreeMap<String, Seen> {
-        lock(&self.keys).clone()
+        lock(&self.keys).0.clone()
     }
 }
 
@@ -58,21 +53,22 @@ fn serve(mut stream: TcpStream, keys: &Weak<Keys>, dice: u64) -> Result<()> {
     let mut line = String::new();
     BufReader::new(&stream).read_line(&mut line)?;
     let Some((key, keys)) = line.strip_suffix('\n').zip(keys.upgrade()) else { return Ok(()) };
-    let answer = {
-        let mut keys = lock(&keys);
-        let seen = keys.entry(key.into()).or_default();
-        seen.requests += 1;
-        match dice % 5 {
-            // The key decides, so that no other request with it has an effect.
-            _ if key.starts_with('0') => "declined".into(),
-            0 => String::new(),
-            1 => {
-                seen.receipt.get_or_insert(dice);
-                String::new()
-            }
-            _ => seen.receipt.get_or_insert(dice).to_string(),
-        }
-    };
-    thread::sleep(Duration::from_millis(dice / 5 % SLOWEST_MS));
+    let (answer, delay) = lock(&keys).serve(key, dice);
+    thread::sleep(delay);
     stream.write_all(answer.as_bytes())
+}
+
+/// A nest's way to the server at this address.
+pub(crate) struct Client(pub(crate) SocketAddr);
+
+impl provider::Provider for Client {
+    fn request<'a>(&'a self, key: &'a str) -> Answer<'a> {
+        Box::pin(async move {
+            let mut stream = tokio::net::TcpStream::connect(self.0).await?;
+            stream.write_all(format!("{key}\n").as_bytes()).await?;
+            let mut answer = String::new();
+            stream.read_to_string(&mut answer).await?;
+            Ok(answer)
+        })
+    }
 }

@@ -3,11 +3,14 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::check::{Findings, Rule, check};
+use flock_workloads::findings::{Findings, Rule};
+use flock_workloads::list::{Sighting, View};
+
+use crate::check::check;
 use crate::history::{History, RecordedCall};
 use crate::linearizable;
 use crate::protocol::Action::{Append, AppendAndPanic, Read};
-use crate::protocol::{Action, Call, Kind, Outcome, Sighting, View, Way, Work};
+use crate::protocol::{Action, Call, Kind, Outcome, Way, Work};
 
 fn seconds(time: Range<u64>) -> Range<Duration> {
     Duration::from_secs(time.start)..Duration::from_secs(time.end)

@@ -6,22 +6,22 @@ use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
 use serde::{Deserialize, Serialize};
 
-use crate::check::{Findings, Rule};
+use crate::findings::{Findings, Rule};
 
-pub(crate) const BUYERS: usize = 24;
+pub const BUYERS: usize = 24;
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Purchase {
-    pub(crate) id: u64,
-    pub(crate) buyer: usize,
+pub struct Purchase {
+    pub id: u64,
+    pub buyer: usize,
     /// Whether the call fails after it has started the first job.
-    pub(crate) is_undone: bool,
-    /// Whether each method that takes a result fails when a process first calls it.
-    pub(crate) fails_at_first: bool,
+    pub is_undone: bool,
+    /// Whether each method that takes a result fails when a nest first calls it.
+    pub fails_at_first: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum Step {
+pub enum Step {
     /// Has several attempts.
     Charge,
     /// Has one attempt. The result of the charge starts it.
@@ -30,36 +30,36 @@ pub(crate) enum Step {
 
 /// What a buyer has stored.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Ledger {
+pub struct Ledger {
     /// The key of each job, with its purchase.
-    pub(crate) started: Vec<(String, u64, Step)>,
+    pub started: Vec<(String, u64, Step)>,
     /// The key of each job whose result was taken, with the provider's receipt, or whether it may have run.
-    pub(crate) ended: Vec<(String, Result<u64, bool>)>,
+    pub ended: Vec<(String, Result<u64, bool>)>,
 }
 
 /// What the provider has seen of one key.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Seen {
-    pub(crate) requests: u32,
+pub struct Seen {
+    pub requests: u32,
     /// Set once a request has had its effect.
-    pub(crate) receipt: Option<u64>,
+    pub receipt: Option<u64>,
 }
 
 impl Purchase {
-    pub(crate) fn random(id: u64, random: &mut Xoshiro256PlusPlus) -> Self {
+    pub fn random(id: u64, random: &mut Xoshiro256PlusPlus) -> Self {
         let (is_undone, fails_at_first) = (random.random_ratio(1, 5), random.random_ratio(1, 5));
         Self { id, buyer: random.random_range(0..BUYERS), is_undone, fails_at_first }
     }
 }
 
 impl Ledger {
-    pub(crate) fn is_settled(&self) -> bool {
+    pub fn is_settled(&self) -> bool {
         self.started.iter().all(|(key, ..)| self.ended.iter().any(|it| it.0 == *key))
     }
 }
 
 /// `purchases` says for each whether it was acknowledged. `ledger` has the lines of all buyers.
-pub(crate) fn check(
+pub fn check(
     purchases: &[(Purchase, bool)],
     ledger: &Ledger,
     provider: &BTreeMap<String, Seen>,

@@ -2,42 +2,46 @@
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::ops::Range;
 use std::time::{Duration, SystemTime};
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt as _, SeedableRng as _};
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::{CLERKS, View};
+use crate::list::View;
+
+/// The ids of the clerks. Other birds with lists have lower numbers.
+pub const CLERKS: Range<usize> = 48..60;
 
 /// The unnamed map, and two named ones.
-pub(crate) const MAPS: usize = 3;
+pub const MAPS: usize = 3;
 
 /// Few, so that one turn often changes an entry twice.
 const KEYS: u8 = 6;
 
-/// How long after a filing is made its steps may fail on purpose. A step fails once in each process,
+/// How long after a filing is made its steps may fail on purpose. A step fails once on each nest,
 /// and its backoff doubles each time. Without this limit, the backoff could exceed the test's timeout.
 const FAILS_FOR: Duration = Duration::from_secs(20);
 
-pub(crate) type Map = BTreeMap<String, u64>;
+pub type Map = BTreeMap<String, u64>;
 
 /// A call to a clerk.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Filing {
+pub struct Filing {
     /// Also the key of the call, if it has one.
-    pub(crate) id: u64,
-    pub(crate) clerk: usize,
-    pub(crate) is_keyed: bool,
-    pub(crate) ending: Ending,
-    /// Whether each later step returns `Err` when a process first takes it, for [`FAILS_FOR`].
-    pub(crate) fails_at_first: bool,
-    pub(crate) made: SystemTime,
+    pub id: u64,
+    pub clerk: usize,
+    pub is_keyed: bool,
+    pub ending: Ending,
+    /// Whether each later step returns `Err` when a nest first takes it, for [`FAILS_FOR`].
+    pub fails_at_first: bool,
+    pub made: SystemTime,
 }
 
 /// How the call's turn ends, after it has made all its changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Ending {
+pub enum Ending {
     Ok,
     Err,
     FullOutbox,
@@ -47,7 +51,7 @@ pub(crate) enum Ending {
 
 /// The turns that a filing causes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+pub enum Step {
     Called,
     Reminded,
     /// The neighbour has got the message of `send`.
@@ -58,7 +62,7 @@ pub(crate) enum Step {
     Delivered,
 }
 
-pub(crate) enum Edit {
+pub enum Edit {
     Insert,
     /// Through `get_mut`.
     Add,
@@ -68,13 +72,13 @@ pub(crate) enum Edit {
 
 /// All that a clerk had when a turn began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Glance {
-    pub(crate) list: View,
+pub struct Glance {
+    pub list: View,
     maps: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Reply {
+pub enum Reply {
     Ok(Glance),
     Err(Glance),
     OverLimit,
@@ -87,14 +91,14 @@ pub(crate) enum Reply {
 
 /// What a clerk has stored.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Files {
+pub struct Files {
     /// The [number](Step::number) of each turn.
-    pub(crate) list: Vec<u64>,
-    pub(crate) maps: [Map; MAPS],
+    pub list: Vec<u64>,
+    pub maps: [Map; MAPS],
 }
 
 impl Filing {
-    pub(crate) fn random(id: u64, random: &mut Xoshiro256PlusPlus) -> Self {
+    pub fn random(id: u64, made: SystemTime, random: &mut Xoshiro256PlusPlus) -> Self {
         let failure = Ending::FAILURES.get(random.random_range(0..7));
         // The first clerk is busy. The others have time to go idle, and then read their maps again.
         let clerk = if random.random() { CLERKS.start } else { random.random_range(CLERKS) };
@@ -104,45 +108,44 @@ impl Filing {
             is_keyed: random.random(),
             ending: failure.copied().unwrap_or(Ending::Ok),
             fails_at_first: random.random_ratio(1, 3),
-            made: SystemTime::now(),
+            made,
         }
     }
 
-    pub(crate) fn may_fail(&self) -> bool {
-        self.fails_at_first && SystemTime::now() < self.made + FAILS_FOR
+    pub fn may_fail(&self, now: SystemTime) -> bool {
+        self.fails_at_first && now < self.made + FAILS_FOR
     }
 }
 
 impl Ending {
-    pub(crate) const FAILURES: [Self; 4] =
-        [Self::Err, Self::FullOutbox, Self::LargeState, Self::LongKey];
+    pub const FAILURES: [Self; 4] = [Self::Err, Self::FullOutbox, Self::LargeState, Self::LongKey];
 }
 
 impl Step {
     /// Tells this step of a filing from all other turns. The last digit is the step.
-    pub(crate) const fn number(self, filing: u64) -> u64 {
+    pub const fn number(self, filing: u64) -> u64 {
         filing * 10 + self as u64
     }
 
     /// The filings of which a list has this step.
-    pub(crate) fn filings(self, list: &[u64]) -> impl Iterator<Item = u64> {
+    pub fn filings(self, list: &[u64]) -> impl Iterator<Item = u64> {
         list.iter().filter(move |it| *it % 10 == self as u64).map(|it| it / 10)
     }
 }
 
 impl Glance {
-    pub(crate) fn new(list: View, maps: [&Map; MAPS]) -> Self {
+    pub fn new(list: View, maps: [&Map; MAPS]) -> Self {
         Self { list, maps: BuildHasherDefault::<DefaultHasher>::new().hash_one(maps) }
     }
 }
 
 /// The clerk that gets this one's messages.
-pub(crate) const fn neighbour(clerk: usize) -> usize {
+pub const fn neighbour(clerk: usize) -> usize {
     if clerk + 1 == CLERKS.end { CLERKS.start } else { clerk + 1 }
 }
 
 /// What the turn with this number does to which map and key.
-pub(crate) fn edits(number: u64) -> [(Edit, usize, String); 8] {
+pub fn edits(number: u64) -> [(Edit, usize, String); 8] {
     let mut random = Xoshiro256PlusPlus::seed_from_u64(number);
     std::array::from_fn(|_| {
         let edit = match random.random_range(0..25) {

@@ -5,22 +5,26 @@
 
 use std::collections::BTreeMap;
 
-use crate::check::{Findings, Rule};
 use crate::filing::{
-    Edit, Ending, Files, Filing, Glance, MAPS, Map, Reply, Step, edits, neighbour,
+    CLERKS, Edit, Ending, Files, Filing, Glance, MAPS, Map, Reply, Step, edits, neighbour,
 };
-use crate::history::History;
-use crate::protocol::{CLERKS, View};
+use crate::findings::{Findings, Rule};
+use crate::list::{Sighting, View};
 
-/// `all` has the files of each clerk, after the last message and reminder.
-pub(crate) fn check(history: &History, all: &[Files], findings: &mut Findings) {
+/// `filings` has the reply to each attempt. `all` has the files of each clerk, after the last message and reminder.
+pub fn check(
+    filings: &[(Filing, Vec<Reply>)],
+    sightings: &[Sighting],
+    all: &[Files],
+    findings: &mut Findings,
+) {
     for (clerk, Files { list, maps }) in CLERKS.zip(all) {
         let (glances, replayed) = replay(list);
         if replayed != *maps {
             let case = format_args!("clerk {clerk} has stored {maps:?} instead of {replayed:?}");
             findings.add(Rule::Unseen, case);
         }
-        for seen in history.sightings.iter().filter(|it| it.bird == clerk) {
+        for seen in sightings.iter().filter(|it| it.bird == clerk) {
             if glances.get(seen.view.length).is_none_or(|it| it.list != seen.view) {
                 findings.add(Rule::Followed, format_args!("{seen:?}"));
             }
@@ -30,7 +34,7 @@ pub(crate) fn check(history: &History, all: &[Files], findings: &mut Findings) {
             findings.add(Rule::Whole, format_args!("the order of clerk {clerk}'s deliveries"));
         }
         let steps = steps_by_filing(list, next);
-        for (filing, replies) in history.filings.iter().filter(|it| it.0.clerk == clerk) {
+        for (filing, replies) in filings.iter().filter(|it| it.0.clerk == clerk) {
             let steps = steps.get(&filing.id).map_or(&[][..], Vec::as_slice);
             let broken = judge_replies(filing, replies, list, &glances);
             for rule in broken.into_iter().chain(judge_steps(filing, replies, steps)) {
@@ -53,7 +57,7 @@ fn replay(list: &[u64]) -> (Vec<Glance>, [Map; MAPS]) {
 }
 
 /// Does to the maps what the turn with this number does.
-pub(crate) fn apply(number: u64, maps: &mut [Map; MAPS]) {
+pub fn apply(number: u64, maps: &mut [Map; MAPS]) {
     for (edit, map, key) in edits(number) {
         match edit {
             Edit::Insert => _ = maps[map].insert(key, number),
@@ -138,14 +142,14 @@ mod tests {
             fails_at_first: true,
             made: std::time::UNIX_EPOCH,
         };
-        let filings = vec![(filing, vec![reply(replay(&[]).0[0])])];
+        let filings = [(filing, vec![reply(replay(&[]).0[0])])];
         let (mut all, mut findings) = (vec![Files::default(); CLERKS.len()], Findings::default());
         for (files, steps) in all.iter_mut().zip(steps) {
             files.list = steps.iter().map(|it| it.number(7)).collect();
             files.maps = replay(&files.list).1;
         }
         spoil(&mut all[0]);
-        check(&History { filings, ..History::default() }, &all, &mut findings);
+        check(&filings, &[], &all, &mut findings);
         findings.broken.into_keys().collect()
     }
 

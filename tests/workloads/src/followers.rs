@@ -6,15 +6,14 @@ use std::time::Duration;
 
 use flock_actix::{BirdRef, Follow, Hears, Publishes};
 
-use crate::birds::Whole;
-use crate::protocol::{Sighting, View};
+use crate::list::{Sighting, View, Whole};
 
 #[derive(Clone, Default)]
-pub(crate) struct Followers(Rc<RefCell<Vec<Sighting>>>);
+pub struct Followers(Rc<RefCell<Vec<Sighting>>>);
 
 impl Followers {
     /// Follows the bird with this number as soon as it exists. Only Flock renews the feed.
-    pub(crate) fn add<B>(&self, bird: usize, target: BirdRef<B>)
+    pub fn add<B>(&self, bird: usize, target: BirdRef<B>)
     where
         B: Publishes<Event = u64, Presence = ()> + Hears<Whole>,
     {
@@ -38,11 +37,11 @@ impl Followers {
         });
     }
 
-    pub(crate) fn sightings(&self) -> Vec<Sighting> {
+    pub fn sightings(&self) -> Vec<Sighting> {
         self.0.borrow().clone()
     }
 
-    pub(crate) fn shown(&self, bird: usize) -> Option<View> {
+    pub fn shown(&self, bird: usize) -> Option<View> {
         self.0.borrow().iter().rfind(|it| it.bird == bird).map(|it| it.view)
     }
 }

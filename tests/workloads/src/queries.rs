@@ -8,27 +8,25 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::check::{Findings, Rule};
-use crate::filing::{Files, MAPS, Map, Reply};
-use crate::history::History;
-use crate::protocol::CLERKS;
+use crate::filing::{CLERKS, Files, MAPS, Map, Reply};
+use crate::findings::{Findings, Rule};
 use crate::replay;
 
 /// How many turns of each clerk [`Subject::Turns`] has.
-pub(crate) const LAST_TURNS: usize = 2;
+pub const LAST_TURNS: usize = 2;
 
 /// The map of [`Subject::Entries`]. Its name is the beginning of another one's.
 const VIEWED_MAP: usize = 1;
 
 /// A bird's name and two numbers. Each view is sorted like these.
-pub(crate) type Row = (String, u64, u64);
+pub type Row = (String, u64, u64);
 
 /// The stored list of each tenant.
-pub(crate) type Tenants = BTreeMap<String, Vec<u64>>;
+pub type Tenants = BTreeMap<String, Vec<u64>>;
 
 /// One of the views.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Subject {
+pub enum Subject {
     /// The place and the number of a clerk's last turns.
     Turns,
     /// A row for each entry of a clerk's map `file`, with the entry's value and then its key.
@@ -38,7 +36,7 @@ pub(crate) enum Subject {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Found {
+pub enum Found {
     Rows(Vec<Row>),
     Incomplete,
     /// The nest or the store is away.
@@ -49,7 +47,7 @@ pub(crate) enum Found {
 
 /// What a client knows about a bird from its answers.
 #[derive(Clone, Debug)]
-pub(crate) enum Known {
+pub enum Known {
     /// The clerk has kept at least this many turns.
     Clerk { clerk: usize, turns: usize, is_last_undone: bool },
     /// The tenant's list begins with `kept`, and has nothing of `erased`.
@@ -58,20 +56,20 @@ pub(crate) enum Known {
 
 /// A query for one bird's rows, right after an answer.
 #[derive(Debug)]
-pub(crate) struct Query {
-    pub(crate) subject: Subject,
-    pub(crate) known: Known,
-    pub(crate) time: Range<Duration>,
-    pub(crate) found: Found,
+pub struct Query {
+    pub subject: Subject,
+    pub known: Known,
+    pub time: Range<Duration>,
+    pub found: Found,
 }
 
 impl Subject {
-    pub(crate) const ALL: [Self; 3] = [Self::Turns, Self::Entries, Self::Rents];
+    pub const ALL: [Self; 3] = [Self::Turns, Self::Entries, Self::Rents];
 }
 
 impl Known {
     /// `None` if the reply isn't the clerk's.
-    pub(crate) const fn of_clerk(clerk: usize, reply: &Reply) -> Option<Self> {
+    pub const fn of_clerk(clerk: usize, reply: &Reply) -> Option<Self> {
         let (turns, is_last_undone) = match reply {
             Reply::Ok(before) => (before.list.length + 1, false),
             Reply::Err(before) => (before.list.length, true),
@@ -81,14 +79,14 @@ impl Known {
         Some(Self::Clerk { clerk, turns, is_last_undone })
     }
 
-    pub(crate) fn bird(&self) -> String {
+    pub fn bird(&self) -> String {
         match self {
             Self::Clerk { clerk, .. } => clerk_name(*clerk),
             Self::Tenant { name, .. } => name.clone(),
         }
     }
 
-    pub(crate) const fn subjects(&self) -> &'static [Subject] {
+    pub const fn subjects(&self) -> &'static [Subject] {
         match self {
             Self::Clerk { .. } => &[Subject::Turns, Subject::Entries],
             Self::Tenant { .. } => &[Subject::Rents],
@@ -96,10 +94,16 @@ impl Known {
     }
 }
 
+/// Each of `rollbacks` lasts from the first nest without views until the views were complete again.
 /// `files` has what each clerk has stored at the end.
-pub(crate) fn check(history: &History, files: &[Files], findings: &mut Findings) {
+pub fn check(
+    queries: &[Query],
+    rollbacks: &[Range<Duration>],
+    files: &[Files],
+    findings: &mut Findings,
+) {
     let maps: Vec<_> = files.iter().map(|it| map_after_each_turn(&it.list)).collect();
-    for query @ Query { subject, known, time, found } in &history.queries {
+    for query @ Query { subject, known, time, found } in queries {
         let is_right = match (found, known) {
             (Found::Rows(rows), &Known::Clerk { clerk, turns, .. }) => {
                 let (list, maps) = (&files[clerk - CLERKS.start].list, &maps[clerk - CLERKS.start]);
@@ -111,7 +115,7 @@ pub(crate) fn check(history: &History, files: &[Files], findings: &mut Findings)
                     && !rows.iter().any(|(_, _, number)| erased.contains(number))
             }
             (Found::Incomplete, _) => {
-                history.rollbacks.iter().any(|it| it.start <= time.end && time.start <= it.end)
+                rollbacks.iter().any(|it| it.start <= time.end && time.start <= it.end)
             }
             (Found::Unavailable, _) => true,
             (Found::Wrong(_), _) => false,
@@ -124,12 +128,7 @@ pub(crate) fn check(history: &History, files: &[Files], findings: &mut Findings)
 }
 
 /// `views` has all rows of each of [`Subject::ALL`], when no bird changes any more.
-pub(crate) fn recompute(
-    views: &[Vec<Row>],
-    files: &[Files],
-    tenants: &Tenants,
-    findings: &mut Findings,
-) {
+pub fn recompute(views: &[Vec<Row>], files: &[Files], tenants: &Tenants, findings: &mut Findings) {
     for (subject, rows) in Subject::ALL.into_iter().zip(views) {
         let mut wanted: Vec<_> = match subject {
             Subject::Rents => {
@@ -194,7 +193,7 @@ mod tests {
         };
         let files = [Files { list: vec![10, 20, 30], ..Files::default() }];
         let mut findings = Findings::default();
-        check(&History { queries: vec![query], ..History::default() }, &files, &mut findings);
+        check(&[query], &[], &files, &mut findings);
         findings.broken.into_keys().collect()
     }
 

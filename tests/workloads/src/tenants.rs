@@ -6,11 +6,30 @@ use actix::prelude::*;
 use flock_actix::{Bird, CallError, Flock, Hatching, Stored, bird};
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::{Letting, Told};
 use crate::queries::Tenants;
 
+/// What a landlord does with its tenant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Letting {
+    /// The hatch takes this long.
+    Start(Duration),
+    Call(u64),
+    Stop,
+    Delete,
+}
+
+/// The result of a [`Letting`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Told {
+    Done,
+    List(Vec<u64>),
+    /// A call has found no bird.
+    NoSuchBird,
+    Failed(String),
+}
+
 /// A tenant keeps a list of numbers.
-pub(crate) struct Tenant(Stored<Vec<u64>>);
+pub struct Tenant(Stored<Vec<u64>>);
 
 /// Adds the number in each of two turns, and answers with the list.
 #[derive(Message, Serialize, Deserialize)]
@@ -45,7 +64,7 @@ impl Handler<Rent> for Tenant {
     }
 }
 
-pub(crate) async fn stored(flock: &Flock) -> anyhow::Result<Tenants> {
+pub async fn stored(flock: &Flock) -> anyhow::Result<Tenants> {
     let mut all = Tenants::new();
     for listed in flock.stored_birds::<Tenant>(None, usize::MAX).await? {
         let list = flock.stored_state(&flock.bird::<Tenant>(listed.name.as_str())?).await?;
@@ -54,7 +73,7 @@ pub(crate) async fn stored(flock: &Flock) -> anyhow::Result<Tenants> {
     Ok(all)
 }
 
-pub(crate) async fn execute(flock: &Flock, name: &str, letting: Letting) -> Told {
+pub async fn execute(flock: &Flock, name: &str, letting: Letting) -> Told {
     let done = match letting {
         Letting::Start(takes) => flock.start::<Tenant>(name, takes).await.map(drop),
         Letting::Stop => flock.stop(name).await,

@@ -1,22 +1,15 @@
 //! A durable species with jobs, which call the provider.
 
-use std::collections::BTreeSet;
-use std::net::SocketAddr;
-use std::sync::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job, JobFailure, JobPolicy};
-use flock_actix::{Hatch, MethodError, Stored, species};
+use flock_actix::{Builder, Flock, Hatch, MethodError, Stored, species};
 use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 
-use crate::nest::lock;
+use crate::marks::Marks;
+use crate::provider::{DECLINED, Provider};
 use crate::purchases::{Ledger, Purchase, Step};
-
-/// The jobs that this process has started, and whose first result it will refuse. If every process refused
-/// once, a job that passes through many faults would back off for minutes.
-static TO_REFUSE: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 #[derive(Serialize, Deserialize)]
 struct Charge(Purchase);
@@ -49,27 +42,30 @@ impl Job for Mail {
 }
 
 async fn request(attempt: &Attempt) -> Result<u64, AttemptError> {
-    let mut stream = TcpStream::connect(attempt.data::<SocketAddr>()?).await?;
-    stream.write_all(format!("{}\n", attempt.key()).as_bytes()).await?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await?;
-    if answer == "declined" { Err(AttemptError::permanent(answer)) } else { Ok(answer.parse()?) }
+    let answer = attempt.data::<Arc<dyn Provider>>()?.request(attempt.key()).await?;
+    if answer == DECLINED { Err(AttemptError::permanent(answer)) } else { Ok(answer.parse()?) }
 }
 
 #[derive(Hatch)]
-pub(crate) struct Buyer(Stored<Ledger>);
+pub struct Buyer {
+    ledger: Stored<Ledger>,
+    /// The jobs that this nest has started, and whose first result it will refuse. If every nest refused
+    /// once, a job that passes through many faults would back off for minutes.
+    #[hatch(data)]
+    to_refuse: Marks<String>,
+}
 
 #[species("buyer", id = usize)]
 impl Buyer {
-    pub(crate) fn buy(&mut self, purchase: Purchase) -> Result<(), MethodError> {
-        let key = self.0.run("charge", Charge(purchase))?;
+    pub fn buy(&mut self, purchase: Purchase) -> Result<(), MethodError> {
+        let key = self.ledger.run("charge", Charge(purchase))?;
         self.note_start(purchase, key, Step::Charge);
         if purchase.is_undone { Err("the call asked for an error".into()) } else { Ok(()) }
     }
 
     fn charged(&mut self, done: Done<Charge>) -> Result<(), MethodError> {
         let Charge(purchase) = done.job;
-        let key = self.0.run("mail", Mail(purchase))?;
+        let key = self.ledger.run("mail", Mail(purchase))?;
         self.note_start(purchase, key, Step::Mail);
         self.note_end(done.key, done.result)
     }
@@ -81,8 +77,8 @@ impl Buyer {
 
 impl Buyer {
     fn note_start(&mut self, purchase: Purchase, key: String, step: Step) {
-        lock(&TO_REFUSE).extend(purchase.fails_at_first.then(|| key.clone()));
-        self.0.write().started.push((key, purchase.id, step));
+        self.to_refuse.lock().extend(purchase.fails_at_first.then(|| key.clone()));
+        self.ledger.write().started.push((key, purchase.id, step));
     }
 
     fn note_end(
@@ -90,8 +86,19 @@ impl Buyer {
         key: String,
         result: Result<u64, JobFailure>,
     ) -> Result<(), MethodError> {
-        self.0.write().ended.push((key.clone(), result.map_err(|it| it.may_have_run)));
-        let fails = lock(&TO_REFUSE).remove(&key);
+        self.ledger.write().ended.push((key.clone(), result.map_err(|it| it.may_have_run)));
+        let fails = self.to_refuse.lock().remove(&key);
         if fails { Err("this is the first offer".into()) } else { Ok(()) }
     }
+}
+
+pub fn add_to(nest: Builder, provider: impl Provider) -> Builder {
+    let provider: Arc<dyn Provider> = Arc::new(provider);
+    nest.species::<Buyer>().data(provider).data(Marks::<String>::default())
+}
+
+/// Calls the purchase's buyer. Returns whether it was acknowledged.
+pub async fn buy(flock: &Flock, purchase: Purchase, deadline: Duration) -> bool {
+    let buyer = flock.by_id::<Buyer>(purchase.buyer).expect("the name is valid");
+    matches!(buyer.buy(purchase).deadline(deadline).await, Ok(Ok(())))
 }

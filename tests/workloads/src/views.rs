@@ -52,12 +52,12 @@ fn rents(tenant: &BirdName, list: &[u64]) -> impl Iterator<Item = Rent> {
     (0..).zip(list).map(|(place, &number)| Rent { tenant: tenant.to_string(), place, number })
 }
 
-pub(crate) fn add_to(nest: Builder) -> Builder {
+pub fn add_to(nest: Builder) -> Builder {
     nest.view::<Turn>().view::<Entry>().view::<Rent>()
 }
 
 /// Reads the rows of one bird, or of all.
-pub(crate) async fn query(flock: &Flock, subject: Subject, bird: Option<String>) -> Found {
+pub async fn query(flock: &Flock, subject: Subject, bird: Option<String>) -> Found {
     match subject {
         Subject::Turns => read(flock, bird, |it: Turn| (it.clerk, it.place, it.number)).await,
         Subject::Entries => read(flock, bird, |it: Entry| (it.clerk, it.value, it.key)).await,

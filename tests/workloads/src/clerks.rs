@@ -1,27 +1,23 @@
 //! A durable species with methods. Its turns change all that a turn can change, and many then fail.
 
-use std::collections::BTreeSet;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use flock_actix::{
-    Due, Feed, Flock, Hatch, MethodError, Publishes, Stored, StoredMap, Undelivered, species,
+    Builder, CallError, Clock, Due, Feed, Flock, Hatch, MethodError, Publishes, Stored, StoredMap,
+    Undelivered, species,
 };
 use serde::{Deserialize, Serialize};
 
-use crate::birds::Whole;
-use crate::filing::{Edit, Ending, Files, Filing, Glance, Step, edits, neighbour};
-use crate::nest::lock;
-use crate::protocol::View;
-
-/// The numbers of the later steps that have returned `Err` in this process.
-static FAILED: Mutex<BTreeSet<u64>> = Mutex::new(BTreeSet::new());
+use crate::errors::is_refusal;
+use crate::filing::{Edit, Ending, Files, Filing, Glance, Reply, Step, edits, neighbour};
+use crate::list::{View, Whole};
+use crate::marks::Marks;
 
 /// Long enough for other turns to come between.
 const REMIND_AFTER: Duration = Duration::from_millis(50);
 
 #[derive(Hatch)]
-pub(crate) struct Clerk {
+pub struct Clerk {
     state: Stored<State>,
     unnamed: StoredMap<String, u64>,
     // One name begins with the other, and clearing either must leave the other alone.
@@ -31,11 +27,15 @@ pub(crate) struct Clerk {
     second: StoredMap<String, u64>,
     feed: Feed<Self>,
     flock: Flock,
+    clock: Clock,
+    /// The numbers of the later steps that have returned `Err` on this nest.
+    #[hatch(data)]
+    failed: Marks<u64>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
-pub(crate) struct State {
-    pub(crate) list: Vec<u64>,
+pub struct State {
+    pub list: Vec<u64>,
     ballast: String,
 }
 
@@ -46,7 +46,7 @@ impl Publishes for Clerk {
 
 #[species("clerk", id = usize)]
 impl Clerk {
-    pub(crate) fn file(&mut self, filing: Filing) -> Result<Glance, Glance> {
+    pub fn file(&mut self, filing: Filing) -> Result<Glance, Glance> {
         let glance = Glance::new(
             View::of(&self.state.read().list),
             [&self.unnamed.read(), &self.first.read(), &self.second.read()],
@@ -73,11 +73,11 @@ impl Clerk {
         self.follow_up(Step::Delivered, filing)
     }
 
-    pub(crate) fn whole(&self, #[message] _whole: Whole) -> Vec<u64> {
+    pub fn whole(&self, #[message] _whole: Whole) -> Vec<u64> {
         self.state.read().list.clone()
     }
 
-    pub(crate) fn settled_files(&self) -> Result<Files, String> {
+    pub fn settled_files(&self) -> Result<Files, String> {
         let maps = [&self.unnamed, &self.first, &self.second].map(|it| it.read().clone());
         match (self.state.outbox_len(), self.state.reminders().as_slice()) {
             (0, []) => Ok(Files { list: self.state.read().list.clone(), maps }),
@@ -111,7 +111,7 @@ impl Clerk {
     fn follow_up(&mut self, step: Step, filing: Filing) -> Result<(), MethodError> {
         let number = step.number(filing.id);
         self.write(number);
-        if filing.may_fail() && lock(&FAILED).insert(number) {
+        if filing.may_fail(self.clock.now()) && self.failed.lock().insert(number) {
             self.cancel_reminders();
             return Err("this is the first attempt".into());
         }
@@ -137,5 +137,27 @@ impl Clerk {
         for reminder in self.state.reminders() {
             self.state.cancel_reminder(&reminder.name);
         }
+    }
+}
+
+pub fn add_to(nest: Builder) -> Builder {
+    nest.species::<Clerk>().data(Marks::<u64>::default())
+}
+
+/// Calls the filing's clerk.
+pub async fn file(flock: &Flock, filing: Filing, deadline: Duration) -> Reply {
+    let call = flock.by_id::<Clerk>(filing.clerk).expect("the name is valid").file(filing);
+    let result = match filing.is_keyed {
+        true => call.once(filing.id.to_le_bytes()).deadline(deadline).await,
+        false => call.deadline(deadline).await,
+    };
+    match result {
+        Ok(answer) => answer.map_or_else(Reply::Err, Reply::Ok),
+        Err(CallError::NotEncodable(_)) => Reply::OverLimit,
+        Err(error @ (CallError::NoSuchBird | CallError::KeyReused | CallError::Crashed)) => {
+            Reply::Wrong(format!("{error:?}"))
+        }
+        Err(error) if is_refusal(&error) => Reply::Refused(format!("{error:?}")),
+        Err(error) => Reply::Unknown(format!("{error:?}")),
     }
 }

@@ -1,0 +1,20 @@
+//! Sorts the errors of calls by what their documentation promises.
+
+use flock_actix::CallError;
+
+/// Whether the error says that nothing has changed.
+pub const fn is_refusal(error: &CallError) -> bool {
+    matches!(
+        error,
+        CallError::NotStored { .. }
+            | CallError::NotHatched { .. }
+            | CallError::Grounded { .. }
+            | CallError::WrongSpecies { .. }
+            | CallError::NotHeard
+            | CallError::Unbound
+            | CallError::OldNests
+            | CallError::NoEligibleNest
+            | CallError::UnknownSpecies
+            | CallError::NoQuorum
+    )
+}
