@@ -2,6 +2,7 @@
 
 pub(crate) mod activity;
 pub(crate) mod around;
+pub(crate) mod bugs;
 #[cfg(feature = "metrics")]
 pub(crate) mod cached;
 mod callers;

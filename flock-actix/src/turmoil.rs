@@ -31,4 +31,5 @@
 //!
 //! `docs/internals/simulator.md` lists which code simulated nests share with real ones.
 
+pub use crate::runtime::bugs::{Bug, plant};
 pub use crate::runtime::sockets::turmoil::{Host, Traffic};

@@ -21,6 +21,7 @@ use crate::durable::reminders::{StoredReminder, Times, Value, When};
 use crate::durable::turns::Turns;
 use crate::durable::turns::state::{Decode, Typed};
 use crate::error::{CallError, RequestError};
+use crate::runtime::bugs::{Bug, planted};
 
 /// The state of a durable bird. No answer leaves the bird before the state that it could have seen
 /// is committed to the nest's [store](crate::Builder::store).
@@ -114,10 +115,14 @@ impl Hatching {
         let loaded = turns.parts().state.loaded().map_err(twice)?;
         let value = match loaded {
             None => make(None)?,
-            Some(State { version: stored, .. }) if stored > version => bail!(
-                "its stored state has version {stored}, but this build knows only version \
+            Some(State { version: stored, .. })
+                if stored > version && !planted(Bug::MisreadVersions) =>
+            {
+                bail!(
+                    "its stored state has version {stored}, but this build knows only version \
                  {version}; deploy the newer build, or run `flockctl undo-upgrade`"
-            ),
+                )
+            }
             Some(stored) => {
                 let old = OldState::new(stored, self.decoder()?);
                 let (loss, life) = (old.loss(), self.entry.home.settings.keep_copies_for);

@@ -14,6 +14,7 @@ use crate::durable::commit_queues::{Lane, Place, Queues};
 use crate::durable::gate::Gate;
 use crate::durable::held_up::{Cause, HeldUp};
 use crate::durable::storage::{Effort, Operation, Storage};
+use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::lock;
 use crate::store::{StoreError, StoreErrorKind, Write};
 
@@ -145,7 +146,7 @@ impl Committer {
     /// Queues the gates of a failed batch again, so that the next batches narrow down the cause.
     fn on_failed(&self, lane: Lane, mut batch: Batch, error: &StoreError) {
         let gates = std::mem::take(&mut batch.gates.0);
-        if gates.is_empty() || !error.may_be_due_to_batch() {
+        if gates.is_empty() || !error.may_be_due_to_batch() || planted(Bug::SharedLocks) {
             return gates.iter().for_each(|gate| match lane {
                 Lane::Apart => gate.set_apart(Cause::Error(error.clone())),
                 _ => gate.requeue(Some(error), Place::Last(lane)),

@@ -10,6 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::durable::storage::Operation;
+use crate::runtime::bugs::{Bug, planted};
 use crate::sleepers::pace::Pace;
 use crate::sleepers::search::{PAGE, Search};
 use crate::store::WakeUp;
@@ -42,6 +43,9 @@ struct Attempts {
 /// Asks the store about all searches at once. Each that has rows gets a pass of its own, so that a long
 /// pass delays no other.
 pub(super) async fn wake_when_due(pace: Arc<Pace>) {
+    if planted(Bug::SoundSleep) {
+        return;
+    }
     let durable = pace.plane.all_species().filter(|species| species.rules.durable);
     let searches = durable.flat_map(|species| Search::all_of(species, &pace.storage));
     let mut idle: Vec<_> = searches.map(|search| (search, Woken::default())).collect();

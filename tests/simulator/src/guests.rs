@@ -70,10 +70,7 @@ impl ScenarioRunner<'_> {
                 self.errand(user, Errand { diary, line, is_careful: false });
             }
             56 => self.stop_diary(user, diary),
-            57..=60 => {
-                let hosts = self.posts.iter().map(|post| post.name()).collect();
-                self.store.as_ref().expect("durable birds have a store").fail(&mut self.rng, hosts);
-            }
+            57..=60 => self.fail_store(),
             61..=64 if self.has_followers => self.add_reader(diary),
             _ => {}
         }

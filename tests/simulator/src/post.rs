@@ -19,6 +19,9 @@ use super::birds::tenant::Tenant;
 use super::birds::{Fussy, Steady};
 use super::{ledger, store};
 
+/// The name of the flock.
+pub(super) const FLOCK: &str = "canaries";
+
 /// The port of every nest.
 const PORT: u16 = 7400;
 
@@ -40,7 +43,12 @@ pub(super) struct Setup {
     pub(super) key: Option<ClusterKey>,
     /// Whether to inject a bug that makes nests take minutes to notice a dead connection.
     pub(super) trusts_dead_connections: bool,
+    /// What the nests run in place of the usual birds.
+    pub(super) program: Option<Program>,
 }
+
+/// Adds the species to a nest of the host with this name.
+pub(super) type Program = Rc<dyn Fn(&str, Builder) -> Builder>;
 
 struct Inner {
     name: String,
@@ -236,7 +244,7 @@ impl Post {
 
     /// A further nest for this host. It shares the flock's diaries, but neither knows of the other.
     pub(super) fn stranger(&self) -> Option<Builder> {
-        let nest = Flock::builder("canaries").in_turmoil(self.0.state.borrow().host.as_ref()?);
+        let nest = Flock::builder(FLOCK).in_turmoil(self.0.state.borrow().host.as_ref()?);
         let nest = nest.name("unknown").insecure().bind(format!("0.0.0.0:{}", PORT + 1));
         let nest = nest.advertise(format!("{}:{}", self.name(), PORT + 1));
         Some(nest.store(self.store()?.for_a_stranger()).species::<Diary>())
@@ -336,27 +344,31 @@ impl Users {
 
     fn builder(&self) -> Builder {
         let (name, seeds) = (self.post.name(), self.post.0.seeds.clone());
-        let nest = Flock::builder("canaries");
+        let nest = Flock::builder(FLOCK);
         let nest = match &self.post.0.setup.key {
             Some(key) => nest.key(key.clone()),
             None => nest.insecure(),
         };
-        let nest = match self.post.0.store.clone() {
-            Some(store) => nest
-                .store(store)
+        let nest = self.post.store().into_iter().cloned().fold(nest, Builder::store);
+        let nest = nest
+            .in_turmoil(&self.host)
+            .name(name)
+            .bind(format!("0.0.0.0:{PORT}"))
+            .advertise(format!("{name}:{PORT}"))
+            .seeds(seeds)
+            .clock(&self.post.0.clock);
+        if let Some(program) = &self.post.0.setup.program {
+            return program(name, nest);
+        }
+        let nest = match self.post.store() {
+            Some(_) => nest
                 .species::<Diary>()
                 .idle_after::<Diary>(IDLE_AFTER)
                 .species::<Tenant>()
                 .idle_after::<Tenant>(IDLE_AFTER),
             None => nest,
         };
-        nest.in_turmoil(&self.host)
-            .name(name)
-            .bind(format!("0.0.0.0:{PORT}"))
-            .advertise(format!("{name}:{PORT}"))
-            .seeds(seeds)
-            .clock(&self.post.0.clock)
-            .species::<Steady>()
+        nest.species::<Steady>()
             .species::<Fussy>()
             .species::<Hoarder>()
             .species::<Lodger>()

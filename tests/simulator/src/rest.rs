@@ -22,13 +22,27 @@ const STALLED: u64 = 5_000;
 /// after too many crashes.
 type Birds = BTreeMap<String, (Option<String>, Option<String>)>;
 
+/// An invariant, and how it is violated.
+type Violation = (&'static str, String);
+
 impl ScenarioRunner<'_> {
-    /// Ends all faults and reboots the crashed hosts. If fewer than three nests are up, also
-    /// restarts the stopped nests. Then waits until every check passes.
-    pub(super) fn rest(&mut self) {
+    /// Ends the faults of the network, the store and the clocks.
+    pub(super) fn clear_faults(&mut self) {
         self.faults.clear_up(&mut self.sim);
         self.store.iter().for_each(store::Server::clear_up);
         self.set_clocks_right();
+    }
+
+    /// Ends all faults, and waits until the nests agree on their members.
+    pub(super) fn wait_for_members(&mut self) -> Option<()> {
+        self.recover();
+        self.until_in_order(disagreement).map(drop)
+    }
+
+    /// Ends all faults and reboots the crashed hosts. If fewer than three nests are up, also
+    /// restarts the stopped nests. Then waits for what the faults have held up.
+    fn recover(&mut self) {
+        self.clear_faults();
         self.landlords.finish();
         for host in 0..self.posts.len() {
             if self.dark[host] || (self.posts[host].stage() == Stage::Out && self.up().len() < 3) {
@@ -36,10 +50,15 @@ impl ScenarioRunner<'_> {
             }
         }
         self.run(STALLED.max(self.unnoticed.saturating_sub(ledger::now())));
+    }
+
+    /// Ends all faults, and waits until every check passes.
+    pub(super) fn rest(&mut self) {
+        self.recover();
         if !self.run_until(PATIENCE, |it| it.landlords.finish()) && !ledger::is_broken() {
             return ledger::broken("L4", "a tenant doesn't answer".into());
         }
-        let Some(looks) = self.until_in_order() else { return };
+        let Some(looks) = self.until_in_order(amiss) else { return };
         ledger::note("at rest", format_args!("{} birds", birds_of(&looks).len()));
         for post in &self.posts {
             ledger::note(post.name(), post.traffic());
@@ -57,11 +76,14 @@ impl ScenarioRunner<'_> {
             self.dismiss_readers();
         }
         // Check again: the calls above must not have broken any invariant.
-        self.until_in_order();
+        self.until_in_order(amiss);
         ledger::count_present();
     }
 
-    fn until_in_order(&mut self) -> Option<BTreeMap<String, Look>> {
+    fn until_in_order(
+        &mut self,
+        amiss: fn(&BTreeMap<String, Look>) -> Option<Violation>,
+    ) -> Option<BTreeMap<String, Look>> {
         let end = ledger::now() + PATIENCE;
         loop {
             let amiss = match self.look_round() {
@@ -206,25 +228,34 @@ fn birds_of(looks: &BTreeMap<String, Look>) -> Birds {
     birds.into_iter().filter(|(bird, _)| is_listener(bird)).collect()
 }
 
-/// Checks the nests' reports (`looks`), and returns the first violation. All nests must see the
-/// same members and birds. No call or request may be pending. Each bird must run exactly once, on
-/// the nest that owns it, and its followers must be up to date.
-fn amiss(looks: &BTreeMap<String, Look>) -> Option<(&'static str, String)> {
-    let Some((first, seen)) = looks.iter().next() else {
+/// Checks that all nests see the same members, and that no registry needed a repair.
+fn disagreement(looks: &BTreeMap<String, Look>) -> Option<Violation> {
+    if looks.is_empty() {
         return Some(("L1", "there is no nest".into()));
-    };
+    }
     let up: Vec<String> = looks.keys().map(|nest| format!("{nest} Up")).collect();
     for (nest, look) in looks {
         if look.nests != up {
             return Some(("L1", format!("{nest} sees {:?} instead of {up:?}", look.nests)));
         }
-        if look.birds != seen.birds {
-            let what = differences(&seen.birds, &look.birds);
-            return Some(("L2", format!("{first} and {nest} differ: {what}")));
-        }
         if look.repairs > 0 {
             return Some(("L2", format!("{nest} had to repair its registry")));
         }
+    }
+    None
+}
+
+/// Checks the nests' reports (`looks`), and returns the first violation. All nests must see the
+/// same members and birds. No call or request may be pending. Each bird must run exactly once, on
+/// the nest that owns it, and its followers must be up to date.
+fn amiss(looks: &BTreeMap<String, Look>) -> Option<Violation> {
+    if let Some(violation) = disagreement(looks) {
+        return Some(violation);
+    }
+    let (first, seen) = looks.iter().next()?;
+    if let Some((nest, look)) = looks.iter().find(|it| it.1.birds != seen.birds) {
+        let what = differences(&seen.birds, &look.birds);
+        return Some(("L2", format!("{first} and {nest} differ: {what}")));
     }
     let open = ledger::open_calls();
     if let Some((_, call)) = open.first() {
@@ -245,7 +276,7 @@ fn amiss(looks: &BTreeMap<String, Look>) -> Option<(&'static str, String)> {
         .or_else(|| ledger::unhandled_line().map(|what| ("L10", what)))
 }
 
-fn misplaced(birds: &Birds) -> Option<(&'static str, String)> {
+fn misplaced(birds: &Birds) -> Option<Violation> {
     let perches = ledger::perches();
     for (bird, (owner, grounded)) in birds {
         let must: BTreeSet<String> =

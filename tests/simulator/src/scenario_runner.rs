@@ -66,21 +66,8 @@ pub fn run_with_dead_connections(seed: u64) -> ScenarioResult {
 fn run_with(seed: u64, setup: Setup) -> ScenarioResult {
     let _watch = Watch::begin();
     ledger::begin(seed);
-    let mut rng = Rng::new(seed);
-    let (latency, step) = NETWORKS[rng.below(NETWORKS.len() as u64) as usize];
-    let mut builder = turmoil::Builder::new();
-    builder
-        .rng_seed(rng.next_u64())
-        .epoch(system_time(0))
-        .tick_duration(Duration::from_millis(step))
-        .simulation_duration(Duration::from_secs(3_600))
-        .min_message_latency(Duration::from_millis(1))
-        .max_message_latency(Duration::from_millis(2))
-        .repair_rate(0.5)
-        .udp_capacity(1_000_000);
-    let sim = builder.build();
     let store = (seed % 4 != 1).then(store::Server::new);
-    let mut scenario_runner = ScenarioRunner::new(sim, latency, rng, &setup, store);
+    let mut scenario_runner = ScenarioRunner::new(seed, &setup, store);
     scenario_runner.has_followers = !seed.is_multiple_of(3);
     scenario_runner.run_phases();
     let millis = ledger::now();
@@ -121,14 +108,21 @@ pub(super) struct ScenarioRunner<'a> {
     pub(super) landlords: Landlords,
 }
 
-impl<'a> ScenarioRunner<'a> {
-    fn new(
-        mut sim: Sim<'a>,
-        latency: u64,
-        mut rng: Rng,
-        setup: &Setup,
-        store: Option<store::Server>,
-    ) -> Self {
+impl ScenarioRunner<'_> {
+    pub(super) fn new(seed: u64, setup: &Setup, store: Option<store::Server>) -> Self {
+        let mut rng = Rng::new(seed);
+        let (latency, step) = NETWORKS[rng.below(NETWORKS.len() as u64) as usize];
+        let mut builder = turmoil::Builder::new();
+        builder
+            .rng_seed(rng.next_u64())
+            .epoch(system_time(0))
+            .tick_duration(Duration::from_millis(step))
+            .simulation_duration(Duration::from_secs(3_600))
+            .min_message_latency(Duration::from_millis(1))
+            .max_message_latency(Duration::from_millis(2))
+            .repair_rate(0.5)
+            .udp_capacity(1_000_000);
+        let mut sim = builder.build();
         let names = &["anna", "bela", "cleo", "dora", "emil"][..3 + rng.below(3) as usize];
         let mut posts = Vec::new();
         for name in names {
@@ -237,17 +231,22 @@ impl<'a> ScenarioRunner<'a> {
             if self.store.is_some() {
                 self.durable_step();
             }
-            let pause = match self.rng.below(10) {
-                0 => 2_500,
-                1..=3 => 300,
-                _ => 20,
-            };
-            let pause = self.rng.below(pause);
-            self.run(pause);
+            self.pause();
             if ledger::is_broken() {
                 return;
             }
         }
+    }
+
+    /// Lets a random time pass between two actions.
+    pub(super) fn pause(&mut self) {
+        let pause = match self.rng.below(10) {
+            0 => 2_500,
+            1..=3 => 300,
+            _ => 20,
+        };
+        let pause = self.rng.below(pause);
+        self.run(pause);
     }
 
     fn random_step(&mut self) {
@@ -464,7 +463,13 @@ impl<'a> ScenarioRunner<'a> {
         }
     }
 
-    fn fault(&mut self) {
+    /// Makes the store fail for one host or for all.
+    pub(super) fn fail_store(&mut self) {
+        let hosts = self.posts.iter().map(Post::name).collect();
+        self.store.as_ref().expect("durable birds have a store").fail(&mut self.rng, hosts);
+    }
+
+    pub(super) fn fault(&mut self) {
         let (up, rng) = (self.up(), &mut self.rng);
         if self.gentle {
             // Inject a fault only if all nests are up. The fault may cut a link, and the flock then

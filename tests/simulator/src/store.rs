@@ -4,8 +4,10 @@
 //! given it up. The scenario applies the operations between its steps.
 //!
 //! - `tables`: the content of the store, which can go back in time.
+//! - `views`: the operations on views.
 
 mod tables;
+mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -13,8 +15,8 @@ use std::time::Duration;
 
 use flock_actix::BirdName;
 use flock_actix::store::{
-    Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Row, Status, Store, StoreError,
-    StoreErrorKind, StoreFuture, WakeUp, Write,
+    Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Row, SLOTS, Status, Store,
+    StoreError, StoreErrorKind, StoreFuture, WakeUp, Write,
 };
 use flock_actix::testing::MemoryStore;
 use flock_proto::Rng;
@@ -22,6 +24,7 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::ledger;
+use super::post::FLOCK;
 use tables::Tables;
 
 /// The longest way to a healthy store or back, in milliseconds.
@@ -32,6 +35,9 @@ const LATE: u64 = 3_000;
 
 /// How long after it was applied a write may fail, in milliseconds.
 pub(super) const HANG: u64 = 1_500;
+
+/// How long a commit waits for a locked row before it fails, in milliseconds, as in PostgreSQL.
+const LOCK_WAIT: u64 = 100;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
@@ -59,6 +65,8 @@ struct Way {
     away_until: u64,
     /// The names whose last commit was a deletion.
     erased: BTreeSet<String>,
+    /// The bird whose row another transaction has locked.
+    locked: Option<String>,
 }
 
 /// The store, as the scenario sees it.
@@ -114,6 +122,22 @@ impl Server {
         let millis = 200 + rng.below(longest);
         ledger::did(|did| did.store_faults += 1);
         hosts.iter().for_each(|host| self.client(host).suffer(fault, millis));
+    }
+
+    /// Locks the row of this bird, and no other. Each commit that has it fails as a whole.
+    pub(super) fn lock_row(&self, bird: Option<String>) {
+        ledger::note("store", format_args!("has locked {bird:?}"));
+        self.client.way().locked = bird;
+    }
+
+    /// Some birds of these species whose rows have a reminder, a job or a message.
+    pub(super) fn birds_with_work(&mut self, species: &[&str]) -> Vec<String> {
+        let due = species.iter().flat_map(|it| {
+            let query = DueQuery::new((*it).into(), 0..SLOTS, i64::MAX, None, 3);
+            let due = self.tables.apply(false, |rows| async move { rows.due(FLOCK, &query).await });
+            due.expect("a store in memory doesn't fail")
+        });
+        due.map(|it| it.name.to_string()).collect()
     }
 
     /// Ends all faults.
@@ -262,6 +286,10 @@ impl Store for Client {
         MemoryStore::new().capabilities()
     }
 
+    fn views(&self) -> Option<&dyn flock_actix::store::views::ViewStore> {
+        Some(self)
+    }
+
     fn open(&self) -> StoreFuture<'_, ()> {
         self.run(READ, move |rows| async move { rows.open().await })
     }
@@ -272,6 +300,16 @@ impl Store for Client {
     }
 
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
+        let locked = self.way().locked.clone();
+        if let Some(write) =
+            writes.iter().find(|it| Some(it.row.name.as_str()) == locked.as_deref())
+        {
+            return Box::pin(async move {
+                sleep(Duration::from_millis(LOCK_WAIT)).await;
+                let error = StoreError::new(StoreErrorKind::Unavailable, "a row is locked");
+                Err(error.due_to([write.row.name.clone()]))
+            });
+        }
         let (flock, writes, client) = (flock.to_owned(), Arc::<[_]>::from(writes), self.clone());
         let commit = self.travel(WRITE, move |tables| {
             let batch = writes.clone();

@@ -12,6 +12,7 @@ use crate::durable::key_space::KeySpace;
 use crate::durable::record::{Record, WITH_NAMED_MAPS};
 use crate::durable::turns::entries::{AnyEntries, Visit, unstorable};
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
+use crate::runtime::bugs::{Bug, planted};
 use crate::store::{Capabilities, Changes};
 
 /// A bird reads all its maps before it hatches, and a deletion erases them in one commit. Both must
@@ -194,7 +195,7 @@ impl Participant for Maps {
         self.is_changed = false;
         self.open.iter_mut().filter(|it| it.is_changed).try_for_each(|map| {
             (map.is_changed, map.prepared) = (false, None);
-            map.entries.restore()
+            if planted(Bug::KeptEntries) { Ok(()) } else { map.entries.restore() }
         })
     }
 

@@ -12,6 +12,7 @@ use crate::durable::turns::maps::Maps;
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
 use crate::durable::turns::state::StatePart;
 use crate::durable::views::{Digest, Input, KeptView, Source, SpeciesViews};
+use crate::runtime::bugs::{Bug, planted};
 use crate::store::Changes;
 use crate::store::views::{Kept, RowChanges, StoredRow, ViewChanges};
 
@@ -114,7 +115,9 @@ impl Run<'_> {
                 .map(|(key, value)| self.view.rows(Input { name, source: &source, key, value }));
             let rows = rows.transpose()?.unwrap_or_default();
             self.weigh(&rows)?;
-            changes.sources.insert(source, rows);
+            if !(rows.is_empty() && planted(Bug::StaleRows)) {
+                changes.sources.insert(source, rows);
+            }
             Ok(())
         })?;
         Ok((changes.is_whole || !changes.sources.is_empty()).then_some(changes))

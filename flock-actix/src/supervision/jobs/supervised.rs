@@ -16,6 +16,7 @@ use crate::bird::job::policy::JobPolicy;
 use crate::durable::jobs::slots::Slot;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
+use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::job_threads;
 use crate::runtime::panics::{caught, explained};
 use crate::spans;
@@ -54,7 +55,8 @@ impl Supervised {
             Some(test) => test.watch(work),
             None => work,
         };
-        if committed.await.is_err() || storage.jobs.is_leaving() {
+        let is_committed = planted(Bug::EarlyAttempts) || committed.await.is_ok();
+        if !is_committed || storage.jobs.is_leaving() {
             return Outcome::NotBegun;
         }
         let (slots, rests) = (slot.of.clone(), !storage.is_time_simulated());

@@ -1,41 +1,51 @@
-//! Runs one random scenario for real nests on simulated hosts. `story SEED` prints its trace. With
-//! `--json` it prints the results and a digest of the trace as one line of JSON. With `--keyed` the
-//! nests have a key, so their links are encrypted. The exit status is 1 if an invariant was
-//! violated.
+//! Runs one random scenario for real nests on simulated hosts, and prints its trace. The exit status is 1
+//! if an invariant was violated.
 
 use std::io::Write as _;
 use std::process::ExitCode;
 
-use flock_simulator::{ScenarioResult, replay, replay_keyed, run_scenario, run_with_key};
+use flock_simulator::{
+    BUGS, Counts, ScenarioResult, run_scenario, run_with_key, run_work_scenario,
+};
 use serde_json::json;
+
+const USAGE: &str = "\
+usage: story SEED [--keyed | --work [BUG]] [--json]
+  --keyed  the nests have a key, so their links are encrypted
+  --work   a scenario with methods, jobs, views and deploys; the nests have the planted bug BUG
+  --json   prints the results and a digest of the trace as one line of JSON";
 
 fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
-    let (options, seeds): (Vec<_>, Vec<_>) = words.iter().partition(|word| word.starts_with("--"));
-    let given = |option: &str| options.iter().any(|it| *it == option);
-    let (in_json, keyed) = (given("--json"), given("--keyed"));
-    let known = options.iter().all(|it| ["--json", "--keyed"].contains(&it.as_str()));
-    let Some(seed) =
-        seeds.first().and_then(|seed| seed.parse().ok()).filter(|_| known && seeds.len() == 1)
-    else {
-        eprintln!("usage: story SEED [--json] [--keyed]");
-        return ExitCode::from(2);
-    };
-    let told = if keyed { run_with_key(seed) } else { run_scenario(seed) };
+    let in_json = words.iter().any(|it| it == "--json");
+    let words: Vec<&str> = words.iter().map(String::as_str).filter(|it| *it != "--json").collect();
+    let seed = words.first().and_then(|it| it.parse().ok());
+    let bug_named = |name: &str| BUGS.iter().map(|it| it.bug).find(|it| format!("{it:?}") == name);
+    match (seed, words.get(1..).unwrap_or_default()) {
+        (Some(seed), []) => tell(&run_scenario(seed), in_json),
+        (Some(seed), ["--keyed"]) => tell(&run_with_key(seed), in_json),
+        (Some(seed), ["--work"]) => tell(&run_work_scenario(seed, None), in_json),
+        (Some(seed), ["--work", name]) if let Some(bug) = bug_named(name) => {
+            tell(&run_work_scenario(seed, Some(bug)), in_json)
+        }
+        _ => {
+            eprintln!("{USAGE}\nbugs: {:?}", BUGS.map(|it| it.bug));
+            ExitCode::from(2)
+        }
+    }
+}
+
+fn tell(result: &ScenarioResult<impl Counts>, in_json: bool) -> ExitCode {
+    let ScenarioResult { did, broken, millis, trace } = result;
     if in_json {
-        let ScenarioResult { did, broken, millis, .. } = &told;
-        let trace = format!("{:016x}", told.digest());
+        let trace = format!("{:016x}", result.digest());
         println!("{}", json!({ "did": did, "broken": broken, "millis": millis, "trace": trace }));
     } else {
         // Ignore write errors: a reader such as `head` may have closed the pipe.
-        let _ = std::io::stdout().write_all(told.trace.as_bytes());
+        let _ = std::io::stdout().write_all(trace.as_bytes());
     }
-    match told.broken {
-        None => ExitCode::SUCCESS,
-        Some(broken) => {
-            let again = if keyed { replay_keyed(seed) } else { replay(seed) };
-            eprintln!("seed {seed}: {broken}\n  {again}");
-            ExitCode::FAILURE
-        }
-    }
+    broken.as_ref().map_or(ExitCode::SUCCESS, |broken| {
+        eprintln!("{broken}");
+        ExitCode::FAILURE
+    })
 }

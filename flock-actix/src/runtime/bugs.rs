@@ -1,0 +1,44 @@
+//! Deliberate bugs, which show that the simulator's checks can fail. They exist only with the feature
+//! `turmoil`.
+
+/// A wrong rule for durable birds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(
+    not(feature = "turmoil"),
+    expect(unreachable_pub, reason = "only simulations plant bugs")
+)]
+pub enum Bug {
+    /// An attempt at a job begins before its commit is confirmed.
+    EarlyAttempts,
+    /// A view keeps the rows of an entry that was removed.
+    StaleRows,
+    /// Undoing a turn leaves its changes in the bird's maps.
+    KeptEntries,
+    /// A build takes a state of a later version for one of its own.
+    MisreadVersions,
+    /// No sleeping bird is woken for its reminders, jobs and messages.
+    SoundSleep,
+    /// A batch with a locked row is repeated as it is.
+    SharedLocks,
+}
+
+#[cfg(feature = "turmoil")]
+thread_local! {
+    static PLANTED: std::cell::Cell<Option<Bug>> = const { std::cell::Cell::new(None) };
+}
+
+/// Switches a bug on for the nests that this thread simulates. `None` switches it off.
+#[cfg(feature = "turmoil")]
+pub fn plant(bug: Option<Bug>) {
+    PLANTED.set(bug);
+}
+
+#[cfg(feature = "turmoil")]
+pub(crate) fn planted(bug: Bug) -> bool {
+    PLANTED.get() == Some(bug)
+}
+
+#[cfg(not(feature = "turmoil"))]
+pub(crate) const fn planted(_: Bug) -> bool {
+    false
+}

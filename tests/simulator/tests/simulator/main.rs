@@ -1,0 +1,7 @@
+//! Random scenarios for real nests on simulated hosts. `cargo test` runs a few, and `tests/run` the
+//! ignored ones.
+
+mod invariants;
+mod runs;
+mod streams;
+mod work;
