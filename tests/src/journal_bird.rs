@@ -290,12 +290,15 @@ impl JournalBird {
         number
     }
 
+    #[cfg(feature = "since-0-1-3")]
     fn jobs(&self) -> BTreeMap<String, JobSeen> {
-        #[cfg(feature = "since-0-1-3")]
-        return (self.state.jobs().into_iter())
-            .map(|it| (it.key, JobSeen { attempts: it.attempts, is_running: it.is_running }))
-            .collect();
-        #[cfg(not(feature = "since-0-1-3"))]
+        let all = self.state.jobs().into_iter();
+        all.map(|it| (it.key, JobSeen { attempts: it.attempts, is_running: it.is_running }))
+            .collect()
+    }
+
+    #[cfg(not(feature = "since-0-1-3"))]
+    fn jobs(&self) -> BTreeMap<String, JobSeen> {
         BTreeMap::new()
     }
 }
