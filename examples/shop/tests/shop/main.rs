@@ -4,6 +4,7 @@
 //! - `requests`: what the HTTP handlers refuse.
 //! - `browser`: the pages.
 //! - `audit`: kills nests under load, and compares seats with charges.
+//! - `released`: a store that version 0.1.3 has written.
 //! - `nests`, `client`: the shop's processes, and a customer who sends requests to them.
 
 mod audit;
@@ -11,4 +12,5 @@ mod browser;
 mod client;
 mod nests;
 mod orders;
+mod released;
 mod requests;

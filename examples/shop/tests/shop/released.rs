@@ -1,0 +1,68 @@
+//! The shop goes on with a store that version 0.1.3 has written.
+
+use anyhow::Result;
+use flock_actix::Flock;
+use flock_actix::check::Verdict;
+use harness::{PATIENCE, TempDir};
+use shop::customer::{Customer, CustomerCalls};
+use shop::lists::{Database, OrderOfCustomer};
+use shop::order::{Money, Step};
+use shop::provider::Provider;
+use shop::show::{Seat, Show, ShowCalls};
+use uuid::Uuid;
+
+use crate::nests::{PROVIDER_KEY, sandbox};
+
+/// Never change this fixture: users have such files.
+///
+/// Ada has four orders, for the seats 1 to 4 of the first show. The first is paid, the second unpaid, the third
+/// being charged, and the fourth being refunded. The provider was down, so their jobs wait. The holds have
+/// run out since, and the office's report is due.
+const STORE: &[u8] = include_bytes!("../fixtures/version-0.1.3.db");
+
+const ADA: Uuid = Uuid::from_u128(1);
+
+#[tokio::test]
+async fn the_work_in_a_store_of_version_0_1_3_is_finished() -> Result<()> {
+    let folder = TempDir::new()?;
+    let path = folder.path().join("shop.db");
+    std::fs::write(&path, STORE)?;
+    let store = format!("sqlite:{}", path.display());
+    let sandbox = sandbox();
+    let provider = Provider::new(&sandbox.url, PROVIDER_KEY)?;
+    let nest = || shop::describe(Flock::builder("shop").store(&store), provider.clone());
+
+    let report = nest().check().await?;
+    let faults = [Verdict::Unreadable, Verdict::Dropped, Verdict::Unchecked];
+    assert_eq!(faults.map(|it| report.birds_with(it)), [0; 3], "{report}");
+    assert_eq!(report.species.iter().map(|it| it.birds).sum::<u64>(), 7, "{report}");
+
+    let flock = nest().local().await?;
+    let show = flock.by_id::<Show>(0)?;
+    let finished = async {
+        flock.view::<OrderOfCustomer>().filled().await?;
+        while sandbox.ledger().mails.len() < 2 || show.seat_map().await?.len() > 1 {
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        }
+        anyhow::Ok(())
+    };
+    tokio::time::timeout(PATIENCE, finished).await??;
+
+    assert_eq!(show.seat_map().await?, [(1, Seat::Sold)].into());
+    let mut mails = sandbox.ledger().mails.clone();
+    mails.sort();
+    let [(to_ada, tickets), (to_owner, sales)] = &mails[..] else { panic!("{mails:?}") };
+    assert_eq!([to_ada, to_owner], ["ada@example.com", "owner@example.com"]);
+    assert!(
+        tickets.contains(&Uuid::from_u128(101).to_string()) && sales.ends_with(": 1"),
+        "{mails:?}"
+    );
+    assert_eq!(flock.by_id::<Customer>(ADA)?.email().await?.as_ref(), Some(to_ada));
+    let orders = flock.view::<OrderOfCustomer>().key(ADA).all().await?;
+    let steps: Vec<_> = orders.iter().map(|it| it.state.step).collect();
+    assert_eq!(steps, [Step::Paid, Step::Expired, Step::Expired, Step::Cancelled]);
+    assert_eq!(orders[3].state.payments, [("ch_late".into(), Money::Refunding)].into());
+    let revenue = Database::open(&store)?.revenue().await?;
+    assert!(matches!(&revenue[..], [(_, title, 1, 2800)] if title == "The Seagull"), "{revenue:?}");
+    Ok(())
+}
