@@ -13,6 +13,7 @@
 //! - `v0_1_1`: what version 0.1.1 has added, including HTTP routes and metrics. The modules above
 //!   cover version 0.1.0.
 //! - `v0_1_2`: what version 0.1.2 has added, including the trait `Store` and the `FLOCK_*` variables.
+//! - `v0_1_3`: what version 0.1.3 has added, including the macros, `ViewStore` and the views in SQL.
 //!
 //! An assignment to a function pointer (`let _: fn(&Flock) -> &str = Flock::name;`) checks the
 //! exact signature. A `match` names all fields of a variant, because an additional field would
@@ -51,6 +52,7 @@ mod testing;
 mod traits;
 mod v0_1_1;
 mod v0_1_2;
+mod v0_1_3;
 mod works;
 
 /// Checks the type of an expression, and returns its value.

@@ -14,10 +14,10 @@
 mod birds;
 mod data;
 #[cfg(all(feature = "http", feature = "stores"))]
-mod examples;
+pub(crate) mod examples;
 mod feeds;
 mod nests;
-mod own_store;
-mod settings;
+pub(crate) mod own_store;
+pub(crate) mod settings;
 #[cfg(all(feature = "http", feature = "testing"))]
 mod watching;

@@ -4,12 +4,12 @@
 //! its name, and the ticker has added its own table.
 
 #[path = "../../../../examples/bank/src/account.rs"]
-mod bank;
+pub(crate) mod bank;
 #[path = "../../../../examples/chat/src/room.rs"]
-mod chat;
+pub(crate) mod chat;
 #[allow(unreachable_pub, reason = "the starter doesn't use the workspace's lints")]
 #[path = "../../../../examples/starter/src/room.rs"]
-mod starter;
+pub(crate) mod starter;
 #[path = "../../../../examples/ticker/src/store.rs"]
 mod ticker;
 

@@ -16,29 +16,29 @@ use crate::birds::Add;
 use crate::v0_1_1::birds::PATIENCE;
 
 #[derive(Clone, Debug, Default)]
-struct OwnStore(Arc<Mutex<BTreeMap<String, Tables>>>);
+pub(crate) struct OwnStore(Arc<Mutex<BTreeMap<String, Tables>>>);
 
 #[derive(Debug, Default)]
-struct Tables {
-    birds: BTreeMap<BirdName, Columns>,
-    entries: BTreeMap<BirdName, BTreeMap<Bytes, Bytes>>,
-    receipts: BTreeMap<(BirdName, Bytes), (Receipt, Instant)>,
+pub(crate) struct Tables {
+    pub(crate) birds: BTreeMap<BirdName, Columns>,
+    pub(crate) entries: BTreeMap<BirdName, BTreeMap<Bytes, Bytes>>,
+    pub(crate) receipts: BTreeMap<(BirdName, Bytes), (Receipt, Instant)>,
     nests: BTreeMap<u64, (String, Option<String>, Instant)>,
 }
 
 #[derive(Clone, Debug)]
-struct Columns {
-    species: String,
+pub(crate) struct Columns {
+    pub(crate) species: String,
     stamp: i64,
     status: Status,
     slot: u16,
-    wake_at: Option<i64>,
+    pub(crate) wake_at: Option<i64>,
     record: Vec<u8>,
     written: Instant,
 }
 
 impl OwnStore {
-    fn run<'a, T>(
+    pub(crate) fn run<'a, T>(
         &'a self,
         flock: &'a str,
         operation: impl FnOnce(&mut Tables) -> T + Send + 'a,
@@ -50,12 +50,12 @@ impl OwnStore {
 }
 
 impl Tables {
-    fn read(&self, name: &BirdName) -> Option<Row> {
+    pub(crate) fn read(&self, name: &BirdName) -> Option<Row> {
         let Columns { species, stamp, status, wake_at, record, .. } = self.birds.get(name)?.clone();
         Some(Row::new(name.clone(), species, stamp, status, wake_at, record))
     }
 
-    fn write(&mut self, Write { seen, row, changes, .. }: Write) -> bool {
+    pub(crate) fn write(&mut self, Write { seen, row, changes, .. }: Write) -> bool {
         let (slot, written) = (row.slot(), Instant::now());
         let Row { name, species, stamp, status, wake_at, record, .. } = row;
         if ![seen, Some(stamp)].contains(&self.birds.get(&name).map(|it| it.stamp)) {
@@ -82,7 +82,7 @@ impl Tables {
 
 impl Columns {
     /// Users match this enum without a wildcard.
-    const fn exists(&self) -> bool {
+    pub(crate) const fn exists(&self) -> bool {
         match self.status {
             Status::Live | Status::Stopped => true,
             Status::Deleted => false,

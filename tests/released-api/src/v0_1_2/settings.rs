@@ -18,7 +18,7 @@ macro_rules! reads {
 }
 
 /// Reads one setting from its variable, and from a document.
-fn read(field: &str, text: &str) -> [Settings; 2] {
+pub(crate) fn read(field: &str, text: &str) -> [Settings; 2] {
     let variable = Settings::from_vars([(format!("FLOCK_{}", field.to_uppercase()), text)]);
     [variable.expect(field), serde_json::from_value(json!({ field: text })).expect(field)]
 }
