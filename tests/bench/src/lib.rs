@@ -17,7 +17,6 @@
 //! - `simulate`: random scenarios for simulated nests.
 //! - `turmoil`: random scenarios for real nests on simulated hosts.
 //! - `membership`: how soon a hundred simulated nests notice joins, a crash and a healed partition.
-//! - `rolling`: a rolling restart of real processes under load.
 //! - `model`: a model checker for the ownership rules.
 //! - `kill`: time until the birds of a killed process run again.
 //! - `moves`: how fast birds and their states move when more nests join a single nest.
@@ -26,7 +25,6 @@
 //! - `calls`: calls and casts between two processes, compared with plain TCP connections.
 //! - `users`: calls from the threads of a web server, and HTTP requests that cause calls.
 //! - `peers`: the same calls, compared with other libraries.
-//! - `soak`: calls for several minutes, to find memory leaks and errors.
 //! - `calls::keyed`: calls with and without encryption.
 //! - `local`: calls within a thread, compared with actix's `Addr::send`.
 //! - `idle`: memory use of idle birds, and how fast birds start.
@@ -42,7 +40,6 @@
 //! - `feeds`: feeds and presence, compared with a plain TCP fan-out and with calls.
 //! - `examples`: a million transfers in the bank example, and the latency that the rate limiter
 //!   example adds.
-//! - `watch` (feature `http`): the cost of metric scrapes, bird searches and the live web page.
 
 mod attack;
 mod calls;
@@ -64,16 +61,12 @@ mod peers;
 mod progress;
 mod registry;
 mod report;
-mod rolling;
 mod simulate;
-mod soak;
 mod split;
 mod table;
 mod talk;
 mod turmoil;
 mod users;
-#[cfg(feature = "http")]
-mod watch;
 mod yardstick;
 
 use std::process::ExitCode;
@@ -107,13 +100,11 @@ const BENCHES: &[Bench] = &[
     model::BENCH,
     kill::BENCH,
     moves::BENCH,
-    rolling::BENCH,
     split::BENCH,
     attack::BENCH,
     calls::BENCH,
     users::BENCH,
     peers::BENCH,
-    soak::BENCH,
     calls::keyed::BENCH,
     local::BENCH,
     idle::BENCH,
@@ -129,8 +120,6 @@ const BENCHES: &[Bench] = &[
     feeds::BENCH,
     examples::BANK,
     examples::LIMITER,
-    #[cfg(feature = "http")]
-    watch::BENCH,
 ];
 
 /// The subcommand that makes `bench` run as a nest. Benches use it to spawn their nests.
@@ -171,7 +160,6 @@ fn play(word: &str) -> Option<anyhow::Result<()>> {
     let roles = [
         calls::play,
         users::server::play,
-        soak::play,
         demand::nest::play,
         durable::nest::play,
         durable::faults::play,

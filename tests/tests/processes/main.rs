@@ -2,6 +2,7 @@
 //! because each extra binary slows the build, and because cargo runs one binary at a time.
 
 mod broken_moves;
+mod costs;
 mod disagreeing;
 mod distant;
 mod draining;

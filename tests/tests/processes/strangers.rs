@@ -4,9 +4,10 @@ use std::io::Write as _;
 use std::net::TcpStream;
 use std::time::Duration;
 
-use flock_tests::{Nest, Nests, eventually, names, throughout};
+use flock_tests::{Nests, eventually, names, throughout};
 
 use crate::NEST;
+use crate::costs::memory;
 
 const SOON: Duration = Duration::from_secs(10);
 
@@ -86,11 +87,4 @@ fn noise(seed: u64) -> Vec<u8> {
         state.to_le_bytes()[3]
     };
     std::iter::repeat_with(next).take(500).collect()
-}
-
-/// Memory of the nest's process in KiB; `None` if the system doesn't report it.
-fn memory(nest: &Nest) -> Option<u64> {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", nest.pid())).ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    line.split_whitespace().next()?.parse().ok()
 }
