@@ -1,19 +1,13 @@
 //! Runs a nest as a child process of a test: starts it, sends it commands, and stops it.
 
-use std::collections::HashMap;
-use std::io::{BufRead as _, BufReader, Lines, Write as _};
 use std::marker::PhantomData;
-use std::process::{Child, ChildStdin, ChildStdout, Command as Process, Stdio};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::Context as _;
+use harness::Process;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 
-use crate::protocol::{Command, Hello, Orders, Question, Reply};
+use crate::protocol::{Command, Hello, Orders, Question};
 
 /// How long to wait for a nest to start or reply. Only a hung nest takes this long.
 const PATIENCE: Duration = Duration::from_secs(40);
@@ -26,14 +20,8 @@ pub struct Nest {
     name: String,
     address: String,
     listens_at: String,
-    process: Child,
-    questions: Mutex<ChildStdin>,
-    open: Open,
-    next: AtomicU64,
+    process: Process,
 }
-
-/// The reply channel of each pending request, by id. `None` once the nest has exited.
-type Open = Arc<Mutex<Option<HashMap<u64, Sender<Value>>>>>;
 
 impl Nest {
     /// Starts a nest and waits until it has joined the flock. `program` is the command line to run.
@@ -52,41 +40,18 @@ impl Nest {
     /// If the nest doesn't start in time.
     #[track_caller]
     pub fn start_with(program: &[&str], orders: &Orders, key: Option<&str>) -> Self {
-        let (name, advertise) = (orders.name.clone(), orders.advertise.clone());
-        let orders = serde_json::to_string(orders).expect("cannot encode the orders");
+        let name = orders.name.clone();
         let (first, rest) = program.split_first().expect("no program was given");
-        let mut process = Process::new(first)
-            .args(rest)
-            .arg(orders)
-            .envs(key.map(|key| (crate::KEY, key)))
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap_or_else(|e| panic!("cannot run {first}: {e}"));
-        let pipes = process.stdin.take().zip(process.stdout.take());
-        let (questions, stdout) = pipes.expect("standard input and output are pipes");
-        let (tell, hello) = channel();
-        let open = Open::new(Mutex::new(Some(HashMap::new())));
-        let answers = Arc::clone(&open);
-        std::thread::spawn(move || read_replies(BufReader::new(stdout).lines(), &tell, &answers));
-        // From here on, a panic drops `nest`, which kills the process.
-        let mut nest = Self {
-            name,
-            address: String::new(),
-            listens_at: String::new(),
-            process,
-            questions: questions.into(),
-            open,
-            next: AtomicU64::new(0),
+        let mut command = std::process::Command::new(first);
+        command.args(rest).arg(serde_json::to_string(orders).expect("cannot encode the orders"));
+        command.envs(key.map(|key| (crate::KEY, key)));
+        let mut process = Process::start(&mut command).unwrap_or_else(|e| panic!("{e:#}"));
+        let listens_at = match process.next_json(PATIENCE) {
+            Ok(Hello { address }) => address,
+            Err(e) => panic!("{name} didn't start: {e:#}"),
         };
-        match hello.recv_timeout(PATIENCE) {
-            Ok(Hello { address }) => {
-                nest.address = advertise.unwrap_or_else(|| address.clone());
-                nest.listens_at = address;
-            }
-            Err(e) => panic!("{} didn't start in time: {e}", nest.name),
-        }
-        nest
+        let address = orders.advertise.clone().unwrap_or_else(|| listens_at.clone());
+        Self { name, address, listens_at, process }
     }
 
     /// The nest's name.
@@ -107,12 +72,12 @@ impl Nest {
 
     /// The process id.
     pub fn pid(&self) -> u32 {
-        self.process.id()
+        self.process.pid()
     }
 
     /// Whether the process has ended.
     pub fn is_gone(&self) -> bool {
-        lock(&self.open).is_none()
+        self.process.is_gone()
     }
 
     /// Sends a command and waits for the answer.
@@ -130,20 +95,11 @@ impl Nest {
     /// If the nest has ended.
     #[track_caller]
     pub fn begin<T>(&self, command: Command) -> Pending<T> {
-        let id = self.next.fetch_add(1, Ordering::Relaxed);
-        let (tell, answer) = channel();
         let asked = format!("{} was asked to {command:.200?}", self.name);
-        match &mut *lock(&self.open) {
-            Some(open) => drop(open.insert(id, tell)),
-            None => panic!("{asked}, but has ended"),
+        match self.process.request(|id| Question { id, command }, PATIENCE) {
+            Ok(answer) => Pending { asked, answer, kind: PhantomData },
+            Err(e) => panic!("{asked}, but {e:#}"),
         }
-        let mut line =
-            serde_json::to_vec(&Question { id, command }).expect("cannot encode the question");
-        line.push(b'\n');
-        if let Err(e) = lock(&self.questions).write_all(&line) {
-            panic!("{asked}: {e}");
-        }
-        Pending { asked, answer, kind: PhantomData }
     }
 
     /// Sends a signal to the process. `signal` is a name for the `kill` command, such as `STOP` or
@@ -153,9 +109,9 @@ impl Nest {
     /// If the signal can't be sent.
     #[track_caller]
     pub fn signal(&self, signal: &str) {
-        let words = [format!("-{signal}"), self.pid().to_string()];
-        let sent = Process::new("kill").args(words).status().expect("cannot run `kill`");
-        assert!(sent.success(), "kill -{signal} {}: {sent}", self.pid());
+        if let Err(e) = self.process.signal(signal) {
+            panic!("{}: {e:#}", self.name);
+        }
     }
 
     /// Sends SIGTERM to the process, and waits for it to exit successfully.
@@ -171,18 +127,8 @@ impl Nest {
     ///
     /// # Errors
     /// If the process fails, or still runs after `within`.
-    pub fn ends(mut self, within: Duration) -> anyhow::Result<()> {
-        let begun = Instant::now();
-        loop {
-            match self.process.try_wait()? {
-                Some(status) if status.success() => return Ok(()),
-                Some(status) => bail!("the process ended with {status}"),
-                None if begun.elapsed() >= within => {
-                    bail!("the process still runs after {within:?}")
-                }
-                None => std::thread::sleep(Duration::from_millis(5)),
-            }
-        }
+    pub fn ends(self, within: Duration) -> anyhow::Result<()> {
+        self.process.ends(within)
     }
 
     /// Kills the process with SIGKILL, like `kill -9`: the nest can't hand its birds over.
@@ -193,19 +139,10 @@ impl Nest {
     /// When a test fails, prints the events that the nest has recorded. Prints nothing if the nest
     /// hangs.
     fn print_events(&self) {
-        let id = u64::MAX;
-        let (tell, answer) = channel();
-        match &mut *lock(&self.open) {
-            Some(open) => drop(open.insert(id, tell)),
-            None => return,
-        }
-        let mut line = serde_json::to_vec(&Question { id, command: Command::Events });
-        let Ok(line) = &mut line else { return };
-        line.push(b'\n');
-        let _ = lock(&self.questions).write_all(line);
-        let Ok(events) = answer.recv_timeout(Duration::from_secs(2)) else { return };
-        for event in events.as_array().into_iter().flatten() {
-            eprintln!("{}: {}", self.name, event.as_str().unwrap_or_default());
+        let question = |id| Question { id, command: Command::Events };
+        let events = self.process.request(question, Duration::from_secs(2));
+        for event in events.and_then(harness::Pending::wait::<Vec<String>>).unwrap_or_default() {
+            eprintln!("{}: {event}", self.name);
         }
     }
 }
@@ -215,8 +152,7 @@ impl Drop for Nest {
         if std::thread::panicking() {
             self.print_events();
         }
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+        self.process.kill();
         harness::retire_address(&self.listens_at);
     }
 }
@@ -226,7 +162,7 @@ impl Drop for Nest {
 #[must_use = "the answer may be an error"]
 pub struct Pending<T> {
     asked: String,
-    answer: Receiver<Value>,
+    answer: harness::Pending,
     kind: PhantomData<fn() -> T>,
 }
 
@@ -246,27 +182,6 @@ impl<T: DeserializeOwned> Pending<T> {
     /// # Errors
     /// If the nest has exited, doesn't answer in time, or sent an answer of the wrong type.
     pub fn try_wait(self) -> anyhow::Result<T> {
-        let answer = self.answer.recv_timeout(PATIENCE);
-        let answer = answer.with_context(|| format!("{}, but", self.asked))?;
-        serde_json::from_value(answer).context("the answer has an unexpected type")
+        self.answer.wait().with_context(|| format!("{}, but", self.asked))
     }
-}
-
-/// Dispatches each reply to the waiting thread, until the nest exits.
-fn read_replies(lines: Lines<BufReader<ChildStdout>>, hello: &Sender<Hello>, open: &Open) {
-    for line in lines.map_while(Result::ok) {
-        if let Ok(Reply { id, answer }) = serde_json::from_str(&line) {
-            if let Some(waiting) = lock(open).as_mut().and_then(|open| open.remove(&id)) {
-                let _ = waiting.send(answer);
-            }
-        } else if let Ok(up) = serde_json::from_str(&line) {
-            let _ = hello.send(up);
-        }
-    }
-    // Drop all senders, so that any waiting threads get an error.
-    *lock(open) = None;
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

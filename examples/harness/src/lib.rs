@@ -2,7 +2,8 @@
 //! doesn't need this crate.
 //!
 //! - `cluster`: three servers, which a demonstration kills, restarts and partitions.
-//! - `server`: one child process.
+//! - `server`: one of these servers.
+//! - `process`: a child process, also for the tests and the benches.
 //! - `control`: executes the demonstration's commands inside a child process.
 //! - `http`: an HTTP client.
 //! - `ports`: keeps ports from other tests.
@@ -15,6 +16,7 @@ mod control;
 mod http;
 mod ports;
 mod postgres;
+mod process;
 mod readme;
 mod server;
 mod temp_dir;
@@ -26,6 +28,7 @@ pub use control::attach;
 pub use http::{Answer, Http};
 pub use ports::{reserve_address, retire_address};
 pub use postgres::Postgres;
+pub use process::{Pending, Process};
 pub use readme::{assert_output, assert_output_of};
 pub use temp_dir::TempDir;
 

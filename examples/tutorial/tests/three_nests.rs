@@ -1,32 +1,26 @@
 //! Follows the tutorial's commands: three processes on one file, of which one is killed.
 
-use std::io::{BufRead as _, BufReader};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use harness::{Http, TempDir, retry};
+use harness::{Http, PATIENCE, Process, TempDir, retry};
 
 /// A process of the tutorial's program. Dropping it is a `kill -9`.
 struct Nest {
-    process: Child,
+    _process: Process,
     url: String,
 }
 
 impl Nest {
     fn start(name: &str, folder: &TempDir) -> Result<Self> {
-        let process = Command::new(env!("CARGO_BIN_EXE_tutorial"))
-            .current_dir(folder.path())
-            .envs([("FLOCK_NEST", name), ("FLOCK_PAGE", "127.0.0.1:0"), ("WEB", "127.0.0.1:0")])
-            .stdout(Stdio::piped())
-            .spawn()?;
-        let mut nest = Self { process, url: String::new() };
-        // The pipe stays open, because the jobs print, too.
-        let output = nest.process.stdout.as_mut().context("no output")?;
-        let line = BufReader::new(output).lines().next().context("it didn't start")??;
+        let mut command = Command::new(env!("CARGO_BIN_EXE_tutorial"));
+        command.current_dir(folder.path());
+        command.envs([("FLOCK_NEST", name), ("FLOCK_PAGE", "127.0.0.1:0"), ("WEB", "127.0.0.1:0")]);
+        let mut process = Process::start(&mut command)?;
+        let line = process.next_line(PATIENCE).context("it didn't start")?;
         let address =
             line.strip_prefix("listening on ").context("it didn't say where it listens")?;
-        nest.url = format!("http://{address}");
-        Ok(nest)
+        Ok(Self { _process: process, url: format!("http://{address}") })
     }
 
     fn place(&self, id: u64, customer: &str) -> Result<(u16, String)> {
@@ -43,13 +37,6 @@ impl Nest {
             ensure!(orders == expected, "{orders}");
             Ok(())
         })
-    }
-}
-
-impl Drop for Nest {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 

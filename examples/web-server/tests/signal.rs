@@ -1,13 +1,14 @@
 //! Runs servers with the documented command lines, and sends SIGTERM to one of them under load.
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use flock_actix::{ClusterKey, Event, Flock};
+use harness::Process;
 use web_server::{FLOCK, VISITS, Visit, Visits};
 
 /// Time-out for every wait. It is longer than any step takes, even on a busy machine.
@@ -18,7 +19,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A server process, with the addresses of its HTTP server and its nest.
 struct Server {
-    process: Child,
+    process: Process,
     http: String,
     nest: String,
 }
@@ -29,50 +30,26 @@ impl Server {
     }
 
     fn start_with(seeds: &[&str], variables: &[(&str, &str)]) -> Self {
-        let process = Command::new(env!("CARGO_BIN_EXE_web-server"))
-            .args(["127.0.0.1:0", "127.0.0.1:0"])
-            .args(seeds)
-            .envs(variables.iter().copied())
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("cannot start the server");
-        // From here on, a panic drops `server`, which kills the process.
-        let mut server = Self { process, http: String::new(), nest: String::new() };
-        let mut line = String::new();
-        let stdout = server.process.stdout.take().expect("no standard output");
-        BufReader::new(stdout).read_line(&mut line).expect("cannot read standard output");
+        let mut command = Command::new(env!("CARGO_BIN_EXE_web-server"));
+        command.args(["127.0.0.1:0", "127.0.0.1:0"]).args(seeds).envs(variables.iter().copied());
+        let mut process = Process::start(&mut command).expect("cannot start the server");
+        let line = process.next_line(PATIENCE).expect("the server didn't start");
         let words: Vec<&str> = line.split_whitespace().collect();
         let ["nest", nest, "http", http] = words[..] else {
             panic!("unexpected first line: {line}")
         };
-        (server.nest, server.http) = (nest.into(), http.into());
-        server
+        Self { process, http: http.into(), nest: nest.into() }
     }
 
     fn terminate(&self) {
-        let pid = self.process.id().to_string();
-        let sent = Command::new("kill").args(["-TERM", &pid]).status().expect("cannot run `kill`");
-        assert!(sent.success(), "{sent}");
+        self.process.signal("TERM").expect("cannot send the signal");
     }
 
     /// Waits for the process to exit successfully. Returns how long that took.
-    fn ended(&mut self) -> Duration {
+    fn ended(&self) -> Duration {
         let begun = Instant::now();
-        loop {
-            if let Some(status) = self.process.try_wait().expect("no exit status") {
-                assert!(status.success(), "{status}");
-                return begun.elapsed();
-            }
-            assert!(begun.elapsed() < PATIENCE, "the server didn't exit");
-            thread::sleep(Duration::from_millis(5));
-        }
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+        self.process.ends(PATIENCE).expect("the server didn't exit properly");
+        begun.elapsed()
     }
 }
 
@@ -119,7 +96,7 @@ fn visit(http: &str) -> Outcome {
 async fn sigterm_fails_no_request_that_was_accepted() {
     let other = other_nest().await;
     let mut events = other.events();
-    let mut server = Server::start(&other.address().expect("the nest has no address").to_string());
+    let server = Server::start(&other.address().expect("the nest has no address").to_string());
     let (http, over) = (server.http.clone(), AtomicBool::new(false));
     let answered: u64 = thread::scope(|scope| {
         let client = || {
@@ -159,7 +136,7 @@ async fn sigterm_fails_no_request_that_was_accepted() {
 #[actix_web::test]
 async fn an_endless_response_delays_the_shutdown_by_the_timeout_at_most() {
     let other = other_nest().await;
-    let mut server = Server::start(&other.address().expect("the nest has no address").to_string());
+    let server = Server::start(&other.address().expect("the nest has no address").to_string());
     assert_eq!(visit(&server.http), Outcome::Answered);
     let mut live = TcpStream::connect(&server.http).expect("cannot connect to the server");
     live.write_all(b"GET /live HTTP/1.1\r\nHost: x\r\n\r\n").expect("cannot send the request");
@@ -190,7 +167,7 @@ async fn with_a_key_in_its_environment_the_server_joins_nests_that_have_it() {
 
 #[test]
 fn after_sigterm_the_event_stream_of_the_live_page_ends_by_itself() {
-    let mut server = Server::start_with(&[], &[("FLOCK_TOKEN", "0123456789abcdef")]);
+    let server = Server::start_with(&[], &[("FLOCK_TOKEN", "0123456789abcdef")]);
     let mut events = TcpStream::connect(&server.http).expect("cannot connect to the server");
     let request = "GET /flock/api/events HTTP/1.1\r\nHost: localhost\r\n\
                    Authorization: Bearer 0123456789abcdef\r\n\r\n";

@@ -15,10 +15,10 @@ pub(super) mod reminders;
 use std::num::NonZeroU32;
 use std::time::{Duration, SystemTime};
 
+use harness::Process;
 use serde::Serialize;
 
 use super::calls::meter::{median, round};
-use super::talk::Talk;
 use super::{Bench, Options, Progress, Report};
 use load::Operation::{CallOnDemand, CallPlain, StartPlain};
 use load::{Load, Outcome};
@@ -109,7 +109,7 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
 
 /// Makes all nests call the same unstarted bird at once, and counts the hatches. This must be the
 /// first measurement, because the count includes every hatch since the nests started.
-fn race(nests: &mut [Talk], names: u32, progress: &Progress) -> anyhow::Result<Races> {
+fn race(nests: &mut [Process], names: u32, progress: &Progress) -> anyhow::Result<Races> {
     let mut races = Races { names, ..Races::default() };
     for name in 0..names {
         let not_before = SystemTime::now() + Duration::from_millis(50);

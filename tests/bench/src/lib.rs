@@ -9,7 +9,6 @@
 //! - `progress`: shows what the bench is doing.
 //! - `yardstick`: a unit of time that depends on the host.
 //! - `table`: runs many benches, and writes their figures into the documentation.
-//! - `talk`: exchanges lines of text with child processes.
 //!
 //! The benches:
 //!
@@ -64,7 +63,6 @@ mod report;
 mod simulate;
 mod split;
 mod table;
-mod talk;
 mod turmoil;
 mod users;
 mod yardstick;

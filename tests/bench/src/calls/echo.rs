@@ -7,9 +7,8 @@ use std::time::Duration;
 use actix::{Actor, Context, Handler, Message, MessageResult};
 use anyhow::Context as _;
 use flock_actix::{Bird, Hatching};
+use harness::Process;
 use serde::{Deserialize, Serialize};
-
-use crate::talk::Talk;
 
 /// A call that the bird answers with the same data.
 #[derive(Clone, Debug, Message, Serialize, Deserialize)]
@@ -133,7 +132,7 @@ pub(crate) fn serve() -> anyhow::Result<()> {
 /// Dropping this value kills the child. The child also exits by itself if its parent ends.
 #[derive(Debug)]
 pub(crate) struct Child {
-    process: Talk,
+    process: Process,
     /// The first line that the child printed: the address on which it listens.
     pub(crate) says: String,
 }
@@ -168,7 +167,7 @@ impl Child {
 
     /// Starts a command that runs this program.
     pub(crate) fn spawn(mut process: Command, role: &str) -> anyhow::Result<Self> {
-        let mut process = Talk::spawn(process.arg(role))?;
+        let mut process = Process::start(process.arg(role))?;
         let says = process.next_line(PATIENCE).with_context(|| format!("cannot start {role}"))?;
         Ok(Self { process, says })
     }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use flock_actix::{Flock, NestState};
+use harness::Process;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -15,7 +16,6 @@ use serde_json::{Value, json};
 use super::birds::{Records, Sleeper};
 use super::load::{Load, Outcome};
 use crate::calls::echo::{Echo, FLOCK};
-use crate::talk::Talk;
 
 const ROLE: &str = "demand-under-test";
 pub(super) const NESTS: usize = 3;
@@ -39,10 +39,11 @@ pub(super) enum Command {
 }
 
 /// Starts the nests, and waits until each owns a part of the hash ring.
-pub(super) fn start_flock(settings: &Settings) -> anyhow::Result<Vec<Talk>> {
+pub(super) fn start_flock(settings: &Settings) -> anyhow::Result<Vec<Process>> {
     let (mut nests, mut seeds) = (Vec::new(), Vec::<String>::new());
     for _ in 0..NESTS {
-        let mut nest = Talk::start(&std::env::current_exe()?, [ROLE])?;
+        let program = std::env::current_exe()?;
+        let mut nest = Process::start(std::process::Command::new(program).arg(ROLE))?;
         nest.tell(&(settings, &seeds))?;
         seeds.push(nest.next_line(PATIENCE)?);
         nests.push(nest);
@@ -51,13 +52,12 @@ pub(super) fn start_flock(settings: &Settings) -> anyhow::Result<Vec<Talk>> {
     Ok(nests)
 }
 
-pub(super) fn ask<T: DeserializeOwned>(nest: &mut Talk, command: &Command) -> anyhow::Result<T> {
-    nest.tell(command)?;
-    nest.next_json(PATIENCE)
+pub(super) fn ask<T: DeserializeOwned>(nest: &mut Process, command: &Command) -> anyhow::Result<T> {
+    nest.ask(command, PATIENCE)
 }
 
 /// Runs `load` on `nest`, and returns the elapsed seconds. Fails if any operation fails.
-pub(super) fn time(nest: &mut Talk, load: Load) -> anyhow::Result<f64> {
+pub(super) fn time(nest: &mut Process, load: Load) -> anyhow::Result<f64> {
     match ask(nest, &Command::Run(load))? {
         Outcome { failed, last_error: Some(last), .. } => bail!("{failed} errors, such as {last}"),
         Outcome { seconds, .. } => Ok(seconds),

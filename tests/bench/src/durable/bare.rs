@@ -9,8 +9,9 @@ use tokio::runtime::Runtime;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, NoTls, Statement};
 
+use super::child::FLOCK;
 use super::database::Database;
-use super::nest::{FLOCK, Load, Nest, Species, Speed};
+use super::nest::{Load, Nest, Species, Speed};
 use crate::calls::meter::median;
 
 /// In the order of the ids, in which the callers take the birds.

@@ -2,28 +2,30 @@
 
 use std::io;
 use std::marker::PhantomData;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use flock_actix::{Builder, Flock};
+use harness::Process;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::durable::database::Database;
-use crate::talk::Talk;
 
+pub(super) const FLOCK: &str = "bench";
 pub(super) const PATIENCE: Duration = Duration::from_secs(3600);
 
-pub(super) struct Child<O>(Talk, PhantomData<O>);
+pub(super) struct Child<O>(Process, PhantomData<O>);
 
 impl<O: Serialize + DeserializeOwned> Child<O> {
     /// Starts this program with the word that makes it call [`Self::serve`].
     pub(super) fn in_role(role: &str, database: &Database) -> Result<Self> {
-        let mut talk = Talk::start(&std::env::current_exe()?, [role])?;
-        talk.tell(&database.url())?;
-        talk.next_line(PATIENCE).context("the nest didn't start")?;
-        Ok(Self(talk, PhantomData))
+        let mut process = Process::start(Command::new(std::env::current_exe()?).arg(role))?;
+        process.tell(&database.url())?;
+        process.next_line(PATIENCE).context("the nest didn't start")?;
+        Ok(Self(process, PhantomData))
     }
 
     pub(super) fn pid(&self) -> u32 {
@@ -31,8 +33,7 @@ impl<O: Serialize + DeserializeOwned> Child<O> {
     }
 
     pub(super) fn ask<T: DeserializeOwned>(&mut self, order: &O) -> Result<T> {
-        self.0.tell(order)?;
-        self.0.next_json(PATIENCE)
+        self.0.ask(order, PATIENCE)
     }
 
     pub(super) fn serve(
@@ -41,7 +42,7 @@ impl<O: Serialize + DeserializeOwned> Child<O> {
     ) -> Result<()> {
         let (system, mut lines) = (actix::System::new(), io::stdin().lines());
         let url: String = serde_json::from_str(&lines.next().context("no URL")??)?;
-        let flock = system.block_on(describe(Flock::builder("bench").store(url)).join())?;
+        let flock = system.block_on(describe(Flock::builder(FLOCK).store(url)).join())?;
         println!("joined");
         for line in lines {
             println!("{}", system.block_on(execute(&flock, serde_json::from_str(&line?)?))?);

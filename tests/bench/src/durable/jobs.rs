@@ -5,17 +5,18 @@
 pub(crate) mod nest;
 
 use std::path::Path;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use flock_faults::Store;
 use flock_tests::cargo;
+use harness::Process;
 
 use self::nest::{Nest, Order, Speed};
 use super::database::Database;
 use crate::calls::meter::peak_mb;
 use crate::figures::{Figures, median};
-use crate::talk::Talk;
 use crate::{Bench, Misuse, Options, Progress, Report, thousands};
 
 pub(crate) const BENCH: Bench = Bench {
@@ -55,19 +56,18 @@ fn run(options: &Options, progress: &Progress) -> Result<Report> {
     Ok(figures.into_report())
 }
 
-struct Dbos(Talk);
+struct Dbos(Process);
 
 impl Dbos {
     fn start(program: &Path, database: &Database, pool: u32) -> Result<Self> {
-        let mut talk = Talk::start(program, [""; 0])?;
-        talk.tell(&(database.url(), pool))?;
-        talk.next_line(PATIENCE).context("DBOS didn't start")?;
-        Ok(Self(talk))
+        let mut process = Process::start(&mut Command::new(program))?;
+        process.tell(&(database.url(), pool))?;
+        process.next_line(PATIENCE).context("DBOS didn't start")?;
+        Ok(Self(process))
     }
 
     fn orders(&mut self, at_once: usize, span: Duration) -> Result<Speed> {
-        self.0.tell(&(at_once, span.as_secs_f64()))?;
-        self.0.next_json(PATIENCE)
+        self.0.ask(&(at_once, span.as_secs_f64()), PATIENCE)
     }
 }
 

@@ -2,25 +2,25 @@
 //! web server do.
 
 use std::ffi::OsString;
-use std::io;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use flock_actix::{BirdRef, ById, Flock, Hears};
+use flock_actix::{BirdRef, Builder, ById, Flock, Hears};
+use harness::Process;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::birds::{Add, Durable, Fill, Get, Insert, List, Sleeper, Volatile};
+use super::child::Child;
 use super::database::Database;
 use crate::calls::meter::median;
-use crate::talk::Talk;
 
 const ROLE: &str = "durable-under-test";
-pub(super) const FLOCK: &str = "bench";
 const PATIENCE: Duration = Duration::from_secs(300);
 
-pub(super) struct Nest(Talk);
+pub(super) struct Nest(Process);
 
 /// Each caller changes one bird after the other, and waits for each answer. With at least as many
 /// birds as callers, no two callers share a bird, so each call writes a row.
@@ -67,10 +67,10 @@ impl Nest {
     /// `wrapper` is the beginning of the command line, such as `strace` and its options.
     pub(super) fn start_under(mut wrapper: Vec<OsString>, database: &Database) -> Result<Self> {
         wrapper.extend([std::env::current_exe()?.into(), ROLE.into()]);
-        let mut talk = Talk::start(wrapper[0].as_ref(), &wrapper[1..])?;
-        talk.tell(&database.url())?;
-        talk.next_line(PATIENCE).context("the nest didn't start")?;
-        Ok(Self(talk))
+        let mut process = Process::start(Command::new(&wrapper[0]).args(&wrapper[1..]))?;
+        process.tell(&database.url())?;
+        process.next_line(PATIENCE).context("the nest didn't start")?;
+        Ok(Self(process))
     }
 
     pub(super) fn pid(&self) -> u32 {
@@ -107,8 +107,7 @@ impl Nest {
     }
 
     fn ask<T: DeserializeOwned>(&mut self, order: &Order) -> Result<T> {
-        self.0.tell(order)?;
-        self.0.next_json(PATIENCE)
+        self.0.ask(order, PATIENCE)
     }
 }
 
@@ -117,17 +116,11 @@ pub(crate) fn play(word: &str) -> Option<Result<()>> {
 }
 
 fn serve() -> Result<()> {
-    let (system, mut lines) = (actix::System::new(), io::stdin().lines());
-    let url: String = serde_json::from_str(&lines.next().context("no URL")??)?;
-    let nest = Flock::builder(FLOCK).bind("127.0.0.1:0").store(url);
-    let nest =
-        nest.species::<Durable>().species::<Volatile>().species::<List>().species::<Sleeper>();
-    let flock = system.block_on(nest.join())?;
-    println!("joined");
-    for line in lines {
-        println!("{}", system.block_on(execute(&flock, serde_json::from_str(&line?)?))?);
-    }
-    Ok(())
+    let describe = |nest: Builder| {
+        let nest = nest.bind("127.0.0.1:0").species::<Durable>().species::<Volatile>();
+        nest.species::<List>().species::<Sleeper>()
+    };
+    Child::serve(describe, execute)
 }
 
 async fn execute(flock: &Flock, order: Order) -> Result<serde_json::Value> {

@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use flock_faults::Store;
 
+use super::child::FLOCK;
 use super::database::Database;
-use super::nest::{FLOCK, Nest};
+use super::nest::Nest;
 use super::{Figures, Run, median};
 use crate::calls::meter::peak_mb;
 use crate::thousands;

@@ -1,13 +1,14 @@
 //! Three nests in child processes.
 
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Result;
 use flock_tests::LatencyProxy;
+use harness::Process;
 use serde::de::DeserializeOwned;
 
 use super::nest::{Order, ROLE, Settings};
-use crate::talk::Talk;
 
 pub(super) const NESTS: usize = 3;
 
@@ -17,7 +18,7 @@ pub(super) const HUB: usize = NESTS - 1;
 const PATIENCE: Duration = Duration::from_secs(120);
 
 pub(super) struct Cluster {
-    nests: Vec<Talk>,
+    nests: Vec<Process>,
     proxies: Vec<LatencyProxy>,
 }
 
@@ -34,7 +35,7 @@ impl Cluster {
     fn start_behind(proxies: Vec<LatencyProxy>) -> Result<Self> {
         let (mut nests, mut seeds) = (Vec::new(), Vec::new());
         for proxy in (0..NESTS).map(|nest| proxies.get(nest)) {
-            let mut nest = Talk::start(&std::env::current_exe()?, [ROLE])?;
+            let mut nest = Process::start(Command::new(std::env::current_exe()?).arg(ROLE))?;
             let advertise = proxy.map(|it| it.address().to_owned());
             nest.tell(&Settings { seeds: seeds.clone(), advertise: advertise.clone() })?;
             let address: String = nest.next_json(PATIENCE)?;
@@ -70,8 +71,7 @@ impl Cluster {
     }
 
     pub(super) fn ask<T: DeserializeOwned>(&mut self, nest: usize, order: &Order) -> Result<T> {
-        self.nests[nest].tell(order)?;
-        self.nests[nest].next_json(PATIENCE)
+        self.nests[nest].ask(order, PATIENCE)
     }
 
     /// Gives each nest its order, and then waits for all answers.
@@ -79,7 +79,7 @@ impl Cluster {
         &mut self,
         order: impl Fn(usize) -> Order,
     ) -> Result<Vec<T>> {
-        self.nests.iter_mut().enumerate().try_for_each(|(at, nest)| nest.tell(&order(at)))?;
+        self.nests.iter().enumerate().try_for_each(|(at, nest)| nest.tell(&order(at)))?;
         self.nests.iter_mut().map(|nest| nest.next_json(PATIENCE)).collect()
     }
 

@@ -2,13 +2,13 @@
 //! built on demand. See `tests/peers/common/src/lib.rs` for their protocol.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, ensure};
 use flock_tests::cargo;
+use harness::Process;
 use serde::{Deserialize, Serialize};
-
-use super::super::talk::{Talk, brief};
 
 /// Time-out for a program to start and connect.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -75,15 +75,15 @@ pub(super) struct Found {
 /// The two processes that benchmark one library: a caller, and the callee that it connects to.
 #[derive(Debug)]
 pub(super) struct Pair {
-    callee: Talk,
-    caller: Talk,
+    callee: Process,
+    caller: Process,
 }
 
 impl Pair {
     pub(super) fn start(program: &Path) -> anyhow::Result<Self> {
-        let mut callee = Talk::start(program, ["callee"])?;
+        let mut callee = Process::start(Command::new(program).arg("callee"))?;
         let address = callee.next_line(PATIENCE).context("the called process")?;
-        let mut caller = Talk::start(program, ["caller", &address])?;
+        let mut caller = Process::start(Command::new(program).args(["caller", &address]))?;
         let ready = caller.next_line(PATIENCE).context("the calling process")?;
         ensure!(
             ready == "ready",
@@ -106,9 +106,13 @@ impl Pair {
     ) -> anyhow::Result<Found> {
         let callee = self.callee.pid();
         let order = Order { in_flight, bytes, seconds: span.as_secs_f64(), callee };
-        self.caller.tell(&order)?;
-        self.caller.next_json(span + BESIDES)
+        self.caller.ask(&order, span + BESIDES)
     }
+}
+
+/// Shortens a text to one line of at most 40 words.
+fn brief(text: &str) -> String {
+    text.split_whitespace().take(40).collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]
