@@ -226,16 +226,3 @@ impl Drop for Folder {
 fn millis(then: std::time::Instant) -> u64 {
     u64::try_from(then.elapsed().as_millis()).unwrap_or(u64::MAX)
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_position_is_repeated_unless_it_is_beyond_the_acknowledged_one() {
-        let positions =
-            |all: [u64; 3]| ["back", "on", "same"].map(String::from).into_iter().zip(all);
-        let answers = Answers { positions: positions([1, 6, 5]).collect(), ..Answers::default() };
-        assert_eq!(answers.repeated(&positions([5, 5, 5]).collect()), ["back", "same"]);
-    }
-}

@@ -26,15 +26,23 @@ Ctrl-C before the end.";
 
 /// The options of the command line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Options {
-    once: bool,
-    json: bool,
-    birds: usize,
+pub struct Options {
+    /// Whether the tour runs without pauses, and exits at the end.
+    pub once: bool,
+    /// Whether it prints its figures as JSON.
+    pub json: bool,
+    /// The number of tickers.
+    pub birds: usize,
 }
 
-enum Order {
+/// What the command line asks for.
+#[derive(Debug)]
+pub enum Order {
+    /// Run the tour.
     Tour(Options),
+    /// Run as one of its nests.
     Nest(serve::Orders),
+    /// Print the help.
     Help,
 }
 
@@ -55,7 +63,8 @@ pub fn main() -> ExitCode {
     })
 }
 
-fn read(words: &mut Words) -> Result<Order, Misuse> {
+/// Parses the command line.
+pub fn read(words: &mut Words) -> Result<Order, Misuse> {
     let mut options = Options { once: false, json: false, birds: 1000 };
     while let Some(word) = words.next() {
         match word.as_str() {
@@ -147,33 +156,4 @@ Try these commands in another terminal:
     );
     stage.show.note(&hint);
     Ok(tokio::signal::ctrl_c().await?)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn options(words: &[&str]) -> Result<Options, Misuse> {
-        let words: Vec<String> = words.iter().map(ToString::to_string).collect();
-        match read(&mut Words::from(words))? {
-            Order::Tour(options) => Ok(options),
-            Order::Nest(_) | Order::Help => Err(Misuse("no tour".into())),
-        }
-    }
-
-    #[test]
-    fn the_default_is_a_thousand_birds() {
-        assert_eq!(options(&[]), Ok(Options { once: false, json: false, birds: 1000 }));
-        let all = options(&["--once", "--json", "--birds", "60"]);
-        assert_eq!(all, Ok(Options { once: true, json: true, birds: 60 }));
-    }
-
-    #[test]
-    fn an_error_names_the_wrong_argument() {
-        let told = |words| options(words).err().map(|Misuse(text)| text).unwrap_or_default();
-        assert!(told(&["--brids"]).contains("--brids"));
-        assert!(told(&["--birds"]).contains("needs a value"));
-        assert!(told(&["--birds", "many"]).contains("many"));
-        assert!(told(&["--birds", "0"]).contains("--birds 0"));
-    }
 }

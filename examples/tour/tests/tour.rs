@@ -1,5 +1,7 @@
 //! Runs the programs `tour`, `nest` and `birds` as a user does.
 
+#[path = "tour/parts.rs"]
+mod parts;
 #[path = "tour/programs.rs"]
 mod programs;
 #[path = "tour/store.rs"]

@@ -41,7 +41,7 @@ pub async fn play(stage: &mut Stage) -> anyhow::Result<Join> {
 }
 
 /// The new nest of each bird that has moved.
-fn moves<'a>(
+pub fn moves<'a>(
     before: &'a BTreeMap<String, String>,
     after: &'a BTreeMap<String, String>,
 ) -> BTreeMap<&'a str, &'a str> {
@@ -55,20 +55,5 @@ fn examples(moves: &BTreeMap<&str, &str>) -> String {
         (0, _) => String::new(),
         (some, all) if some < all => format!(" ({}, …)", names.join(", ")),
         _ => format!(" ({})", names.join(", ")),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_birds_that_live_elsewhere_have_moved() {
-        let homes = |pairs: &[(&str, &str)]| -> BTreeMap<String, String> {
-            pairs.iter().map(|(a, b)| ((*a).into(), (*b).into())).collect()
-        };
-        let before = homes(&[("a", "nest-1"), ("b", "nest-1")]);
-        let after = homes(&[("a", "nest-1"), ("b", "nest-2")]);
-        assert_eq!(moves(&before, &after), [("b", "nest-2")].into());
     }
 }
