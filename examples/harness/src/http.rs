@@ -8,6 +8,9 @@ use ureq::{Agent, Body};
 
 use crate::PATIENCE;
 
+/// Each new connection zeroes two buffers, byte by byte in a debug build. ureq's default is 128 KiB.
+const BUFFER: usize = 8 << 10;
+
 /// An HTTP client that reuses its connections.
 #[derive(Debug)]
 pub struct Http(Agent);
@@ -18,6 +21,8 @@ impl Default for Http {
         let config = Agent::config_builder()
             .timeout_recv_response(Some(PATIENCE))
             .timeout_recv_body(Some(PATIENCE))
+            .input_buffer_size(BUFFER)
+            .output_buffer_size(BUFFER)
             .http_status_as_error(false)
             .proxy(None);
         Self(config.build().into())
