@@ -30,6 +30,7 @@ use std::time::Duration;
 
 pub(super) use crate::sim::check::calls::Made;
 use crate::sim::check::lives::Life;
+use crate::sim::check::quorum::Flocks;
 use crate::sim::check::shares::Due;
 use crate::sim::check::states::Remembered;
 use crate::sim::check::stops::MayBeFreed;
@@ -129,6 +130,7 @@ pub(super) struct Checks {
     sees: BTreeMap<usize, BTreeMap<usize, Time>>,
     /// The nests that each host has met, directly or through other nests.
     met: BTreeMap<usize, BTreeSet<NestId>>,
+    flocks: Flocks,
     /// When each host's nest entered the state `Up`.
     up: BTreeMap<usize, Time>,
     /// When each nest was last *settled* in each of its earlier views. A nest is settled while all
@@ -216,6 +218,7 @@ impl Checks {
         self.shares.remove(&host);
         self.sees.remove(&host);
         self.met.remove(&host);
+        self.flocks.on_boot(host);
         for others in self.sees.values_mut() {
             others.remove(&host);
         }
@@ -229,6 +232,7 @@ impl Checks {
     /// Makes the checks strict again once the flock has converged after a fault.
     pub(super) fn calm(&mut self) {
         self.calm_states();
+        self.flocks.unite();
         self.torn = false;
         self.is_call_open = false;
         if std::mem::take(&mut self.rough) {

@@ -1,10 +1,11 @@
 //! Invariants of flocks with [`Policy::Majority`]: after a partition, only the side with a majority
 //! of the nests continues.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::sim::world::World;
-use crate::{BirdName, Dot, NestId, Policy, View, Why};
+use crate::{BirdName, Dot, NestId, NestState, Policy, View, Why};
 
 /// How long a nest may take after a freeze to notice that it lost the majority.
 const AWAKE: Duration = Duration::from_secs(15);
@@ -12,12 +13,52 @@ const AWAKE: Duration = Duration::from_secs(15);
 /// How long a bird may take to stop after its nest has decided to stop it.
 const STOPPING: Duration = Duration::from_secs(1);
 
+/// Tells apart flocks that were formed separately. Each is a majority of its own, so I19 holds
+/// between two of their nests only once one has listed the other as a member.
+#[derive(Debug, Default)]
+pub(super) struct Flocks {
+    /// For each host whose nest has come up, the nest that formed its flock.
+    founders: BTreeMap<usize, NestId>,
+    /// For each host, the nests that have been in its view.
+    listed: BTreeMap<usize, BTreeSet<NestId>>,
+}
+
+impl Flocks {
+    /// A nest that comes up belongs to the flock of the hosts in its view, or forms a new one.
+    fn on_view(&mut self, host: usize, view: &View, hosts: &BTreeMap<NestId, usize>) {
+        self.listed.entry(host).or_default().extend(view.ids());
+        if view.my_state() == Some(NestState::Up) && !self.founders.contains_key(&host) {
+            let joined = view.ids().find_map(|id| self.founders.get(hosts.get(&id)?).copied());
+            self.founders.insert(host, joined.unwrap_or(view.me()));
+        }
+    }
+
+    pub(super) fn on_boot(&mut self, host: usize) {
+        self.founders.remove(&host);
+        self.listed.remove(&host);
+    }
+
+    /// Records that all nests have converged to one flock.
+    pub(super) fn unite(&mut self) {
+        if let Some(first) = self.founders.values().copied().next() {
+            self.founders.values_mut().for_each(|founder| *founder = first);
+        }
+    }
+
+    /// Whether the nest `id` on host `other` is of another flock, and `host` has never listed it.
+    fn is_foreign(&self, host: usize, other: usize, id: NestId) -> bool {
+        self.founders.get(&host) != self.founders.get(&other)
+            && !self.listed.get(&host).is_some_and(|listed| listed.contains(&id))
+    }
+}
+
 impl World {
     /// Records which nests a host has met, directly or through other nests.
     pub(in crate::sim) fn on_met(&mut self, host: usize, before: Option<&View>, after: &View) {
         if !self.wants_majority() {
             return;
         }
+        self.checks.flocks.on_view(host, after, &self.by_id);
         let mut met = self.checks.met.remove(&host).unwrap_or_default();
         let is_new = |id: &NestId| before.is_none_or(|before| before.member(*id).is_none());
         for id in after.ids().filter(is_new) {
@@ -64,7 +105,11 @@ impl World {
             // bird's record can arrive before this nest knows that flock's nests.
             return;
         }
-        let knows = |other: usize| self.hosts[other].id().is_some_and(has_met);
+        // The metadata of another flock's nest can arrive before that nest is a member, too.
+        let knows = |other: usize| {
+            let is_known = |id| has_met(id) && !self.checks.flocks.is_foreign(host, other, id);
+            self.hosts[other].id().is_some_and(is_known)
+        };
         // Also allow a second instance on an unknown nest, because a quorum can only take known
         // nests into account.
         let asleep = |host: &usize| self.was_asleep(*host) || !knows(*host);
