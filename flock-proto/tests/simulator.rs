@@ -70,3 +70,25 @@ fn birds_on_demand_go_idle_and_no_reminder_is_lost() {
 fn nests_of_older_releases_break_no_invariant() {
     tell_all("older_releases", Kind::Releases, &["renewals"]);
 }
+
+/// Five nests with a majority policy do this, and come to rest. Returns how many were restarted.
+fn restarts_after(lines: &str) -> u64 {
+    let head = "rough seed 1 log 4096 retire 0 names 24 majority 1";
+    let text = format!("{head}\nboot-many 5 | 0\nrest | 0\nburst 0 0 | 1000000\n{lines}\nrest | 0");
+    let result = perform(&text.parse().expect("a script"), None);
+    assert_eq!(result.broken, None);
+    result.tally.joins - 5
+}
+
+/// A restart would hide that the last two nests still count the leavers, and lack a majority.
+#[test]
+fn leavers_that_were_heard_are_not_restarted() {
+    for pause in [0, 10_000_000] {
+        assert_eq!(restarts_after(&format!("leave-all-but 2 | {pause}")), 0, "after {pause} µs");
+    }
+}
+
+#[test]
+fn leavers_that_a_partition_hid_are_restarted() {
+    assert_eq!(restarts_after("split 3 | 0\nleave-all-but 2 | 40000000"), 3);
+}

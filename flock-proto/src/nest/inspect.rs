@@ -257,6 +257,14 @@ impl Nest {
         self.io.peers().roster.card(id).is_some()
     }
 
+    /// Whether the latest metadata of this name shows no leave. A joining nest counts as up, too,
+    /// because it may have replaced a nest that was up.
+    #[cfg(feature = "sim")]
+    pub(crate) fn lists_as_up(&self, name: &NestName) -> bool {
+        let card = self.io.peers().roster.named(name);
+        card.is_some_and(|card| !card.left && card.state != NestState::Leaving)
+    }
+
     /// The sizes of the internal tables that track work in progress, keyed by a description of each
     /// table. All sizes are 0 when nothing is in progress.
     pub fn sizes(&self) -> BTreeMap<&'static str, usize> {

@@ -167,6 +167,7 @@ struct ScriptRunner<'a> {
     script: &'a Script,
     world: World,
     tally: Tally,
+    /// The hosts whose latest nest was told to leave, whether it has ended or not.
     leaving: BTreeSet<usize>,
     /// The hosts on which to restart a nest, with the time of the restart.
     restarts: BTreeSet<(Duration, usize)>,
@@ -549,20 +550,24 @@ impl<'a> ScriptRunner<'a> {
         let begun = self.world.elapsed();
         let nests = self.world.running().len();
         self.world.come_to_rest(Duration::from_secs(6));
-        self.leaving.clear();
         self.world.check_reminders();
         self.world.call_everyone();
         self.nest_seconds += nests as f64 * (self.world.elapsed() - begun).as_secs_f64();
     }
 
-    /// Restarts dead nests, and leaving nests once they have ended, so that a majority can form.
-    /// Peers still count a nest as a member if it died, or if a partition hid that it was leaving.
+    /// Restarts the nests that rightly count towards a majority but don't run, so that one can form:
+    /// dead nests, and leavers that a peer still lists as up, because a partition hid their leave.
+    /// Other leavers stay away, so a nest that still counts them lacks its majority and breaks L3.
     fn restart_missing_nests(&mut self) {
-        (0..self.world.len()).for_each(|host| self.boot(host));
-        let leavers = self.leaving_now();
-        let have_left = |world: &World| leavers.iter().all(|host| world.nest(*host).is_none());
-        self.world.run_until(LEAVE_FOR, have_left);
-        leavers.into_iter().for_each(|host| self.boot(host));
+        let (leavers, others): (Vec<_>, Vec<_>) =
+            (0..self.world.len()).partition(|host| self.leaving.contains(host));
+        others.into_iter().for_each(|host| self.boot(host));
+        let is_decided =
+            |world: &World, host| world.nest(host).is_none() || !world.is_listed_as_up(host);
+        self.world.run_until(LEAVE_FOR, |world| leavers.iter().all(|&it| is_decided(world, it)));
+        let unheard: Vec<_> =
+            leavers.into_iter().filter(|&host| self.world.is_listed_as_up(host)).collect();
+        unheard.into_iter().for_each(|host| self.boot(host));
     }
 
     fn finish(mut self, lines: usize) -> RunResult {

@@ -434,6 +434,13 @@ impl World {
         })
     }
 
+    /// Whether another nest still lists the nest of this host as up, having heard of no leave.
+    pub(super) fn is_listed_as_up(&self, host: usize) -> bool {
+        let others = (0..self.hosts.len()).filter(|&other| other != host);
+        let name = &self.hosts[host].name;
+        others.filter_map(|other| self.nest(other)).any(|peer| peer.lists_as_up(name))
+    }
+
     /// Returns the hosts whose nests are up according to their own views.
     pub fn up(&self) -> Vec<usize> {
         (0..self.hosts.len()).filter(|&host| self.is_up(host)).collect()
