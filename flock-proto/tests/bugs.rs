@@ -43,15 +43,28 @@ fn violation(seed: u64, kind: Kind, bug: Option<Bug>) -> Option<Broken> {
     result.broken
 }
 
+/// How many of the first bugs are searched for without `--ignored`.
+const FEW: usize = 3;
+
 #[test]
-fn each_planted_bug_violates_its_invariant() {
+fn the_first_planted_bugs_violate_their_invariants() {
+    assert_found(&BUGS[..FEW]);
+}
+
+#[test]
+#[ignore = "the bulk of the seeds"]
+fn the_other_planted_bugs_violate_their_invariants() {
+    assert_found(&BUGS[FEW..]);
+}
+
+fn assert_found(bugs: &[(Bug, &str, Kind)]) {
     let is_found = |&(bug, invariant, kind): &(Bug, &str, Kind)| {
         (1..=500).any(|seed| {
             violation(seed, kind, Some(bug)).is_some_and(|it| it.invariant == invariant)
                 && violation(seed, kind, None).is_none()
         })
     };
-    let unnoticed: Vec<_> = BUGS.iter().filter(|bug| !is_found(bug)).collect();
+    let unnoticed: Vec<_> = bugs.iter().filter(|bug| !is_found(bug)).collect();
     assert!(unnoticed.is_empty(), "no scenario noticed {unnoticed:?}");
 }
 

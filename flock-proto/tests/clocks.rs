@@ -7,6 +7,7 @@ use flock_proto::{BirdName, Config, Fence, Hlc, Input};
 
 use crate::common::{flock_on, names, none_runs_twice};
 use crate::direct::Direct;
+use crate::seeds::seeded;
 
 const HOUR: Duration = Duration::from_secs(3600);
 const HOUR_MICROS: i64 = 3_600_000_000;
@@ -119,29 +120,33 @@ fn clocks_are_set_back_on_one_nest_after_the_other() {
     assert_eq!(flock.clocks.get(&1), Some(&corrected));
 }
 
-/// While a virtual machine is suspended, none of its clocks advances. The clocks are corrected when
-/// the machine continues.
-#[test]
-fn a_nest_rejoins_within_seconds_after_its_machine_slept() {
-    let birds = names(40);
-    // In the last case, the machine sleeps longer than `retire_after`, so the other nests
-    // garbage-collect its nest's incarnation.
-    for (seed, slept, retire_after) in [(1, 14, 3600), (2, 60, 3600), (3, 60, 30)] {
-        let retire_after = Duration::from_secs(retire_after);
-        let config = Config { retire_after, ..Config::default() };
-        let mut world = flock_on(World::with(seed, config), 3, &birds);
-        let slept = Duration::from_secs(slept);
-        world.sleep(2, slept);
-        world.run(slept);
-        let is_one_flock = |world: &World| {
-            let views = [0, 1, 2].map(|at| world.nest(at).map(|nest| nest.view().fingerprint()));
-            let members = world.nest(2).map(|nest| nest.view().members().len());
-            members == Some(3) && views == [views[0]; 3] && none_runs_twice(world)
-        };
-        let woken = world.elapsed();
-        let found = world.run_until(Duration::from_secs(10), is_one_flock);
-        assert!(found, "seed {seed}: the nest isn't back after {:?}", world.elapsed() - woken);
-        world.come_to_rest(Duration::from_secs(1));
-        assert_eq!(world.broken(), None, "seed {seed}");
+seeded!(
+    /// While a virtual machine is suspended, none of its clocks advances. The clocks are corrected when
+    /// the machine continues.
+    #[test]
+    #[seeds(1..=3, few = 1)]
+    fn a_nest_rejoins_within_seconds_after_its_machine_slept(seed: u64) {
+        let birds = names(40);
+        // In the last case, the machine sleeps longer than `retire_after`, so the other nests
+        // garbage-collect its nest's incarnation.
+        for (slept, retire_after) in [(14, 3600), (60, 3600), (60, 30)] {
+            let retire_after = Duration::from_secs(retire_after);
+            let config = Config { retire_after, ..Config::default() };
+            let mut world = flock_on(World::with(seed, config), 3, &birds);
+            let slept = Duration::from_secs(slept);
+            world.sleep(2, slept);
+            world.run(slept);
+            let is_one_flock = |world: &World| {
+                let views =
+                    [0, 1, 2].map(|at| world.nest(at).map(|nest| nest.view().fingerprint()));
+                let members = world.nest(2).map(|nest| nest.view().members().len());
+                members == Some(3) && views == [views[0]; 3] && none_runs_twice(world)
+            };
+            let woken = world.elapsed();
+            let found = world.run_until(Duration::from_secs(10), is_one_flock);
+            assert!(found, "seed {seed}: the nest isn't back after {:?}", world.elapsed() - woken);
+            world.come_to_rest(Duration::from_secs(1));
+            assert_eq!(world.broken(), None, "seed {seed}");
+        }
     }
-}
+);

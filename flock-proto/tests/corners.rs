@@ -6,6 +6,7 @@ use flock_proto::sim::World;
 use flock_proto::{Answer, BirdName};
 
 use crate::common::{assert_left_with_all, flock, names, nests};
+use crate::seeds::seeded;
 
 /// Lists the birds that don't run where they should: on the owner of their name, and only there.
 /// Each entry has the bird's name, the owner's host, and the hosts on which the bird runs.
@@ -25,10 +26,11 @@ fn misplaced(world: &World) -> Vec<(BirdName, Option<usize>, Vec<usize>)> {
     all.filter(|(_, owner, at)| at.as_slice() != owner.as_slice()).collect()
 }
 
-#[test]
-fn a_bird_grounded_on_one_side_of_a_partition_continues_if_it_runs_on_the_other() {
-    let birds = names(30);
-    for seed in 1..=10 {
+seeded!(
+    #[test]
+    #[seeds(1..=10, few = 2)]
+    fn a_bird_grounded_on_one_side_of_a_partition_continues_if_it_runs_on_the_other(seed: u64) {
+        let birds = names(30);
         let mut world = flock(seed, 3, &birds);
         world.cut(&[0], &[1, 2]);
         world.run(Duration::from_secs(10));
@@ -45,12 +47,13 @@ fn a_bird_grounded_on_one_side_of_a_partition_continues_if_it_runs_on_the_other(
         assert_eq!((grounded(&world, 0), grounded(&world, 1)), (0, 0), "seed {seed}");
         assert_eq!(misplaced(&world), [], "seed {seed}");
     }
-}
+);
 
-#[test]
-fn a_hand_over_completes_though_a_relay_loses_frames() {
-    let birds = names(60);
-    for seed in 1..=20 {
+seeded!(
+    #[test]
+    #[seeds(1..=20, few = 2)]
+    fn a_hand_over_completes_though_a_relay_loses_frames(seed: u64) {
+        let birds = names(60);
         let mut world = flock(seed, 2, &birds);
         world.cut_pair(0, 2);
         let newcomer = world.add_host();
@@ -63,19 +66,20 @@ fn a_hand_over_completes_though_a_relay_loses_frames() {
         assert_eq!(world.up().len(), 3, "seed {seed}");
         assert_eq!(misplaced(&world), [], "seed {seed}");
     }
-}
+);
 
-#[test]
-fn the_last_nest_leaves_only_after_a_joining_nest_has_taken_over() {
-    let birds = names(30);
-    for seed in 1..=20 {
+seeded!(
+    #[test]
+    #[seeds(1..=20, few = 2)]
+    fn the_last_nest_leaves_only_after_a_joining_nest_has_taken_over(seed: u64) {
+        let birds = names(30);
         let mut world = flock(seed, 1, &birds);
         let newcomer = world.add_host();
         // Wait until the old nest has the new nest in its view. The new nest isn't up yet.
         assert!(world.run_until(Duration::from_secs(1), |w| {
             w.nest(0).is_some_and(|nest| nest.view().members().len() == 2)
         }));
-        world.run(Duration::from_micros(seed * 200));
+        world.run(Duration::from_micros(seed % 21 * 200));
         let req = world.leave(0);
         world.run(Duration::from_secs(10));
         assert_left_with_all(&world, req, seed);
@@ -83,17 +87,18 @@ fn the_last_nest_leaves_only_after_a_joining_nest_has_taken_over() {
         assert!(world.hosts_by_bird().values().all(|at| *at == [newcomer]), "seed {seed}");
         assert!(world.events.contains_key("moved"), "seed {seed}: nothing was handed over");
     }
-}
+);
 
-#[test]
-fn a_start_is_answered_though_the_second_holder_of_its_record_dies() {
-    for seed in 1..=40 {
+seeded!(
+    #[test]
+    #[seeds(1..=40, few = 2)]
+    fn a_start_is_answered_though_the_second_holder_of_its_record_dies(seed: u64) {
         let mut world = flock(seed, 2, &[]);
         let mut reqs = Vec::new();
         for name in names(20) {
             reqs.push(world.start(0, &name));
         }
-        world.run(Duration::from_micros(seed * 500));
+        world.run(Duration::from_micros(seed % 41 * 500));
         world.kill(1);
         world.run(Duration::from_secs(8));
         for req in reqs {
@@ -104,11 +109,12 @@ fn a_start_is_answered_though_the_second_holder_of_its_record_dies() {
             );
         }
     }
-}
+);
 
-#[test]
-fn a_nest_leaves_quickly_though_others_keep_writing() {
-    for seed in 1..=5 {
+seeded!(
+    #[test]
+    #[seeds(1..=5, few = 2)]
+    fn a_nest_leaves_quickly_though_others_keep_writing(seed: u64) {
         let mut world = flock(seed, 4, &names(20));
         let req = world.leave(3);
         let mut waited = 0;
@@ -123,4 +129,4 @@ fn a_nest_leaves_quickly_though_others_keep_writing() {
         }
         assert!(waited < 400, "seed {seed}: the leave took {waited} writes");
     }
-}
+);

@@ -15,7 +15,9 @@ use flock_proto::{
 
 use crate::common::{SECOND, answer, flock_on, name, names, nests};
 use crate::direct::{Direct, SPECIES};
+use crate::seeds::seeded;
 
+const SEEDS: u64 = 24;
 const MS: Duration = Duration::from_millis(1);
 const ONCE: Duration = Duration::ZERO;
 
@@ -36,28 +38,17 @@ struct Scene {
     rng: Rng,
 }
 
-fn tell(story: fn(&mut Scene) -> Outcome) {
-    tell_often(24, story);
-}
-
-fn tell_often(times: u64, story: fn(&mut Scene) -> Outcome) {
-    let run = |seed: u64| {
-        let mut world = World::new(seed);
-        world.set_on_demand();
-        world.set_build(3, Build { lacks_species: seed % 2 == 1, ..Build::default() });
-        let (bird, rng) = (name(&format!("room-{seed}")), Rng::new(seed));
-        let mut scene = Scene { world: flock_on(world, 4, &[]), bird, rng };
-        let outcome = story(&mut scene);
-        scene.world.heal();
-        scene.world.come_to_rest(SECOND);
-        scene.world.verdict().map_or(outcome, |broken| Err(format!("{broken:?}")))
-    };
-    let number = |variable| std::env::var(variable).ok().and_then(|it| it.parse().ok());
-    let first = number("FLOCK_SIM_FIRST").unwrap_or(1);
-    let last = first + number("FLOCK_SIM_SEEDS").unwrap_or(times) - 1;
-    let seeds = number("FLOCK_SIM_SEED").map_or(first..=last, |it| it..=it);
-    let failed: Vec<_> = seeds.filter_map(|seed| Some((seed, run(seed).err()?))).collect();
-    assert_eq!(failed, []);
+fn tell(seed: u64, story: fn(&mut Scene) -> Outcome) {
+    let mut world = World::new(seed);
+    world.set_on_demand();
+    world.set_build(3, Build { lacks_species: seed % 2 == 1, ..Build::default() });
+    let bird = name(&format!("room-{seed}"));
+    let mut scene = Scene { world: flock_on(world, 4, &[]), bird, rng: Rng::new(seed) };
+    let outcome = story(&mut scene);
+    scene.world.heal();
+    scene.world.come_to_rest(SECOND);
+    assert_eq!(scene.world.broken(), None, "seed {seed}");
+    assert_eq!(outcome, Ok(()), "seed {seed}");
 }
 
 impl Scene {
@@ -105,333 +96,393 @@ impl Scene {
     }
 }
 
-#[test]
-fn first_calls_from_all_nests_start_one_bird_even_during_a_join() {
-    tell(|it| {
-        let newcomer = it.world.add_host();
-        // Delay frames to nests 1 and 2, so that they are slow to learn that the new nest has taken
-        // over some of their names.
-        for (from, to) in (0..=newcomer).flat_map(|from| [(from, 1), (from, 2)]) {
-            it.world.slow(from, to, 60 * MS);
-        }
-        let mut calls = Vec::new();
-        for bird in names(100) {
-            calls.extend(it.world.up().into_iter().map(|host| it.world.call(host, &bird)));
-            it.world.run(10 * MS);
-        }
-        ensure!(calls.into_iter().all(|call| matches!(it.end(call), Some(CallEnd::Answered(_)))));
-        Ok(())
-    });
-}
-
-#[test]
-fn two_births_across_a_cut_become_one_bird_with_all_reminders_and_no_conflict() {
-    tell(|it| {
-        it.isolate(0);
-        it.world.run(12 * SECOND);
-        for (from, key) in [(0, "left"), (1, "right")] {
-            let host = it.call(from)?;
-            it.remind(host, key, 20 * SECOND, ONCE)?;
-        }
-        ensure!(it.hosts().len() == 2);
-        it.world.heal();
-        ensure!(it.fired_in(25 * SECOND) == 2);
-        ensure!(it.hosts().len() == 1 && !it.world.events.contains_key("conflict"));
-        Ok(())
-    });
-}
-
-#[test]
-fn a_call_from_before_a_stop_starts_no_bird_even_if_its_clock_is_ahead() {
-    tell(|it| {
-        it.world.set_build(4, Build { lacks_species: true, ..Build::default() });
-        let caller = it.world.add_host_with_skew(5_000_000);
-        it.world.run(3 * SECOND);
-        let host = it.call(caller)?;
-        let call = it.world.call(caller, &it.bird);
-        it.world.stall(caller, host, 500 * MS);
-        it.stop(host)?;
-        ensure!(it.end(call) == Some(CallEnd::NoSuchBird) && it.hosts().is_empty());
-        Ok(())
-    });
-}
-
-#[test]
-fn a_call_after_a_stop_starts_a_new_bird_even_over_a_slow_link() {
-    tell(|it| {
-        let host = it.call(0)?;
-        let caller = (host + 1) % 4;
-        it.world.slow(host, caller, 80 * MS);
-        it.stop((host + 2) % 4)?;
-        it.call(caller).map(drop)
-    });
-}
-
-#[test]
-fn the_next_instance_answers_a_call_that_meets_an_idle_end() {
-    tell(|it| {
-        let mut host = it.call(0)?;
-        for pause in 0..30 {
-            it.world.idle(host, &it.bird);
-            it.world.run(pause * MS);
-            host = it.call(pause as usize % 4)?;
-        }
-        it.world.idle(host, &it.bird);
-        it.world.run(SECOND);
-        ensure!(it.is_forgotten());
-        Ok(())
-    });
-}
-
-#[test]
-fn a_first_hatch_that_fails_frees_the_name() {
-    tell(|it| {
-        it.world.take_store_away(3 * SECOND);
-        for from in 0..4 {
-            let call = it.world.call(from, &it.bird);
-            ensure!(it.end(call) == Some(CallEnd::NoSuchBird));
-        }
-        it.world.run(3 * SECOND);
-        ensure!(it.is_forgotten());
-        it.call(3).map(drop)
-    });
-}
-
-#[test]
-fn a_state_that_meets_an_idle_end_is_merged_by_the_next_instance() {
-    // Only about one run in twelve delivers the state at the right moment.
-    tell_often(80, |it| {
-        let owner = it.call(0)?;
-        it.world.run(SECOND);
-        it.isolate(owner);
-        it.world.run(12 * SECOND);
-        let other_side = it.world.call((owner + 1) % 4, &it.bird);
-        ensure!(matches!(it.end(other_side), Some(CallEnd::Answered(_))));
-        it.world.heal();
-        // The state from the other side of the partition should arrive while the owner's instance
-        // is shutting down. So keep shutting the bird down as idle and restarting it.
-        for _ in 0..1600 {
-            it.world.idle(owner, &it.bird);
-            it.world.call(owner, &it.bird);
-            it.world.run(5 * MS);
-        }
-        ensure!(it.world.saved.contains(&other_side));
-        Ok(())
-    });
-}
-
-#[test]
-fn a_state_that_an_idle_bird_has_saved_is_not_merged_again_on_another_nest() {
-    // In one run of about 40, the loser's state reaches the winner inside a bird that moves.
-    tell_often(150, |it| {
-        it.isolate(0);
-        it.world.run(12 * SECOND);
-        let calls = [0, 1].map(|from| it.world.call(from, &it.bird));
-        it.world.run(SECOND);
-        it.world.heal();
-        it.world.run(8 * SECOND);
-        let host = it.call(0)?;
-        it.remind(host, "keeps-the-record", 600 * SECOND, ONCE)?;
-        it.world.idle(host, &it.bird);
-        ensure!(calls.iter().all(|call| it.world.saved.remove(call)));
-        it.world.run(SECOND);
-        it.world.add_host();
-        it.world.run(SECOND);
-        it.world.leave(host);
-        it.world.run(2 * SECOND);
-        let next = it.call(4)?;
-        it.world.idle(next, &it.bird);
-        ensure!(!calls.iter().any(|call| it.world.saved.contains(call)));
-        Ok(())
-    });
-}
-
-#[test]
-fn an_idle_end_deletes_the_checkpoint_even_if_a_link_breaks() {
-    tell(|it| {
-        let holder = |it: &Scene| {
-            (0..4).find(|&at| it.world.nest(at).is_some_and(|nest| nest.copies().0 > 0))
-        };
-        it.world.set_standby(1);
-        let host = it.call(0)?;
-        it.call(0)?;
-        it.remind(host, "keeps-the-record", 600 * SECOND, ONCE)?;
-        it.world.run(SECOND);
-        let standby = holder(it).ok_or("no checkpoint")?;
-        it.world.slow(host, standby, 200 * MS);
-        it.world.idle(host, &it.bird);
-        it.world.run(50 * MS);
-        it.world.break_link(host, standby);
-        it.world.run(3 * SECOND);
-        ensure!(holder(it).is_none());
-        Ok(())
-    });
-}
-
-#[test]
-fn a_reminder_wakes_its_bird() {
-    tell(|it| {
-        let host = it.call(0)?;
-        it.remind(host, "rent", 3 * SECOND, ONCE)?;
-        it.world.idle(host, &it.bird);
-        ensure!(it.fired_in(2 * SECOND) == 0 && it.hosts().is_empty());
-        ensure!(it.fired_in(9 * SECOND) == 1);
-        Ok(())
-    });
-}
-
-#[test]
-fn a_reminder_is_confirmed_when_two_nests_have_it_and_deleted_after_its_handler() {
-    tell(|it| {
-        let host = it.call(0)?;
-        let due = it.world.elapsed() + 2 * SECOND;
-        it.remind(host, "rent", 2 * SECOND, ONCE)?;
-        ensure!(
-            (0..4)
-                .filter_map(|at| it.world.nest(at))
-                .filter(|nest| nest.reminder_count() == 1)
-                .count()
-                >= 2
-        );
-        ensure!(it.fired_in(due + 10 * MS - it.world.elapsed()) == 0);
-        it.world.kill(host);
-        ensure!(it.fired_in(10 * SECOND) == 1);
-        Ok(())
-    });
-}
-
-#[test]
-fn reminders_survive_the_replacement_of_all_nests() {
-    tell(|it| {
-        let host = it.call(0)?;
-        it.remind(host, "rent", 60 * SECOND, ONCE)?;
-        it.world.idle(host, &it.bird);
-        let new = it.world.add_host();
-        ensure!(it.world.run_until(5 * SECOND, |world| world.is_up(new)));
-        (0..4).for_each(|old| _ = it.world.leave(old));
-        ensure!(it.fired_in(70 * SECOND) == 1);
-        Ok(())
-    });
-}
-
-#[test]
-fn missed_periods_fire_once() {
-    tell(|it| {
-        let host = it.call(0)?;
-        it.remind(host, "tick", SECOND, SECOND)?;
-        it.world.freeze_hard(host, 3200 * MS);
-        ensure!(it.fired_in(3500 * MS) == 1);
-        ensure!(it.fired_in(3 * SECOND) == 3);
-        Ok(())
-    });
-}
-
-#[test]
-fn a_stop_or_an_own_end_deletes_all_reminders_and_a_bird_has_a_limit() {
-    tell(|it| {
-        for stops in [true, false] {
-            let host = it.call(0)?;
-            (0..MAX_REMINDERS)
-                .try_for_each(|n| it.remind(host, &n.to_string(), 5 * SECOND, ONCE))?;
-            let req = it.world.remind(host, &it.bird, &name("more"), SECOND, ONCE);
-            ensure!(answer(&mut it.world, req) == Some(Answer::TooManyReminders));
-            if stops {
-                it.stop(1)?
-            } else {
-                _ = it.world.end_some_bird(host)
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn first_calls_from_all_nests_start_one_bird_even_during_a_join(seed: u64) {
+        tell(seed, |it| {
+            let newcomer = it.world.add_host();
+            // Delay frames to nests 1 and 2, so that they are slow to learn that the new nest has taken
+            // over some of their names.
+            for (from, to) in (0..=newcomer).flat_map(|from| [(from, 1), (from, 2)]) {
+                it.world.slow(from, to, 60 * MS);
             }
-            ensure!(it.fired_in(8 * SECOND) == 0 && it.is_forgotten());
-        }
-        Ok(())
-    });
-}
+            let mut calls = Vec::new();
+            for bird in names(100) {
+                calls.extend(it.world.up().into_iter().map(|host| it.world.call(host, &bird)));
+                it.world.run(10 * MS);
+            }
+            ensure!(
+                calls.into_iter().all(|call| matches!(it.end(call), Some(CallEnd::Answered(_))))
+            );
+            Ok(())
+        });
+    }
+);
 
-#[test]
-fn a_stop_or_a_cancellation_across_a_cut_ends_a_periodic_reminder() {
-    tell(|it| {
-        let host = it.call(0)?;
-        it.remind(host, "tick", SECOND, SECOND)?;
-        it.world.run(SECOND);
-        it.isolate(host);
-        it.world.run(12 * SECOND);
-        let way = it.rng.below(3);
-        if way == 0 {
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn two_births_across_a_cut_become_one_bird_with_all_reminders_and_no_conflict(seed: u64) {
+        tell(seed, |it| {
+            it.isolate(0);
+            it.world.run(12 * SECOND);
+            for (from, key) in [(0, "left"), (1, "right")] {
+                let host = it.call(from)?;
+                it.remind(host, key, 20 * SECOND, ONCE)?;
+            }
+            ensure!(it.hosts().len() == 2);
+            it.world.heal();
+            ensure!(it.fired_in(25 * SECOND) == 2);
+            ensure!(it.hosts().len() == 1 && !it.world.events.contains_key("conflict"));
+            Ok(())
+        });
+    }
+);
+
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn a_call_from_before_a_stop_starts_no_bird_even_if_its_clock_is_ahead(seed: u64) {
+        tell(seed, |it| {
+            it.world.set_build(4, Build { lacks_species: true, ..Build::default() });
+            let caller = it.world.add_host_with_skew(5_000_000);
+            it.world.run(3 * SECOND);
+            let host = it.call(caller)?;
+            let call = it.world.call(caller, &it.bird);
+            it.world.stall(caller, host, 500 * MS);
+            it.stop(host)?;
+            ensure!(it.end(call) == Some(CallEnd::NoSuchBird) && it.hosts().is_empty());
+            Ok(())
+        });
+    }
+);
+
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn a_call_after_a_stop_starts_a_new_bird_even_over_a_slow_link(seed: u64) {
+        tell(seed, |it| {
+            let host = it.call(0)?;
+            let caller = (host + 1) % 4;
+            it.world.slow(host, caller, 80 * MS);
+            it.stop((host + 2) % 4)?;
+            it.call(caller).map(drop)
+        });
+    }
+);
+
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn the_next_instance_answers_a_call_that_meets_an_idle_end(seed: u64) {
+        tell(seed, |it| {
+            let mut host = it.call(0)?;
+            for pause in 0..30 {
+                it.world.idle(host, &it.bird);
+                it.world.run(pause * MS);
+                host = it.call(pause as usize % 4)?;
+            }
+            it.world.idle(host, &it.bird);
+            it.world.run(SECOND);
+            ensure!(it.is_forgotten());
+            Ok(())
+        });
+    }
+);
+
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn a_first_hatch_that_fails_frees_the_name(seed: u64) {
+        tell(seed, |it| {
+            it.world.take_store_away(3 * SECOND);
+            for from in 0..4 {
+                let call = it.world.call(from, &it.bird);
+                ensure!(it.end(call) == Some(CallEnd::NoSuchBird));
+            }
+            it.world.run(3 * SECOND);
+            ensure!(it.is_forgotten());
+            it.call(3).map(drop)
+        });
+    }
+);
+
+seeded!(
+    /// Only about one run in twelve delivers the state at the right moment.
+    #[test]
+    #[seeds(1..=80, few = 2)]
+    fn a_state_that_meets_an_idle_end_is_merged_by_the_next_instance(seed: u64) {
+        tell(seed, |it| {
+            let owner = it.call(0)?;
+            it.world.run(SECOND);
+            it.isolate(owner);
+            it.world.run(12 * SECOND);
+            let other_side = it.world.call((owner + 1) % 4, &it.bird);
+            ensure!(matches!(it.end(other_side), Some(CallEnd::Answered(_))));
+            it.world.heal();
+            // The state from the other side of the partition should arrive while the owner's instance
+            // is shutting down. So keep shutting the bird down as idle and restarting it.
+            for _ in 0..1600 {
+                it.world.idle(owner, &it.bird);
+                it.world.call(owner, &it.bird);
+                it.world.run(5 * MS);
+            }
+            ensure!(it.world.saved.contains(&other_side));
+            Ok(())
+        });
+    }
+);
+
+seeded!(
+    /// In one run of about 40, the loser's state reaches the winner inside a bird that moves.
+    #[test]
+    #[seeds(1..=150, few = 2)]
+    fn a_state_that_an_idle_bird_has_saved_is_not_merged_again_on_another_nest(seed: u64) {
+        tell(seed, |it| {
+            it.isolate(0);
+            it.world.run(12 * SECOND);
+            let calls = [0, 1].map(|from| it.world.call(from, &it.bird));
+            it.world.run(SECOND);
+            it.world.heal();
+            it.world.run(8 * SECOND);
+            let host = it.call(0)?;
+            it.remind(host, "keeps-the-record", 600 * SECOND, ONCE)?;
+            it.world.idle(host, &it.bird);
+            ensure!(calls.iter().all(|call| it.world.saved.remove(call)));
+            it.world.run(SECOND);
+            it.world.add_host();
+            it.world.run(SECOND);
+            it.world.leave(host);
+            it.world.run(2 * SECOND);
+            let next = it.call(4)?;
+            it.world.idle(next, &it.bird);
+            ensure!(!calls.iter().any(|call| it.world.saved.contains(call)));
+            Ok(())
+        });
+    }
+);
+
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn an_idle_end_deletes_the_checkpoint_even_if_a_link_breaks(seed: u64) {
+        tell(seed, |it| {
+            let holder = |it: &Scene| {
+                (0..4).find(|&at| it.world.nest(at).is_some_and(|nest| nest.copies().0 > 0))
+            };
+            it.world.set_standby(1);
+            let host = it.call(0)?;
+            it.call(0)?;
+            it.remind(host, "keeps-the-record", 600 * SECOND, ONCE)?;
+            it.world.run(SECOND);
+            let standby = holder(it).ok_or("no checkpoint")?;
+            it.world.slow(host, standby, 200 * MS);
+            it.world.idle(host, &it.bird);
+            it.world.run(50 * MS);
+            it.world.break_link(host, standby);
+            it.world.run(3 * SECOND);
+            ensure!(holder(it).is_none());
+            Ok(())
+        });
+    }
+);
+
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn a_reminder_wakes_its_bird(seed: u64) {
+        tell(seed, |it| {
+            let host = it.call(0)?;
+            it.remind(host, "rent", 3 * SECOND, ONCE)?;
+            it.world.idle(host, &it.bird);
+            ensure!(it.fired_in(2 * SECOND) == 0 && it.hosts().is_empty());
+            ensure!(it.fired_in(9 * SECOND) == 1);
+            Ok(())
+        });
+    }
+);
+
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn a_reminder_is_confirmed_when_two_nests_have_it_and_deleted_after_its_handler(seed: u64) {
+        tell(seed, |it| {
+            let host = it.call(0)?;
+            let due = it.world.elapsed() + 2 * SECOND;
+            it.remind(host, "rent", 2 * SECOND, ONCE)?;
+            ensure!(
+                (0..4)
+                    .filter_map(|at| it.world.nest(at))
+                    .filter(|nest| nest.reminder_count() == 1)
+                    .count()
+                    >= 2
+            );
+            ensure!(it.fired_in(due + 10 * MS - it.world.elapsed()) == 0);
+            it.world.kill(host);
+            ensure!(it.fired_in(10 * SECOND) == 1);
+            Ok(())
+        });
+    }
+);
+
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn reminders_survive_the_replacement_of_all_nests(seed: u64) {
+        tell(seed, |it| {
+            let host = it.call(0)?;
+            it.remind(host, "rent", 60 * SECOND, ONCE)?;
+            it.world.idle(host, &it.bird);
+            let new = it.world.add_host();
+            ensure!(it.world.run_until(5 * SECOND, |world| world.is_up(new)));
+            (0..4).for_each(|old| _ = it.world.leave(old));
+            ensure!(it.fired_in(70 * SECOND) == 1);
+            Ok(())
+        });
+    }
+);
+
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn missed_periods_fire_once(seed: u64) {
+        tell(seed, |it| {
+            let host = it.call(0)?;
+            it.remind(host, "tick", SECOND, SECOND)?;
+            it.world.freeze_hard(host, 3200 * MS);
+            ensure!(it.fired_in(3500 * MS) == 1);
+            ensure!(it.fired_in(3 * SECOND) == 3);
+            Ok(())
+        });
+    }
+);
+
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn a_stop_or_an_own_end_deletes_all_reminders_and_a_bird_has_a_limit(seed: u64) {
+        tell(seed, |it| {
+            for stops in [true, false] {
+                let host = it.call(0)?;
+                (0..MAX_REMINDERS)
+                    .try_for_each(|n| it.remind(host, &n.to_string(), 5 * SECOND, ONCE))?;
+                let req = it.world.remind(host, &it.bird, &name("more"), SECOND, ONCE);
+                ensure!(answer(&mut it.world, req) == Some(Answer::TooManyReminders));
+                if stops {
+                    it.stop(1)?
+                } else {
+                    _ = it.world.end_some_bird(host)
+                }
+                ensure!(it.fired_in(8 * SECOND) == 0 && it.is_forgotten());
+            }
+            Ok(())
+        });
+    }
+);
+
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn a_stop_or_a_cancellation_across_a_cut_ends_a_periodic_reminder(seed: u64) {
+        tell(seed, |it| {
+            let host = it.call(0)?;
+            it.remind(host, "tick", SECOND, SECOND)?;
+            it.world.run(SECOND);
+            it.isolate(host);
+            it.world.run(12 * SECOND);
+            let way = it.rng.below(3);
+            if way == 0 {
+                it.world.ask_about_reminders(
+                    host,
+                    &it.bird,
+                    ReminderAction::Cancel { key: name("tick") },
+                );
+            } else {
+                it.stop(host)?;
+            }
+            if way == 1 {
+                it.call(host)?;
+            }
+            ensure!(it.fired_in(90 * SECOND) > 80);
+            it.world.heal();
+            it.world.run(8 * SECOND);
+            ensure!(it.fired_in(5 * SECOND) == 0 && (way < 2 || it.is_forgotten()));
+            Ok(())
+        });
+    }
+);
+
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn a_reminder_stays_cancelled_if_a_long_cut_heals_over_slow_links(seed: u64) {
+        tell(seed, |it| {
+            let host = it.call(0)?;
+            it.remind(host, "tick", SECOND, SECOND)?;
+            it.isolate(host);
+            it.world.run(12 * SECOND);
             it.world.ask_about_reminders(
                 host,
                 &it.bird,
                 ReminderAction::Cancel { key: name("tick") },
             );
-        } else {
-            it.stop(host)?;
-        }
-        if way == 1 {
-            it.call(host)?;
-        }
-        ensure!(it.fired_in(90 * SECOND) > 80);
-        it.world.heal();
-        it.world.run(8 * SECOND);
-        ensure!(it.fired_in(5 * SECOND) == 0 && (way < 2 || it.is_forgotten()));
-        Ok(())
-    });
-}
+            it.world.run(90 * SECOND);
+            it.world.heal();
+            for _ in 0..1000 {
+                (0..4).for_each(|other| it.world.slow(other, host, 300 * MS));
+                it.world.run(10 * MS);
+            }
+            (0..4).for_each(|other| it.world.slow(other, host, Duration::ZERO));
+            it.world.run(8 * SECOND);
+            ensure!(it.fired_in(5 * SECOND) == 0);
+            Ok(())
+        });
+    }
+);
 
-#[test]
-fn a_reminder_stays_cancelled_if_a_long_cut_heals_over_slow_links() {
-    tell(|it| {
-        let host = it.call(0)?;
-        it.remind(host, "tick", SECOND, SECOND)?;
-        it.isolate(host);
-        it.world.run(12 * SECOND);
-        it.world.ask_about_reminders(host, &it.bird, ReminderAction::Cancel { key: name("tick") });
-        it.world.run(90 * SECOND);
-        it.world.heal();
-        for _ in 0..1000 {
-            (0..4).for_each(|other| it.world.slow(other, host, 300 * MS));
-            it.world.run(10 * MS);
-        }
-        (0..4).for_each(|other| it.world.slow(other, host, Duration::ZERO));
-        it.world.run(8 * SECOND);
-        ensure!(it.fired_in(5 * SECOND) == 0);
-        Ok(())
-    });
-}
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn an_idle_end_across_a_cut_deletes_no_reminder(seed: u64) {
+        tell(seed, |it| {
+            let host = it.call(0)?;
+            it.world.run(SECOND);
+            it.isolate(host);
+            it.world.idle(host, &it.bird);
+            it.world.run(12 * SECOND);
+            let other = it.call((host + 1) % 4)?;
+            it.remind(other, "rent", 20 * SECOND, ONCE)?;
+            it.world.idle(other, &it.bird);
+            it.world.run(SECOND);
+            it.world.heal();
+            ensure!(it.fired_in(30 * SECOND) == 1);
+            Ok(())
+        });
+    }
+);
 
-#[test]
-fn an_idle_end_across_a_cut_deletes_no_reminder() {
-    tell(|it| {
-        let host = it.call(0)?;
-        it.world.run(SECOND);
-        it.isolate(host);
-        it.world.idle(host, &it.bird);
-        it.world.run(12 * SECOND);
-        let other = it.call((host + 1) % 4)?;
-        it.remind(other, "rent", 20 * SECOND, ONCE)?;
-        it.world.idle(other, &it.bird);
-        it.world.run(SECOND);
-        it.world.heal();
-        ensure!(it.fired_in(30 * SECOND) == 1);
-        Ok(())
-    });
-}
-
-/// The other side may have reminders for the bird, and sends them only after the heal.
-#[test]
-fn an_idle_bird_stays_registered_after_a_cut_that_heals_as_soon_as_it_is_noticed() {
-    tell(|it| {
-        let host = it.call(0)?;
-        it.world.run(SECOND);
-        it.isolate((host + 1) % 4);
-        let sees = |world: &World, count| {
-            world.nest(host).is_some_and(|nest| nest.view().members().len() == count)
-        };
-        ensure!(it.world.run_until(20 * SECOND, |world| sees(world, 3)));
-        it.world.idle(host, &it.bird);
-        it.world.heal();
-        it.world.run(5 * SECOND);
-        ensure!(sees(&it.world, 4) && nests(&it.world).all(|nest| nest.count() == 1));
-        Ok(())
-    });
-}
+seeded!(
+    /// The other side may have reminders for the bird, and sends them only after the heal.
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn an_idle_bird_stays_registered_after_a_cut_that_heals_as_soon_as_it_is_noticed(seed: u64) {
+        tell(seed, |it| {
+            let host = it.call(0)?;
+            it.world.run(SECOND);
+            it.isolate((host + 1) % 4);
+            let sees = |world: &World, count| {
+                world.nest(host).is_some_and(|nest| nest.view().members().len() == count)
+            };
+            ensure!(it.world.run_until(20 * SECOND, |world| sees(world, 3)));
+            it.world.idle(host, &it.bird);
+            it.world.heal();
+            it.world.run(5 * SECOND);
+            ensure!(sees(&it.world, 4) && nests(&it.world).all(|nest| nest.count() == 1));
+            Ok(())
+        });
+    }
+);
 
 #[test]
 fn the_loser_of_a_name_keeps_its_reminder_if_the_winner_goes_idle_without_it() {
@@ -482,62 +533,71 @@ fn the_loser_of_a_name_keeps_its_reminder_if_the_winner_goes_idle_without_it() {
     }
 }
 
-#[test]
-fn with_an_old_nest_no_call_starts_a_bird_and_no_reminder_is_set() {
-    tell(|it| {
-        it.call(0)?;
-        it.world.set_build(4, Build { old: true, ..Build::default() });
-        it.world.leave(3);
-        it.world.run(3 * SECOND);
-        it.world.add_host();
-        it.world.run(3 * SECOND);
-        let (host, call) = (it.call(0)?, it.world.call(0, &name("other")));
-        let req = it.world.remind(host, &it.bird, &name("rent"), SECOND, ONCE);
-        ensure!(
-            it.end(call) == Some(CallEnd::NoSuchBird)
-                && answer(&mut it.world, req) == Some(Answer::OldNests)
-        );
-        Ok(())
-    });
-}
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn with_an_old_nest_no_call_starts_a_bird_and_no_reminder_is_set(seed: u64) {
+        tell(seed, |it| {
+            it.call(0)?;
+            it.world.set_build(4, Build { old: true, ..Build::default() });
+            it.world.leave(3);
+            it.world.run(3 * SECOND);
+            it.world.add_host();
+            it.world.run(3 * SECOND);
+            let (host, call) = (it.call(0)?, it.world.call(0, &name("other")));
+            let req = it.world.remind(host, &it.bird, &name("rent"), SECOND, ONCE);
+            ensure!(
+                it.end(call) == Some(CallEnd::NoSuchBird)
+                    && answer(&mut it.world, req) == Some(Answer::OldNests)
+            );
+            Ok(())
+        });
+    }
+);
 
-#[test]
-fn no_confirmed_reminder_is_lost_among_random_idle_ends_joins_leaves_crashes_and_cuts() {
-    // Many runs are needed: only about one in a hundred shuts down an idle bird just as a partition
-    // heals.
-    tell_often(200, |it| {
-        let (birds, mut set) = (names(12), Vec::new());
-        for _ in 0..4 {
-            let (fault, victim) = (it.rng.below(5), 1 + it.rng.below(3) as usize);
-            for step in 0..300 {
-                match (step, fault) {
-                    (50, 0) => it.world.kill(victim),
-                    (50, 1) => _ = it.world.leave(victim),
-                    (50, 2) => it.isolate(victim),
-                    (_, 3) if step % 40 == 0 => it.world.break_link(0, victim),
-                    (250, _) => {
-                        it.world.heal();
-                        it.world.boot(victim);
+seeded!(
+    /// Many runs are needed: only about one in a hundred shuts down an idle bird just as a partition
+    /// heals.
+    #[test]
+    #[seeds(1..=200, few = 2)]
+    fn no_confirmed_reminder_is_lost_among_random_idle_ends_joins_leaves_crashes_and_cuts(
+        seed: u64,
+    ) {
+        tell(seed, |it| {
+            let (birds, mut set) = (names(12), Vec::new());
+            for _ in 0..4 {
+                let (fault, victim) = (it.rng.below(5), 1 + it.rng.below(3) as usize);
+                for step in 0..300 {
+                    match (step, fault) {
+                        (50, 0) => it.world.kill(victim),
+                        (50, 1) => _ = it.world.leave(victim),
+                        (50, 2) => it.isolate(victim),
+                        (_, 3) if step % 40 == 0 => it.world.break_link(0, victim),
+                        (250, _) => {
+                            it.world.heal();
+                            it.world.boot(victim);
+                        }
+                        _ => {}
                     }
-                    _ => {}
+                    let bird = it.rng.pick(&birds).ok_or("no birds")?;
+                    let host = *it.rng.pick(&it.world.up()).ok_or("no nests")?;
+                    let (key, after) =
+                        (name(&set.len().to_string()), it.rng.below(9_000) as u32 * MS);
+                    match it.rng.below(4) {
+                        0 => _ = it.world.call(host, bird),
+                        1 => set.push((it.world.remind(host, bird, &key, after, ONCE), key)),
+                        _ => it.world.idle(host, bird),
+                    }
+                    it.world.run(it.rng.below(120) as u32 * MS);
                 }
-                let bird = it.rng.pick(&birds).ok_or("no birds")?;
-                let host = *it.rng.pick(&it.world.up()).ok_or("no nests")?;
-                let (key, after) = (name(&set.len().to_string()), it.rng.below(9_000) as u32 * MS);
-                match it.rng.below(4) {
-                    0 => _ = it.world.call(host, bird),
-                    1 => set.push((it.world.remind(host, bird, &key, after, ONCE), key)),
-                    _ => it.world.idle(host, bird),
-                }
-                it.world.run(it.rng.below(120) as u32 * MS);
+                it.world.come_to_rest(SECOND);
             }
-            it.world.come_to_rest(SECOND);
-        }
-        it.world.run(15 * SECOND);
-        let fired: BTreeSet<_> = it.world.reminded.iter().map(|(_, key)| key).collect();
-        set.retain(|(req, _)| it.world.answers.get(req) == Some(&Answer::Stored));
-        ensure!(set.len() > 10);
-        set.retain(|(_, key)| !fired.contains(key));
-        if set.is_empty() { Ok(()) } else { Err(format!("lost: {set:?}")) }
-    });
-}
+            it.world.run(15 * SECOND);
+            let fired: BTreeSet<_> = it.world.reminded.iter().map(|(_, key)| key).collect();
+            set.retain(|(req, _)| it.world.answers.get(req) == Some(&Answer::Stored));
+            ensure!(set.len() > 10);
+            set.retain(|(_, key)| !fired.contains(key));
+            if set.is_empty() { Ok(()) } else { Err(format!("lost: {set:?}")) }
+        });
+    }
+);

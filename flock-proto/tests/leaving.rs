@@ -7,6 +7,7 @@ use flock_proto::{Config, Event, Input};
 
 use crate::common::{SECOND, flock, flock_on, names};
 use crate::direct::Direct;
+use crate::seeds::seeded;
 
 #[test]
 fn a_nest_has_left_even_if_gossip_overtakes_its_goodbye() {
@@ -31,9 +32,10 @@ fn a_nest_has_left_even_if_gossip_overtakes_its_goodbye() {
     );
 }
 
-#[test]
-fn a_nest_has_left_even_for_a_peer_that_has_no_link_to_it() {
-    for seed in 1..=20 {
+seeded!(
+    #[test]
+    #[seeds(1..=20, few = 2)]
+    fn a_nest_has_left_even_for_a_peer_that_has_no_link_to_it(seed: u64) {
         let mut world = flock(seed, 4, &names(10));
         world.cut_pair(0, 3);
         world.run(Duration::from_secs(6));
@@ -41,17 +43,18 @@ fn a_nest_has_left_even_for_a_peer_that_has_no_link_to_it() {
         world.run(Duration::from_secs(10));
         assert!(world.nest(3).is_none() && !world.events.contains_key("down"), "seed {seed}");
     }
-}
+);
 
-#[test]
-fn a_nest_has_left_even_if_it_is_pruned_before_its_last_card_is_passed_on() {
-    for seed in 1..=20 {
+seeded!(
+    #[test]
+    #[seeds(1..=20, few = 2)]
+    fn a_nest_has_left_even_if_it_is_pruned_before_its_last_card_is_passed_on(seed: u64) {
         let config = Config { pass_cards_after: SECOND / 2, ..Config::default() };
         let mut world = flock_on(World::with(seed, config), 3, &[]);
         world.cut_pair(0, 2);
-        world.run(6 * SECOND + SECOND / 20 * seed as u32);
+        world.run(6 * SECOND + SECOND / 20 * (seed % 21) as u32);
         world.leave(2);
         world.run(10 * SECOND);
         assert!(world.nest(2).is_none() && world.downs.is_empty(), "seed {seed}");
     }
-}
+);

@@ -26,6 +26,7 @@ mod reunion;
 mod scale;
 mod scenarios;
 mod seals;
+mod seeds;
 mod simulator;
 mod standby;
 mod stories;

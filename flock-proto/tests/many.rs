@@ -9,6 +9,7 @@ use flock_proto::{Answer, BirdName, Input, ReqId};
 
 use crate::common::{flock, names};
 use crate::direct::Direct;
+use crate::seeds::seeded;
 
 const SEEDS: u64 = 20;
 
@@ -64,9 +65,10 @@ fn check_all_executed(world: &World, reqs: &[ReqId], birds: &[BirdName], seed: u
     check_lives(world, &ends, seed);
 }
 
-#[test]
-fn each_request_of_a_bulk_is_answered_whoever_owns_the_name() {
-    for seed in 1..=5 {
+seeded!(
+    #[test]
+    #[seeds(1..=5, few = 2)]
+    fn each_request_of_a_bulk_is_answered_whoever_owns_the_name(seed: u64) {
         let mut world = flock(seed, 3, &[]);
         let birds = names(300);
         let reqs = world.start_many(0, &birds);
@@ -88,7 +90,7 @@ fn each_request_of_a_bulk_is_answered_whoever_owns_the_name() {
         world.run(Duration::from_secs(2));
         check_lives(&world, &BTreeMap::new(), seed);
     }
-}
+);
 
 #[test]
 fn acknowledged_starts_survive_the_death_of_an_owner() {
@@ -106,9 +108,10 @@ fn acknowledged_starts_survive_the_death_of_an_owner() {
     assert!(cut_short > 1000, "only {cut_short} requests were open when an owner died");
 }
 
-#[test]
-fn broken_and_stalled_links_neither_lose_nor_repeat_requests() {
-    for seed in 1..=SEEDS {
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn broken_and_stalled_links_neither_lose_nor_repeat_requests(seed: u64) {
         let mut world = flock(seed, 3, &[]);
         let birds = names(150);
         let reqs = world.start_many(0, &birds);
@@ -123,31 +126,33 @@ fn broken_and_stalled_links_neither_lose_nor_repeat_requests() {
         world.run(Duration::from_secs(10));
         check_all_executed(&world, &reqs, &birds, seed);
     }
-}
+);
 
-#[test]
-fn bulk_starts_succeed_while_nests_join_and_leave() {
-    for seed in 1..=SEEDS {
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn bulk_starts_succeed_while_nests_join_and_leave(seed: u64) {
         let mut world = flock(seed, 3, &[]);
         let birds = names(200);
         world.add_host();
-        world.run(Duration::from_millis(200 + 10 * seed));
+        world.run(Duration::from_millis(200 + seed % 21 * 10));
         let first = world.start_many(0, &birds[..100]);
-        world.run(Duration::from_millis(seed));
+        world.run(Duration::from_millis(seed % 21));
         world.leave(2);
         let second = world.start_many(1, &birds[100..]);
         world.run(Duration::from_secs(10));
         check_all_executed(&world, &[first, second].concat(), &birds, seed);
     }
-}
+);
 
-#[test]
-fn a_name_in_two_bulks_is_started_once() {
-    for seed in 1..=SEEDS {
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn a_name_in_two_bulks_is_started_once(seed: u64) {
         let mut world = flock(seed, 3, &[]);
         let birds = names(150);
         let one = world.start_many(0, &birds[..100]);
-        world.run(Duration::from_micros(seed * 300));
+        world.run(Duration::from_micros(seed % 21 * 300));
         let other = world.start_many(1, &birds[50..]);
         world.run(Duration::from_secs(8));
         let one = ends(&world, &one, &birds[..100]);
@@ -174,11 +179,12 @@ fn a_name_in_two_bulks_is_started_once() {
         }
         assert_eq!(world.broken(), None, "seed {seed}");
     }
-}
+);
 
-#[test]
-fn an_undo_stops_only_the_bird_that_its_start_created() {
-    for seed in 1..=SEEDS {
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn an_undo_stops_only_the_bird_that_its_start_created(seed: u64) {
         let birds = names(60);
         // Nest 0 sends start requests for all 60 birds, and later undoes them. The first 20 birds
         // already run. The next 20 are stopped by nest 1 and started again by nest 2 before the
@@ -219,7 +225,7 @@ fn an_undo_stops_only_the_bird_that_its_start_created() {
         assert!(moved.into_iter().all(|(name, _)| before[&name] == [1]), "seed {seed}");
         assert_eq!(world.broken(), None, "seed {seed}");
     }
-}
+);
 
 fn requests(frames: Vec<Frame>) -> Vec<Requests> {
     let of = |frame| if let Frame::Requests(requests) = frame { Some(requests) } else { None };

@@ -6,6 +6,7 @@ use std::time::Duration;
 use flock_proto::sim::World;
 
 use crate::common::flock;
+use crate::seeds::seeded;
 
 /// Nests of one name, and those of them that have been up.
 struct Race {
@@ -60,25 +61,29 @@ impl Race {
     }
 }
 
-/// As on an overloaded machine: the first nest pauses at some step of its join, perhaps with all
-/// confirmations on their way, and a handshake that knew nothing of it lets the second one in.
-#[test]
-fn one_nest_joins_whenever_a_handshake_lets_its_namesake_in() {
-    for (seed, step) in (1..=3).flat_map(|seed| (0..120).map(move |step| (seed, step))) {
-        let mut race = Race::for_a_free_name(seed);
-        let first = race.add_rival(0);
-        let mut steps = 0..step;
-        race.world.run_until(Duration::from_secs(5), |_| steps.next().is_none());
-        race.world.freeze_hard(first, Duration::from_millis(300));
-        race.world.skip_name_checks(Duration::from_millis(100));
-        race.add_rival(1);
-        race.has_one_winner(&format!("seed {seed}, step {step}"));
+seeded!(
+    /// As on an overloaded machine: the first nest pauses at some step of its join, perhaps with all
+    /// confirmations on their way, and a handshake that knew nothing of it lets the second one in.
+    #[test]
+    #[seeds(1..=3, few = 1)]
+    fn one_nest_joins_whenever_a_handshake_lets_its_namesake_in(seed: u64) {
+        for step in 0..120 {
+            let mut race = Race::for_a_free_name(seed);
+            let first = race.add_rival(0);
+            let mut steps = 0..step;
+            race.world.run_until(Duration::from_secs(5), |_| steps.next().is_none());
+            race.world.freeze_hard(first, Duration::from_millis(300));
+            race.world.skip_name_checks(Duration::from_millis(100));
+            race.add_rival(1);
+            race.has_one_winner(&format!("seed {seed}, step {step}"));
+        }
     }
-}
+);
 
-#[test]
-fn one_of_four_namesakes_joins_although_frames_stall_and_handshakes_check_nothing() {
-    for seed in 1..=200 {
+seeded!(
+    #[test]
+    #[seeds(1..=200, few = 2)]
+    fn one_of_four_namesakes_joins_although_frames_stall_and_handshakes_check_nothing(seed: u64) {
         let mut race = Race::for_a_free_name(seed);
         race.world.set_stalls(30);
         race.world.skip_name_checks(Duration::from_secs(1));
@@ -87,11 +92,12 @@ fn one_of_four_namesakes_joins_although_frames_stall_and_handshakes_check_nothin
         }
         race.has_one_winner(&format!("seed {seed}"));
     }
-}
+);
 
-#[test]
-fn a_namesake_of_a_member_does_not_get_in_through_a_joining_nest() {
-    for seed in 1..=100 {
+seeded!(
+    #[test]
+    #[seeds(1..=100, few = 2)]
+    fn a_namesake_of_a_member_does_not_get_in_through_a_joining_nest(seed: u64) {
         let mut race = Race::against_a_member(seed, 3);
         // The newcomer's gossip replaces the member, until that has taken a greater ID.
         race.world.note_torn();
@@ -100,11 +106,12 @@ fn a_namesake_of_a_member_does_not_get_in_through_a_joining_nest() {
         race.add_rival(newcomer);
         race.has_one_winner(&format!("seed {seed}"));
     }
-}
+);
 
-#[test]
-fn one_of_the_namesakes_that_come_through_joining_nests_gets_a_free_name() {
-    for seed in 1..=100 {
+seeded!(
+    #[test]
+    #[seeds(1..=100, few = 2)]
+    fn one_of_the_namesakes_that_come_through_joining_nests_gets_a_free_name(seed: u64) {
         let mut race = Race::for_a_free_name(seed);
         race.world.note_torn();
         race.world.set_stalls(30);
@@ -116,11 +123,12 @@ fn one_of_the_namesakes_that_come_through_joining_nests_gets_a_free_name() {
         }
         race.has_one_winner(&format!("seed {seed}"));
     }
-}
+);
 
-#[test]
-fn namesakes_that_have_joined_on_two_sides_of_a_partition_stop_replacing_each_other() {
-    for seed in 1..=20 {
+seeded!(
+    #[test]
+    #[seeds(1..=20, few = 2)]
+    fn namesakes_that_have_joined_on_two_sides_of_a_partition_stop_replacing_each_other(seed: u64) {
         let mut world = flock(seed, 3, &[]);
         world.cut(&[0, 1], &[2, 3]);
         let twin = world.add_successor(1, &[2]);
@@ -138,22 +146,24 @@ fn namesakes_that_have_joined_on_two_sides_of_a_partition_stop_replacing_each_ot
         assert_eq!((&early, &early[0]), (&late, &late[1]), "seed {seed}");
         assert_eq!(late[0].as_ref().map(Vec::len), Some(3), "seed {seed}");
     }
-}
+);
 
-#[test]
-fn a_member_keeps_its_name_through_a_pause_that_closes_its_links() {
-    for seed in 1..=20 {
+seeded!(
+    #[test]
+    #[seeds(1..=20, few = 2)]
+    fn a_member_keeps_its_name_through_a_pause_that_closes_its_links(seed: u64) {
         let mut race = Race::against_a_member(seed, 2);
         race.world.freeze_hard(1, Duration::from_secs(3));
         race.add_rival(0);
         race.has_one_winner(&format!("seed {seed}"));
     }
-}
+);
 
-#[test]
-fn the_name_of_a_dead_member_is_free_as_soon_as_its_death_is_known() {
-    for (is_silent, within) in [(false, 1), (true, 8)] {
-        for seed in 1..=20 {
+seeded!(
+    #[test]
+    #[seeds(1..=20, few = 2)]
+    fn the_name_of_a_dead_member_is_free_as_soon_as_its_death_is_known(seed: u64) {
+        for (is_silent, within) in [(false, 1), (true, 8)] {
             let mut world = flock(seed, 4, &[]);
             if is_silent {
                 world.cut(&[3], &[0, 1, 2, 4]);
@@ -164,4 +174,4 @@ fn the_name_of_a_dead_member_is_free_as_soon_as_its_death_is_known() {
             assert!(joins, "seed {seed}, silent: {is_silent}, {:?}", world.broken());
         }
     }
-}
+);

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::common::{flock, names};
+use crate::seeds::seeded;
 
 const BIRDS: usize = 40;
 
@@ -19,9 +20,10 @@ fn outage(seed: u64) -> (usize, bool) {
     (world.hosts_by_bird().len(), world.broken().is_some())
 }
 
-#[test]
-fn an_unavailable_database_costs_no_bird() {
-    for seed in 1..=5 {
+seeded!(
+    #[test]
+    #[seeds(1..=5, few = 2)]
+    fn an_unavailable_database_costs_no_bird(seed: u64) {
         assert_eq!(outage(seed), (BIRDS, false), "seed {seed}");
     }
-}
+);

@@ -6,6 +6,7 @@ use std::time::Duration;
 use flock_proto::{Config, Input, Me, Nest, NestId, NestName, NestState, Peer, Time};
 
 use crate::common::flock;
+use crate::seeds::seeded;
 
 const START: Time = Time::from_micros(1_800_000_000_000_000);
 
@@ -72,15 +73,20 @@ fn a_nest_whose_timers_are_always_late_still_forms_a_flock() {
     assert_eq!(nest.state(), NestState::Up);
 }
 
-#[test]
-fn a_nest_that_is_frozen_at_any_step_of_its_join_finds_the_flock() {
-    for (secs, step) in [3, 20].into_iter().flat_map(|secs| (0..40).map(move |it| (secs, it))) {
-        let mut world = flock(step, 3, &[]);
-        let (host, mut steps) = (world.add_host(), 0..step);
-        world.run_until(Duration::from_secs(1), |_| steps.next().is_none());
-        world.freeze_long(host, Duration::from_secs(secs));
-        let is_up = world.run_until(Duration::from_secs(40), |world| world.is_up(host));
-        let members = world.nest(host).map(|nest| nest.view().members().len());
-        assert_eq!((is_up, members), (true, Some(4)), "{secs} s at step {step}");
+seeded!(
+    #[test]
+    #[seeds(0..40, few = 4)]
+    fn a_nest_that_is_frozen_at_any_step_of_its_join_finds_the_flock(seed: u64) {
+        let step = seed % 40;
+        for secs in [3, 20] {
+            let mut world = flock(seed, 3, &[]);
+            let host = world.add_host();
+            let mut steps = 0..step;
+            world.run_until(Duration::from_secs(1), |_| steps.next().is_none());
+            world.freeze_long(host, Duration::from_secs(secs));
+            let is_up = world.run_until(Duration::from_secs(40), |world| world.is_up(host));
+            let members = world.nest(host).map(|nest| nest.view().members().len());
+            assert_eq!((is_up, members), (true, Some(4)), "{secs} s at step {step}");
+        }
     }
-}
+);

@@ -7,6 +7,7 @@ use flock_proto::sim::World;
 use flock_proto::{Answer, BirdName, Config, Member, NestName, Rebalancing, WhatIf};
 
 use crate::common::{assert_left_with_all, flock_on, moved, names, none_runs_twice};
+use crate::seeds::seeded;
 
 const SEEDS: u64 = 20;
 
@@ -63,10 +64,11 @@ fn difference(
     moved
 }
 
-#[test]
-fn a_passive_join_moves_no_bird_and_a_rebalance_moves_as_many_as_forecast() {
-    let birds = names(60);
-    for seed in 1..=SEEDS {
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn a_passive_join_moves_no_bird_and_a_rebalance_moves_as_many_as_forecast(seed: u64) {
+        let birds = names(60);
         let mut world = flock_on(passive(seed), 3, &birds);
         let before = homes(&mut world, seed);
         let (a, b) = (world.add_host(), world.add_host());
@@ -83,12 +85,13 @@ fn a_passive_join_moves_no_bird_and_a_rebalance_moves_as_many_as_forecast() {
         let all: usize = planned.values().sum();
         assert_eq!(moved(&world), all as u64, "seed {seed}: no bird moved twice");
     }
-}
+);
 
-#[test]
-fn waiting_nests_take_their_shares_when_a_nest_with_a_share_goes() {
-    let birds = names(40);
-    for seed in 1..=SEEDS {
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn waiting_nests_take_their_shares_when_a_nest_with_a_share_goes(seed: u64) {
+        let birds = names(40);
         for dies in [true, false] {
             let mut world = flock_on(passive(seed), 3, &birds);
             let joiner = world.add_host();
@@ -105,12 +108,13 @@ fn waiting_nests_take_their_shares_when_a_nest_with_a_share_goes() {
             assert_eq!(difference(&before, &after), planned, "seed {seed}");
         }
     }
-}
+);
 
-#[test]
-fn a_waiting_nest_takes_no_share_when_another_waiting_nest_goes() {
-    let birds = names(40);
-    for seed in 1..=SEEDS {
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn a_waiting_nest_takes_no_share_when_another_waiting_nest_goes(seed: u64) {
+        let birds = names(40);
         let mut world = flock_on(passive(seed), 2, &birds);
         let (a, b) = (world.add_host(), world.add_host());
         let before = homes(&mut world, seed);
@@ -118,12 +122,13 @@ fn a_waiting_nest_takes_no_share_when_another_waiting_nest_goes() {
         assert_eq!(homes(&mut world, seed), before, "seed {seed}");
         assert!(waits(&world, b), "seed {seed}");
     }
-}
+);
 
-#[test]
-fn the_last_nest_with_a_share_hands_its_birds_to_waiting_nests() {
-    let birds = names(40);
-    for seed in 1..=SEEDS {
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn the_last_nest_with_a_share_hands_its_birds_to_waiting_nests(seed: u64) {
+        let birds = names(40);
         let mut world = flock_on(passive(seed), 1, &birds);
         let (a, b) = (world.add_host(), world.add_host());
         homes(&mut world, seed);
@@ -133,20 +138,22 @@ fn the_last_nest_with_a_share_hands_its_birds_to_waiting_nests() {
         assert!(has_share(&world, a) && has_share(&world, b), "seed {seed}");
         assert_eq!(moved(&world), 40, "seed {seed}: each bird moved once");
     }
-}
+);
 
-#[test]
-fn without_birds_no_nest_waits_for_its_share() {
-    for seed in 1..=SEEDS {
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn without_birds_no_nest_waits_for_its_share(seed: u64) {
         let world = flock_on(passive(seed), 4, &[]);
         assert!((0..4).all(|host| has_share(&world, host)), "seed {seed}");
     }
-}
+);
 
-#[test]
-fn a_rebalance_request_reaches_a_nest_behind_a_relay_though_its_sender_leaves() {
-    let birds = names(30);
-    for seed in 1..=SEEDS {
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn a_rebalance_request_reaches_a_nest_behind_a_relay_though_its_sender_leaves(seed: u64) {
+        let birds = names(30);
         for leaves in [false, true] {
             let mut world = flock_on(passive(seed), 3, &birds);
             let joiner = world.add_host();
@@ -162,12 +169,13 @@ fn a_rebalance_request_reaches_a_nest_behind_a_relay_though_its_sender_leaves() 
             assert!(world.run_until(Duration::from_secs(5), took), "seed {seed}");
         }
     }
-}
+);
 
-#[test]
-fn nests_that_take_their_shares_together_change_the_ring_once_or_twice() {
-    let birds = names(30);
-    for seed in 1..=5 {
+seeded!(
+    #[test]
+    #[seeds(1..=5, few = 2)]
+    fn nests_that_take_their_shares_together_change_the_ring_once_or_twice(seed: u64) {
+        let birds = names(30);
         let mut world = flock_on(passive(seed), 2, &birds);
         let joiners: Vec<usize> = (0..6).map(|_| world.add_host()).collect();
         homes(&mut world, seed);
@@ -183,13 +191,14 @@ fn nests_that_take_their_shares_together_change_the_ring_once_or_twice() {
         assert!(joiners.iter().all(|host| has_share(&world, *host)), "seed {seed}");
         assert!(rings.len() <= 3, "seed {seed}: {} rings", rings.len());
     }
-}
+);
 
-#[test]
-fn a_cool_down_lets_nests_that_join_one_by_one_take_their_shares_together() {
-    const COOL: Duration = Duration::from_secs(5);
-    let birds = names(30);
-    for seed in 1..=SEEDS {
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn a_cool_down_lets_nests_that_join_one_by_one_take_their_shares_together(seed: u64) {
+        const COOL: Duration = Duration::from_secs(5);
+        let birds = names(30);
         let config = Config { cool_down: COOL, ..Config::default() };
         let mut world = flock_on(World::with(seed, config), 2, &birds);
         let weights = |w: &World| {
@@ -213,12 +222,13 @@ fn a_cool_down_lets_nests_that_join_one_by_one_take_their_shares_together() {
         assert_eq!(rushed, None, "seed {seed}: {rings:?}");
         assert!(rings.len() <= 4, "seed {seed}: {rings:?}");
     }
-}
+);
 
-#[test]
-fn moves_keep_to_the_rate_limit_and_waiting_birds_answer_calls() {
-    let birds = names(60);
-    for seed in 1..=SEEDS {
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn moves_keep_to_the_rate_limit_and_waiting_birds_answer_calls(seed: u64) {
+        let birds = names(60);
         let config = Config { moves_per_second: Some(5), ..Config::default() };
         let mut world = flock_on(paced(seed, config), 1, &birds);
         let joiner = world.add_host();
@@ -247,12 +257,13 @@ fn moves_keep_to_the_rate_limit_and_waiting_birds_answer_calls() {
         }
         assert_eq!(homes(&mut world, seed).len(), 60, "seed {seed}");
     }
-}
+);
 
-#[test]
-fn the_number_of_moving_birds_is_limited_even_if_waiting_birds_end() {
-    let birds = names(60);
-    for seed in 1..=SEEDS {
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn the_number_of_moving_birds_is_limited_even_if_waiting_birds_end(seed: u64) {
+        let birds = names(60);
         let mut world = flock_on(paced(seed, Config::default()), 1, &birds);
         world.add_host();
         let mut most = 0;
@@ -266,12 +277,13 @@ fn the_number_of_moving_birds_is_limited_even_if_waiting_birds_end() {
         assert_eq!(most, 2, "seed {seed}");
         assert!(!homes(&mut world, seed).is_empty(), "seed {seed}");
     }
-}
+);
 
-#[test]
-fn the_rate_limit_delays_neither_a_leave_nor_a_heal() {
-    let birds = names(60);
-    for seed in 1..=SEEDS {
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn the_rate_limit_delays_neither_a_leave_nor_a_heal(seed: u64) {
+        let birds = names(60);
         let config = Config { moves_per_second: Some(1), ..Config::default() };
         let mut world = flock_on(paced(seed, config), 2, &birds);
         world.leave(0);
@@ -286,12 +298,13 @@ fn the_rate_limit_delays_neither_a_leave_nor_a_heal() {
         let single = |w: &World| w.hosts_by_bird().len() == 60 && none_runs_twice(w);
         assert!(world.run_until(Duration::from_secs(10), single), "seed {seed}");
     }
-}
+);
 
-#[test]
-fn the_rate_limit_holds_again_for_the_first_join_after_a_heal() {
-    let birds = names(60);
-    for seed in 1..=SEEDS {
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn the_rate_limit_holds_again_for_the_first_join_after_a_heal(seed: u64) {
+        let birds = names(60);
         let config = Config { moves_per_second: Some(1), ..Config::default() };
         let mut world = flock_on(paced(seed, config), 2, &birds);
         world.cut(&[0], &[1]);
@@ -306,12 +319,13 @@ fn the_rate_limit_holds_again_for_the_first_join_after_a_heal() {
         let moved = moved(&world) - before;
         assert!((1..=8).contains(&moved), "seed {seed}: {moved} birds moved in 3 s");
     }
-}
+);
 
-#[test]
-fn a_nest_of_weight_0_stays_in_the_flock_without_birds() {
-    let birds = names(40);
-    for seed in 1..=SEEDS {
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn a_nest_of_weight_0_stays_in_the_flock_without_birds(seed: u64) {
+        let birds = names(40);
         let mut world = flock_on(World::new(seed), 3, &birds);
         let before = homes(&mut world, seed);
         for weight in [0, 2] {
@@ -327,4 +341,4 @@ fn a_nest_of_weight_0_stays_in_the_flock_without_birds() {
         }
         assert_eq!(before.len(), homes(&mut world, seed).len());
     }
-}
+);

@@ -7,6 +7,7 @@ use flock_proto::sim::{Build, World};
 use flock_proto::{Answer, BirdName, ReminderAction};
 
 use crate::common::{SECOND, answer, flock_on, name, names};
+use crate::seeds::seeded;
 
 fn flock(seed: u64, nests: usize) -> World {
     let mut world = World::new(seed);
@@ -42,9 +43,10 @@ fn values(world: &World, host: usize, bird: &BirdName) -> Vec<Option<Bytes>> {
     all.into_iter().map(|it| it.value.map(|it| it.bytes)).collect()
 }
 
-#[test]
-fn the_pause_after_errors_doubles_even_if_the_nest_dies() {
-    for seed in 1..=4 {
+seeded!(
+    #[test]
+    #[seeds(1..=4, few = 2)]
+    fn the_pause_after_errors_doubles_even_if_the_nest_dies(seed: u64) {
         let (mut world, bird) = (flock(seed, 3), name("flat"));
         assert_eq!(charge(&mut world, &bird, Duration::ZERO, 5), Some(Answer::Stored));
         // The errors come after 0, 1, 3, 7 and 15 s.
@@ -56,7 +58,7 @@ fn the_pause_after_errors_doubles_even_if_the_nest_dies() {
         world.run(3 * SECOND);
         assert_eq!(world.reminded.len(), 1, "seed {seed}");
     }
-}
+);
 
 #[test]
 fn a_nest_that_has_missed_errors_pulls_them() {
@@ -75,9 +77,10 @@ fn a_nest_that_has_missed_errors_pulls_them() {
     assert_eq!(all[0].value.as_ref().map(|it| it.errors), Some(6));
 }
 
-#[test]
-fn an_old_nest_neither_fires_nor_loses_a_reminder_with_a_value() {
-    for seed in 1..=4 {
+seeded!(
+    #[test]
+    #[seeds(1..=4, few = 2)]
+    fn an_old_nest_neither_fires_nor_loses_a_reminder_with_a_value(seed: u64) {
         let (mut world, birds) = (flock(seed, 2), names(24));
         for bird in &birds {
             assert_eq!(charge(&mut world, bird, 30 * SECOND, 0), Some(Answer::Stored));
@@ -105,7 +108,7 @@ fn an_old_nest_neither_fires_nor_loses_a_reminder_with_a_value() {
         world.run(10 * SECOND);
         assert_eq!(world.reminded.len(), birds.len(), "seed {seed}");
     }
-}
+);
 
 #[test]
 fn a_bird_on_an_old_nest_can_cancel_a_reminder_with_a_value() {
@@ -121,9 +124,10 @@ fn a_bird_on_an_old_nest_can_cancel_a_reminder_with_a_value() {
     assert!((0..3).all(|host| values(&world, host, bird).is_empty()));
 }
 
-#[test]
-fn the_winner_of_a_name_conflict_inherits_the_value_beside_an_old_nest() {
-    for seed in 1..=12 {
+seeded!(
+    #[test]
+    #[seeds(1..=12, few = 2)]
+    fn the_winner_of_a_name_conflict_inherits_the_value_beside_an_old_nest(seed: u64) {
         let (mut world, bird) = (flock(seed, 2), name("flat"));
         world.cut(&[0], &[1]);
         world.run(12 * SECOND);
@@ -146,4 +150,4 @@ fn the_winner_of_a_name_conflict_inherits_the_value_beside_an_old_nest() {
         world.run(20 * SECOND);
         assert_eq!(values(&world, 1, &bird), [Some(vec![0].into())], "seed {seed}");
     }
-}
+);

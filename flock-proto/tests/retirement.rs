@@ -6,6 +6,7 @@ use flock_proto::sim::World;
 use flock_proto::{Answer, BirdName, Config, RegistryConfig, ReqId};
 
 use crate::common::{ROSTER, assert_left_with_all, flock_on, frames, names, nests};
+use crate::seeds::seeded;
 
 const AFTER: Duration = Duration::from_secs(12);
 
@@ -42,10 +43,12 @@ fn run_until_few(world: &mut World, most: usize, seed: u64) {
     panic!("seed {seed}: the registries still name {:?} incarnations", incarnations(world));
 }
 
-#[test]
-fn version_vectors_stay_small_however_often_nests_restart() {
-    let birds = names(60);
-    for seed in 1..=5 {
+seeded!(
+    #[test]
+    #[ignore = "many restarts"]
+    #[seeds(1..=5)]
+    fn version_vectors_stay_small_however_often_nests_restart(seed: u64) {
+        let birds = names(60);
         let mut world = world(seed, 3);
         start_all(&mut world, 0, &birds);
         world.run(Duration::from_secs(2));
@@ -62,12 +65,13 @@ fn version_vectors_stay_small_however_often_nests_restart() {
         assert_eq!(world.hosts_by_bird().len(), birds.len(), "seed {seed}");
         assert_eq!(world.broken(), None, "seed {seed}");
     }
-}
+);
 
-#[test]
-fn a_dead_nest_is_forgotten_but_its_birds_are_not() {
-    let birds = names(60);
-    for seed in 1..=5 {
+seeded!(
+    #[test]
+    #[seeds(1..=5, few = 2)]
+    fn a_dead_nest_is_forgotten_but_its_birds_are_not(seed: u64) {
+        let birds = names(60);
         let mut world = world(seed, 4);
         start_all(&mut world, 0, &birds);
         world.run(Duration::from_secs(2));
@@ -78,11 +82,12 @@ fn a_dead_nest_is_forgotten_but_its_birds_are_not() {
         assert_eq!(world.hosts_by_bird().len(), birds.len(), "seed {seed}");
         assert_eq!(world.broken(), None, "seed {seed}");
     }
-}
+);
 
-#[test]
-fn only_the_most_recent_lost_nests_are_remembered() {
-    for seed in 1..=5 {
+seeded!(
+    #[test]
+    #[seeds(1..=5, few = 2)]
+    fn only_the_most_recent_lost_nests_are_remembered(seed: u64) {
         let config = Config { retire_after: AFTER, lost_nests: 2, ..Config::default() };
         let mut world = flock_on(World::with(seed, config), 10, &[]);
         for host in 4..7 {
@@ -106,12 +111,13 @@ fn only_the_most_recent_lost_nests_are_remembered() {
         assert_eq!(frames(&world, ROSTER).0, before, "seed {seed}");
         assert_eq!(world.broken(), None, "seed {seed}");
     }
-}
+);
 
-#[test]
-fn a_live_nest_that_a_user_declared_dead_rejoins() {
-    let birds = names(30);
-    for seed in 1..=20 {
+seeded!(
+    #[test]
+    #[seeds(1..=20, few = 2)]
+    fn a_live_nest_that_a_user_declared_dead_rejoins(seed: u64) {
+        let birds = names(30);
         let mut world = world(seed, 3);
         start_all(&mut world, 0, &birds);
         world.run(Duration::from_secs(2));
@@ -121,7 +127,7 @@ fn a_live_nest_that_a_user_declared_dead_rejoins() {
         world.run(Duration::from_secs(7));
         let req = world.forget(0, 2);
         assert_eq!(world.answers.get(&req), Some(&Answer::Forgotten), "seed {seed}");
-        world.run(Duration::from_millis(seed * 20));
+        world.run(Duration::from_millis(seed % 21 * 20));
         world.heal();
         let renewed = |world: &World| world.events.contains_key("renewed");
         assert!(world.run_until(Duration::from_secs(20), renewed), "seed {seed}");
@@ -130,12 +136,13 @@ fn a_live_nest_that_a_user_declared_dead_rejoins() {
         assert_eq!(world.hosts_by_bird().len(), birds.len(), "seed {seed}");
         assert_eq!(world.broken(), None, "seed {seed}");
     }
-}
+);
 
-#[test]
-fn birds_started_on_both_sides_survive_a_partition_longer_than_retire_after() {
-    let (before, left, right) = (names(90), 60..75, 75..90);
-    for seed in 1..=10 {
+seeded!(
+    #[test]
+    #[seeds(1..=10, few = 2)]
+    fn birds_started_on_both_sides_survive_a_partition_longer_than_retire_after(seed: u64) {
+        let (before, left, right) = (names(90), 60..75, 75..90);
         let mut world = world(seed, 5);
         start_all(&mut world, 0, &before[..60]);
         world.run(Duration::from_secs(2));
@@ -160,32 +167,46 @@ fn birds_started_on_both_sides_survive_a_partition_longer_than_retire_after() {
         assert!(hosts_by_bird.values().all(|at| at.len() == 1), "seed {seed}: {hosts_by_bird:?}");
         assert_eq!(world.broken(), None, "seed {seed}");
     }
-}
+);
 
-#[test]
-fn no_bird_is_lost_if_a_new_nest_meets_both_sides_after_they_have_retired_each_other() {
-    let birds = names(20);
-    // With a short log, nests compare their registries instead of exchanging operations.
-    for (seed, log_len) in
-        (1..=24).map(|seed| (seed, 4096)).chain((251..=260).map(|seed| (seed, 8)))
-    {
-        let registry = RegistryConfig { log_len, ..RegistryConfig::default() };
-        let config = Config { retire_after: AFTER, registry, ..Config::default() };
-        let mut world = flock_on(World::with(seed, config), 3, &[]);
-        start_all(&mut world, 0, &birds);
-        world.run(Duration::from_secs(2));
-        // The sides get to different steps of retiring each other.
-        world.cut(&[0], &[1, 2]);
-        world.run(AFTER - Duration::from_secs(seed % 4));
-        world.cut(&[1], &[2]);
-        world.run(AFTER);
-        world.set_seeds(vec![2]);
-        world.add_host();
-        world.run(Duration::from_secs(1));
-        world.heal();
-        world.run(Duration::from_secs(20));
-        assert!(nests(&world).all(|nest| nest.count() == 20), "seed {seed}");
-        // This includes that no instance was ended as stopped.
-        assert_eq!(world.broken(), None, "seed {seed}");
+seeded!(
+    #[test]
+    #[seeds(1..=24, few = 2)]
+    fn no_bird_is_lost_if_a_new_nest_meets_both_sides_after_they_have_retired_each_other(
+        seed: u64,
+    ) {
+        meet_both_sides(seed, 4096);
     }
+);
+
+seeded!(
+    /// With a short log, nests compare their registries instead of exchanging operations.
+    #[test]
+    #[seeds(251..=260, few = 2)]
+    fn no_bird_is_lost_if_a_new_nest_compares_registries_with_both_sides(seed: u64) {
+        meet_both_sides(seed, 8);
+    }
+);
+
+/// A new nest meets the sides of a partition, which have retired each other.
+fn meet_both_sides(seed: u64, log_len: usize) {
+    let birds = names(20);
+    let registry = RegistryConfig { log_len, ..RegistryConfig::default() };
+    let config = Config { retire_after: AFTER, registry, ..Config::default() };
+    let mut world = flock_on(World::with(seed, config), 3, &[]);
+    start_all(&mut world, 0, &birds);
+    world.run(Duration::from_secs(2));
+    // The sides get to different steps of retiring each other.
+    world.cut(&[0], &[1, 2]);
+    world.run(AFTER - Duration::from_secs(seed % 4));
+    world.cut(&[1], &[2]);
+    world.run(AFTER);
+    world.set_seeds(vec![2]);
+    world.add_host();
+    world.run(Duration::from_secs(1));
+    world.heal();
+    world.run(Duration::from_secs(20));
+    assert!(nests(&world).all(|nest| nest.count() == 20), "seed {seed}");
+    // This includes that no instance was ended as stopped.
+    assert_eq!(world.broken(), None, "seed {seed}");
 }

@@ -6,8 +6,10 @@ use flock_proto::sim::{CallEnd, World};
 use flock_proto::{Answer, BirdName, Config};
 
 use crate::common::{
-    assert_left_with_all, flock, flock_on, frames, name, names, nests, none_runs_twice,
+    assert_left_with_all, await_records, flock, flock_on, frames, name, names, nests,
+    none_runs_twice,
 };
+use crate::seeds::seeded;
 
 const SEEDS: u64 = 20;
 
@@ -27,10 +29,11 @@ fn call_all(world: &mut World, birds: &[BirdName], from: &[usize], seed: u64) {
     }
 }
 
-#[test]
-fn i2_a_join_moves_birds_only_to_the_new_nest() {
-    let birds = names(60);
-    for seed in 1..=MANY {
+seeded!(
+    #[test]
+    #[seeds(1..=MANY, few = 2)]
+    fn i2_a_join_moves_birds_only_to_the_new_nest(seed: u64) {
+        let birds = names(60);
         let mut world = flock(seed, 3, &birds);
         let before = world.hosts_by_bird();
         let newcomer = world.add_host();
@@ -42,7 +45,7 @@ fn i2_a_join_moves_birds_only_to_the_new_nest() {
         assert!(!moved.is_empty(), "seed {seed}");
         assert!(moved.iter().all(|(_, at)| **at == [newcomer]), "seed {seed}: {moved:?}");
     }
-}
+);
 
 /// Lets a nest leave, and checks that it handed over all its birds.
 fn leave_with_all(world: &mut World, host: usize, seed: u64) {
@@ -51,10 +54,11 @@ fn leave_with_all(world: &mut World, host: usize, seed: u64) {
     assert_left_with_all(world, req, seed);
 }
 
-#[test]
-fn i2_a_leave_moves_only_birds_of_the_leaving_nest() {
-    let birds = names(60);
-    for seed in 1..=MANY {
+seeded!(
+    #[test]
+    #[seeds(1..=MANY, few = 2)]
+    fn i2_a_leave_moves_only_birds_of_the_leaving_nest(seed: u64) {
+        let birds = names(60);
         let mut world = flock(seed, 4, &birds);
         let before = world.hosts_by_bird();
         leave_with_all(&mut world, 2, seed);
@@ -67,12 +71,13 @@ fn i2_a_leave_moves_only_birds_of_the_leaving_nest() {
             }
         }
     }
-}
+);
 
-#[test]
-fn states_waiting_for_one_nest_delay_no_bird_that_moves_to_another() {
-    let birds = names(90);
-    for seed in 1..=60 {
+seeded!(
+    #[test]
+    #[seeds(1..=60, few = 2)]
+    fn states_waiting_for_one_nest_delay_no_bird_that_moves_to_another(seed: u64) {
+        let birds = names(90);
         // With a limit of one byte, a nest sends each peer only one bird's state at a time.
         let config = Config { depart_bytes: 1, ..Config::default() };
         let mut world = flock_on(World::with(seed, config), 4, &birds);
@@ -81,12 +86,13 @@ fn states_waiting_for_one_nest_delay_no_bird_that_moves_to_another() {
         assert_eq!(world.broken(), None, "seed {seed}");
         assert_eq!(world.hosts_by_bird().len(), birds.len(), "seed {seed}");
     }
-}
+);
 
-#[test]
-fn two_nests_without_a_connection_use_a_third_as_relay() {
-    let birds = names(40);
-    for seed in 1..=SEEDS {
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn two_nests_without_a_connection_use_a_third_as_relay(seed: u64) {
+        let birds = names(40);
         let mut world = flock(seed, 3, &birds);
         let before = world.hosts_by_bird();
         world.cut_pair(0, 1);
@@ -106,12 +112,13 @@ fn two_nests_without_a_connection_use_a_third_as_relay() {
         world.run(Duration::from_secs(10));
         assert_eq!(world.broken(), None, "seed {seed}");
     }
-}
+);
 
-#[test]
-fn birds_of_a_killed_process_run_elsewhere_within_a_second() {
-    let birds = names(60);
-    for seed in 1..=SEEDS {
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn birds_of_a_killed_process_run_elsewhere_within_a_second(seed: u64) {
+        let birds = names(60);
         let mut world = flock(seed, 3, &birds);
         let mut lost = world.hosts_by_bird();
         lost.retain(|_, at| *at == [1]);
@@ -122,12 +129,13 @@ fn birds_of_a_killed_process_run_elsewhere_within_a_second() {
         };
         assert!(world.run_until(Duration::from_secs(1), all_back), "seed {seed}");
     }
-}
+);
 
-#[test]
-fn all_names_of_a_gained_arc_are_checked_in_small_steps() {
-    let birds = names(300);
-    for seed in 1..=5 {
+seeded!(
+    #[test]
+    #[seeds(1..=5, few = 2)]
+    fn all_names_of_a_gained_arc_are_checked_in_small_steps(seed: u64) {
+        let birds = names(300);
         let config = Config { gained_at_once: 3, ..Config::default() };
         let mut world = flock_on(World::with(seed, config), 3, &birds);
         world.kill(1);
@@ -140,13 +148,14 @@ fn all_names_of_a_gained_arc_are_checked_in_small_steps() {
         assert!(all_back(&world), "seed {seed}");
         assert_eq!(world.broken(), None, "seed {seed}");
     }
-}
+);
 
-#[test]
-fn a_list_of_birds_may_span_several_frames() {
-    const LISTING: u8 = 29;
-    let birds = names(100);
-    for seed in 1..=5 {
+seeded!(
+    #[test]
+    #[seeds(1..=5, few = 2)]
+    fn a_list_of_birds_may_span_several_frames(seed: u64) {
+        const LISTING: u8 = 29;
+        let birds = names(100);
         let config = Config { listed_at_once: 4, ..Config::default() };
         let mut world = flock_on(World::with(seed, config), 2, &birds);
         world.add_host();
@@ -157,12 +166,13 @@ fn a_list_of_birds_may_span_several_frames() {
         assert!(at_the_third > 20, "seed {seed}: {at_the_third}");
         assert_eq!(world.broken(), None, "seed {seed}");
     }
-}
+);
 
-#[test]
-fn one_of_two_nests_replaces_the_other_when_it_is_killed() {
-    let birds = names(30);
-    for seed in 1..=SEEDS {
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn one_of_two_nests_replaces_the_other_when_it_is_killed(seed: u64) {
+        let birds = names(30);
         let mut world = flock(seed, 2, &birds);
         world.kill(1);
         let all_here = |w: &World| {
@@ -170,11 +180,12 @@ fn one_of_two_nests_replaces_the_other_when_it_is_killed() {
         };
         assert!(world.run_until(Duration::from_secs(3), all_here), "seed {seed}");
     }
-}
+);
 
-#[test]
-fn twenty_restarts_under_one_name_leave_one_member() {
-    for seed in 1..=5 {
+seeded!(
+    #[test]
+    #[seeds(1..=5, few = 2)]
+    fn twenty_restarts_under_one_name_leave_one_member(seed: u64) {
         let mut world = flock(seed, 3, &[]);
         for _ in 0..20 {
             world.kill(1);
@@ -188,13 +199,15 @@ fn twenty_restarts_under_one_name_leave_one_member() {
             assert_eq!(members, Some(3), "seed {seed}");
         }
     }
-}
+);
 
-#[test]
-fn an_isolated_nest_finds_the_others_again_after_a_long_cut() {
-    let birds = names(20);
-    for seed in 1..=10 {
+seeded!(
+    #[test]
+    #[seeds(1..=10, few = 2)]
+    fn an_isolated_nest_finds_the_others_again_after_a_long_cut(seed: u64) {
+        let birds = names(20);
         let mut world = flock(seed, 3, &birds);
+        await_records(&mut world, birds.len());
         world.cut(&[2], &[0, 1]);
         world.run(Duration::from_secs(60));
         let twice = world.hosts_by_bird().values().filter(|at| at.len() == 2).count();
@@ -204,12 +217,13 @@ fn an_isolated_nest_finds_the_others_again_after_a_long_cut() {
         world.run(Duration::from_secs(3));
         call_all(&mut world, &birds, &[0, 1, 2], seed);
     }
-}
+);
 
-#[test]
-fn after_a_conflict_one_record_remains_in_every_registry() {
-    let birds = names(20);
-    for seed in 1..=SEEDS {
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn after_a_conflict_one_record_remains_in_every_registry(seed: u64) {
+        let birds = names(20);
         let mut world = flock(seed, 4, &[]);
         world.cut(&[0, 1], &[2, 3]);
         world.run(Duration::from_secs(15));
@@ -235,7 +249,7 @@ fn after_a_conflict_one_record_remains_in_every_registry() {
         assert!(all, "seed {seed}: names and records {left:?}");
         assert_eq!(world.broken(), None, "seed {seed}");
     }
-}
+);
 
 #[test]
 fn the_same_seed_gives_the_same_run() {
@@ -248,9 +262,10 @@ fn the_same_seed_gives_the_same_run() {
     assert_eq!(run(7), run(7));
 }
 
-#[test]
-fn a_clock_an_hour_ahead_does_no_harm() {
-    for seed in 1..=5 {
+seeded!(
+    #[test]
+    #[seeds(1..=5, few = 2)]
+    fn a_clock_an_hour_ahead_does_no_harm(seed: u64) {
         let birds = names(20);
         let mut world = flock(seed, 2, &birds);
         let late = world.add_host_with_skew(3_600_000_000);
@@ -267,12 +282,13 @@ fn a_clock_an_hour_ahead_does_no_harm() {
         world.run(Duration::from_secs(10));
         assert_eq!(world.broken(), None, "seed {seed}");
     }
-}
+);
 
-#[test]
-fn a_nest_frozen_for_five_seconds_refutes_the_suspicion_and_keeps_its_birds() {
-    let birds = names(40);
-    for seed in 1..=SEEDS {
+seeded!(
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn a_nest_frozen_for_five_seconds_refutes_the_suspicion_and_keeps_its_birds(seed: u64) {
+        let birds = names(40);
         let mut world = flock(seed, 3, &birds);
         let before = world.hosts_by_bird();
         let id = world.nest(2).expect("the host runs a nest").id();
@@ -291,13 +307,14 @@ fn a_nest_frozen_for_five_seconds_refutes_the_suspicion_and_keeps_its_birds() {
         assert_eq!(world.hosts_by_bird(), before, "seed {seed}: a bird moved without need");
         assert_eq!(world.broken(), None, "seed {seed}");
     }
-}
+);
 
-/// A firewall that has forgotten a connection drops its packets without telling either end.
-#[test]
-fn a_half_open_control_link_is_replaced() {
-    let birds = names(20);
-    for seed in 1..=SEEDS {
+seeded!(
+    /// A firewall that has forgotten a connection drops its packets without telling either end.
+    #[test]
+    #[seeds(1..=SEEDS, few = 2)]
+    fn a_half_open_control_link_is_replaced(seed: u64) {
+        let birds = names(20);
         let mut world = flock(seed, 2, &birds);
         world.deafen(0, 1);
         world.run(Duration::from_secs(5));
@@ -313,21 +330,40 @@ fn a_half_open_control_link_is_replaced() {
         call_all(&mut world, &birds, &[0, 1], seed);
         assert_eq!(world.broken(), None, "seed {seed}");
     }
-}
+);
 
-/// In a large flock, a silent link takes longer to notice than a request may take.
-#[test]
-fn requests_go_round_a_link_that_drops_frames_silently() {
-    let birds = names(60);
-    // Nest 0's links to half of its peers drop frames. Both halves are tested, so any fixed choice of
-    // relay fails in one case. Seed 23 also loses the registry operations that a response depends on.
-    for (seed, half) in [1, 2, 3, 23].into_iter().flat_map(|seed| [(seed, 1..10), (seed, 10..20)]) {
-        let mut world = flock(seed, 20, &birds);
-        half.for_each(|other| world.deafen(0, other));
-        let stops: Vec<_> = birds.iter().map(|name| world.stop(0, name)).collect();
-        world.run(Duration::from_secs(2));
-        for req in stops {
-            assert_eq!(world.answers.get(&req), Some(&Answer::Stopped), "seed {seed}");
+seeded!(
+    /// In a large flock, a silent link takes longer to notice than a request may take. Seed 23 also
+    /// loses the registry operations that a response depends on.
+    #[test]
+    #[seeds([23, 1, 2, 3], few = 1)]
+    fn requests_go_round_a_link_that_drops_frames_silently(seed: u64) {
+        let birds = names(60);
+        let retry_every = Config::default().retry_every;
+        // A simulated bird ends within 20 ms, and each frame takes up to 2.1 ms.
+        let work = Duration::from_millis(100);
+        // Nest 0's links to half of its peers drop frames. Both halves are tested, so any fixed
+        // choice of relay fails in one case.
+        for half in [1..10, 10..20] {
+            // The first retry reaches the owner through the peer that nest 0 heard last. The answer
+            // may get lost, but the owner answers the second retry at once, through the same relay.
+            let elsewhere_within = 2 * retry_every + work;
+            // As the owner, nest 0 needs the acknowledgement of one peer. It asks them in turn, one
+            // in each half of `retry_every`, and all silent ones may come first.
+            let here_within = half.len() as u32 * retry_every / 2 + work;
+
+            let mut world = flock(seed, 20, &birds);
+            let homes = world.hosts_by_bird();
+            half.for_each(|other| world.deafen(0, other));
+            let stops: Vec<_> = birds.iter().map(|name| (name, world.stop(0, name))).collect();
+            let asked_at = world.elapsed();
+            for (is_here, within) in [(false, elsewhere_within), (true, here_within)] {
+                world.run(asked_at + within - world.elapsed());
+                for (name, req) in stops.iter().filter(|it| (homes[it.0] == [0]) == is_here) {
+                    let answer = world.answers.get(req);
+                    assert_eq!(answer, Some(&Answer::Stopped), "{name} on {:?}", homes[*name]);
+                }
+            }
         }
     }
-}
+);

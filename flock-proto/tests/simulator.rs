@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use flock_proto::sim::{Kind, RunResult, Script, Story, Tally, perform, plan, shrink};
 
-fn env(name: &str) -> Option<u64> {
-    std::env::var(name).ok().and_then(|text| text.parse().ok())
-}
+use crate::seeds::{replay, seeded};
 
 fn story(seed: u64, kind: Kind) -> Story {
     Story { seed, kind, nests: 2 + (seed % 4) as u32, names: 24, seconds: 60 }
@@ -19,19 +17,15 @@ fn tell(story: Story) -> (Script, RunResult) {
     (script, result)
 }
 
-fn tell_all(test: &str, kind: Kind, needless: &[&str]) {
-    let first = env("FLOCK_SIM_SEED").unwrap_or(1);
-    let alone = env("FLOCK_SIM_SEED").is_some();
-    let seeds = if alone { 1 } else { env("FLOCK_SIM_SEEDS").unwrap_or(200) };
+/// Runs a scenario for each seed. Many scenarios must contain every kind of event but the
+/// `needless` ones.
+fn tell_all(test: &str, seeds: &[u64], kind: Kind, needless: &[&str]) {
     let mut tally = Tally::default();
-    for seed in first..first + seeds {
+    for &seed in seeds {
         let (script, result) = tell(story(seed, kind));
         tally.add(&result.tally);
         if let Some(broken) = result.broken {
-            let mut what = format!("seed {seed}: {broken:?}\n");
-            let again = "FLOCK_SIM_SEED={seed} cargo test -p flock-proto --test protocol {test}";
-            let again = again.replace("{seed}", &seed.to_string()).replace("{test}", test);
-            let _ = writeln!(what, "replay: {again}");
+            let mut what = format!("seed {seed}: {broken:?}\n{}\n", replay(test, seed));
             if std::env::var("FLOCK_SIM_SHRINK").is_ok() {
                 let short = shrink(&script, |_| true);
                 let _ = writeln!(what, "shortened script, for tests/stories:\n{short}");
@@ -39,7 +33,7 @@ fn tell_all(test: &str, kind: Kind, needless: &[&str]) {
             panic!("{what}");
         }
     }
-    if seeds >= 50 {
+    if seeds.len() >= 50 {
         let never = |(name, count): &(&str, u64)| *count == 0 && !needless.contains(name);
         let missing: Vec<_> = tally.all().into_iter().filter(never).collect();
         assert!(missing.is_empty(), "the simulations contained no {missing:?}: {tally:?}");
@@ -47,29 +41,51 @@ fn tell_all(test: &str, kind: Kind, needless: &[&str]) {
     println!("{tally:?}");
 }
 
-#[test]
-fn with_joins_leaves_and_broken_links_no_bird_has_two_instances() {
-    tell_all(
-        "with_joins",
-        Kind::Smooth,
-        &["crashes", "partitions", "heals", "conflicts", "renewals", "sleeps", "idled", "reminded"],
-    );
-}
+seeded!(
+    #[test]
+    #[seeds(1..=200, few = 4)]
+    fn with_joins_leaves_and_broken_links_no_bird_has_two_instances(seeds: &[u64]) {
+        tell_all(
+            module_path!(),
+            seeds,
+            Kind::Smooth,
+            &[
+                "crashes",
+                "partitions",
+                "heals",
+                "conflicts",
+                "renewals",
+                "sleeps",
+                "idled",
+                "reminded",
+            ],
+        );
+    }
+);
 
-#[test]
-fn through_crashes_and_partitions_each_bird_ends_up_with_one_instance() {
-    tell_all("through_crashes", Kind::Rough, &["renewals", "idled", "reminded"]);
-}
+seeded!(
+    #[test]
+    #[seeds(1..=200, few = 4)]
+    fn through_crashes_and_partitions_each_bird_ends_up_with_one_instance(seeds: &[u64]) {
+        tell_all(module_path!(), seeds, Kind::Rough, &["renewals", "idled", "reminded"]);
+    }
+);
 
-#[test]
-fn birds_on_demand_go_idle_and_no_reminder_is_lost() {
-    tell_all("birds_on_demand", Kind::Demand, &["renewals"]);
-}
+seeded!(
+    #[test]
+    #[seeds(1..=200, few = 4)]
+    fn birds_on_demand_go_idle_and_no_reminder_is_lost(seeds: &[u64]) {
+        tell_all(module_path!(), seeds, Kind::Demand, &["renewals"]);
+    }
+);
 
-#[test]
-fn nests_of_older_releases_break_no_invariant() {
-    tell_all("older_releases", Kind::Releases, &["renewals"]);
-}
+seeded!(
+    #[test]
+    #[seeds(1..=200, few = 4)]
+    fn nests_of_older_releases_break_no_invariant(seeds: &[u64]) {
+        tell_all(module_path!(), seeds, Kind::Releases, &["renewals"]);
+    }
+);
 
 /// Five nests with a majority policy do this, and come to rest. Returns how many were restarted.
 fn restarts_after(lines: &str) -> u64 {

@@ -7,6 +7,7 @@ use flock_proto::sim::World;
 use flock_proto::{Answer, BirdName, Config, RegistryConfig, ReqId};
 
 use crate::common::{flock_on, name, names, nests};
+use crate::seeds::seeded;
 
 const BIRDS: usize = 3000;
 
@@ -100,9 +101,10 @@ fn tell(seed: u64) -> Result<(), String> {
     Ok(())
 }
 
-#[test]
-fn a_new_nest_receives_a_registry_that_changes_meanwhile() {
-    for seed in 1..=5 {
+seeded!(
+    #[test]
+    #[seeds(1..=5, few = 1)]
+    fn a_new_nest_receives_a_registry_that_changes_meanwhile(seed: u64) {
         assert_eq!(tell(seed), Ok(()), "seed {seed}");
     }
-}
+);

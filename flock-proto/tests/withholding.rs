@@ -6,6 +6,7 @@ use flock_proto::sim::{Build, World};
 use flock_proto::{Config, hash64};
 
 use crate::common::{SECOND, flock, flock_on, moved, names, none_runs_twice};
+use crate::seeds::seeded;
 
 fn birds_on(world: &World, host: usize) -> usize {
     world.hosts_by_bird().values().filter(|hosts| hosts.contains(&host)).count()
@@ -60,9 +61,10 @@ fn the_last_nest_that_can_run_a_species_does_not_withhold_it() {
     assert_eq!((withholds(&world, 0), birds_on(&world, 0)), (false, 30));
 }
 
-#[test]
-fn no_bird_runs_twice_or_loses_its_state_while_nests_withhold_at_random() {
-    for seed in 0..20 {
+seeded!(
+    #[test]
+    #[seeds(0..20, few = 2)]
+    fn no_bird_runs_twice_or_loses_its_state_while_nests_withhold_at_random(seed: u64) {
         let birds = names(20);
         let mut world = flock(seed, 3, &birds);
         for step in 0..30 {
@@ -78,4 +80,4 @@ fn no_bird_runs_twice_or_loses_its_state_while_nests_withhold_at_random() {
         world.call_everyone();
         assert_eq!((world.broken(), world.hosts_by_bird().len()), (None, 20), "seed {seed}");
     }
-}
+);

@@ -45,6 +45,12 @@ pub(crate) fn flock_on(mut world: World, nests: usize, birds: &[BirdName]) -> Wo
     world
 }
 
+/// Waits until every nest has this many records. A start is answered as soon as two have its own.
+#[track_caller]
+pub(crate) fn await_records(world: &mut World, count: usize) {
+    assert!(world.run_until(SECOND, |world| nests(world).all(|nest| nest.count() == count)));
+}
+
 /// The nests that are running.
 pub(crate) fn nests(world: &World) -> impl Iterator<Item = &Nest> {
     world.running().into_iter().filter_map(|host| world.nest(host))

@@ -8,6 +8,7 @@
 mod truth;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use crate::Rng;
 use crate::registry::tests::converge::truth::Truth;
@@ -16,6 +17,8 @@ use crate::registry::tests::*;
 const NESTS: usize = 4;
 /// The number of random histories. Release builds are fast enough for more.
 const CASES: u64 = if cfg!(debug_assertions) { 2000 } else { 60_000 };
+/// How many of them run without `--ignored`.
+const FEW_CASES: u64 = 100;
 
 #[derive(Clone, Debug)]
 enum Message {
@@ -374,18 +377,28 @@ fn run(seed: u64) -> Result<(), String> {
     Ok(())
 }
 
+/// `SEED` selects one history instead, and `CASES` the number of histories.
 #[test]
 fn replicas_converge_whatever_happens() {
     let env = |key| std::env::var(key).ok().and_then(|value| value.parse::<u64>().ok());
-    let (seed, cases) = (env("SEED"), env("CASES").unwrap_or(CASES));
-    let threads = std::thread::available_parallelism().map_or(1, |threads| threads.get() as u64);
+    match env("SEED") {
+        Some(seed) => run_and_tell(seed),
+        None => run_all(0..env("CASES").unwrap_or(FEW_CASES)),
+    }
+}
+
+#[test]
+#[ignore = "the bulk of the seeds"]
+fn replicas_converge_in_many_more_histories() {
+    run_all(FEW_CASES..CASES);
+}
+
+fn run_all(seeds: Range<u64>) {
+    let threads = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
         for thread in 0..threads {
-            scope.spawn(move || match seed {
-                Some(seed) if thread == 0 => run_and_tell(seed),
-                Some(_) => {}
-                None => (thread..cases).step_by(threads as usize).for_each(run_and_tell),
-            });
+            let own = seeds.clone().skip(thread).step_by(threads);
+            scope.spawn(move || own.for_each(run_and_tell));
         }
     });
 }
