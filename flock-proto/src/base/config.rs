@@ -355,8 +355,9 @@ pub struct SwimConfig {
     /// swaps or is migrated. When it continues, it refutes the suspicion.
     ///
     /// A longer time would cause fewer false alarms, but birds of a silent host would be down for
-    /// longer. With the default, all of a hundred nests learn about a silent host within seven
-    /// seconds. A killed process is detected sooner, because its address refuses connections.
+    /// longer. With the default, all nests usually learn about a silent host after six or seven
+    /// seconds. It takes up to fifteen if, by chance, none pings the host for a while. A killed
+    /// process is detected sooner, because its address refuses connections.
     pub suspect_for: Duration,
     /// Scales the suspicion timeout in large flocks. The timeout is this value times
     /// `log10(nests)`, but at least [`suspect_for`](Self::suspect_for). With the defaults, only
