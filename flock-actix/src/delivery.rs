@@ -107,7 +107,6 @@ use std::time::Duration;
 use actix::Recipient;
 use arc_swap::ArcSwap;
 use flock_proto::{BirdName, Hlc, NestId, NestName, ReplyHead, SpeciesId, Time, View};
-use tokio::sync::watch;
 
 use crate::codec::Format;
 use crate::delivery::ageing::Ageing;
@@ -130,6 +129,7 @@ use crate::older;
 use crate::runtime::clock::{Clock, SystemClock};
 use crate::runtime::lock;
 use crate::runtime::threads::Executor;
+use crate::runtime::watched::Watched;
 use crate::transport::interface::{DataLink, LinkId, Links, NestHandle};
 
 /// Settings of the data plane, filled in by the `Builder`.
@@ -270,14 +270,14 @@ pub(crate) struct DataPlane {
     /// deadline to report where each call went. After that, the unreported calls fail.
     parted: Mutex<Vec<(LinkId, Time)>>,
     /// Runs user code outside of birds, such as the `drop` of messages, so that this code can't
-    /// block the control thread. Not set in simulations, which use the calling thread instead.
+    /// block the control thread. Not set in the simulator, which uses the calling thread instead.
     pub(crate) side_thread: OnceLock<Executor>,
     /// Counts the side thread's unfinished jobs: each job holds a clone of this `Arc`.
     side_jobs: Arc<()>,
     closed: AtomicBool,
     /// Set to `true` if this nest takes too long to leave the flock. Its birds then end without
     /// finishing their calls.
-    cut_short: watch::Sender<bool>,
+    cut_short: Watched<bool>,
     pub(crate) stats: stats::Stats,
     pub(crate) dropped_fields: dropped_fields::DroppedFields,
     failed_hatches: failed_hatches::FailedHatches,
@@ -332,7 +332,7 @@ impl DataPlane {
             side_thread: OnceLock::new(),
             side_jobs: Arc::default(),
             closed: AtomicBool::new(false),
-            cut_short: watch::Sender::new(false),
+            cut_short: Watched::default(),
             stats: stats::Stats::default(),
             dropped_fields: Default::default(),
             failed_hatches: Default::default(),
@@ -455,8 +455,7 @@ impl DataPlane {
 
     /// Resolves if this nest takes too long to leave the flock.
     pub(crate) async fn cut_short(&self) {
-        // `wait_for` can't fail, because `self` owns the sender.
-        let _ = self.cut_short.subscribe().wait_for(|cut| *cut).await;
+        self.cut_short.wait_for(|cut| *cut).await;
     }
 
     /// Whether any call or cast is still queued on this nest, either in an inbox or awaiting a

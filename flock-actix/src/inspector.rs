@@ -239,6 +239,7 @@ impl Inspector {
         self.post(peer, &Post::Query(number, query));
         let core = self.flock.core();
         tokio::select! {
+            biased;
             answer = answered => answer.map_err(|_| Absent::Silent),
             () = core.closed() => Err(Absent::Silent),
         }

@@ -21,6 +21,7 @@ pub(crate) mod sockets;
 #[cfg(feature = "testing")]
 pub(crate) mod test_time;
 pub(crate) mod threads;
+pub(crate) mod watched;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -161,7 +161,7 @@ impl DataPlane {
     /// has ended, or at once if there is no instance.
     pub(crate) fn end(self: &Arc<Self>, name: &BirdName, fence: Fence, why: EndWhy) {
         if why == EndWhy::LeftBehind {
-            self.cut_short.send_replace(true);
+            self.cut_short.set(true);
         }
         if self.send_command(name, fence, Command::End(why)) {
             return;

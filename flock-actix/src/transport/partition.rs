@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use tokio::sync::watch;
+use crate::runtime::watched::Watched;
 
 /// The nests that this nest is cut off from.
 #[derive(Debug, Default)]
@@ -16,7 +16,7 @@ pub(crate) struct Partition {
     /// a lock.
     is_on: AtomicBool,
     /// Names and addresses of nests.
-    cut: watch::Sender<BTreeSet<String>>,
+    cut: Watched<BTreeSet<String>>,
 }
 
 impl Partition {
@@ -24,13 +24,13 @@ impl Partition {
     #[cfg(any(test, feature = "testing"))]
     pub(crate) fn cut(&self, nests: impl IntoIterator<Item = String>) {
         self.is_on.store(true, Ordering::Release);
-        self.cut.send_modify(|cut| cut.extend(nests));
+        self.cut.change(|cut| cut.extend(nests));
     }
 
     #[cfg(any(test, feature = "testing"))]
     pub(crate) fn heal(&self) {
         self.is_on.store(false, Ordering::Release);
-        self.cut.send_replace(BTreeSet::new());
+        self.cut.set(BTreeSet::new());
     }
 
     /// Whether this nest is cut off from the nest with this name or address. Builds without the
@@ -46,7 +46,7 @@ impl Partition {
     /// partition.
     pub(crate) async fn healed(&self, nest: &str) {
         if self.is_cut(nest) {
-            let _ = self.cut.subscribe().wait_for(|cut| !cut.contains(nest)).await;
+            self.cut.wait_for(|cut| !cut.contains(nest)).await;
         }
     }
 }

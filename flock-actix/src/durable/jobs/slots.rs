@@ -7,11 +7,12 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 use crate::durable::jobs::type_name;
 use crate::runtime::lock;
+use crate::runtime::watched::Watched;
 
 /// After this many failed attempts in a row, each further one keeps its slot for [`REST`]. A provider
 /// that is down often fails at once, and a backlog would then use all of the nest's time.
@@ -32,7 +33,7 @@ pub(crate) struct JobKind {
 pub(crate) struct NestJobs {
     types: Mutex<Vec<Arc<Slots>>>,
     /// Set once the nest leaves: when the attempts that still run are interrupted.
-    leaves_at: watch::Sender<Option<Instant>>,
+    leaves_at: Watched<Option<Instant>>,
 }
 
 /// The slots of one type of job, which all species share.
@@ -80,8 +81,7 @@ impl NestJobs {
 
     /// From now on no attempt begins, and those that run have this much time.
     pub(crate) fn begin_leave(&self, within: Duration) {
-        self.leaves_at
-            .send_replace(Some(Instant::now() + within.min(Duration::from_secs(1 << 30))));
+        self.leaves_at.set(Some(Instant::now() + within.min(Duration::from_secs(1 << 30))));
     }
 
     pub(crate) fn is_leaving(&self) -> bool {
@@ -90,10 +90,8 @@ impl NestJobs {
 
     /// Resolves when the nest has begun to leave, with the time until which attempts may run.
     pub(crate) async fn leave(&self) -> Instant {
-        let mut leaves_at = self.leaves_at.subscribe();
-        // `wait_for` can't fail, because `self` owns the sender.
-        let at = leaves_at.wait_for(Option::is_some).await.ok().and_then(|at| *at);
-        at.unwrap_or_else(Instant::now)
+        self.leaves_at.wait_for(Option::is_some).await;
+        self.leaves_at.borrow().unwrap_or_else(Instant::now)
     }
 }
 
