@@ -10,9 +10,10 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use flock_proto::{Features, NestState};
+use tokio::time::Instant;
 
 use crate::api::builder::Builder;
 use crate::flock::Flock;

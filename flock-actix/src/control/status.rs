@@ -2,9 +2,9 @@
 //! never waits for the core.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
 
 use flock_proto::{LostNest, Nest, NestName, NestState, SpeciesId, Time, Via};
+use tokio::time::Instant;
 
 use crate::delivery::DataPlane;
 use crate::durable::trust::Contact;

@@ -2,11 +2,12 @@
 //! `species`, `moves` and `ring`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use flock_proto::{Fingerprint, LostNest, NestName};
 use serde_json::{Value, json};
 use tokio::sync::MutexGuard;
+use tokio::time::Instant;
 
 use crate::inspector::report::{Figures, LISTED, Report};
 use crate::inspector::species::AllSpecies;

@@ -1,9 +1,10 @@
 //! Computes rates and a recent p99 from the counters of consecutive reports.
 
 use std::collections::VecDeque;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use flock_proto::Histogram;
+use tokio::time::Instant;
 
 use crate::monitor::census::Calls;
 

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use flock_proto::{BirdName, Nest, NestName};
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use crate::durable::storage::{Operation, Storage};
 use crate::feeds::Feeds;

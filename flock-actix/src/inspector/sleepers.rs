@@ -4,10 +4,11 @@
 //! When its time is up, it says how far it has come.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use crate::flock::Flock;
 use crate::inspector::birds::{Row, Search};

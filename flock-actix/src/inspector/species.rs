@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::ops::Add;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Instant;
 
 use flock_proto::SpeciesId;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use crate::delivery::DataPlane;
 use crate::inspector::rates::{Tally, Window, is_failure};

@@ -1,12 +1,12 @@
 //! Removes all versions of a view for an operator. The nest needs the store, but not the view.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use flock_proto::Shown;
 use serde::Deserialize;
 use tokio::sync::oneshot;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::durable::storage::Storage;
 use crate::inspector::{Inspector, STORE_DEADLINE, State};
