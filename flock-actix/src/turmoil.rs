@@ -30,6 +30,11 @@
 //! ```
 //!
 //! `docs/internals/simulator.md` lists which code simulated nests share with real ones.
+//!
+//! A test that needs no faults of the network needs no turmoil simulation either: see [`simulate`].
+
+mod fixture;
 
 pub use crate::runtime::bugs::{Bug, plant};
 pub use crate::runtime::sockets::turmoil::{Host, Traffic};
+pub use crate::turmoil::fixture::{Run, is_simulated, now, run_test, simulate};

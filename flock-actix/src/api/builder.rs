@@ -512,7 +512,8 @@ impl Builder {
             let address = networked.then(|| advertised.clone());
             self.enter_directory(store, &threads.executors, &name, address).await?;
         }
-        let ((joining, joined), has_threads) = (oneshot::channel(), self.host.has_threads());
+        let (joining, joined) = oneshot::channel();
+        let is_in_simulator = self.host.is_in_simulator();
         let opened = Opened {
             name,
             advertised,
@@ -529,7 +530,7 @@ impl Builder {
         #[cfg(feature = "http")]
         http.start(&flock)?;
         let joined = joined.await.unwrap_or(Err(StartError::Closed));
-        if joined.is_err() && has_threads {
+        if joined.is_err() && !is_in_simulator {
             flock.parts().withdraw().await;
             // Waits until the ports are free, so that the caller can try again at once.
             flock.shut_down().await;
@@ -619,7 +620,7 @@ impl Builder {
         });
         start_supervisors(&flock, &self.launchers);
         executors.at(None).spawn(plane.sweep_forever());
-        if self.host.has_threads() {
+        if !self.host.is_in_simulator() {
             let _ = plane.side_thread.set(executors.at(None).clone());
         }
         directory::start(&core, &links, executors, listener.is_some());

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use actix::Addr;
 use flock_proto::{Answer, Claim, Event, Input, NameRefusal, Nest, Peer, ReqId, Time};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot};
 
 use crate::control::events::Hub;
 use crate::control::nest_actor::{NestActor, Wake};
@@ -16,6 +16,7 @@ use crate::control::status::Status;
 use crate::error::RequestError;
 use crate::runtime::clock::Clock;
 use crate::runtime::lock;
+use crate::runtime::watched::Watched;
 use crate::transport::interface;
 use crate::transport::interface::ControlSink;
 
@@ -36,7 +37,7 @@ pub(crate) struct Core {
     clock: Clock,
     inbox: Mutex<Inbox>,
     pub(crate) events: Arc<Hub>,
-    closed: watch::Sender<bool>,
+    closed: Watched<bool>,
     pub(crate) status: Mutex<Status>,
     /// Passes messages from other nests to the `inspector` module. These are the live page's
     /// queries and the replies to them.
@@ -91,7 +92,7 @@ impl Core {
             clock,
             inbox: Mutex::default(),
             events,
-            closed: watch::Sender::new(false),
+            closed: Watched::default(),
             status: Mutex::default(),
             posts: OnceLock::new(),
             #[cfg(feature = "metrics")]
@@ -141,12 +142,12 @@ impl Core {
     ) -> Option<T> {
         let (answer, answered) = std::sync::mpsc::sync_channel(1);
         let run = move |actor: &mut NestActor| {
-            let begun = std::time::Instant::now();
+            let begun = tokio::time::Instant::now();
             let result = read(actor.nest());
             let _ = answer.send((result, begun.elapsed()));
         };
         self.send([CoreMessage::Run(Box::new(run))]);
-        let (result, held) = answered.recv_timeout(Duration::from_secs(2)).ok()?;
+        let (result, held) = crate::runtime::threads::receive(&answered, Duration::from_secs(2))?;
         lock(&self.inspections).add(held, 1);
         Some(result)
     }
@@ -215,7 +216,7 @@ impl Core {
         let unprocessed = std::mem::take(&mut inbox.messages);
         drop(inbox);
         drop(unprocessed);
-        self.closed.send_replace(true);
+        self.closed.set(true);
     }
 
     pub(crate) fn is_closed(&self) -> bool {
@@ -224,8 +225,7 @@ impl Core {
 
     /// Resolves once the queue is closed. From then on all requests fail.
     pub(crate) async fn closed(&self) {
-        // Never fails, because the sender exists as long as `self`.
-        let _ = self.closed.subscribe().wait_for(|closed| *closed).await;
+        self.closed.wait_for(|closed| *closed).await;
     }
 
     /// Runs `work` for as long as the queue is open.

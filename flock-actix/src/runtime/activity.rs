@@ -103,6 +103,12 @@ pub(crate) fn handling<R>(message: MessageId, run: impl FnOnce() -> R) -> R {
     })
 }
 
+/// How often a bird's code or a handler has begun to run on this thread.
+#[cfg(feature = "turmoil")]
+pub(crate) fn steps() -> u64 {
+    ACTIVITY.with(|activity| activity.get().map_or(0, |it| it.steps.load(Relaxed)))
+}
+
 /// The message whose handler runs, or has panicked in this call of [`RunningBird::run`].
 pub(crate) fn message() -> Option<MessageId> {
     let message = ACTIVITY.with(|activity| Some(activity.get()?.message.load(Relaxed)));

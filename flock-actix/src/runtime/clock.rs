@@ -29,7 +29,7 @@ enum Start {
 }
 
 impl Clock {
-    /// Starts a clock with the current time of this machine.
+    /// Starts a clock with the current time of the default host.
     pub(crate) fn new() -> Self {
         Self::start(&SystemClock::default())
     }
@@ -91,10 +91,10 @@ impl SystemClock {
     }
 
     pub(crate) fn read(&self) -> Time {
-        let since = match self.host {
+        let since = match &self.host {
             Host::Machine(_) => SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default(),
             #[cfg(feature = "turmoil")]
-            Host::Turmoil(_) => turmoil::since_epoch().unwrap_or_default(),
+            Host::Turmoil(host) => host.since_epoch(),
         };
         (Time::default() + since).shifted(self.error.load(Ordering::Relaxed))
     }

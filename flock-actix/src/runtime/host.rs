@@ -7,20 +7,27 @@ use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 
 use crate::runtime::sockets::dns::Resolver;
+#[cfg(feature = "turmoil")]
+use crate::runtime::sockets::turmoil;
 
 #[derive(Clone, Debug)]
 pub(crate) enum Host {
     /// This machine, with its own sockets, threads, clock and randomness. The resolver can be
     /// replaced in tests.
     Machine(Resolver),
-    /// A host simulated by turmoil. Its network, time and randomness are simulated as well, and
-    /// everything runs on one thread.
+    /// A simulated host. Its network, time and randomness are simulated as well, and everything runs
+    /// on one thread.
     #[cfg(feature = "turmoil")]
-    Turmoil(crate::turmoil::Host),
+    Turmoil(turmoil::Host),
 }
 
 impl Default for Host {
+    /// This machine, except within `turmoil::simulate`.
     fn default() -> Self {
+        #[cfg(feature = "turmoil")]
+        if let Some(host) = turmoil::Host::of_this_thread() {
+            return Self::Turmoil(host);
+        }
         Self::Machine(Resolver::default())
     }
 }
@@ -32,6 +39,16 @@ impl Host {
             Self::Machine(_) => true,
             #[cfg(feature = "turmoil")]
             Self::Turmoil(_) => false,
+        }
+    }
+
+    /// Whether this is one of the hosts of a turmoil simulation, which can crash it at any time. A nest on
+    /// such a host has no side thread, and so answers no queries of the inspector.
+    pub(crate) fn is_in_simulator(&self) -> bool {
+        match self {
+            Self::Machine(_) => false,
+            #[cfg(feature = "turmoil")]
+            Self::Turmoil(host) => !host.is_alone(),
         }
     }
 

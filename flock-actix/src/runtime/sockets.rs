@@ -95,7 +95,7 @@ pub(crate) async fn resolve(
     match host {
         Host::Machine(names) => names.resolve(address, patience).await,
         #[cfg(feature = "turmoil")]
-        Host::Turmoil(_) => turmoil::resolve(address),
+        Host::Turmoil(host) => turmoil::resolve(host, address),
     }
 }
 

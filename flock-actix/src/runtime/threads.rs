@@ -9,8 +9,10 @@
 //! delays neither membership traffic nor calls to birds on other workers.
 //!
 //! - `os`: starts and ends the threads of a nest on this machine.
-//! - `turmoil` (feature): the single thread of a simulated nest.
+//! - `turmoil` (feature): the single thread of a simulated nest. `lockstep`: its blocking work.
 
+#[cfg(all(feature = "turmoil", feature = "metrics"))]
+mod lockstep;
 mod os;
 #[cfg(feature = "turmoil")]
 mod turmoil;
@@ -175,6 +177,10 @@ impl Executor {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
+        #[cfg(feature = "turmoil")]
+        if self.tasks.is_some() {
+            return lockstep::run(work).await;
+        }
         self.runtime.spawn_blocking(work).await.ok()
     }
 
@@ -292,6 +298,19 @@ impl Drop for Threads {
     fn drop(&mut self) {
         self.stop();
     }
+}
+
+/// Blocks the thread until an answer arrives, for at most `patience`. For work in [`Executor::unblock`].
+#[cfg(feature = "metrics")]
+pub(crate) fn receive<T>(
+    answers: &std::sync::mpsc::Receiver<T>,
+    patience: std::time::Duration,
+) -> Option<T> {
+    #[cfg(feature = "turmoil")]
+    if lockstep::is_here() {
+        return lockstep::receive(answers, patience);
+    }
+    answers.recv_timeout(patience).ok()
 }
 
 /// How many cores the process may use, or 1 if the system doesn't tell.

@@ -63,7 +63,7 @@ impl Builder {
         if access.token.as_deref().is_some_and(|token| !Token::is_valid(token)) {
             return Err(StartError::BadToken);
         }
-        if !older::poses_as_0_1_0(&self.config) && self.host.has_threads() {
+        if !older::poses_as_0_1_0(&self.config) && !self.host.is_in_simulator() {
             self.config.features = self.config.features.and(Features::QUERIES);
         }
         let listener = address

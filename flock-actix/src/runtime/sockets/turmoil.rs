@@ -12,9 +12,11 @@
 //!
 //! The test `turmoils_own_streams_would_mislead` in the package `tests` shows these differences.
 //!
+//! - `alone`: a host that needs no turmoil simulation.
 //! - `conn`: one end of a connection.
 //! - `segment`: the messages between the two ends.
 
+mod alone;
 mod conn;
 mod segment;
 #[cfg(test)]
@@ -23,7 +25,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -35,6 +37,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::runtime::lock;
+use crate::runtime::sockets::turmoil::alone::Alone;
 use crate::runtime::sockets::turmoil::conn::{Conn, ConnPhase};
 use crate::runtime::sockets::turmoil::segment::{Key, MAX_DATAGRAM, Segment, Word};
 
@@ -59,11 +62,15 @@ struct Inner {
     state: Mutex<State>,
     /// Notified when there are segments to send.
     wake: Notify,
+    /// `None` in a turmoil simulation.
+    alone: Option<Alone>,
 }
 
 struct State {
     rng: Rng,
     doors: BTreeMap<u16, Waiting>,
+    /// Port 0 never gets a port twice, because nests go on dialling a peer that has ended.
+    next_port: u16,
     conns: BTreeMap<Key, Conn>,
     /// Connections that a simulated firewall no longer tracks. All of their segments are dropped.
     forgotten: BTreeSet<Key>,
@@ -105,9 +112,20 @@ impl Host {
     /// The host's UDP socket can't be opened, for example because this was already called.
     pub async fn boot(seed: u64) -> io::Result<Self> {
         let socket = UdpSocket::bind(("0.0.0.0", PORT)).await?;
+        let host = Self::new(seed, None);
+        // Only these two tasks hold the socket. When turmoil crashes the host, it drops the tasks,
+        // so the socket closes even if clones of this `Host` remain.
+        let socket = Arc::new(socket);
+        tokio::spawn(host.clone().receive_segments(socket.clone()));
+        tokio::spawn(host.clone().send_segments(socket));
+        Ok(host)
+    }
+
+    fn new(seed: u64, alone: Option<Alone>) -> Self {
         let state = State {
             rng: Rng::new(seed),
             doors: BTreeMap::new(),
+            next_port: FIRST_FREE_PORT,
             conns: BTreeMap::new(),
             forgotten: BTreeSet::new(),
             is_stubborn: false,
@@ -115,13 +133,7 @@ impl Host {
             outbox: VecDeque::new(),
             traffic: Traffic { digest: 0xcbf2_9ce4_8422_2325, ..Traffic::default() },
         };
-        let host = Self(Arc::new(Inner { state: Mutex::new(state), wake: Notify::new() }));
-        // Only these two tasks hold the socket. When turmoil crashes the host, it drops the tasks,
-        // so the socket closes even if clones of this `Host` remain.
-        let socket = Arc::new(socket);
-        tokio::spawn(host.clone().receive_segments(socket.clone()));
-        tokio::spawn(host.clone().send_segments(socket));
-        Ok(host)
+        Self(Arc::new(Inner { state: Mutex::new(state), wake: Notify::new(), alone }))
     }
 
     /// What this host has sent so far.
@@ -195,7 +207,8 @@ impl Host {
             let outbox = std::mem::take(&mut lock(&self.0.state).outbox);
             for (to, segment) in outbox {
                 let datagram = segment.encode();
-                lock(&self.0.state).traffic.note(to, &datagram);
+                let now = ::turmoil::sim_elapsed().unwrap_or_default();
+                lock(&self.0.state).traffic.note(now, to, &datagram);
                 // A datagram that can't be sent counts as lost, and is sent again later.
                 let _ = socket.try_send_to(&datagram, to);
             }
@@ -295,15 +308,14 @@ impl State {
 }
 
 impl Traffic {
-    fn note(&mut self, to: SocketAddr, datagram: &[u8]) {
+    fn note(&mut self, at: Duration, to: SocketAddr, datagram: &[u8]) {
         self.sent += 1;
-        let at = ::turmoil::sim_elapsed().unwrap_or_default().as_micros();
         let ip = match to.ip() {
             std::net::IpAddr::V4(ip) => ip.octets(),
             std::net::IpAddr::V6(_) => [0; 4],
         };
         // The hash is FNV-1a.
-        for byte in at.to_le_bytes().iter().chain(&ip).chain(datagram) {
+        for byte in at.as_micros().to_le_bytes().iter().chain(&ip).chain(datagram) {
             self.digest = (self.digest ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
         }
     }
@@ -349,8 +361,9 @@ impl Listener {
         };
         let mut state = lock(&host.0.state);
         if address.port() == 0 {
-            let free = (FIRST_FREE_PORT..).find(|port| !state.doors.contains_key(port));
+            let free = (state.next_port..u16::MAX).find(|port| !state.doors.contains_key(port));
             address.set_port(free.ok_or(io::ErrorKind::AddrInUse)?);
+            state.next_port = address.port() + 1;
         }
         if state.doors.contains_key(&address.port()) {
             return Err(io::ErrorKind::AddrInUse.into());
@@ -395,13 +408,18 @@ impl Drop for Listener {
     }
 }
 
-pub(super) fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
+pub(super) fn resolve(host: &Host, address: &str) -> io::Result<Vec<SocketAddr>> {
     if let Ok(address) = address.parse() {
         return Ok(vec![address]);
     }
-    let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
-    let (host, port): (_, u16) = parts.ok_or(io::ErrorKind::InvalidInput)?;
-    Ok(vec![SocketAddr::new(::turmoil::lookup(host), port)])
+    let parts = address.rsplit_once(':').and_then(|(name, port)| Some((name, port.parse().ok()?)));
+    let (name, port): (_, u16) = parts.ok_or(io::ErrorKind::InvalidInput)?;
+    let ip = match name {
+        _ if !host.is_alone() => ::turmoil::lookup(name),
+        "localhost" => Ipv4Addr::LOCALHOST.into(),
+        _ => return Err(io::ErrorKind::NotFound.into()),
+    };
+    Ok(vec![SocketAddr::new(ip, port)])
 }
 
 pub(super) async fn connect(host: &Host, at: SocketAddr) -> io::Result<Stream> {

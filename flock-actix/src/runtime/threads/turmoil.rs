@@ -6,10 +6,12 @@
 
 use std::sync::{Arc, Mutex};
 
+use actix::System;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, LocalSet};
 
+use crate::runtime::activity::Activity;
 use crate::runtime::host::Host;
 use crate::runtime::lock;
 use crate::runtime::threads::{Control, Executor, Executors, NUMBER, Threads, Worker};
@@ -49,16 +51,19 @@ impl Tasks {
     }
 }
 
-/// Must be called from within a `LocalSet`. turmoil provides one for each host.
+/// In a turmoil simulation, this must be called from within the `LocalSet` that turmoil provides for each host.
 pub(super) fn start(host: Host, workers: usize) -> Threads {
     // A fixed thread number, so that runs are reproducible on any thread of the process.
     NUMBER.set(0);
+    // There is no watchdog, but a method also reads the record, to learn whether another handler calls it.
+    Arc::<Activity>::default().record();
     let tasks = Tasks::default();
     let executor = Executor { runtime: Handle::current(), tasks: Some(tasks.clone()) };
     let executors = Executors::new(host.clone(), executor.clone(), executor, Vec::new());
     let (jobs, mut to_do) = mpsc::unbounded_channel::<Job>();
     let (end, ended) = watch::channel(false);
-    tokio::task::spawn_local(async move {
+    let is_in_simulator = host.is_in_simulator();
+    let run = async move || {
         let actors = LocalSet::new();
         let work = async {
             while let Some(job) = to_do.recv().await {
@@ -66,13 +71,22 @@ pub(super) fn start(host: Host, workers: usize) -> Threads {
             }
         };
         match host {
-            Host::Turmoil(host) => host.unless_frozen(actors.run_until(work)).await,
+            Host::Turmoil(host) => {
+                host.unless_frozen(host.taking_time(actors.run_until(work))).await
+            }
             Host::Machine(_) => actors.run_until(work).await,
         }
         drop(actors);
         tasks.end();
         end.send_replace(true);
-    });
+    };
+    let spawn = move || drop(tokio::task::spawn_local(run()));
+    if is_in_simulator {
+        spawn();
+    } else {
+        // A test may start a nest from any task, or from a bird whose nest ends first.
+        System::current().arbiter().spawn_fn(spawn);
+    }
     Threads {
         executors,
         workers: vec![Worker::Here; workers.max(1)],

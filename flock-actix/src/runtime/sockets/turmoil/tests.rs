@@ -36,7 +36,7 @@ fn server<F: Future<Output = Result> + 'static>(
 }
 
 async fn dial(host: &Host, port: u16) -> io::Result<(ReadHalf, WriteHalf)> {
-    let at = resolve(&format!("server:{port}"))?[0];
+    let at = resolve(host, &format!("server:{port}"))?[0];
     let Stream(reading, writing) = connect(host, at).await?;
     Ok((reading, writing))
 }

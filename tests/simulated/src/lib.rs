@@ -1,0 +1,36 @@
+//! The attribute `#[simulated::test]`, for tests of `flock-actix` that run in virtual time.
+
+use proc_macro::{Delimiter, Group, TokenStream, TokenTree};
+
+/// Takes the place of `#[actix::test]`. Runs the test's body with `flock_actix::turmoil::run_test`, which
+/// says what is simulated.
+#[proc_macro_attribute]
+pub fn test(arguments: TokenStream, function: TokenStream) -> TokenStream {
+    let mut head: Vec<TokenTree> = function.into_iter().collect();
+    let is_async =
+        |it: &TokenTree| matches!(it, TokenTree::Ident(word) if word.to_string() == "async");
+    let (Some(body), Some(keyword), true) =
+        (head.pop(), head.iter().position(is_async), arguments.is_empty())
+    else {
+        return code(r#"compile_error!("write `#[simulated::test]` above an `async fn`");"#);
+    };
+    head.remove(keyword);
+
+    let mut future = code("async");
+    future.extend([body]);
+    let mut call = code("::flock_actix::turmoil::run_test");
+    call.extend([group(Delimiter::Parenthesis, future)]);
+
+    let mut test = code("#[::core::prelude::v1::test]");
+    test.extend(head);
+    test.extend([group(Delimiter::Brace, call)]);
+    test
+}
+
+fn code(text: &str) -> TokenStream {
+    text.parse().expect("the text is Rust")
+}
+
+fn group(delimiter: Delimiter, content: TokenStream) -> TokenTree {
+    Group::new(delimiter, content).into()
+}
