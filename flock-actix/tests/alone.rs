@@ -2,12 +2,11 @@
 // Sockets are listed in `/proc`.
 #![cfg(target_os = "linux")]
 
-mod common;
-
 use std::collections::BTreeSet;
 use std::fs;
 
-use common::*;
+use crate::common::*;
+use crate::own_process::is_own_process;
 use flock_actix::{CallError, Flock, RequestError};
 
 /// The inodes of this process's internet sockets.
@@ -28,10 +27,11 @@ fn sockets() -> BTreeSet<String> {
     own.intersection(&internet).cloned().collect()
 }
 
-// Must stay the only test in this file. Other tests would run in the same process, and their
-// sockets would be counted.
 #[tokio::test]
 async fn a_local_flock_opens_no_socket_and_runs_the_same_birds() {
+    if !is_own_process(&[]) {
+        return;
+    }
     assert_eq!(sockets(), BTreeSet::new());
     let builder = || Flock::builder("canaries").species::<Counter>();
     let flock = builder().seeds(["127.0.0.1:9"]).local().await.expect("a nest");

@@ -1,8 +1,8 @@
 //! Bad input causes a clear error or event. Nothing is lost and nothing hangs.
 
+use std::cell::Cell;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::common::*;
@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 
 /// Checks that a nest still starts, calls and stops birds.
 async fn is_well(nest: &Flock) {
-    static NEXT: AtomicUsize = AtomicUsize::new(0);
-    let name = format!("check-{}", NEXT.fetch_add(1, Ordering::Relaxed));
+    thread_local!(static NEXT: Cell<usize> = const { Cell::new(0) });
+    let name = format!("check-{}", NEXT.replace(NEXT.get() + 1));
     in_time(async {
         nest.start::<Counter>(&name, 1).await.expect("it starts");
         assert_eq!(counter(nest, &name).send(Add(1)).await, Ok(2));
@@ -63,9 +63,9 @@ async fn an_unresolvable_seed_is_reported_and_retried_and_other_seeds_work() {
     assert_eq!(second.nests().await.len(), 2);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_nest_whose_seeds_are_all_down_reports_that_and_joins_when_one_is_up() {
-    let seed = harness::reserve_address().to_string();
+    let seed = free_address().to_string();
     let early = in_time(lone("early").name("early").seeds([&seed]).join())
         .await
         .expect("it forms its own flock");
@@ -87,7 +87,7 @@ async fn a_nest_whose_seeds_are_all_down_reports_that_and_joins_when_one_is_up()
     assert_eq!(counter(&late, "robin").send(Add(1)).deadline(PATIENCE).await, Ok(8));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_start_of_a_species_that_an_old_owner_does_not_know_fails_and_names_the_owner() {
     let plain = lone("species").name("plain").as_first_release().join().await.expect("up");
     let knows = Flock::builder("species").name("knows").seeds([seed(&plain)]).species::<Picky>();
@@ -108,7 +108,7 @@ async fn a_start_of_a_species_that_an_old_owner_does_not_know_fails_and_names_th
     is_well(&plain).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_bird_that_moves_to_an_old_nest_without_its_species_is_an_event_and_a_typed_error() {
     let knows = lone("moved").name("knows").species::<Picky>().join().await.expect("up");
     for name in names("picky", 24) {
@@ -140,7 +140,7 @@ async fn a_bird_that_moves_to_an_old_nest_without_its_species_is_an_event_and_a_
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn args_that_do_not_decode_fail_the_start_with_the_reason() {
     let flock = TestFlock::with(2, |nest| nest.species::<Counter>().species::<Picky>()).await;
     for (i, name) in names("odd", 6).iter().enumerate() {
@@ -153,7 +153,7 @@ async fn args_that_do_not_decode_fail_the_start_with_the_reason() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_second_live_nest_with_the_same_name_is_refused_and_reported() {
     let flock = counters(2).await;
     let mut events: Vec<_> = flock.nests().map(Flock::events).collect();
@@ -218,7 +218,7 @@ async fn many_silent_connections_do_not_keep_nests_out() {
     assert_eq!(second.nests().await.len(), 2);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_seed_of_another_flock_is_reported_on_both_nests_and_changes_neither() {
     let other = lone("other").name("other").join().await.expect("up");
     let mut told = other.events();
@@ -237,7 +237,7 @@ async fn a_seed_of_another_flock_is_reported_on_both_nests_and_changes_neither()
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_nest_whose_clock_is_far_off_is_refused_and_both_nests_report_it() {
     for ahead in [Duration::from_secs(3600), Duration::from_secs(40 * 365 * 86_400)] {
         let right = lone("clock").name("right").join().await.expect("up");
@@ -261,7 +261,7 @@ async fn a_nest_whose_clock_is_far_off_is_refused_and_both_nests_report_it() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_nest_whose_clock_is_a_little_off_joins_and_loses_nothing() {
     let right = lone("clock").name("right").join().await.expect("up");
     right.start::<Counter>("old", 1).await.expect("it starts");

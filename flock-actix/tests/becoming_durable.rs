@@ -91,7 +91,7 @@ async fn durable_rooms(nest: &Flock) -> BTreeSet<usize> {
     rooms
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_bird_that_ran_with_the_store_never_runs_without_it() {
     let (store, old) = (MemoryStore::new(), up(plain("old", None)).await);
     assert_eq!(durable_rooms(&old).await.len(), 0);
@@ -117,7 +117,7 @@ async fn a_bird_that_ran_with_the_store_never_runs_without_it() {
     wait_until("idle birds leave the registry", async || new.count().await == 0).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_plain_host_joins_during_the_deploy_and_is_refused_after_it() {
     let (store, old) = (MemoryStore::new(), up(plain("old", None)).await);
     let new = up(durable("new", Some(&old), &store)).await;
@@ -135,7 +135,7 @@ async fn a_plain_host_joins_during_the_deploy_and_is_refused_after_it() {
     assert_eq!(is_durable(&caller, 1).await, Ok(true));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_nest_of_the_first_release_joins_only_without_a_weight() {
     // The bird must stay awake, because nothing wakes it while a nest of the first release is up.
     let new = durable("new", None, &MemoryStore::new()).idle_after::<Durable>(PATIENCE);
@@ -148,7 +148,7 @@ async fn a_nest_of_the_first_release_joins_only_without_a_weight() {
     assert_eq!(is_durable(&caller, 1).await, Ok(true));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_durable_nest_does_not_join_plain_hosts_that_ignore_what_birds_need() {
     let old = up(plain("old", None)).await;
     let _first = up(bare("first", Some(&old)).as_first_release().weight(0)).await;

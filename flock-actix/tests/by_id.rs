@@ -69,7 +69,7 @@ async fn nests(count: usize) -> TestFlock {
         .await
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn an_id_has_one_bird_and_other_spellings_start_none() {
     let flock = nests(2).await;
     for nest in flock.nests() {
@@ -87,7 +87,7 @@ async fn an_id_has_one_bird_and_other_spellings_start_none() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn an_id_may_be_owned_or_borrowed() {
     let flock = nests(1).await;
     let (nest, ada) = (flock.nest(0), String::from("ada"));
@@ -99,7 +99,7 @@ async fn an_id_may_be_owned_or_borrowed() {
     assert_eq!(device.send(Who).await, Ok(serial.0));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn an_id_without_a_name_of_its_own_is_an_error() {
     let flock = nests(1).await;
     let nest: &Flock = flock.nest(0);

@@ -15,7 +15,7 @@ async fn seen_from_both(flock: &TestFlock) -> [BirdRef<Counter>; 2] {
     [here, counter(flock.nest(1), &name)]
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn calls_to_unknown_birds_fail_with_no_such_bird_on_every_nest() {
     let flock = counters(3).await;
     for nest in flock.nests() {
@@ -26,7 +26,7 @@ async fn calls_to_unknown_birds_fail_with_no_such_bird_on_every_nest() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn wrong_species_names_the_species_of_the_bird() {
     let flock = counters(2).await;
     let [here, _] = seen_from_both(&flock).await;
@@ -38,7 +38,7 @@ async fn wrong_species_names_the_species_of_the_bird() {
     assert_eq!(here.send(Add(1)).await, Ok(1), "the bird isn't affected");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_message_that_the_bird_does_not_handle_fails_with_not_heard() {
     let flock = counters(2).await;
     let [here, there] = seen_from_both(&flock).await;
@@ -49,7 +49,7 @@ async fn a_message_that_the_bird_does_not_handle_fails_with_not_heard() {
     assert_eq!(there.send(Add(1)).await, Ok(1), "the bird isn't affected");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_message_of_another_type_is_not_decodable() {
     let flock = counters(2).await;
     let [here, there] = seen_from_both(&flock).await;
@@ -59,7 +59,7 @@ async fn a_message_of_another_type_is_not_decodable() {
     assert_eq!(there.send(Add(1)).await, Ok(1), "the bird isn't affected");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn only_the_call_that_panicked_fails_with_crashed() {
     let flock = counters(2).await;
     for bird in seen_from_both(&flock).await {
@@ -73,7 +73,7 @@ async fn only_the_call_that_panicked_fails_with_crashed() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn calls_to_a_grounded_bird_fail_with_its_last_crash() {
     let flock =
         TestFlock::with(2, |n| n.species::<Counter>().restarts(0, Duration::from_secs(60))).await;
@@ -86,7 +86,7 @@ async fn calls_to_a_grounded_bird_fail_with_its_last_crash() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_call_is_interrupted_when_the_bird_ends_before_the_answer() {
     let flock = counters(2).await;
     let [here, there] = seen_from_both(&flock).await;
@@ -100,7 +100,7 @@ async fn a_call_is_interrupted_when_the_bird_ends_before_the_answer() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_stop_interrupts_answers_that_never_come() {
     let flock = counters(2).await;
     let [here, there] = seen_from_both(&flock).await;
@@ -114,7 +114,7 @@ async fn a_stop_interrupts_answers_that_never_come() {
     assert_eq!(there.send(Add(1)).await, Err(CallError::NoSuchBird));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_call_times_out_at_its_deadline_and_is_not_handled_later() {
     let flock = TestFlock::with(2, |nest| nest.species::<Gated>()).await;
     let (name, here) = start_on::<Gated>(&flock, 0, || ()).await;
@@ -130,7 +130,7 @@ async fn a_call_times_out_at_its_deadline_and_is_not_handled_later() {
     assert_eq!(there.send(Now).await, Ok(1001), "the two overdue calls were not handled");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn the_outcome_of_a_call_is_unknown_when_its_link_breaks() {
     let mut flock = counters(2).await;
     let (name, _) = start_on::<Counter>(&flock, 1, || 0).await;
@@ -146,7 +146,7 @@ async fn the_outcome_of_a_call_is_unknown_when_its_link_breaks() {
     );
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_full_inbox_rejects_calls_unless_the_caller_waits() {
     let flock = TestFlock::with(2, |nest| nest.species::<Gated>()).await;
     let (name, here) = start_on::<Gated>(&flock, 0, || ()).await;
@@ -175,7 +175,7 @@ async fn a_full_inbox_rejects_calls_unless_the_caller_waits() {
     assert_eq!(handled, 1024, "an inbox has room for this many calls");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn calls_from_a_nest_that_has_left_fail_with_leaving() {
     let flock = counters(2).await;
     let [here, there] = seen_from_both(&flock).await;
@@ -184,7 +184,7 @@ async fn calls_from_a_nest_that_has_left_fail_with_leaving() {
     assert_eq!(here.send(Add(1)).await, Ok(1));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_call_too_large_for_the_wire_is_not_encodable() {
     let flock = counters(2).await;
     let parrot = |nest: &Flock| nest.bird::<Parrot>("polly").expect("a name");

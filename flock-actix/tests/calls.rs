@@ -1,16 +1,17 @@
 //! Calls and casts by name.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::common::*;
 use crate::gated::{Atomic, Gated, Now, open};
 use flock_actix::testing::TestFlock;
 use flock_actix::{BirdRef, Call, CallError, Cast, Flock};
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 const SHORT: Duration = Duration::from_millis(150);
 
-#[tokio::test]
+#[simulated::test]
 async fn a_call_without_a_deadline_has_five_seconds() {
     let flock = counters(2).await;
     let (name, here) = start_on::<Counter>(&flock, 0, || 0).await;
@@ -22,7 +23,7 @@ async fn a_call_without_a_deadline_has_five_seconds() {
     assert!((5000..8000).contains(&took.as_millis()), "{took:?}");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_call_can_have_its_own_deadline() {
     let flock = counters(2).await;
     let (name, here) = start_on::<Counter>(&flock, 0, || 0).await;
@@ -35,7 +36,7 @@ async fn a_call_can_have_its_own_deadline() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_call_that_was_dropped_before_it_was_handled_is_not_handled_on_another_nest_either() {
     let flock = TestFlock::with(2, |nest| nest.species::<Gated>()).await;
     let (name, here) = start_on::<Gated>(&flock, 1, || ()).await;
@@ -57,7 +58,7 @@ async fn a_call_that_was_dropped_before_it_was_handled_is_not_handled_on_another
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_reference_is_made_without_asking_anybody() {
     let flock = counters(3).await;
     // `Flock::bird` succeeds even though no bird of this name exists yet.
@@ -76,7 +77,7 @@ async fn a_reference_is_made_without_asking_anybody() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn the_router_takes_calls_and_casts_on_every_nest() {
     let flock = counters(3).await;
     let robin = flock.nest(0).start::<Counter>("robin", 0).await.expect("it starts");
@@ -96,7 +97,7 @@ async fn the_router_takes_calls_and_casts_on_every_nest() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn casts_from_every_nest_arrive_once_each() {
     let flock = counters(3).await;
     let robin = flock.nest(0).start::<Counter>("robin", 0).await.expect("it starts");
@@ -109,7 +110,7 @@ async fn casts_from_every_nest_arrive_once_each() {
     assert_eq!(robin.send(Add(0)).await, Ok(3600));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_recipient_handles_one_type_of_message_from_every_nest() {
     let flock = counters(2).await;
     flock.nest(0).start::<Counter>("robin", 40).await.expect("it starts");
@@ -120,7 +121,7 @@ async fn a_recipient_handles_one_type_of_message_from_every_nest() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_reference_is_encoded_as_its_name_and_is_unbound_when_decoded_outside_a_flock() {
     let flock = Flock::builder("calls").species::<Counter>().local().await.expect("a nest");
     let robin = flock.start::<Counter>("robin", 0).await.expect("it starts");
@@ -133,6 +134,7 @@ async fn a_reference_is_encoded_as_its_name_and_is_unbound_when_decoded_outside_
 
 /// A nest must flush its buffered calls and replies early, while some callers still have work to
 /// do. If it flushed only when idle, the two nests would take turns instead of working in parallel.
+/// Only real threads can do that.
 #[tokio::test]
 async fn many_callers_keep_both_nests_busy_at_the_same_time() {
     const CALLERS: usize = 256;
@@ -204,7 +206,7 @@ async fn callers_of_one_turn_share_a_write() {
     assert!(frames >= CALLERS / 5, "{frames} calls in each write, of {CALLERS} under way");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn every_call_ends_once_and_in_time_while_nests_come_and_go() {
     let mut flock = counters(3).await;
     let birds = names("bird", 60);

@@ -1,19 +1,17 @@
 //! Tests admission by certificate. To join, a nest needs a certificate from the flock's CA, and
 //! must use the name in that certificate.
+//!
+//! These tests run in real time, because TLS checks certificates against the machine's clock.
 #![cfg(feature = "tls")]
-
-#[path = "common/authority.rs"]
-mod authority;
-mod common;
 
 use std::fs;
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use authority::{Authority, Papers};
-use common::caller::Caller;
-use common::*;
+use crate::authority::{Authority, Papers};
+use crate::common::caller::Caller;
+use crate::common::*;
 use flock_actix::testing::TestFlock;
 use flock_actix::{Builder, StartError, Tls, TlsError};
 
@@ -126,7 +124,7 @@ async fn with_certificates_a_nest_listens_everywhere_and_nothing_warns() {
     let authority = Authority::new();
     let everywhere = lone("wide").bind("0.0.0.0:0").advertise("127.0.0.1:1");
     everywhere.tls(authority.tls(&["wide"])).join().await.expect("up");
-    let lines = warnings.lines();
+    let lines = warnings.lines_of_this_thread();
     assert!(!lines.iter().any(|line| line.contains("may join")), "{lines:?}");
 }
 
@@ -331,6 +329,7 @@ fn certificates_and_keys_are_read_in_all_pem_variants_and_errors_name_other_form
 
 /// Runs the commands from the documentation without changes.
 #[tokio::test]
+#[ignore = "needs openssl"]
 async fn the_openssl_commands_in_the_documentation_make_working_certificates() {
     if !flock_browser::is_available("openssl", Command::new("openssl").arg("version")) {
         return;

@@ -18,7 +18,7 @@ async fn sees(events: &mut Events, name: &str) {
     until(events, |event| up(event).then_some(())).await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_nest_that_was_refused_for_its_clock_joins_once_the_clock_is_correct() {
     let (one, clock) = (lone("clocks").name("one").join().await.expect("up"), late());
     let two = Flock::builder("clocks").name("two").species::<Counter>().seeds([seed(&one)]);
@@ -32,7 +32,7 @@ async fn a_nest_that_was_refused_for_its_clock_joins_once_the_clock_is_correct()
     sees(&mut events, "one").await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_flock_that_started_with_a_wrong_clock_can_be_joined_once_the_clock_is_correct() {
     let clock = late();
     let one = lone("clocks").name("one").clock(&clock).join().await.expect("up");

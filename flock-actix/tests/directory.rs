@@ -1,12 +1,15 @@
 //! Nests that find each other through their store, and refuse each other if their stores differ.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use flock_actix::store::{NestRow, Store};
 use flock_actix::testing::MemoryStore;
 use flock_actix::{Builder, Flock, StartError};
+use tokio::time::Instant;
 
-use crate::common::{Add, Counter, PATIENCE, counter, in_time, lone, seed, up, wait_until};
+use crate::common::{
+    Add, Counter, PATIENCE, counter, free_address, in_time, lone, seed, up, wait_until,
+};
 
 pub(crate) const FLOCK: &str = "shop";
 
@@ -44,7 +47,7 @@ fn joiner(name: &str, store: &MemoryStore, of: &Flock) -> Builder {
     nest(name, store).seeds([seed(of)]).form_after(Duration::from_secs(2))
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_nest_without_seeds_joins_the_flock_in_its_store_instead_of_founding_one() {
     let store = MemoryStore::new();
     let one = up(nest("one", &store)).await;
@@ -54,7 +57,7 @@ async fn a_nest_without_seeds_joins_the_flock_in_its_store_instead_of_founding_o
     assert_eq!(counter(&two, "robin").send(Add(1)).await, Ok(8));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn of_nests_that_start_together_only_one_founds_a_flock() {
     let store = MemoryStore::new();
     let peers_at_start = async |name| {
@@ -66,7 +69,7 @@ async fn of_nests_that_start_together_only_one_founds_a_flock() {
     wait_until("one flock", async || a.1.nests().await.len() == 3).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn flocks_that_were_founded_apart_merge() {
     let store = MemoryStore::new();
     let one = up(nest("one", &store)).await;
@@ -85,10 +88,10 @@ async fn flocks_that_were_founded_apart_merge() {
     wait_until("one flock", async || sizes().await == (2, 2)).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn rows_that_lead_to_a_closed_port_or_another_flock_neither_fail_nor_delay_the_join() {
     let (store, other) = (MemoryStore::new(), up(lone("other")).await);
-    let closed = harness::reserve_address();
+    let closed = free_address();
     announce(&store, 1, closed.to_string()).await;
     announce(&store, 2, seed(&other)).await;
     let begun = Instant::now();
@@ -97,7 +100,7 @@ async fn rows_that_lead_to_a_closed_port_or_another_flock_neither_fail_nor_delay
     assert_eq!(one.nests().await.len(), 1);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_nest_has_a_row_until_it_leaves_and_a_local_one_has_no_address() {
     let store = MemoryStore::new();
     let one = up(nest("one", &store)).await;
@@ -113,7 +116,7 @@ async fn a_nest_has_a_row_until_it_leaves_and_a_local_one_has_no_address() {
     assert_eq!(addresses().await, [None]);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_nest_with_another_store_or_a_copy_is_refused_with_the_cause() {
     let store = MemoryStore::new();
     let one = up(nest("one", &store)).await;
@@ -125,7 +128,7 @@ async fn a_nest_with_another_store_or_a_copy_is_refused_with_the_cause() {
     assert_eq!(one.nests().await.len(), 1);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn the_joiner_makes_the_check_if_the_store_of_the_flock_is_away() {
     let store = MemoryStore::new();
     let one = up(nest("one", &store)).await;
@@ -134,7 +137,7 @@ async fn the_joiner_makes_the_check_if_the_store_of_the_flock_is_away() {
     assert!(text.contains("different stores"), "{text}");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn nests_without_a_store_join_and_call_but_do_not_bridge_two_stores() {
     let one = up(nest("one", &MemoryStore::new())).await;
     one.start::<Counter>("robin", 7).await.expect("it starts");

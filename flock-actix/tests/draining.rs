@@ -4,13 +4,14 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::thread::ThreadId;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::common::*;
 use actix::prelude::*;
 use flock_actix::testing::TestFlock;
 use flock_actix::{Bird, BirdRef, CallError, Departure, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 /// A bird with configurable delays for handling messages and for stopping.
 struct Slow {
@@ -189,7 +190,7 @@ where
 
 type Called = actix_rt::task::JoinHandle<Result<(), CallError>>;
 
-#[actix::test]
+#[simulated::test]
 async fn a_bird_that_is_done_soon_moves_before_a_slow_one_has_finished() {
     let flock = two(2 * LONG, 6 * LONG).await;
     let fast = start(&flock, "works-soon", Duration::ZERO, |_| true).await;
@@ -231,7 +232,7 @@ async fn moved_in_turn(flock: &TestFlock, fast: &str, late: &str) {
     assert!(hatched < gone, "{:?} {:?}", history(fast), history(late));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_call_that_never_ends_is_interrupted_and_its_bird_moves() {
     let flock = two(FAST, 6 * LONG).await;
     let name = start(&flock, "busy", Duration::ZERO, |_| true).await;
@@ -245,7 +246,7 @@ async fn a_call_that_never_ends_is_interrupted_and_its_bird_moves() {
     assert_eq!(max_instances(&name), 1);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_leave_ends_at_its_deadline_and_returns_the_birds_it_left_behind() {
     let flock = two(FOR_EVER, 2 * FAST).await;
     let idle = start(&flock, "idle", Duration::ZERO, |_| true).await;

@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use actix::prelude::*;
 use flock_actix::testing::TestFlock;
+use flock_actix::turmoil;
 use flock_actix::{
     Bird, ById, Chirp, Due, Event, Flock, Hatching, Reminders, RequestError, Retry, bird,
 };
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use crate::common::{PATIENCE, until};
 use crate::room::{NEVER, SOON};
@@ -107,7 +109,7 @@ impl ById for Flat {
 impl Handler<Charge> for Flat {
     type Result = ResponseFuture<()>;
     fn handle(&mut self, Charge(name): Charge, _: &mut Context<Self>) -> Self::Result {
-        let set = self.1.remind(name, SystemTime::now()).with(&bill(3));
+        let set = self.1.remind(name, turmoil::now()).with(&bill(3));
         Box::pin(async { set.await.expect("the reminder is set") })
     }
 }
@@ -115,7 +117,7 @@ impl Handler<Charge> for Flat {
 impl Handler<Due<Bill>> for Flat {
     type Result = Result<(), Retry>;
     fn handle(&mut self, due: Due<Bill>, _: &mut Context<Self>) -> Self::Result {
-        self.0.with(|it| it.bills.push((SystemTime::now(), due.clone())));
+        self.0.with(|it| it.bills.push((turmoil::now(), due.clone())));
         if due.attempt < due.value.paid_at_attempt { Err("no money".into()) } else { Ok(()) }
     }
 }
@@ -141,7 +143,7 @@ fn failure(event: &Event) -> Option<String> {
     Some(format!("{bird} {reminder} {why}"))
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn an_error_is_reported_and_tried_again_after_a_growing_pause() {
     let (flock, ledger) = flats(1, NEVER).await;
     let (reminders, mut events) = (ledger.hatch(flock.nest(0)).await, flock.nest(0).events());
@@ -161,7 +163,7 @@ async fn an_error_is_reported_and_tried_again_after_a_growing_pause() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_value_and_its_attempts_survive_idle_ends_moves_and_a_killed_nest() {
     let (mut flock, ledger) = flats(3, SOON).await;
     let reached = |it: &Seen, attempt| {
@@ -183,11 +185,11 @@ async fn a_value_and_its_attempts_survive_idle_ends_moves_and_a_killed_nest() {
     flock.eventually(PATIENCE, || async { flock.nest(0).count().await == 0 }).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_value_needs_a_handler_for_its_type_and_has_a_limit() {
     let (flock, ledger) = flats(2, NEVER).await;
     let reminders = ledger.hatch(flock.nest(0)).await;
-    let now = || reminders.remind("rent", SystemTime::now());
+    let now = || reminders.remind("rent", turmoil::now());
     assert_eq!(now().await, Err(RequestError::NoReminderHandler));
     assert_eq!(now().with(&7_u8).await, Err(RequestError::NoReminderHandler));
     // The encoding of a text adds three bytes.
@@ -198,12 +200,12 @@ async fn a_value_needs_a_handler_for_its_type_and_has_a_limit() {
     ledger.until(&flock, |it| it.texts == [fits.as_str()]).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_value_that_cannot_be_decoded_is_reported_and_kept() {
     let (flock, ledger) = flats(1, NEVER).await;
     let (reminders, mut events) = (ledger.hatch(flock.nest(0)).await, flock.nest(0).events());
     let began = Instant::now();
-    let set = reminders.remind("rent", SystemTime::now()).with(&Changed(1));
+    let set = reminders.remind("rent", turmoil::now()).with(&Changed(1));
     HAS_CHANGED.store(true, Ordering::Relaxed);
     set.await.expect("it is set");
     for _ in 0..3 {

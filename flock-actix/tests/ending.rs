@@ -11,7 +11,7 @@ use flock_actix::testing::TestFlock;
 use flock_actix::{Bird, CallError, Cause, Event, Flock, Hatching, RequestError, bird};
 use tokio::sync::Notify;
 
-#[tokio::test]
+#[simulated::test]
 async fn a_bird_that_stops_itself_is_gone_on_every_nest_and_its_name_is_free() {
     let flock = counters(3).await;
     for (i, name) in names("robin", 6).iter().enumerate() {
@@ -45,7 +45,7 @@ async fn a_bird_that_stops_itself_is_gone_on_every_nest_and_its_name_is_free() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_stop_from_anywhere_ends_the_bird_and_removes_its_name_everywhere() {
     let flock = counters(3).await;
     for (i, name) in names("robin", 9).iter().enumerate() {
@@ -63,7 +63,7 @@ async fn a_stop_from_anywhere_ends_the_bird_and_removes_its_name_everywhere() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_bird_that_stops_itself_while_it_is_handed_over_does_not_hatch_again() {
     let flock = TestFlock::with(2, |nest| nest.species::<Temp>()).await;
     let (name, temp) = start_on::<Temp>(&flock, 1, || ()).await;
@@ -81,7 +81,7 @@ async fn a_bird_that_stops_itself_while_it_is_handed_over_does_not_hatch_again()
     assert_eq!(HATCHES.load(Ordering::SeqCst), hatches);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn stopping_an_unknown_name_fails_with_no_such_bird() {
     let flock = counters(3).await;
     for nest in flock.nests() {
@@ -96,7 +96,7 @@ async fn stopping_an_unknown_name_fails_with_no_such_bird() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_stop_returns_after_the_bird_has_finished_its_answers_and_ended() {
     let flock = TestFlock::with(3, |nest| nest.species::<Slow>()).await;
     for (i, name) in names("slow", 3).iter().enumerate() {
@@ -110,7 +110,7 @@ async fn a_stop_returns_after_the_bird_has_finished_its_answers_and_ended() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn of_many_stops_at_once_at_least_one_succeeds_and_all_are_answered() {
     let flock = counters(3).await;
     flock.nest(0).start::<Counter>("robin", 0).await.expect("it starts");
@@ -126,7 +126,7 @@ async fn of_many_stops_at_once_at_least_one_succeeds_and_all_are_answered() {
     assert!(stopped >= 1);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_bird_outlives_the_task_that_started_it() {
     let flock = counters(2).await;
     let nest = flock.nest(0).clone();
@@ -169,7 +169,7 @@ impl Handler<StartAndDie> for Starter {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_bird_outlives_the_actor_that_started_it() {
     let flock = counters(2).await;
     let starter = Starter(flock.nest(0).clone()).start();
@@ -180,7 +180,7 @@ async fn a_bird_outlives_the_actor_that_started_it() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_bird_outlives_the_bird_that_started_it() {
     let flock = TestFlock::with(2, |nest| nest.species::<Counter>().species::<Parent>()).await;
     flock.nest(0).start::<Parent>("parent", "child".into()).await.expect("it starts");
@@ -189,7 +189,7 @@ async fn a_bird_outlives_the_bird_that_started_it() {
     assert_eq!(counter(flock.nest(1), "child").send(Add(1)).await, Ok(6));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_bird_outlives_the_nest_that_started_it() {
     let mut flock = counters(3).await;
     let birds = names("robin", 30);

@@ -97,7 +97,7 @@ async fn listening_everywhere_with_an_advertised_address_works() {
     assert_eq!(nest.name(), format!("127.0.0.1:{port}"));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn names_of_nests_and_flocks_are_validated_like_bird_names() {
     let long = "x".repeat(256);
     for (name, error) in [("", NameError::Empty), (&*long, NameError::TooLong(256))] {
@@ -113,14 +113,14 @@ async fn names_of_nests_and_flocks_are_validated_like_bird_names() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_species_given_twice_and_a_weight_too_large_are_start_up_errors() {
     let twice = lone("twice").species::<Counter>().local().await;
     assert!(matches!(twice, Err(StartError::DuplicateSpecies("counter"))));
     assert!(matches!(lone("heavy").weight(u32::MAX).local().await, Err(StartError::BadWeight(_))));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn birds_are_shared_by_weight() {
     let light = lone("weights").name("light").join().await.expect("up");
     let heavy = Flock::builder("weights").name("heavy").weight(3).seeds([seed(&light)]);

@@ -5,17 +5,18 @@ use std::io::{self, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::common::*;
 use flock_actix::{Event, Flock, StartError};
+use tokio::time::Instant;
 
-/// How long a nest looks for a flock before it founds one. Long enough for a local handshake.
-const FORM_AFTER: Duration = Duration::from_millis(700);
+/// How long a nest looks for a flock before it founds one. Long enough for a handshake on a busy machine.
+const FORM_AFTER: Duration = Duration::from_secs(3);
 
 /// An address of this machine where no process listens.
 fn closed_port() -> String {
-    harness::reserve_address().to_string()
+    free_address().to_string()
 }
 
 /// Expects [`StartError::NotJoined`], and returns its failed seeds and its error message.
@@ -27,7 +28,7 @@ fn not_joined(joined: Result<Flock, StartError>) -> (Vec<String>, String) {
     (seeds.into_keys().collect(), text)
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_seed_without_a_port_is_an_error_at_once() {
     let begun = Instant::now();
     let nest = Flock::builder("shop").seeds(["127.0.0.1:1", "127.0.0.1"]).form_after(PATIENCE * 9);
@@ -37,7 +38,7 @@ async fn a_seed_without_a_port_is_an_error_at_once() {
     assert!(begun.elapsed() < PATIENCE);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn the_error_of_a_nest_that_every_seed_refused_has_the_reasons_and_a_remedy() {
     let other = lone("other").join().await.expect("up");
     let (seed, silent) = (seed(&other), closed_port());
@@ -67,7 +68,7 @@ async fn the_error_for_a_seed_that_is_a_web_server_says_so() {
 }
 
 #[cfg(feature = "noise")]
-#[tokio::test]
+#[simulated::test]
 async fn wrong_missing_and_unexpected_keys_are_errors_that_name_the_cause() {
     use flock_actix::ClusterKey;
     let key = || ClusterKey::generate().expect("randomness");
@@ -84,7 +85,7 @@ async fn wrong_missing_and_unexpected_keys_are_errors_that_name_the_cause() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_nest_joins_if_one_of_its_seeds_accepts_it() {
     let (other, right) = (lone("other").join().await.expect("up"), lone("shop").join().await);
     let right = right.expect("up");
@@ -93,7 +94,7 @@ async fn a_nest_joins_if_one_of_its_seeds_accepts_it() {
     assert_eq!(nest.nests().await.len(), 2);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_first_nest_founds_the_flock_and_reports_each_seed_that_does_not_answer() {
     let seeds = [closed_port(), closed_port()];
     let nest = Flock::builder("shop").seeds(&seeds).form_after(Duration::from_millis(200));
@@ -200,7 +201,7 @@ async fn a_nest_waits_for_the_name_of_its_seed_and_says_so_instead_of_founding_a
     assert_eq!(nest.nests().await.len(), 2);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn once_join_returns_the_other_nests_give_the_new_one_its_share() {
     let first = lone("shop").name("first").join().await.expect("up");
     let second = Flock::builder("shop").name("second").species::<Counter>().seeds([seed(&first)]);

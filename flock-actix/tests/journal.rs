@@ -4,14 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tokio::sync::watch;
+use tokio::sync::Notify;
 
 use crate::common::PATIENCE;
 
 #[derive(Clone, Default)]
 pub(crate) struct Journal {
     lines: Arc<Mutex<Vec<String>>>,
-    closed: watch::Sender<BTreeSet<String>>,
+    closed: Arc<Mutex<BTreeSet<String>>>,
+    /// Not a `watch` channel, which would wake the birds in a random order.
+    opened: Arc<Notify>,
 }
 
 impl Journal {
@@ -42,16 +44,26 @@ impl Journal {
 
     /// All gates are open until they are closed.
     pub(crate) fn close(&self, gate: &str) {
-        self.closed.send_modify(|closed| _ = closed.insert(gate.into()));
+        self.closed.lock().expect("no panic under the lock").insert(gate.into());
     }
 
     pub(crate) fn open(&self, gate: &str) {
-        self.closed.send_modify(|closed| _ = closed.remove(gate));
+        self.closed.lock().expect("no panic under the lock").remove(gate);
+        self.opened.notify_waiters();
     }
 
     /// Resolves when the gate is open.
     pub(crate) fn pass(&self, gate: &str) -> impl Future<Output = ()> + use<> {
-        let (mut closed, gate) = (self.closed.subscribe(), gate.to_owned());
-        async move { drop(closed.wait_for(|closed| !closed.contains(&gate)).await) }
+        let journal = self.clone();
+        let gate = gate.to_owned();
+        async move {
+            loop {
+                let opened = journal.opened.notified();
+                if !journal.closed.lock().expect("no panic under the lock").contains(&gate) {
+                    return;
+                }
+                opened.await;
+            }
+        }
     }
 }

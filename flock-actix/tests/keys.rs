@@ -1,13 +1,11 @@
 //! Only nests that have the flock's key may join.
 #![cfg(feature = "noise")]
 
-mod common;
-
 use std::process::Command;
 use std::time::Duration;
 
-use common::caller::Caller;
-use common::*;
+use crate::common::caller::Caller;
+use crate::common::*;
 use flock_actix::testing::TestFlock;
 use flock_actix::{Builder, ClusterKey, Flock, KeyError, StartError};
 
@@ -15,7 +13,7 @@ fn new_key() -> ClusterKey {
     ClusterKey::generate().expect("the system has randomness")
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn nests_with_one_key_are_one_flock() {
     let key = new_key();
     let keyed = move |nest: Builder| nest.key(key.clone()).species::<Counter>();
@@ -34,7 +32,7 @@ async fn nests_with_one_key_are_one_flock() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn nests_with_another_key_or_none_are_refused_and_both_nests_report_it() {
     let inside = lone("keys").name("inside").key(new_key()).join().await.expect("up");
     let mut told = inside.events();
@@ -59,7 +57,7 @@ async fn nests_with_another_key_or_none_are_refused_and_both_nests_report_it() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_nest_with_a_key_does_not_join_a_flock_without_one() {
     let open = lone("keys").name("open").join().await.expect("up");
     let mut told = open.events();
@@ -113,7 +111,7 @@ impl House {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[simulated::test]
 async fn a_key_can_be_replaced_nest_by_nest_without_failed_calls() {
     let (old, new) = (new_key(), new_key());
     let mut house = House::of(3, &old).await;
@@ -128,7 +126,7 @@ async fn a_key_can_be_replaced_nest_by_nest_without_failed_calls() {
     assert_eq!(late.nests().await.len(), 1);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn without_a_key_an_address_that_others_can_reach_is_an_error_with_two_remedies() {
     let error = lone("open").bind("192.0.2.1:0").join().await.expect_err("no");
     assert!(matches!(error, StartError::NotLoopback { .. }), "{error}");
@@ -137,11 +135,11 @@ async fn without_a_key_an_address_that_others_can_reach_is_an_error_with_two_rem
     assert!(text.contains(".key(") && text.contains(".insecure()"), "{text}");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn insecure_warns_at_every_start_and_a_key_never() {
     let warnings = Warnings::install();
     let warned = |of: &str| {
-        let lines = warnings.lines();
+        let lines = warnings.lines_of_this_thread();
         lines.iter().filter(|line| line.contains("may join") && line.contains(of)).count()
     };
     let everywhere =
@@ -155,7 +153,7 @@ async fn insecure_warns_at_every_start_and_a_key_never() {
     assert_eq!(warned("0.0.0.0:0"), 2);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn zero_or_nine_keys_are_a_start_up_error() {
     for count in [0, 9] {
         let keys = std::iter::repeat_with(new_key).take(count);
@@ -165,10 +163,10 @@ async fn zero_or_nine_keys_are_a_start_up_error() {
     lone("ring").keys(std::iter::repeat_with(new_key).take(8)).join().await.expect("up");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn no_debug_output_of_a_nest_contains_its_key() {
     let key = new_key();
-    let builder = lone("quiet").key(key.clone());
+    let builder = lone("discreet").key(key.clone());
     let shown = format!("{builder:?}");
     let shown = format!("{shown} {:?}", builder.join().await.expect("up"));
     assert!(shown.contains(r#"key: "(hidden)""#), "{shown}");
@@ -219,22 +217,22 @@ fn set_mode(path: &std::path::Path, mode: u32) {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn a_key_is_read_from_the_environment() {
+    // The test runs itself again, with the variable.
+    if std::env::var_os("FLOCK_KEY_HERE").is_some() {
+        ClusterKey::from_env("FLOCK_KEY_HERE").expect("a key");
+        return;
+    }
     let (good, weak) = (new_key().reveal(), "ab".repeat(32));
     for (text, reads) in [(&good, true), (&weak, false)] {
         let this = std::env::current_exe().expect("the path of this program");
         let mut child = Command::new(this);
-        child.args(["--exact", "a_process_whose_environment_holds_a_key", "--ignored"]);
+        child.args(["--exact", "keys::a_key_is_read_from_the_environment", "--ignored"]);
         let output = child.env("FLOCK_KEY_HERE", text).output().expect("it runs");
         let said = String::from_utf8_lossy(&output.stdout);
         assert!(said.contains("running 1 test"), "{said}");
         assert_eq!(output.status.success(), reads, "{said}");
         assert!(!said.contains(text), "{said}");
     }
-}
-
-#[test]
-#[ignore = "runs as a child of the test above"]
-fn a_process_whose_environment_holds_a_key() {
-    ClusterKey::from_env("FLOCK_KEY_HERE").expect("a key");
 }

@@ -1,13 +1,11 @@
 //! Tests `leave` in two cases: no other nest can take the birds, or the caller stops waiting for
 //! the result.
 
-mod common;
-
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use crate::common::*;
 use actix::prelude::*;
-use common::*;
 use flock_actix::testing::TestFlock;
 use flock_actix::{Bird, CallError, Departure, Flock, Hatching, RequestError, bird};
 use serde::{Deserialize, Serialize};
@@ -71,7 +69,7 @@ async fn have_begun(clerk: &flock_actix::BirdRef<Clerk>) {
     assert_eq!(clerk.send(Work(Duration::ZERO)).await, Ok(()));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_nest_that_has_left_refuses_requests_and_ends_its_events() {
     let nest = up(lone("left")).await;
     let nests = nest.nests().await;
@@ -93,7 +91,7 @@ async fn dropping_the_last_handle_closes_the_port() {
     wait_until("the port is closed", async || std::net::TcpStream::connect(address).is_err()).await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn all_birds_of_a_nest_alone_finish_their_calls_and_stop_before_its_leave_returns() {
     let nest = Flock::builder("alone").species::<Clerk>().workers(2).local().await.expect("up");
     let clerks = names("clerk", 100).into_iter().map(|name| (name, 0));
@@ -123,8 +121,7 @@ async fn a_leave_continues_without_its_caller_and_every_caller_gets_the_outcome(
     have_begun(&clerk).await;
     let nest = flock.nest(0);
     let address = nest.address().expect("an address");
-    let given_up = tokio::time::timeout(Duration::from_millis(20), nest.leave()).await;
-    assert!(given_up.is_err(), "the leave takes longer");
+    assert!(at_once(nest.leave()).is_none(), "the leave takes longer");
     let closed = || async { std::net::TcpStream::connect(address).is_err() };
     flock.eventually(PATIENCE, closed).await;
     assert_eq!(work.await, Ok(()));
@@ -145,7 +142,7 @@ async fn a_leave_returns_on_one_of_the_nests_own_threads() {
     assert_eq!(in_time(nest.leave()).await, Ok(Departure::default()));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_leave_fails_if_the_nest_is_shut_down_first() {
     let flock = TestFlock::with(2, |nest| nest.species::<Clerk>()).await;
     let (_, clerk) = start_on::<Clerk>(&flock, 0, || 2).await;
@@ -159,7 +156,7 @@ async fn a_leave_fails_if_the_nest_is_shut_down_first() {
     drop(nest);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn the_longest_drain_timeout_lets_a_name_be_used_again() {
     let nest = Flock::builder("patient").species::<Clerk>().drain_timeout(Duration::MAX);
     let nest = nest.local().await.expect("up");
@@ -176,10 +173,9 @@ async fn the_longest_drain_timeout_lets_a_name_be_used_again() {
     }
 }
 
-/// A helper, not a real test. The test below runs it in a child process and sends it signals.
-#[actix::test]
-#[ignore = "ends only when it is told to"]
-async fn waits_for_a_signal_and_goes_on() {
+/// What the test below does in its child process, to which it sends signals.
+#[cfg(unix)]
+async fn wait_for_a_signal_and_go_on() {
     let nest = Flock::builder("signalled").local().await.expect("up");
     println!("up");
     nest.run_until_signal().await.expect("it leaves");
@@ -189,13 +185,20 @@ async fn waits_for_a_signal_and_goes_on() {
 
 #[cfg(unix)]
 #[test]
+#[ignore = "starts processes"]
 fn the_next_signal_after_run_until_signal_ends_the_process() {
     use std::io::{BufRead as _, BufReader};
     use std::os::unix::process::ExitStatusExt as _;
     use std::process::{Command, Stdio};
 
+    const IS_CHILD: &str = "WAITS_FOR_SIGNALS";
+    if std::env::var_os(IS_CHILD).is_some() {
+        return System::new().block_on(wait_for_a_signal_and_go_on());
+    }
+    let test = "leaving::the_next_signal_after_run_until_signal_ends_the_process";
     let mut process = Command::new(std::env::current_exe().expect("the path of this program"))
-        .args(["--exact", "waits_for_a_signal_and_goes_on", "--ignored", "--nocapture"])
+        .args(["--exact", test, "--ignored", "--nocapture"])
+        .env(IS_CHILD, "1")
         .stdout(Stdio::piped())
         .spawn()
         .expect("it starts");

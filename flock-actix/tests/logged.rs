@@ -2,15 +2,14 @@
 
 #![cfg(feature = "noise")]
 
-mod common;
-
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 
+use crate::common::log::Log;
+use crate::common::{PATIENCE, seed};
+use crate::own_process::is_own_process;
 use actix::{Actor, Context};
-use common::log::Log;
-use common::{PATIENCE, seed};
 use flock_actix::{Bird, ClusterKey, Flock, Hatching, Migrate, SnapshotError, bird};
 use serde::Serialize;
 
@@ -72,12 +71,15 @@ fn say(at: &str, bytes: &[u8]) {
 
 #[tokio::test]
 async fn text_from_unknown_peers_is_escaped_and_truncated_in_the_log_and_keys_are_not_logged() {
+    if !is_own_process(&[]) {
+        return;
+    }
     let log = flock_log().installed();
 
     let refuser = refuser(format!("go away {NASTY}{}", "x".repeat(700)));
     let open = Flock::builder("open").seeds([refuser]).form_after(Duration::ZERO);
     let open = open.join().await.expect("up");
-    log.wait_for("go away");
+    log.wait_for("go away").await;
     let address = seed(&open);
     let good = Hello {
         magic: "flock",
@@ -98,15 +100,15 @@ async fn text_from_unknown_peers_is_escaped_and_truncated_in_the_log_and_keys_ar
     // These Unicode characters can reorder or break text in a terminal, so the log must escape
     // them. Name validation lets them through, because they aren't control characters.
     say(&address, &frame(1, &Hello { nest: "\u{202e}yrollam\u{2028}", flock: "no", ..good }));
-    log.wait_for("unknown variant");
-    log.wait_for("yrollam");
+    log.wait_for("unknown variant").await;
+    log.wait_for("yrollam").await;
 
     let key = ClusterKey::generate().expect("randomness");
     let keyed = Flock::builder("keyed").key(key.clone()).form_after(Duration::ZERO);
     let keyed = keyed.join().await.expect("up");
     let address = seed(&keyed);
     say(&address, &[&[50, 0, 0, 0, 1, 4][..], &[7; 48]].concat());
-    log.wait_for("another key");
+    log.wait_for("another key").await;
 
     for line in log.lines() {
         let harmless = |c: char| {
@@ -153,7 +155,7 @@ bird!(Forgetful as "forgetful" {});
 fn a_species_that_loses_its_state_because_of_a_missing_word_is_reported_with_the_remedy() {
     let log = flock_log();
     tracing::subscriber::with_default(log.clone(), || {
-        drop(Flock::builder("shop").species::<common::Counter>().species::<Forgetful>());
+        drop(Flock::builder("shop").species::<crate::common::Counter>().species::<Forgetful>());
     });
     let [line] = &log.lines()[..] else { panic!("{:#?}", log.lines()) };
     assert!(line.contains(r#"bird!(… as "forgetful", migrates { … })"#), "{line}");

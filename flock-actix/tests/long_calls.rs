@@ -1,10 +1,11 @@
 //! Birds that move while they have calls or reminders in progress.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use actix::prelude::*;
 use actix_rt::task::JoinHandle;
 use flock_actix::testing::TestFlock;
+use flock_actix::turmoil;
 use flock_actix::{
     Bird, BirdRef, CallError, Departure, Ending, Event, Events, Hatching, Migrate, Reminder,
     Reminders, SnapshotError, bird,
@@ -139,7 +140,7 @@ impl Handler<RemindIn> for Board {
     type Result = ResponseActFuture<Self, Answer>;
 
     fn handle(&mut self, RemindIn(time): RemindIn, _: &mut Context<Self>) -> Self::Result {
-        let set = self.reminders.remind("soon", SystemTime::now() + time);
+        let set = self.reminders.remind("soon", turmoil::now() + time);
         self.after(async { set.await.expect("the reminder is set") })
     }
 }
@@ -228,7 +229,7 @@ fn on(nest: usize, total: u64) -> Result<Answer, CallError> {
     Ok((total, format!("nest-{nest}")))
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_bird_answers_other_calls_while_its_move_waits_for_a_long_one() {
     let mut scene = Scene::new(1, HOUR).await;
     let long = scene.open_call("long").await;
@@ -248,7 +249,7 @@ async fn a_bird_answers_other_calls_while_its_move_waits_for_a_long_one() {
     );
 }
 
-#[actix::test]
+#[simulated::test]
 async fn calls_that_begin_while_a_move_waits_are_answered_but_cannot_prolong_it_for_ever() {
     let mut scene = Scene::new(1, HOUR).await;
     let first = scene.open_call("first").await;
@@ -273,7 +274,7 @@ async fn calls_that_begin_while_a_move_waits_are_answered_but_cannot_prolong_it_
     scene.journal.has("waits at cast", 1).await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_bird_learns_of_its_move_and_can_answer_its_long_polls() {
     let scene = Scene::new(1, HOUR).await;
     let poll = actix::spawn(scene.boards[0].send(Poll()).deadline(HOUR).at_once());
@@ -283,7 +284,7 @@ async fn a_bird_learns_of_its_move_and_can_answer_its_long_polls() {
     assert_eq!(scene.journal.lines("will_end"), ["will_end Move"]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_call_that_outlasts_the_drain_timeout_is_interrupted_and_named() {
     let mut scene = Scene::new(1, Duration::from_millis(600)).await;
     let endless = scene.open_call("endless").await;
@@ -297,7 +298,7 @@ async fn a_call_that_outlasts_the_drain_timeout_is_interrupted_and_named() {
     left.await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_bird_that_is_stopped_while_its_move_waits_takes_no_further_call() {
     let mut scene = Scene::new(1, HOUR).await;
     let long = scene.open_call("long").await;
@@ -314,7 +315,7 @@ async fn a_bird_that_is_stopped_while_its_move_waits_takes_no_further_call() {
     assert_eq!(scene.journal.lines("life"), ["life on nest-0 begins", "life on nest-0 ends: Stop"]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn the_birds_of_a_leaving_nest_do_not_wait_for_each_others_long_calls() {
     let scene = Scene::new(300, HOUR).await;
     scene.journal.close("long");
@@ -330,7 +331,7 @@ async fn the_birds_of_a_leaving_nest_do_not_wait_for_each_others_long_calls() {
     left.await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_reminder_whose_handler_ends_during_a_move_runs_once() {
     let scene = Scene::new(200, HOUR).await;
     scene.journal.close("reminder");
@@ -346,7 +347,7 @@ async fn a_reminder_whose_handler_ends_during_a_move_runs_once() {
     assert_eq!(scene.journal.count("reminded"), 200);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_reminder_that_waits_in_the_inbox_of_a_moving_bird_runs_once() {
     let mut scene = Scene::new(2, HOUR).await;
     let soon = Duration::from_millis(500);

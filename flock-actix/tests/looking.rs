@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::common::*;
 use flock_actix::{CallError, Cause, Event, Flock, NestState, RequestError};
 
-#[tokio::test]
+#[simulated::test]
 async fn alive_and_whereis_return_the_same_on_every_nest() {
     let flock = counters(3).await;
     let birds = names("bird", 20);
@@ -30,7 +30,7 @@ async fn alive_and_whereis_return_the_same_on_every_nest() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_second_start_of_a_name_has_another_birth() {
     let flock = counters(2).await;
     let mut births = BTreeSet::new();
@@ -43,7 +43,7 @@ async fn a_second_start_of_a_name_has_another_birth() {
     assert_eq!(births.len(), 3);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn birds_are_listed_a_page_at_a_time_in_one_order_on_every_nest() {
     let flock = counters(3).await;
     let birds = names("bird", 101);
@@ -81,7 +81,7 @@ async fn pages(nest: &Flock, limit: usize) -> Vec<String> {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn each_nest_knows_the_load_of_every_nest() {
     let flock = counters(3).await;
     start_all(flock.nest(0), &names("bird", 200)).await;
@@ -106,7 +106,7 @@ async fn each_nest_knows_the_load_of_every_nest() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_watch_from_any_nest_resolves_with_the_reason_and_not_before_the_end() {
     let mut flock = counters(3).await;
     let watch = |nest: usize, name: &'static str| {
@@ -141,7 +141,7 @@ async fn a_watch_from_any_nest_resolves_with_the_reason_and_not_before_the_end()
     assert_eq!(flock.nest(0).watch("nobody").await, Err(RequestError::NoSuchBird));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn every_nest_has_events_with_what_happened_and_why() {
     let mut flock = counters(3).await;
     let mut events: Vec<_> = flock.nests().map(Flock::events).collect();
@@ -169,7 +169,7 @@ async fn every_nest_has_events_with_what_happened_and_why() {
     assert!(ended.await.is_ok(), "the events of a dead nest come to an end");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_crash_is_an_event_on_the_birds_nest_with_the_text_of_the_panic() {
     let flock = counters(2).await;
     let (name, bird) = start_on::<Counter>(&flock, 1, || 0).await;

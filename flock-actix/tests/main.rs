@@ -1,11 +1,17 @@
 //! Tests of the public API. They share one binary, because each extra binary slows the build.
+//!
+//! Most run in virtual time. Those with `#[tokio::test]`, `#[actix::test]` or `#[test]` are about real threads,
+//! sockets or name lookups.
 
+#[path = "common/authority.rs"]
+mod authority;
 mod bad_input;
 mod becoming_durable;
 mod by_id;
 mod call_errors;
 mod callers;
 mod calls;
+mod certificates;
 mod clocks;
 mod common;
 mod directory;
@@ -16,6 +22,8 @@ mod gated;
 mod identity;
 mod joining;
 mod journal;
+mod keys;
+mod leaving;
 mod long_calls;
 mod looking;
 mod mailer;
@@ -26,6 +34,7 @@ mod names;
 mod nested;
 mod note;
 mod on_demand;
+mod original;
 mod orphans;
 mod own_database;
 mod partition;
@@ -42,4 +51,8 @@ mod room;
 mod router;
 mod runtimes;
 mod standby;
+mod supervision;
+mod threads;
 mod unproven;
+
+use flock_actix::Tls;

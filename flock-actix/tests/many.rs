@@ -2,12 +2,13 @@
 //! `or_roll_back` makes the request all-or-nothing.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use actix::prelude::*;
 use flock_actix::testing::TestFlock;
 use flock_actix::{Bird, Event, Flock, Hatching, NameError, Outcomes, RequestError, bird};
 use serde::{Deserialize, Serialize, Serializer};
+use tokio::time::Instant;
 
 use crate::common::{Counter, Parrot, counter, homes, names, until};
 
@@ -66,7 +67,7 @@ async fn alive(nest: &Flock) -> BTreeSet<String> {
     nest.birds(None, 10_000).await.into_iter().map(|bird| bird.name.to_string()).collect()
 }
 
-#[actix::test]
+#[simulated::test]
 async fn each_name_has_its_outcome_in_the_order_given() {
     for nests in [1, 3] {
         let flock = flock_of(nests).await;
@@ -122,7 +123,7 @@ async fn each_name_has_its_outcome_in_the_order_given() {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn thousands_start_everywhere_and_stop_again() {
     for nests in [1, 3] {
         let flock = flock_of(nests).await;
@@ -146,7 +147,7 @@ async fn thousands_start_everywhere_and_stop_again() {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn an_empty_list_has_no_failures() {
     let flock = flock_of(1).await;
     let none =
@@ -159,7 +160,7 @@ async fn an_empty_list_has_no_failures() {
     assert!(flock.nest(0).stop_many(["robin"]).await.all_ok());
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_failure_rolls_back_what_this_call_started_and_nothing_else() {
     for nests in [1, 3] {
         let flock = flock_of(nests).await;
@@ -188,7 +189,7 @@ async fn a_failure_rolls_back_what_this_call_started_and_nothing_else() {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn invalid_input_fails_before_any_bird_starts() {
     let flock = flock_of(1).await;
     let mut events = flock.nest(0).events();
@@ -208,7 +209,7 @@ async fn invalid_input_fails_before_any_bird_starts() {
     assert_eq!(until(&mut events, started).await, "last", "no bird started before this one");
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_name_given_twice_rolls_back_its_own_start_too() {
     let flock = flock_of(1).await;
     let given = [("robin", Egg::Good), ("wren", Egg::Good), ("robin", Egg::Good)];
@@ -219,7 +220,7 @@ async fn a_name_given_twice_rolls_back_its_own_start_too() {
     assert!(alive(flock.nest(0)).await.is_empty());
 }
 
-#[actix::test]
+#[simulated::test]
 async fn one_deadline_applies_to_all_starts_and_late_ones_can_be_rolled_back() {
     for nests in [1, 3] {
         let flock = flock_of(nests).await;
@@ -245,7 +246,7 @@ async fn one_deadline_applies_to_all_starts_and_late_ones_can_be_rolled_back() {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn with_roll_back_no_more_birds_start_after_a_failure() {
     let flock = flock_of(1).await;
     let mut given: Vec<_> = names("bird", 60_000).into_iter().map(|n| (n, Egg::Good)).collect();
@@ -258,7 +259,7 @@ async fn with_roll_back_no_more_birds_start_after_a_failure() {
     assert!(hatches < 40_000, "{hatches} hatched, though the first had failed long before");
 }
 
-#[actix::test]
+#[simulated::test]
 async fn waiting_requests_fail_when_the_nest_is_shut_down() {
     let mut flock = flock_of(1).await;
     let nest = flock.nest(0).clone();
@@ -271,7 +272,7 @@ async fn waiting_requests_fail_when_the_nest_is_shut_down() {
     assert_eq!(outcomes.failed().filter(|(_, e)| **e == RequestError::Closed).count(), 30_000);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_single_start_does_not_wait_behind_a_bulk_that_hangs() {
     let flock = flock_of(1).await;
     let nest = flock.nest(0).clone();
@@ -284,7 +285,7 @@ async fn a_single_start_does_not_wait_behind_a_bulk_that_hangs() {
     hanging.abort();
 }
 
-#[actix::test]
+#[simulated::test]
 async fn large_arguments_arrive_on_every_nest() {
     let flock = flock_of(3).await;
     let word = |n: usize| format!("{n}").repeat((n % 7) * 100_000);

@@ -150,7 +150,7 @@ async fn one(nest: &Flock, name: &str) -> u64 {
     call.unwrap_or_else(|e| panic!("{name} from {}: {e}", nest.name()))
 }
 
-#[actix::test]
+#[simulated::test]
 async fn no_state_and_no_call_is_lost_when_nests_join_leave_and_die() {
     let mut flock = tallies(2).await;
     let birds = names("tally", 40);
@@ -192,7 +192,7 @@ async fn no_state_and_no_call_is_lost_when_nests_join_leave_and_die() {
     assert!(lives_before > 1, "some birds have moved");
 }
 
-#[actix::test]
+#[simulated::test]
 async fn the_counts_from_both_sides_of_a_partition_add_up() {
     let flock = tallies(2).await;
     let birds = names("tally", 20);
@@ -240,7 +240,7 @@ async fn lives_of(flock: &TestFlock, name: &str) -> usize {
     lives
 }
 
-#[actix::test]
+#[simulated::test]
 async fn two_birds_started_with_one_name_during_a_partition_are_merged_into_one() {
     let flock = tallies(2).await;
     flock.partition(&[0], &[1]);
@@ -267,7 +267,7 @@ async fn two_birds_started_with_one_name_during_a_partition_are_merged_into_one(
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_bird_that_was_stopped_during_a_partition_passes_no_state_to_its_successor() {
     let flock = tallies(2).await;
     let birds = names("heir", 10);
@@ -302,7 +302,7 @@ async fn moved_without(flock: &TestFlock, name: &str) -> String {
     until(&mut events, lost).await
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_state_that_is_too_large_is_lost_in_a_move() {
     let flock = tallies(2).await;
     let (name, bird) = start_on::<Tally>(&flock, 0, || ()).await;
@@ -312,7 +312,7 @@ async fn a_state_that_is_too_large_is_lost_in_a_move() {
     assert_eq!(one(flock.nest(1), &name).await, 1, "the bird runs with a new state");
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_state_that_cannot_be_taken_in_time_is_lost_in_a_move() {
     let flock = tallies(2).await;
     let (name, bird) = start_on::<Tally>(&flock, 0, || ()).await;
@@ -384,7 +384,7 @@ mod later {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn the_state_of_another_build_is_restored_if_the_new_one_can_read_it() {
     let old = Flock::builder("test").name("old").species::<Tally>();
     let old = old.form_after(Duration::from_millis(20)).join().await.expect("it joins");

@@ -64,7 +64,7 @@ async fn a_nest_joins_through_any_one_of_its_seeds() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_join_moves_only_the_birds_that_the_new_nest_owns() {
     let mut flock = counters(2).await;
     let birds = names("bird", 200);
@@ -83,7 +83,7 @@ async fn a_join_moves_only_the_birds_that_the_new_nest_owns() {
     assert!((20..140).contains(&moved), "{moved} moved, about 67 should");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_leave_moves_only_the_birds_of_the_leaver_and_loses_no_call() {
     let flock = counters(3).await;
     let birds = names("bird", 150);
@@ -131,7 +131,7 @@ async fn call_on(nest: Flock, birds: Vec<String>, stop: Arc<AtomicBool>) -> u64 
     answered
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn birds_of_a_dead_nest_hatch_on_their_new_owners() {
     let mut flock = counters(3).await;
     let birds = names("bird", 120);
@@ -166,7 +166,7 @@ async fn birds_of_a_dead_nest_hatch_on_their_new_owners() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_nest_that_comes_back_under_its_name_gets_its_birds_back() {
     let mut flock = counters(3).await;
     let birds = names("bird", 120);
@@ -179,7 +179,7 @@ async fn a_nest_that_comes_back_under_its_name_gets_its_birds_back() {
     assert_eq!(settled(&flock, &birds).await, before, "the nest's name decides what it owns");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_nest_of_weight_0_owns_no_bird_and_calls_all() {
     let mut flock = counters(2).await;
     let guest =
@@ -197,7 +197,7 @@ async fn a_nest_of_weight_0_owns_no_bird_and_calls_all() {
     assert_eq!(settled(&flock, &birds).await.len(), 60);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn no_bird_has_two_instances_and_no_call_fails_while_nests_join_and_leave() {
     let mut flock = TestFlock::with(2, |nest| nest.species::<Unique>()).await;
     let birds = names("unique", 80);

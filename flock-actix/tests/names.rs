@@ -17,7 +17,7 @@ fn bad_names() -> Vec<(String, NameError)> {
     ]
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn an_invalid_name_is_a_typed_error_before_any_request() {
     let flock = counters(2).await;
     let nest = flock.nest(0);
@@ -37,7 +37,7 @@ async fn an_invalid_name_is_a_typed_error_before_any_request() {
     assert_eq!(nest.count().await, 0);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn any_name_of_1_to_255_bytes_is_valid_on_every_nest() {
     let flock = counters(2).await;
     let good =
@@ -54,7 +54,7 @@ async fn any_name_of_1_to_255_bytes_is_valid_on_every_nest() {
     assert_eq!(flock.nest(0).count().await, good.len());
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_call_made_after_start_returned_reaches_the_bird_from_every_nest_at_once() {
     let flock = counters(3).await;
     for i in 0..60 {
@@ -66,7 +66,7 @@ async fn a_call_made_after_start_returned_reaches_the_bird_from_every_nest_at_on
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_start_fails_if_the_name_is_in_use_with_any_species_or_args() {
     let flock = counters(3).await;
     for (i, name) in names("robin", 6).iter().enumerate() {
@@ -90,7 +90,7 @@ async fn a_start_fails_if_the_name_is_in_use_with_any_species_or_args() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn of_many_starts_of_one_name_at_once_exactly_one_succeeds() {
     let flock = counters(3).await;
     for name in names("contended", 10) {
@@ -116,7 +116,7 @@ async fn of_many_starts_of_one_name_at_once_exactly_one_succeeds() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn start_or_get_returns_whether_the_bird_is_new() {
     let flock = counters(2).await;
     let (robin, new) = flock.nest(0).start_or_get::<Counter>("robin", 1).await.expect("a bird");
@@ -127,7 +127,7 @@ async fn start_or_get_returns_whether_the_bird_is_new() {
     assert_eq!(robin.send(Add(1)).await, Ok(3), "it is the same bird");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_name_is_valid_in_its_own_flock_only() {
     let one = Flock::builder("one").species::<Counter>().local().await.expect("a nest");
     let two = Flock::builder("two").species::<Counter>().local().await.expect("a nest");
@@ -138,7 +138,7 @@ async fn a_name_is_valid_in_its_own_flock_only() {
     assert_eq!(counter(&one, "robin").send(Add(0)).await, Ok(1));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn args_that_cannot_be_encoded_are_a_typed_error_before_any_request() {
     let flock = Flock::builder("args").species::<Fussy>().local().await.expect("a nest");
     for flaw in [Flaw::Fails, Flaw::Panics] {

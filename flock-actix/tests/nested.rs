@@ -96,7 +96,7 @@ async fn all_there(flock: &TestFlock, families: &[String]) {
     assert_eq!(homes(flock).await.len(), 3 * families.len());
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_hatch_can_start_birds_whose_hatches_start_birds_on_any_nest() {
     let flock = parents(3).await;
     let families = names("family", 20);
@@ -107,7 +107,7 @@ async fn a_hatch_can_start_birds_whose_hatches_start_birds_on_any_nest() {
     all_there(&flock, &families).await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn hatches_start_birds_while_a_nest_joins_and_another_leaves() {
     let mut flock = parents(2).await;
     let mut families = names("family", 20);
@@ -173,7 +173,7 @@ async fn start_on_a_nest_that_leaves(failure: Failure) -> Result<(), RequestErro
     started.map(drop)
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_first_hatch_that_fails_on_a_leaving_nest_is_left_to_the_next_nest() {
     assert_eq!(start_on_a_nest_that_leaves(Failure::Error).await, Ok(()));
     assert_eq!(start_on_a_nest_that_leaves(Failure::Panic).await, Ok(()));
@@ -181,7 +181,7 @@ async fn a_first_hatch_that_fails_on_a_leaving_nest_is_left_to_the_next_nest() {
     assert!(matches!(failed, Err(RequestError::HatchFailed(_))), "{failed:?}");
 }
 
-#[actix::test]
+#[simulated::test]
 async fn hatches_that_wait_for_each_other_end_at_their_deadlines_and_delay_no_others() {
     let patience = Duration::from_secs(1);
     let flock = parents(2).await;

@@ -7,7 +7,7 @@ use flock_actix::{CallError, Event, Flock, StartError};
 use crate::common::{Add, PATIENCE, Retire, counter, lone, seed, until};
 use crate::room::{NEVER, Room, SOON, Work, room, rooms};
 
-#[tokio::test]
+#[simulated::test]
 async fn a_thousand_first_calls_from_three_nests_start_one_bird() {
     let (flock, store) = rooms(3, NEVER).await;
     let call = |n: usize| room(flock.nest(n % 3), 7).send(Add(1)).deadline(PATIENCE).at_once();
@@ -20,7 +20,7 @@ async fn a_thousand_first_calls_from_three_nests_start_one_bird() {
     assert_eq!(store.get().hatches, 1);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_refused_name_or_a_failed_first_hatch_leaves_no_record() {
     let (flock, store) = rooms(2, NEVER).await;
     store.get().is_down = true;
@@ -41,7 +41,7 @@ async fn a_refused_name_or_a_failed_first_hatch_leaves_no_record() {
     assert_eq!(room(flock.nest(0), 410).send(Add(1)).await, Err(CallError::NoSuchBird));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_call_after_a_stop_or_an_own_end_starts_a_new_bird() {
     for nests in [1, 3] {
         let (flock, _) = rooms(nests, NEVER).await;
@@ -57,7 +57,7 @@ async fn a_call_after_a_stop_or_an_own_end_starts_a_new_bird() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn calls_from_before_a_stop_do_not_bring_the_bird_back() {
     let (flock, store) = rooms(3, NEVER).await;
     for id in 0..20 {
@@ -72,7 +72,7 @@ async fn calls_from_before_a_stop_do_not_bring_the_bird_back() {
     assert_eq!(store.get().hatches, 20);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn two_births_across_a_partition_merge_without_a_conflict() {
     let (flock, _) = rooms(2, NEVER).await;
     let mut events = flock.nest(0).events();
@@ -96,7 +96,7 @@ async fn two_births_across_a_partition_merge_without_a_conflict() {
     assert!(matches!(until(&mut events, next).await, Event::Ended(..)));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn calls_that_meet_an_idle_end_are_answered_in_order_by_the_next_instance() {
     let (flock, store) = rooms(1, SOON).await;
     let bird = room(flock.nest(0), 7);
@@ -112,7 +112,7 @@ async fn calls_that_meet_an_idle_end_are_answered_in_order_by_the_next_instance(
     assert_eq!(flock.nest(0).counters().await.idle_ends, 2);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn no_call_is_lost_or_doubled_among_idle_ends_and_moves() {
     let (mut flock, store) = rooms(3, Duration::from_millis(4)).await;
     let client = |id: u32| {
@@ -133,7 +133,7 @@ async fn no_call_is_lost_or_doubled_among_idle_ends_and_moves() {
     assert!(store.get().hatches > 60, "birds have been idle");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn work_a_guard_or_a_client_keeps_a_bird_awake() {
     let (flock, store) = rooms(2, Duration::from_secs(1)).await;
     let nest = flock.nest(0);
@@ -153,7 +153,7 @@ async fn work_a_guard_or_a_client_keeps_a_bird_awake() {
     store.until(|it| it.totals.keys().eq(&[0, 1, 2, 3, 5])).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_guard_that_is_taken_during_the_save_keeps_the_instance() {
     let (flock, store) = rooms(1, SOON).await;
     let bird = room(flock.nest(0), 7);
@@ -168,7 +168,7 @@ async fn a_guard_that_is_taken_during_the_save_keeps_the_instance() {
     store.until(|it| it.totals.get(&7) == Some(&2)).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_bird_that_cannot_save_stays_awake() {
     let (flock, store) = rooms(1, SOON).await;
     let (bird, mut events) = (room(flock.nest(0), 7), flock.nest(0).events());
@@ -182,7 +182,7 @@ async fn a_bird_that_cannot_save_stays_awake() {
     store.until(|it| it.totals.get(&7) == Some(&2)).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_started_bird_sleeps_with_its_arguments() {
     let nest = lone("sleep").idle_after::<crate::common::Counter>(SOON).local().await.expect("up");
     nest.start::<crate::common::Counter>("robin", 40).await.expect("it starts");
@@ -198,7 +198,7 @@ async fn a_started_bird_sleeps_with_its_arguments() {
     assert!(matches!(missing, Err(StartError::MissingSpecies("room"))));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn with_an_old_nest_a_first_call_says_what_is_unavailable() {
     let (flock, store) = rooms(1, NEVER).await;
     let (nest, mut events) = (flock.nest(0), flock.nest(0).events());

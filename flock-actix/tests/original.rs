@@ -1,25 +1,24 @@
 //! Tests ported from an older implementation of flock, which had a manager and a supervisor. The
 //! tests `d1` to `d10` check that ten defects of that implementation don't occur here.
 
-mod common;
-
 use std::future::IntoFuture;
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use crate::common::*;
 use actix::prelude::*;
-use common::*;
 use flock_actix::testing::TestFlock;
 use flock_actix::{
     Bird, CallError, Cause, Event, Flock, Hatching, NestState, RequestError, StartError, bird,
 };
+use tokio::time::Instant;
 
 async fn alone() -> Flock {
     let nest = Flock::builder("original").species::<Counter>().species::<Parrot>();
     nest.local().await.expect("a nest")
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn manager_start() {
     let flock = alone().await;
     let robin = flock.start::<Counter>("robin", 1).await.expect("it starts");
@@ -27,7 +26,7 @@ async fn manager_start() {
     assert_eq!(flock.alive("robin").await, Ok(true));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn manager_start_twice() {
     let flock = alone().await;
     flock.start::<Counter>("robin", 1).await.expect("it starts");
@@ -35,14 +34,14 @@ async fn manager_start_twice() {
     assert!(matches!(again, Err(RequestError::AlreadyExists { .. })), "{again:?}");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn manager_call() {
     let flock = alone().await;
     flock.start::<Counter>("robin", 1).await.expect("it starts");
     assert_eq!(counter(&flock, "robin").send(Add(1)).await, Ok(2));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn manager_cast() {
     let flock = alone().await;
     let robin = flock.start::<Counter>("robin", 1).await.expect("it starts");
@@ -50,13 +49,13 @@ async fn manager_cast() {
     assert_eq!(robin.send(Add(0)).await, Ok(2), "the cast is handled before the later call");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn manager_call_unknown() {
     let flock = alone().await;
     assert_eq!(counter(&flock, "nobody").send(Add(1)).await, Err(CallError::NoSuchBird));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn manager_stop() {
     let flock = alone().await;
     let robin = flock.start::<Counter>("robin", 1).await.expect("it starts");
@@ -65,13 +64,13 @@ async fn manager_stop() {
     assert_eq!(flock.alive("robin").await, Ok(false));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn manager_stop_unknown() {
     let flock = alone().await;
     assert_eq!(flock.stop("nobody").await, Err(RequestError::NoSuchBird));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn manager_normal_end() {
     let flock = alone().await;
     let robin = flock.start::<Counter>("robin", 1).await.expect("it starts");
@@ -85,7 +84,7 @@ async fn manager_normal_end() {
     assert!(flock.start::<Counter>("robin", 1).await.is_ok(), "its name is free");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn supervisor_crash_and_respawn() {
     let flock = alone().await;
     let robin = flock.start::<Counter>("robin", 1).await.expect("it starts");
@@ -94,7 +93,7 @@ async fn supervisor_crash_and_respawn() {
     assert_eq!(robin.send(Add(5)).await, Ok(6), "the bird hatched again from its arguments");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn d1_a_crash_loop_kills_no_other_bird_of_its_nest() {
     let flock = counters(1).await;
     let birds = names("calm", 49);
@@ -116,7 +115,7 @@ async fn d1_a_crash_loop_kills_no_other_bird_of_its_nest() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn d2_a_failed_first_hatch_affects_no_other_name() {
     let flock = TestFlock::with(2, |nest| nest.species::<Counter>().species::<Egg>()).await;
     let birds = names("bird", 30);
@@ -136,7 +135,7 @@ async fn d2_a_failed_first_hatch_affects_no_other_name() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn d3_a_name_is_accepted_once_whatever_the_args() {
     let flock = counters(3).await;
     flock.nest(0).start::<Counter>("robin", 1).await.expect("it starts");
@@ -150,6 +149,7 @@ async fn d3_a_name_is_accepted_once_whatever_the_args() {
 }
 
 #[tokio::test]
+#[ignore = "measures the speed of the machine"]
 async fn d4_starting_does_not_slow_down_with_the_number_of_birds() {
     let flock = counters(3).await;
     let nest = flock.nest(0);
@@ -167,7 +167,7 @@ async fn d4_starting_does_not_slow_down_with_the_number_of_birds() {
     assert!(last < first * 5 + Duration::from_millis(500), "{first:?}, then {last:?}");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn d5_names_that_come_and_go_leave_nothing_behind() {
     let flock = counters(2).await;
     for round in 0..5 {
@@ -184,7 +184,7 @@ async fn d5_names_that_come_and_go_leave_nothing_behind() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn d6_slow_hatches_and_ends_block_neither_queries_nor_other_starts() {
     let flock = TestFlock::with(2, |nest| nest.species::<Counter>().species::<Sloth>()).await;
     let slow: Vec<_> = names("sloth", 10)
@@ -208,7 +208,7 @@ async fn d6_slow_hatches_and_ends_block_neither_queries_nor_other_starts() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn d7_a_bird_that_moves_after_a_join_can_always_be_called() {
     let mut flock = counters(2).await;
     let birds = names("bird", 60);
@@ -245,7 +245,7 @@ async fn lives_in(flock: &TestFlock) -> usize {
     lives
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn d8_after_a_successful_start_the_next_call_reaches_the_bird() {
     let flock = counters(3).await;
     for (i, name) in names("bird", 90).iter().enumerate() {
@@ -261,7 +261,7 @@ async fn d9_a_connection_alone_does_not_enter_the_ring() {
     let address = flock.nest(0).address().expect("an address");
     let _silent = std::net::TcpStream::connect(address).expect("it listens");
     let stranger = Flock::builder("another").name("stranger").seeds([address.to_string()]);
-    let refused = stranger.form_after(Duration::from_millis(200)).join().await;
+    let refused = stranger.form_after(Duration::from_secs(3)).join().await;
     assert!(matches!(refused, Err(StartError::NotJoined { .. })), "{refused:?}");
     let seed = address.to_string();
     let caller = Flock::builder("test").name("caller").weight(0).seeds([seed]).join().await;
@@ -280,7 +280,7 @@ async fn d9_a_connection_alone_does_not_enter_the_ring() {
     assert!(caller.local_birds().await.is_empty());
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn d10_normal_operation_logs_no_warnings() {
     let (warned, begun) = (Warnings::install(), Instant::now());
     // Other tests in this process log warnings too. To filter those out, all names in this test

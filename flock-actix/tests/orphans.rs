@@ -7,7 +7,7 @@ use flock_actix::{Cause, Event, HatchWhy};
 use crate::common::{PATIENCE, until};
 use crate::mailer::{Mailer, chirp, mailers};
 
-#[tokio::test]
+#[simulated::test]
 async fn the_birds_of_a_killed_nest_are_not_reported_as_idle_and_hatch_as_lost() {
     let (mut flock, office) =
         mailers(2, |nest| nest.idle_after::<Mailer>(Duration::from_secs(3600))).await;
@@ -32,7 +32,7 @@ async fn the_birds_of_a_killed_nest_are_not_reported_as_idle_and_hatch_as_lost()
     assert!(!whys.is_empty() && whys.iter().all(|why| *why == HatchWhy::NestLost), "{whys:?}");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn the_birds_of_a_killed_nest_end_as_idle_if_nobody_calls_them() {
     let (mut flock, _) = mailers(2, |nest| nest.idle_after::<Mailer>(Duration::from_secs(2))).await;
     for id in 0..30 {

@@ -9,7 +9,7 @@ use crate::note::*;
 
 const SOON: Duration = Duration::from_millis(200);
 
-#[actix::test]
+#[simulated::test]
 async fn no_change_is_lost_at_a_join_a_leave_a_stop_or_the_end_of_the_last_nest() {
     let (mut flock, db) = notes(1, |nest| nest).await;
     let add = async |nest, expected| {
@@ -32,7 +32,7 @@ async fn no_change_is_lost_at_a_join_a_leave_a_stop_or_the_end_of_the_last_nest(
     assert_eq!(ends, [100, 1, 99, 200]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn an_idle_bird_runs_both_hooks_and_stays_awake_if_it_cannot_save() {
     let (flock, db) = notes(1, |nest| nest.idle_after::<Note>(SOON)).await;
     let mut events = flock.nest(0).events();
@@ -45,7 +45,7 @@ async fn an_idle_bird_runs_both_hooks_and_stays_awake_if_it_cannot_save() {
     assert_eq!((db.total("note-1"), db.journal.count("hatch")), (1, 1));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_save_that_fails_panics_or_hangs_is_reported_and_the_bird_ends() {
     let (flock, db) = notes(1, |nest| nest.drain_timeout(Duration::from_secs(1))).await;
     let (nest, mut events) = (flock.nest(0), flock.nest(0).events());
@@ -66,7 +66,7 @@ async fn a_save_that_fails_panics_or_hangs_is_reported_and_the_bird_ends() {
     assert_eq!(reason().await, "it took longer than 1s");
 }
 
-#[actix::test]
+#[simulated::test]
 async fn no_timer_changes_the_state_after_it_was_saved() {
     let (flock, db) = notes(1, |nest| nest).await;
     note(flock.nest(0), 1).send(Feed { touches: false }).await.expect("it starts");
@@ -74,7 +74,7 @@ async fn no_timer_changes_the_state_after_it_was_saved() {
     assert_eq!(db.journal.lines("stopped"), [format!("stopped note-1 {}", db.total("note-1"))]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_killed_nest_runs_no_hook() {
     let (mut flock, db) = notes(1, |nest| nest).await;
     note(flock.nest(0), 1).send(Add(1)).await.expect("it starts");
@@ -82,7 +82,7 @@ async fn a_killed_nest_runs_no_hook() {
     assert_eq!(db.journal.count("end"), 0);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn birds_save_when_their_nest_loses_its_quorum() {
     let (flock, db) = notes(2, |nest| nest.policy(Policy::Majority)).await;
     assert_eq!(note(flock.nest(0), 1).send(Add(1)).deadline(PATIENCE).await, Ok(1));
@@ -91,7 +91,7 @@ async fn birds_save_when_their_nest_loses_its_quorum() {
     assert_eq!(db.journal.lines("end"), ["end NoQuorum note-1"]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_bird_that_rehatches_sees_the_changes_of_its_rival_after_a_partition() {
     let (flock, db) = notes(2, |nest| nest).await;
     let add = async |nest, id, n| fresh_note(flock.nest(nest), id).send(Add(n)).await;
@@ -119,7 +119,7 @@ async fn a_bird_that_rehatches_sees_the_changes_of_its_rival_after_a_partition()
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn joins_and_leaves_supersede_no_bird() {
     let (mut flock, db) = notes(2, |nest| nest).await;
     for id in 0..50 {
@@ -135,7 +135,7 @@ async fn joins_and_leaves_supersede_no_bird() {
     assert_eq!(db.journal.lines("end Superseded"), [""; 0]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn idle_birds_save_a_few_at_a_time_and_answer_while_they_wait() {
     let (flock, db) = notes(1, |nest| {
         nest.idle_after::<Note>(SOON).idle_after::<FreshNote>(2 * SOON).drain_timeout(HOUR)
@@ -165,7 +165,7 @@ async fn idle_birds_save_a_few_at_a_time_and_answer_while_they_wait() {
     assert_eq!(db.get().totals.values().sum::<u64>(), 102);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn the_birds_of_the_last_nest_do_not_all_save_at_once() {
     let (flock, db) = notes(1, |nest| nest.drain_timeout(HOUR)).await;
     for id in 0..400 {
@@ -182,7 +182,7 @@ async fn the_birds_of_the_last_nest_do_not_all_save_at_once() {
     assert_eq!((db.journal.count("saved"), { db.get().most_saving }), (400, 256));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn idle_hooks_that_call_each_other_hold_up_no_caller_and_both_finish() {
     let (flock, db) = notes(1, |nest| nest.idle_after::<Note>(SOON).drain_timeout(HOUR)).await;
     let [one, other] = [1, 2].map(|id| note(flock.nest(0), id));
@@ -198,7 +198,7 @@ async fn idle_hooks_that_call_each_other_hold_up_no_caller_and_both_finish() {
         .await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn messages_to_its_addr_keep_a_bird_awake_only_if_it_says_so() {
     let (flock, db) = notes(1, |nest| nest.idle_after::<Note>(SOON)).await;
     note(flock.nest(0), 1).send(Feed { touches: true }).await.expect("it starts");

@@ -15,7 +15,7 @@ async fn cut_off_nest_0(flock: &TestFlock) {
     flock.eventually(PATIENCE, noticed).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn each_side_of_a_partition_runs_every_bird_once_and_one_instance_remains_after_it_heals() {
     let flock = counters(3).await;
     let birds = names("bird", 60);
@@ -53,7 +53,7 @@ async fn each_side_of_a_partition_runs_every_bird_once_and_one_instance_remains_
     assert_eq!(flock.nest(0).count().await, 60);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn the_instance_that_remains_after_a_partition_has_a_higher_fence_than_both() {
     let flock = counters(3).await;
     let birds = names("bird", 30);
@@ -81,7 +81,7 @@ async fn the_instance_that_remains_after_a_partition_has_a_higher_fence_than_bot
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn starts_and_stops_take_effect_on_their_side_first_and_everywhere_after_the_partition() {
     let flock = counters(3).await;
     start_all(flock.nest(0), &names("old", 12)).await;
@@ -123,7 +123,7 @@ async fn starts_and_stops_take_effect_on_their_side_first_and_everywhere_after_t
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_name_started_on_both_sides_has_one_winner_on_all_nests_and_an_event_for_the_loser() {
     let flock = counters(3).await;
     cut_off_nest_0(&flock).await;
@@ -174,7 +174,7 @@ async fn a_name_started_on_both_sides_has_one_winner_on_all_nests_and_an_event_f
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_watcher_of_the_loser_is_notified_or_keeps_watching_the_winner() {
     let flock = counters(3).await;
     cut_off_nest_0(&flock).await;
@@ -194,7 +194,7 @@ async fn a_watcher_of_the_loser_is_notified_or_keeps_watching_the_winner() {
     assert!(flock.nest(1).start::<Counter>("robin", 3).await.is_ok(), "both records are gone");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn nests_without_a_link_call_each_other_over_a_third_nest_and_are_not_declared_dead() {
     let flock = counters(3).await;
     let birds = names("bird", 60);
@@ -242,7 +242,7 @@ async fn nests_without_a_link_call_each_other_over_a_third_nest_and_are_not_decl
     assert_eq!(homes(&flock).await, before);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn an_isolated_nest_rejoins_after_two_partitions_in_a_row() {
     let flock = counters(3).await;
     start_all(flock.nest(1), &names("bird", 30)).await;
@@ -254,7 +254,7 @@ async fn an_isolated_nest_rejoins_after_two_partitions_in_a_row() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn an_older_bird_wins_over_one_that_start_or_get_made_during_a_partition() {
     let flock = counters(3).await;
     cut_off_nest_0(&flock).await;

@@ -144,7 +144,7 @@ async fn mirrors() -> (TestFlock, [BirdRef<Mirror>; 2]) {
     (flock, [here, there])
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn values_arrive_as_they_were_sent_on_every_nest() {
     let (_flock, birds) = mirrors().await;
     for bird in birds {
@@ -156,7 +156,7 @@ async fn values_arrive_as_they_were_sent_on_every_nest() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_value_that_cannot_be_decoded_is_refused_on_every_nest() {
     let (flock, birds) = mirrors().await;
     let handled = HANDLED.load(Ordering::Relaxed);
@@ -181,14 +181,14 @@ async fn a_value_that_cannot_be_decoded_is_refused_on_every_nest() {
     assert!(matches!(start, Err(RequestError::NotEncodable(why)) if why.starts_with("mirror: ")));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_checkpoint_fails_if_the_state_cannot_be_decoded() {
     let (_flock, [here, _]) = mirrors().await;
     let held = here.send(KeepPay).await.expect("an answer");
     assert!(held.as_ref().is_err_and(|why| why.contains("u128")), "{held:?}");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn arguments_and_states_arrive_unchanged_on_the_next_nest() {
     let flock = TestFlock::with(2, |nest| nest.species::<Mirror>()).await;
     let nest = flock.nest(0);
@@ -215,7 +215,7 @@ async fn arguments_and_states_arrive_unchanged_on_the_next_nest() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn values_that_the_first_release_would_change_are_refused_while_such_a_nest_is_in_the_flock()
 {
     let nests = AtomicUsize::new(0);

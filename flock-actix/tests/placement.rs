@@ -31,7 +31,7 @@ async fn join(flock: &TestFlock, name: &str, with: impl FnOnce(Builder) -> Build
     nest
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_rolling_deploy_that_adds_a_species_loses_nothing_acknowledged() {
     let (flock, store) =
         (TestFlock::with(4, |nest| nest.species::<Counter>()).await, Store::default());
@@ -70,7 +70,7 @@ async fn a_rolling_deploy_that_adds_a_species_loses_nothing_acknowledged() {
     assert_eq!(store.get().hatches, 90);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_start_with_a_label_runs_on_the_predicted_nest_with_that_label() {
     let flock = TestFlock::with(2, |nest| nest.species::<Counter>()).await;
     let nest = flock.nest(0);
@@ -100,12 +100,12 @@ async fn a_start_with_a_label_runs_on_the_predicted_nest_with_that_label() {
     assert!(nest.nests().await.iter().all(|it| it.labels.is_empty() == (it.birds == 0)));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_bird_without_an_eligible_nest_is_visible_and_continues_when_one_joins() {
     loses_its_only_eligible_nest(TestFlock::new(1).await).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_nest_without_species_keeps_unplaced_birds_even_with_weight_0() {
     loses_its_only_eligible_nest(TestFlock::with(1, |nest| nest.weight(0)).await).await;
 }
@@ -170,7 +170,7 @@ impl Handler<Say> for Vault {
 
 bird!(Vault as "vault", migrates { Say });
 
-#[tokio::test]
+#[simulated::test]
 async fn a_bird_and_its_standby_never_share_a_zone() {
     let flock = TestFlock::with(2, |nest| nest.species::<Vault>().label("ssd").zone("a")).await;
     let vaults =
@@ -188,7 +188,7 @@ async fn a_bird_and_its_standby_never_share_a_zone() {
     assert_eq!(far.local_birds().await, [], "the nest lacks the label");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_nest_that_waits_for_a_rebalance_stores_checkpoints_if_no_other_nest_can() {
     let vaults = |nest: Builder| nest.species::<Vault>().label("ssd");
     let flock = TestFlock::with(1, move |nest| vaults(nest).zone("a")).await;

@@ -19,7 +19,7 @@ async fn quorum_lost(events: &mut flock_actix::Events) {
     until(events, |event| (*event == Event::QuorumLost).then_some(())).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn the_minority_stops_during_a_partition_and_continues_afterwards() {
     let flock = majority_of(3).await;
     let birds = names("bird", 30);
@@ -59,7 +59,7 @@ async fn the_minority_stops_during_a_partition_and_continues_afterwards() {
     flock.one_life_each(31, PATIENCE).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn nests_that_are_dead_for_good_can_be_forgotten() {
     let mut flock = majority_of(3).await;
     let birds = names("bird", 30);
@@ -86,7 +86,7 @@ async fn nests_that_are_dead_for_good_can_be_forgotten() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_forgotten_nest_that_is_alive_joins_again() {
     let flock = majority_of(3).await;
     start_all(flock.nest(0), &names("bird", 30)).await;
@@ -101,7 +101,7 @@ async fn a_forgotten_nest_that_is_alive_joins_again() {
     flock.one_life_each(30, PATIENCE).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_flock_starts_once_enough_nests_are_up() {
     let describe =
         |nest: flock_actix::Builder| nest.species::<Counter>().policy(Policy::Majority).expect(3);
@@ -117,7 +117,7 @@ async fn a_flock_starts_once_enough_nests_are_up() {
     flock.nest(0).start::<Counter>("bird", 0).deadline(PATIENCE).await.expect("it starts");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_quorum_can_be_a_fixed_number_of_nests() {
     let describe = |nest: flock_actix::Builder| nest.species::<Counter>().policy(Policy::Quorum(2));
     let mut flock = TestFlock::with(1, describe).await;
@@ -128,7 +128,7 @@ async fn a_quorum_can_be_a_fixed_number_of_nests() {
     flock.nest(0).start::<Counter>("bird", 0).deadline(PATIENCE).await.expect("it starts");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_new_nest_learns_why_it_cannot_join_a_minority() {
     let nest = |name: &str, seeds: Vec<String>| {
         let nest = Flock::builder("pods").name(name).seeds(seeds).policy(Policy::Majority);

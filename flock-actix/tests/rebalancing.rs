@@ -113,7 +113,7 @@ async fn moves(nests: &[&Flock]) -> u64 {
     moves
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn passive_joins_move_nothing() {
     let mut flock = passive(2).await;
     let mut birds = names("bird", 60);
@@ -141,7 +141,7 @@ async fn passive_joins_move_nothing() {
     assert_eq!(moves(&nests).await, 0);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn rebalance_gives_each_nest_its_share() {
     let mut flock = passive(2).await;
     let birds = names("bird", 90);
@@ -165,7 +165,7 @@ async fn rebalance_gives_each_nest_its_share() {
     assert_eq!(nests[1].rebalance().await, Ok(vec![]), "no nest waits for its share");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn the_death_of_a_nest_moves_birds_to_nests_that_waited() {
     let mut flock = passive(2).await;
     let birds = names("bird", 60);
@@ -189,7 +189,7 @@ async fn the_death_of_a_nest_moves_birds_to_nests_that_waited() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn the_last_nest_with_a_share_hands_its_birds_to_one_that_waited() {
     let mut flock = passive(1).await;
     let birds = names("bird", 40);
@@ -208,7 +208,7 @@ async fn the_last_nest_with_a_share_hands_its_birds_to_one_that_waited() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn each_nest_uses_its_own_setting() {
     let flock = passive(2).await;
     let birds = names("bird", 60);
@@ -219,7 +219,7 @@ async fn each_nest_uses_its_own_setting() {
     assert!(homes(&nests, &birds).await.values().any(|home| home == "nest-2"));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn birds_move_as_planned() {
     let flock = counters(3).await;
     let birds = names("bird", 200);
@@ -261,7 +261,7 @@ async fn birds_move_as_planned() {
     assert_eq!(lines[0], format!("{} of 200 birds move", plan.total()));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn there_is_no_plan_for_impossible_changes() {
     let flock = counters(2).await;
     let plan = async |change| flock.nest(0).plan(change).await.map(|plan| plan.total());
@@ -277,7 +277,7 @@ async fn there_is_no_plan_for_impossible_changes() {
     assert_eq!(flock.nest(1).plan(Change::Rebalance).await, Err(PlanError::Closed));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn birds_that_wait_to_move_can_be_called_and_a_leave_is_not_delayed() {
     let slow = |nest: flock_actix::Builder| nest.species::<Counter>().moves_per_second(1);
     let mut flock = TestFlock::with(1, slow).await;
@@ -302,7 +302,7 @@ async fn birds_that_wait_to_move_can_be_called_and_a_leave_is_not_delayed() {
     assert_eq!(homes(&[new], birds).await.len(), 199);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn nests_that_join_during_a_cool_down_take_their_shares_together() {
     let mut flock = TestFlock::with(2, |nest| nest.species::<Counter>().cool_down(HOUR)).await;
     let birds = names("bird", 60);
@@ -320,7 +320,7 @@ async fn nests_that_join_during_a_cool_down_take_their_shares_together() {
     assert_eq!(homes(&nests, &birds).await.len(), 60);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_cool_down_passes() {
     // Long enough for a busy machine to see the nest join first.
     let short = Duration::from_secs(3);

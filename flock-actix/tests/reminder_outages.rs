@@ -1,21 +1,22 @@
 //! Reminders while something that their birds need is slow or away.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use flock_actix::testing::TestClock;
+use flock_actix::turmoil;
 use flock_actix::{CallError, Chirp, Event, HatchWhy};
 
 use crate::common::{HOUR, PATIENCE, until};
 use crate::mailer::{CUSTOMER, Mailer, Panic, chirp, mailers, remind};
 use crate::room::SOON;
 
-#[tokio::test]
+#[simulated::test]
 async fn reminders_that_panic_in_an_outage_do_not_ground_their_bird_but_calls_still_do() {
     let (flock, office) = mailers(1, |nest| nest.restarts(0, HOUR)).await;
     let (nest, names) = (flock.nest(0), ["early", "late"]);
     chirp(nest, 1).await;
     office.with(|it| it.mail_fails = true);
-    let at = SystemTime::now() + Duration::from_secs(1);
+    let at = turmoil::now() + Duration::from_secs(1);
     for name in names {
         remind(nest, 1, name, at).await;
     }
@@ -30,14 +31,14 @@ async fn reminders_that_panic_in_an_outage_do_not_ground_their_bird_but_calls_st
     assert!(mailer.send(Chirp).await.is_err());
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn birds_that_are_due_together_wake_a_few_at_a_time_and_callers_go_first() {
     const BIRDS: u32 = 600;
     let clock = TestClock::default();
     let shared = clock.clone();
     let (flock, office) =
         mailers(1, move |nest| nest.clock(&shared).idle_after::<Mailer>(SOON)).await;
-    let (nest, midnight) = (flock.nest(0), SystemTime::now() + HOUR);
+    let (nest, midnight) = (flock.nest(0), turmoil::now() + HOUR);
     for id in 0..BIRDS {
         remind(nest, id, &id.to_string(), midnight).await;
     }
@@ -58,11 +59,11 @@ async fn birds_that_are_due_together_wake_a_few_at_a_time_and_callers_go_first()
     );
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn only_the_last_nest_that_leaves_reports_the_reminders_as_lost() {
     let (flock, _) = mailers(2, |nest| nest).await;
     for id in 0..3 {
-        remind(flock.nest(0), id, "rent", SystemTime::now() + HOUR).await;
+        remind(flock.nest(0), id, "rent", turmoil::now() + HOUR).await;
     }
     let mut told = Vec::new();
     for nest in [flock.nest(0), flock.nest(1)] {

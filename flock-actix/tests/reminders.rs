@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use flock_actix::RequestError;
+use flock_actix::turmoil;
 
 use crate::common::{Add, PATIENCE};
 use crate::room::{NEVER, RemindIn, SETS_A_REMINDER, SOON, room, rooms};
 
-#[tokio::test]
+#[simulated::test]
 async fn reminders_survive_idle_ends_moves_a_killed_nest_and_a_crash_of_their_handler() {
     let (mut flock, store) = rooms(3, SOON).await;
     store.get().crashes_left = 1;
@@ -23,14 +24,14 @@ async fn reminders_survive_idle_ends_moves_a_killed_nest_and_a_crash_of_their_ha
     flock.eventually(PATIENCE, || async { flock.nest(0).count().await == 0 }).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn reminders_repeat_can_be_listed_and_cancelled_and_end_with_their_bird() {
     let (flock, store) = rooms(2, NEVER).await;
     let hatch = async || {
         room(flock.nest(0), 7).send(Add(1)).await.expect("it starts");
         store.get().handles[&7].0.clone()
     };
-    let (reminders, far) = (hatch().await, SystemTime::now() + Duration::from_secs(1 << 50));
+    let (reminders, far) = (hatch().await, turmoil::now() + Duration::from_secs(1 << 50));
     reminders.remind("tick", SystemTime::UNIX_EPOCH).every(SOON).await.expect("it is set");
     store.until(|it| it.fired.len() >= 3).await;
     for n in 1..64 {
@@ -51,7 +52,7 @@ async fn reminders_repeat_can_be_listed_and_cancelled_and_end_with_their_bird() 
     assert_eq!(reminders.remind("late", far).await, Err(RequestError::NoSuchBird));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_bird_that_sets_its_reminder_in_hatch_receives_the_one_that_woke_it() {
     let (flock, store) = rooms(2, SOON).await;
     let bird = room(flock.nest(0), SETS_A_REMINDER);

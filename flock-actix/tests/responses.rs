@@ -15,7 +15,7 @@ async fn two() -> TestFlock {
     TestFlock::with(2, |nest| nest.species::<Gated>()).await
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_response_future_answers_later_and_delays_no_other_call() {
     let flock = two().await;
     let bird = afar(&flock).await;
@@ -25,7 +25,7 @@ async fn a_response_future_answers_later_and_delays_no_other_call() {
     assert_eq!(later.await, Ok(0), "the future has the state from its start");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_response_act_future_sees_the_later_state_and_delays_no_other_call() {
     let flock = two().await;
     let bird = afar(&flock).await;
@@ -36,7 +36,7 @@ async fn a_response_act_future_sees_the_later_state_and_delays_no_other_call() {
     assert_eq!(bird.send(Now).await, Ok(102));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn an_atomic_response_has_exclusive_access_to_the_bird_but_does_not_block_the_thread() {
     let flock = two().await;
     let bird = afar(&flock).await;
@@ -63,7 +63,7 @@ async fn an_atomic_response_has_exclusive_access_to_the_bird_but_does_not_block_
     assert_eq!(next.await, Ok(1001), "the message is handled after the atomic response");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn calls_from_one_nest_are_handled_in_order() {
     let flock = two().await;
     let bird = afar(&flock).await;

@@ -42,7 +42,7 @@ impl Handler<Work> for Slow {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn one_of_several_successors_joins_after_the_old_nest_has_left() {
     let flock = TestFlock::with(3, |nest| nest.species::<Slow>()).await;
     let (_, slow) = start_on::<Slow>(&flock, 2, || ()).await;
@@ -84,9 +84,9 @@ async fn one_of_several_successors_joins_after_the_old_nest_has_left() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_nest_without_seeds_finds_its_flock_again_and_living_birds_keep_their_state() {
-    let port = harness::reserve_address();
+    let port = free_address();
     let nest = |name: &str| -> Builder { Flock::builder("again").name(name).species::<Counter>() };
     let first = || nest("nest-1").bind(port.to_string()).join();
     let one = first().await.expect("up");
@@ -118,9 +118,9 @@ async fn a_nest_without_seeds_finds_its_flock_again_and_living_birds_keep_their_
     assert_eq!(total, Ok(7));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_nest_without_seeds_that_is_dialled_learns_that_its_name_is_taken() {
-    let port = harness::reserve_address();
+    let port = free_address();
     let nest = |name: &str| Flock::builder("twins").name(name);
     let holder = nest("nest-1").join().await.expect("up");
     let seeds = [holder.address().expect("an address").to_string(), port.to_string()];

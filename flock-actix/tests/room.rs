@@ -3,10 +3,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use actix::prelude::*;
 use flock_actix::testing::TestFlock;
+use flock_actix::turmoil;
 use flock_actix::{
     Awake, Bird, BirdRef, Builder, Flock, Gone, Hatching, KeepAwake, Migrate, OnDemand, Reminder,
     Reminders, SnapshotError, bird,
@@ -95,7 +96,7 @@ impl Bird for Room {
             stored.totals.get(&id).copied().unwrap_or(0)
         };
         if id == SETS_A_REMINDER {
-            let tomorrow = SystemTime::now() + Duration::from_secs(86_400);
+            let tomorrow = turmoil::now() + Duration::from_secs(86_400);
             bird.reminders().remind(id.to_string(), tomorrow).await?;
         }
         Self::restore(id, Ok(total), bird)
@@ -180,7 +181,7 @@ impl Handler<Work> for Room {
 impl Handler<RemindIn> for Room {
     type Result = ResponseFuture<()>;
     fn handle(&mut self, RemindIn(time): RemindIn, _: &mut Context<Self>) -> Self::Result {
-        let set = self.reminders.remind(self.id.to_string(), SystemTime::now() + time);
+        let set = self.reminders.remind(self.id.to_string(), turmoil::now() + time);
         Box::pin(async { set.await.expect("the reminder is set") })
     }
 }

@@ -43,7 +43,7 @@ impl Handler<Load> for Porter {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn the_router_survives_a_message_that_panics() {
     let flock = TestFlock::with(2, |nest| nest.species::<Porter>()).await;
     let (name, _) = start_on::<Porter>(&flock, 1, || ()).await;

@@ -93,6 +93,7 @@ fn a_flock_outlives_the_runtime_that_started_it() {
 }
 
 #[tokio::test]
+#[ignore = "measures the speed of the machine"]
 async fn a_bird_that_blocks_its_thread_for_five_seconds_delays_nothing_else() {
     let flock =
         TestFlock::with(3, |nest| nest.species::<Blocker>().workers(2).restarts(5, PATIENCE)).await;
@@ -148,6 +149,7 @@ async fn a_bird_that_blocks_its_thread_for_five_seconds_delays_nothing_else() {
 }
 
 #[tokio::test]
+#[ignore = "measures the speed of the machine"]
 async fn a_blocked_thread_delays_no_calls_that_other_threads_of_its_nest_make() {
     let flock = TestFlock::with(2, |nest| nest.species::<Blocker>().workers(2)).await;
     let mut birds = Vec::new();

@@ -1,7 +1,7 @@
 //! Tests standby copies: how much of a bird's state survives when its process dies.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::common::{PATIENCE, names, until};
 use actix::prelude::*;
@@ -10,6 +10,7 @@ use flock_actix::{
     Bird, BirdRef, Checkpoints, Event, Flock, Hatching, Migrate, SnapshotError, Standby, bird,
 };
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 /// A bird that keeps a running total. It copies its state to another nest only on request.
 struct Ledger {
@@ -288,7 +289,7 @@ async fn await_copies(flock: &TestFlock, count: u64) {
     flock.eventually(PATIENCE, || async { copies(flock).await == count }).await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_bird_continues_from_its_last_checkpoint_on_the_nest_that_holds_it() {
     let mut flock = ledgers(3).await;
     let names = names("ledger", 60);
@@ -318,7 +319,7 @@ async fn a_bird_continues_from_its_last_checkpoint_on_the_nest_that_holds_it() {
     assert!(lost > 5, "nest-1 had {lost}");
 }
 
-#[actix::test]
+#[simulated::test]
 async fn concurrent_checkpoint_requests_each_include_their_own_change() {
     let mut flock = ledgers(2).await;
     let (name, _) = crate::common::start_on::<Ledger>(&flock, 1, || 0).await;
@@ -333,7 +334,7 @@ async fn concurrent_checkpoint_requests_each_include_their_own_change() {
     assert_eq!(look(flock.nest(0), &name).await.0, 201);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn periodic_copies_are_made_only_after_changes() {
     let mut flock = ledgers(2).await;
     let (name, _) = crate::common::start_on::<Diary>(&flock, 1, || ()).await;
@@ -362,7 +363,7 @@ async fn periodic_copies_are_made_only_after_changes() {
     assert_eq!(next, sum + 2);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_failed_checkpoint_reports_why_no_other_nest_holds_the_state() {
     let flock = ledgers(1).await;
     let alone = flock.nest(0).start::<Ledger>("alone", 0).await.expect("it starts");
@@ -393,7 +394,7 @@ async fn a_failed_checkpoint_reports_why_no_other_nest_holds_the_state() {
     assert_eq!(told, (name, why));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_nest_rejects_copies_beyond_its_limit() {
     let flock = TestFlock::with(2, |nest| nest.species::<Ledger>().standby_bytes(1000)).await;
     let (name, _) = crate::common::start_on::<Ledger>(&flock, 1, || 0).await;
@@ -408,7 +409,7 @@ async fn a_nest_rejects_copies_beyond_its_limit() {
     assert_eq!(copies(&flock).await, 1);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_new_bird_gets_no_state_of_a_stopped_one_with_the_same_name() {
     let mut flock = ledgers(2).await;
     let (name, _) = crate::common::start_on::<Ledger>(&flock, 1, || 0).await;
@@ -424,7 +425,7 @@ async fn a_new_bird_gets_no_state_of_a_stopped_one_with_the_same_name() {
     assert_eq!(again, (70, "NestLost".to_owned(), "nest-0".to_owned()));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn copies_follow_the_ring_when_nests_join_and_die() {
     let mut flock = ledgers(2).await;
     let names = names("ledger", 40);

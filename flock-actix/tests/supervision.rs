@@ -1,14 +1,13 @@
 //! Wherever a bird's code panics, only the current instance of that bird is affected.
 
-mod common;
+use std::time::Duration;
 
-use std::time::{Duration, Instant};
-
+use crate::common::*;
 use actix::prelude::*;
-use common::*;
 use flock_actix::testing::TestFlock;
 use flock_actix::{Bird, BirdRef, CallError, Event, HatchWhy, Hatching, RequestError, bird};
 use serde::{Deserialize, Deserializer, Serialize};
+use tokio::time::Instant;
 
 async fn mad_birds(nests: usize) -> TestFlock {
     let describe = |nest: flock_actix::Builder| {
@@ -24,7 +23,7 @@ async fn mad(flock: &TestFlock, fault: Fault) -> (String, [BirdRef<Mad>; 2]) {
     (name, [here, there])
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_panic_in_a_handler_or_an_actor_future_ends_one_instance() {
     let flock = mad_birds(2).await;
     for place in [Place::Handler, Place::Payload, Place::Act, Place::Atomic] {
@@ -47,7 +46,7 @@ async fn a_panic_in_a_handler_or_an_actor_future_ends_one_instance() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_panic_in_a_response_future_fails_only_the_call() {
     let flock = mad_birds(2).await;
     let (_, birds) = mad(&flock, Fault::None).await;
@@ -57,7 +56,7 @@ async fn a_panic_in_a_response_future_fails_only_the_call() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_panic_in_the_first_hatch_fails_the_start_and_frees_the_name() {
     let flock = mad_birds(3).await;
     for (n, fault) in [Fault::Hatch, Fault::Started].into_iter().enumerate() {
@@ -73,7 +72,7 @@ async fn a_panic_in_the_first_hatch_fails_the_start_and_frees_the_name() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn args_whose_deserialize_panics_are_refused_before_anything_starts() {
     let flock = mad_birds(2).await;
     let refused = flock.nest(0).start::<Mad>("mad", Fault::Args).await;
@@ -81,7 +80,7 @@ async fn args_whose_deserialize_panics_are_refused_before_anything_starts() {
     assert!(why.contains("mad args"), "{why}");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_later_hatch_is_repeated_after_a_panic() {
     let flock = mad_birds(2).await;
     for fault in [Fault::LaterHatch, Fault::LaterStarted] {
@@ -94,7 +93,7 @@ async fn a_later_hatch_is_repeated_after_a_panic() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_panic_in_stopped_or_drop_affects_neither_a_restart_nor_an_end() {
     let flock = mad_birds(2).await;
     for fault in [Fault::Stopped, Fault::Drop, Fault::Stopping] {
@@ -110,7 +109,7 @@ async fn a_panic_in_stopped_or_drop_affects_neither_a_restart_nor_an_end() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn other_birds_on_the_same_thread_lose_no_call() {
     let flock = mad_birds(2).await;
     let mut neighbours = Vec::new();
@@ -144,7 +143,7 @@ async fn other_birds_on_the_same_thread_lose_no_call() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn five_restarts_are_allowed_and_the_sixth_crash_grounds_the_bird_on_every_nest() {
     let flock = counters(3).await;
     let robin = flock.nest(0).start::<Counter>("robin", 0).await.expect("it starts");
@@ -180,7 +179,7 @@ async fn five_restarts_are_allowed_and_the_sixth_crash_grounds_the_bird_on_every
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_grounded_bird_causes_a_warning_in_the_log() {
     let warned = Warnings::install();
     let flock =
@@ -191,7 +190,7 @@ async fn a_grounded_bird_causes_a_warning_in_the_log() {
     flock.eventually(PATIENCE, || async { told() }).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_grounded_bird_can_be_revived_from_any_nest_and_gets_its_restarts_back() {
     let flock =
         TestFlock::with(3, |n| n.species::<Counter>().restarts(1, Duration::from_secs(60))).await;
@@ -217,7 +216,7 @@ async fn a_grounded_bird_can_be_revived_from_any_nest_and_gets_its_restarts_back
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn one_call_revives_all_grounded_birds() {
     let flock =
         TestFlock::with(2, |n| n.species::<Counter>().restarts(0, Duration::from_secs(60))).await;
@@ -239,7 +238,7 @@ async fn one_call_revives_all_grounded_birds() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_grounded_bird_stays_grounded_when_its_nest_dies_and_its_name_can_be_stopped() {
     let mut flock =
         TestFlock::with(3, |n| n.species::<Counter>().restarts(0, Duration::from_secs(60))).await;
@@ -265,7 +264,7 @@ async fn a_grounded_bird_stays_grounded_when_its_nest_dies_and_its_name_can_be_s
     assert!(flock.nest(1).start::<Counter>(&name, 0).await.is_ok());
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn the_backoff_grows_with_each_restart() {
     let flock = mad_birds(1).await;
     let bird = flock.nest(0).start::<Mad>("back-off", Fault::None).await.expect("it starts");
@@ -278,7 +277,7 @@ async fn the_backoff_grows_with_each_restart() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn calls_that_wait_for_a_restart_are_answered_by_the_next_instance() {
     let flock = mad_birds(2).await;
     let (_, [_, there]) = mad(&flock, Fault::None).await;

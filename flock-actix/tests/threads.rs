@@ -1,13 +1,11 @@
 //! Tests how a bird's code can affect its nest's threads.
 
-mod common;
-
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use crate::common::*;
 use actix::prelude::*;
-use common::*;
 use flock_actix::testing::TestFlock;
 use flock_actix::{Bird, BirdRef, CallError, Event, Flock, Hatching, RequestError, bird};
 use serde::{Deserialize, Serialize};
@@ -239,9 +237,10 @@ async fn a_nest_is_shut_down_if_a_bird_stops_the_system() {
 async fn a_warning_names_the_code_that_blocks_a_thread() {
     let _turn = BLOCKING.lock().await;
     let log = Warnings::install();
-    let earlier = log.lines().len();
-    let lines = || log.lines().split_off(earlier);
-    let flock = Flock::builder("zoo").species::<Meddler>().local().await.expect("up");
+    // Other tests of this process block threads, too.
+    let lines = || log.lines().into_iter().filter(|it| it.contains("aviary")).collect::<Vec<_>>();
+    let flock =
+        Flock::builder("zoo").name("aviary").species::<Meddler>().local().await.expect("up");
     let robin = flock.start::<Meddler>("robin", ()).await.expect("it starts");
     let wren = flock.start::<Meddler>("wren", ()).await.expect("it starts");
     for (what, named) in [

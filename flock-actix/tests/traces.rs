@@ -1,12 +1,11 @@
 //! Tests spans and distributed traces. This is a single test, because it installs the global
 //! subscriber.
 
-mod common;
-
 use std::fs::{self, File};
 
+use crate::common::{Add, Counter, PATIENCE, counter, lone, seed, start_on};
+use crate::own_process::is_own_process;
 use actix::prelude::*;
-use common::{Add, Counter, PATIENCE, counter, lone, seed, start_on};
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job};
 use flock_actix::testing::TestFlock;
 use flock_actix::{Bird, BirdRef, Call, Hatch, Hatching, Stored, bird, species};
@@ -97,6 +96,9 @@ fn install_subscriber() -> InMemorySpanExporter {
 
 #[tokio::test]
 async fn one_trace_covers_a_call_over_two_nests_and_only_expected_warnings_are_logged() {
+    if !is_own_process(&[]) {
+        return;
+    }
     let exporter = install_subscriber();
     let spans = || exporter.get_finished_spans().unwrap();
     let flock = TestFlock::with(2, |nest| nest.species::<Counter>().species::<Proxy>()).await;
@@ -119,7 +121,7 @@ async fn one_trace_covers_a_call_over_two_nests_and_only_expected_warnings_are_l
     }
 
     // A cast's span ends at once, so that a chain of casts doesn't keep all its spans in memory.
-    info_span!("endless").in_scope(|| near.do_send(common::Ponder));
+    info_span!("endless").in_scope(|| near.do_send(crate::common::Ponder));
     assert_eq!(chain(&spans(), "endless"), ["endless", "flock.cast"]);
 
     let wait_for = async |name: &str, key: &str, value: &str| {

@@ -81,7 +81,7 @@ fn has_problem(nest: &Flock, words: &str) -> bool {
     nest.health().problems.iter().map(Problem::to_string).any(|it| it.contains(words))
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_copy_of_the_store_takes_no_writes_while_the_original_stalls() {
     let store = MemoryStore::new();
     let production = up(host("production", &store)).await;
@@ -93,7 +93,7 @@ async fn a_copy_of_the_store_takes_no_writes_while_the_original_stalls() {
     wait_until("staging is ready", async || staging.health().ready).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_copy_does_not_join_through_a_nest_without_a_store_while_the_original_is_away() {
     let store = MemoryStore::new();
     let production = up(host("production", &store)).await;
@@ -105,7 +105,7 @@ async fn a_copy_does_not_join_through_a_nest_without_a_store_while_the_original_
     assert_eq!(write(&gateway, &store).await, SHELVES);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn two_stores_stay_apart_if_a_nest_without_a_store_joins_both_flocks() {
     let store = MemoryStore::new();
     let production = up(host("production", &store)).await;
@@ -122,7 +122,7 @@ async fn two_stores_stay_apart_if_a_nest_without_a_store_joins_both_flocks() {
     wait_until("all is well", async || write(&gateway, &store).await == SHELVES).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_nest_joins_once_a_slow_store_has_shown_its_row() {
     let store = MemoryStore::new();
     let one = up(host("one", &store)).await;
@@ -133,7 +133,7 @@ async fn a_nest_joins_once_a_slow_store_has_shown_its_row() {
     wait_until("it is ready", async || two.health().ready).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_starting_nest_with_a_wrong_key_is_not_ready_and_the_others_are() {
     let store = MemoryStore::new();
     let [right, wrong] = [(); 2].map(|()| ClusterKey::generate().expect("a key"));
@@ -154,7 +154,7 @@ async fn a_starting_nest_with_a_wrong_key_is_not_ready_and_the_others_are() {
     wait_until("nobody refuses them", async || ready() == [false, false, true, true]).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn members_reconnect_while_the_store_is_away_and_has_lost_their_rows() {
     let flock = TestFlock::with(2, |nest| nest.species::<Shelf>()).await;
     let store = flock.store();
@@ -173,7 +173,7 @@ async fn members_reconnect_while_the_store_is_away_and_has_lost_their_rows() {
     assert!(flock.nests().all(|nest| nest.health().ready));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn nests_with_the_same_store_or_none_join_and_call_through_a_relay() {
     let store = MemoryStore::new();
     let (one, relay) = (up(host("one", &store)).await, up(host("relay", &store)).await);

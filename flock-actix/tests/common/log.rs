@@ -1,9 +1,12 @@
 //! A `tracing` subscriber whose lines a test can read.
+#![allow(dead_code, reason = "each test program uses its own part of it")]
 
 use std::fmt::Write as _;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::thread::{self, ThreadId};
+use std::time::Duration;
 
+use tokio::time::Instant;
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Metadata, Subscriber};
@@ -14,7 +17,7 @@ use super::PATIENCE;
 #[derive(Clone)]
 pub(crate) struct Log {
     wanted: fn(&Metadata<'_>) -> bool,
-    lines: Arc<Mutex<Vec<String>>>,
+    lines: Arc<Mutex<Vec<(ThreadId, String)>>>,
 }
 
 impl Log {
@@ -29,14 +32,24 @@ impl Log {
     }
 
     pub(crate) fn lines(&self) -> Vec<String> {
-        self.lines.lock().expect("the lock isn't poisoned").clone()
+        self.lines_of(|_| true)
     }
 
-    pub(crate) fn wait_for(&self, words: &str) {
+    /// Leaves out the lines of other tests, and those of the threads of real nests.
+    pub(crate) fn lines_of_this_thread(&self) -> Vec<String> {
+        self.lines_of(|writer| writer == thread::current().id())
+    }
+
+    fn lines_of(&self, is_wanted: impl Fn(ThreadId) -> bool) -> Vec<String> {
+        let lines = self.lines.lock().expect("the lock isn't poisoned");
+        lines.iter().filter(|(writer, _)| is_wanted(*writer)).map(|(_, it)| it.clone()).collect()
+    }
+
+    pub(crate) async fn wait_for(&self, words: &str) {
         let begun = Instant::now();
         while !self.lines().iter().any(|line| line.contains(words)) {
             assert!(begun.elapsed() < PATIENCE, "no {words} in {:#?}", self.lines());
-            std::thread::sleep(Duration::from_millis(5));
+            tokio::time::sleep(Duration::from_millis(5)).await;
         }
     }
 }
@@ -65,7 +78,7 @@ impl Subscriber for Log {
     fn event(&self, event: &Event<'_>) {
         let mut line = Line(String::new());
         event.record(&mut line);
-        self.lines.lock().expect("the lock isn't poisoned").push(line.0);
+        self.lines.lock().expect("the lock isn't poisoned").push((thread::current().id(), line.0));
     }
 
     fn enter(&self, _: &Id) {}

@@ -5,8 +5,10 @@ pub(crate) mod caller;
 pub(crate) mod log;
 pub(crate) mod waiting;
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::LazyLock;
 use std::task::{Context as TaskContext, Poll, Waker};
@@ -263,6 +265,15 @@ pub(crate) fn lone(flock: &str) -> Builder {
 /// The address that other nests use as a seed.
 pub(crate) fn seed(nest: &Flock) -> String {
     nest.address().expect("an address").to_string()
+}
+
+/// An address at which nothing listens, and which no other test gets.
+pub(crate) fn free_address() -> SocketAddr {
+    thread_local!(static NEXT_PORT: Cell<u16> = const { Cell::new(7400) });
+    if !flock_actix::turmoil::is_simulated() {
+        return harness::reserve_address();
+    }
+    ([127, 0, 0, 1], NEXT_PORT.replace(NEXT_PORT.get() + 1)).into()
 }
 
 /// The reason, if the event is a refusal.

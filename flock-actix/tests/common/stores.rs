@@ -1,30 +1,52 @@
 //! A store of any kind.
 
-use std::process::Command;
-
 use flock_actix::store::StoreSource;
 use flock_actix::testing::MemoryStore;
 use flock_actix::{Builder, Flock};
 use harness::{Postgres, TempDir};
 
-/// Makes a module with one test for each of these stores.
+/// Makes a module with one test for each of these constructors of [`Site`].
 macro_rules! on {
     ($($store:ident),*: $test:ident) => {
-        mod $test {$(
-            #[actix::test]
-            async fn $store() {
-                if let Some(site) = $crate::site::Site::$store() {
-                    super::$test(&site).await;
-                }
+        mod $test {
+            $(on!(@attributes $store $test);)*
+        }
+    };
+    (@attributes memory $test:ident) => {
+        on!(@test #[simulated::test] memory $test);
+    };
+    (@attributes sqlite $test:ident) => {
+        on!(@test #[actix::test] sqlite $test);
+    };
+    (@attributes sqlite3 $test:ident) => {
+        on!(@test #[actix::test] #[ignore = "needs the program sqlite3"] sqlite3 $test);
+    };
+    (@attributes $postgres:ident $test:ident) => {
+        on!(@test #[actix::test] #[ignore = "needs PostgreSQL"] $postgres $test);
+    };
+    (@test $(#[$attribute:meta])* $store:ident $test:ident) => {
+        $(#[$attribute])*
+        async fn $store() {
+            if let Some(site) = $crate::site::Site::$store() {
+                super::$test(&site).await;
             }
-        )*}
+        }
     };
 }
 
 pub(crate) enum Site {
     Memory(MemoryStore),
-    Sqlite(TempDir),
+    Sqlite(TempDir, #[allow(dead_code, reason = "only the tests of views have SQL")] SqliteClient),
     Postgres(Postgres),
+}
+
+/// What runs a test's own SQL.
+#[allow(dead_code, reason = "only the tests of views have SQL")]
+pub(crate) enum SqliteClient {
+    /// The SQLite that is compiled into the test.
+    Library,
+    /// The machine's `sqlite3`, which has another version.
+    Program,
 }
 
 /// The constructors return `None` if the test must be skipped.
@@ -34,16 +56,7 @@ impl Site {
     }
 
     pub(crate) fn sqlite() -> Option<Self> {
-        if Command::new("sqlite3").arg("-version").output().is_err() {
-            // The test harness hides the output of `eprintln!`.
-            std::io::Write::write_all(
-                &mut std::io::stderr(),
-                b"SKIPPED a test: sqlite3 isn't available\n",
-            )
-            .unwrap();
-            return None;
-        }
-        Some(Self::Sqlite(TempDir::new().unwrap()))
+        Some(Self::Sqlite(TempDir::new().unwrap(), SqliteClient::Library))
     }
 
     pub(crate) fn postgres() -> Option<Self> {
@@ -57,7 +70,7 @@ impl Site {
     pub(crate) fn source(&self) -> StoreSource {
         match self {
             Self::Memory(store) => store.clone().into(),
-            Self::Sqlite(folder) => StoreSource::sqlite(folder.path().join("shop.db")),
+            Self::Sqlite(folder, _) => StoreSource::sqlite(folder.path().join("shop.db")),
             Self::Postgres(server) => server.url().into(),
         }
     }

@@ -62,7 +62,7 @@ async fn answer(fan: &BirdRef<Fan>, number: usize) -> Answer {
     fan.answers().await.unwrap().swap_remove(number)
 }
 
-#[actix::test]
+#[simulated::test]
 async fn an_ask_takes_effect_once_and_brings_the_answer_or_says_that_there_is_no_such_bird() {
     let (flock, _) = theatre(|nest| nest).await;
     flock.deliver_twice(true);
@@ -77,7 +77,7 @@ async fn an_ask_takes_effect_once_and_brings_the_answer_or_says_that_there_is_no
     assert_eq!((failure.kind, failure.may_have_run), (FailureKind::Permanent, false));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn an_ask_whose_key_may_have_expired_is_not_repeated() {
     let (flock, diary) = theatre(|nest| nest.keep_keys_for(HOUR / 1800)).await;
     diary.note("broken");

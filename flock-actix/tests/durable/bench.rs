@@ -10,7 +10,7 @@ use flock_actix::store::{
 };
 use flock_actix::testing::{MemoryStore, TestFlock};
 use flock_actix::{BirdName, BirdRef, Builder, CallError, Event, Events, Flock};
-use tokio::sync::watch;
+use tokio::sync::Notify;
 
 use crate::birds::{Do, List, Step, Vault};
 use crate::clerk::Clerk;
@@ -60,7 +60,9 @@ pub(crate) enum Commits {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Valve {
     pub(crate) memory: MemoryStore,
-    commits: watch::Sender<Commits>,
+    commits: Arc<Mutex<Commits>>,
+    /// Not a `watch` channel, which would wake the commits in a random order.
+    is_set: Arc<Notify>,
     held: Arc<AtomicUsize>,
     /// How long a commit takes to reach the store.
     distance: Duration,
@@ -79,7 +81,12 @@ impl Valve {
     }
 
     pub(crate) fn set(&self, commits: Commits) {
-        self.commits.send_replace(commits);
+        *self.commits.lock().unwrap() = commits;
+        self.is_set.notify_waiters();
+    }
+
+    fn commits(&self) -> Commits {
+        *self.commits.lock().unwrap()
     }
 
     /// Waits until a commit is held up.
@@ -88,9 +95,13 @@ impl Valve {
     }
 
     async fn wait_while(&self, state: Commits) {
-        if *self.commits.borrow() == state {
+        loop {
+            let is_set = self.is_set.notified();
+            if self.commits() != state {
+                return;
+            }
             self.held.fetch_add(1, Ordering::SeqCst);
-            self.commits.subscribe().wait_for(|it| *it != state).await.map(drop).unwrap();
+            is_set.await;
             self.held.fetch_sub(1, Ordering::SeqCst);
         }
     }
@@ -127,7 +138,7 @@ impl Store for Valve {
                 tokio::time::sleep(self.distance).await;
             }
             self.wait_while(Commits::Wait).await;
-            if *self.commits.borrow() == Commits::Fail {
+            if self.commits() == Commits::Fail {
                 return Err(StoreError::new(StoreErrorKind::Unavailable, "the disk is full"));
             }
             *self.last.lock().unwrap() = writes.to_vec();

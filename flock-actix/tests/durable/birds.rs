@@ -1,8 +1,9 @@
 //! The birds of these tests.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::turmoil;
 use flock_actix::{
     Bird, ById, Due, Gone, Hatching, Reminder, Reminders, Retry, Schedule, Stored, bird,
 };
@@ -222,7 +223,7 @@ impl Handler<RemindByHandle> for List {
     ) -> Self::Result {
         let reminders = self.reminders.clone();
         Box::pin(async move {
-            reminders.remind(name.to_string(), SystemTime::now() + after).await.unwrap();
+            reminders.remind(name.to_string(), turmoil::now() + after).await.unwrap();
             reminders.list().await.unwrap().iter().map(|it| it.name.parse().unwrap()).collect()
         })
     }

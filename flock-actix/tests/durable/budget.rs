@@ -108,7 +108,7 @@ async fn until_within(bench: &Bench, budget: usize) {
     eventually(async || bench.metric("flock_durable_bird_bytes").await <= budget as f64).await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn beyond_the_budget_idle_birds_sleep_early_with_their_state_and_a_busy_one_stays() {
     let (bench, census) = bench(BUDGET).await;
     let (nest, busy) = (bench.nest(0), bench.list(0, 1));
@@ -126,7 +126,7 @@ async fn beyond_the_budget_idle_birds_sleep_early_with_their_state_and_a_busy_on
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_state_counts_as_it_is_in_memory_and_so_does_a_map() {
     let (bench, _) = bench(usize::MAX).await;
     let counted = async |range: std::ops::Range<f64>| {
@@ -141,7 +141,7 @@ async fn a_state_counts_as_it_is_in_memory_and_so_does_a_map() {
     counted(0.0..1.0).await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn birds_that_must_not_sleep_stay_and_the_nest_says_that_it_is_over_its_budget() {
     let (bench, census) = bench(1).await;
     let nest = bench.nest(0);
@@ -161,7 +161,7 @@ async fn birds_that_must_not_sleep_stay_and_the_nest_says_that_it_is_over_its_bu
     assert_eq!(bucket.take().await, Ok(2));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn birds_do_not_wake_faster_than_others_can_save() {
     let (bench, census) = bench(BUDGET).await;
     let caller = async |caller: u64| {
@@ -175,7 +175,7 @@ async fn birds_do_not_wake_faster_than_others_can_save() {
 }
 
 #[cfg(target_os = "linux")]
-#[actix::test]
+#[simulated::test]
 async fn the_default_is_at_most_half_of_the_machines_memory() {
     let sizes = std::fs::read_to_string("/proc/meminfo").unwrap();
     let all = sizes.split_whitespace().nth(1).unwrap().parse::<f64>().unwrap() * 1024.0;

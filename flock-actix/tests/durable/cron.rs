@@ -114,7 +114,7 @@ impl Nightly {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_nightly_reminder_fires_once_each_night_of_a_year_however_often_it_is_set() {
     let mut bench = Bench::with(1, |nest| nest.species::<Nightly>()).await;
     let start = bench.nest(0).clock().now();

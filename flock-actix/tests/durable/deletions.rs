@@ -10,7 +10,7 @@ use crate::bench::*;
 use crate::birds::*;
 use crate::clerk::{Op, tell};
 
-#[actix::test]
+#[simulated::test]
 async fn a_deletion_whose_confirmation_is_lost_spares_the_next_bird() {
     let (bench, second) = Bench::with_second_valve(Duration::ZERO).await;
     let list = bench.list(0, bench.id_on("nest-0").await);
@@ -29,7 +29,7 @@ async fn a_deletion_whose_confirmation_is_lost_spares_the_next_bird() {
     assert_eq!(bench.diary.lines("hatch").len(), 2, "nor was the next bird stopped");
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_nest_far_from_the_store_deletes_a_busy_bird() {
     let (bench, _) = Bench::with_second_valve(Duration::from_millis(500)).await;
     let list = bench.list(0, bench.id_on("nest-0").await);
@@ -42,13 +42,14 @@ async fn a_nest_far_from_the_store_deletes_a_busy_bird() {
     };
     let delete = bench.nest(1).delete(list.name().as_str()).deadline(PATIENCE / 2);
     tokio::select! {
+        biased;
         deleted = delete => assert_eq!(deleted, Ok(())),
         () = write => unreachable!(),
     }
     assert!(!read(&list).await.contains(&0));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_deletion_erases_nothing_after_its_deadline() {
     for is_running in [false, true] {
         let bench = Bench::new(1).await;
@@ -71,6 +72,7 @@ async fn a_deletion_erases_nothing_after_its_deadline() {
 }
 
 #[actix::test]
+#[ignore = "starts a process"]
 async fn what_is_erased_or_removed_is_not_in_the_sqlite_file() {
     let dir = TempDir::new().unwrap();
     let path = dir.path().join("birds.db");

@@ -34,7 +34,7 @@ async fn stalled(bench: &Bench, counts: (usize, usize)) -> (u64, String) {
     find().unwrap()
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_message_waits_visibly_and_in_order_until_it_arrives_even_if_its_sender_is_deleted() {
     for end in [Log(0), Delete] {
         let (mut bench, clock) = bench().await;
@@ -56,7 +56,7 @@ async fn a_message_waits_visibly_and_in_order_until_it_arrives_even_if_its_sende
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn an_operator_drops_a_message_but_none_that_would_return() {
     let (bench, clock) = bench().await;
     turn(&order(&bench, 1), [Deliver(2, vec![Fail]), Send(2, vec![Log(2)])]).await.unwrap();
@@ -105,7 +105,7 @@ async fn a_month_later(receiver_forgets: bool) -> Bench {
     Bench { flock: TestFlock::with(1, nest).await, ..bench }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_message_that_its_receiver_may_have_forgotten_is_parked_and_never_arrives_twice() {
     let bench = a_month_later(true).await;
     let (number, why) = stalled(&bench, (3, 3)).await;
@@ -120,7 +120,7 @@ async fn a_message_that_its_receiver_may_have_forgotten_is_parked_and_never_arri
     assert!(bench.diary.lines("returned false").is_empty());
 }
 
-#[actix::test]
+#[simulated::test]
 async fn an_old_message_is_not_parked_while_its_receiver_remembers_the_outbox() {
     let bench = a_month_later(false).await;
     until_outbox_is_empty(&order(&bench, 1)).await;

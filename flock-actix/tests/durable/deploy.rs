@@ -44,7 +44,7 @@ impl Handler<Deposit> for OldVault {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn birds_get_a_row_with_their_state_when_they_move_and_never_run_without_it_again() {
     let (store, names) = (Valve::default(), (0..30).map(|n| format!("vault-{n}")));
     let names: Vec<_> = names.collect();
@@ -89,7 +89,7 @@ async fn birds_get_a_row_with_their_state_when_they_move_and_never_run_without_i
     assert_eq!(sum, (names.len() + answered) as u64);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_started_bird_that_sleeps_through_the_deploy_keeps_its_name_and_arguments() {
     let old = Flock::builder("test").name("old").species::<OldVault>().idle_after::<OldVault>(SOON);
     let old = old.join().await.unwrap();

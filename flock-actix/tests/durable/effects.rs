@@ -9,7 +9,7 @@ use crate::birds::Step::*;
 use crate::birds::*;
 use crate::till::*;
 
-#[actix::test]
+#[simulated::test]
 async fn a_reminder_fires_only_when_its_turn_is_committed_and_before_the_next_call_replaces_it() {
     let bench = Bench::new(1).await;
     let list = bench.list(0, 1);
@@ -25,7 +25,7 @@ async fn a_reminder_fires_only_when_its_turn_is_committed_and_before_the_next_ca
     eventually(async || read(&list).await == [1, 1]).await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn calls_behind_a_reminder_that_waits_for_a_failing_store_get_the_stores_error() {
     let bench = Bench::new(1).await;
     let list = bench.list(0, 1);
@@ -37,7 +37,7 @@ async fn calls_behind_a_reminder_that_waits_for_a_failing_store_get_the_stores_e
     eventually(async || run(&list, []).await == Ok(vec![1])).await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn no_answer_leaves_while_another_call_holds_the_guard_of_the_state() {
     let mut bench = Bench::new(1).await;
     let till = bench.till(0, 1);
@@ -51,7 +51,7 @@ async fn no_answer_leaves_while_another_call_holds_the_guard_of_the_state() {
     assert_eq!(ring(&bench.till(0, 1), Ring::Count).await, Ok(1));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_future_that_writes_after_its_instance_has_crashed_fails_its_call() {
     let bench = Bench::new(1).await;
     let till = bench.till(0, 1);

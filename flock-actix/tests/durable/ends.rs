@@ -71,7 +71,7 @@ impl Handler<Reminder> for Log {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_durable_bird_commits_other_calls_while_its_move_waits_for_a_long_poll() {
     let mut bench = Bench::with(1, |nest| nest.drain_timeout(HOUR)).await;
     let polls = (0..20).map(|id| bench.list(0, id).send(LongPoll()).deadline(HOUR).at_once());
@@ -91,7 +91,7 @@ async fn a_durable_bird_commits_other_calls_while_its_move_waits_for_a_long_poll
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_stored_reminder_whose_handler_ends_during_a_move_runs_once_and_before_the_hook() {
     let mut bench = Bench::with(1, |nest| nest.species::<Log>().drain_timeout(HOUR)).await;
     for id in 0..100 {
@@ -113,7 +113,7 @@ async fn a_stored_reminder_whose_handler_ends_during_a_move_runs_once_and_before
     assert_eq!(bench.diary.lines("reminded").len(), 100);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_durable_bird_that_writes_in_its_hook_still_goes_to_sleep() {
     let bench = Bench::with(1, |nest| nest.species::<Log>().idle_after::<Log>(SOON)).await;
     let log = bench.nest(0).by_id::<Log>(1).unwrap();

@@ -93,7 +93,7 @@ fn is_refused(score: Result<String, CallError>, cause: &str) -> bool {
     matches!(score, Err(CallError::NotHatched { reason }) if reason.contains(cause))
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_field_can_be_added_and_a_state_that_cannot_be_read_stays_untouched() {
     let store = Valve::default();
     score::<First>(&store).await.unwrap();
@@ -103,7 +103,7 @@ async fn a_field_can_be_added_and_a_state_that_cannot_be_read_stays_untouched() 
     assert_eq!(score::<WithDefault>(&store).await.unwrap(), "Extended { lives: 0, points: 2 }");
 }
 
-#[actix::test]
+#[simulated::test]
 async fn an_upgrade_runs_once_and_an_older_build_never_overwrites_its_result() {
     let store = Valve::default();
     score::<First>(&store).await.unwrap();
@@ -114,14 +114,14 @@ async fn an_upgrade_runs_once_and_an_older_build_never_overwrites_its_result() {
     assert_eq!(score::<Upgraded>(&store).await.unwrap(), "Strict { level: 1, points: 12 }");
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_store_without_copies_upgrades_with_a_warning_and_refuses_an_erasure() {
     let log = Log::of(|line| *line.level() <= tracing::Level::WARN).installed();
     let store = Valve::without_capabilities();
     score::<First>(&store).await.unwrap();
     assert_eq!(score::<Upgraded>(&store).await.unwrap(), "Strict { level: 1, points: 11 }");
     assert_eq!(store.memory.receipt_count(), 0);
-    log.wait_for("no copy is kept: the store lacks `Capabilities::COPIES`");
+    log.wait_for("no copy is kept: the store lacks `Capabilities::COPIES`").await;
 
     let nest = Flock::builder("test").store(store.clone()).local().await.unwrap();
     let erased = nest.erase("player-1").await;
@@ -129,7 +129,7 @@ async fn a_store_without_copies_upgrades_with_a_warning_and_refuses_an_erasure()
     assert_eq!(store.row("player-1").await.unwrap().status, flock_actix::store::Status::Live);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_damaged_row_or_one_of_a_later_format_is_refused_until_it_is_deleted() {
     let store = Valve::default();
     for (record, cause) in [(&[1, 2, 3][..], "damaged"), (&[5, 0x80], "has format 5")] {
@@ -164,7 +164,7 @@ build!(WithFirstState, Tenfold, |bird| bird.state_with(2, |_| Ok(Tenfold { point
 build!(Contradicting, Tenfold, |bird| bird.state_with(1, |_| Ok(Tenfold::default())));
 build!(Wrapped, Box<Tenfold>, |bird| bird.state());
 
-#[actix::test]
+#[simulated::test]
 async fn the_version_of_a_type_holds_however_a_bird_asks_for_its_state() {
     async fn upgrades<B: ById<Args = u8> + flock_actix::Hears<Score>>() {
         let store = Valve::default();
@@ -183,7 +183,7 @@ async fn the_version_of_a_type_holds_however_a_bird_asks_for_its_state() {
     assert_eq!(score::<WithFirstState>(&store).await.unwrap(), "Tenfold { points: 101 }");
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_state_is_read_and_upgraded_without_its_bird() {
     async fn read<T: DeserializeOwned + 'static, B: Durable>(
         store: &Valve,

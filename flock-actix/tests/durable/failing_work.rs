@@ -42,7 +42,7 @@ impl BrokenBuyer {
     fn reminded(&self, _: Reminder) {}
 }
 
-#[actix::test]
+#[simulated::test]
 async fn the_due_reminders_and_jobs_of_birds_that_can_not_hatch_fail() {
     let mut bench = with_builds([Builder::species::<Buyer>, Builder::species::<BrokenBuyer>]).await;
     bench.tell(1, [Op::Remind(HOUR)]).await;
@@ -98,7 +98,7 @@ impl MendedPayer {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_return_without_a_handler_names_its_receiver_and_a_wire_name_that_mends_it() {
     let mut bench = with_builds([
         Builder::species::<Payer>,

@@ -40,6 +40,7 @@ async fn received(bench: &Bench) -> Vec<u64> {
 }
 
 #[actix::test]
+#[ignore = "needs PostgreSQL"]
 async fn after_a_lagging_standby_is_promoted_lost_commits_are_gone_and_new_messages_arrive() {
     if !Postgres::is_installed() {
         return;
@@ -88,7 +89,7 @@ async fn after_a_lagging_standby_is_promoted_lost_commits_are_gone_and_new_messa
     assert!(bench.metric("flock_store_rollbacks_total").await >= 1.0);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_store_that_goes_back_without_an_error_is_noticed_by_a_quiet_nest() {
     let bench = Bench::new(1).await;
     let (list, mut events) = (bench.list(0, 1), bench.nest(0).events());
@@ -102,7 +103,7 @@ async fn a_store_that_goes_back_without_an_error_is_noticed_by_a_quiet_nest() {
     assert_eq!(bench.metric("flock_store_rollbacks_total").await, 1.0);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn after_an_outage_a_bird_compares_a_row_that_it_has_only_read() {
     let mut bench = Bench::new(1).await;
     push(&bench.list(0, 1), 1).await.unwrap();
@@ -125,7 +126,7 @@ async fn after_an_outage_a_bird_compares_a_row_that_it_has_only_read() {
     assert_eq!(read(&bench.list(0, 1)).await, [1]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn birds_that_wait_after_an_outage_share_few_reads_of_the_witnesses() {
     let bench = Bench::new(1).await;
     let lists: Vec<_> = (1..=200).map(|id| bench.list(0, id)).collect();
@@ -148,7 +149,7 @@ async fn birds_that_wait_after_an_outage_share_few_reads_of_the_witnesses() {
     assert!(reads <= 20, "the witness was read {reads} times");
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_sender_that_has_gone_back_unnoticed_uses_no_number_again() {
     let mut bench = Bench::new(1).await;
     transfer(&bench, 1).await;
@@ -161,7 +162,7 @@ async fn a_sender_that_has_gone_back_unnoticed_uses_no_number_again() {
     assert_eq!(received(&bench).await, [1, 2, 3]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_message_is_sent_again_if_only_the_commit_of_its_receiver_is_lost() {
     let (bench, second) = Bench::with_second_valve(Duration::ZERO).await;
     bench.id_on("nest-1").await;
@@ -188,7 +189,7 @@ async fn a_message_is_sent_again_if_only_the_commit_of_its_receiver_is_lost() {
     eventually(async || desk(&receiver).await.book.numbers == [0, 1]).await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_later_message_does_not_hide_that_the_delivery_of_an_earlier_one_is_lost() {
     let bench = Bench::new(1).await;
     transfer(&bench, 1).await;

@@ -3,7 +3,7 @@
 use crate::bench::*;
 use crate::birds::*;
 
-#[actix::test]
+#[simulated::test]
 async fn a_fresh_read_sees_the_change_of_a_rival_that_its_nest_does_not_know_of() {
     let bench = Bench::new(1).await;
     let list = bench.list(0, 1);
@@ -21,7 +21,7 @@ async fn a_fresh_read_sees_the_change_of_a_rival_that_its_nest_does_not_know_of(
     assert_eq!(bench.store.row("list-1").await, Some(rivals), "a fresh read writes nothing");
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_fresh_read_fails_while_the_store_cannot_confirm_it() {
     let bench = Bench::new(1).await;
     let list = bench.list(0, 1);

@@ -11,7 +11,7 @@ use crate::birds::*;
 
 type Answer = Pin<Box<dyn Future<Output = Result<Vec<u64>, CallError>>>>;
 
-#[actix::test]
+#[simulated::test]
 async fn every_kind_of_answer_waits_for_the_commit_locally_remotely_and_through_the_router() {
     let bench = Bench::new(2).await;
     for (id, (nest, kind)) in
@@ -30,6 +30,7 @@ async fn every_kind_of_answer_waits_for_the_commit_locally_remotely_and_through_
             }
         };
         tokio::select! {
+            biased;
             early = &mut answer => panic!("kind {kind} from nest {nest} was answered: {early:?}"),
             () = bench.store.holds() => {}
         }
@@ -39,7 +40,7 @@ async fn every_kind_of_answer_waits_for_the_commit_locally_remotely_and_through_
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_read_waits_for_the_change_that_it_has_seen_even_if_a_timer_made_it() {
     let bench = Bench::new(1).await;
     let list = bench.list(0, 1);
@@ -52,7 +53,7 @@ async fn a_read_waits_for_the_change_that_it_has_seen_even_if_a_timer_made_it() 
     assert_eq!(answer.await, Ok(vec![7]));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_read_of_committed_state_and_a_call_that_writes_nothing_make_no_commit() {
     let bench = Bench::new(1).await;
     push(&bench.list(0, 1), 7).await.unwrap();
@@ -64,7 +65,7 @@ async fn a_read_of_committed_state_and_a_call_that_writes_nothing_make_no_commit
     assert_eq!(bench.store.memory.commits(), 1);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn calls_and_birds_share_commits() {
     let bench = Bench::new(1).await;
     for id in 0..20 {
@@ -84,7 +85,7 @@ async fn calls_and_birds_share_commits() {
     assert!(bench.store.memory.commits() <= 2, "{}", bench.store.memory.commits());
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_panic_undoes_its_own_turn_and_earlier_turns_are_committed_and_answered() {
     let bench = Bench::new(1).await;
     let list = bench.list(0, 1);
@@ -105,7 +106,7 @@ async fn a_panic_undoes_its_own_turn_and_earlier_turns_are_committed_and_answere
     assert_eq!(after.await, Ok(vec![1, 2, 3, 4, 6]));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_panic_in_a_later_turn_leaves_the_first_turn_committed() {
     let bench = Bench::new(1).await;
     let list = bench.list(0, 1);
@@ -114,7 +115,7 @@ async fn a_panic_in_a_later_turn_leaves_the_first_turn_committed() {
     assert_eq!(read(&list).await, [1]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn an_answer_that_is_ready_when_another_future_panics_never_shows_undone_state() {
     let bench = Bench::with(1, |nest| nest.restarts(1000, Duration::from_millis(1))).await;
     // Both second turns are due in the same millisecond, so most rounds run them in one poll.
@@ -133,7 +134,7 @@ async fn an_answer_that_is_ready_when_another_future_panics_never_shows_undone_s
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn committed_resolves_after_the_commit_even_within_an_atomic_response() {
     let bench = Bench::new(1).await;
     bench.store.set(Commits::Wait);
@@ -146,7 +147,7 @@ async fn committed_resolves_after_the_commit_even_within_an_atomic_response() {
     assert_eq!(bench.diary.lines("confirmed"), ["confirmed Ok(())"]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_change_that_makes_the_state_too_large_is_undone_and_never_grounds_the_bird() {
     let bench = Bench::with(1, |nest| nest.snapshot_bytes(1000)).await;
     let list = bench.list(0, 1);
@@ -168,7 +169,7 @@ async fn a_change_that_makes_the_state_too_large_is_undone_and_never_grounds_the
     assert_eq!(read(&list).await, [1, 3]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_long_poll_shares_the_fate_of_the_turn_that_answers_it() {
     let bench = Bench::new(1).await;
     let list = bench.list(0, 1);
@@ -183,7 +184,7 @@ async fn a_long_poll_shares_the_fate_of_the_turn_that_answers_it() {
     assert_eq!(poll.await, Err(CallError::Crashed));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_bird_with_a_large_state_begins_a_commit_before_it_has_emptied_its_inbox() {
     let bench = Bench::new(1).await;
     let list = bench.list(0, 1);

@@ -107,7 +107,7 @@ impl Shop {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_deadline_cancels_an_attempt_that_hangs_and_other_jobs_are_waited_for() {
     let shop = Shop::new(3).await;
     shop.pay(1, Some(shop.opened + 10 * MINUTE)).await;
@@ -119,7 +119,7 @@ async fn a_deadline_cancels_an_attempt_that_hangs_and_other_jobs_are_waited_for(
     assert_eq!(shop.history(1).await, ["10: the bird has cancelled it", "10: mailed"]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn hanging_attempts_time_out_by_the_time_of_the_test_and_free_their_slots() {
     let shop = Shop::new(1).await;
     for id in 0..3 {
@@ -132,7 +132,7 @@ async fn hanging_attempts_time_out_by_the_time_of_the_test_and_free_their_slots(
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn an_attempt_that_has_hung_can_still_succeed() {
     let shop = Shop::new(1).await;
     shop.pay(1, None).await;
@@ -142,7 +142,7 @@ async fn an_attempt_that_has_hung_can_still_succeed() {
     assert_eq!(shop.history(1).await, ["30: paid", "30: mailed"]);
 }
 
-#[actix::test]
+#[simulated::test]
 #[should_panic = "use `advance_while_hanging`"]
 async fn a_plain_advance_waits_for_an_attempt_that_hangs() {
     let mut shop = Shop::new(1).await;

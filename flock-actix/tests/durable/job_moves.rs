@@ -21,7 +21,7 @@ async fn buyers_on<const N: usize>(bench: &Bench, nest: &str) -> [u64; N] {
     ids.try_into().unwrap()
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_long_job_outlasts_a_join_while_its_bird_answers_and_the_next_job_runs_after_the_move() {
     let mut bench = Bench::with_buyers(1, |nest| nest.drain_timeout(SOON)).await;
     let next = || job(Kind::Once, "next", [Act::Wait]);
@@ -47,7 +47,7 @@ async fn a_long_job_outlasts_a_join_while_its_bird_answers_and_the_next_job_runs
     assert_eq!(bench.runs(""), 32);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_leave_gives_jobs_its_time_and_the_rest_begin_again_at_once() {
     let bench = Bench::with_buyers(2, |nest| nest.leave_timeout(Duration::from_secs(6))).await;
     let [short, long, last] = buyers_on(&bench, "nest-1").await;
@@ -66,7 +66,7 @@ async fn a_leave_gives_jobs_its_time_and_the_rest_begin_again_at_once() {
     assert_eq!((failure(&last), bench.runs("last")), ((FailureKind::OutOfAttempts, true, 1), 1));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn the_last_nest_lets_its_jobs_finish_before_it_leaves() {
     let mut bench = Bench::with_buyers(1, |nest| nest).await;
     let next = job(Kind::Once, "next", [Act::Succeed]);
@@ -82,7 +82,7 @@ async fn the_last_nest_lets_its_jobs_finish_before_it_leaves() {
     assert!(bench.taken::<2>(1).await.iter().all(|it| it.result.is_ok()));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn after_the_death_of_all_nests_a_job_goes_on_uncalled_unless_it_has_no_attempt_left() {
     let mut bench = Bench::with_buyers(2, |nest| nest).await;
     bench.tell(1, [job(Kind::Narrow, "again", [Act::Wait, Act::Succeed])]).await;
@@ -96,7 +96,7 @@ async fn after_the_death_of_all_nests_a_job_goes_on_uncalled_unless_it_has_no_at
     assert_eq!((failure(&once), bench.runs("once")), ((FailureKind::OutOfAttempts, true, 1), 1));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_method_can_end_its_bird_only_when_its_jobs_have_ended_or_are_cancelled() {
     let bench = Bench::with_buyers(1, |nest| nest).await;
     for (id, end) in [(1, Op::Stop), (2, Op::Delete)] {
@@ -115,7 +115,7 @@ async fn a_method_can_end_its_bird_only_when_its_jobs_have_ended_or_are_cancelle
     assert_eq!((bench.runs("lost"), bench.runs("last")), (0, 2));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_stop_keeps_a_job_for_the_next_bird_a_deletion_erases_it_and_both_say_so() {
     let bench = Bench::with_buyers(1, |nest| nest).await;
     let mut events = bench.nest(0).events();
@@ -187,7 +187,7 @@ impl OtherBuyer {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_build_that_can_not_run_a_job_keeps_it_and_says_why_and_a_renamed_type_goes_on() {
     let is_other = Arc::new(AtomicBool::new(false));
     let chosen = is_other.clone();
@@ -216,7 +216,7 @@ async fn a_build_that_can_not_run_a_job_keeps_it_and_says_why_and_a_renamed_type
     assert_eq!(results, [("b".into(), 2), ("c".into(), 2), ("renamed a".to_owned(), 2)]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_sleeping_bird_that_waits_for_a_slot_of_an_unknown_type_is_found() {
     let is_other = Arc::new(AtomicBool::new(false));
     let chosen = is_other.clone();
@@ -232,7 +232,7 @@ async fn a_sleeping_bird_that_waits_for_a_slot_of_an_unknown_type_is_found() {
     until_told(&mut bench.nest(0).events(), "the job waits of buyer-2 failed").await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn jobs_and_cron_are_refused_while_an_older_nest_has_the_store() {
     let mut bench = Bench::with_buyers(1, |nest| nest.species::<Nightly>()).await;
     // The id of a nest that reads records up to format 3.

@@ -22,7 +22,7 @@ async fn crowd(bench: &Bench) {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn jobs_beyond_the_limit_wait_in_the_store_hold_up_no_other_type_and_all_finish() {
     let bench = crowded(&TestClock::default()).await;
     bench.tell(0, [job(Kind::Usual, "pauses", [Act::RetryAfter(HOUR)])]).await;
@@ -46,7 +46,7 @@ async fn jobs_beyond_the_limit_wait_in_the_store_hold_up_no_other_type_and_all_f
     assert_eq!(bench.runs("narrow"), 40);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_sleeping_bird_that_waits_for_two_types_does_not_wait_for_ever_for_the_first() {
     let clock = TestClock::default();
     let bench = crowded(&clock).await;
@@ -62,7 +62,7 @@ async fn a_sleeping_bird_that_waits_for_two_types_does_not_wait_for_ever_for_the
     assert_eq!(bench.runs("a"), 0);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_drained_nest_wakes_no_bird_for_its_free_slots() {
     let bench = Bench::with_buyers(2, |nest| nest.idle_after::<Buyer>(SOON)).await;
     bench.nest(1).set_weight(0).await.unwrap();
@@ -85,7 +85,7 @@ async fn a_drained_nest_wakes_no_bird_for_its_free_slots() {
     bench.diary.has("offer narrow", 40).await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_bird_whose_actor_waits_keeps_no_slot_from_the_others() {
     let bench = Bench::with_buyers(1, |nest| nest).await;
     bench.tell(1, [job(Kind::Single, "first", [Act::Wait])]).await;
@@ -96,7 +96,7 @@ async fn a_bird_whose_actor_waits_keeps_no_slot_from_the_others() {
     bench.diary.has("offer last", 1).await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_bird_with_a_full_list_runs_each_job_once() {
     let bench = Bench::with_buyers(1, |nest| nest).await;
     let kinds = [Kind::Usual, Kind::Narrow, Kind::Once, Kind::Single];

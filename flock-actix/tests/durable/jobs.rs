@@ -22,7 +22,7 @@ fn why(taken: &Taken) -> String {
     taken.result.clone().unwrap_err().why
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_job_runs_only_after_its_commit_and_never_if_its_turn_is_undone() {
     let bench = bench().await;
     let undone = vec![job(Kind::Usual, "undone", [Act::Succeed]), Op::Fail];
@@ -39,7 +39,7 @@ async fn a_job_runs_only_after_its_commit_and_never_if_its_turn_is_undone() {
     assert_eq!(taken.result, Ok("kept".into()));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_step_that_succeeds_costs_one_commit_and_leaves_the_row_in_its_old_format() {
     let bench = bench().await;
     let step = |label| job(Kind::Usual, label, [Act::Succeed]);
@@ -51,7 +51,7 @@ async fn a_step_that_succeeds_costs_one_commit_and_leaves_the_row_in_its_old_for
     assert_eq!((row.record[0], row.wake_at), (1, None));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_result_whose_turn_fails_or_panics_is_kept_and_its_job_does_not_run_again() {
     let mut bench = bench().await;
     bench.tell(1, [job(Kind::Usual, "fails", [Act::Succeed]).then(Op::FailForNow)]).await;
@@ -75,7 +75,7 @@ async fn a_result_whose_turn_fails_or_panics_is_kept_and_its_job_does_not_run_ag
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_failing_job_keeps_its_key_backs_off_and_gives_up_with_the_last_error() {
     let bench = bench().await;
     let mut events = bench.nest(0).events();
@@ -94,7 +94,7 @@ async fn a_failing_job_keeps_its_key_backs_off_and_gives_up_with_the_last_error(
     until_told(&mut events, "the job a of buyer-1 has given up").await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn an_error_can_be_final_or_name_its_time() {
     let bench = bench().await;
     bench.tell(1, [job(Kind::Usual, "a", [Act::RetryAfter(48 * HOUR), Act::Refuse])]).await;
@@ -115,7 +115,7 @@ async fn a_job_that_blocks_its_thread_holds_up_no_bird_and_still_times_out() {
     assert_eq!(why(&taken), "it took longer than 50ms");
 }
 
-#[actix::test]
+#[simulated::test]
 async fn what_exceeds_a_limit_is_refused_with_the_cause() {
     let bench = bench().await;
     let refusal = async |ops| bench.buyer(1).apply(ops).await.unwrap().unwrap_err().to_string();
@@ -130,7 +130,7 @@ async fn what_exceeds_a_limit_is_refused_with_the_cause() {
     assert!(why(&taken).contains("its output can't be stored"));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_cancelled_job_ends_with_a_result_that_says_whether_it_may_have_run() {
     let bench = bench().await;
     let cancel = |name: &str| Op::Cancel(name.into());
@@ -154,7 +154,7 @@ async fn a_cancelled_job_ends_with_a_result_that_says_whether_it_may_have_run() 
     assert_eq!(bench.runs("never"), 0);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_crash_of_the_bird_and_a_refused_commit_neither_cut_a_job_off_nor_repeat_it() {
     let bench = bench().await;
     bench.tell(1, [job(Kind::Once, "a", [Act::Wait])]).await;

@@ -16,7 +16,7 @@ fn once<const N: usize>(
     list.send(Do(steps.into())).once(key).deadline(PATIENCE)
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_repeat_gets_the_first_answer_from_any_nest_and_after_a_restart_of_all() {
     let mut bench = Bench::new(2).await;
     assert_eq!(once(&bench.list(0, 1), "a", [Push(1)]).await, Ok(vec![1]));
@@ -35,7 +35,7 @@ async fn a_repeat_gets_the_first_answer_from_any_nest_and_after_a_restart_of_all
     assert_eq!(once(&bench.list(0, 2), "a", [Push(3)]).await, Ok(vec![3]));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_key_belongs_to_one_message_and_has_a_limit() {
     let bench = Bench::new(1).await;
     let list = bench.list(0, 1);
@@ -51,7 +51,7 @@ async fn a_key_belongs_to_one_message_and_has_a_limit() {
     assert_eq!(read(&list).await, [1, 1, 1]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_repeat_that_arrives_before_the_commit_waits_for_it_and_runs_no_handler() {
     let bench = Bench::new(1).await;
     let list = bench.list(0, 1);
@@ -66,7 +66,7 @@ async fn a_repeat_that_arrives_before_the_commit_waits_for_it_and_runs_no_handle
     assert_eq!(bench.diary.lines("Push").len(), 1);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_keyed_call_outlasts_the_death_of_its_birds_nest_before_or_after_the_commit() {
     for (commits, runs) in [(Commits::Wait, 2), (Commits::LandAndWait, 1)] {
         let mut bench = Bench::new(2).await;
@@ -84,7 +84,7 @@ async fn a_keyed_call_outlasts_the_death_of_its_birds_nest_before_or_after_the_c
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn the_same_keys_on_both_sides_of_a_partition_take_effect_once() {
     let bench = Bench::new(2).await;
     // One of these is under way while the nests still trust their link.
@@ -97,7 +97,7 @@ async fn the_same_keys_on_both_sides_of_a_partition_take_effect_once() {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_message_that_panics_is_tried_three_times_and_counts_as_one_crash() {
     let bench = Bench::with(1, |nest| nest.restarts(1, PATIENCE)).await;
     let list = bench.list(0, 1);
@@ -106,7 +106,7 @@ async fn a_message_that_panics_is_tried_three_times_and_counts_as_one_crash() {
     assert_eq!(once(&list, "a", [Push(2)]).await, Ok(vec![2]));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_handler_of_several_turns_runs_once_and_its_repeats_wait_for_its_answer() {
     let bench = Bench::new(1).await;
     let list = bench.list(0, 1);
@@ -121,7 +121,7 @@ async fn a_handler_of_several_turns_runs_once_and_its_repeats_wait_for_its_answe
     assert_eq!(bench.diary.lines("Push").len(), 4);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_handler_that_is_interrupted_after_its_first_turn_never_runs_again() {
     let mut bench = Bench::new(1).await;
     for _ in 0..2 {
@@ -133,7 +133,7 @@ async fn a_handler_that_is_interrupted_after_its_first_turn_never_runs_again() {
     assert_eq!(bench.diary.lines("Push(1)").len(), 1);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn keys_outlive_the_deletion_of_their_bird() {
     let bench = Bench::new(1).await;
     for _ in 0..2 {
@@ -150,7 +150,7 @@ async fn keys_outlive_the_deletion_of_their_bird() {
     assert_eq!(vault.send(Deposit(5)).once("b").await, Err(CallError::NoSuchBird));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn keys_expire_and_leave_the_store() {
     let bench = Bench::with(1, |nest| nest.keep_keys_for(Duration::from_secs(1))).await;
     let list = bench.list(0, 1);
@@ -160,7 +160,7 @@ async fn keys_expire_and_leave_the_store() {
     assert_eq!(once(&list, "a", [Push(1)]).await, Ok(vec![1, 1]));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn an_answer_that_is_too_large_to_store_is_the_same_error_for_each_repeat() {
     let bench = Bench::with(1, |nest| nest.snapshot_bytes(100)).await;
     let vault = bench.nest(0).start::<Vault>("vault", "a".repeat(200)).await.unwrap();
@@ -173,7 +173,7 @@ async fn an_answer_that_is_too_large_to_store_is_the_same_error_for_each_repeat(
     assert_eq!(vault.send(Deposit(0)).await.unwrap().1, 5);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_keyed_call_ends_at_its_deadline_while_the_store_is_away_and_succeeds_when_it_is_back() {
     let bench = Bench::new(1).await;
     let list = bench.list(0, 1);
@@ -188,7 +188,7 @@ async fn a_keyed_call_ends_at_its_deadline_while_the_store_is_away_and_succeeds_
     assert_eq!(patient.await.unwrap(), Ok(vec![1, 2]));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn keyed_calls_that_wait_for_the_store_do_not_fail_the_reads_behind_them() {
     let bench = Bench::new(1).await;
     let list = bench.list(0, 1);
@@ -199,7 +199,7 @@ async fn keyed_calls_that_wait_for_the_store_do_not_fail_the_reads_behind_them()
     assert_eq!(run(&list, []).await, Ok(vec![1]));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_test_flock_can_deliver_each_keyed_call_twice() {
     let bench = Bench::new(2).await;
     bench.flock.deliver_twice(true);

@@ -6,7 +6,7 @@ use crate::bench::*;
 use crate::birds::Step::*;
 use crate::clerk::{Op, tell};
 
-#[actix::test]
+#[simulated::test]
 async fn a_timer_that_outgrows_the_state_never_grounds_the_bird() {
     let bench = Bench::with(1, |nest| nest.snapshot_bytes(1000).restarts(0, PATIENCE)).await;
     let (list, mut events) = (bench.list(0, 1), bench.nest(0).events());
@@ -17,7 +17,7 @@ async fn a_timer_that_outgrows_the_state_never_grounds_the_bird() {
     assert_eq!(read(&list).await, [1, 2]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn each_limit_is_announced_once_before_it_is_reached() {
     let bench = Bench::with(1, |nest| nest.snapshot_bytes(1000)).await;
     let (list, clerk, mut events) = (bench.list(0, 1), bench.clerk(0, 1), bench.nest(0).events());

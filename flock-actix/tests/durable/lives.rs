@@ -17,7 +17,7 @@ async fn push_to_all(nest: &Flock, number: u64) {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn the_state_outlives_a_join_a_leave_a_killed_nest_and_a_restart_of_all() {
     let mut flock = TestFlock::with(2, |nest| nest.data(Diary::default()).species::<List>()).await;
     push_to_all(flock.nest(0), 0).await;
@@ -33,7 +33,7 @@ async fn the_state_outlives_a_join_a_leave_a_killed_nest_and_a_restart_of_all() 
     push_to_all(flock.nest(2), 4).await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn no_call_fails_or_is_lost_while_birds_sleep_and_nests_come_and_go_on_a_slow_store() {
     let mut bench = Bench::with(2, |nest| nest.idle_after::<List>(Duration::from_millis(4))).await;
     bench.store.memory.set_delay(Duration::from_millis(2));
@@ -60,7 +60,7 @@ async fn no_call_fails_or_is_lost_while_birds_sleep_and_nests_come_and_go_on_a_s
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_sleeping_bird_leaves_the_registry_and_wakes_with_its_arguments_and_state() {
     let bench = Bench::sleepy(2).await;
     let vault = bench.nest(0).start::<Vault>("vault", "ada".into()).await.unwrap();
@@ -79,7 +79,7 @@ async fn a_sleeping_bird_leaves_the_registry_and_wakes_with_its_arguments_and_st
     assert_eq!(unknown, Err(CallError::NoSuchBird));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_sleeping_bird_wakes_on_a_nest_with_its_labels() {
     let started = std::sync::atomic::AtomicUsize::new(0);
     let bench = Bench::with(3, move |nest| {
@@ -96,7 +96,7 @@ async fn a_sleeping_bird_wakes_on_a_nest_with_its_labels() {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn started_birds_without_an_idle_time_run_again_after_a_restart_of_all_without_a_call() {
     let mut bench = Bench::new(3).await;
     let names = (0..40).map(|n| (format!("vault-{n}"), format!("owner-{n}")));
@@ -113,7 +113,7 @@ async fn started_birds_without_an_idle_time_run_again_after_a_restart_of_all_wit
     assert!(!woken.contains_key("vault owner-0 Wake"));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_nest_without_a_store_joins_and_calls_sleeping_birds() {
     let bench = Bench::sleepy(2).await;
     for n in 0..12 {

@@ -44,7 +44,7 @@ impl Handler<NextBid> for Auction {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn an_undone_turn_fails_the_call_that_it_has_woken_and_no_other() {
     let bench = Bench::with(1, |nest| nest.species::<Auction>()).await;
     let (auction, mut polls) = (bench.nest(0).by_id::<Auction>(1).unwrap(), Vec::new());

@@ -1,5 +1,8 @@
 //! Tests of durable birds, with several nests in one process.
 //!
+//! They run in virtual time, except those about real threads or databases.
+//!
+//! - `replay`: a test in virtual time always takes the same course.
 //! - `birds`, `bench`: the birds of these tests, and the flock and store that they run on.
 //! - `gate`: answers and commits. `outages`: a store that fails.
 //! - `lives`: the state through crashes, moves and restarts. `rivals`: two instances of one bird.
@@ -60,6 +63,7 @@ mod order;
 mod outages;
 mod outbox;
 mod reminders;
+mod replay;
 mod residents;
 mod reuse;
 mod rivals;

@@ -21,7 +21,7 @@ async fn stored_entries(bench: &Bench) -> usize {
     bench.store.entries("test", &name, &[], usize::MAX).await.unwrap().len()
 }
 
-#[actix::test]
+#[simulated::test]
 async fn the_map_commits_with_its_turn_and_outlives_a_restart_of_all() {
     let mut bench = Bench::new(2).await;
     let clerk = bench.clerk(0, 1);
@@ -34,7 +34,7 @@ async fn the_map_commits_with_its_turn_and_outlives_a_restart_of_all() {
     assert_eq!(files(&bench).await, ["aa=11", "b=2", "d=5"]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn the_turns_of_one_commit_are_applied_in_their_order() {
     let mut bench = Bench::new(1).await;
     let clerk = bench.clerk(0, 1);
@@ -55,7 +55,7 @@ async fn the_turns_of_one_commit_are_applied_in_their_order() {
     assert_eq!(files(&bench).await, ["d=4"]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_commit_writes_only_the_entries_that_changed_and_a_large_map_is_loaded_whole() {
     let mut bench = Bench::new(1).await;
     tell(&bench.clerk(0, 1), [Fill(0..20_000, 100)]).await;
@@ -67,7 +67,7 @@ async fn a_commit_writes_only_the_entries_that_changed_and_a_large_map_is_loaded
     assert_eq!(desk(&bench.clerk(0, 1)).await.file_count, 20_000);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_turn_that_exceeds_a_limit_of_the_map_is_undone() {
     let bench = Bench::new(1).await;
     let clerk = bench.clerk(0, 1);
@@ -93,7 +93,7 @@ async fn a_turn_that_exceeds_a_limit_of_the_map_is_undone() {
     assert_eq!((desk.file_count, desk.book.numbers), (68, vec![]));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_stop_keeps_the_map_and_a_deletion_erases_it() {
     let bench = Bench::new(1).await;
     tell(&bench.clerk(0, 1), [put("a", "1"), Stop]).await;
@@ -105,7 +105,7 @@ async fn a_stop_keeps_the_map_and_a_deletion_erases_it() {
     assert_eq!(stored_entries(&bench).await, 0);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_map_that_cannot_be_read_stays_untouched() {
     let mut bench = Bench::new(1).await;
     tell(&bench.clerk(0, 1), [put("a", "1")]).await;

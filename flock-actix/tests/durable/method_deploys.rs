@@ -159,7 +159,7 @@ fn each_once<const N: usize>(notes: [&str; N]) -> Result<BTreeMap<String, u64>, 
     Ok(notes.map(|note| (note.to_owned(), 1)).into())
 }
 
-#[actix::test]
+#[simulated::test]
 async fn nests_with_handlers_and_with_methods_call_each_other_and_share_their_keys() {
     let store = Valve::default();
     let old = nest::<Before>("old", &store).join().await.unwrap();
@@ -192,7 +192,7 @@ async fn nests_with_handlers_and_with_methods_call_each_other_and_share_their_ke
     repeat(pad(&new, ids[0])).await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn methods_get_the_reminders_and_messages_that_handlers_have_left_waiting() {
     assert_eq!(<After as Hears<Due<Value>>>::NAME, <Before as Hears<Due<Value>>>::NAME);
     let (store, clock) = (Valve::default(), TestClock::default());
@@ -232,7 +232,7 @@ impl Ignoring {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_method_can_change_its_names_and_gain_arguments() {
     // A call with a key is encoded, so a reference of another build's type works on the same nest.
     let later = nest::<Later>("later", &Valve::default()).local().await.unwrap();

@@ -1,9 +1,10 @@
 //! Methods are messages: what `#[species]` and `#[derive(Hatch)]` write.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use actix::prelude::*;
 use flock_actix::store::Capabilities;
+use flock_actix::turmoil;
 use flock_actix::{
     Bird, BirdName, BirdRef, Call, CallError, Cast, Due, Ending, Event, Feed, Flock, Follow, Gone,
     Hatch, Hatching, MethodError, Migrate, NameError, Publishes, Reminder, Reminders, RequestError,
@@ -135,7 +136,7 @@ fn jar(bench: &Bench, nest: usize, id: u64) -> BirdRef<Jar> {
     bench.nest(nest).by_id::<Jar>(id).unwrap()
 }
 
-#[actix::test]
+#[simulated::test]
 async fn the_message_of_a_method_takes_every_way_to_a_bird() {
     let bench = jars(2).await;
     for nest in 0..2 {
@@ -153,7 +154,7 @@ async fn the_message_of_a_method_takes_every_way_to_a_bird() {
     assert_eq!(jar(&bench, 0, 1).send(ThroughMailbox).deadline(PATIENCE).await, Ok(12));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn fields_are_filled_again_after_a_restart() {
     let mut bench = jars(1).await;
     jar(&bench, 0, 7).label(1, "one".into()).deadline(PATIENCE).await.unwrap();
@@ -170,7 +171,7 @@ fn a_species_declares_its_named_maps_even_with_its_own_hatch() {
     assert_eq!([needs::<Jar>(), needs::<Tally>()], [Capabilities::NAMED_MAPS, Capabilities::NONE]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn hooks_and_hatch_stand_among_the_methods() {
     let bench = jars(1).await;
     assert_eq!(jar(&bench, 0, 100).get().deadline(PATIENCE).await, Err(CallError::NoSuchBird));
@@ -180,7 +181,7 @@ async fn hooks_and_hatch_stand_among_the_methods() {
     const { assert!(!<Jar as Bird>::SHOWS_STATE) };
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_message_goes_through_the_outbox_or_returns_to_a_method() {
     let bench = jars(1).await;
     let [payer, payee, nobody] = [1, 2, 100].map(|id| jar(&bench, 0, id));
@@ -190,7 +191,7 @@ async fn a_message_goes_through_the_outbox_or_returns_to_a_method() {
     eventually(async || (payer.get().await, payee.get().await) == (Ok(7), Ok(3))).await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn an_error_of_flock_reaches_the_caller_with_its_source_and_undoes_the_turn() {
     let bench = jars(2).await;
     let text = format!("{}: {}", RequestError::BadName(NameError::Empty), NameError::Empty);
@@ -203,7 +204,7 @@ async fn an_error_of_flock_reaches_the_caller_with_its_source_and_undoes_the_tur
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn the_method_of_a_reminder_is_tried_again_after_an_error() {
     let bench = jars(1).await;
     let (jar, mut events) = (jar(&bench, 0, 1), bench.nest(0).events());
@@ -227,7 +228,7 @@ impl Tally {
     }
 
     fn arm(&self, kind: u8) {
-        let reminder = self.1.remind(kind.to_string(), SystemTime::now());
+        let reminder = self.1.remind(kind.to_string(), turmoil::now());
         let reminder = match kind {
             0 => reminder.with(&0_u8),
             1 => reminder.with(&0_u16),
@@ -270,7 +271,7 @@ impl Migrate for Tally {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_bird_without_a_store_has_methods_and_migrates() {
     let nest = |name: &str| Flock::builder("test").name(name).species::<Tally>();
     let first = nest("first").join().await.unwrap();
@@ -282,7 +283,7 @@ async fn a_bird_without_a_store_has_methods_and_migrates() {
     assert_eq!(second.bird::<Tally>("tally").unwrap().get().deadline(PATIENCE).await, Ok(41));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_reminder_can_fail_with_any_error_and_reports_its_text() {
     let nest = Flock::builder("test").species::<Tally>().local().await.unwrap();
     let (tally, mut events) = (nest.start::<Tally>("tally", 0).await.unwrap(), nest.events());

@@ -21,7 +21,7 @@ impl Atlas {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn each_map_is_cleared_alone_and_a_deletion_erases_all() {
     let mut bench = Bench::with(1, with_orders).await;
     for (id, clear) in [(1, ClearPlain), (2, ClearNames)] {
@@ -38,7 +38,7 @@ async fn each_map_is_cleared_alone_and_a_deletion_erases_all() {
     assert_eq!(bench.store.entries("test", &name, &[], 9).await, Ok(vec![]));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn only_a_bird_that_has_changed_a_named_map_gets_the_new_format() {
     let bench = Bench::with(1, with_orders).await;
     for (op, format) in [(Log(1), 1), (ClearPlain, 2), (Put(1), 3)] {
@@ -47,7 +47,7 @@ async fn only_a_bird_that_has_changed_a_named_map_gets_the_new_format() {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn bad_names_of_maps_fail_the_hatch_with_the_cause() {
     let bench = Bench::with(1, |nest| nest.species::<Atlas>()).await;
     let maps = async |names: String| bench.nest(0).by_id::<Atlas>(names).unwrap().maps().await;
@@ -64,7 +64,7 @@ async fn bad_names_of_maps_fail_the_hatch_with_the_cause() {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_store_without_the_capability_refuses_named_maps_at_the_start_or_at_the_hatch() {
     let nest = || Flock::builder("test").store(Valve::without_capabilities());
     let at_start = nest().species::<Order>().local().await.unwrap_err().to_string();

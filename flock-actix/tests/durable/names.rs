@@ -23,7 +23,7 @@ async fn status(bench: &Bench, name: &str) -> Option<Status> {
     bench.store.row(name).await.map(|row| row.status)
 }
 
-#[actix::test]
+#[simulated::test]
 async fn start_returns_only_when_the_row_is_committed() {
     let bench = Bench::new(1).await;
     bench.store.set(Commits::Wait);
@@ -37,7 +37,7 @@ async fn start_returns_only_when_the_row_is_committed() {
     assert_eq!(status(&bench, "vault").await, Some(Status::Live));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn the_name_of_a_sleeping_bird_is_taken_for_every_species() {
     let bench = Bench::with(2, |nest| nest.idle_after::<Vault>(SOON).species::<Sparrow>()).await;
     bench.nest(0).start::<Vault>("vault", "ada".into()).await.unwrap();
@@ -57,7 +57,7 @@ async fn the_name_of_a_sleeping_bird_is_taken_for_every_species() {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_call_by_id_finds_a_sleeping_bird_with_labels_or_of_another_species() {
     for is_labelled in [true, false] {
         let describe = |nest: flock_actix::Builder| {
@@ -80,7 +80,7 @@ async fn a_call_by_id_finds_a_sleeping_bird_with_labels_or_of_another_species() 
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_failed_first_hatch_creates_no_row() {
     let bench = Bench::new(1).await;
     let start = bench.nest(0).start::<Vault>("vault", "nobody".into()).await;
@@ -88,7 +88,7 @@ async fn a_failed_first_hatch_creates_no_row() {
     assert_eq!(bench.store.row("vault").await, None);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_stopped_bird_stays_stopped_awake_or_asleep_and_the_next_start_takes_over_its_state() {
     for is_asleep in [false, true] {
         let mut bench = if is_asleep { Bench::sleepy(2).await } else { Bench::new(2).await };
@@ -108,7 +108,7 @@ async fn a_stopped_bird_stays_stopped_awake_or_asleep_and_the_next_start_takes_o
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_bird_that_cannot_hatch_keeps_its_row_and_can_be_stopped() {
     let bench = Bench::sleepy(1).await;
     let names = ["vault", "other"].map(|name| (name, "ada".to_owned()));
@@ -123,7 +123,7 @@ async fn a_bird_that_cannot_hatch_keeps_its_row_and_can_be_stopped() {
     assert_eq!(status(&bench, "other").await, Some(Status::Stopped));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_stored_bird_whose_hatch_says_it_is_gone_is_stopped() {
     let bench = Bench::sleepy(1).await;
     bench.nest(0).start::<Vault>("vault", "ada".into()).await.unwrap();
@@ -133,7 +133,7 @@ async fn a_stored_bird_whose_hatch_says_it_is_gone_is_stopped() {
     assert_eq!(status(&bench, "vault").await, Some(Status::Stopped));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_rolled_back_start_frees_the_name() {
     let bench = Bench::new(2).await;
     let birds = [("vault", "ada".to_owned()), ("dud", "nobody".to_owned())];
@@ -141,7 +141,7 @@ async fn a_rolled_back_start_frees_the_name() {
     assert_eq!(vault(bench.nest(1), 1).await, Err(CallError::NoSuchBird));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_bird_that_stops_itself_answers_only_when_the_stop_is_committed_and_keeps_its_state() {
     let bench = Bench::new(1).await;
     let list = bench.list(0, 1);
@@ -158,7 +158,7 @@ async fn a_bird_that_stops_itself_answers_only_when_the_stop_is_committed_and_ke
     assert_eq!(push(&list, 2).await, Ok(vec![1, 2]));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_nest_that_leaves_or_is_killed_stops_no_bird() {
     let mut bench = Bench::new(1).await;
     run(&bench.list(0, 1), [Remind(9, PATIENCE)]).await.unwrap();
@@ -169,7 +169,7 @@ async fn a_nest_that_leaves_or_is_killed_stops_no_bird() {
     assert!(row.status == Status::Live && row.wake_at.is_some(), "{row:?}");
 }
 
-#[actix::test]
+#[simulated::test]
 async fn only_a_deletion_erases_the_state_from_within_or_from_outside() {
     let bench = Bench::with(2, |nest| nest.idle_after::<List>(Duration::from_millis(300))).await;
     let list = bench.list(0, 1);
@@ -193,7 +193,7 @@ async fn only_a_deletion_erases_the_state_from_within_or_from_outside() {
     assert_eq!(read(&list).await, [0; 0]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn another_species_does_not_overwrite_the_state_of_a_stopped_bird() {
     let bench = Bench::new(1).await;
     push(&bench.list(0, 1), 1).await.unwrap();
@@ -206,7 +206,7 @@ async fn another_species_does_not_overwrite_the_state_of_a_stopped_bird() {
     assert_eq!(read(&bench.list(0, 1)).await, [1]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn stored_birds_are_listed_in_pages() {
     let bench = Bench::sleepy(1).await;
     for id in 1..=4 {

@@ -16,7 +16,7 @@ fn store_problem(nest: &Flock) -> Option<String> {
     })
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_commit_whose_answer_is_lost_is_repeated_and_takes_effect_once() {
     let flock = TestFlock::with(1, |nest| nest.data(Diary::default()).species::<List>()).await;
     let list = flock.nest(0).by_id::<List>(1).unwrap();
@@ -27,7 +27,7 @@ async fn a_commit_whose_answer_is_lost_is_repeated_and_takes_effect_once() {
     assert_eq!(flock.store().commits(), 9);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_full_disk_delays_a_change_fails_later_calls_with_its_cause_and_mends_itself() {
     let bench = Bench::new(1).await;
     let (list, mut events) = (bench.list(0, 1), bench.nest(0).events());
@@ -55,7 +55,7 @@ async fn a_full_disk_delays_a_change_fails_later_calls_with_its_cause_and_mends_
     assert!(bench.nest(0).metrics().await.contains("\nflock_store_up 1\n"));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn while_the_store_is_away_no_bird_starts_from_a_default_and_requests_say_why() {
     let bench = Bench::with(2, |nest| nest.idle_after::<List>(SOON).species::<Sparrow>()).await;
     push(&bench.list(0, 1), 1).await.unwrap();
@@ -80,7 +80,7 @@ async fn while_the_store_is_away_no_bird_starts_from_a_default_and_requests_say_
     eventually(async || bench.flock.nests().all(|nest| store_problem(nest).is_none())).await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_bird_holds_a_bounded_number_of_answers_while_its_commit_hangs() {
     let bench = Bench::new(1).await;
     let list = bench.list(0, 1);
@@ -101,7 +101,7 @@ async fn a_bird_holds_a_bounded_number_of_answers_while_its_commit_hangs() {
     assert_eq!(read(&list).await.len(), 1500);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_nest_leaves_although_its_store_hangs_and_tells_callers_what_is_unknown() {
     let bench = Bench::with(2, |nest| nest.drain_timeout(Duration::from_millis(200))).await;
     let home = bench.nest(0).nest_for::<List>("list-1", &[]).unwrap();
@@ -120,7 +120,7 @@ async fn a_nest_leaves_although_its_store_hangs_and_tells_callers_what_is_unknow
     assert_eq!(read(&list).await, [1, 2]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_species_and_a_nest_that_do_not_match_are_refused_with_the_remedy() {
     let without = Flock::builder("test").species::<List>().local().await.unwrap_err();
     assert!(matches!(without, StartError::NoStore("list")), "{without}");

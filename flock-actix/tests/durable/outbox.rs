@@ -29,7 +29,7 @@ async fn is_tidy(bench: &Bench, id: u64) {
     eventually(async || bench.store.row(&name).await.is_some_and(|it| it.wake_at.is_none())).await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_message_leaves_only_after_its_commit_and_never_if_its_turn_is_undone() {
     let bench = Bench::new(1).await;
     let sender = bench.clerk(0, 1);
@@ -49,7 +49,7 @@ async fn a_message_leaves_only_after_its_commit_and_never_if_its_turn_is_undone(
     assert_eq!(bench.diary.lines("2 got"), ["2 got 3"]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn messages_arrive_once_and_in_order_through_lost_answers_kills_and_restarts() {
     let mut bench = Bench::new(3).await;
     bench.store.memory.set_delay(Duration::from_millis(2));
@@ -74,7 +74,7 @@ async fn messages_arrive_once_and_in_order_through_lost_answers_kills_and_restar
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_message_that_is_sent_again_is_not_handled_again() {
     let bench = Bench::new(2).await;
     bench.flock.deliver_twice(true);
@@ -87,7 +87,7 @@ async fn a_message_that_is_sent_again_is_not_handled_again() {
     assert_eq!(bench.metric("flock_outbox_settled_total{outcome=\"delivered\"}").await, 2.0);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_receiver_that_is_away_holds_up_no_other_and_cannot_fill_the_outbox() {
     let bench = Bench::with(1, |nest| nest.idle_after::<Clerk>(SOON)).await;
     let sender = bench.clerk(0, 1);
@@ -108,7 +108,7 @@ async fn a_receiver_that_is_away_holds_up_no_other_and_cannot_fill_the_outbox() 
     assert_eq!(bench.metric("flock_outbox_age_seconds").await, 0.0);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn the_handler_sees_why_a_message_is_refused() {
     let bench = Bench::new(1).await;
     let refusal = async |id, steps: Vec<Op>| {
@@ -123,7 +123,7 @@ async fn the_handler_sees_why_a_message_is_refused() {
     assert_eq!(refusal(4, (10..15).flat_map(|to| pushes(to, 0..1000)).collect()).await, "Full");
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_message_returns_once_if_its_receiver_does_not_exist_or_keeps_panicking() {
     let bench = Bench::with(2, |nest| nest.restarts(0, PATIENCE)).await;
     let (sender, poison) = (bench.clerk(0, 1), vec![Push(2), Panic]);
@@ -144,7 +144,7 @@ async fn a_message_returns_once_if_its_receiver_does_not_exist_or_keeps_panickin
     assert_eq!(bench.metric("flock_outbox_settled_total{outcome=\"undelivered\"}").await, 3.0);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_message_that_has_returned_is_never_handled_even_if_an_old_instance_sends_it() {
     let mut bench = Bench::with(1, |nest| nest.deliver_within(Duration::from_millis(500))).await;
     bench.diary.note("2 is ill");
@@ -167,7 +167,7 @@ async fn a_message_that_has_returned_is_never_handled_even_if_an_old_instance_se
     assert_eq!(bench.diary.lines("2 got"), [""; 0]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_message_that_was_handled_does_not_return_although_its_receiver_fails_afterwards() {
     let mut bench = Bench::with(1, |nest| nest.deliver_within(Duration::from_millis(500))).await;
     tell(&bench.clerk(0, 2), [Push(0)]).await;
@@ -186,7 +186,7 @@ async fn a_message_that_was_handled_does_not_return_although_its_receiver_fails_
     assert_eq!(settled(&bench.clerk(0, 1)).await.returned, []);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_message_that_is_too_old_to_check_returns_as_one_that_may_have_arrived() {
     let clock = TestClock::default();
     let shared = clock.clone();
@@ -197,7 +197,7 @@ async fn a_message_that_is_too_old_to_check_returns_as_one_that_may_have_arrived
     assert_eq!(settled(&bench.clerk(0, 1)).await.returned, [back(2, vec![Push(1)], true)]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn the_outbox_of_a_bird_that_has_ended_or_cannot_hatch_is_delivered_after_a_restart_of_all() {
     let mut bench = Bench::new(1).await;
     bench.diary.note("9 is ill");
@@ -218,7 +218,7 @@ async fn the_outbox_of_a_bird_that_has_ended_or_cannot_hatch_is_delivered_after_
     assert_eq!(numbers, [1, 2, 3, 4]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_message_that_was_sent_by_a_clock_far_ahead_is_not_late_after_the_correction() {
     let clock = TestClock::default();
     let shared = clock.clone();
@@ -233,7 +233,7 @@ async fn a_message_that_was_sent_by_a_clock_far_ahead_is_not_late_after_the_corr
     assert_eq!(numbers(&bench, 2).await, [1]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_stopped_sender_keeps_its_returns_and_a_deleted_one_passes_on_only_its_outbox() {
     let bench = Bench::new(1).await;
     let mut events = bench.nest(0).events();
@@ -251,7 +251,7 @@ async fn a_stopped_sender_keeps_its_returns_and_a_deleted_one_passes_on_only_its
     assert_eq!(numbers(&bench, 9).await, [1, 2]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn both_sides_of_a_partition_deliver_one_outbox_once_and_in_order() {
     let bench = Bench::new(2).await;
     bench.partition().await;
@@ -264,7 +264,7 @@ async fn both_sides_of_a_partition_deliver_one_outbox_once_and_in_order() {
     assert_eq!(numbers(&bench, 2).await, Vec::from_iter(0..100));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_bird_that_only_reads_under_the_name_of_a_deleted_sender_gets_no_row_and_sleeps() {
     let bench = Bench::with(1, |nest| nest.idle_after::<Clerk>(Duration::from_secs(5))).await;
     tell(&bench.clerk(0, 1), [Send(NOBODY, vec![]), Send(2, vec![Push(1)]), Delete]).await;
@@ -275,7 +275,7 @@ async fn a_bird_that_only_reads_under_the_name_of_a_deleted_sender_gets_no_row_a
     assert_eq!(numbers(&bench, 2).await, [1]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_message_to_a_bird_of_another_species_returns_and_does_not_disturb_that_bird() {
     let bench = Bench::new(1).await;
     let vault = bench.nest(0).start::<Vault>("clerk-2", "ada".into()).await.unwrap();

@@ -14,7 +14,7 @@ async fn has_no_reminder(bench: &Bench, name: &str) {
     eventually(async || bench.store.row(name).await.is_some_and(|it| it.wake_at.is_none())).await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn reminders_wake_sleeping_birds_after_a_restart_of_all_and_each_takes_effect_once() {
     let clock = TestClock::default();
     let shared = clock.clone();
@@ -34,7 +34,7 @@ async fn reminders_wake_sleeping_birds_after_a_restart_of_all_and_each_takes_eff
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_firing_is_removed_in_the_commit_of_its_changes() {
     let mut bench = Bench::new(1).await;
     run(&bench.list(0, 1), [Remind(1, Duration::from_millis(500))]).await.unwrap();
@@ -44,7 +44,7 @@ async fn a_firing_is_removed_in_the_commit_of_its_changes() {
     assert_eq!(read(&bench.list(0, 1)).await, [1]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_firing_whose_commit_dies_with_its_nest_fires_again() {
     let clock = TestClock::default();
     let shared = clock.clone();
@@ -60,7 +60,7 @@ async fn a_firing_whose_commit_dies_with_its_nest_fires_again() {
     assert_eq!(read(&bench.list(0, 1)).await, [1]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_reminder_whose_handler_panics_backs_off_grounds_no_bird_and_changes_the_state_once() {
     let bench = Bench::with(1, |nest| nest.restarts(0, PATIENCE)).await;
     run(&bench.list(0, 1), [Remind(13, Duration::ZERO)]).await.unwrap();
@@ -71,7 +71,7 @@ async fn a_reminder_whose_handler_panics_backs_off_grounds_no_bird_and_changes_t
     assert_eq!(bench.store.memory.commits(), 4);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_handler_that_returns_an_error_is_tried_again_after_a_sleep_without_a_crash() {
     let bench = Bench::with(1, |nest| nest.idle_after::<List>(SOON).restarts(0, PATIENCE)).await;
     let mut events = bench.nest(0).events();
@@ -89,7 +89,7 @@ async fn a_handler_that_returns_an_error_is_tried_again_after_a_sleep_without_a_
     assert!(bench.store.memory.commits() <= 4, "{}", bench.store.memory.commits());
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_periodic_reminder_repeats_until_it_is_cancelled() {
     let bench = Bench::new(1).await;
     let list = bench.list(0, 1);
@@ -100,7 +100,7 @@ async fn a_periodic_reminder_repeats_until_it_is_cancelled() {
     assert_eq!(read(&list).await, [last, vec![2]].concat());
 }
 
-#[actix::test]
+#[simulated::test]
 async fn stopping_a_sleeping_bird_cancels_its_reminders() {
     let bench = Bench::sleepy(2).await;
     run(&bench.list(0, 1), [Remind(1, HOUR)]).await.unwrap();
@@ -110,7 +110,7 @@ async fn stopping_a_sleeping_bird_cancels_its_reminders() {
     assert_eq!(bench.list(0, 1).send(RemindByHandle(2, HOUR)).await, Ok(vec![2]));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn the_handle_of_birds_in_memory_stores_the_reminders_of_a_durable_bird() {
     let clock = TestClock::default();
     let shared = clock.clone();
@@ -121,7 +121,7 @@ async fn the_handle_of_birds_in_memory_stores_the_reminders_of_a_durable_bird() 
     bench.diary.has("fired 1", 1).await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_wake_up_that_comes_too_late_does_not_start_a_deleted_bird_on_demand() {
     let bench = Bench::new(1).await;
     run(&bench.list(0, 1), [Remind(666, Duration::from_millis(300))]).await.unwrap();
@@ -139,7 +139,7 @@ async fn a_wake_up_that_comes_too_late_does_not_start_a_deleted_bird_on_demand()
     assert_eq!(bench.diary.lines("hatch"), ["hatch 1 Start", "hatch 2 Start"]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_reminder_from_a_late_turn_fires_again_after_its_handler_has_panicked() {
     let bench = Bench::new(1).await;
     let list = bench.list(0, 1);
@@ -156,7 +156,7 @@ async fn sleepy_tills() -> (Bench, TestClock) {
     (Bench::with(1, move |nest| nest.clock(&shared).idle_after::<Till>(SOON)).await, clock)
 }
 
-#[actix::test]
+#[simulated::test]
 async fn hatch_does_not_replace_the_reminder_that_has_woken_the_bird() {
     for id in [HOURLY, ONCE] {
         let (bench, clock) = sleepy_tills().await;
@@ -171,7 +171,7 @@ async fn hatch_does_not_replace_the_reminder_that_has_woken_the_bird() {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn hatch_does_not_postpone_the_periodic_reminder_of_a_bird_that_wakes_often() {
     let (bench, clock) = sleepy_tills().await;
     let mut dues = Vec::new();
@@ -185,14 +185,14 @@ async fn hatch_does_not_postpone_the_periodic_reminder_of_a_bird_that_wakes_ofte
     assert_eq!(bench.store.memory.commits(), 1);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_periodic_reminder_that_hatch_sets_through_the_handle_fires_between_sleeps() {
     let (bench, _) = sleepy_tills().await;
     ring(&bench.till(0, BY_HANDLE), Ring::Count).await.unwrap();
     bench.diary.has("fired", 3).await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_handler_that_writes_before_its_await_gets_a_warning_and_each_loss_is_reported() {
     let bench = Bench::with(1, |nest| nest.drain_timeout(SOON)).await;
     let mut events = bench.nest(0).events();
@@ -207,7 +207,7 @@ async fn a_handler_that_writes_before_its_await_gets_a_warning_and_each_loss_is_
     until_told(&mut events, "charge of till-2 was cut off").await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_handler_is_reported_as_cut_off_if_its_last_turn_is_refused_but_not_if_it_is_stored() {
     let bench = Bench::new(1).await;
     let mut events = bench.nest(0).events();

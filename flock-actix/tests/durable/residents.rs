@@ -36,7 +36,7 @@ impl Nightly {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_schedule_that_hatch_sets_after_a_restart_of_all_nests_misses_no_firing() {
     // Each of these lets the nests look for their birds at another moment.
     for (nests, asks_for_bird) in [(1, true), (1, false), (3, true), (3, false)] {

@@ -9,7 +9,7 @@ use crate::birds::Step::*;
 use crate::birds::*;
 use crate::clerk::{Op, Show, desk, tell};
 
-#[actix::test]
+#[simulated::test]
 async fn a_start_of_a_used_name_survives_the_death_of_its_nest_before_the_first_commit() {
     for deletes in [false, true] {
         let (mut bench, second) = Bench::with_second_valve(Duration::ZERO).await;
@@ -31,7 +31,7 @@ async fn a_start_of_a_used_name_survives_the_death_of_its_nest_before_the_first_
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn the_first_write_succeeds_after_the_earlier_birds_outbox_was_delivered() {
     let bench = Bench::new(1).await;
     for (id, end) in [(1, Op::Delete), (2, Op::Stop)] {
@@ -45,7 +45,7 @@ async fn the_first_write_succeeds_after_the_earlier_birds_outbox_was_delivered()
     assert_eq!(desk(&bench.clerk(0, 9)).await.book.numbers, [1, 10, 2, 20]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn the_first_write_succeeds_after_the_earlier_birds_marker_has_expired() {
     let bench = Bench::new(1).await;
     let list = bench.list(0, 1);
@@ -58,7 +58,7 @@ async fn the_first_write_succeeds_after_the_earlier_birds_marker_has_expired() {
     assert_eq!(bench.store.row("list-1").await.unwrap().status, Status::Live);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_bird_that_version_0_1_2_has_started_and_deleted_does_not_come_back() {
     let (mut bench, second) = Bench::with_second_valve(Duration::ZERO).await;
     let name = format!("list-{}", bench.id_on("nest-1").await);

@@ -10,7 +10,7 @@ use crate::bench::*;
 use crate::birds::Step::*;
 use crate::birds::*;
 
-#[actix::test]
+#[simulated::test]
 async fn a_change_on_top_of_an_old_version_is_refused_and_the_bird_hatches_again_without_a_crash() {
     let bench = Bench::with(1, |nest| nest.restarts(0, PATIENCE)).await;
     let (list, mut events) = (bench.list(0, 1), bench.nest(0).events());
@@ -25,7 +25,7 @@ async fn a_change_on_top_of_an_old_version_is_refused_and_the_bird_hatches_again
     assert_eq!(bench.diary.lines("hatch"), ["hatch 1 Start", "hatch 1 Superseded"]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_commit_that_landed_unconfirmed_and_was_built_upon_is_not_reported_as_not_stored() {
     let bench = Bench::new(1).await;
     let list = bench.list(0, 1);
@@ -43,7 +43,7 @@ async fn a_commit_that_landed_unconfirmed_and_was_built_upon_is_not_reported_as_
     assert_eq!(read(&list).await, [1, 2]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_call_of_which_one_turn_is_stored_and_another_refused_is_interrupted() {
     let bench = Bench::new(1).await;
     let list = bench.list(0, 1);
@@ -57,7 +57,7 @@ async fn a_call_of_which_one_turn_is_stored_and_another_refused_is_interrupted()
     assert_eq!(read(&list).await, [1]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn both_sides_of_a_partition_and_the_healed_flock_read_and_write_one_history() {
     let bench = Bench::new(2).await;
     let mut history = vec![0];
@@ -84,7 +84,7 @@ async fn both_sides_of_a_partition_and_the_healed_flock_read_and_write_one_histo
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn of_two_starts_of_one_name_on_both_sides_of_a_partition_one_succeeds() {
     let bench = Bench::new(2).await;
     bench.partition().await;
@@ -106,7 +106,7 @@ async fn of_two_starts_of_one_name_on_both_sides_of_a_partition_one_succeeds() {
     assert_eq!((owner.as_str(), sum), (winner, 2));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_stop_or_a_deletion_on_top_of_an_old_version_is_refused_like_any_change() {
     let bench = Bench::new(1).await;
     for (id, step) in [(1, Stop), (2, Delete)] {
@@ -120,7 +120,7 @@ async fn a_stop_or_a_deletion_on_top_of_an_old_version_is_refused_like_any_chang
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn an_instance_that_is_cut_off_does_not_fire_a_reminder_that_its_rival_has_cancelled() {
     let clock = TestClock::default();
     let shared = clock.clone();
@@ -137,7 +137,7 @@ async fn an_instance_that_is_cut_off_does_not_fire_a_reminder_that_its_rival_has
     assert_eq!(bench.diary.lines("fired 1"), [""; 0]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_record_that_outlasts_a_deletion_does_not_bring_the_bird_back() {
     let bench = Bench::new(2).await;
     bench.nest(0).start::<Vault>("vault", "ada".into()).await.unwrap();

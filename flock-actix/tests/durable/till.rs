@@ -2,9 +2,10 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use actix::prelude::*;
+use flock_actix::turmoil;
 use flock_actix::{
     Bird, BirdRef, ById, CallError, Feed, Hatching, Publishes, Reminder, Schedule, Stored,
     StoredMap, bird,
@@ -68,7 +69,7 @@ impl Bird for Till {
             HOURLY => total.remind("bill", Schedule::after(HOUR).every(HOUR))?,
             ONCE => total.remind("bill", HOUR)?,
             BY_HANDLE => {
-                let first = SystemTime::now() + SHORT_PERIOD;
+                let first = turmoil::now() + SHORT_PERIOD;
                 bird.reminders().remind("bill", first).every(SHORT_PERIOD).await?;
             }
             _ => {}

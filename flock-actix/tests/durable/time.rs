@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use flock_actix::testing::TestFlock;
+use flock_actix::turmoil::is_simulated;
 use flock_actix::{BirdRef, Builder, CallError};
 
 use crate::bench::{HOUR, PATIENCE, SOON, eventually};
@@ -60,7 +61,7 @@ impl Timers {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_year_of_daily_reminders_fires_365_times_at_their_due_times() {
     let timers = Timers::new(3).await;
     timers.tell(1, Act::Daily(timers.tomorrow)).await;
@@ -68,7 +69,7 @@ async fn a_year_of_daily_reminders_fires_365_times_at_their_due_times() {
     assert_eq!(timers.log.times("noted"), timers.days(365));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn sleeping_birds_with_and_without_a_store_wake_in_the_order_of_their_times() {
     let sleepy = |nest: Builder| nest.idle_after::<Timer>(SOON).idle_after::<Rooster>(SOON);
     let timers = Timers::with(3, sleepy).await;
@@ -86,7 +87,7 @@ async fn sleeping_birds_with_and_without_a_store_wake_in_the_order_of_their_time
     );
 }
 
-#[actix::test]
+#[simulated::test]
 async fn more_birds_than_fit_a_page_are_due_at_once() {
     let timers = Timers::new(1).await;
     for id in 0..300 {
@@ -103,7 +104,7 @@ async fn messages_lead_to_reminders(timers: Timers) {
     assert_eq!(timers.log.times("noted"), timers.days(20));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_step_waits_for_messages_and_the_reminders_that_they_set_in_a_slow_store() {
     let timers = Timers::new(3).await;
     timers.flock.store().set_delay(Duration::from_millis(3));
@@ -118,7 +119,7 @@ async fn time_moves_on_sqlite() {
     messages_lead_to_reminders(Timers::with(3, move |nest| nest.store(url.as_str())).await).await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_step_waits_for_casts() {
     let timers = Timers::new(3).await;
     timers.plan(100, Act::Cast(60)).await;
@@ -126,7 +127,7 @@ async fn a_step_waits_for_casts() {
     assert_eq!(timers.log.times("noted"), [timers.tomorrow]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_step_waits_for_a_handler_that_awaits() {
     let timers = Timers::new(1).await;
     timers.plan(1, Act::Wait(SECOND / 4)).await;
@@ -134,7 +135,7 @@ async fn a_step_waits_for_a_handler_that_awaits() {
     assert_eq!(timers.log.times("noted"), [timers.tomorrow]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_reminder_that_fails_is_tried_again_after_its_pauses() {
     let timers = Timers::new(1).await;
     timers.plan(1, Act::Fail(4)).await;
@@ -142,7 +143,7 @@ async fn a_reminder_that_fails_is_tried_again_after_its_pauses() {
     assert_eq!(timers.log.times("noted"), [0, 1, 3, 7, 15].map(|it| timers.tomorrow + it * SECOND));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn the_time_runs_on_through_new_nests_kills_and_restarts() {
     let mut timers = Timers::new(2).await;
     timers.tell(1, Act::Daily(timers.tomorrow)).await;
@@ -166,7 +167,7 @@ async fn the_time_runs_on_through_new_nests_kills_and_restarts() {
     eventually(async || timers.log.times("noted").len() == 9).await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_key_expires_after_a_day() {
     let timers = Timers::new(1).await;
     for (hours, runs) in [(0, 1), (23, 1), (1, 2), (23, 2)] {
@@ -176,7 +177,7 @@ async fn a_key_expires_after_a_day() {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn an_expired_receipt_is_not_taken_for_a_lost_commit() {
     let timers = Timers::new(1).await;
     for _ in 0..2 {
@@ -188,7 +189,7 @@ async fn an_expired_receipt_is_not_taken_for_a_lost_commit() {
     assert!(timers.flock.nest(0).metrics().await.contains("flock_store_rollbacks_total 0"));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_grounded_bird_is_skipped_and_a_message_to_it_returns_after_deliver_within() {
     let timers = Timers::with(2, |nest| nest.deliver_within(5 * HOUR)).await;
     timers.plan(1, Act::Send(2, Act::Note.into())).await;
@@ -199,7 +200,7 @@ async fn a_grounded_bird_is_skipped_and_a_message_to_it_returns_after_deliver_wi
     assert_eq!(*timers.log.lines.lock().unwrap(), [("returned", timers.tomorrow + 5 * HOUR)]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_message_to_a_bird_that_cannot_hatch_returns_after_an_hour() {
     let timers = Timers::new(1).await;
     timers.log.is_broken.store(true, Ordering::SeqCst);
@@ -208,7 +209,7 @@ async fn a_message_to_a_bird_that_cannot_hatch_returns_after_an_hour() {
     assert_eq!(timers.log.times("returned"), [timers.tomorrow + HOUR]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_message_that_never_gives_up_waits_visibly_until_it_arrives_or_is_parked() {
     let timers = Timers::new(2).await;
     for to in [2, 3] {
@@ -225,12 +226,13 @@ async fn a_message_that_never_gives_up_waits_visibly_until_it_arrives_or_is_park
 
 /// The message with which `advance` panics.
 async fn failure(mut timers: Timers, span: Duration) -> String {
-    timers.flock.settle_within(2 * SECOND);
+    // Busy nests take far longer than a real second for a virtual one.
+    timers.flock.settle_within(if is_simulated() { SECOND / 10 } else { 2 * SECOND });
     let outcome = actix_rt::spawn(async move { timers.pass(span).await }).await;
     *outcome.unwrap_err().into_panic().downcast().unwrap()
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_flock_that_cannot_settle_panics_with_the_cause() {
     let cases = [
         (Act::Note, true, "the test store is away"),
@@ -254,7 +256,7 @@ async fn a_flock_that_cannot_settle_panics_with_the_cause() {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 #[should_panic = "100 years in all"]
 async fn the_time_has_an_end() {
     TestFlock::new(1).await.advance(Duration::MAX).await;

@@ -10,7 +10,7 @@ use crate::order::{
     Contents, OrderCalls, Run, Show, contents, order, turn, until_outbox_is_empty, with_orders,
 };
 
-#[actix::test]
+#[simulated::test]
 async fn an_error_or_a_limit_undoes_all_of_a_turn_and_nobody_else_notices() {
     let mut bench = Bench::with(2, with_orders).await;
     let one = order(&bench, 1);
@@ -39,7 +39,7 @@ async fn an_error_or_a_limit_undoes_all_of_a_turn_and_nobody_else_notices() {
     assert_eq!(contents(&order(&bench, 2)).await, Contents::default());
 }
 
-#[actix::test]
+#[simulated::test]
 async fn an_error_waits_for_the_earlier_turns_that_it_has_seen_and_leaves_them_alone() {
     let bench = Bench::with(1, with_orders).await;
     let one = order(&bench, 1);
@@ -53,7 +53,7 @@ async fn an_error_waits_for_the_earlier_turns_that_it_has_seen_and_leaves_them_a
     assert_eq!(contents(&one).await, Contents::of(&[1]));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_full_outbox_sends_nothing_and_gives_a_new_bird_no_row() {
     let bench = Bench::with(1, with_orders).await;
     let one = order(&bench, 1);
@@ -67,7 +67,7 @@ async fn a_full_outbox_sends_nothing_and_gives_a_new_bird_no_row() {
     assert_eq!((bench.store.row("order-1").await, bench.diary.lines("started").len()), (None, 1));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn the_error_of_a_keyed_call_is_its_answer_but_a_limit_leaves_the_key_free() {
     let mut bench = Bench::with(1, with_orders).await;
     for _ in 0..2 {
@@ -85,7 +85,7 @@ async fn the_error_of_a_keyed_call_is_its_answer_but_a_limit_leaves_the_key_free
     assert_eq!(contents(&one).await, Contents::of(&[3]));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_reminder_whose_turn_is_undone_fires_again_even_if_it_has_replaced_itself() {
     let bench = Bench::with(1, with_orders).await;
     let (one, mut events) = (order(&bench, 1), bench.nest(0).events());
@@ -103,7 +103,7 @@ async fn a_reminder_whose_turn_is_undone_fires_again_even_if_it_has_replaced_its
     assert_eq!(bench.diary.lines("started").len(), 1);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_message_whose_turn_is_undone_returns_with_the_error_and_the_next_arrives() {
     let bench = Bench::with(2, with_orders).await;
     let sends = [Send(2, vec![Put(1), Fail]), Send(2, vec![Put(2)])];
@@ -117,7 +117,7 @@ async fn a_message_whose_turn_is_undone_returns_with_the_error_and_the_next_arri
     assert_eq!(contents(&order(&bench, 2)).await, Contents::of(&[2]));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_stop_is_undone_with_its_turn() {
     let bench = Bench::with(1, with_orders).await;
     let one = order(&bench, 1);
@@ -128,7 +128,7 @@ async fn a_stop_is_undone_with_its_turn() {
     assert_eq!(contents(&one).await, Contents { reminders: 1, ..Contents::of(&[1]) });
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_method_from_the_actors_mailbox_has_a_turn_of_its_own() {
     let bench = Bench::with(1, with_orders).await;
     let one = order(&bench, 1);
@@ -159,7 +159,7 @@ impl actix::Handler<Run> for EarlierOrder {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_message_for_a_method_is_not_lost_to_a_hand_written_handler_after_a_rollback() {
     let mut bench = Bench::with(1, with_orders).await;
     turn(&order(&bench, 1), [Deliver(2, vec![Fail])]).await.unwrap();

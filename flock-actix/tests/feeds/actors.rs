@@ -52,7 +52,7 @@ impl Handler<Count> for Echo {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_bird_follows_a_bird_until_it_ends() {
     let flock = TestFlock::with(2, |nest| nest.species::<Board>().species::<Echo>()).await;
     let board = bird_on::<Board>(&flock, 0).remove(1);

@@ -100,7 +100,7 @@ async fn rest_of(events: Sse) -> Vec<String> {
     soon(events.skip(1).filter(|it| std::future::ready(it != ":\n\n")).collect()).await
 }
 
-#[actix_web::test]
+#[simulated::test]
 async fn an_item_that_json_cannot_express_ends_the_stream() {
     let nests = vaults().await;
     let vault = nests.nest(0).by_id::<Vault>("a").unwrap();
@@ -109,7 +109,7 @@ async fn an_item_that_json_cannot_express_ends_the_stream() {
     assert_eq!(rest_of(events).await, ["data: {\"end\":\"internal error\"}\n\n"]);
 }
 
-#[actix_web::test]
+#[simulated::test]
 async fn an_error_as_the_snapshot_refuses_a_new_follower_and_ends_an_old_one() {
     let nests = TestFlock::with(1, |nest| nest.species::<Vault>()).await;
     let vault = nests.nest(0).by_id::<Vault>("a").unwrap();
@@ -138,7 +138,7 @@ async fn lock(flock: web::Data<Flock>, key: IdempotencyKey) -> HttpResult<String
     Ok(flock.by_id::<Vault>("a")?.lock().once(key).await?.to_string())
 }
 
-#[actix_web::test]
+#[simulated::test]
 async fn a_request_takes_effect_once_for_each_idempotency_key_and_never_without_one() {
     let nests = vaults().await;
     let app = App::new().app_data(web::Data::new(nests.nest(0).clone()));
@@ -166,7 +166,7 @@ async fn open_once(flock: web::Data<Flock>, code: web::Path<String>) -> actix_we
     Ok(flock.by_id::<Vault>("b").unwrap().open(code.into_inner()).once("key").await??)
 }
 
-#[actix_web::test]
+#[simulated::test]
 async fn errors_become_statuses_and_no_client_sees_the_text_of_a_panic() {
     let nests = vaults().await;
     let app = App::new().app_data(web::Data::new(nests.nest(0).clone()));
@@ -232,13 +232,17 @@ fn the_log_gets_what_the_client_does_not() {
 }
 
 #[test]
+#[ignore = "starts a process"]
 fn a_program_without_a_subscriber_prints_the_cause_of_an_internal_error() {
     if std::env::var_os("FAILS_A_REQUEST").is_some() {
         let error = flock_actix::web::HttpError::from(anyhow::anyhow!("the till is \x1b[1mempty"));
         return assert_eq!(error.to_string(), "internal error");
     }
     let mut program = std::process::Command::new(std::env::current_exe().unwrap());
-    let output = program.arg("a_program_without_a_subscriber").env("FAILS_A_REQUEST", "1").output();
+    let output = program
+        .args(["--ignored", "a_program_without_a_subscriber"])
+        .env("FAILS_A_REQUEST", "1")
+        .output();
     let text = String::from_utf8(output.unwrap().stderr).unwrap();
     assert!(text.contains("failed with 500: the till is") && !text.contains('\x1b'), "{text}");
 }

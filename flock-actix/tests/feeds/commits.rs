@@ -5,7 +5,7 @@ use flock_actix::CallError;
 use crate::bench::{bird_on, catch_up, eventually, flock, metric, next, soon};
 use crate::birds::{Add, AddAnd, Count, Ledger};
 
-#[tokio::test]
+#[simulated::test]
 async fn an_event_waits_for_its_commit() {
     let flock = flock(2).await;
     let ledger = bird_on::<Ledger>(&flock, 0);
@@ -24,7 +24,7 @@ async fn an_event_waits_for_its_commit() {
     assert_eq!(next(&mut follower).await, "1");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn the_event_of_a_turn_that_is_undone_never_goes_out() {
     let flock = flock(2).await;
     let ledger = bird_on::<Ledger>(&flock, 0);
@@ -37,7 +37,7 @@ async fn the_event_of_a_turn_that_is_undone_never_goes_out() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_follower_that_begins_between_a_turn_and_its_commit_gets_the_change_once() {
     let flock = flock(2).await;
     let ledger = bird_on::<Ledger>(&flock, 0);

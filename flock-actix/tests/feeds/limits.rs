@@ -11,7 +11,7 @@ use crate::birds::{Add, AddAnd, Ballast, Board, Count, Ledger, Look, Pause};
 
 const MIB: usize = 1 << 20;
 
-#[tokio::test]
+#[simulated::test]
 async fn a_slow_follower_gets_a_new_snapshot_and_delays_nobody() {
     let flock = flock(2).await;
     let ledger = bird_on::<Ledger>(&flock, 0);
@@ -32,7 +32,7 @@ async fn a_slow_follower_gets_a_new_snapshot_and_delays_nobody() {
     assert_eq!(metric(flock.nest(1), "flock_feed_lags_total").await, 1);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_nest_that_falls_behind_gets_new_snapshots_and_calls_go_on() {
     let flock = flock(2).await;
     let board = bird_on::<Board>(&flock, 0);
@@ -47,7 +47,7 @@ async fn a_nest_that_falls_behind_gets_new_snapshots_and_calls_go_on() {
     assert!(catch_up(&mut follower, None, 30).await > 1);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn more_followers_than_an_inbox_holds_begin_at_once_without_overloading_it() {
     let flock = flock(2).await;
     let board = bird_on::<Board>(&flock, 0);
@@ -63,7 +63,7 @@ async fn more_followers_than_an_inbox_holds_begin_at_once_without_overloading_it
     eventually(async || board[1].send(Look).await.unwrap().followers == 0).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn an_event_that_is_too_large_is_replaced_by_a_snapshot() {
     let flock = flock(2).await;
     let board = bird_on::<Board>(&flock, 0);
@@ -74,7 +74,7 @@ async fn an_event_that_is_too_large_is_replaced_by_a_snapshot() {
     assert_eq!(metric(flock.nest(0), r#"flock_feed_events_total{outcome="refused"}"#).await, 1);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_follower_beyond_the_limit_is_refused_until_another_has_ended() {
     let flock = flock(2).await;
     let (ledger, mut followers) = (bird_on::<Ledger>(&flock, 0), Vec::new());
@@ -87,7 +87,7 @@ async fn a_follower_beyond_the_limit_is_refused_until_another_has_ended() {
     eventually(async || ledger[0].follow(Count).await.is_ok()).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn snapshots_and_presences_that_are_too_large_are_refused() {
     let flock = flock(2).await;
     let board = &bird_on::<Board>(&flock, 0)[1];
@@ -132,7 +132,7 @@ impl Publishes for Odd {
     type Presence = ();
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn only_a_bird_with_one_feed_can_be_followed() {
     let flock = TestFlock::with(1, |nest| nest.species::<Odd>().species::<Board>()).await;
     let nest = flock.nest(0);
@@ -146,7 +146,7 @@ async fn only_a_bird_with_one_feed_can_be_followed() {
     assert!(matches!(other, Err(FollowError::Call(CallError::WrongSpecies { .. }))));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn only_so_many_followers_recover_at_a_time_and_all_do_in_the_end() {
     let flock = flock(1).await;
     let (nest, mut followers) = (flock.nest(0), Vec::new());
@@ -167,7 +167,7 @@ async fn only_so_many_followers_recover_at_a_time_and_all_do_in_the_end() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn unread_snapshots_stay_within_the_budget_and_their_followers_stay_and_recover() {
     let flock = TestFlock::with(2, |nest| nest.species::<Board>().memory_bytes(4 * MIB)).await;
     let (board, nest, mut followers) = (&bird_on::<Board>(&flock, 0)[1], flock.nest(1), Vec::new());
@@ -176,6 +176,8 @@ async fn unread_snapshots_stay_within_the_budget_and_their_followers_stay_and_re
         followers.push(soon(follow).await.unwrap());
         followers[number].next().await.unwrap();
     }
+    // Presence goes out in batches, and the next instance inherits only what has gone out.
+    eventually(async || board.send(Look).await.unwrap().present.len() == 20).await;
     board.do_send(AddAnd::Panic);
     eventually(async || metric(nest, "flock_feed_snapshots_total").await == 40).await;
     let unread = metric(nest, "flock_feed_snapshot_bytes").await as usize;

@@ -9,7 +9,7 @@ use flock_actix::{Chirp, Follow};
 use crate::bench::{bird_on, catch_up, eventually, flock, metric, next, soon};
 use crate::birds::{Add, Board, Count, CountLate, Look};
 
-#[tokio::test]
+#[simulated::test]
 async fn followers_that_begin_amid_events_see_no_gap_and_no_duplicate() {
     let flock = flock(3).await;
     let (board, mut followers) = (bird_on::<Board>(&flock, 0), Vec::new());
@@ -32,7 +32,7 @@ async fn followers_that_begin_amid_events_see_no_gap_and_no_duplicate() {
     assert_eq!(metric(flock.nest(1), "flock_feed_queue_bytes").await, 0);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn the_events_of_the_snapshots_own_handler_are_not_repeated() {
     let flock = flock(2).await;
     let board = bird_on::<Board>(&flock, 0);
@@ -41,7 +41,7 @@ async fn the_events_of_the_snapshots_own_handler_are_not_repeated() {
     assert_eq!([next(&mut follower).await, next(&mut follower).await], ["start 2", "3"]);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn events_wait_for_a_snapshot_that_comes_late() {
     let flock = flock(2).await;
     let board = bird_on::<Board>(&flock, 0);
@@ -52,7 +52,7 @@ async fn events_wait_for_a_snapshot_that_comes_late() {
     assert_eq!([next(&mut follower).await, next(&mut follower).await], ["start 0", "1"]);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn the_followers_on_a_nest_share_one_event() {
     let flock = flock(2).await;
     let (board, mut events) = (bird_on::<Board>(&flock, 0), Vec::new());
@@ -66,7 +66,7 @@ async fn the_followers_on_a_nest_share_one_event() {
     assert!(Arc::ptr_eq(&events[0], &events[1]));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_bird_stays_awake_until_its_last_follower_is_dropped() {
     let idle = Duration::from_millis(40);
     let flock =

@@ -56,7 +56,7 @@ impl Publishes for OtherBoard {
     type Presence = u64;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn what_the_bird_cannot_read_is_refused_and_its_followers_go_on() {
     let flock = flock(2).await;
     let board = bird_on::<Board>(&flock, 0);

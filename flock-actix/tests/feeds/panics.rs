@@ -116,22 +116,22 @@ where
     assert!(matches!(history[1].send(Since(0)).await, Err(CallError::Grounded { .. })));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_repeated_message_that_panics_ends_its_follower_and_grounds_no_bird() {
     only_the_stale_followers_end(Since).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_panic_in_a_later_turn_ends_none_of_the_followers_that_it_interrupts() {
     only_the_stale_followers_end(SinceLater).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_panic_in_an_atomic_response_ends_only_its_follower() {
     only_the_stale_followers_end(SinceAlone).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_panic_in_a_future_outside_the_bird_is_not_repeated_for_ever() {
     only_the_stale_followers_end(SinceApart).await;
 }

@@ -13,7 +13,7 @@ async fn enter(board: &BirdRef<Board>, name: &str, value: &str) -> Follower {
     follower
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn the_connections_of_one_person_are_one_entry_with_the_newest_value() {
     let flock = flock(2).await;
     let board = bird_on::<Board>(&flock, 0);
@@ -30,7 +30,7 @@ async fn the_connections_of_one_person_are_one_entry_with_the_newest_value() {
     eventually(async || changes().await == ["+ada=red", "+ada=blue", "+ada=red", "-ada"]).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn nobody_flickers_at_a_move() {
     let flock = flock(3).await;
     let board = bird_on::<Board>(&flock, 0);
@@ -49,7 +49,7 @@ async fn nobody_flickers_at_a_move() {
     eventually(async || board[1].send(Look).await.unwrap().changes == ["-bob"]).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn those_of_a_dead_nest_leave_and_nobody_else() {
     for home in [0, 1] {
         let mut flock = flock(3).await;

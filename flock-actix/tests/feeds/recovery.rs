@@ -28,7 +28,7 @@ async fn all_read(followers: &mut [Follower], items: &[&str]) {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn followers_get_a_new_snapshot_after_a_crash() {
     let flock = flock(2).await;
     let board = bird_on::<Board>(&flock, 0);
@@ -39,7 +39,7 @@ async fn followers_get_a_new_snapshot_after_a_crash() {
     all_read(&mut followers, &["1"]).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn followers_go_on_through_a_rolling_restart() {
     let mut flock = flock(3).await;
     let ledger = bird_on::<Ledger>(&flock, 0);
@@ -57,7 +57,7 @@ async fn followers_go_on_through_a_rolling_restart() {
     assert!(catch_up(&mut follower, None, count + 1).await > 1);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn followers_get_a_new_snapshot_after_a_kill_and_those_of_the_killed_nest_end() {
     let mut flock = flock(3).await;
     let ledger = bird_on::<Ledger>(&flock, 0);
@@ -71,7 +71,7 @@ async fn followers_get_a_new_snapshot_after_a_kill_and_those_of_the_killed_nest_
     all_read(&mut followers[1..], &["2"]).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn both_sides_of_a_partition_get_the_merged_state_after_the_heal() {
     let flock = flock(2).await;
     let board = bird_on::<Board>(&flock, 0);
@@ -86,7 +86,7 @@ async fn both_sides_of_a_partition_get_the_merged_state_after_the_heal() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn followers_of_a_durable_bird_that_gets_no_call_see_what_its_rival_has_written() {
     let flock = flock(2).await;
     let ledger = bird_on::<Ledger>(&flock, 0);
@@ -97,7 +97,7 @@ async fn followers_of_a_durable_bird_that_gets_no_call_see_what_its_rival_has_wr
     all_read(&mut followers, &["start 2"]).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_batch_that_is_lost_with_its_link_comes_again_through_a_third_nest() {
     let flock = flock(3).await;
     let board = bird_on::<Board>(&flock, 0);
@@ -129,7 +129,7 @@ where
     assert_eq!(metric(flock.nest(1), r#"flock_followers{state="following"}"#).await, 0);
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn followers_of_a_stopped_bird_get_its_last_event_and_do_not_start_it_again() {
     for by_itself in [false, true] {
         followers_of_a_stopped_bird_are_told::<Board>(&flock(2).await, by_itself).await;
@@ -137,7 +137,7 @@ async fn followers_of_a_stopped_bird_get_its_last_event_and_do_not_start_it_agai
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn followers_of_a_deleted_bird_are_told() {
     let flock = flock(2).await;
     let ledger = bird_on::<Ledger>(&flock, 0);
@@ -147,7 +147,7 @@ async fn followers_of_a_deleted_bird_are_told() {
     all_read(&mut followers, &["stopped"]).await;
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn followers_of_a_grounded_bird_are_told() {
     let window = std::time::Duration::from_secs(60);
     let flock = TestFlock::with(2, move |nest| nest.species::<Board>().restarts(0, window)).await;

@@ -21,7 +21,7 @@ impl TopicEvent for Score {
     const PREFIX: &str = "news/";
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn subscribers_get_the_events_of_their_topic_only() {
     let flock = TestFlock::with(2, |nest| nest.species::<Topic<News>>()).await;
     let topic = |nest, name| flock.nest(nest).topic::<News>(name).unwrap();
@@ -38,7 +38,7 @@ async fn subscribers_get_the_events_of_their_topic_only() {
     }
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn an_event_of_another_type_ends_only_the_subscriber_that_cannot_read_it() {
     let flock = TestFlock::with(1, |nest| nest.species::<Topic<News>>()).await;
     let news = flock.nest(0).topic::<News>("sport").unwrap();
@@ -51,7 +51,7 @@ async fn an_event_of_another_type_ends_only_the_subscriber_that_cannot_read_it()
     assert_eq!(soon(right.next()).await, Some(Follow::Event(News("2:1".into()).into())));
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_topic_whose_species_no_nest_has_says_so() {
     let flock = TestFlock::new(1).await;
     let refused = soon(flock.nest(0).topic::<News>("sport").unwrap().subscribe()).await;

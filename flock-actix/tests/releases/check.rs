@@ -135,7 +135,7 @@ struct Prefixed;
 #[species("wallet", id = u32, prefix = "w-")]
 impl Prefixed {}
 
-#[actix::test]
+#[simulated::test]
 async fn what_a_build_does_not_know_never_passes() {
     let site = Site::memory().unwrap();
     assert_finds(&check::<first::Wallet>(&site).await, 3, &[]);
@@ -223,7 +223,7 @@ async fn a_check_creates_no_store(site: &Site) {
     let error = site.builder().species::<first::Wallet>().check().await.unwrap_err();
     assert_says(error, &["holds no store"]);
     match site {
-        Site::Sqlite(folder) => assert_eq!(folder.path().read_dir().unwrap().count(), 0),
+        Site::Sqlite(folder, _) => assert_eq!(folder.path().read_dir().unwrap().count(), 0),
         Site::Postgres(server) => assert!(server.query("TABLE flock_birds").is_err()),
         Site::Memory(_) => unreachable!(),
     }
@@ -239,7 +239,7 @@ async fn a_backup_and_a_user_who_may_only_read_are_enough(site: &Site) {
             server.query("CREATE ROLE auditor LOGIN IN ROLE pg_read_all_data").unwrap();
             server.url().replace("postgres@", "auditor@")
         }
-        Site::Sqlite(folder) => {
+        Site::Sqlite(folder, _) => {
             let [store, backup] = ["shop.db", "backup.db"].map(|it| folder.path().join(it));
             let store = rusqlite::Connection::open(store).unwrap();
             store.execute("VACUUM INTO ?1", [backup.to_str()]).unwrap();

@@ -1,7 +1,7 @@
 //! A flock that goes from build to build.
 
+use std::cell::Cell;
 use std::fmt::Debug;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -42,8 +42,8 @@ impl Deploys {
 
 /// A call with a key is encoded, so a reference of any build's type reaches the bird.
 pub(crate) fn new_key() -> String {
-    static LAST: AtomicU64 = AtomicU64::new(0);
-    LAST.fetch_add(1, Ordering::Relaxed).to_string()
+    thread_local!(static NEXT: Cell<u64> = const { Cell::new(0) });
+    NEXT.replace(NEXT.get() + 1).to_string()
 }
 
 /// Waits until one of the nest's problems has all these words.

@@ -83,7 +83,7 @@ async fn a_rename_is_refused_and_its_remedy_works(site: &Site) {
     nest.leave().await.unwrap();
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_rename_that_is_allowed_is_still_a_drop() {
     let site = Site::memory().unwrap();
     fill!(site, first);
@@ -111,7 +111,7 @@ impl Pots {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn the_error_of_an_entry_names_bird_map_and_key() {
     let site = Site::memory().unwrap();
     let nest = site.nest::<Pots>().await;
@@ -126,7 +126,7 @@ async fn the_error_of_an_entry_names_bird_map_and_key() {
     assert_says(call!(nest, retyped[2].amount()).unwrap_err(), &[entry, "expected a string"]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn neither_a_view_nor_a_read_of_the_store_makes_a_zero_of_a_renamed_field() {
     let site = Site::memory().unwrap();
     fill!(site, first);
@@ -181,7 +181,7 @@ macro_rules! upgrading {
 upgrading!(Forgetful, 1);
 upgrading!(Thorough, 2);
 
-#[actix::test]
+#[simulated::test]
 async fn an_upgrade_drops_the_fields_that_none_of_its_types_has() {
     async fn dropped_by<B: flock_actix::Bird>() -> Vec<String> {
         let site = Site::memory().unwrap();
@@ -194,7 +194,7 @@ async fn an_upgrade_drops_the_fields_that_none_of_its_types_has() {
     assert_eq!(dropped_by::<Thorough>().await, [""; 0]);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_renamed_message_is_not_handled_and_a_renamed_answer_says_that_its_call_was() {
     let site = Site::memory().unwrap();
     let host = site.builder().form_after(Duration::ZERO).species::<first::Wallet>();
@@ -293,7 +293,7 @@ macro_rules! clerk {
 clerk!(old, cents);
 clerk!(new, balance);
 
-#[actix::test]
+#[simulated::test]
 async fn renamed_arguments_reminders_and_jobs_wait_for_a_build_that_reads_them() {
     use old::ClerkCalls;
 

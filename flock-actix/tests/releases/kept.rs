@@ -13,6 +13,7 @@ use crate::wallets::*;
 
 const TOKEN: &str = "a-token-of-sixteen-bytes-or-more";
 
+/// Its HTTP server has a thread and a socket, so these tests run in real time.
 async fn nest<B: Bird>(site: &Site) -> Flock {
     site.builder().species::<B>().http("127.0.0.1:0").http_token(TOKEN).local().await.unwrap()
 }

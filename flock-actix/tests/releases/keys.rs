@@ -117,7 +117,7 @@ async fn paid_before<B: Bird>() -> Deploys {
     flock
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_retry_gets_the_first_answer_after_message_and_answer_have_gained_fields() {
     let mut flock = paid_before::<Wider>().await;
     let answer = till!(flock, Wider).pay(500, None, 0).once("a").await;
@@ -133,7 +133,7 @@ async fn a_retry_gets_the_first_answer_after_message_and_answer_have_gained_fiel
     assert_eq!(till!(flock, First).pay(0).await, Ok(Receipt { total: 501 }));
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_retry_gets_the_first_answer_under_each_name_of_its_message() {
     let mut flock = paid_before::<Renamed>().await;
     assert_eq!(till!(flock, Renamed).charge(500, None).once("a").await, PAID_ONCE);
@@ -144,7 +144,7 @@ async fn a_retry_gets_the_first_answer_under_each_name_of_its_message() {
     assert_eq!(till!(flock, ByHand).send(Charge { cents: 500 }).once("a").await, PAID_ONCE);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_retry_is_recognised_after_its_bird_was_stopped_or_deleted() {
     let flock = paid_before::<Renamed>().await;
     till!(flock, Renamed).charge(0, None).await.unwrap();
@@ -154,7 +154,7 @@ async fn a_retry_is_recognised_after_its_bird_was_stopped_or_deleted() {
     assert_eq!(till!(flock, Renamed).charge(500, None).once("a").await, PAID_ONCE);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn another_value_or_message_is_still_refused_and_no_new_key_is_advised_for_a_retry() {
     let flock = paid_before::<Renamed>().await;
     let till = till!(flock, Renamed);
@@ -164,7 +164,7 @@ async fn another_value_or_message_is_still_refused_and_no_new_key_is_advised_for
     assert!(error.contains("a new key would repeat its effect"), "{error}");
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_stored_answer_of_another_type_stays_and_its_call_has_no_second_effect() {
     let mut flock = paid_before::<Retyped>().await;
     let answer = till!(flock, Retyped).pay(500).once("a").await;

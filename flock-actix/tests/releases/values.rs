@@ -92,7 +92,7 @@ async fn filled_before<B: Bird>() -> Deploys {
     flock
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_rollback_stops_only_the_birds_that_have_stored_a_new_variant() {
     let mut flock = filled_before::<WithVariant>().await;
     shelf!(flock, WithVariant[1]).set(MorePhases::Paid).await.unwrap();
@@ -104,7 +104,7 @@ async fn a_rollback_stops_only_the_birds_that_have_stored_a_new_variant() {
     assert_eq!(show(&flock, 1).await.unwrap(), "Paid {7: Euros(5)}");
 }
 
-#[actix::test]
+#[simulated::test]
 async fn entries_are_upgraded_once_and_a_rollback_stops_only_the_birds_that_have_written_one() {
     let mut flock = filled_before::<InCents>().await;
     shelf!(flock, InCents[1]).put(8, Cents { cents: 1 }).await.unwrap();
@@ -117,7 +117,7 @@ async fn entries_are_upgraded_once_and_a_rollback_stops_only_the_birds_that_have
     assert_eq!(show(&flock, 1).await.unwrap(), both);
 }
 
-#[actix::test]
+#[simulated::test]
 async fn an_entry_whose_upgrade_fails_stays() {
     let mut flock = filled_before::<First>().await;
     shelf!(flock, First[1]).put(7, Euros(u64::MAX)).await.unwrap();
@@ -147,7 +147,7 @@ impl Moving {
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn keys_get_another_type_in_another_map_which_a_rollback_leaves_alone() {
     let mut flock = filled_before::<WithTextKeys>().await;
     assert_not_hatched(show(&flock, 1).await, "stays untouched");
@@ -188,7 +188,7 @@ async fn count(flock: &Deploys, name: &str) -> Result<String, CallError> {
     flock.nest().bird::<EuroTag>(name).unwrap().count().once(new_key()).await
 }
 
-#[actix::test]
+#[simulated::test]
 async fn arguments_are_upgraded_and_a_rollback_stops_only_the_birds_that_were_started_since() {
     let mut flock = Deploys::of::<EuroTag>().await;
     flock.nest().start::<EuroTag>("old", Euros(5)).await.unwrap();
@@ -202,7 +202,7 @@ async fn arguments_are_upgraded_and_a_rollback_stops_only_the_birds_that_were_st
     assert_not_hatched(count(&flock, "new").await, "stored with version 2");
 }
 
-#[actix::test]
+#[simulated::test]
 async fn the_stored_form_of_a_value_with_a_version_never_changes() {
     let flock = Deploys::of::<CentTag>().await;
     flock.nest().start::<CentTag>("new", Cents { cents: 1 }).await.unwrap();
@@ -212,7 +212,7 @@ async fn the_stored_form_of_a_value_with_a_version_never_changes() {
     assert!(rows[0].record.windows(stored.len()).any(|it| it == stored), "{rows:?}");
 }
 
-#[actix::test]
+#[simulated::test]
 async fn an_id_can_get_another_type_and_a_rollback_reports_the_names_that_it_can_not_reach() {
     let mut flock = Deploys::of::<NumberTag>().await;
     assert_eq!(count(&flock, "tag-7").await.unwrap(), "7 1");
@@ -259,7 +259,7 @@ impl Planning {
     fn done(&self, _: Done<Bill>) {}
 }
 
-#[actix::test]
+#[simulated::test]
 async fn a_version_is_refused_where_nothing_would_upgrade_it() {
     let flock = Deploys::of::<Planning>().await;
     let bird = flock.nest().by_id::<Planning>(1).unwrap();

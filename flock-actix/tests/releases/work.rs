@@ -181,29 +181,29 @@ async fn all_work_waits<From: Bird, Stuck: Bird, Mended: Bird>(remedy: fn(&str) 
     }
 }
 
-#[actix::test]
+#[simulated::test]
 async fn work_can_gain_a_field_and_lose_it_in_a_rollback() {
     all_work_arrives::<first::Account, wider::Account>().await;
     all_work_arrives::<wider::Account, first::Account>().await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn renamed_work_that_keeps_its_wire_name_arrives_in_both_directions() {
     all_work_arrives::<first::Account, pinned::Account>().await;
     all_work_arrives::<pinned::Account, first::Account>().await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn renamed_work_waits_and_is_reported_until_it_has_an_alias() {
     all_work_waits::<first::Account, renamed::Account, aliased::Account>(|it| [it, "alias"]).await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn work_with_a_new_wire_name_waits_after_a_rollback() {
     all_work_waits::<aliased::Account, first::Account, aliased::Account>(|it| [it, "alias"]).await;
 }
 
-#[actix::test]
+#[simulated::test]
 async fn unreadable_work_waits_and_is_reported_until_a_method_takes_its_old_type() {
     all_work_waits::<first::Account, strict::Account, with_both::Account>(|it| {
         [it, "missing field `currency`; give new fields `#[serde(default)]`, or keep a handler"]

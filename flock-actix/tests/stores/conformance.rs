@@ -13,7 +13,7 @@ use harness::TempDir;
 
 use crate::helpers::postgres;
 
-#[tokio::test]
+#[simulated::test]
 async fn the_store_in_memory_conforms() {
     let store = MemoryStore::new();
     check(|| store.clone()).await.unwrap();
@@ -26,12 +26,14 @@ async fn sqlite_conforms() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn postgres_conforms_without_a_deadlock() {
     let Some(server) = postgres("deadlock_timeout = '1h'") else { return };
     check(|| server.url()).await.unwrap();
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn postgres_conforms_with_another_collation_and_isolation() {
     let Some(server) = postgres("default_transaction_isolation = serializable") else { return };
     let create = "CREATE DATABASE english TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'en'";
@@ -39,7 +41,7 @@ async fn postgres_conforms_with_another_collation_and_isolation() {
     check(|| format!("{}?dbname=english", server.url())).await.unwrap();
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_store_that_ignores_stamps_fails() {
     let text = failures(Flaw::IgnoresStamps).await;
     let line = "- a_write_needs_the_stamp_of_the_row: whether a write on an earlier stamp is \
@@ -47,13 +49,13 @@ async fn a_store_that_ignores_stamps_fails() {
     assert!(text.contains(line) && text.contains("of_rival_writers"), "{text}");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_store_that_compares_and_writes_in_two_steps_fails() {
     let text = failures(Flaw::ComparesFirst).await;
     assert!(text.contains("of_rival_writers") && text.lines().count() == 2, "{text}");
 }
 
-#[tokio::test]
+#[simulated::test]
 async fn a_store_that_panics_fails() {
     let text = failures(Flaw::CannotList).await;
     assert!(text.contains("birds_are_listed_in_pages") && text.contains("no lists"), "{text}");

@@ -179,6 +179,7 @@ async fn a_sqlite_file_of_format_1_takes_what_format_2_adds() {
 }
 
 #[actix::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_postgres_database_of_format_1_takes_what_format_2_adds() {
     let Some(server) = postgres("") else { return };
     server.query(include_str!("fixtures/format-1.sql")).unwrap();
@@ -195,6 +196,7 @@ async fn a_sqlite_file_of_format_2_opens() {
 }
 
 #[actix::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_postgres_database_of_format_2_opens() {
     let Some(server) = postgres("") else { return };
     server.query(include_str!("fixtures/format-2.sql")).unwrap();

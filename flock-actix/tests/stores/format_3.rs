@@ -172,6 +172,7 @@ async fn a_sqlite_file_of_format_2_takes_what_format_3_adds() {
 }
 
 #[actix::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_postgres_database_of_format_2_takes_what_format_3_adds() {
     let Some(server) = postgres("") else { return };
     server.query(include_str!("fixtures/format-2.sql")).unwrap();
@@ -180,6 +181,7 @@ async fn a_postgres_database_of_format_2_takes_what_format_3_adds() {
 }
 
 #[actix::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_user_without_create_runs_all_but_named_maps_on_a_database_of_format_2() {
     let Some(server) = postgres("") else { return };
     server.query(include_str!("fixtures/format-2.sql")).unwrap();
@@ -204,6 +206,7 @@ async fn a_sqlite_file_of_format_3_opens() {
 }
 
 #[actix::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_postgres_database_of_format_3_opens() {
     let Some(server) = postgres("") else { return };
     server.query(include_str!("fixtures/format-3.sql")).unwrap();
@@ -211,6 +214,7 @@ async fn a_postgres_database_of_format_3_opens() {
 }
 
 #[actix::test]
+#[ignore = "needs PostgreSQL"]
 async fn named_maps_with_the_longest_key_survive_an_export_and_an_import() {
     let (folder, server) = (TempDir::new().unwrap(), postgres(""));
     let path = |name| folder.path().join(name).display().to_string();

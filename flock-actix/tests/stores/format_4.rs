@@ -125,6 +125,7 @@ async fn check(url: &str) {
 }
 
 #[actix::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_export_of_format_4_opens_in_both_stores() {
     let (folder, server) = (TempDir::new().unwrap(), postgres(""));
     let fixture = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stores/fixtures/format-4.jsonl");

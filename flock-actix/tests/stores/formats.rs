@@ -170,6 +170,7 @@ async fn a_sqlite_file_of_format_1_opens() {
 }
 
 #[actix::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_postgres_database_of_format_1_opens() {
     let Some(server) = postgres("") else { return };
     server.query(include_str!("fixtures/format-1.sql")).unwrap();

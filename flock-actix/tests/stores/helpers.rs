@@ -1,7 +1,7 @@
 //! What the tests of all stores share.
+#![allow(dead_code, reason = "each test program uses its own part of it")]
 
 use std::fmt::Debug;
-use std::process::Command;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use flock_actix::{Flock, Problem};
 use flock_proto::BirdName;
 use harness::Postgres;
 
+pub(crate) use crate::own_process::is_own_process;
 pub(crate) use crate::waiting::wait_until as until;
 
 use crate::log::Log;
@@ -113,22 +114,6 @@ pub(crate) fn needs_attention(nest: &Flock, words: &[&str]) -> bool {
 
 fn has_all(text: &str, words: &[&str]) -> bool {
     words.iter().all(|word| text.contains(word))
-}
-
-/// Returns true in the process that is to run the test. In the first process, starts that one
-/// through the command `wrapper`, and returns false when it has passed.
-pub(crate) fn is_own_process(wrapper: &[&str]) -> bool {
-    const MARK: &str = "FLOCK_TESTS_OWN_PROCESS";
-    if std::env::var_os(MARK).is_some() {
-        return true;
-    }
-    let mut command = Command::new("env");
-    command.args(wrapper).arg(std::env::current_exe().unwrap()).env(MARK, "1");
-    let output =
-        command.args(["--exact", std::thread::current().name().unwrap()]).output().unwrap();
-    let text = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success() && text.contains("1 passed"), "{text}");
-    false
 }
 
 /// Says that a test is skipped, or fails if `FLOCK_TESTS_REQUIRE` names what is missing.

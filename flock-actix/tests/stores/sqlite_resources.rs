@@ -14,6 +14,7 @@ use crate::helpers::{
 use crate::sqlite::url;
 
 #[tokio::test]
+#[ignore = "starts a process"]
 async fn dropping_a_store_ends_its_threads() {
     if !is_own_process(&[]) {
         return;
@@ -28,6 +29,7 @@ async fn dropping_a_store_ends_its_threads() {
 }
 
 #[tokio::test]
+#[ignore = "starts a process"]
 async fn no_operation_reads_much_of_a_large_file() {
     if !is_own_process(&[]) {
         return;
@@ -48,6 +50,7 @@ async fn no_operation_reads_much_of_a_large_file() {
 }
 
 #[tokio::test]
+#[ignore = "starts a process"]
 async fn a_full_disk_fails_commits_until_there_is_space() {
     // In a mount namespace, so that the small disk vanishes with the process.
     let unshare = ["unshare", "--map-root-user", "--mount"];

@@ -63,6 +63,7 @@ async fn the_file_is_shared_whoever_came_first() {
 }
 
 #[tokio::test]
+#[ignore = "needs the program sqlite3"]
 async fn a_dump_opens() {
     let (dir, path) = new_path();
     put(&open(&url(&path)).await, "a", None, 1).await.unwrap();

@@ -2,13 +2,14 @@
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use flock_actix::views::{ViewError, ViewRow, view};
 use flock_actix::{BirdName, Hatch, OldState, Stored, Versioned, species, versioned};
 use futures_util::future::join_all;
 use harness::PATIENCE;
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use crate::shop::*;
 use crate::site::{Site, filled, missing, until_reported};
@@ -138,7 +139,7 @@ async fn a_bird_that_a_view_cannot_take_in_is_named_until_it_is_mended(site: &Si
     eventually(async || nest.health().problems.is_empty()).await;
 }
 
-on!(sqlite: a_wait_for_a_view_ends_once_its_backlog_has_stopped_shrinking);
+on!(sqlite3: a_wait_for_a_view_ends_once_its_backlog_has_stopped_shrinking);
 async fn a_wait_for_a_view_ends_once_its_backlog_has_stopped_shrinking(site: &Site) {
     site.nest(all_views).await.leave().await.unwrap();
     let nest = site.nest(no_views).await;
@@ -241,7 +242,7 @@ async fn a_change_that_the_version_does_not_show_is_reported(site: &Site) {
     .await;
 }
 
-on!(sqlite, postgres: sql_follows_a_changed_view_and_its_rollback);
+on!(sqlite, sqlite3, postgres: sql_follows_a_changed_view_and_its_rollback);
 async fn sql_follows_a_changed_view_and_its_rollback(site: &Site) {
     let nest = site.nest(|it| it.view::<ByCustomer>()).await;
     place(&nest, 1, "ada", 700).await;
@@ -252,7 +253,7 @@ async fn sql_follows_a_changed_view_and_its_rollback(site: &Site) {
     assert_eq!(filled::<InEuros>(&canary).await, [InEuros { euros: 8 }]);
     canary.leave().await.unwrap();
 
-    let long_ago = if let Site::Sqlite(_) = site { "0" } else { "'epoch'" };
+    let long_ago = if let Site::Sqlite(..) = site { "0" } else { "'epoch'" };
     site.sql(&format!("UPDATE flock_views SET declared_at = {long_ago}")).unwrap();
     site.until_sql("SELECT * FROM shop_orders", "order-1|ada|800|1").await;
     site.until_sql(

@@ -36,15 +36,15 @@ async fn check(site: &Site) {
     assert_eq!(site.sql("SELECT * FROM shop_lines").unwrap(), "order-1|1|1|3");
 }
 
-on!(sqlite: a_store_of_this_build_holds_what_the_fixtures_hold);
+on!(sqlite, sqlite3: a_store_of_this_build_holds_what_the_fixtures_hold);
 async fn a_store_of_this_build_holds_what_the_fixtures_hold(site: &Site) {
     fill(site).await;
     check(site).await;
 }
 
-on!(sqlite, postgres: a_dump_with_views_of_format_1_opens);
+on!(sqlite, sqlite3, postgres: a_dump_with_views_of_format_1_opens);
 async fn a_dump_with_views_of_format_1_opens(site: &Site) {
-    let store = if let Site::Sqlite(_) = site { "sqlite" } else { "postgres" };
+    let store = if let Site::Sqlite(..) = site { "sqlite" } else { "postgres" };
     site.sql(
         &std::fs::read_to_string(format!("tests/views/fixtures/format-1-{store}.sql")).unwrap(),
     )

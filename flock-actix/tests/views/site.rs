@@ -4,17 +4,27 @@
 #[path = "../common/stores.rs"]
 mod stores;
 
+use std::path::Path;
 use std::process::Command;
 
 use flock_actix::views::{View, ViewError};
 use flock_actix::{Builder, Flock, Problem};
-use harness::PATIENCE;
+use harness::{PATIENCE, TempDir};
+use rusqlite::fallible_iterator::FallibleIterator as _;
+use rusqlite::types::Value;
+use rusqlite::{Batch, Connection};
 
 use crate::shop::Order;
 pub(crate) use crate::site::stores::Site;
+use crate::site::stores::SqliteClient;
 use crate::waiting::wait_until;
 
 impl Site {
+    pub(crate) fn sqlite3() -> Option<Self> {
+        flock_browser::is_available("sqlite3", Command::new("sqlite3").arg("-version"))
+            .then(|| Self::Sqlite(TempDir::new().unwrap(), SqliteClient::Program))
+    }
+
     pub(crate) fn repeatable_read() -> Option<Self> {
         Self::postgres_with("default_transaction_isolation = 'repeatable read'")
     }
@@ -28,22 +38,14 @@ impl Site {
         add(self.builder().species::<Order>()).local().await.unwrap()
     }
 
-    /// Runs `psql` or `sqlite3`, and returns the rows with `|` between their columns, or the error.
+    /// Runs SQL, and returns the rows with `|` between their columns, or the error.
     pub(crate) fn sql(&self, sql: &str) -> Result<String, String> {
         let text = match self {
             Self::Memory(_) => panic!("the store in memory has no SQL"),
             Self::Postgres(server) => server.query(sql).map_err(|it| format!("{it:#}"))?,
-            Self::Sqlite(folder) => {
-                let mut sqlite3 = Command::new("sqlite3");
-                let output = sqlite3
-                    .args(["-cmd", ".timeout 30000", "shop.db", sql])
-                    .current_dir(folder.path())
-                    .output()
-                    .unwrap();
-                if !output.status.success() {
-                    return Err(String::from_utf8(output.stderr).unwrap());
-                }
-                String::from_utf8(output.stdout).unwrap()
+            Self::Sqlite(folder, SqliteClient::Program) => run_sqlite3(folder.path(), sql)?,
+            Self::Sqlite(folder, SqliteClient::Library) => {
+                run_in_library(folder.path(), sql).map_err(|it| it.to_string())?
             }
         };
         let row = |line: &str| line.split('|').map(str::trim).collect::<Vec<_>>().join("|");
@@ -57,6 +59,37 @@ impl Site {
         })
         .await;
     }
+}
+
+fn run_sqlite3(folder: &Path, sql: &str) -> Result<String, String> {
+    let mut sqlite3 = Command::new("sqlite3");
+    sqlite3.args(["-cmd", ".timeout 30000", "shop.db", sql]).current_dir(folder);
+    let output = sqlite3.output().unwrap();
+    if !output.status.success() {
+        return Err(String::from_utf8(output.stderr).unwrap());
+    }
+    Ok(String::from_utf8(output.stdout).unwrap())
+}
+
+/// Returns what `sqlite3` would print.
+fn run_in_library(folder: &Path, sql: &str) -> rusqlite::Result<String> {
+    let db = Connection::open(folder.join("shop.db"))?;
+    db.busy_timeout(PATIENCE)?;
+    db.pragma_update(None, "foreign_keys", false)?;
+    let as_text = |value: Value| -> rusqlite::Result<String> {
+        db.query_row("SELECT coalesce(CAST(?1 AS TEXT), '')", [value], |row| row.get(0))
+    };
+    let mut lines = Vec::new();
+    let mut statements = Batch::new(&db, sql);
+    while let Some(mut statement) = statements.next()? {
+        let columns = statement.column_count();
+        let mut rows = statement.raw_query();
+        while let Some(row) = rows.next()? {
+            let cells = (0..columns).map(|column| as_text(row.get(column)?));
+            lines.push(cells.collect::<Result<Vec<_>, _>>()?.join("|"));
+        }
+    }
+    Ok(lines.join("\n"))
 }
 
 /// All rows of a view, once it is complete.

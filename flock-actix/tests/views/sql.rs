@@ -1,4 +1,4 @@
-//! Views through `psql` and `sqlite3`.
+//! Views through SQL: that of `psql`, `sqlite3` and the SQLite library.
 
 use std::time::{Duration, SystemTime};
 
@@ -71,7 +71,7 @@ pub(crate) fn everything(_: u32, order: &OrderState) -> Everything {
     }
 }
 
-on!(sqlite, postgres: each_field_is_a_column_of_its_type);
+on!(sqlite, sqlite3, postgres: each_field_is_a_column_of_its_type);
 async fn each_field_is_a_column_of_its_type(site: &Site) {
     const TEXT: &str = "'); DROP TABLE flock_birds; --\"\\u0000\0鳥🐦";
     let nest = site.nest(|it| it.view::<Everything>()).await;
@@ -116,7 +116,7 @@ async fn each_field_is_a_column_of_its_type(site: &Site) {
         each("note", "jsonb|{\"text\": \"a\u{fffd}\"}", "text|{\"text\":\"a\u{fffd}\"}"),
     ] {
         let (type_of, expected) =
-            if let Site::Sqlite(_) = site { ("typeof", sqlite) } else { ("pg_typeof", postgres) };
+            if let Site::Sqlite(..) = site { ("typeof", sqlite) } else { ("pg_typeof", postgres) };
         assert_eq!(
             site.sql(&format!("SELECT {type_of}(\"{column}\"), \"{column}\" FROM shop_everything")),
             Ok(expected)
@@ -128,7 +128,7 @@ async fn each_field_is_a_column_of_its_type(site: &Site) {
     );
 }
 
-on!(sqlite, postgres: sql_fails_while_birds_are_missing_unless_it_accepts_a_part);
+on!(sqlite, sqlite3, postgres: sql_fails_while_birds_are_missing_unless_it_accepts_a_part);
 async fn sql_fails_while_birds_are_missing_unless_it_accepts_a_part(site: &Site) {
     let nest = site.nest(all_views).await;
     place_all(&nest, 1..4).await;
@@ -164,7 +164,7 @@ async fn sql_fails_while_birds_are_missing_unless_it_accepts_a_part(site: &Site)
     );
 }
 
-on!(sqlite, postgres: a_view_of_the_application_is_never_replaced);
+on!(sqlite, sqlite3, postgres: a_view_of_the_application_is_never_replaced);
 async fn a_view_of_the_application_is_never_replaced(site: &Site) {
     site.sql("CREATE VIEW shop_orders AS SELECT 'mine' AS bird").unwrap();
     let nest = site.nest(all_views).await;
@@ -178,7 +178,7 @@ async fn a_view_of_the_application_is_never_replaced(site: &Site) {
     site.until_sql("SELECT bird FROM shop_orders", "order-1").await;
 }
 
-on!(sqlite: a_trigger_of_the_application_keeps_running);
+on!(sqlite, sqlite3: a_trigger_of_the_application_keeps_running);
 async fn a_trigger_of_the_application_keeps_running(site: &Site) {
     let nest = site.nest(all_views).await;
     place(&nest, 1, "ada", 5).await;
@@ -190,7 +190,7 @@ async fn a_trigger_of_the_application_keeps_running(site: &Site) {
     );
 }
 
-on!(sqlite, postgres: a_bird_that_is_deleted_by_hand_leaves_no_rows);
+on!(sqlite, sqlite3, postgres: a_bird_that_is_deleted_by_hand_leaves_no_rows);
 async fn a_bird_that_is_deleted_by_hand_leaves_no_rows(site: &Site) {
     let nest = site.nest(all_views).await;
     place_all(&nest, 1..3).await;

@@ -83,6 +83,7 @@ impl Visit {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nginx and a browser"]
 async fn events_pass_nginx_with_tls_and_the_script_outlasts_a_502() {
     let (nests, server) = serve().await;
     let Some(visit) = Visit::start("guide", server) else { return };

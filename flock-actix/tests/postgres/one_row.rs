@@ -7,9 +7,9 @@ use flock_actix::{CallError, Flock, Problem};
 use futures_util::future::join_all;
 use harness::{PATIENCE, TempDir};
 
+use crate::faults::{CAN_HOLD, hold, release};
 use crate::helpers::{open, postgres, until, until_logged};
 use crate::link::Link;
-use crate::postgres_faults::{CAN_HOLD, hold, release};
 use crate::shelf::*;
 
 /// Waits until the nest's only problem is that of this many birds. Returns the name of the first.
@@ -69,7 +69,7 @@ async fn locked_rows_hold_up_only_their_birds() {
 #[actix::test]
 async fn locked_rows_hold_up_only_their_birds_on_a_store_of_0_1_2_without_the_right_to_create() {
     let Some(server) = postgres(CAN_HOLD) else { return };
-    server.query(include_str!("fixtures/format-2.sql")).unwrap();
+    server.query(include_str!("../stores/fixtures/format-2.sql")).unwrap();
     let user = "CREATE USER ada; GRANT ALL ON ALL TABLES IN SCHEMA public TO ada;
                 REVOKE CREATE ON SCHEMA public FROM PUBLIC; TRUNCATE public.flock_birds, public.flock_nests";
     server.query(user).unwrap();

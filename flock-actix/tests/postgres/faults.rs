@@ -7,7 +7,7 @@ use crate::helpers::{
     FLOCK, assert_fails, clearing_a_range, in_time, name, open, postgres, put, stamp, store, until,
     with_changes, write,
 };
-use crate::postgres::sessions;
+use crate::server::sessions;
 
 /// Lets another session run `sql`, and keep its locks until [`release`].
 pub(crate) fn hold(server: &Postgres, sql: &str) {

@@ -11,7 +11,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::authority::{Authority, Papers};
 use crate::helpers::{assert_refused, open, postgres, put};
-use crate::postgres_urls::export;
+use crate::urls::export;
 
 /// Restarts the server with a certificate. It accepts `ada` by password and `bob` by certificate,
 /// both only with TLS, and `eve` only without. Returns a function from a user and options to a URL.

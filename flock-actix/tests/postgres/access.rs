@@ -47,7 +47,7 @@ async fn another_users_search_path_makes_no_second_store() {
 #[tokio::test]
 async fn the_tables_of_a_later_format_go_beside_the_first() {
     let Some(server) = postgres("") else { return };
-    server.query(include_str!("fixtures/format-1.sql")).unwrap();
+    server.query(include_str!("../stores/fixtures/format-1.sql")).unwrap();
     server.query("CREATE SCHEMA postgres").unwrap();
     open(&server.url()).await;
     let sql = "SELECT DISTINCT schemaname FROM pg_tables WHERE tablename LIKE 'flock%'";
@@ -57,7 +57,7 @@ async fn the_tables_of_a_later_format_go_beside_the_first() {
 #[tokio::test]
 async fn a_store_that_is_split_over_two_schemas_gets_no_second_tables() {
     let Some(server) = postgres("") else { return };
-    server.query(include_str!("fixtures/format-1.sql")).unwrap();
+    server.query(include_str!("../stores/fixtures/format-1.sql")).unwrap();
     // What version 0.1.2 does for a user with a schema of their own.
     server.query("CREATE SCHEMA postgres").unwrap();
     server.query(include_str!("../../src/store/postgres/schema-2.sql")).unwrap();
