@@ -112,10 +112,6 @@
 // - `older`: what exists only for older releases.
 // - `testing`: several nests in one process. `turmoil`: nests in a network simulation.
 
-// `#[simulated::test]` names the crate.
-#[cfg(test)]
-extern crate self as flock_actix;
-
 mod api;
 mod bird;
 mod codec;

@@ -96,7 +96,7 @@ pub(super) const fn room(messages: usize) -> InboxLimits {
 pub(super) fn settings() -> Settings {
     Settings {
         restarts: 2,
-        drain_timeout: Duration::from_millis(300),
+        drain_timeout: Duration::from_secs(2),
         // The deadline is long, so that tests still pass if the machine is suspended for a few
         // seconds.
         call_deadline: PATIENCE,

@@ -132,6 +132,20 @@ async fn a_bird_past_its_restart_limit_is_grounded_and_others_are_unaffected() {
         for _ in 0..3 {
             assert_eq!(crow.send(Boom::Handler).await, Err(CallError::Crashed));
         }
+        let count = nest
+            .wait_for_input(|input| match input {
+                Input::Grounded { crashes, reason, .. } if reason.contains("boom") => {
+                    Some(*crashes)
+                }
+                _ => None,
+            })
+            .await;
+        assert_eq!(count, 3);
+        // At once, because the data plane soon leaves this answer to the core, which is a fake here.
+        let Err(CallError::Grounded { reason }) = crow.send(Add(1)).await else {
+            panic!("the bird should be grounded")
+        };
+        assert!(reason.contains("boom"));
     };
     let calls = async {
         for count in 1..=50 {
@@ -141,17 +155,6 @@ async fn a_bird_past_its_restart_limit_is_grounded_and_others_are_unaffected() {
         }
     };
     tokio::join!(crashes, calls);
-    let count = nest
-        .wait_for_input(|input| match input {
-            Input::Grounded { crashes, reason, .. } if reason.contains("boom") => Some(*crashes),
-            _ => None,
-        })
-        .await;
-    assert_eq!(count, 3);
-    let Err(CallError::Grounded { reason }) = crow.send(Add(1)).await else {
-        panic!("the bird should be grounded")
-    };
-    assert!(reason.contains("boom"));
     assert_eq!(nest.plane.local_birds().len(), 20);
 }
 

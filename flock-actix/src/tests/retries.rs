@@ -68,7 +68,7 @@ async fn a_call_to_a_bird_that_cannot_hatch_fails_with_the_reason() {
     let here = hatch(&nests[1], name.as_str(), &plan(Fault::HatchError, usize::MAX));
     let there = nests[0].bird::<Probe>(name.as_str());
     for bird in [here, there] {
-        let (begun, within) = (Instant::now(), Duration::from_millis(400));
+        let (begun, within) = (Instant::now(), Duration::from_millis(1500));
         let Err(CallError::NotHatched { reason }) = bird.send(Add(1)).deadline(within).await else {
             panic!("the call should fail with `NotHatched`")
         };

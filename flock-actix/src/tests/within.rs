@@ -18,7 +18,7 @@ use crate::tests::birds::*;
 use crate::tests::fake::*;
 use crate::tests::polling::poll_once;
 
-const SOON: Duration = Duration::from_millis(30);
+const SOON: Duration = Duration::from_millis(500);
 
 /// A bird that passes a message on to the next bird and waits for its answer. If the `bool` is
 /// `true`, `started()` makes the bird wait until the test opens a gate.

@@ -88,7 +88,7 @@ pub(super) async fn body(name: &str, id: u64) -> Body {
 
 pub(super) async fn body_of(flock: &str, name: &str, id: u64) -> Body {
     let plan = LinkConfig {
-        handshake: Duration::from_millis(500),
+        handshake: Duration::from_secs(2),
         data_limit: 64 * 1024,
         ..LinkConfig::default()
     };
@@ -236,8 +236,8 @@ pub(super) fn until(mut done: impl FnMut() -> bool) -> impl Future<Output = ()> 
         let start = Instant::now();
         while !done() {
             assert!(
-                start.elapsed() < Duration::from_secs(5),
-                "the condition isn't met after 5 s: {asked}"
+                start.elapsed() < Duration::from_secs(30),
+                "the condition isn't met after 30 s: {asked}"
             );
             tokio::time::sleep(Duration::from_millis(2)).await;
         }

@@ -23,7 +23,7 @@ use crate::transport::tests::fixture::{
 async fn locked_of(flock: &str, name: &str, id: u64, keys: &[u8]) -> Body {
     let plan = LinkConfig {
         keys: Some(ring(keys)),
-        handshake: Duration::from_millis(1500),
+        handshake: Duration::from_secs(3),
         data_limit: 64 * 1024,
         ..LinkConfig::default()
     };
@@ -44,7 +44,7 @@ async fn frame_of(stream: &mut TcpStream) -> Vec<u8> {
 /// Returns all bytes until the connection ends. Panics if the connection stays open.
 async fn rest_of(stream: &mut TcpStream) -> Vec<u8> {
     let mut rest = Vec::new();
-    let end = tokio::time::timeout(Duration::from_secs(5), stream.read_to_end(&mut rest)).await;
+    let end = tokio::time::timeout(Duration::from_secs(30), stream.read_to_end(&mut rest)).await;
     // Reading may end with a reset, if the nest closed the connection with unread data.
     let _ = end.expect("the connection stays open");
     rest

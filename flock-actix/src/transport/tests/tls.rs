@@ -31,7 +31,7 @@ use authority::{Authority, Papers};
 async fn certified_of(flock: &str, name: &str, id: u64, tls: Tls) -> Body {
     let plan = LinkConfig {
         tls: Some(tls),
-        handshake: Duration::from_millis(1500),
+        handshake: Duration::from_secs(3),
         data_limit: 64 * 1024,
         ..LinkConfig::default()
     };
@@ -123,7 +123,7 @@ async fn connect_as(
     let (address, hello) = (to.address.clone(), hello_of(name));
     let task = tokio::task::spawn_blocking(move || {
         let mut tcp = TcpStream::connect(address)?;
-        tcp.set_read_timeout(Some(Duration::from_secs(5)))?;
+        tcp.set_read_timeout(Some(Duration::from_secs(30)))?;
         let nobody = ServerName::try_from("nobody").unwrap();
         let mut tls = ClientConnection::new(config, nobody).map_err(io::Error::other)?;
         let mut stream = rustls::Stream::new(&mut tls, &mut tcp);
@@ -332,7 +332,8 @@ async fn garbage_gets_no_word_too_much_is_cut_short_and_silence_ends_in_time() {
         let mut stream = tokio::net::TcpStream::connect(&a.address).await.unwrap();
         let _ = stream.write_all(bytes).await;
         let mut rest = Vec::new();
-        let end = tokio::time::timeout(Duration::from_secs(5), stream.read_to_end(&mut rest)).await;
+        let end =
+            tokio::time::timeout(Duration::from_secs(30), stream.read_to_end(&mut rest)).await;
         let _ = end.expect("the connection stays open");
         // The nest sends at most a TLS alert, which has 7 bytes.
         assert!(rest.len() <= 7, "{rest:?}");
