@@ -123,7 +123,8 @@ fn every_guarantee_names_a_test_that_runs() {
                 ["test]", "::test("].iter().any(|it| attributes.contains(it)),
                 "{name} isn't a test"
             );
-            assert!(!attributes.contains("#[ignore"), "{name} is ignored");
+            // `tests/run` runs all other ignored tests.
+            assert!(!attributes.contains(".ci/long"), "`.ci/run` leaves {name} out");
             checked += 1;
         }
     }

@@ -1,5 +1,6 @@
 //! Tests that read the files of the repository. They start no nest.
 
+mod builds;
 mod dependencies;
 mod docs;
 mod features;
