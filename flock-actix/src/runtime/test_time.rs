@@ -14,13 +14,14 @@ use tokio::time::timeout;
 
 use crate::runtime::clock::SystemClock;
 use crate::runtime::lock;
+use crate::runtime::watched::Watched;
 
 /// While the time stands still, the pause after an error that passes by itself.
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 
 #[derive(Debug, Default)]
 pub(crate) struct TestTime {
-    calendar: watch::Sender<Calendar>,
+    calendar: Watched<Calendar>,
     /// Counts the beginnings and ends of work on all nests.
     pub(crate) changes: watch::Sender<u64>,
     /// By outbox and receiver.
@@ -63,7 +64,7 @@ impl TestTime {
 
     /// Makes the time stand at this value.
     pub(crate) fn stand_at(&self, time: Time, hanging: Option<TypeId>) {
-        self.calendar.send_modify(|it| {
+        self.calendar.change(|it| {
             it.stands_at = Some(time);
             it.hanging = hanging;
             it.step += 1;
@@ -72,7 +73,7 @@ impl TestTime {
 
     /// Lets the time run on from where it stands. `now` is the machine's time.
     pub(crate) fn resume(&self, now: Time) {
-        self.calendar.send_modify(|it| {
+        self.calendar.change(|it| {
             it.ahead = it.stands_at.take().map_or(it.ahead, |at| at.ahead_of(now));
             it.hanging = None;
             it.step += 1;
@@ -101,26 +102,32 @@ impl TestTime {
     /// Waits between two attempts at a message: for `pause` while the time runs, and otherwise until
     /// its refusal no longer holds.
     pub(crate) async fn wait_for_attempt(&self, outbox: u64, to: &BirdName, pause: Duration) {
-        let mut calendar = self.calendar.subscribe();
+        let changed = self.calendar.changed();
         if self.refusal(outbox, to).is_none() {
             let pause = self.calendar().stands_at.map_or(pause, |_| RETRY_AFTER);
-            let _ = timeout(pause, calendar.changed()).await;
+            let _ = timeout(pause, changed).await;
         }
-        while self.refusal(outbox, to).is_some() && calendar.changed().await.is_ok() {}
+        loop {
+            let changed = self.calendar.changed();
+            if self.refusal(outbox, to).is_none() {
+                return;
+            }
+            changed.await;
+        }
     }
 
     /// Waits until the attempt's time is over. While the time stands still, real time counts instead,
     /// unless the attempt is expected to hang.
     pub(crate) async fn time_out(&self, attempt: &PendingAttempt) {
-        let mut calendar = self.calendar.subscribe();
         loop {
-            let is_expected = calendar.borrow_and_update().hanging == Some(attempt.job_type);
+            let changed = self.calendar.changed();
+            let is_expected = self.calendar().hanging == Some(attempt.job_type);
             let left = match attempt.times_out_at.since(self.now()) {
                 Duration::ZERO => return,
                 _ if is_expected => Duration::MAX,
                 left => left,
             };
-            if timeout(left, calendar.changed()).await.is_err() {
+            if timeout(left, changed).await.is_err() {
                 return;
             }
         }
@@ -128,8 +135,7 @@ impl TestTime {
 
     /// Sleeps, but not while the time stands still.
     pub(crate) async fn sleep(&self, span: Duration) {
-        let mut calendar = self.calendar.subscribe();
-        let _ = timeout(span, calendar.wait_for(|it| it.stands_at.is_some())).await;
+        let _ = timeout(span, self.calendar.wait_for(|it| it.stands_at.is_some())).await;
     }
 }
 
