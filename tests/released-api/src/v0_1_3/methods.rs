@@ -194,8 +194,8 @@ impl Handler<Wipe> for Plain {
 }
 
 fn calls(board: &BirdRef<Board>) {
-    let _: Outgoing<Board, BoardAddCardMessage> = BoardCalls::add_card(board, String::new(), 1);
-    let _: Outgoing<Board, BoardCountMessage> = BoardPrivateCalls::count(board);
+    let _call: Outgoing<Board, BoardAddCardMessage> = BoardCalls::add_card(board, String::new(), 1);
+    let _call: Outgoing<Board, BoardCountMessage> = BoardPrivateCalls::count(board);
     let _: (Outgoing<Board, Pin>, Outgoing<Board, Add>) = (board.pin(1), board.add(Add(1)));
     let _: u32 = <Cents as Versioned>::VERSION;
     implement!(Pin => Clone, std::fmt::Debug);
