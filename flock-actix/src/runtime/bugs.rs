@@ -28,6 +28,7 @@ thread_local! {
 }
 
 /// Switches a bug on for the nests that this thread simulates. `None` switches it off.
+/// Needs the feature `turmoil`.
 #[cfg(feature = "turmoil")]
 pub fn plant(bug: Option<Bug>) {
     PLANTED.set(bug);

@@ -7,8 +7,6 @@ use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 
 use crate::runtime::sockets::dns::Resolver;
-#[cfg(feature = "turmoil")]
-use crate::runtime::sockets::turmoil;
 
 #[derive(Clone, Debug)]
 pub(crate) enum Host {
@@ -18,14 +16,14 @@ pub(crate) enum Host {
     /// A simulated host. Its network, time and randomness are simulated as well, and everything runs
     /// on one thread.
     #[cfg(feature = "turmoil")]
-    Turmoil(turmoil::Host),
+    Turmoil(crate::turmoil::Host),
 }
 
 impl Default for Host {
     /// This machine, except within `turmoil::simulate`.
     fn default() -> Self {
         #[cfg(feature = "turmoil")]
-        if let Some(host) = turmoil::Host::of_this_thread() {
+        if let Some(host) = crate::turmoil::Host::of_this_thread() {
             return Self::Turmoil(host);
         }
         Self::Machine(Resolver::default())

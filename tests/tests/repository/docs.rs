@@ -139,7 +139,9 @@ fn every_file_of_tests_belongs_to_a_test_program() {
         ("tests", "tests/tests/processes"),
         ("tests", "tests/tests/repository"),
     ] {
-        let listed = read(format!("{package}/Cargo.toml")) + &read(format!("{folder}/main.rs"));
+        let mut listed = read(format!("{package}/Cargo.toml")) + &read(format!("{folder}/main.rs"));
+        // The second program with modules in this folder.
+        listed += &fs::read_to_string(root().join(folder).join("isolated.rs")).unwrap_or_default();
         for file in files_below(vec![root().join(folder)], ".rs") {
             let name = file.file_stem().unwrap_or_default().to_string_lossy();
             if name != "main" && file.parent().is_some_and(|it| it.ends_with(folder)) {
