@@ -1,10 +1,10 @@
 //! Random scenarios for real nests on simulated hosts, in one thread and in simulated time.
 //! Scenarios are deterministic, so a seed reproduces a scenario exactly.
 //!
-//! [`run_scenario`] runs one scenario. The `turmoil` crate simulates the hosts. Each host runs a
+//! `run_scenario` runs one scenario. The `turmoil` crate simulates the hosts. Each host runs a
 //! nest and simulated users, while the scenario injects faults. A scenario has several phases.
 //! After each phase, the scenario ends all faults, lets the flock settle, and checks all
-//! invariants. [`run_work_scenario`] runs a second kind of scenario, with methods, jobs, views and deploys.
+//! invariants. `run_work_scenario` runs a second kind of scenario, with methods, jobs, views and deploys.
 //!
 //! In reading order:
 //!
