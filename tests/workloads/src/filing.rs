@@ -34,7 +34,7 @@ pub struct Filing {
     pub clerk: usize,
     pub is_keyed: bool,
     pub ending: Ending,
-    /// Whether each later step returns `Err` when a nest first takes it, for [`FAILS_FOR`].
+    /// Whether each later step returns `Err` when a nest first takes it, for `FAILS_FOR`.
     pub fails_at_first: bool,
     pub made: SystemTime,
 }
