@@ -161,7 +161,7 @@ struct Item {
 pub(crate) struct PendingAttempt {
     pub(crate) job_type: TypeId,
     pub(crate) key: String,
-    /// By [`TestTime::now`].
+    /// When the attempt times out, as a value of [`TestTime::now`].
     pub(crate) times_out_at: Time,
 }
 

@@ -1,4 +1,4 @@
-//! An attempt in a `TestFlock`. It holds the test's time up, and times out by that time.
+//! An attempt at a job in a `TestFlock`. `advance` waits for it, and its time-out follows the test's clock.
 
 use std::any::TypeId;
 use std::future::{pending, poll_fn};

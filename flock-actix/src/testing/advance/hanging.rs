@@ -10,7 +10,7 @@ use crate::store::Row;
 use crate::testing::advance::nests::Nests;
 use crate::testing::advance::survey::Survey;
 
-/// Empty during a plain `advance`.
+/// The hanging attempts on each nest. There are none during a plain `advance`.
 pub(super) struct Hanging<'a>(Vec<OnNest<'a>>);
 
 struct OnNest<'a> {

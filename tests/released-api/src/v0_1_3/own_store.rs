@@ -60,7 +60,7 @@ fn write(tables: &mut Tables, views: &mut Views, write: &Write) -> bool {
     true
 }
 
-/// Implements these methods by those of the store for version 0.1.2.
+/// Implements each named method by calling the same method of the wrapped store.
 macro_rules! pass_on {
     ($($method:ident($($argument:ident: $type:ty),*) -> $output:ty;)+) => {$(
         fn $method<'a>(&'a self, $($argument: $type),*) -> StoreFuture<'a, $output> {

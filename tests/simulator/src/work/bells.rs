@@ -11,7 +11,7 @@ use crate::scenario_runner::{ScenarioRunner, system_time};
 
 const BELLS: u64 = 2;
 
-/// In milliseconds. The schedule has each even second.
+/// The time between two rings, in milliseconds. The schedule fires at each even second.
 pub(super) const PERIOD: u64 = 2_000;
 
 /// Both times are in milliseconds since the start of the scenario, by the nest's clock.

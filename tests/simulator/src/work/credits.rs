@@ -37,7 +37,7 @@ pub(crate) enum Outcome {
     Declined,
     /// The error says that nothing has changed.
     Refused,
-    /// The same, because the nest's build is older than the wallet.
+    /// The call was refused, because the nest's build can't read the upgraded wallet.
     Stranded,
     Unknown,
 }
@@ -96,7 +96,7 @@ impl Outcome {
         }
     }
 
-    /// Whether what was told so can have taken effect this many times.
+    /// Whether a call with this outcome may have taken effect this many times.
     const fn allows(self, times: usize) -> bool {
         match self {
             Self::Taken => times == 1,
@@ -106,7 +106,7 @@ impl Outcome {
     }
 }
 
-/// `statements` has that of each wallet, after all asks have ended. The error is the first violation.
+/// `statements` has one for each wallet, read after all asks have ended. The error is the first violation.
 pub(super) fn check(
     credits: &[(Credit, Outcome)],
     asked: &Asked,

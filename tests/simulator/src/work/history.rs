@@ -10,7 +10,8 @@ use flock_workloads::queries::Query;
 use crate::work::credits::{Credit, Outcome};
 use crate::{Tally, ledger};
 
-/// A call is listed when it begins, with an unknown outcome, because its nest may die before it ends.
+/// The calls of a scenario, and their outcomes. A call is added when it begins, with an unknown outcome,
+/// because its nest may die before the call ends.
 #[derive(Default)]
 pub(super) struct History {
     /// Each call to a clerk, with the reply to each attempt.

@@ -16,7 +16,8 @@ use crate::work::{bells, fail, unless_broken};
 /// The species whose work has an end. Only the bells go on for ever.
 const SPECIES: [&str; 6] = ["clerk", "buyer", "tenant", "wallet", "payer", "neighbour"];
 
-/// In milliseconds. Work that fails pauses about as long as it has failed, which can be for several phases.
+/// How long all work may take to end, in milliseconds. Failing work backs off for about as long as it has
+/// been failing, which can be several phases.
 const ENDS_WITHIN: u64 = 120_000;
 
 /// All nests must have the new build.

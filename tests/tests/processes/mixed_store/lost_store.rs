@@ -1,4 +1,5 @@
-//! The current nest loses PostgreSQL beside a released one. Version 0.1.2 knows nothing of such a loss.
+//! A current and a released nest share PostgreSQL, and the current one loses its connection. Version 0.1.2
+//! has no handling for a nest without its store.
 
 use std::time::Duration;
 

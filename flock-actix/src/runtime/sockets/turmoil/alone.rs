@@ -43,7 +43,7 @@ struct Work {
     counted: u64,
 }
 
-/// Keeps a host the default of this thread, until it is dropped.
+/// While this guard exists, new nests and clocks on this thread use the simulated host.
 pub(crate) struct DefaultHost(());
 
 impl Host {
