@@ -34,9 +34,7 @@ pub(crate) mod expansion;
 mod feed;
 pub(crate) mod field_rules;
 pub(crate) mod fields;
-pub(crate) mod gated_answers;
 pub(crate) mod hatching;
-pub(crate) mod job;
 pub(crate) mod macros;
 pub(crate) mod message_handler;
 pub(crate) mod method;
@@ -44,11 +42,8 @@ mod migrate;
 mod old_state;
 mod on_demand;
 pub(crate) mod repeats;
-mod stored;
-mod stored_map;
 pub(crate) mod stored_part;
 mod traced_response;
-pub(crate) mod undelivered;
 pub(crate) mod versioned;
 mod wire_name;
 
@@ -69,8 +64,6 @@ pub use crate::bird::message_handler::{MessageHandler, SpeciesInfo};
 pub use crate::bird::migrate::{Migrate, MigrateProbe, Migration, NotMigrating, SnapshotError};
 pub use crate::bird::old_state::OldState;
 pub use crate::bird::on_demand::{Demand, DemandProbe, NotOnDemand, OnDemand};
-pub use crate::bird::stored::Stored;
-pub use crate::bird::stored_map::StoredMap;
 pub use crate::bird::wire_name::{all_distinct, last_segment};
 use crate::delivery::ending::Ending;
 
@@ -333,7 +326,7 @@ pub trait Hears<M: Wire>: Bird + Handler<M> {
     const METHOD: Option<method::Method<Self, M>> = None;
     /// Set if that method takes the result of a job.
     #[doc(hidden)]
-    const JOB: Option<job::JobType> = None;
+    const JOB: Option<crate::durable::jobs::job::JobType> = None;
 }
 
 /// Implemented for each species whose birds a store keeps.

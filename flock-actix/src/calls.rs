@@ -14,13 +14,11 @@
 // - `measurement`: records calls for metrics and traces.
 // - `router`: the `Router`, an actor that calls birds for other actors, and its messages.
 
-pub(crate) mod ask;
 pub(crate) mod bird_ref;
 pub(crate) mod durable_call;
 pub(crate) mod follow;
 pub(crate) mod following;
 mod measurement;
-mod outbox;
 pub(crate) mod recipient;
 pub(crate) mod request;
 pub(crate) mod router;

@@ -4,10 +4,10 @@
 //! the turn. It then runs apart from the bird until it succeeds or gives up, and its result comes back
 //! once, as [`Done`]. `docs/build/jobs.md` is the guide.
 
-pub use crate::bird::job::attempt::{Attempt, AttemptError};
-pub use crate::bird::job::done::Done;
-pub use crate::bird::job::policy::JobPolicy;
-pub use crate::bird::job::{Job, JobInfo};
-pub use crate::calls::ask::Ask;
-pub use crate::durable::jobs::{FailureKind, JobFailure};
+pub use crate::durable::jobs::ask::Ask;
+pub use crate::durable::jobs::attempt::{Attempt, AttemptError};
+pub use crate::durable::jobs::done::Done;
+pub use crate::durable::jobs::job::{Job, JobInfo};
+pub use crate::durable::jobs::policy::JobPolicy;
+pub use crate::durable::jobs::stored::{FailureKind, JobFailure};
 pub use crate::error::JobError;

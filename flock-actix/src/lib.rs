@@ -133,7 +133,6 @@ mod pages;
 mod runtime;
 mod security;
 mod settings;
-mod sleepers;
 mod spans;
 mod supervision;
 mod transport;
@@ -161,10 +160,10 @@ pub mod watching;
 pub mod web;
 
 pub use crate::api::builder::Builder;
-pub use crate::bird::Stored;
 pub use crate::bird::fields::Hatch;
 pub use crate::bird::macros::{Hatch, species};
 pub use crate::calls::bird_ref::BirdRef;
+pub use crate::durable::state::stored::Stored;
 pub use crate::error::MethodError;
 pub use crate::flock::Flock;
 
@@ -225,7 +224,6 @@ pub use crate::watching::{Counters, Event, Events, Health, Problem};
 pub mod __private {
     pub use crate::bird::expansion::*;
     pub use crate::bird::fields::Part;
-    pub use crate::bird::job::JobType;
     pub use crate::bird::method::{Method, Returned, handle_with};
     pub use crate::bird::stored_part::{StoredField, StoredPart};
     pub use crate::bird::versioned::{Registered, StateType};
@@ -234,15 +232,16 @@ pub mod __private {
         NotOnDemand, SpeciesInfo, all_distinct, last_segment,
     };
     pub use crate::codec::TypeVersion;
+    pub use crate::durable::jobs::job::JobType;
     pub use flock_proto::MessageId;
     pub use {actix, anyhow, inventory, serde};
 
     pub mod views {
+        pub use crate::durable::views::cell::Cell;
+        pub use crate::durable::views::definition::{Definition, id_of};
+        pub use crate::durable::views::field::{AsJson, Field, FieldOf, Json};
+        pub use crate::durable::views::key::shape;
+        pub use crate::durable::views::row::Rows;
         pub use crate::store::views::{Column, ColumnType};
-        pub use crate::views::cell::Cell;
-        pub use crate::views::definition::{Definition, id_of};
-        pub use crate::views::field::{AsJson, Field, FieldOf, Json};
-        pub use crate::views::key::shape;
-        pub use crate::views::row::Rows;
     }
 }

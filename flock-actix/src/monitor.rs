@@ -10,5 +10,3 @@ pub(crate) mod census;
 pub(crate) mod health;
 #[cfg(feature = "metrics")]
 pub(crate) mod metrics;
-#[cfg(feature = "metrics")]
-pub(crate) mod view_progress;

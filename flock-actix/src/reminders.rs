@@ -7,7 +7,7 @@ pub use crate::api::reminders::{Remind, Reminders};
 pub use crate::delivery::due::{Due, Retry};
 pub use crate::delivery::reminders::Reminder;
 #[cfg(feature = "cron")]
-pub use crate::durable::cron::Cron;
-pub use crate::durable::reminders::{Schedule, When};
+pub use crate::durable::reminders::cron::Cron;
+pub use crate::durable::reminders::stored::{Schedule, When};
 #[cfg(feature = "cron")]
 pub use crate::error::CronError;

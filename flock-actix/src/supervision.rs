@@ -27,23 +27,19 @@
 //! - `footprint`: counts the instance against the nest's budget of memory.
 //! - `jobs`: runs the bird's jobs, and passes their results to it.
 
-pub(crate) mod alarm;
 pub(crate) mod bird_supervisor;
 mod bird_task;
 mod checkpointer;
 mod drain;
 mod failures;
-mod footprint;
 mod hatch;
 mod hatch_reports;
 mod idle_save;
 mod idle_timer;
 mod instance;
 mod instance_ends;
-pub(crate) mod jobs;
 mod last_turn;
 mod pump;
 mod restart_limit;
 mod saving;
-mod stored_bird;
 pub(crate) mod watchdog;

@@ -38,18 +38,6 @@
 // - `fill`: fills a view from stored birds. `recompute`: makes their rows.
 // - `sample`: finds a function that has changed without its version.
 
-pub(crate) mod cell;
-mod cursor;
-pub(crate) mod definition;
-pub(crate) mod field;
-mod fill;
-pub(crate) mod key;
-mod query;
-mod recompute;
-pub(crate) mod row;
-mod sample;
-pub(crate) mod upkeep;
-
 /// Derives [`ViewKey`](trait@ViewKey) for an enum or a struct. Keys sort as by `#[derive(Ord)]`.
 pub use flock_actix_macros::ViewKey;
 /// Derives [`ViewRow`](trait@ViewRow) for a struct with named fields. Those with `#[key]` sort the rows.
@@ -67,9 +55,9 @@ pub use flock_actix_macros::ViewRow;
 /// | `version = 2` | raise it if the rows change although the function's own code doesn't |
 pub use flock_actix_macros::view;
 
+pub use crate::durable::views::cursor::Cursor;
+pub use crate::durable::views::definition::View;
+pub use crate::durable::views::key::ViewKey;
+pub use crate::durable::views::query::{AsKey, KeyRange, NextKey, Page, Query};
+pub use crate::durable::views::row::ViewRow;
 pub use crate::error::ViewError;
-pub use crate::views::cursor::Cursor;
-pub use crate::views::definition::View;
-pub use crate::views::key::ViewKey;
-pub use crate::views::query::{AsKey, KeyRange, NextKey, Page, Query};
-pub use crate::views::row::ViewRow;

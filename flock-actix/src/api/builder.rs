@@ -38,6 +38,8 @@ use crate::delivery::receive::FrameReceiver;
 use crate::delivery::species::SpeciesTable;
 use crate::delivery::{self, DataPlane};
 use crate::directory::Directory;
+use crate::durable::views::definition::Definition;
+use crate::durable::views::upkeep::OwnViews;
 use crate::error::StartError;
 use crate::feeds::Feeds;
 use crate::flock::Flock;
@@ -57,8 +59,6 @@ use crate::store::Store;
 use crate::supervision::bird_supervisor::{Launchers, species, start_supervisors};
 use crate::supervision::watchdog::Watchdog;
 use crate::transport::{Identity, LinkConfig, Links};
-use crate::views::definition::Definition;
-use crate::views::upkeep::OwnViews;
 
 /// How long a nest without seeds waits before it founds a flock. If the nest has just restarted,
 /// its former peers are dialling it once a second, and the wait lets them get through.

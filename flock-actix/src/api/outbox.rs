@@ -6,8 +6,8 @@ use std::time::Duration;
 use flock_proto::{BirdName, Shown};
 use tokio::sync::oneshot;
 
+use crate::durable::format::record::Record;
 use crate::durable::outbox::attempts::{Route, Transport};
-use crate::durable::record::Record;
 use crate::durable::storage::Storage;
 use crate::error::RequestError;
 use crate::flock::Flock;

@@ -12,8 +12,8 @@ use tokio::sync::oneshot;
 use crate::api::request::{DEADLINE, Pending};
 use crate::delivery::due::encode_value;
 use crate::delivery::species::Species;
-use crate::durable::gate::Gate;
-use crate::durable::reminders::{MIN_PERIOD, PendingChange, StoredReminder};
+use crate::durable::reminders::stored::{MIN_PERIOD, PendingChange, StoredReminder};
+use crate::durable::storage::gate::Gate;
 use crate::{FenceHandle, Flock, FromHatching, Hatching, Reminder, RequestError};
 
 /// A handle that lets a bird set, cancel and list its reminders. Get it from

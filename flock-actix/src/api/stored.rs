@@ -17,7 +17,7 @@ use crate::api::request::{DEADLINE, Request};
 use crate::api::stored::end_request::EndRequest;
 use crate::bird::{Bird, Durable, OldState, field_rules, versioned};
 use crate::calls::bird_ref::BirdRef;
-use crate::durable::record::Record;
+use crate::durable::format::record::Record;
 use crate::durable::storage::{Operation, PATIENCE, Storage};
 use crate::error::RequestError;
 use crate::flock::Flock;

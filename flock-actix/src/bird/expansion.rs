@@ -22,9 +22,9 @@ pub use crate::bird::expansion::error_text::{ByDebug, ByDisplay, ByName, NoError
 pub use crate::bird::expansion::notice::{CheckNotice, Notice, NoticeOutput};
 pub use crate::bird::expansion::unit_as_empty::UnitAsEmpty;
 use crate::bird::fields::{FromHatching, Hatch, Part};
-use crate::bird::job::done::Done;
-use crate::bird::job::{Job, JobType};
 use crate::bird::stored_part::{StoredField, StoredPart};
+use crate::durable::jobs::done::Done;
+use crate::durable::jobs::job::{Job, JobType};
 use crate::store::Capabilities;
 
 /// Finds out which traits a concrete type implements. An inherent constant takes precedence over that

@@ -6,9 +6,10 @@ use serde::de::DeserializeOwned;
 
 use crate::bird::stored_part::{StoredField, StoredPart};
 use crate::bird::{
-    Awake, Bird, Checkpoints, Clock, Feed, FenceHandle, HatchWhy, Hatching, Publishes, Stored,
-    StoredMap,
+    Awake, Bird, Checkpoints, Clock, Feed, FenceHandle, HatchWhy, Hatching, Publishes,
 };
+use crate::durable::state::stored::Stored;
+use crate::durable::state::stored_map::StoredMap;
 use crate::flock::Flock;
 use crate::store::Capabilities;
 

@@ -9,7 +9,7 @@ use flock_proto::{BirdName, Fence, NestName, Why};
 use crate::bird::Checkpoints;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::checkpoint_requests::CheckpointRequests;
-use crate::durable::gate::Gate;
+use crate::durable::storage::gate::Gate;
 use crate::flock::Flock;
 
 /// Why a bird hatches. See [`Hatching::why`].

@@ -13,29 +13,29 @@ use flock_proto::{MessageId, SpeciesId};
 use tokio::sync::oneshot;
 
 use crate::bird::field_rules::decode_message;
-use crate::bird::gated_answers;
-use crate::bird::job::JobType;
 use crate::bird::method::{Returned, warn_of_unheard_error};
 use crate::bird::stored_part::{self, ReadMessage, StoredField};
-use crate::bird::traced_response;
-use crate::bird::{Bird, Hears, Migration, Wire, repeats};
+use crate::bird::{Bird, Hears, Migration, Wire, repeats, traced_response};
 use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
 use crate::delivery::boxed_call::BoxedCall;
-use crate::delivery::deletions::{self, DELETING};
 use crate::delivery::due::Retry;
 use crate::delivery::envelope::{Append, CallInfo, EncodedCall, Envelope, TypedMessage};
 use crate::delivery::pending_calls::Completion;
-use crate::delivery::remedies::{self, REMEDY};
 use crate::delivery::reminders_in_progress::is_reminder;
 use crate::delivery::reply::{AnswerTo, Caller};
 use crate::delivery::stored_names::{CHECK, WAKE};
 use crate::delivery::unanswered_calls::LazyInFlight;
+use crate::durable::calls::answers;
 use crate::durable::calls::claims::{self, Claim, KeyRules, Verdict};
 use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
-use crate::durable::jobs::StoredJob;
+use crate::durable::jobs::job::JobType;
+use crate::durable::jobs::stored::StoredJob;
+use crate::durable::reminders::firing::{Failure, Outcome};
+use crate::durable::signals::deletions::DELETING;
+use crate::durable::signals::remedies::REMEDY;
+use crate::durable::signals::{deletions, remedies};
 use crate::durable::turns::Turns;
-use crate::durable::turns::firing::{Failure, Outcome};
 use crate::durable::turns::machine::End;
 use crate::error::CallError;
 use crate::feeds::joining::on_follow;
@@ -372,7 +372,7 @@ fn handle<B: Hears<M>, M: Wire>(
     let gate = turns.map(|turns| (turns, turns.version()));
     let finish = |ctx: &Context<B>, answer_to: AnswerTo<M::Result>, outcome| match gate {
         Some((turns, since)) if B::DURABLE => {
-            gated_answers::finish((turns, since), ctx.state().stopping(), answer_to, outcome);
+            answers::finish((turns, since), ctx.state().stopping(), answer_to, outcome);
         }
         _ => answer_to.finish(outcome),
     };
@@ -397,8 +397,7 @@ fn handle<B: Hears<M>, M: Wire>(
         blame.watch::<B, M::Result>(&mut response);
     }
     let span = spans::are_on().then(|| traced_response::instrument::<B, M::Result>(&mut response));
-    let saw_undone =
-        turns.and_then(|it| gated_answers::watch_future::<B, M::Result>(it, &mut response));
+    let saw_undone = turns.and_then(|it| answers::watch_future::<B, M::Result>(it, &mut response));
     let Some(response) = response else {
         return finish(ctx, answer_to, Err(CallError::Interrupted));
     };
@@ -414,7 +413,7 @@ fn handle<B: Hears<M>, M: Wire>(
         Err(oneshot::error::TryRecvError::Empty) => {
             match (in_flight.get_or_init(Rc::default), gate) {
                 (in_flight, Some((turns, since))) if B::DURABLE => {
-                    gated_answers::follow(
+                    answers::follow(
                         (in_flight, turns),
                         (B::ID, since),
                         (from, answer_to),
@@ -442,12 +441,7 @@ fn finish_method<B: Hears<M>, M: Wire>(
     }
     match gate {
         Some((turns, since)) if B::DURABLE && !ends_as_read(turns, ctx, &answer_to) => {
-            gated_answers::finish_method(
-                (turns, since),
-                ctx.state().stopping(),
-                answer_to,
-                returned,
-            );
+            answers::finish_method((turns, since), ctx.state().stopping(), answer_to, returned);
         }
         _ => answer_to.finish(Ok(returned.answer)),
     }

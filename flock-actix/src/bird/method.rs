@@ -61,7 +61,7 @@ pub(crate) fn end_notice<B: Actor<Context = Context<B>>>(
 
 /// Call this before a method's turn ends. It can't be sealed if it stops a bird that has jobs.
 #[inline]
-pub(super) fn note_stop(turns: &Turns, is_stopping: bool) {
+pub(crate) fn note_stop(turns: &Turns, is_stopping: bool) {
     if is_stopping && !turns.parts().jobs.all().list.is_empty() {
         turns.change(|parts, _| parts.jobs.note_stop());
     }

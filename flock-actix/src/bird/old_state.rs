@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 
 use crate::codec::Loss;
 use crate::delivery::field_rules::{Decoder, Unfit};
-use crate::durable::record::State;
+use crate::durable::format::record::State;
 use crate::runtime::lock;
 
 /// A stored state that has a lower version than the bird's code: see [`Versioned`](crate::Versioned).

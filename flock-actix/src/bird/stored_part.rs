@@ -5,11 +5,12 @@ use flock_proto::BirdName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::bird::{OldState, stored_map, versioned};
+use crate::bird::{OldState, versioned};
 use crate::codec::{self, Format, Loss};
 use crate::delivery::field_rules::{Decoder, Unfit};
-use crate::durable::key_space::KeySpace;
-use crate::durable::record::State;
+use crate::durable::format::key_space::KeySpace;
+use crate::durable::format::record::State;
+use crate::durable::state::stored_map;
 
 /// The name of a field's map, and what the field keeps in the store.
 pub type StoredField = (Option<&'static str>, Option<StoredPart>);

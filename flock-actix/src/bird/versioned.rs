@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use crate::bird::OldState;
 use crate::codec::{self, Loss};
 use crate::delivery::field_rules::{Decoder, Unfit};
-use crate::durable::record::State;
+use crate::durable::format::record::State;
 use crate::runtime::panics::caught;
 
 /// The version of a [state](crate::Stored), of a [map](crate::StoredMap)'s values or of a bird's
@@ -129,14 +129,14 @@ pub(crate) fn code_of<T: 'static>() -> Option<u64> {
 }
 
 /// Refuses a version that contradicts the type's own.
-pub(super) fn check_version<T: 'static>(version: u32) -> anyhow::Result<()> {
+pub(crate) fn check_version<T: 'static>(version: u32) -> anyhow::Result<()> {
     let (own, name) = (StateType::find::<T>().map_or(version, |it| it.version), type_name::<T>());
     ensure!(own == version, "`{name}` has version {own}, not {version}; pass its `VERSION`");
     Ok(())
 }
 
 /// Upgrades a state by its type's [`Versioned`], or else by `otherwise`.
-pub(super) fn upgrade<T: 'static>(
+pub(crate) fn upgrade<T: 'static>(
     old: OldState,
     otherwise: impl FnOnce(OldState) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {

@@ -19,14 +19,14 @@ use crate::delivery::pending_calls::DecodeAnswer;
 use crate::delivery::send::Target;
 use crate::durable::calls::claims;
 use crate::durable::calls::terms::{MAX_KEY, TERMS, Terms, Wrapped};
+use crate::durable::format::receipts::CallReceipt;
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
-use crate::durable::receipts::CallReceipt;
 use crate::error::CallError;
 use crate::store::Status;
 
 /// The default deadline of a keyed call. It outlasts the time that nests take to declare one dead,
 /// even under a quorum policy.
-pub(super) const KEYED_DEADLINE: Duration = Duration::from_secs(30);
+pub(crate) const KEYED_DEADLINE: Duration = Duration::from_secs(30);
 
 /// The pause before a keyed call is repeated. It doubles each time, up to [`LAST_PAUSE`].
 const FIRST_PAUSE: Duration = Duration::from_millis(5);

@@ -14,13 +14,11 @@ use tokio::time::timeout;
 
 use crate::bird::field_rules::decode_answer;
 use crate::bird::message_handler::typed;
-use crate::bird::{Chirp, KeepAwake};
-use crate::bird::{Hears, Wire};
+use crate::bird::{Chirp, Hears, KeepAwake, Wire};
 use crate::calls::bird_ref::BirdRef;
 use crate::calls::measurement::{self, Measurement};
 use crate::delivery::DataPlane;
-use crate::delivery::envelope::CallInfo;
-use crate::delivery::envelope::Envelope;
+use crate::delivery::envelope::{CallInfo, Envelope};
 use crate::delivery::first_calls::NEVER_STARTS;
 use crate::delivery::missing_labels::Need;
 use crate::delivery::pending_calls::{Completion, DecodeAnswer};
@@ -139,11 +137,11 @@ impl<B> BirdRef<B> {
 
 /// A call that hasn't been sent yet, made by [`BirdRef::send`]. Set its options, then await it.
 #[must_use = "a call is made when it is awaited"]
-pub struct Outgoing<B, M: Wire>(pub(super) Deferred<Unsent<B, M>, M::Result>);
+pub struct Outgoing<B, M: Wire>(pub(crate) Deferred<Unsent<B, M>, M::Result>);
 
-pub(super) struct Unsent<B, M> {
-    pub(super) to: BirdRef<B>,
-    pub(super) message: M,
+pub(crate) struct Unsent<B, M> {
+    pub(crate) to: BirdRef<B>,
+    pub(crate) message: M,
     pub(super) deadline: Option<Duration>,
     /// Whether to wait while there is no room for the message.
     pub(super) wait: bool,
@@ -200,7 +198,7 @@ impl<B, M: Wire> fmt::Debug for Outgoing<B, M> {
 }
 
 /// A call that is sent when its future is polled for the first time.
-pub(super) enum Deferred<T, R> {
+pub(crate) enum Deferred<T, R> {
     /// `None` only while the call is being sent.
     Unsent(Option<T>),
     Sent(Reply<R>),
@@ -440,7 +438,7 @@ impl<R> Reply<R> {
 
 /// An attempt at a call whose message is already encoded.
 pub(super) struct Attempt<'a> {
-    pub(super) to: &'a Target,
+    pub(crate) to: &'a Target,
     pub(super) callee: &'static Callee,
     pub(super) info: CallInfo,
     pub(super) body: &'a [u8],

@@ -9,10 +9,10 @@ use crate::bird::OldState;
 use crate::check::reader::{Build, Reader};
 use crate::check::report::{SpeciesReport, Verdict};
 use crate::codec::{self, Loss};
-use crate::durable::jobs::type_name;
-use crate::durable::key_space::KeySpace;
-use crate::durable::outbox::OutboxMessage;
-use crate::durable::record::{Birth, Record, State};
+use crate::durable::format::key_space::KeySpace;
+use crate::durable::format::record::{Birth, Record, State};
+use crate::durable::jobs::stored::type_name;
+use crate::durable::outbox::stored::OutboxMessage;
 use crate::runtime::panics::caught;
 use crate::store::{Row, Status};
 

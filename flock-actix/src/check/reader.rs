@@ -8,13 +8,13 @@ use crate::bird::stored_part::{Read, ReadEntry, StoredPart};
 use crate::bird::{Bird, OldState, field_rules, versioned};
 use crate::codec::{self, Format, Loss};
 use crate::delivery::field_rules::Decoder;
-use crate::durable::jobs::{FailureKind, JobFailure, Stage, StoredJob};
-use crate::durable::key_space::KeySpace;
-use crate::durable::outbox::OutboxMessage;
-use crate::durable::record::State;
-use crate::durable::reminders::StoredReminder;
+use crate::durable::format::key_space::KeySpace;
+use crate::durable::format::record::State;
+use crate::durable::jobs::stored::{FailureKind, JobFailure, Stage, StoredJob};
+use crate::durable::outbox::stored::OutboxMessage;
+use crate::durable::reminders::stored::StoredReminder;
+use crate::durable::{jobs, reminders};
 use crate::runtime::panics::caught;
-use crate::supervision::{alarm, jobs};
 
 pub(super) struct Build {
     pub(super) readers: Vec<Reader>,
@@ -74,7 +74,7 @@ impl Reader {
                 read.map(|(_, loss)| loss).map_err(|why| why.to_string())
             },
             reminder: |decoder, reminder| {
-                let (handler, body) = alarm::message_of::<B>(reminder)?;
+                let (handler, body) = reminders::runner::message_of::<B>(reminder)?;
                 (handler.read)(decoder, &body)
             },
             job: read_job::<B>,
@@ -105,7 +105,7 @@ fn read_job<B: Bird>(decoder: &Decoder, job: &StoredJob) -> Result<Loss, String>
         Stage::Ended { result, .. } => result.clone(),
         _ => Err(none),
     };
-    let (handler, body) = jobs::message_of::<B>(job, result)?;
+    let (handler, body) = jobs::runner::message_of::<B>(job, result)?;
     (handler.read)(decoder, &body)
 }
 

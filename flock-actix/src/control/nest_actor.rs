@@ -22,11 +22,10 @@ use crate::control::status;
 use crate::delivery::DataPlane;
 use crate::delivery::commands::Command;
 use crate::delivery::effects::{HatchOrder, InstanceOrder};
-use crate::durable::trust::Contact;
+use crate::durable::storage::trust::Contact;
 use crate::error::StartError;
 use crate::runtime::clock::SystemClock;
-use crate::runtime::heap;
-use crate::runtime::lock;
+use crate::runtime::{heap, lock};
 use crate::spans;
 use crate::transport::Links;
 

@@ -7,7 +7,7 @@ use flock_proto::{LostNest, Nest, NestName, NestState, SpeciesId, Time, Via};
 use tokio::time::Instant;
 
 use crate::delivery::DataPlane;
-use crate::durable::trust::Contact;
+use crate::durable::storage::trust::Contact;
 use crate::older;
 
 /// How many unplaced birds are checked for missing labels. Most birds need the same few labels.

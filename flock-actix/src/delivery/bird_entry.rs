@@ -14,8 +14,7 @@ use crate::delivery::commands::Command;
 use crate::delivery::effects::HatchOrder;
 use crate::delivery::envelope::{CallInfo, Envelope};
 use crate::delivery::inbox::{Inbox, Verdict};
-use crate::delivery::species::Restart;
-use crate::delivery::species::Species;
+use crate::delivery::species::{Restart, Species};
 use crate::runtime::lock;
 use crate::store::{Row, Status};
 

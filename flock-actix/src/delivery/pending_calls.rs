@@ -13,9 +13,8 @@ use tokio::sync::oneshot;
 use crate::delivery::DataPlane;
 use crate::delivery::envelope::CallInfo;
 use crate::error::CallError;
-use crate::runtime::lock;
 use crate::runtime::panics::caught;
-use crate::runtime::threads;
+use crate::runtime::{lock, threads};
 use crate::transport::interface::LinkId;
 
 /// Number of tables for pending calls. Each thread uses one of them, so threads rarely contend for

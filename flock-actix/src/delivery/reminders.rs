@@ -13,7 +13,7 @@ use crate::codec;
 use crate::delivery::due::{EncodedDue, Retry};
 use crate::delivery::envelope::CallInfo;
 use crate::delivery::{DataPlane, firings};
-use crate::durable::reminders::StoredReminder;
+use crate::durable::reminders::stored::StoredReminder;
 use crate::error::CallError;
 
 /// A reminder whose handler takes longer than this fires again.

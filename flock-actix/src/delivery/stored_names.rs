@@ -11,7 +11,7 @@ use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::effects::fail_all;
 use crate::delivery::envelope::CallInfo;
 use crate::delivery::first_calls::NEVER_STARTS;
-use crate::durable::record::Record;
+use crate::durable::format::record::Record;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
 use crate::older;

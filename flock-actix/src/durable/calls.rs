@@ -20,5 +20,6 @@
 //! has no receipt, and a fresh read makes `admission` check the row.
 
 pub(crate) mod admission;
+pub(crate) mod answers;
 pub(crate) mod claims;
 pub(crate) mod terms;

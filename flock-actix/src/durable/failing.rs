@@ -7,11 +7,11 @@ use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 
 use crate::codec;
-use crate::durable::jobs::queue::Queue;
-use crate::durable::jobs::{FailureKind, Stage, StoredJob, type_name};
-use crate::durable::outbox::EncodedUndelivered;
-use crate::durable::record::Record;
-use crate::durable::reminders::StoredReminder;
+use crate::durable::format::record::Record;
+use crate::durable::format::wake_at::Queue;
+use crate::durable::jobs::stored::{FailureKind, Stage, StoredJob, type_name};
+use crate::durable::outbox::stored::EncodedUndelivered;
+use crate::durable::reminders::stored::StoredReminder;
 use crate::durable::retry::{compact, is_marked};
 use crate::runtime::lock;
 use crate::store::{Row, Status};

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 
 use flock_proto::Event;
 
-use crate::durable::gate::Gate;
+use crate::durable::storage::gate::Gate;
 
 /// What grows over a bird's life.
 #[derive(Clone, Copy)]

@@ -1,5 +1,16 @@
 //! The store of one nest, with everything that the nest's durable birds share.
 
+mod committer;
+pub(crate) mod gate;
+mod held_up;
+pub(crate) mod history;
+mod loader;
+mod outage;
+mod queues;
+mod reads;
+pub(crate) mod trust;
+pub(crate) mod version;
+
 use std::fmt;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -11,22 +22,22 @@ use flock_proto::{BirdName, Event, Histogram, NestName, Time};
 use tokio::time::{sleep, timeout};
 
 use crate::directory::Directory;
-use crate::durable::commit_queues::Lane;
-use crate::durable::committer::{Abandoned, Committer};
 use crate::durable::failing::Findings;
-use crate::durable::held_up::Summary;
-use crate::durable::history::{History, Witnesses};
 use crate::durable::jobs::slots::NestJobs;
-use crate::durable::loader::Loader;
-pub(crate) use crate::durable::outage::Operation;
-use crate::durable::outage::Outage;
+use crate::durable::life::row_end::AnnouncedDeletions;
 use crate::durable::outbox::backlog::Backlog;
-use crate::durable::reads::Reads;
-use crate::durable::reminders::since_1970;
-use crate::durable::row_end::AnnouncedDeletions;
+use crate::durable::reminders::stored::since_1970;
+use crate::durable::storage::committer::{Abandoned, Committer};
+use crate::durable::storage::held_up::Summary;
+use crate::durable::storage::history::{History, Witnesses};
+use crate::durable::storage::loader::Loader;
+pub(crate) use crate::durable::storage::outage::Operation;
+use crate::durable::storage::outage::Outage;
+use crate::durable::storage::queues::Lane;
+use crate::durable::storage::reads::Reads;
+use crate::durable::storage::trust::Trust;
 use crate::durable::strays::KnownStrays;
-use crate::durable::trust::Trust;
-use crate::durable::views::NestViews;
+use crate::durable::views::kept::NestViews;
 use crate::durable::warnings::Warnings;
 use crate::runtime::clock::{Clock, SystemClock};
 use crate::runtime::host::Host;

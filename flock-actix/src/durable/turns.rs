@@ -13,32 +13,26 @@
 //! [`Turns`] shares the machine among the handles on the bird's thread. It hands versions and answers
 //! to the [`Gate`] when the bird's task yields, so that a `ctx.stop()` commits with its turn.
 
-mod at_risk;
 mod copies;
 mod discards;
 pub(crate) mod entries;
 mod events;
-pub(crate) mod firing;
-mod jobs;
 pub(crate) mod machine;
 pub(crate) mod maps;
-mod outbox;
-mod participant;
+pub(crate) mod participant;
 pub(crate) mod receipts;
-mod reminders;
 mod row;
 pub(crate) mod state;
 #[cfg(all(test, feature = "testing"))]
 mod tests;
-mod views;
 
 use std::cell::{Cell, Ref, RefCell, RefMut};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Waker;
 
-use crate::durable::gate::{Gate, HeldAnswer};
-use crate::durable::reminders::PendingChange;
+use crate::durable::reminders::stored::PendingChange;
+use crate::durable::storage::gate::{Gate, HeldAnswer};
 use crate::durable::turns::machine::{End, Halt, Machine, Outcome, Output};
 pub(crate) use crate::durable::turns::participant::Committed;
 use crate::durable::turns::participant::{Participants, Turn};

@@ -5,9 +5,9 @@ use std::sync::Mutex;
 
 use flock_proto::{Event, Shown};
 
-use crate::durable::gate::Gate;
-use crate::durable::key_space::KeySpace;
-use crate::durable::reminders::StoredReminder;
+use crate::durable::format::key_space::KeySpace;
+use crate::durable::reminders::stored::StoredReminder;
+use crate::durable::storage::gate::Gate;
 use crate::runtime::lock;
 
 /// What this nest has warned of, with the wire name of the species.

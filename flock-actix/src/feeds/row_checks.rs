@@ -10,10 +10,9 @@ use flock_proto::{BirdName, MessageId, SpeciesId, Time};
 
 use crate::delivery::DataPlane;
 use crate::delivery::envelope::CallInfo;
-use crate::durable::trust::Epoch;
+use crate::durable::storage::trust::Epoch;
 use crate::error::CallError;
-use crate::feeds::Feeds;
-use crate::feeds::wire;
+use crate::feeds::{Feeds, wire};
 use crate::runtime::lock;
 
 /// The pause between two rounds of checks while this nest is in doubt, or the store fails.

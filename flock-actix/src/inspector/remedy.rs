@@ -11,20 +11,20 @@ use tokio::task::JoinSet;
 use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
 use crate::delivery::envelope::CallInfo;
-use crate::delivery::remedies::{Order, REMEDY};
 use crate::durable::failing::{FailedWakeUps, FailingWork, WorkKind, may_fail};
-use crate::durable::gate::Gate;
-use crate::durable::jobs::queue::Queue;
-use crate::durable::outbox::WAKE_AFTER;
+use crate::durable::format::record::Record;
+use crate::durable::format::wake_at::Queue;
 use crate::durable::outbox::attempts::{Route, Transport};
 use crate::durable::outbox::backlog::STALLED_AFTER;
-use crate::durable::record::Record;
-use crate::durable::reminders::micros;
+use crate::durable::outbox::stored::WAKE_AFTER;
+use crate::durable::reminders::stored::micros;
 use crate::durable::retry::Remedy;
+use crate::durable::signals::remedies::{Order, REMEDY};
+use crate::durable::sleepers::failing::Scan;
 use crate::durable::storage::Storage;
-use crate::durable::version::Version;
+use crate::durable::storage::gate::Gate;
+use crate::durable::storage::version::Version;
 use crate::error::{CallError, RequestError};
-use crate::sleepers::failing::Scan;
 use crate::store::{Row, SLOTS, Status, StoreError, StoreErrorKind};
 
 /// How many birds are treated at a time.

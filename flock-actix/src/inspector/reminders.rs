@@ -6,7 +6,7 @@ use flock_proto::{BirdName, Nest, SpeciesId};
 use serde::{Deserialize, Serialize};
 
 use crate::delivery::reminders::Reminder;
-use crate::durable::record::Record;
+use crate::durable::format::record::Record;
 use crate::flock::Flock;
 use crate::inspector::{DEADLINE, Inspector, Query};
 use crate::store::Status;

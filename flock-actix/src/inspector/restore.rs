@@ -22,10 +22,10 @@ use std::time::Duration;
 use flock_proto::{BirdName, SpeciesId, Time};
 
 use crate::delivery::DataPlane;
-use crate::delivery::rewrite::Rewrite;
-use crate::durable::copies::{CopyId, Head, Reason};
-use crate::durable::effects::Since;
-use crate::durable::gate::{Base, Gate};
+use crate::durable::format::copies::{CopyId, Head, Reason};
+use crate::durable::format::effects::Since;
+use crate::durable::signals::rewrite::Rewrite;
+use crate::durable::storage::gate::{Base, Gate};
 use crate::durable::storage::{PATIENCE, Storage};
 use crate::error::{CallError, RequestError};
 use crate::inspector::restore::differences::Differences;

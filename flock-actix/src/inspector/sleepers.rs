@@ -10,10 +10,10 @@ use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use crate::durable::views::progress::within;
 use crate::flock::Flock;
 use crate::inspector::birds::{Row, Search};
 use crate::inspector::{Inspector, Query};
-use crate::monitor::view_progress::within;
 use crate::store::views::QUERY_LIMIT;
 use crate::store::{ListedBird, Status};
 

@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
 use crate::delivery::DataPlane;
-use crate::durable::key_space::KeySpace;
-use crate::durable::outbox::Outbox;
-use crate::durable::record::Record;
+use crate::durable::format::key_space::KeySpace;
+use crate::durable::format::record::Record;
+use crate::durable::outbox::stored::Outbox;
 use crate::durable::storage::{Operation, Storage};
 use crate::flock::Flock;
 use crate::inspector::{DEADLINE, Inspector, Query, as_json};

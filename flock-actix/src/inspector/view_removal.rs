@@ -9,8 +9,8 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::durable::storage::Storage;
+use crate::durable::views::progress::within;
 use crate::inspector::{Inspector, STORE_DEADLINE, State};
-use crate::monitor::view_progress::within;
 use crate::store::views::{ListedView, QUERY_LIMIT, ViewId};
 
 /// How long a request waits for a removal, which then goes on without it.

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::durable::record::{FORMAT, Record};
+use crate::durable::format::record::{FORMAT, Record};
 pub use crate::store::items::{Counts, Item, Piece, Table, ViewGap, ViewRow, ViewVersion};
 use crate::store::source::{Database, StoreSource};
 use crate::store::{Status, StoreError, postgres, sqlite};

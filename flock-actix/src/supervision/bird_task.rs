@@ -23,16 +23,16 @@ use crate::delivery::effects::{InstanceEnd, InstanceOrder};
 use crate::delivery::pulse::Thaw;
 use crate::delivery::species::{Permit, Species};
 use crate::durable::calls::admission::LOOK_EVERY;
+use crate::durable::jobs::attempts::Attempts;
+use crate::durable::jobs::runner::JobRunner;
+use crate::durable::life::stored_bird::{Loaded, StoredBird};
 use crate::flock::Flock;
 use crate::supervision::checkpointer::Checkpointer;
 use crate::supervision::failures::Failures;
 use crate::supervision::hatch::Hatch;
 use crate::supervision::hatch_reports;
 use crate::supervision::instance::{Fault, Instance};
-use crate::supervision::jobs::JobRunner;
-use crate::supervision::jobs::attempts::Attempts;
 use crate::supervision::restart_limit::CrashLog;
-use crate::supervision::stored_bird::{Loaded, StoredBird};
 use crate::supervision::watchdog::RunningBird;
 
 /// Starts a task on the current thread that runs all instances of a bird of species `B`.

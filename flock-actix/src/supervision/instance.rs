@@ -18,15 +18,15 @@ use crate::bird::Bird;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::effects::InstanceEnd;
 use crate::delivery::unanswered_calls::{InFlight, LazyInFlight};
+use crate::durable::jobs::runner::JobRunner;
+use crate::durable::life::stored_bird::Loaded;
 use crate::durable::outbox::dispatcher;
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::{End, Halt};
 use crate::runtime::activity;
 use crate::runtime::panics::{caught, explained};
 use crate::supervision::checkpointer::Checkpointer;
-use crate::supervision::jobs::JobRunner;
 use crate::supervision::pump::Pump;
-use crate::supervision::stored_bird::Loaded;
 use crate::supervision::watchdog::RunningBird;
 
 /// How an instance ended: `Ok` if the actor stopped itself.

@@ -15,6 +15,7 @@ use crate::delivery::bird_entry::BirdPhase;
 use crate::delivery::effects::InstanceEnd;
 use crate::delivery::ending::Ending;
 use crate::delivery::species::Restart;
+use crate::durable::life::stored_bird::{Loaded, StoredBird};
 use crate::feeds::Feeds;
 use crate::supervision::bird_task::Restarter;
 use crate::supervision::drain::Drain;
@@ -22,7 +23,6 @@ use crate::supervision::failures::Failures;
 use crate::supervision::hatch_reports;
 use crate::supervision::instance::{Ended, Fault, Instance};
 use crate::supervision::last_turn::LastTurn;
-use crate::supervision::stored_bird::{Loaded, StoredBird};
 
 /// The error message of a failed hatch is truncated to this many bytes.
 const MAX_REASON: usize = 1000;

@@ -16,21 +16,23 @@ use flock_proto::{Event, SpeciesId, Time};
 use crate::bird::{Bird, message_handler};
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::envelope::Envelope;
-use crate::delivery::rewrite::{self, PAUSE};
 use crate::delivery::stored_names::CHECK;
 use crate::delivery::unanswered_calls::{Admits, InFlight, LazyInFlight};
 use crate::durable::calls::admission::{Admission, Need};
+use crate::durable::jobs::runner::JobRunner;
+use crate::durable::life::footprint::Footprint;
+use crate::durable::life::stored_bird::Loaded;
+use crate::durable::reminders::runner;
+use crate::durable::reminders::runner::Alarm;
+use crate::durable::signals::rewrite;
+use crate::durable::signals::rewrite::PAUSE;
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
 use crate::error::CallError;
 use crate::feeds::Feeds;
 use crate::spans;
-use crate::supervision::alarm::{self, Alarm};
 use crate::supervision::checkpointer::Checkpointer;
-use crate::supervision::footprint::Footprint;
 use crate::supervision::idle_timer::IdleTimer;
-use crate::supervision::jobs::JobRunner;
-use crate::supervision::stored_bird::Loaded;
 
 /// How many messages the bird handles per poll before yielding to its other futures and to other
 /// tasks.
@@ -153,7 +155,7 @@ impl Pump {
                 return admission.begin(Need::Row, turns, &*self.entry, task);
             }
             self.idle.iter_mut().for_each(|idle| idle.touch());
-            if alarm::fire((turns, task.waker()), (bird, ctx), plane, in_flight).is_pending() {
+            if runner::fire((turns, task.waker()), (bird, ctx), plane, in_flight).is_pending() {
                 // Messages wait, too, or they could replace the reminder again and again.
                 self.may_have_waited = true;
                 return;

@@ -21,7 +21,7 @@ use std::time::Duration;
 use flock_proto::Time;
 use tokio::time::{Instant, timeout};
 
-use crate::bird::job::Job;
+use crate::durable::jobs::job::Job;
 use crate::runtime::clock::SystemClock;
 use crate::testing::TestFlock;
 use crate::testing::advance::nests::Nests;

@@ -10,13 +10,13 @@ use crate::control::core_handle::Core;
 use crate::delivery::DataPlane;
 use crate::delivery::species::Species;
 use crate::directory::{Directory, row_id};
-use crate::durable::record;
+use crate::durable::format::record;
+use crate::durable::sleepers;
 use crate::durable::storage::Storage;
+use crate::durable::views::upkeep::OwnViews;
 use crate::runtime::clock::{Clock, SystemClock};
 use crate::runtime::threads::Executors;
-use crate::sleepers;
 use crate::store::{NestRow, Store, StoreError, StoreSource};
-use crate::views::upkeep::OwnViews;
 use crate::{Builder, StartError};
 
 /// How long a starting nest tries to reach a store that is away. A database that starts together

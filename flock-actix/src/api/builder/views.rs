@@ -5,10 +5,10 @@ use std::sync::Arc;
 use flock_proto::NestName;
 
 use crate::api::builder::store::with_patience;
+use crate::durable::views::definition::{OwnView, View};
+use crate::durable::views::upkeep::OwnViews;
 use crate::runtime::threads::Executors;
 use crate::store::Store;
-use crate::views::definition::{OwnView, View};
-use crate::views::upkeep::OwnViews;
 use crate::{Builder, StartError};
 
 const MAX_VIEWS_OF_SPECIES: usize = 32;

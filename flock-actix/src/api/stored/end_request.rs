@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use flock_proto::{BirdName, SpeciesId, Time};
 
-use crate::delivery::deletions;
-use crate::durable::record::Record;
-use crate::durable::row_end::{Goal, RowEnd};
+use crate::durable::format::record::Record;
+use crate::durable::life::row_end::{Goal, RowEnd};
+use crate::durable::signals::deletions;
 use crate::durable::storage::{PATIENCE, Storage};
 use crate::error::{CallError, RequestError};
 use crate::flock::Flock;

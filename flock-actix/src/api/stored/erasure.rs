@@ -6,11 +6,11 @@ use bytes::Bytes;
 use flock_proto::SpeciesId;
 
 use crate::api::stored::end_request::EndRequest;
-use crate::delivery::rewrite::Rewrite;
-use crate::durable::gate::{Base, Gate};
-use crate::durable::receipts::CallReceipt;
-use crate::durable::record::Record;
-use crate::durable::version::Version;
+use crate::durable::format::receipts::CallReceipt;
+use crate::durable::format::record::Record;
+use crate::durable::signals::rewrite::Rewrite;
+use crate::durable::storage::gate::{Base, Gate};
+use crate::durable::storage::version::Version;
 use crate::error::RequestError;
 use crate::store::{Changes, Status};
 

@@ -17,8 +17,8 @@ use flock_proto::Time;
 use tokio::time::{Sleep, sleep};
 
 use crate::durable::calls::terms::Terms;
+use crate::durable::storage::trust::Epoch;
 use crate::durable::storage::{Operation, READ_AGAIN_AFTER};
-use crate::durable::trust::Epoch;
 use crate::durable::turns::Turns;
 use crate::store::StoreError;
 

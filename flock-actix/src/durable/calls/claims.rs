@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 
 use crate::codec::{self, Format};
 use crate::durable::calls::terms::{Refusal, Terms, Wrapped};
-use crate::durable::receipts::{CallReceipt, OutboxReceipt};
+use crate::durable::format::receipts::{CallReceipt, OutboxReceipt};
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
 use crate::durable::turns::receipts::Known;

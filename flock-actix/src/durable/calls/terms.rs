@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use flock_proto::MessageId;
 
-use crate::durable::receipts::{CallReceipt, OutboxReceipt};
+use crate::durable::format::receipts::{CallReceipt, OutboxReceipt};
 use crate::error::CallError;
 
 pub(crate) const TERMS: MessageId = MessageId::of("flock.terms");

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
-use crate::durable::jobs::type_name;
+use crate::durable::jobs::stored::type_name;
 use crate::runtime::lock;
 use crate::runtime::watched::Watched;
 

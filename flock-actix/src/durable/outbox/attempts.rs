@@ -12,17 +12,17 @@ use std::time::Duration;
 use flock_proto::{BirdName, Event, MessageId, SpeciesId};
 
 use crate::durable::calls::terms::{Refusal, Terms, Wrapped};
-use crate::durable::gate::{Base, Gate};
-use crate::durable::history::Delivery;
+use crate::durable::format::receipts::{OUTBOX_RECEIPT_LIFE, OutboxReceipt};
 use crate::durable::outbox::backlog::{Obstacle, STALLED_AFTER, Stall};
+use crate::durable::outbox::stored::{Batch, Failure, OutboxMessage};
 #[cfg(feature = "testing")]
 use crate::durable::outbox::test_attempts::TestAttempt;
-use crate::durable::outbox::{Batch, Failure, OutboxMessage};
-use crate::durable::receipts::{OUTBOX_RECEIPT_LIFE, OutboxReceipt};
-use crate::durable::reminders::micros;
+use crate::durable::reminders::stored::micros;
 use crate::durable::retry::{compact, unreadable};
 use crate::durable::storage::Storage;
-use crate::durable::version::Version;
+use crate::durable::storage::gate::{Base, Gate};
+use crate::durable::storage::history::Delivery;
+use crate::durable::storage::version::Version;
 use crate::error::CallError;
 use crate::store::Changes;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use flock_proto::{BirdName, Shown, Time};
 
-use crate::durable::outbox::{Batch, Outbox};
+use crate::durable::outbox::stored::{Batch, Outbox};
 use crate::runtime::lock;
 
 /// A message that fails at this age counts as stalled. Moves and restarts end sooner.

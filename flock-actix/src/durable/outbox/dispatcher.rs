@@ -10,7 +10,7 @@ use flock_proto::BirdName;
 use tokio::time::sleep;
 
 use crate::durable::outbox::attempts::{Round, Route, Transport, WINDOW};
-use crate::durable::outbox::{Batch, Failure, OutboxMessage};
+use crate::durable::outbox::stored::{Batch, Failure, OutboxMessage};
 use crate::durable::storage::Storage;
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;

@@ -5,9 +5,9 @@ use std::time::Duration;
 use flock_proto::Time;
 
 use crate::durable::calls::terms;
-use crate::durable::outbox::OutboxMessage;
+use crate::durable::format::receipts::OUTBOX_RECEIPT_LIFE;
 use crate::durable::outbox::attempts::Route;
-use crate::durable::receipts::OUTBOX_RECEIPT_LIFE;
+use crate::durable::outbox::stored::OutboxMessage;
 use crate::error::CallError;
 use crate::runtime::test_time::{Calendar, Refusal};
 

@@ -7,10 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use flock_proto::Time;
 
-use crate::durable::copies::{Content, CopyId, Head, Part, Reason};
-use crate::durable::effects::Effects;
-use crate::durable::receipts::is_from_bird;
-use crate::durable::record::{Record, State};
+use crate::durable::format::copies::{Content, CopyId, Head, Part, Reason};
+use crate::durable::format::effects::Effects;
+use crate::durable::format::receipts::is_from_bird;
+use crate::durable::format::record::{Record, State};
 use crate::durable::turns::participant::{Committed, Participant, Turn};
 use crate::store::{Capabilities, Changes};
 

@@ -10,8 +10,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::{self, Format};
-use crate::durable::gate::Gate;
 use crate::durable::headroom::Limit;
+use crate::durable::storage::gate::Gate;
 use crate::durable::turns::participant::Unsealed;
 use crate::durable::turns::state::Decode;
 use crate::error::CallError;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::durable::gate::Gate;
+use crate::durable::storage::gate::Gate;
 use crate::durable::turns::participant::{Committed, Participant, Turn};
 use crate::store::Changes;
 

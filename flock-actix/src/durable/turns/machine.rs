@@ -3,13 +3,13 @@
 
 use std::mem::take;
 
-use crate::durable::gate::{Gate, HeldAnswer, MAX_WEIGHT};
-use crate::durable::record::Record;
+use crate::durable::format::record::Record;
+use crate::durable::storage::gate::{Gate, HeldAnswer, MAX_WEIGHT};
+use crate::durable::storage::version::Version;
 use crate::durable::turns::discards::Discards;
 use crate::durable::turns::participant::{
     Committed, Participant as _, Participants, Turn, Unsealed,
 };
-use crate::durable::version::Version;
 use crate::error::CallError;
 use crate::runtime::panics::caught;
 use crate::store::{Changes, Status};
@@ -105,7 +105,7 @@ struct Unpublished {
 }
 
 pub(super) struct Output {
-    pub(super) version: Option<Version>,
+    pub(crate) version: Option<Version>,
     /// These wait for the commit of the version that each needs.
     pub(super) held: Vec<HeldAnswer>,
     /// These have waited for a turn that was discarded.
@@ -319,7 +319,7 @@ impl Machine {
     }
 
     #[inline]
-    pub(super) const fn version(&self) -> u64 {
+    pub(crate) const fn version(&self) -> u64 {
         self.version
     }
 

@@ -6,10 +6,10 @@ use std::rc::Rc;
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::durable::gate::Gate;
+use crate::durable::format::key_space::KeySpace;
+use crate::durable::format::record::{Record, WITH_NAMED_MAPS};
 use crate::durable::headroom::Limit;
-use crate::durable::key_space::KeySpace;
-use crate::durable::record::{Record, WITH_NAMED_MAPS};
+use crate::durable::storage::gate::Gate;
 use crate::durable::turns::entries::{AnyEntries, Visit, unstorable};
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
 use crate::runtime::bugs::{Bug, planted};
@@ -96,7 +96,7 @@ impl Maps {
 
     /// Visits the changes to one map that the open turn has prepared. Returns whether it removes all
     /// other entries of that map.
-    pub(super) fn visit_prepared(
+    pub(crate) fn visit_prepared(
         &self,
         space: &KeySpace,
         visit: &mut Visit<'_>,
@@ -113,7 +113,7 @@ impl Maps {
     }
 
     /// The number of entries in this map before the open turn.
-    pub(super) fn sealed_len(&self, space: &KeySpace) -> usize {
+    pub(crate) fn sealed_len(&self, space: &KeySpace) -> usize {
         self.open.iter().find(|it| it.space == *space).map_or(0, |it| it.sizes.len())
     }
 

@@ -5,15 +5,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::durable::gate::Gate;
-use crate::durable::record::Record;
-use crate::durable::views::SpeciesViews;
+use crate::durable::format::record::Record;
+use crate::durable::storage::gate::Gate;
+use crate::durable::views::kept::SpeciesViews;
 use crate::store::Changes;
 
 /// One part of a bird. It keeps the changes of the open turn apart from what is sealed.
 ///
 /// A turn ends in two steps: all participants prepare, and then all seal or all discard.
-pub(super) trait Participant {
+pub(crate) trait Participant {
     /// Takes its share of what the store has.
     fn load(bird: &mut Committed) -> Self
     where
@@ -53,16 +53,16 @@ pub(crate) struct Committed {
 /// What a participant knows about the open turn.
 #[derive(Clone, Copy)]
 pub(crate) struct Turn<'a> {
-    pub(super) gate: &'a Gate,
+    pub(crate) gate: &'a Gate,
     /// The number that the bird's next version gets. A turn without changes makes no version.
-    pub(super) version: u64,
+    pub(crate) version: u64,
     /// Whether any participant has changes.
-    pub(super) has_changes: bool,
+    pub(crate) has_changes: bool,
     /// Whether this is the turn of `hatch` and `started`.
-    pub(super) is_first: bool,
+    pub(crate) is_first: bool,
     /// Whether the turn is ending as that of a method, and so may yet be undone.
-    pub(super) is_method: bool,
-    pub(super) deletes: bool,
+    pub(crate) is_method: bool,
+    pub(crate) deletes: bool,
 }
 
 /// Why a turn can't be sealed.
@@ -83,7 +83,7 @@ macro_rules! participants {
                 Self { $($name: Participant::load(bird),)* }
             }
 
-            pub(super) fn has_changes(&self) -> bool {
+            pub(crate) fn has_changes(&self) -> bool {
                 $(self.$name.has_changes())||*
             }
 
@@ -97,13 +97,13 @@ macro_rules! participants {
 participants! {
     // First, because it looks at all that the others take when they load.
     copies: super::copies::Copies,
-    reminders: super::reminders::Reminders,
+    reminders: crate::durable::reminders::participant::Reminders,
     state: super::state::StatePart,
     maps: super::maps::Maps,
-    outbox: super::outbox::OutboxPart,
-    jobs: super::jobs::Jobs,
+    outbox: crate::durable::outbox::participant::OutboxPart,
+    jobs: crate::durable::jobs::participant::Jobs,
     receipts: super::receipts::Receipts,
     events: super::events::Events,
     row: super::row::RowPart,
-    views: super::views::Views,
+    views: crate::durable::views::participant::Views,
 }

@@ -1,7 +1,7 @@
 //! The bird's existence as a participant of turns: its first commit creates it, and a turn can delete it.
 
-use crate::durable::receipts::RequestReceipt;
-use crate::durable::record::Birth;
+use crate::durable::format::receipts::RequestReceipt;
+use crate::durable::format::record::Birth;
 use crate::durable::turns::participant::{Committed, Participant, Turn};
 use crate::store::{Changes, Status};
 
@@ -22,7 +22,7 @@ impl RowPart {
         self.deletes = true;
     }
 
-    pub(super) const fn deletes(&self) -> bool {
+    pub(crate) const fn deletes(&self) -> bool {
         self.deletes
     }
 }

@@ -10,9 +10,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::{self, Format, Kept};
-use crate::durable::gate::Gate;
+use crate::durable::format::record::{Record, State};
 use crate::durable::headroom::Limit;
-use crate::durable::record::{Record, State};
+use crate::durable::storage::gate::Gate;
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
 use crate::error::CallError;
 use crate::store::Changes;
@@ -64,7 +64,7 @@ impl StatePart {
     }
 
     /// The value and its version, if the open turn has prepared them.
-    pub(super) fn prepared(&self) -> Result<Option<Prepared<'_>>, &'static str> {
+    pub(crate) fn prepared(&self) -> Result<Option<Prepared<'_>>, &'static str> {
         let value = self.value.as_ref().ok_or("it takes a state, but the bird has none")?;
         Ok(self.prepared.as_ref().map(|it| (value.any(), it.version)))
     }

@@ -12,12 +12,12 @@ use flock_proto::BirdName;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::codec;
-use crate::durable::gate::{Base, Gate, HeldAnswer};
-use crate::durable::key_space::KeySpace;
-use crate::durable::outbox::OutboxMessage;
-use crate::durable::record::{Birth, Record};
-use crate::durable::reminders::StoredReminder;
+use crate::durable::format::key_space::KeySpace;
+use crate::durable::format::record::{Birth, Record};
+use crate::durable::outbox::stored::OutboxMessage;
+use crate::durable::reminders::stored::StoredReminder;
 use crate::durable::storage::Storage;
+use crate::durable::storage::gate::{Base, Gate, HeldAnswer};
 use crate::durable::turns::Committed;
 use crate::durable::turns::entries::Entries;
 use crate::durable::turns::machine::{End, Halt, Machine, Outcome};

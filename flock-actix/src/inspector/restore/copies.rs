@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use crate::delivery::DataPlane;
 use crate::delivery::species::wire_name;
-use crate::durable::copies::read::{Copies, Listed};
-use crate::durable::copies::{Part, Reason};
+use crate::durable::format::copies::read::{Copies, Listed};
+use crate::durable::format::copies::{Part, Reason};
 use crate::durable::storage::Storage;
 use crate::error::RequestError;
 use crate::inspector::restore::request::Refusal;

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::durable::copies::{Content, Part};
-use crate::durable::key_space::KeySpace;
+use crate::durable::format::copies::{Content, Part};
+use crate::durable::format::key_space::KeySpace;
 use crate::inspector::stored;
 
 /// Further differences are only counted.

@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use crate::codec;
-use crate::durable::copies::read::{Copies, Listed};
-use crate::durable::copies::{Content, Head, Part, Reason};
-use crate::durable::key_space::KeySpace;
+use crate::durable::format::copies::read::{Copies, Listed};
+use crate::durable::format::copies::{Content, Head, Part, Reason};
+use crate::durable::format::key_space::KeySpace;
 use crate::store::StoreError;
 
 /// Versions of maps' values, by the map's name. The unnamed map has the empty name.

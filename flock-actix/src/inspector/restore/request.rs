@@ -5,7 +5,7 @@ use data_encoding::BASE64;
 use flock_proto::{BirdName, Shown};
 use serde::{Deserialize, Deserializer, Serialize, de};
 
-use crate::durable::effects::Since;
+use crate::durable::format::effects::Since;
 use crate::error::RequestError;
 use crate::inspector::restore::differences::Differences;
 use crate::store::StoreError;

@@ -3,15 +3,15 @@
 use bytes::Bytes;
 use flock_proto::{BirdName, SpeciesId};
 
-use crate::delivery::rewrite::Rewrite;
-use crate::durable::copies::read::Copies;
-use crate::durable::copies::{Content, Head, Part, Reason};
-use crate::durable::effects::{Effects, Since};
-use crate::durable::key_space::KeySpace;
-use crate::durable::receipts::FROM_BIRDS;
-use crate::durable::record::{FORMAT, Record, WITH_NAMED_MAPS};
+use crate::durable::format::copies::read::Copies;
+use crate::durable::format::copies::{Content, Head, Part, Reason};
+use crate::durable::format::effects::{Effects, Since};
+use crate::durable::format::key_space::KeySpace;
+use crate::durable::format::receipts::FROM_BIRDS;
+use crate::durable::format::record::{FORMAT, Record, WITH_NAMED_MAPS};
+use crate::durable::signals::rewrite::Rewrite;
 use crate::durable::storage::Storage;
-use crate::durable::version::Version;
+use crate::durable::storage::version::Version;
 use crate::error::RequestError;
 use crate::inspector::restore::request::{Exported, Refusal};
 use crate::store::views::Kept;
@@ -246,7 +246,7 @@ impl Target {
 
     /// The commit that turns `now` into this, together with other `changes`. It leaves a gap in each
     /// view, which the view's fill closes.
-    pub(super) fn version(&self, now: &Bird, mut changes: Changes) -> Version {
+    pub(crate) fn version(&self, now: &Bird, mut changes: Changes) -> Version {
         // Entries may be left from an earlier bird.
         changes.clears_entries = now.content.entries.is_empty();
         for part in self.content.parts_unlike(&now.content) {

@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::delivery::DataPlane;
 use crate::delivery::species::wire_name;
-use crate::durable::copies::read::Copies;
-use crate::durable::copies::{Content, Head, Part, Reason};
-use crate::durable::record::Record;
+use crate::durable::format::copies::read::Copies;
+use crate::durable::format::copies::{Content, Head, Part, Reason};
+use crate::durable::format::record::Record;
 use crate::durable::storage::Storage;
 use crate::error::RequestError;
 use crate::inspector::Inspector;

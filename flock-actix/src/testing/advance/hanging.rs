@@ -4,7 +4,7 @@ use flock_proto::{BirdName, SpeciesId};
 
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdPhase;
-use crate::durable::jobs::{Stage, StoredJob};
+use crate::durable::jobs::stored::{Stage, StoredJob};
 use crate::runtime::test_time::{PendingAttempt, TestTime};
 use crate::store::Row;
 use crate::testing::advance::nests::Nests;

@@ -9,16 +9,16 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::delivery::DataPlane;
-use crate::durable::jobs::Stage;
-use crate::durable::jobs::queue::Queue;
-use crate::durable::outbox::WAKE_AFTER;
+use crate::durable::format::record::Record;
+use crate::durable::format::wake_at::Queue;
+use crate::durable::jobs::stored::Stage;
+use crate::durable::outbox::sleeping;
+use crate::durable::outbox::stored::WAKE_AFTER;
 use crate::durable::outbox::test_attempts::holds_time_up;
-use crate::durable::record::Record;
-use crate::durable::reminders::since_1970;
+use crate::durable::reminders::stored::since_1970;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
 use crate::runtime::test_time::TestTime;
-use crate::sleepers::outboxes;
 use crate::store::{DueQuery, Row, SLOTS, Status, StoreError};
 use crate::testing::advance::hanging::Hanging;
 use crate::testing::advance::nests::{Nests, SpeciesHost};
@@ -166,7 +166,7 @@ async fn wake(
     may_run: bool,
 ) -> Option<(Row, CallError)> {
     if !may_run {
-        outboxes::deliver(&plane, &storage, &row.name).await;
+        sleeping::deliver(&plane, &storage, &row.name).await;
         return None;
     }
     let (species, within) = (SpeciesId::of(&row.species), plane.settings.call_deadline);

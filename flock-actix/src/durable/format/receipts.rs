@@ -1,0 +1,171 @@
+//! What the store notes about keyed calls, outbox messages and requests that have taken effect, so that their
+//! repeats are recognised. `docs/internals/durable.md` specifies the format.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use crate::error::CallError;
+use crate::store::{Changes, Receipt};
+
+/// How long a receiver remembers an outbox after the last message from it.
+pub(crate) const OUTBOX_RECEIPT_LIFE: Duration = Duration::from_secs(30 * 86_400);
+
+/// How long a [`RequestReceipt`] is stored. That is far longer than any request is retried.
+const REQUEST_RECEIPT_LIFE: Duration = Duration::from_secs(86_400);
+
+const ANSWERED: u8 = 0;
+const BEGUN: u8 = 255;
+
+/// Begins the key of each `ask`, so that its receiver can tell it from a client's keyed call.
+pub(crate) const ASK_PREFIX: &str = "ask-";
+
+/// The ranges of the receipts for outbox messages and asks, on whose effects other birds rely.
+pub(crate) const FROM_BIRDS: [(&[u8], &[u8]); 2] = [OutboxReceipt::KEYS, (b"kask-", b"kask.")];
+
+pub(crate) fn is_from_bird(receipt_key: &[u8]) -> bool {
+    FROM_BIRDS.iter().any(|(prefix, _)| receipt_key.starts_with(prefix))
+}
+
+/// Whether this receipt holds a piece of a kept copy.
+pub(crate) fn is_part_of_copy(receipt_key: &[u8]) -> bool {
+    receipt_key.starts_with(b"c")
+}
+
+/// The receipt of a keyed call.
+pub(crate) struct CallReceipt {
+    /// The digest of the message.
+    pub(crate) digest: u64,
+    /// The encoded answer, or the error that all repeats get. `None` until the handler has finished.
+    pub(crate) outcome: Option<Result<Bytes, CallError>>,
+}
+
+/// The receipt for the messages from one outbox. All earlier messages have met their fate, too.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct OutboxReceipt {
+    pub(crate) number: u64,
+    /// Whether that message was withdrawn by its sender, and not handled.
+    pub(crate) is_withdrawn: bool,
+}
+
+/// A request that has taken effect on a name. The row can't tell that for long, because the next bird
+/// of the name replaces it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum RequestReceipt {
+    /// The start request with this key has created its bird. Written again when the bird ends.
+    Start(u64),
+    Deletion(u64),
+    /// The name's deletion marker is from a build that writes these receipts.
+    Marker,
+}
+
+impl RequestReceipt {
+    pub(crate) fn key(self) -> Bytes {
+        let (kind, id) = match self {
+            Self::Start(key) => (b"s", key),
+            Self::Deletion(request) => (b"d", request),
+            Self::Marker => (b"m", 0),
+        };
+        [&kind[..], &id.to_le_bytes()].concat().into()
+    }
+
+    pub(crate) fn changes(self) -> Changes {
+        let receipt = Receipt { value: Bytes::from_static(&[1]), life: REQUEST_RECEIPT_LIFE };
+        Changes { receipts: [(self.key(), receipt)].into(), ..Changes::default() }
+    }
+}
+
+impl CallReceipt {
+    pub(crate) fn key(key: &[u8]) -> Bytes {
+        [b"k", key].concat().into()
+    }
+
+    pub(crate) fn encode(&self, life: Duration) -> Receipt {
+        let (code, body) = match &self.outcome {
+            None => (BEGUN, &[][..]),
+            Some(Ok(answer)) => (ANSWERED, &answer[..]),
+            Some(Err(error)) => (error.code(), error.text().as_bytes()),
+        };
+        Receipt { value: [&self.digest.to_le_bytes()[..], &[code], body].concat().into(), life }
+    }
+
+    /// What is left after an erasure. The digest goes, too, since it could confirm a guess at the
+    /// message. So older builds answer a repeat with `KeyReused`.
+    pub(crate) const ERASED: Self = Self { digest: 0, outcome: Some(Err(CallError::Erased)) };
+
+    /// The keys of all such receipts lie between these two.
+    pub(crate) const KEYS: (&[u8], &[u8]) = (b"k", b"l");
+
+    pub(crate) fn decode(value: &Bytes) -> Result<Self, CallError> {
+        let (digest, code) = head(value)?;
+        let body = value.slice(9..);
+        let outcome = match code {
+            BEGUN => None,
+            ANSWERED => Some(Ok(body)),
+            code => Some(Err(CallError::from_code(code, &String::from_utf8_lossy(&body)))),
+        };
+        Ok(Self { digest, outcome })
+    }
+}
+
+impl OutboxReceipt {
+    /// The keys of all such receipts lie between these two.
+    pub(crate) const KEYS: (&[u8], &[u8]) = (b"o", b"p");
+
+    pub(crate) fn key(outbox: u64) -> Bytes {
+        [&b"o"[..], &outbox.to_le_bytes()].concat().into()
+    }
+
+    pub(crate) fn encode(self) -> Receipt {
+        let value = [&self.number.to_le_bytes()[..], &[self.is_withdrawn.into()]].concat();
+        Receipt { value: value.into(), life: OUTBOX_RECEIPT_LIFE }
+    }
+
+    /// `None` stands for an outbox from which nothing has arrived.
+    pub(crate) fn decode(value: Option<&Bytes>) -> Result<Self, CallError> {
+        let (number, flag) = value.map(head).transpose()?.unwrap_or_default();
+        Ok(Self { number, is_withdrawn: flag != 0 })
+    }
+
+    /// Whether the message with this number was handled. `None` if its fate is still open.
+    ///
+    /// A sender goes beyond a withdrawn message only after it has committed the return. So only a
+    /// superseded instance, which can commit nothing, still asks about such a message.
+    pub(crate) fn fate_of(self, number: u64) -> Option<bool> {
+        (number <= self.number).then_some(number < self.number || !self.is_withdrawn)
+    }
+
+    /// Whether a message may be handled that must follow the message `after`, or none if that is 0.
+    pub(crate) const fn allows(self, after: u64) -> bool {
+        after == 0 || (after == self.number && !self.is_withdrawn)
+    }
+}
+
+/// The number and the byte with which each receipt begins.
+fn head(value: &Bytes) -> Result<(u64, u8), CallError> {
+    match value.split_first_chunk() {
+        Some((number, [byte, ..])) => Ok((u64::from_le_bytes(*number), *byte)),
+        _ => Err(CallError::NotDecodable("a receipt in the store is damaged".into())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::durable::format::receipts::*;
+
+    #[test]
+    fn a_receipt_has_its_stored_form_and_one_that_is_cut_short_is_an_error() {
+        assert_eq!(OutboxReceipt::key(7), &b"o\x07\0\0\0\0\0\0\0"[..]);
+        let value = OutboxReceipt { number: 5, is_withdrawn: true }.encode().value;
+        assert_eq!(value, &b"\x05\0\0\0\0\0\0\0\x01"[..]);
+        assert!(OutboxReceipt::decode(Some(&value.slice(..8))).is_err());
+    }
+
+    #[test]
+    fn no_message_follows_a_withdrawn_one_until_the_sender_has_taken_that_back() {
+        let receipt = OutboxReceipt { number: 5, is_withdrawn: true };
+        assert_eq!([4, 5, 6].map(|it| receipt.fate_of(it)), [Some(true), Some(false), None]);
+        assert_eq!([0, 5, 6].map(|after| receipt.allows(after)), [true, false, false]);
+        assert!(OutboxReceipt { is_withdrawn: false, ..receipt }.allows(5));
+    }
+}

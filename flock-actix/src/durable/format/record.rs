@@ -1,0 +1,214 @@
+//! The stored format of a bird: the `record` of its row. `docs/internals/durable.md` specifies it.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::durable::format::wake_at::Queue;
+use crate::durable::jobs::stored::{JobList, Place};
+use crate::durable::outbox::stored::Outbox;
+use crate::durable::reminders::stored::ReminderList;
+use crate::store::Status;
+
+/// The greatest first byte of a record. A build refuses a greater one, because it would drop the
+/// fields that it doesn't know when it writes the record back.
+pub(crate) const FORMAT: u8 = 4;
+
+/// The first format with maps and outboxes.
+const WITH_MAPS: u8 = 2;
+
+/// The first format with named maps, and with messages that never give up.
+pub(crate) const WITH_NAMED_MAPS: u8 = 3;
+
+/// The first format with jobs, and with cron schedules.
+pub(crate) const WITH_JOBS: u8 = 4;
+
+/// All that the store keeps about a bird, apart from the columns of its row.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Record {
+    pub(crate) birth: Birth,
+    /// The encoded arguments of `hatch`.
+    pub(crate) args: Bytes,
+    /// The nest labels that the start request asked for.
+    pub(crate) labels: Vec<String>,
+    pub(crate) reminders: ReminderList,
+    /// `None` if the bird has never asked for its state.
+    pub(crate) state: Option<State>,
+    /// `None` if the bird has never sent an outbox message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) outbox: Option<Box<Outbox>>,
+    /// Whether the entries in the store are this bird's map.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_map: bool,
+    /// Whether the entries may belong to several maps.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_named_maps: bool,
+    /// `None` while the bird has no job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) jobs: Option<Box<JobList>>,
+    /// A random number that changes whenever the bird's jobs do, and when it takes a message from an
+    /// outbox. Older builds drop it, which only makes a restore more careful.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) effects: Option<u64>,
+}
+
+/// Tells a bird from earlier and later birds of the same name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Birth {
+    /// A start request with this idempotency key created the bird.
+    Start(u64),
+    /// A call created the bird on demand. The number is random.
+    Call(u64),
+}
+
+/// A bird's encoded state.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct State {
+    /// The version that the bird's code passed to `Hatching::state_with`.
+    pub(crate) version: u32,
+    pub(crate) value: Bytes,
+}
+
+impl State {
+    /// The version of a snapshot from the time before the species became durable.
+    pub(crate) const MIGRATED: u32 = 0;
+}
+
+impl Record {
+    /// The record of a new bird.
+    pub(crate) fn new(birth: Birth, args: Bytes, labels: Vec<String>) -> Self {
+        let reminders = ReminderList::default();
+        Self {
+            birth,
+            args,
+            labels,
+            reminders,
+            state: None,
+            outbox: None,
+            has_map: false,
+            has_named_maps: false,
+            jobs: None,
+            effects: None,
+        }
+    }
+
+    /// What a stopped bird keeps.
+    pub(crate) fn stopped(self) -> Self {
+        let (reminders, jobs) =
+            (self.reminders.only_returns(), self.jobs.and_then(JobList::stopped));
+        Self { args: Bytes::new(), reminders, jobs, ..self }
+    }
+
+    /// What a deletion marker keeps: the outbox messages that are still on their way.
+    pub(crate) fn deleted(self) -> Option<Self> {
+        let outbox = self.outbox.filter(|it| !it.is_empty())?.without_sender();
+        Some(Self { outbox: Some(outbox), ..Self::new(self.birth, Bytes::new(), Vec::new()) })
+    }
+
+    pub(crate) fn wake_at(&self, status: Status, now: impl Fn() -> i64) -> Option<i64> {
+        let reminder = self.reminders.wake_at().filter(|_| status == Status::Live);
+        let outbox = self.outbox.as_ref().and_then(|it| it.wake_at(now()));
+        let time = reminder.into_iter().chain(outbox).min();
+        let queued = self
+            .jobs
+            .as_ref()
+            .map(|it| it.wake_at(status, time, self.reminders.has_failing(), now()));
+        match queued.unwrap_or(Place::Outside(time)) {
+            Place::Queued(wake_at) => Some(wake_at),
+            Place::Outside(time) => time.map(|it| Queue::outside(self.reminders.mark(it))),
+        }
+    }
+
+    /// When the job with this key, or the reminder with this name, has last failed.
+    #[cfg(feature = "http")]
+    pub(crate) fn failed_at(&self, kind: crate::durable::failing::WorkKind, id: &str) -> i64 {
+        let time = if kind == crate::durable::failing::WorkKind::Job {
+            self.jobs.iter().flat_map(|it| &it.list).find(|it| it.key == id).map(|it| it.failed_at)
+        } else {
+            let named = self.reminders.all().iter().filter(|it| it.name.as_str() == id);
+            named.filter_map(|it| Some(it.retry?.failed_at())).max()
+        };
+        time.unwrap_or(0)
+    }
+
+    pub(crate) fn encode(&self) -> Bytes {
+        let state = self.state.as_ref().map_or(0, |state| state.value.len());
+        let mut bytes = Vec::with_capacity(state + self.args.len() + 128);
+        bytes.push(self.format());
+        rmp_serde::encode::write_named(&mut bytes, self)
+            .expect("a record has only numbers, texts and lists, and a `Vec` takes all bytes");
+        bytes.into()
+    }
+
+    /// The lowest format that has all these fields, so that older builds can run other birds.
+    pub(crate) fn format(&self) -> u8 {
+        match &self.outbox {
+            _ if self.jobs.is_some() => WITH_JOBS,
+            _ if self.reminders.all().iter().any(|it| it.cron.is_some()) => WITH_JOBS,
+            _ if self.has_named_maps => WITH_NAMED_MAPS,
+            Some(outbox) if outbox.messages().any(|it| it.never_gives_up) => WITH_NAMED_MAPS,
+            None if !self.has_map => 1,
+            _ => WITH_MAPS,
+        }
+    }
+
+    /// Whether an encoded record has a map.
+    pub(crate) fn has_map(bytes: &[u8]) -> bool {
+        bytes.first() >= Some(&WITH_MAPS) && Self::decode(bytes).is_ok_and(|record| record.has_map)
+    }
+
+    /// Decodes a record. The error says what to do.
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
+        let why = match bytes {
+            [1..=FORMAT, rest @ ..] => match rmp_serde::from_slice(rest) {
+                Ok(record) => return Ok(record),
+                Err(error) => error.to_string(),
+            },
+            [format, ..] if *format > FORMAT => {
+                return Err(format!(
+                    "its row has format {format}, but this build reads only up to {FORMAT}; \
+                     upgrade Flock on this nest"
+                ));
+            }
+            _ => "it has no format".into(),
+        };
+        Err(format!(
+            "its row is damaged ({why}); restore it from a backup, or call `Flock::delete`"
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::durable::format::record::*;
+
+    fn record() -> Record {
+        let state = Some(State { version: 3, value: Bytes::from_static(&[7]) });
+        let (args, labels) = (Bytes::from_static(&[0xc0]), vec!["gpu".into()]);
+        Record { state, ..Record::new(Birth::Start(9), args, labels) }
+    }
+
+    #[test]
+    fn a_record_of_a_later_format_is_refused_by_name() {
+        let mut bytes = record().encode().to_vec();
+        assert_eq!(Record::decode(&bytes), Ok(record()));
+        bytes[0] = FORMAT + 1;
+        assert!(Record::decode(&bytes).is_err_and(|why| why.contains("has format 5")));
+    }
+
+    #[test]
+    fn only_a_record_with_a_map_or_an_outbox_has_format_2() {
+        let outbox = Some(Outbox::new(7));
+        let records =
+            [record(), Record { has_map: true, ..record() }, Record { outbox, ..record() }];
+        assert_eq!(records.map(|record| record.encode()[0]), [1, 2, 2]);
+    }
+
+    #[test]
+    fn a_record_that_is_cut_short_is_damaged() {
+        let bytes = record().encode();
+        for length in 0..bytes.len() {
+            assert!(Record::decode(&bytes[..length]).is_err_and(|why| why.contains("damaged")));
+        }
+    }
+}

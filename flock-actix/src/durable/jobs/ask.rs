@@ -1,0 +1,95 @@
+//! [`Ask`], the job that calls another bird and brings back its answer.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::time::Duration;
+
+use flock_proto::BirdName;
+use serde::{Deserialize, Serialize};
+
+use crate::bird::{Durable, Hears, Wire};
+use crate::calls::durable_call::KEYED_DEADLINE;
+use crate::calls::request::{Deferred, Outgoing, Unsent};
+use crate::durable::format::receipts::ASK_PREFIX;
+use crate::durable::jobs::attempt::{Attempt, AttemptError};
+use crate::durable::jobs::job::Job;
+use crate::durable::jobs::policy::JobPolicy;
+use crate::durable::state::stored::Stored;
+use crate::error::{CallError, JobError};
+
+/// The job that [`Stored::ask`] starts: a call with the message `M` to a bird of the species `B`. Its
+/// output is the answer, which arrives as [`Done<Ask<B, M>>`](crate::jobs::Done).
+#[derive(Serialize, Deserialize)]
+pub struct Ask<B, M> {
+    /// The bird that is asked.
+    pub to: BirdName,
+    /// The message.
+    pub message: M,
+    #[serde(skip)]
+    species: PhantomData<fn() -> B>,
+}
+
+impl<T> Stored<T> {
+    /// Calls another durable bird after this turn is committed, as a [job](Self::run) with this name.
+    /// The call takes effect once, and its answer goes to the method that takes `Done<Ask<B, M>>`. Pass
+    /// the call as you would await it: `state.ask("hold", show.hold(seats))`. Its options don't apply.
+    ///
+    /// The call is repeated for about an hour while the other bird can't answer. It gives up at once if
+    /// there is no such bird.
+    ///
+    /// # Errors
+    /// Those of [`run`](Self::run).
+    pub fn ask<B, M>(&mut self, name: &str, call: Outgoing<B, M>) -> Result<String, JobError>
+    where
+        B: Hears<M> + Durable,
+        M: Wire,
+    {
+        let Deferred::Unsent(Some(Unsent { to, message, .. })) = call.0 else {
+            return Err(JobError::NotEncodable("the call has been sent already".into()));
+        };
+        let job = Ask::<B, M> { to: to.name().clone(), message, species: PhantomData };
+        self.run_with_key_prefix(ASK_PREFIX, name, job)
+    }
+}
+
+impl<B: Hears<M> + Durable, M: Wire> Job for Ask<B, M> {
+    type Output = M::Result;
+
+    const POLICY: JobPolicy = {
+        let mut policy = JobPolicy::new()
+            .timeout(KEYED_DEADLINE.saturating_mul(2))
+            .backoff(Duration::from_millis(100), Duration::from_secs(300))
+            .at_once(1024);
+        // The next attempt loses nothing, and this one may wait for a bird that the leave has ended.
+        policy.delays_leave = false;
+        policy
+    };
+
+    async fn run(self, attempt: Attempt) -> Result<M::Result, AttemptError> {
+        let flock = attempt.flock();
+        let age = flock.clock().now().duration_since(attempt.started_at()).unwrap_or_default();
+        // Half, because the receiver's clock and the store's may differ from this one.
+        if attempt.number() > 1 && age > flock.plane().settings.keep_keys_for / 2 {
+            let why = "the other bird may have forgotten whether an earlier attempt has arrived";
+            return Err(AttemptError::in_doubt(why));
+        }
+        let bird = flock.bird::<B>(self.to.as_str()).map_err(AttemptError::permanent)?;
+        bird.send(self.message).once(attempt.key()).await.map_err(|error| match error {
+            // A keyed call looks for its receipt before it says so.
+            CallError::NoSuchBird | CallError::WrongSpecies { .. } => {
+                AttemptError::permanent(error)
+            }
+            CallError::Unfinished
+            | CallError::KeyReused
+            | CallError::Erased
+            | CallError::NotEncodable(_) => AttemptError::in_doubt(error),
+            error => error.into(),
+        })
+    }
+}
+
+impl<B, M: fmt::Debug> fmt::Debug for Ask<B, M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Ask").field("to", &self.to).field("message", &self.message).finish()
+    }
+}

@@ -1,0 +1,198 @@
+//! The attempts of one bird on this nest. They outlive its instances, so that a crash of the bird neither
+//! cuts one off nor loses its outcome. They end when the bird leaves the nest, which a move waits for.
+
+use std::cell::{Cell, RefCell};
+use std::ops::Range;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use flock_proto::Suspension;
+use tokio::sync::Notify;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, Interval, interval};
+
+use crate::durable::jobs::stored::{JobList, Stage, StoredJob};
+use crate::durable::jobs::supervised::{Outcome, Supervised};
+use crate::durable::turns::Turns;
+
+/// How often a bird whose move is delayed looks at the reasons to go that don't wake it.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+
+#[derive(Default)]
+pub(crate) struct Attempts {
+    /// Sorted by key, because each poll of the bird looks up all its jobs.
+    entries: RefCell<Vec<Entry>>,
+    /// The key of the job whose result the bird's method is taking. It stays set after a crash.
+    offered: Cell<Option<String>>,
+    delayed_move: RefCell<Option<DelayedMove>>,
+}
+
+struct Entry {
+    key: String,
+    claim: u64,
+    task: JoinHandle<Outcome>,
+    outcome: Option<Outcome>,
+    /// The version of the current instance that has the outcome. Until that is committed, the next
+    /// instance may need the outcome again.
+    recorded_in: Option<u64>,
+    stop: Arc<Notify>,
+    /// Whether the current instance has asked the attempt to stop.
+    is_stopping: bool,
+    /// A test's time stands still until the outcome is recorded.
+    #[cfg(feature = "testing")]
+    test: Option<super::test_attempt::TestAttempt>,
+}
+
+struct DelayedMove {
+    why: Suspension,
+    look: Interval,
+    /// When the last attempt has finished.
+    finished_at: Option<Instant>,
+    task: Option<Waker>,
+}
+
+/// What this nest knows about an attempt at a job.
+pub(super) enum Own {
+    Running { may_stop: bool },
+    Finished(Outcome),
+}
+
+impl Attempts {
+    /// Call this for each new instance, with the jobs that it has loaded.
+    pub(super) fn on_hatch(&self, jobs: &JobList) {
+        let is_open = |key: &str| {
+            jobs.list.iter().any(|it| it.key == key && !matches!(it.stage, Stage::Ended { .. }))
+        };
+        self.entries.borrow_mut().retain_mut(|entry| {
+            (entry.recorded_in, entry.is_stopping) = (None, false);
+            is_open(&entry.key)
+        });
+    }
+
+    /// Starts an attempt, which waits for the commit of the open turn.
+    pub(super) fn begin(&self, (key, claim): (String, u64), attempt: Supervised, turns: &Turns) {
+        let (storage, stop) = (turns.gate().storage(), Arc::<Notify>::default());
+        let at = range_of(&self.entries.borrow(), &key).end;
+        let entry = Entry {
+            key,
+            claim,
+            #[cfg(feature = "testing")]
+            test: attempt.test.clone(),
+            task: actix_rt::spawn(attempt.run(storage.clone(), turns.committed(), stop.clone())),
+            outcome: None,
+            recorded_in: None,
+            stop,
+            is_stopping: false,
+        };
+        self.entries.borrow_mut().insert(at, entry);
+    }
+
+    /// Collects the outcomes of the attempts that have finished.
+    pub(super) fn poll(&self, task: &mut Context<'_>) {
+        for entry in self.entries.borrow_mut().iter_mut().filter(|it| it.outcome.is_none()) {
+            if let Poll::Ready(outcome) = Pin::new(&mut entry.task).poll(task) {
+                entry.outcome = Some(outcome.unwrap_or(Outcome::Interrupted));
+            }
+        }
+    }
+
+    /// The attempt that decides the job's next step. A success always does. Any other outcome counts only
+    /// for the attempt that the record names, because a rival instance may have gone on since.
+    pub(super) fn of(&self, job: &StoredJob) -> Option<Own> {
+        let mut entries = self.entries.borrow_mut();
+        let is_outdated = |it: &mut Entry| match (&it.outcome, &job.stage) {
+            (None | Some(Outcome::Succeeded(_)), _) => false,
+            (_, Stage::Running { claim, .. }) if *claim == it.claim => false,
+            _ => it.recorded_in.is_none(),
+        };
+        let mut own = range_of(&entries, &job.key);
+        own.end -= entries.extract_if(own.clone(), is_outdated).count();
+        let pending = entries[own].iter().filter(|it| it.recorded_in.is_none());
+        let entry = pending.min_by_key(|it| it.outcome.is_some())?;
+        let running = Own::Running { may_stop: !entry.is_stopping };
+        Some(entry.outcome.clone().map_or(running, Own::Finished))
+    }
+
+    /// Returns what stops the running attempt at this job.
+    pub(super) fn take_stop(&self, key: &str) -> Option<Arc<Notify>> {
+        let mut entries = self.entries.borrow_mut();
+        let entry = entries.iter_mut().find(|it| it.key == key && it.outcome.is_none())?;
+        entry.is_stopping = true;
+        Some(entry.stop.clone())
+    }
+
+    /// Notes that this version has the outcomes of the job's attempts.
+    pub(super) fn on_recorded(&self, key: &str, version: u64) {
+        let mut entries = self.entries.borrow_mut();
+        for entry in entries.iter_mut().filter(|it| it.key == key && it.outcome.is_some()) {
+            entry.recorded_in.get_or_insert(version);
+            #[cfg(feature = "testing")]
+            drop(entry.test.take());
+        }
+        self.delayed_move.borrow().iter().flat_map(|it| &it.task).for_each(Waker::wake_by_ref);
+    }
+
+    pub(super) fn forget_committed(&self, committed: u64) {
+        self.entries.borrow_mut().retain(|it| it.recorded_in.is_none_or(|it| it > committed));
+    }
+
+    /// Returns `false` if an earlier instance has crashed in the method for this job's result.
+    pub(super) fn begin_offer(&self, key: &str) -> bool {
+        self.offered.replace(Some(key.into())).is_none_or(|earlier| earlier != key)
+    }
+
+    pub(super) fn end_offer(&self) {
+        self.offered.set(None);
+    }
+
+    /// Delays a departure if attempts are under way, and returns their number. Only an ordinary move
+    /// can wait. In all other cases the bird must stop answering at once.
+    pub(crate) fn delay_move(&self, why: Suspension) -> Option<usize> {
+        let count = self.entries.borrow().iter().filter(|it| it.recorded_in.is_none()).count();
+        let waits = count > 0 && matches!(why, Suspension::Move | Suspension::LastNest);
+        let delay =
+            || DelayedMove { why, look: interval(LOOK_EVERY), finished_at: None, task: None };
+        self.delayed_move.replace(waits.then(delay));
+        waits.then_some(count)
+    }
+
+    #[inline]
+    pub(crate) fn delays_move(&self) -> bool {
+        self.delayed_move.borrow().is_some()
+    }
+
+    /// Ready when a move that was delayed may go on. A bird that can't record the outcomes within
+    /// `patience` moves anyway. So does one whose nest `has_lost_store`, as it can't answer here.
+    pub(crate) fn poll_move(
+        &self,
+        patience: Duration,
+        has_lost_store: impl FnOnce() -> bool,
+        task: &Waker,
+    ) -> Poll<Suspension> {
+        let mut delayed = self.delayed_move.borrow_mut();
+        let Some(waiting) = delayed.as_mut() else { return Poll::Pending };
+        let (cx, now) = (&mut Context::from_waker(task), Instant::now());
+        waiting.task = Some(task.clone());
+        while waiting.look.poll_tick(cx).is_ready() {}
+        self.poll(cx);
+        let entries = self.entries.borrow();
+        let have_finished = entries.iter().all(|it| it.outcome.is_some());
+        let is_over = entries.iter().all(|it| it.recorded_in.is_some())
+            || (have_finished && now - *waiting.finished_at.get_or_insert(now) >= patience)
+            || has_lost_store();
+        delayed.take_if(|_| is_over).map_or(Poll::Pending, |it| Poll::Ready(it.why))
+    }
+}
+
+impl Drop for Entry {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+/// Where the attempts at the job with this key are.
+fn range_of(entries: &[Entry], key: &str) -> Range<usize> {
+    entries.partition_point(|it| *it.key < *key)..entries.partition_point(|it| *it.key <= *key)
+}

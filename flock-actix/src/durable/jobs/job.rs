@@ -1,0 +1,211 @@
+//! [`Job`], and how a durable bird starts, lists and cancels its jobs.
+//!
+//! - `policy`: how long, how often and how many at a time.
+//! - `attempt`: what a job gets, and how it fails.
+//! - `done`: the message with a job's result.
+
+use std::any::{TypeId, type_name};
+use std::pin::Pin;
+
+use bytes::Bytes;
+use flock_proto::BirdName;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::codec::{self, Format};
+use crate::delivery::field_rules::FieldRules;
+use crate::durable::format::record::WITH_JOBS;
+use crate::durable::jobs::attempt::{Attempt, AttemptError};
+use crate::durable::jobs::policy::JobPolicy;
+use crate::durable::jobs::slots::JobKind;
+use crate::durable::jobs::stored::{MAX_VALUE, Stage, StoredJob};
+use crate::durable::state::stored::Stored;
+use crate::error::{CallError, JobError};
+use crate::spans;
+
+/// Work in the outside world, such as a payment or a mail. The value holds its arguments.
+///
+/// ```
+/// use flock_actix::jobs::{Attempt, AttemptError, Done, Job};
+/// use flock_actix::{Hatch, MethodError, Stored, species};
+/// # struct Mailer;
+/// # impl Mailer { async fn send(&self, _: &str, _: &str) -> std::io::Result<()> { Ok(()) } }
+///
+/// #[derive(serde::Serialize, serde::Deserialize)]
+/// struct Welcome { to: String }
+///
+/// impl Job for Welcome {
+///     type Output = ();
+///
+///     async fn run(self, attempt: Attempt) -> Result<(), AttemptError> {
+///         Ok(attempt.data::<Mailer>()?.send(&self.to, attempt.key()).await?)
+///     }
+/// }
+///
+/// #[derive(Hatch)]
+/// struct User { is_welcomed: Stored<bool> }
+///
+/// #[species("user", id = u64)]
+/// impl User {
+///     pub fn sign_up(&mut self, to: String) -> Result<(), MethodError> {
+///         self.is_welcomed.run("welcome", Welcome { to })?;
+///         Ok(())
+///     }
+///
+///     fn welcomed(&mut self, done: Done<Welcome>) {
+///         *self.is_welcomed.write() = done.result.is_ok();
+///     }
+/// }
+/// ```
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` isn't a job",
+    note = "derive `Serialize` and `Deserialize` for it, and implement `flock_actix::jobs::Job`"
+)]
+pub trait Job: Serialize + DeserializeOwned + Send + 'static {
+    /// What the bird gets after a success. Its encoding can have 64 KiB.
+    type Output: Serialize + DeserializeOwned + Send + 'static;
+
+    /// How long an attempt may take, how often it is repeated, and how many run at a time.
+    const POLICY: JobPolicy = JobPolicy::new();
+
+    /// Makes one attempt, on a tokio runtime apart from all birds. It may be repeated even after it has
+    /// had its effect, so give [`Attempt::key`] to the service that it calls.
+    ///
+    /// # Errors
+    /// `?` makes an error that may pass, after which the job is tried again. So is a job that panics.
+    fn run(
+        self,
+        attempt: Attempt,
+    ) -> impl Future<Output = Result<Self::Output, AttemptError>> + Send;
+}
+
+/// An attempt that hasn't begun, with its output encoded.
+pub(crate) type Work = Pin<Box<dyn Future<Output = Result<Bytes, AttemptError>> + Send>>;
+
+/// What Flock needs to run the stored jobs of one type.
+#[derive(Clone, Copy, Debug)]
+pub struct JobType {
+    pub(crate) type_id: TypeId,
+    pub(crate) policy: JobPolicy,
+    pub(crate) prepare: fn(&FieldRules, &[u8], Attempt) -> Result<Work, CallError>,
+    pub(crate) can_read: fn(&[u8]) -> bool,
+}
+
+impl JobType {
+    pub(crate) const fn of<J: Job>() -> Self {
+        Self {
+            type_id: TypeId::of::<J>(),
+            policy: J::POLICY,
+            prepare: prepare::<J>,
+            can_read: |input| {
+                codec::decode::<J>(input).is_ok_and(|it| codec::refuse_versions(&it).is_ok())
+            },
+        }
+    }
+
+    pub(crate) const fn kind(&self, message: &'static str) -> JobKind {
+        JobKind { message, type_id: self.type_id, at_once: self.policy.at_once }
+    }
+}
+
+fn prepare<J: Job>(rules: &FieldRules, input: &[u8], attempt: Attempt) -> Result<Work, CallError> {
+    let job: J = attempt.flock().plane().decode_by(rules, "the job is refused", input)?;
+    codec::refuse_versions(&job).map_err(CallError::NotDecodable)?;
+    Ok(Box::pin(async move {
+        let output = job.run(attempt).await?;
+        encode(&output).map_err(|why| {
+            AttemptError::in_doubt(format!("it has run, but its output can't be stored: {why}"))
+        })
+    }))
+}
+
+fn encode<T: Serialize + DeserializeOwned>(value: &T) -> Result<Bytes, String> {
+    codec::refuse_versions(value)?;
+    match codec::encode_args("a job", Format::Extended, value)? {
+        bytes if bytes.len() <= MAX_VALUE => Ok(bytes),
+        bytes => Err(format!("it has {} bytes, more than the limit of {MAX_VALUE}", bytes.len())),
+    }
+}
+
+/// A job whose result the bird hasn't handled yet: see [`Stored::jobs`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct JobInfo {
+    /// The name that the bird gave the job.
+    pub name: String,
+    /// The job's [key](Attempt::key).
+    pub key: String,
+    /// How many attempts have begun.
+    pub attempts: u32,
+    /// Whether an attempt is under way.
+    pub is_running: bool,
+    /// The last error, if there was one.
+    pub error: Option<String>,
+}
+
+impl<T> Stored<T> {
+    /// Starts a job, and returns its [key](Attempt::key). The job commits with this turn, and never runs
+    /// if the turn is undone. It runs until it succeeds or gives up, through moves, deploys and the death
+    /// of all nests. Its result then goes to the species' method that takes [`Done<J>`](crate::jobs::Done).
+    ///
+    /// The `name` is for [`cancel_job`](Self::cancel_job) and for operators. Several jobs may have one
+    /// name. A bird's jobs run at the same time, and end in any order.
+    ///
+    /// # Errors
+    /// See [`JobError`]. Nothing has changed then.
+    pub fn run<J: Job>(&mut self, name: &str, job: J) -> Result<String, JobError> {
+        self.run_with_key_prefix("", name, job)
+    }
+
+    pub(crate) fn run_with_key_prefix<J: Job>(
+        &mut self,
+        prefix: &str,
+        name: &str,
+        job: J,
+    ) -> Result<String, JobError> {
+        let (name, storage) = (BirdName::new(name)?, self.turns.gate().storage());
+        let kinds = self.entry.species().map_or(&[][..], |it| &it.jobs);
+        let kind = kinds.iter().find(|it| it.type_id == TypeId::of::<J>());
+        let kind = kind.ok_or(JobError::NoMethod(type_name::<J>()))?;
+        if let Some(nest) = storage.nest_before_format(WITH_JOBS) {
+            return Err(JobError::OldNest(nest));
+        }
+        let key = [prefix, &StoredJob::new_key(storage.random(), storage.random())].concat();
+        let now = storage.system_time();
+        let job = StoredJob {
+            name,
+            key: key.clone(),
+            message: kind.message.into(),
+            input: encode(&job).map_err(JobError::NotEncodable)?,
+            started_at: now,
+            trace: spans::current(),
+            attempts: 0,
+            error: None,
+            failed_at: 0,
+            ends_as: None,
+            stage: Stage::Ready { since: now },
+        };
+        self.turns.change(|parts, turn| parts.jobs.start(turn, job)).map(|()| key)
+    }
+
+    /// Cancels the jobs with this name, and returns whether there were any. No further attempt begins,
+    /// and one that runs is dropped once this turn is committed.
+    ///
+    /// Each job still ends with a [`Done`](crate::jobs::Done), which tells whether it may have run. If it has come to a
+    /// result meanwhile, the bird gets that.
+    pub fn cancel_job(&mut self, name: &str) -> bool {
+        self.turns.change(|parts, turn| parts.jobs.cancel(turn, name))
+    }
+
+    /// Returns the jobs whose results the bird hasn't handled yet, the oldest first.
+    pub fn jobs(&self) -> Vec<JobInfo> {
+        let describe = |job: &StoredJob| JobInfo {
+            name: job.name.as_str().into(),
+            key: job.key.clone(),
+            attempts: job.attempts,
+            is_running: matches!(job.stage, Stage::Running { .. }),
+            error: job.error.clone(),
+        };
+        self.turns.parts().jobs.all().list.iter().map(describe).collect()
+    }
+}

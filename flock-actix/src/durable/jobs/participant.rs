@@ -1,0 +1,139 @@
+//! The bird's jobs as a participant of turns. `supervision/jobs` runs what is committed.
+
+use crate::durable::format::record::Record;
+use crate::durable::headroom::Limit;
+use crate::durable::jobs::stored::{FailureKind, JobList, MAX_INPUTS, MAX_JOBS, Stage, StoredJob};
+use crate::durable::retry::Remedy;
+use crate::durable::storage::gate::Gate;
+use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
+use crate::error::JobError;
+use crate::store::Changes;
+
+static NO_JOBS: JobList = JobList { list: Vec::new(), look_again: 0 };
+
+pub(crate) struct Jobs {
+    /// `None` if the bird has no job.
+    sealed: Option<Box<JobList>>,
+    /// Set if the open turn has changed the list.
+    open: Option<Box<JobList>>,
+    /// Whether the open turn is that of a method which has stopped the actor.
+    stops: bool,
+}
+
+impl Jobs {
+    /// The jobs, with the changes of the open turn.
+    #[inline]
+    pub(crate) fn all(&self) -> &JobList {
+        self.open.as_deref().or(self.sealed.as_deref()).unwrap_or(&NO_JOBS)
+    }
+
+    fn edit(&mut self) -> &mut JobList {
+        self.open.get_or_insert_with(|| self.sealed.clone().unwrap_or_default())
+    }
+
+    pub(crate) fn start(&mut self, turn: Turn<'_>, job: StoredJob) -> Result<(), JobError> {
+        let jobs = &self.all().list;
+        let count = jobs.len() + 1;
+        let bytes = jobs.iter().chain([&job]).map(|it| it.input.len()).sum();
+        if count > MAX_JOBS || bytes > MAX_INPUTS {
+            return Err(JobError::TooMany);
+        }
+        Limit::Jobs.watch(turn.gate, count, MAX_JOBS);
+        Limit::JobBytes.watch(turn.gate, bytes, MAX_INPUTS);
+        self.edit().list.push(job);
+        turn.gate.wake_task();
+        Ok(())
+    }
+
+    /// Returns whether the bird has a job of this name that it hasn't cancelled before.
+    pub(crate) fn cancel(&mut self, turn: Turn<'_>, name: &str) -> bool {
+        let is_meant = |job: &StoredJob| job.name.as_str() == name && job.ends_as.is_none();
+        let has_any = self.all().list.iter().any(is_meant);
+        if has_any {
+            for job in self.edit().list.iter_mut().filter(|job| is_meant(job)) {
+                job.ends_as = Some(FailureKind::Cancelled);
+            }
+            turn.gate.wake_task();
+        }
+        has_any
+    }
+
+    /// Replaces the job with the same key.
+    pub(crate) fn replace(&mut self, job: StoredJob) {
+        if let Some(old) = self.edit().list.iter_mut().find(|it| it.key == job.key) {
+            *old = job;
+        }
+    }
+
+    pub(crate) fn remove(&mut self, key: &str) {
+        self.edit().list.retain(|it| it.key != key);
+    }
+
+    /// See [`JobList::mend`].
+    pub(crate) fn mend(
+        &mut self,
+        key: &str,
+        remedy: Remedy,
+        now: i64,
+        is_taken: impl Fn(&StoredJob) -> bool,
+    ) -> bool {
+        self.all().list.iter().any(|it| it.key == key)
+            && self.edit().mend(key, remedy, now, is_taken)
+    }
+
+    pub(crate) fn look_again_at(&mut self, time: i64) {
+        self.edit().look_again = time;
+    }
+
+    pub(crate) const fn note_stop(&mut self) {
+        self.stops = true;
+    }
+
+    /// Whether the bird must stay awake. A job that waits for a slot or a retry doesn't need that.
+    pub(crate) fn has_work(&self) -> bool {
+        self.all().list.iter().any(|job| matches!(job.stage, Stage::Running { .. }))
+    }
+
+    /// Reports the jobs that stay in the row of a bird that has stopped itself.
+    pub(crate) fn report_stop(&self, gate: &Gate) {
+        let left = self.sealed.iter().flat_map(|jobs| jobs.left(gate.name(), false));
+        left.for_each(|event| gate.storage().report(event));
+    }
+}
+
+impl Participant for Jobs {
+    fn load(bird: &mut Committed) -> Self {
+        Self { sealed: bird.record.jobs.take(), open: None, stops: false }
+    }
+
+    fn has_changes(&self) -> bool {
+        self.open.is_some()
+    }
+
+    fn prepare(&mut self, turn: Turn<'_>) -> Result<(), Unsealed> {
+        match self.all().wanted().next().filter(|_| turn.deletes || self.stops) {
+            Some(job) => Err(Unsealed::Unstorable(format!(
+                "the bird can't end while its job {} is unfinished; end it in the method that takes \
+                 the job's `Done`, or call `cancel_job` first",
+                job.name
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    fn seal(&mut self, _: Turn<'_>, _: &mut Changes) {
+        self.stops = false;
+        if let Some(jobs) = self.open.take() {
+            self.sealed = Some(jobs).filter(|it| !it.list.is_empty());
+        }
+    }
+
+    fn discard(&mut self) -> Result<(), String> {
+        (self.open, self.stops) = (None, false);
+        Ok(())
+    }
+
+    fn record(&self, record: &mut Record) {
+        record.jobs.clone_from(&self.sealed);
+    }
+}

@@ -1,0 +1,107 @@
+//! [`JobPolicy`]: the limits of one type of job.
+
+use std::time::Duration;
+
+/// How long an attempt at a [job](crate::jobs::Job) may take, how often it is repeated, and how many run at a
+/// time. Jobs that are already stored follow the policy of the build that runs them.
+///
+/// ```
+/// # use std::time::Duration; use flock_actix::jobs::JobPolicy;
+/// const POLICY: JobPolicy = JobPolicy::new().timeout(Duration::from_secs(600)).attempts(3);
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[must_use]
+pub struct JobPolicy {
+    pub(crate) timeout: Duration,
+    pub(crate) attempts: u32,
+    first_pause: Duration,
+    longest_pause: Duration,
+    pub(crate) at_once: usize,
+    /// Whether a nest that leaves gives the attempts time to finish.
+    pub(crate) delays_leave: bool,
+}
+
+impl JobPolicy {
+    /// Returns the defaults, with which a job gives up after about ten hours.
+    pub const fn new() -> Self {
+        Self {
+            timeout: Duration::from_secs(60),
+            attempts: 25,
+            first_pause: Duration::from_secs(1),
+            longest_pause: Duration::from_secs(3600),
+            at_once: 64,
+            delays_leave: true,
+        }
+    }
+
+    /// Sets how long one attempt may take. Its future is then dropped, and the attempt has failed.
+    /// Default: 60 s.
+    ///
+    /// # Panics
+    /// If `time` is zero. In a constant, that is a compiler error.
+    pub const fn timeout(mut self, time: Duration) -> Self {
+        assert!(!time.is_zero(), "a job needs time to run; for no limit, write `Duration::MAX`");
+        self.timeout = time;
+        self
+    }
+
+    /// Sets how many attempts are made at most. An attempt that its nest's end interrupts counts, too,
+    /// so a job with one attempt never runs twice. Default: 25.
+    ///
+    /// # Panics
+    /// If `count` is 0.
+    pub const fn attempts(mut self, count: u32) -> Self {
+        assert!(count > 0, "a job needs an attempt; for no limit, write `u32::MAX`");
+        self.attempts = count;
+        self
+    }
+
+    /// Sets the pause after the first failed attempt, and the longest. The pause doubles with each
+    /// attempt, and a random part of up to half is taken off. Default: 1 s and 1 h.
+    ///
+    /// # Panics
+    /// If `first` is zero, or longer than `longest`.
+    pub const fn backoff(mut self, first: Duration, longest: Duration) -> Self {
+        let is_valid = !first.is_zero() && first.as_nanos() <= longest.as_nanos();
+        assert!(is_valid, "the first pause must be above zero, and not above the longest");
+        (self.first_pause, self.longest_pause) = (first, longest);
+        self
+    }
+
+    /// Sets how many jobs of this type run at a time on each nest. The others wait in the store.
+    /// Default: 64.
+    ///
+    /// # Panics
+    /// Unless `count` is 1 to 65,536.
+    pub const fn at_once(mut self, count: usize) -> Self {
+        assert!(count > 0 && count <= 1 << 16, "1 to 65,536 jobs of a type can run at once");
+        self.at_once = count;
+        self
+    }
+
+    /// The pause after this many failed attempts.
+    pub(crate) fn pause(&self, attempts: u32, random: u64) -> Duration {
+        let factor = 2_u32.saturating_pow(attempts.saturating_sub(1));
+        let full = self.first_pause.saturating_mul(factor).min(self.longest_pause);
+        full - full / 2048 * (random % 1024) as u32
+    }
+}
+
+impl Default for JobPolicy {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::durable::jobs::policy::*;
+
+    #[test]
+    fn the_pause_doubles_up_to_the_longest_and_loses_less_than_half() {
+        let policy = JobPolicy::new();
+        let seconds = |random| [1, 2, 12, 13, u32::MAX].map(|n| policy.pause(n, random).as_secs());
+        assert_eq!(seconds(0), [1, 2, 2048, 3600, 3600]);
+        assert_eq!(seconds(1023), [0, 1, 1025, 1801, 1801]);
+    }
+}

@@ -1,0 +1,127 @@
+//! What follows from a job's stage, and from the outcome of its attempt.
+
+use std::time::Duration;
+
+use flock_proto::reminder_backoff;
+
+use crate::durable::jobs::attempt::{AttemptError, Next};
+use crate::durable::jobs::attempts::Own;
+use crate::durable::jobs::policy::JobPolicy;
+use crate::durable::jobs::stored::{FailureKind, JobFailure, JobResult, Stage, StoredJob};
+use crate::durable::jobs::supervised::Outcome;
+use crate::durable::reminders::stored::micros;
+use crate::durable::retry::shortened;
+use crate::durable::storage::Storage;
+
+/// The shortest and the longest pause of a job that this build can't run.
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const LAST_PAUSE: Duration = Duration::from_secs(600);
+
+const INTERRUPTED: &str = "its attempt was interrupted";
+
+pub(super) enum Step {
+    /// Passes this result to the bird.
+    Offer(JobResult),
+    /// Stores this in place of the job.
+    Update(Box<StoredJob>),
+    /// Begins an attempt, if there is a slot.
+    Begin,
+    /// Drops the attempt that runs.
+    Interrupt,
+}
+
+/// What a step depends on, apart from the job.
+pub(super) struct Moment<'a> {
+    pub(super) now: i64,
+    /// `None` if this build doesn't know the job's type.
+    pub(super) policy: Option<JobPolicy>,
+    pub(super) storage: &'a Storage,
+}
+
+impl Moment<'_> {
+    /// Returns the job's next step, or else the time until which it has none.
+    pub(super) fn step(&self, job: &StoredJob, own: Option<Own>) -> Result<Step, i64> {
+        match (&job.stage, own) {
+            (Stage::Ended { until, .. }, _) if *until > self.now => Err(*until),
+            (Stage::Ended { result, .. }, _) => Ok(Step::Offer(result.clone())),
+            (_, Some(Own::Running { may_stop: true })) if job.ends_as.is_some() => {
+                Ok(Step::Interrupt)
+            }
+            (_, Some(Own::Running { .. })) => Err(i64::MAX),
+            (_, Some(Own::Finished(outcome))) => Ok(self.after_attempt(job, outcome)),
+            (Stage::Running { nest, .. }, None) => {
+                let why = format!("{INTERRUPTED} on the nest {nest}");
+                Ok(self.after_error(job, AttemptError::passing(why)))
+            }
+            _ if let Some(failure) = self.reason_to_end(job) => Ok(Step::Offer(Err(failure))),
+            (Stage::Pausing { until }, None) if *until > self.now => Err(*until),
+            (Stage::Pausing { .. } | Stage::Ready { .. }, None) => Ok(Step::Begin),
+        }
+    }
+
+    fn after_attempt(&self, job: &StoredJob, outcome: Outcome) -> Step {
+        let ready = || StoredJob { stage: Stage::Ready { since: self.now }, ..job.clone() };
+        match outcome {
+            Outcome::Succeeded(output) => Step::Offer(Ok(output)),
+            Outcome::Failed(error) => self.after_error(job, error),
+            Outcome::NotBegun => Step::Update(
+                StoredJob { attempts: job.attempts.saturating_sub(1), ..ready() }.into(),
+            ),
+            Outcome::Interrupted => {
+                let cut = StoredJob { error: Some(INTERRUPTED.into()), ..job.clone() };
+                self.reason_to_end(&cut)
+                    .map_or(Step::Update(ready().into()), |it| Step::Offer(Err(it)))
+            }
+        }
+    }
+
+    fn after_error(&self, job: &StoredJob, AttemptError { why, next }: AttemptError) -> Step {
+        let until = match next {
+            Next::GiveUp { may_have_run } => {
+                let kind = FailureKind::Permanent;
+                return Step::Offer(Err(JobFailure { kind, why, may_have_run }));
+            }
+            Next::Retry(Some(time)) => time.first_time(self.now),
+            Next::Retry(None) => {
+                let policy = self.policy.unwrap_or_default();
+                self.now.saturating_add(micros(policy.pause(job.attempts, self.storage.random())))
+            }
+        };
+        let job = failed(job, why, Stage::Pausing { until }, self.now);
+        self.reason_to_end(&job).map_or(Step::Update(job.into()), |it| Step::Offer(Err(it)))
+    }
+
+    /// Why a job without a running attempt gets no further one, if that is so.
+    fn reason_to_end(&self, job: &StoredJob) -> Option<JobFailure> {
+        let is_spent = self.policy.is_some_and(|policy| job.attempts >= policy.attempts);
+        let kind = job.ends_as.or(is_spent.then_some(FailureKind::OutOfAttempts))?;
+        let why = match kind {
+            FailureKind::Cancelled => "the bird has cancelled it",
+            FailureKind::Dropped => "an operator has dropped it",
+            _ => job.error.as_deref().unwrap_or(INTERRUPTED),
+        };
+        Some(JobFailure { kind, why: why.into(), may_have_run: job.attempts > 0 })
+    }
+}
+
+/// The job, after this build has failed to read it. It pauses for as long as it has existed.
+pub(super) fn not_runnable(job: &StoredJob, why: String, now: i64) -> StoredJob {
+    let pause = now.saturating_sub(job.started_at).clamp(micros(FIRST_PAUSE), micros(LAST_PAUSE));
+    let stage = Stage::Pausing { until: now.saturating_add(pause) };
+    failed(job, why, stage, now)
+}
+
+/// The job, after the bird's method has failed to take its result.
+pub(super) fn not_taken(job: &StoredJob, result: JobResult, why: &str, now: i64) -> StoredJob {
+    let failures = match job.stage {
+        Stage::Ended { failures, .. } => failures.saturating_add(1),
+        _ => 1,
+    };
+    let until = now.saturating_add(micros(reminder_backoff(failures)));
+    let why = format!("the method that takes its result has failed: {why}");
+    failed(job, why, Stage::Ended { result, failures, until }, now)
+}
+
+fn failed(job: &StoredJob, why: String, stage: Stage, now: i64) -> StoredJob {
+    StoredJob { error: Some(shortened(why)), failed_at: now, stage, ..job.clone() }
+}

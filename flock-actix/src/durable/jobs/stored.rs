@@ -1,0 +1,237 @@
+//! The jobs that a bird has started, until it has handled their results. They are part of its record,
+//! so they commit with the turn that starts them. `supervision/jobs` runs them.
+//!
+//! - `queue`: where the rows wait whose jobs have failed or lack a slot.
+//! - `slots`: how many jobs of each type run on this nest.
+
+use std::fmt;
+
+use bytes::Bytes;
+use flock_proto::{BirdName, Event, Shown};
+use serde::{Deserialize, Serialize};
+
+use crate::durable::format::wake_at::Queue;
+use crate::durable::outbox::stored::found_after;
+use crate::durable::retry::Remedy;
+use crate::store::Status;
+
+/// How many jobs a bird can have.
+pub(crate) const MAX_JOBS: usize = 64;
+
+/// The size of one encoded job, and of its output.
+pub(crate) const MAX_VALUE: usize = 64 << 10;
+
+/// The size of all encoded jobs of a bird.
+pub(crate) const MAX_INPUTS: usize = 1 << 20;
+
+/// The jobs of a bird, in the order in which it has started them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct JobList {
+    pub(crate) list: Vec<StoredJob>,
+    /// When a bird whose jobs wait for slots of several types wakes in any case. Its row is in the queue
+    /// of the oldest job's type, so a free slot of another type wouldn't wake it.
+    pub(crate) look_again: i64,
+}
+
+/// One job. Times are in microseconds since 1970, by the system's clock.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredJob {
+    pub(crate) name: BirdName,
+    /// A random UUID.
+    pub(crate) key: String,
+    /// The wire name of the `Done<J>` that takes the result. It also tells the job's type.
+    pub(crate) message: String,
+    pub(crate) input: Bytes,
+    pub(crate) started_at: i64,
+    /// The span that has started the job, as `spans::current` has encoded it.
+    pub(crate) trace: Option<Bytes>,
+    /// How many attempts may have begun.
+    pub(crate) attempts: u32,
+    /// Why the last attempt, or the last offer of the result, has failed.
+    pub(crate) error: Option<String>,
+    /// The time of that error, or 0.
+    pub(crate) failed_at: i64,
+    /// Set once the job must end without a further attempt.
+    pub(crate) ends_as: Option<FailureKind>,
+    pub(crate) stage: Stage,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Stage {
+    /// The job waits for a slot.
+    Ready { since: i64 },
+    /// An attempt begins once this is committed. `claim` is a random number that tells it from all
+    /// others, also from one with the same number that a rival instance has begun.
+    Running { claim: u64, nest: String, since: i64 },
+    /// The job waits after an error.
+    Pausing { until: i64 },
+    /// The bird's method has failed this often to take the result, and gets it again at `until`.
+    Ended { result: JobResult, failures: u32, until: i64 },
+}
+
+/// Where a row is in the store's index of `wake_at`.
+pub(crate) enum Place {
+    Queued(i64),
+    /// In no queue, and due at this time.
+    Outside(Option<i64>),
+}
+
+/// The encoded output of a job, or why it has none.
+pub(crate) type JobResult = Result<Bytes, JobFailure>;
+
+/// Why a job has ended without an output.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct JobFailure {
+    /// What has ended the job.
+    pub kind: FailureKind,
+    /// The last error, as a text of up to 1,000 bytes.
+    pub why: String,
+    /// `false` only if no attempt has begun, or if the job itself has returned a
+    /// [final error](crate::jobs::AttemptError::permanent). Otherwise an attempt may have had its
+    /// effect: a request that fails can still have arrived.
+    pub may_have_run: bool,
+}
+
+/// What has ended a job without an output.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum FailureKind {
+    /// An attempt has ended with an error that no further attempt would change.
+    Permanent,
+    /// The last attempt that the job's policy allows has failed, or was interrupted.
+    OutOfAttempts,
+    /// The bird has [cancelled](crate::Stored::cancel_job) the job.
+    Cancelled,
+    /// An operator has dropped the job.
+    Dropped,
+}
+
+impl fmt::Display for JobFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let doubt = if self.may_have_run { " (it may have run)" } else { "" };
+        write!(f, "{}{doubt}", Shown(&self.why))
+    }
+}
+
+impl std::error::Error for JobFailure {}
+
+/// The name under which operators see a type of job: `Charge` for the wire name `Done<Charge>`.
+pub(crate) fn type_name(message: &str) -> &str {
+    message.strip_prefix("Done<").and_then(|it| it.strip_suffix('>')).unwrap_or(message)
+}
+
+impl StoredJob {
+    /// Makes a key in the form of a UUID of version 4, which most providers ask for.
+    pub(crate) fn new_key(high: u64, low: u64) -> String {
+        let (time, variant) = (high >> 32, 0x8000 | low >> 50);
+        let (middle, version, node) = (high >> 16 & 0xffff, high & 0xfff, low & 0xffff_ffff_ffff);
+        format!("{time:08x}-{middle:04x}-4{version:03x}-{variant:04x}-{node:012x}")
+    }
+
+    /// When a nest must wake the bird for this job. `None` if the job waits for a slot, not for a time.
+    fn due_at(&self, now: i64) -> Option<i64> {
+        match self.stage {
+            // The row stays due during an attempt, so that it is found if its nest dies.
+            Stage::Running { since, .. } => Some(found_after(since.min(now))),
+            Stage::Ended { until, .. } => Some(until),
+            _ if self.ends_as.is_some() => Some(now),
+            Stage::Pausing { until } => Some(until),
+            Stage::Ready { .. } => None,
+        }
+    }
+}
+
+impl JobList {
+    /// The jobs that wait for a slot, each with the time since which it does.
+    fn ready(&self) -> impl Iterator<Item = (&StoredJob, i64)> {
+        self.list.iter().filter_map(|job| match job.stage {
+            Stage::Ready { since } => Some((job, since)),
+            _ => None,
+        })
+    }
+
+    pub(crate) fn waits_in_several_queues(&self) -> bool {
+        let mut ready = self.ready().map(|(job, _)| &job.message);
+        ready.next().is_some_and(|first| ready.any(|it| it != first))
+    }
+
+    /// `other` is the time of the bird's reminders and outbox, and `other_fails` whether a reminder fails.
+    pub(crate) fn wake_at(
+        &self,
+        status: Status,
+        other: Option<i64>,
+        other_fails: bool,
+        now: i64,
+    ) -> Place {
+        if status != Status::Live {
+            return Place::Queued(Queue::FAILING.wake_at(other.unwrap_or(i64::MAX), true));
+        }
+        let look_again = self.waits_in_several_queues().then_some(self.look_again);
+        let own = self.list.iter().filter_map(|job| job.due_at(now));
+        let at = own.chain(look_again).chain(other).min();
+        let is_failing = self.list.iter().any(|job| job.error.is_some());
+        match (self.ready().next(), at) {
+            (Some((job, since)), _) => {
+                let at = at.unwrap_or(Queue::without_time(since));
+                Place::Queued(Queue::of_type(&job.message).wake_at(at, is_failing || other_fails))
+            }
+            (None, Some(at)) if is_failing => Place::Queued(Queue::FAILING.wake_at(at, true)),
+            (None, at) => Place::Outside(at),
+        }
+    }
+
+    /// Retries or drops the job with this key. Returns whether anything has changed. A job that is dropped
+    /// ends with a result if `is_taken` says that the bird can take one.
+    pub(crate) fn mend(
+        &mut self,
+        key: &str,
+        remedy: Remedy,
+        now: i64,
+        is_taken: impl Fn(&StoredJob) -> bool,
+    ) -> bool {
+        let Some(at) = self.list.iter().position(|job| job.key == key) else { return false };
+        let job = &mut self.list[at];
+        let is_taken = is_taken(job);
+        match (remedy, &mut job.stage) {
+            (Remedy::Retry, Stage::Pausing { until } | Stage::Ended { until, .. }) => *until = now,
+            (Remedy::Retry, Stage::Ready { .. } | Stage::Running { .. }) => return false,
+            (Remedy::Drop, Stage::Ended { .. }) => _ = self.list.remove(at),
+            (Remedy::Drop, _) if !is_taken => _ = self.list.remove(at),
+            (Remedy::Drop, _) => return job.ends_as.replace(FailureKind::Dropped).is_none(),
+        }
+        true
+    }
+
+    /// The jobs that the bird hasn't cancelled, and so must not be forgotten.
+    pub(crate) fn wanted(&self) -> impl Iterator<Item = &StoredJob> {
+        self.list.iter().filter(|job| job.ends_as.is_none())
+    }
+
+    /// What a stopped bird keeps.
+    pub(crate) fn stopped(mut self: Box<Self>) -> Option<Box<Self>> {
+        self.list.retain(|job| job.ends_as.is_none());
+        Some(self).filter(|it| !it.list.is_empty())
+    }
+
+    /// The events that report the jobs of a bird that was stopped or deleted.
+    pub(crate) fn left(&self, bird: &BirdName, is_erased: bool) -> impl Iterator<Item = Event> {
+        self.wanted().map(move |job| {
+            let (bird, key) = (bird.clone(), job.key.clone());
+            Event::JobLeft { bird, job: job.name.clone(), key, is_erased }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::durable::jobs::stored::*;
+
+    #[test]
+    fn a_key_is_a_uuid_of_version_4() {
+        assert_eq!(StoredJob::new_key(0, 0), "00000000-0000-4000-8000-000000000000");
+        assert_eq!(StoredJob::new_key(!0, !0), "ffffffff-ffff-4fff-bfff-ffffffffffff");
+    }
+}

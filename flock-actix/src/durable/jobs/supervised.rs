@@ -1,0 +1,114 @@
+//! One attempt at a job, from its commit to its outcome.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::Poll;
+
+use bytes::Bytes;
+use tokio::sync::Notify;
+use tokio::time::{sleep, sleep_until};
+use tracing::{Instrument, Span};
+
+use crate::durable::jobs::attempt::{AttemptError, Next};
+use crate::durable::jobs::job::Work;
+use crate::durable::jobs::policy::JobPolicy;
+use crate::durable::jobs::slots::Slot;
+use crate::durable::storage::Storage;
+use crate::error::CallError;
+use crate::runtime::bugs::{Bug, planted};
+use crate::runtime::job_threads;
+use crate::runtime::panics::{caught, explained};
+use crate::spans;
+
+/// An attempt that hasn't begun.
+pub(super) struct Supervised {
+    pub(super) work: Work,
+    pub(super) slot: Slot,
+    pub(super) span: Span,
+    pub(super) policy: JobPolicy,
+    #[cfg(feature = "testing")]
+    pub(super) test: Option<super::test_attempt::TestAttempt>,
+}
+
+#[derive(Clone)]
+pub(super) enum Outcome {
+    Succeeded(Bytes),
+    Failed(AttemptError),
+    /// The job was cancelled, or the nest leaves.
+    Interrupted,
+    /// The commit wasn't confirmed, so none of the job's code has run.
+    NotBegun,
+}
+
+impl Supervised {
+    /// Runs on the bird's thread, so that the time-out also holds for a job that blocks its own.
+    pub(super) async fn run(
+        self,
+        storage: Arc<Storage>,
+        committed: impl Future<Output = Result<(), CallError>>,
+        stop: Arc<Notify>,
+    ) -> Outcome {
+        let Self { work, slot, span, policy, .. } = self;
+        #[cfg(feature = "testing")]
+        let work = match &self.test {
+            Some(test) => test.watch(work),
+            None => work,
+        };
+        let is_committed = planted(Bug::EarlyAttempts) || committed.await.is_ok();
+        if !is_committed || storage.jobs.is_leaving() {
+            return Outcome::NotBegun;
+        }
+        let (slots, rests) = (slot.of.clone(), !storage.is_time_simulated());
+        // The slot stays with the job's code, which may outlast its time-out.
+        let task = async move {
+            let result = catching_panics(work).await;
+            slot.free(rests && matches!(result, Err(AttemptError { next: Next::Retry(_), .. })));
+            result
+        };
+        let result = async {
+            let task = job_threads::spawn(storage.host(), task.instrument(span.clone()));
+            let ended = task.map_err(AttemptError::passing)?.join_next().await;
+            ended.and_then(Result::ok).unwrap_or_else(|| Err(AttemptError::passing("it panicked")))
+        };
+        let leave = async {
+            let at = storage.jobs.leave().await;
+            if policy.delays_leave {
+                sleep_until(at).await;
+            }
+        };
+        let time_out = async {
+            #[cfg(feature = "testing")]
+            if let Some(test) = &self.test {
+                return test.time_out(policy.timeout).await;
+            }
+            sleep(policy.timeout).await;
+        };
+        let outcome = tokio::select! {
+            biased;
+            result = result => result.map_or_else(Outcome::Failed, Outcome::Succeeded),
+            () = stop.notified() => Outcome::Interrupted,
+            () = leave => Outcome::Interrupted,
+            () = time_out => {
+                let why = format!("it took longer than {:?}", policy.timeout);
+                Outcome::Failed(AttemptError::passing(why))
+            }
+        };
+        let (counter, failure) = match &outcome {
+            Outcome::Succeeded(_) => (&slots.succeeded, None),
+            Outcome::Failed(error) => (&slots.failed, Some(error.why.as_str())),
+            Outcome::Interrupted | Outcome::NotBegun => (&slots.failed, Some("interrupted")),
+        };
+        counter.fetch_add(1, Ordering::Relaxed);
+        spans::finish(&span, failure);
+        outcome
+    }
+}
+
+async fn catching_panics(mut work: Work) -> Result<Bytes, AttemptError> {
+    poll_fn(|task| {
+        caught(|| work.as_mut().poll(task))
+            .unwrap_or_else(|panic| Poll::Ready(Err(AttemptError::passing(explained(panic, None)))))
+    })
+    .await
+}

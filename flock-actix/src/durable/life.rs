@@ -1,0 +1,5 @@
+//! What happens to a row before and after the instances of its bird.
+
+pub(crate) mod footprint;
+pub(crate) mod row_end;
+pub(crate) mod stored_bird;

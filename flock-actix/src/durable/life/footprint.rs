@@ -1,0 +1,45 @@
+//! Counts the instance of a durable bird against the nest's budget of memory.
+
+use std::sync::Arc;
+
+use crate::durable::turns::Turns;
+use crate::memory::{Budget, Charge, Usage};
+
+/// What Flock needs for an awake durable bird: its task, its turns, its gate, its inbox and its record in
+/// the registry. The bench `memory` measures it.
+const BIRD: usize = 5600;
+
+/// The same for a reminder, without its value.
+const REMINDER: usize = 256;
+
+pub(crate) struct Footprint {
+    charge: Charge,
+    /// The bytes that don't depend on what the bird stores.
+    fixed: usize,
+    /// The version that is counted.
+    version: Option<u64>,
+}
+
+impl Footprint {
+    /// `own` is the size of the actor and of its arguments.
+    pub(crate) fn new(budget: &Arc<Budget>, own: usize) -> Self {
+        let fixed = BIRD + own;
+        Self { charge: Charge::new(budget, Usage::Birds, fixed), fixed, version: None }
+    }
+
+    /// Counts the newest version. Returns the bird's size, unless that version was counted before.
+    #[inline]
+    pub(crate) fn update(&mut self, turns: &Turns) -> Option<usize> {
+        let version = Some(turns.version());
+        (std::mem::replace(&mut self.version, version) != version).then(|| self.count(turns))
+    }
+
+    fn count(&mut self, turns: &Turns) -> usize {
+        let mut parts = turns.parts();
+        let reminders = parts.reminders.list().own();
+        let reminders: usize =
+            reminders.map(|it| REMINDER + it.value.as_ref().map_or(0, |it| it.bytes.len())).sum();
+        self.charge.set(self.fixed + reminders + parts.state.weight() + parts.maps.weight());
+        self.charge.bytes()
+    }
+}

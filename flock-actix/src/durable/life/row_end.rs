@@ -1,0 +1,131 @@
+//! Stops or erases a bird's row from outside its instance: once, and only until a deadline.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
+
+use flock_proto::{BirdName, Time};
+
+use crate::durable::format::receipts::RequestReceipt;
+use crate::durable::format::record::{Birth, Record};
+use crate::durable::storage::Storage;
+use crate::durable::storage::gate::Gate;
+use crate::durable::storage::version::Version;
+use crate::error::{CallError, RequestError};
+use crate::runtime::lock;
+use crate::store::views::ViewChanges;
+use crate::store::{Changes, Row, Status, StoreError, StoreErrorKind};
+
+/// What must become of a row.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Goal {
+    /// Marks the row as stopped, but only if it belongs to the bird with this `Birth`. With `None`,
+    /// the first read of the row decides which bird is meant.
+    Stop(Option<Birth>),
+    /// The request with this random id erases the row. Its receipt tells that it has done so, even
+    /// after a new bird has replaced the marker.
+    Erase(u64),
+}
+
+/// One request's work on one row.
+pub(crate) struct RowEnd<'a> {
+    storage: &'a Arc<Storage>,
+    name: &'a BirdName,
+    goal: Goal,
+    deadline: Time,
+    /// Whether this request has reached its goal, rather than found nothing to do.
+    pub(crate) has_effect: bool,
+    /// The species of the row, if an attempt from here may have replaced it.
+    pub(crate) replaced: Option<String>,
+}
+
+impl<'a> RowEnd<'a> {
+    pub(crate) const fn new(
+        storage: &'a Arc<Storage>,
+        name: &'a BirdName,
+        goal: Goal,
+        deadline: Time,
+    ) -> Self {
+        Self { storage, name, goal, deadline, has_effect: false, replaced: None }
+    }
+
+    /// Writes the row, if that is needed. Returns `false` if somebody else has written it meanwhile,
+    /// and the work remains.
+    pub(crate) async fn attempt(&mut self) -> Result<bool, RequestError> {
+        let Some((row, version)) = self.plan().await.map_err(RequestError::Store)? else {
+            return Ok(true);
+        };
+        let gate = Gate::replacing(self.storage.clone(), &row);
+        gate.set_deadline(self.deadline);
+        let committed = gate.commit_alone(version).await;
+        if matches!(committed, Ok(()) | Err(CallError::OutcomeUnknown)) {
+            if let Some(jobs) = Record::decode(&row.record).ok().and_then(|it| it.jobs) {
+                let left = jobs.left(self.name, matches!(self.goal, Goal::Erase(_)));
+                left.for_each(|event| self.storage.report(event));
+            }
+            (self.has_effect, self.replaced) = (true, Some(row.species));
+        }
+        match committed {
+            Ok(()) => Ok(true),
+            Err(_) if self.storage.now() >= self.deadline => Err(RequestError::TimedOut),
+            Err(_) => Ok(self.plan().await.map_err(RequestError::Store)?.is_none()),
+        }
+    }
+
+    /// Returns the row and what replaces it, or `None` if nothing is left to do.
+    async fn plan(&mut self) -> Result<Option<(Row, Version)>, StoreError> {
+        let Self { storage, name, .. } = *self;
+        let Some(row) = storage.load_patiently(name).await? else { return Ok(None) };
+        let version = match &mut self.goal {
+            Goal::Stop(_) if row.status != Status::Live => None,
+            Goal::Stop(birth) => {
+                let corrupt =
+                    |why| StoreError::new(StoreErrorKind::Corrupt, format!("{name}: {why}"));
+                let record = Record::decode(&row.record).map_err(corrupt)?;
+                let is_meant = *birth.get_or_insert(record.birth) == record.birth;
+                is_meant.then(|| Version::new(1, Status::Stopped, record))
+            }
+            Goal::Erase(request) => {
+                // The receipt is read after the row. If it is committed later, the row has a new
+                // stamp, and the store refuses this write.
+                let deletion = RequestReceipt::Deletion(*request);
+                let receipt = storage.patiently(|| storage.receipt(name, deletion.key())).await?;
+                self.has_effect = receipt.is_some();
+                let remains = !self.has_effect && row.status != Status::Deleted;
+                remains.then(|| marker_for(storage, &row).after(deletion.changes()))
+            }
+        };
+        Ok(version.map(|version| (row, version)))
+    }
+}
+
+fn marker_for(storage: &Storage, row: &Row) -> Version {
+    let mut marker = match Record::decode(&row.record) {
+        Ok(record) => Version::new(1, Status::Deleted, record),
+        Err(_) => Version::unchanged(None).after(Changes::clearing()),
+    };
+    if let Some(views) = storage.views.of(&row.species).filter(|_| marker.changes.clears_entries) {
+        marker.changes.views.erased = views.maps().count() * ViewChanges::ROWS_OF_UNKNOWN_MAP;
+    }
+    marker
+}
+
+/// The deletions that are about to stop birds on this nest, with their ids and deadlines.
+///
+/// The bird's own nest erases the row, because the name stays taken until it has done so. A write from
+/// another nest would race with the next bird, which a caller may start at once.
+#[derive(Default)]
+pub(crate) struct AnnouncedDeletions(Mutex<HashMap<BirdName, (u64, Time)>>);
+
+impl AnnouncedDeletions {
+    pub(crate) fn add(&self, name: &BirdName, request: u64, deadline: Time, now: Time) {
+        let mut all = lock(&self.0);
+        if all.len() == all.capacity() {
+            all.retain(|_, (_, deadline)| now < *deadline);
+        }
+        all.insert(name.clone(), (request, deadline));
+    }
+
+    pub(crate) fn take(&self, name: &BirdName) -> Option<(Goal, Time)> {
+        lock(&self.0).remove(name).map(|(request, deadline)| (Goal::Erase(request), deadline))
+    }
+}

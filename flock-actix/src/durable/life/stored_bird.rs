@@ -1,0 +1,487 @@
+//! What the supervisor of a durable bird does before and after each instance: it loads the row, and
+//! waits for the last commit.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use flock_proto::{EndWhy, Event, Origin, SpeciesId, Time, Why};
+use tokio::time::{Instant, sleep};
+
+use crate::bird::HatchWhy;
+use crate::codec::Format;
+use crate::delivery::bird_entry::BirdEntry;
+use crate::delivery::effects::{InstanceEnd, fail_all};
+use crate::delivery::species::Species;
+use crate::delivery::stored_names::WAKE;
+use crate::durable::calls::admission::{Inbox as _, Need};
+use crate::durable::format::receipts::RequestReceipt;
+use crate::durable::format::record::{Birth, Record, State};
+use crate::durable::life::row_end::{Goal, RowEnd};
+use crate::durable::reminders::stored::StoredReminder;
+use crate::durable::storage::gate::{Base, Gate};
+use crate::durable::storage::history::Lineage;
+use crate::durable::storage::trust::Epoch;
+use crate::durable::storage::{READ_AGAIN_AFTER, Storage};
+use crate::durable::turns::machine::{End, Halt};
+use crate::durable::turns::{Committed, Turns};
+use crate::error::{CallError, RequestError};
+use crate::runtime::panics::caught;
+use crate::store::{Row, Status, StoreError, StoreErrorKind};
+
+/// The pause before a failed attempt to stop or erase a row is repeated.
+const MARK_AGAIN_AFTER: Duration = Duration::from_millis(100);
+
+/// A durable bird on this nest, through all its instances.
+pub(crate) struct StoredBird {
+    entry: Arc<BirdEntry>,
+    storage: Arc<Storage>,
+    origin: Origin,
+    /// The state that the bird has brought from a nest on which its species isn't durable yet.
+    snapshot: Option<Bytes>,
+    /// The bird that the last instance was, or was about to be.
+    birth: Option<Birth>,
+    /// The instance that is hatching or running, or whose last commit is still to come.
+    pub(crate) instance: Option<Loaded>,
+    /// Whether an earlier instance on this nest has read or written a live row.
+    had_row: bool,
+    was_superseded: bool,
+    /// What the previous instance on this nest has committed.
+    previous: Option<Box<Lineage>>,
+    /// The reminder whose handler an earlier instance on this nest didn't finish.
+    interrupted: Option<StoredReminder>,
+}
+
+/// What an instance has found in the store.
+#[derive(Clone)]
+pub(crate) struct Loaded {
+    pub(crate) turns: Rc<Turns>,
+    pub(crate) args: Bytes,
+    /// Whether a call has created the bird.
+    pub(crate) is_on_demand: bool,
+    /// Whether the bird existed in the store. If not, it is new, or takes over a stopped bird's state.
+    pub(super) has_row: bool,
+    /// The epoch of trust in which the row was read.
+    pub(crate) epoch: Option<Epoch>,
+    /// The store's era at that time.
+    pub(crate) era: u64,
+}
+
+/// What the store has under a bird's name.
+pub(crate) struct Found {
+    row: Option<Row>,
+    entries: Vec<(Bytes, Bytes)>,
+    epoch: Option<Epoch>,
+    era: u64,
+    /// Whether the start request of the registry's record has created its bird, which has ended since.
+    is_over: bool,
+}
+
+impl Loaded {
+    pub(crate) fn may_have_row(&self) -> bool {
+        self.has_row || self.turns.version() > 0
+    }
+}
+
+impl StoredBird {
+    pub(crate) fn new(
+        entry: &Arc<BirdEntry>,
+        origin: Origin,
+        snapshot: Option<Bytes>,
+    ) -> Option<Self> {
+        let (entry, storage) = (entry.clone(), entry.home.storage.get()?.clone());
+        Some(Self {
+            entry,
+            storage,
+            origin,
+            snapshot,
+            birth: None,
+            instance: None,
+            had_row: false,
+            was_superseded: false,
+            previous: None,
+            interrupted: None,
+        })
+    }
+
+    /// Reads the bird's row and map. A store that fails costs a first hatch, but no later one.
+    pub(crate) fn read(
+        &self,
+        is_first_hatch: bool,
+    ) -> impl Future<Output = Result<Found, InstanceEnd>> + use<> {
+        let (entry, storage) = (self.entry.clone(), self.storage.clone());
+        let request = self.origin.request;
+        async move {
+            loop {
+                match storage.patiently(|| find(&storage, &entry, request, is_first_hatch)).await {
+                    Ok(Some(found)) => return Ok(found),
+                    Ok(None) => sleep(READ_AGAIN_AFTER).await,
+                    Err(error) => {
+                        entry.fail_calls(Need::Row, &error);
+                        if is_first_hatch {
+                            return Err(InstanceEnd::NotHatched(format!(
+                                "the store fails: {error}"
+                            )));
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    /// Prepares an instance from the row. `args` are those of the registry's record, which count
+    /// only if the bird is new.
+    pub(crate) fn open(
+        &mut self,
+        species: &Species,
+        Found { row, entries, epoch, era, is_over }: Found,
+        args: &Bytes,
+        (why, is_first_hatch): (Why, bool),
+    ) -> Result<(), InstanceEnd> {
+        let (stamp, base) = (row.as_ref().map(|row| row.stamp), Base::of(row.as_ref()));
+        if let Some(previous) = self.previous.take() {
+            self.storage.history.compare(&self.storage, &previous, stamp);
+        }
+        let marker =
+            row.as_ref().filter(|row| row.status == Status::Deleted && !row.record.is_empty());
+        let marker = marker
+            .map(|row| Record::decode(&row.record))
+            .transpose()
+            .map_err(InstanceEnd::NotHatched)?;
+        let row = row.filter(|row| row.status != Status::Deleted);
+        let has_row = row.as_ref().is_some_and(|row| row.status == Status::Live);
+        if let Some(row) = row.as_ref().filter(|row| row.species != species.name) {
+            return Err(match has_row {
+                true => self.displaced(species, &row.species),
+                false => InstanceEnd::NotHatched(format!(
+                    "the store keeps the state of a stopped bird of species {} under this name; \
+                     erase it with `Flock::delete`",
+                    row.species
+                )),
+            });
+        }
+        let old = row.map(|row| Record::decode(&row.record)).transpose();
+        let mut record = match old.map_err(InstanceEnd::NotHatched)? {
+            Some(record) if has_row => self.check_stored(record, species)?,
+            _ if is_over => return Err(gone(is_first_hatch)),
+            stopped => {
+                self.check_new(species, stamp.is_some(), (why, is_first_hatch))?;
+                self.new_record(stopped, species, args, is_first_hatch)?
+            }
+        };
+        if let Some(marker) = marker {
+            record.outbox = marker.outbox;
+        }
+        if stamp.is_some() {
+            self.snapshot = None;
+        } else if let Some(value) = self.snapshot.clone() {
+            record.state = Some(State { version: State::MIGRATED, value });
+        }
+        self.birth = Some(record.birth);
+        let gate =
+            Gate::new(self.storage.clone(), self.entry.name.clone(), species.name.into(), base);
+        let (args, is_on_demand) = (record.args.clone(), matches!(record.birth, Birth::Call(_)));
+        let views = self.storage.views.of(species.name);
+        let turns = Turns::new(gate, Committed { record, entries, has_row, views });
+        let loaded = Loaded { turns, args, is_on_demand, has_row, epoch, era };
+        if self.is_created_by(&loaded) {
+            loaded.turns.change(|parts, turn| parts.state.write(turn));
+        }
+        if let Some(reminder) = &self.interrupted {
+            loaded.turns.change(|parts, turn| parts.reminders.back_off(turn, reminder));
+        }
+        self.instance = Some(loaded);
+        Ok(())
+    }
+
+    /// Whether the instance's first turn creates the row, so that a start request can be answered.
+    const fn is_created_by(&self, instance: &Loaded) -> bool {
+        !instance.has_row && self.origin.request.is_some()
+    }
+
+    /// The turns of the instance, if the first of them creates the row.
+    pub(crate) fn creating(&self) -> Option<Rc<Turns>> {
+        Some(self.instance.as_ref().filter(|it| self.is_created_by(it))?.turns.clone())
+    }
+
+    /// Call this before the bird hatches again.
+    pub(crate) fn forget_instance(&mut self) {
+        let Some(instance) = self.instance.take() else { return };
+        // If the store has refused to create a started bird, the next instance tries again.
+        let is_unborn =
+            self.is_created_by(&instance) && instance.turns.gate().last_committed() == 0;
+        self.had_row |= instance.may_have_row() && !is_unborn;
+        self.previous = instance.turns.gate().lineage().map(Box::new);
+        self.interrupted =
+            instance.turns.parts().reminders.interrupted().or(self.interrupted.take());
+    }
+
+    /// Checks that the stored bird is the one that the registry means.
+    fn check_stored(&self, record: Record, species: &Species) -> Result<Record, InstanceEnd> {
+        let is_same = self.origin.request.is_none_or(|key| record.birth == Birth::Start(key));
+        match is_same && record.labels == self.origin.labels {
+            true => Ok(record),
+            false => Err(self.displaced(species, species.name)),
+        }
+    }
+
+    /// Ends an instance that has found a live row of another bird, whose species is `stored`.
+    fn displaced(&self, species: &Species, stored: &str) -> InstanceEnd {
+        species.needs_look_ups.fetch_or(self.origin.request.is_none(), Ordering::Relaxed);
+        InstanceEnd::Displaced(SpeciesId::of(stored))
+    }
+
+    /// Checks that a name without a live row may get a new bird. The registry's record can outlast a
+    /// stop or a deletion, for example beyond a partition. `has_ended` says whether the store knows
+    /// of one, which may be an earlier bird's.
+    fn check_new(
+        &self,
+        species: &Species,
+        has_ended: bool,
+        (why, is_first_hatch): (Why, bool),
+    ) -> Result<(), InstanceEnd> {
+        if self.origin.request.is_some() {
+            let is_gone = !is_first_hatch && self.had_row;
+            return if is_gone { Err(InstanceEnd::Itself) } else { Ok(()) };
+        }
+        // A wake-up was meant for the bird that has ended. Only a call starts a new one.
+        let (wake_ups, is_called) = self.entry.with(|state| {
+            (state.inbox.take_if(|it| it.info().message == WAKE), !state.inbox.is_empty())
+        });
+        let is_only_woken = !wake_ups.is_empty() && !is_called;
+        fail_all(wake_ups, &CallError::NoSuchBird);
+        let is_left_over = self.had_row
+            || !self.origin.labels.is_empty()
+            || (has_ended && matches!(why, Why::Move | Why::NestLost));
+        // The next call then makes a record of its own, which the old stop can't remove.
+        match is_only_woken || is_left_over {
+            true => Err(InstanceEnd::Displaced(SpeciesId::of(species.name))),
+            false => Ok(()),
+        }
+    }
+
+    /// Makes the record of a bird whose name has no live row.
+    fn new_record(
+        &self,
+        stopped: Option<Record>,
+        species: &Species,
+        args: &Bytes,
+        is_first_hatch: bool,
+    ) -> Result<Record, InstanceEnd> {
+        let gone = || gone(is_first_hatch);
+        let (birth, args) = match self.origin.request.map(Birth::Start) {
+            Some(birth) if stopped.as_ref().is_some_and(|it| it.birth == birth) => {
+                return Err(gone());
+            }
+            Some(birth) => (birth, args.clone()),
+            None => {
+                let args_of_name = species.args_of_name.ok_or_else(gone)?;
+                let args = caught(|| args_of_name(self.entry.name.as_str(), Format::Extended));
+                let args = args.map_err(InstanceEnd::NotHatched)?.ok_or_else(gone)?;
+                (Birth::Call(self.storage.random()), args.map_err(InstanceEnd::NotHatched)?)
+            }
+        };
+        let labels = self.origin.labels.clone();
+        Ok(match stopped {
+            Some(stopped) => Record { birth, args, labels, ..stopped },
+            None => Record::new(birth, args, labels),
+        })
+    }
+
+    /// Corrects the reason that the nest's core gives for a hatch. The core doesn't know that a bird
+    /// was stored.
+    pub(crate) fn why(&self, why: HatchWhy) -> HatchWhy {
+        match why {
+            _ if self.was_superseded => HatchWhy::Superseded,
+            HatchWhy::Start if self.instance.as_ref().is_some_and(|it| it.has_row) => {
+                HatchWhy::Wake
+            }
+            why => why,
+        }
+    }
+
+    /// Closes the turns of an instance that has ended. The future resolves when they are committed,
+    /// or can no longer be.
+    pub(crate) fn last_commit(&self) -> impl Future<Output = ()> + use<> {
+        let committed = self.instance.as_ref().map(|Loaded { turns, .. }| {
+            turns.end(End::Close { stops_bird: false });
+            turns.gate().committed(turns.version())
+        });
+        async {
+            if let Some(committed) = committed {
+                // The callers have got the error, and the next instance reads the store.
+                let _ = committed.await;
+            }
+        }
+    }
+
+    /// Whether the store has refused a change of the last instance, or the instance has given it up.
+    pub(crate) fn has_lost_changes(&self) -> bool {
+        self.instance.as_ref().is_some_and(|it| !it.turns.is_committed())
+    }
+
+    /// Reports why the last instance ended, if it was for the store's sake, and what that has cut off.
+    pub(crate) fn report_halt(&mut self) {
+        self.instance
+            .iter()
+            .for_each(|it| it.turns.parts().reminders.report_cut_handlers(it.turns.gate()));
+        let halt = self.instance.as_ref().and_then(|it| it.turns.machine().why_halted());
+        self.was_superseded = matches!(halt, Some(Halt::Superseded));
+        let bird = self.entry.name.clone();
+        match halt {
+            Some(Halt::Superseded) if !self.has_lost_store() => {
+                self.storage.counters.superseded.fetch_add(1, Ordering::Relaxed);
+                self.storage.report(Event::Superseded(bird));
+            }
+            Some(Halt::NotEncodable { why: reason, is_reported: true }) => {
+                self.storage.report(Event::Crashed { bird, reason });
+            }
+            _ => {}
+        }
+    }
+
+    /// Waits for the last commit of a bird that leaves this nest. If the store takes longer than
+    /// the drain timeout, the changes that no caller has seen are given up.
+    pub(crate) async fn drain(&self) {
+        let (plane, last_commit) = (&self.entry.home, self.last_commit());
+        self.give_up_if_store_is_lost();
+        tokio::select! {
+            biased;
+            () = last_commit => {}
+            () = plane.out_of_time(Instant::now() + plane.settings.drain_timeout) => {
+                self.instance.iter().for_each(|it| it.turns.gate().abandon());
+            }
+        }
+    }
+
+    /// Gives up the changes that no caller has seen, if the bird leaves because this nest has lost the
+    /// store. Waiting for their commit would only keep the bird from a nest that has it.
+    pub(crate) fn give_up_if_store_is_lost(&self) {
+        if self.has_lost_changes() && self.has_lost_store() {
+            self.instance.iter().for_each(|it| it.turns.gate().abandon());
+        }
+    }
+
+    pub(crate) fn has_lost_store(&self) -> bool {
+        let view = self.entry.home.view();
+        let profile = view.member(view.me()).and_then(|me| me.profile.as_ref());
+        let offers =
+            |it: &Species| profile.is_none_or(|own| own.is_durable(SpeciesId::of(it.name)));
+        !self.entry.species().is_none_or(offers) && self.storage.problem().is_some()
+    }
+
+    /// Marks the row as stopped if the bird ends for good, or erases it if a deletion has stopped the
+    /// bird. The name isn't free until that is done, however long the store is away.
+    pub(crate) async fn stop_if_ended(&self, end: &InstanceEnd) {
+        let last = self.instance.as_ref();
+        let has_row = last.is_some_and(Loaded::may_have_row);
+        let ends = match end {
+            InstanceEnd::Stopped(EndWhy::Stopped, _) => true,
+            InstanceEnd::Itself | InstanceEnd::NoSuchThing(_) => has_row,
+            // A start request fails, so its name must be free again.
+            InstanceEnd::NotHatched(_) => has_row && self.origin.request.is_some(),
+            _ => false,
+        };
+        let is_done = last.is_some_and(|it| {
+            it.turns.is_committed() && it.turns.parts().row.status != Status::Live
+        });
+        let deletion = self.storage.deletions.take(&self.entry.name);
+        let deletion = deletion.filter(|_| matches!(end, InstanceEnd::Stopped(..)));
+        let plane = &self.entry.home;
+        // A nest that shuts down ends its birds as if they were stopped.
+        if !ends || is_done || plane.is_closed() {
+            return;
+        }
+        let birth = self.birth.or(self.origin.request.map(Birth::Start));
+        let mark = async {
+            for (goal, deadline) in deletion.into_iter().chain([(Goal::Stop(birth), Time::NEVER)]) {
+                if self.end_row(goal, deadline).await {
+                    break;
+                }
+            }
+            self.spare_calls_for_successor(birth).await;
+        };
+        tokio::select! {
+            biased;
+            () = mark => {}
+            () = plane.cut_short() => {}
+        }
+    }
+
+    /// Beyond a partition, the name can get its next bird as soon as the row has ended. The calls that
+    /// wait here must then not be told that there is none.
+    async fn spare_calls_for_successor(&self, own: Option<Birth>) {
+        let Self { entry, storage, .. } = self;
+        if entry.with(|state| state.inbox.is_empty()) {
+            return;
+        }
+        if let Ok(Some(row)) = storage.load(&entry.name).await
+            && row.status == Status::Live
+            && Record::decode(&row.record).is_ok_and(|it| Some(it.birth) != own)
+        {
+            entry.fail_calls(Need::Row, &"another nest has started a new bird of this name");
+        }
+    }
+
+    /// Returns whether it has replaced the row.
+    async fn end_row(&self, goal: Goal, deadline: Time) -> bool {
+        let mut end = RowEnd::new(&self.storage, &self.entry.name, goal, deadline);
+        while !self.entry.home.is_closed() && self.storage.now() < deadline {
+            match end.attempt().await {
+                Ok(true) => return end.replaced.is_some(),
+                Ok(false) => {}
+                Err(RequestError::Store(error)) if error.kind() == StoreErrorKind::Corrupt => break,
+                Err(_) => sleep(MARK_AGAIN_AFTER).await,
+            }
+        }
+        false
+    }
+}
+
+/// How a bird ends whose record in the registry has outlasted it.
+fn gone(is_first_hatch: bool) -> InstanceEnd {
+    match is_first_hatch {
+        true => InstanceEnd::NoSuchThing("it was stopped before it hatched".into()),
+        false => InstanceEnd::Itself,
+    }
+}
+
+/// `request` is the key of the bird's start request. Returns `None` if another instance has committed
+/// between the reads.
+async fn find(
+    storage: &Storage,
+    entry: &BirdEntry,
+    request: Option<u64>,
+    is_first_hatch: bool,
+) -> Result<Option<Found>, StoreError> {
+    let (name, era) = (&entry.name, storage.history.era(storage));
+    // A rollback that is noticed later would supersede this instance, too.
+    storage.history.verify(storage).await?;
+    let epoch = storage.trust.epoch(storage.now());
+    let (row, entries) = storage.reads.bird(name, entry.with(|it| it.take_looked_up())).await?;
+    let may_be_over = row.as_ref().map_or(!is_first_hatch, |row| row.status != Status::Live);
+    let is_over = match request.filter(|_| may_be_over) {
+        Some(key) => {
+            let keys =
+                [RequestReceipt::Start(key), RequestReceipt::Marker].map(RequestReceipt::key);
+            let is_marker = row.as_ref().is_some_and(|row| row.status == Status::Deleted);
+            match storage.receipts(name, &keys).await?[..] {
+                [Some(_), _] => true,
+                // A marker of version 0.1.2 may be this bird's, which must not come back.
+                [None, None] => is_marker && !is_first_hatch,
+                _ => false,
+            }
+        }
+        None => false,
+    };
+    if is_over && storage.load(name).await? != row {
+        return Ok(None);
+    }
+    let entries = match &row {
+        Some(row) => storage.reads.map(storage, row, entries).await?,
+        None => Some(Vec::new()),
+    };
+    Ok(entries.map(|entries| Found { row, entries, epoch, era, is_over }))
+}

@@ -1,0 +1,215 @@
+//! The bird's outbox as a participant of turns. `durable/outbox` delivers what is committed.
+
+use std::collections::HashSet;
+use std::mem::take;
+
+use bytes::Bytes;
+use flock_proto::BirdName;
+
+use crate::durable::format::record::Record;
+use crate::durable::headroom::Limit;
+use crate::durable::outbox::stored::{Outbox, OutboxMessage};
+use crate::durable::reminders::stored::ReminderList;
+use crate::durable::storage::gate::Gate;
+use crate::durable::turns::participant::{Committed, Participant, Turn};
+use crate::error::OutboxError;
+use crate::store::Changes;
+
+/// What an outbox holds. One receiver gets only a part, so that it can't take the room of the others.
+const MAX_LOAD: Load = Load { messages: 4096, bytes: 1 << 20 };
+const MAX_LOAD_OF_ONE: Load = Load { messages: 1024, bytes: 256 << 10 };
+
+#[derive(Default)]
+pub(crate) struct OutboxPart {
+    sealed: Option<Box<Outbox>>,
+    open: OpenTurn,
+    /// Starts the task that delivers to one receiver. Only that task may use the turns.
+    start: Option<Box<dyn Fn(BirdName)>>,
+    /// The receivers that have a task.
+    served: HashSet<BirdName>,
+    /// Whether the newest version still has messages that were delivered.
+    is_untidy: bool,
+    has_sent: bool,
+}
+
+#[derive(Default)]
+struct OpenTurn {
+    sent: Vec<(BirdName, OutboxMessage)>,
+    given_up: Vec<(BirdName, u64)>,
+    tidies: bool,
+}
+
+impl OutboxPart {
+    pub(crate) fn sealed(&self) -> Option<&Outbox> {
+        self.sealed.as_deref()
+    }
+
+    /// Adds a message in the open turn. The returns among `reminders` still count towards the limit.
+    pub(crate) fn send(
+        &mut self,
+        turn: Turn<'_>,
+        reminders: &ReminderList,
+        (to, message): (&BirdName, OutboxMessage),
+    ) -> Result<(), OutboxError> {
+        let sealed = self.sealed.iter().flat_map(|it| it.messages_to(to)).map(|it| &it.body);
+        let open = self.open.sent.iter().filter(|it| it.0 == *to).map(|it| &it.1.body);
+        let one = Load::of(sealed.chain(open).chain([&message.body]));
+        Load::of(self.unsettled(reminders).chain([&message.body])).check(turn.gate, to, one)?;
+        self.open.sent.push((to.clone(), message));
+        Ok(())
+    }
+
+    /// The messages that are neither delivered, nor back with their sender's handler.
+    pub(crate) fn unsettled<'a>(
+        &'a self,
+        reminders: &'a ReminderList,
+    ) -> impl Iterator<Item = &'a Bytes> {
+        let sealed = self.sealed.iter().flat_map(|it| it.messages()).map(|it| &it.body);
+        let returns = reminders.returns().flat_map(|it| &it.value).map(|it| &it.bytes);
+        sealed.chain(returns).chain(self.open.sent.iter().map(|(_, message)| &message.body))
+    }
+
+    /// Removes a message in the open turn.
+    pub(crate) fn give_up(&mut self, to: &BirdName, number: u64) {
+        self.open.given_up.push((to.clone(), number));
+    }
+
+    /// Removes the messages to a receiver up to this number. That needs no commit of its own, because
+    /// the receiver recognises a repeat.
+    pub(crate) fn on_delivered(&mut self, gate: &Gate, to: &BirdName, number: u64) {
+        self.sealed.iter_mut().for_each(|outbox| _ = outbox.remove_through(to, number));
+        self.is_untidy = true;
+        self.note(gate);
+    }
+
+    /// Makes the open turn commit the removal of delivered messages, unless another turn has.
+    pub(crate) const fn tidy(&mut self) {
+        self.open.tidies = self.is_untidy;
+    }
+
+    /// Whether the bird must stay awake for its outbox.
+    pub(crate) fn has_work(&self) -> bool {
+        !self.served.is_empty() || self.is_untidy
+    }
+
+    /// Replaces the outbox of an earlier bird of this name by the one in its stored `record`, from
+    /// which `sleepers` removes the messages.
+    pub(crate) fn follow_inherited(&mut self, record: &[u8]) {
+        if self.sealed.is_some() {
+            self.sealed = Record::decode(record).ok().and_then(|it| it.outbox);
+        }
+    }
+
+    /// From now on, calls `start` for each receiver with messages that has no task.
+    pub(crate) fn start_deliveries(
+        &mut self,
+        gate: &Gate,
+        has_row: bool,
+        start: Box<dyn Fn(BirdName)>,
+    ) {
+        self.start = Some(start);
+        // The messages of an earlier bird of this name must not give this one a row.
+        if has_row {
+            self.serve_all(gate);
+        }
+    }
+
+    pub(crate) fn on_task_ended(&mut self, to: &BirdName) {
+        self.served.remove(to);
+    }
+
+    fn serve_all(&mut self, gate: &Gate) {
+        let Some((outbox, start)) = self.sealed.as_ref().zip(self.start.as_ref()) else { return };
+        for to in outbox.receivers() {
+            if !self.served.contains(to) {
+                self.served.insert(to.clone());
+                start(to.clone());
+            }
+        }
+        self.note(gate);
+    }
+
+    fn note(&self, gate: &Gate) {
+        if self.sealed.is_some() {
+            // The tasks may outlive the instance, whose outbox then no longer counts.
+            gate.storage().outboxes.note(gate.id(), self.start.as_ref().and(self.sealed()));
+        }
+    }
+}
+
+impl Participant for OutboxPart {
+    fn load(bird: &mut Committed) -> Self {
+        Self { sealed: bird.record.outbox.take(), ..Self::default() }
+    }
+
+    fn has_changes(&self) -> bool {
+        self.open.tidies || !self.open.sent.is_empty() || !self.open.given_up.is_empty()
+    }
+
+    fn seal(&mut self, turn: Turn<'_>, _: &mut Changes) {
+        self.is_untidy &= !turn.has_changes;
+        let is_first_version = turn.has_changes && turn.version == 1;
+        if !self.has_changes() && !is_first_version {
+            return;
+        }
+        let (OpenTurn { sent, given_up, .. }, storage) =
+            (take(&mut self.open), turn.gate.storage());
+        for (to, number) in given_up {
+            self.sealed.iter_mut().for_each(|outbox| _ = outbox.remove_through(&to, number));
+        }
+        for (to, message) in sent {
+            let outbox = self.sealed.get_or_insert_with(|| Outbox::new(storage.random()));
+            if !std::mem::replace(&mut self.has_sent, true) {
+                outbox.skip_numbers(storage.earliest_time());
+            }
+            outbox.push(to, OutboxMessage { version: turn.version, ..message });
+        }
+        self.serve_all(turn.gate);
+    }
+
+    fn discard(&mut self) -> Result<(), String> {
+        self.open = OpenTurn::default();
+        Ok(())
+    }
+
+    fn record(&self, record: &mut Record) {
+        record.outbox.clone_from(&self.sealed);
+    }
+
+    fn close(&mut self, gate: &Gate) {
+        self.start = None;
+        self.note(gate);
+    }
+}
+
+/// A number of messages, and their size.
+#[derive(Clone, Copy, Debug, Default)]
+struct Load {
+    messages: usize,
+    bytes: usize,
+}
+
+impl Load {
+    fn of<'a>(bodies: impl Iterator<Item = &'a Bytes>) -> Self {
+        bodies.fold(Self::default(), |Self { messages, bytes }, body| Self {
+            messages: messages + 1,
+            bytes: bytes + body.len(),
+        })
+    }
+
+    /// Checks an outbox that would have this load, of which `one` is for the receiver `to`.
+    fn check(self, gate: &Gate, to: &BirdName, one: Self) -> Result<(), OutboxError> {
+        let exceeds = |it: Self, most: Self| it.messages > most.messages || it.bytes > most.bytes;
+        if exceeds(one, MAX_LOAD_OF_ONE) {
+            return Err(OutboxError::FullFor(to.clone()));
+        }
+        if exceeds(self, MAX_LOAD) {
+            return Err(OutboxError::Full);
+        }
+        Limit::Messages.watch(gate, self.messages, MAX_LOAD.messages);
+        Limit::OutboxBytes.watch(gate, self.bytes, MAX_LOAD.bytes);
+        Limit::MessagesForOne.watch(gate, one.messages, MAX_LOAD_OF_ONE.messages);
+        Limit::BytesForOne.watch(gate, one.bytes, MAX_LOAD_OF_ONE.bytes);
+        Ok(())
+    }
+}

@@ -1,0 +1,160 @@
+//! Delivers the outbox of a bird that can't wake: it was stopped or deleted, is grounded, or can't
+//! hatch. A bird that does wake delivers its own.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+
+use flock_proto::{BirdName, SpeciesId};
+use tokio::task::JoinSet;
+
+use crate::delivery::DataPlane;
+use crate::durable::format::record::Record;
+use crate::durable::outbox::attempts::{Round, Route, Transport, WINDOW};
+use crate::durable::outbox::stored::{Outbox, OutboxMessage};
+use crate::durable::storage::gate::Gate;
+use crate::durable::storage::version::Version;
+use crate::durable::storage::{PATIENCE, Storage};
+use crate::runtime::lock;
+use crate::store::{Row, Status};
+
+/// The birds whose outboxes this nest is delivering.
+#[derive(Default)]
+pub(crate) struct Outboxes(Mutex<BTreeSet<BirdName>>);
+
+/// An attempt at the oldest messages to one receiver.
+struct Attempt {
+    to: BirdName,
+    /// The oldest message.
+    sent: Arc<OutboxMessage>,
+    round: Round,
+}
+
+impl Outboxes {
+    /// Serves each receiver until an attempt fails. Its messages then stay due, and are tried again later.
+    pub(crate) async fn deliver(
+        &self,
+        plane: &Arc<DataPlane>,
+        storage: &Arc<Storage>,
+        name: &BirdName,
+    ) {
+        if lock(&self.0).insert(name.clone()) {
+            deliver(plane, storage, name).await;
+            lock(&self.0).remove(name);
+        }
+    }
+}
+
+pub(crate) async fn deliver(
+    plane: &Arc<DataPlane>,
+    storage: &Arc<Storage>,
+    name: &BirdName,
+) -> Option<()> {
+    let rollbacks = storage.history.rollbacks();
+    let mut outbox = outbox_of(&storage.load(name).await.ok()??)?;
+    let transport: Arc<dyn Transport> = plane.clone();
+    let mut attempts = JoinSet::new();
+    let (id, mut next) = (outbox.id, outbox.receivers().cloned().collect::<Vec<_>>());
+    loop {
+        for to in next.drain(..) {
+            let Some(batch) = outbox.batch(&to, WINDOW) else { continue };
+            let (transport, storage, from) = (transport.clone(), storage.clone(), name.clone());
+            attempts.spawn(async move {
+                let route = Route {
+                    transport: &transport,
+                    storage: &storage,
+                    from: &from,
+                    outbox: id,
+                    to: &to,
+                };
+                Attempt { round: route.deliver(&batch).await, to, sent: batch.first }
+            });
+        }
+        // All attempts that have ended share one commit, and none waits for a slower one.
+        let mut ended = vec![attempts.join_next().await?.ok()?];
+        ended.extend(std::iter::from_fn(|| attempts.try_join_next()).flatten());
+        ended.retain(|it| !matches!(it.round, Round::Failed(_)));
+        if ended.is_empty() {
+            continue;
+        }
+        outbox = commit(plane, storage, (name, id), &ended, rollbacks).await?;
+        for Attempt { to, sent, round } in ended {
+            if let Round::GivenUp(failure) = round {
+                Route { transport: &transport, storage, from: name, outbox: id, to: &to }
+                    .report(&sent, failure);
+            }
+            next.push(to);
+        }
+    }
+}
+
+fn outbox_of(row: &Row) -> Option<Box<Outbox>> {
+    Record::decode(&row.record).ok()?.outbox
+}
+
+/// Removes the messages whose fate is known from the row, and returns the rest of the outbox.
+///
+/// The next bird of this name may have read the row already. Its first commit must not be refused, so
+/// the row keeps its stamp. That bird may send the messages again, which their receivers recognise.
+async fn commit(
+    plane: &Arc<DataPlane>,
+    storage: &Arc<Storage>,
+    (name, id): (&BirdName, u64),
+    attempts: &[Attempt],
+    rollbacks: u64,
+) -> Option<Box<Outbox>> {
+    let gives_up = attempts.iter().any(|it| matches!(it.round, Round::GivenUp(_)));
+    // The stamp and the status of the row that was written.
+    let mut written = None;
+    loop {
+        let row = storage.load_patiently(name).await.ok()??;
+        // The store has gone back, and may have lost the receipts.
+        if storage.history.rollbacks() != rollbacks {
+            return None;
+        }
+        // The next bird has taken the outbox over.
+        if row.status == Status::Live && written.is_some_and(|(_, status)| status != Status::Live) {
+            return Some(Outbox::new(id));
+        }
+        let Some(version) = settle(&row, id, attempts, storage.earliest_time()) else {
+            let rest = outbox_of(&row).filter(|it| it.id == id);
+            return written.map(|_| rest.unwrap_or_else(|| Outbox::new(id)));
+        };
+        // A user's store may skip a write that keeps the stamp, because it looks like a repeat.
+        let was_skipped = written == Some((row.stamp, row.status));
+        // No instance may overwrite the reminder that returns a message.
+        let adds_return = gives_up && row.status != Status::Deleted;
+        let gate = match was_skipped || adds_return {
+            true => Gate::replacing(storage.clone(), &row),
+            false => Gate::in_place(storage.clone(), &row),
+        };
+        if gate.commit_alone(version).await.is_ok() {
+            written = Some((row.stamp, row.status));
+        }
+        if row.status != Status::Live {
+            // If this fails, the next bird only learns of the change later.
+            let _ = plane.check_row(name, SpeciesId::of(&row.species), PATIENCE).await;
+        }
+    }
+}
+
+/// The row without the messages whose fate is known. `None` if it has none of them any more.
+fn settle(row: &Row, id: u64, attempts: &[Attempt], now: i64) -> Option<Version> {
+    let mut record = Record::decode(&row.record).ok()?;
+    let (outbox, mut has_changed) = (record.outbox.as_mut().filter(|it| it.id == id)?, false);
+    for Attempt { to, sent, round } in attempts {
+        // The row's own message counts, because its sender may have been deleted meanwhile.
+        let first = outbox.messages_to(to).next().cloned();
+        let first = first.filter(|it| sent.number == it.number);
+        has_changed |= match (round, first) {
+            (Round::Delivered(number), _) => outbox.remove_through(to, *number),
+            (Round::GivenUp(failure), Some(message)) => {
+                if let Some(back) = message.returned(to, failure, now) {
+                    record.reminders.put(&back.name.clone(), Some(back));
+                }
+                outbox.remove_through(to, message.number)
+            }
+            _ => false,
+        };
+    }
+    has_changed.then(|| Version::new(1, row.status, record))
+}

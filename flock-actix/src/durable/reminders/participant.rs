@@ -1,0 +1,270 @@
+//! The bird's reminders as a participant of turns: how turns set, cancel and fire them.
+
+use std::sync::atomic::Ordering;
+use std::task::{Poll, Waker};
+
+use flock_proto::{BirdName, Event, MAX_REMINDERS};
+
+use crate::durable::format::record::Record;
+use crate::durable::headroom::Limit;
+use crate::durable::reminders::at_risk::AtRisk;
+use crate::durable::reminders::firing::{Failure, Firing, Outcome, Overruled};
+use crate::durable::reminders::stored::{ReminderList, StoredReminder};
+use crate::durable::retry::Remedy;
+use crate::durable::storage::gate::Gate;
+use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
+use crate::error::RequestError;
+use crate::store::Changes;
+
+const INTERRUPTED: &str = "the bird has crashed or ended in its handler";
+
+#[derive(Default)]
+pub(crate) struct Reminders {
+    sealed: ReminderList,
+    /// Set if the open turn has changed the list.
+    open: Option<ReminderList>,
+    firing: Option<Box<Firing>>,
+    at_risk: AtRisk,
+    interrupted: Option<Box<StoredReminder>>,
+}
+
+impl Reminders {
+    /// The reminders, with the changes of the open turn.
+    pub(crate) fn list(&self) -> &ReminderList {
+        self.open.as_ref().unwrap_or(&self.sealed)
+    }
+
+    /// Sets or cancels a reminder in the open turn.
+    pub(crate) fn put(
+        &mut self,
+        turn: Turn<'_>,
+        name: &BirdName,
+        new: Option<StoredReminder>,
+    ) -> Result<(), RequestError> {
+        self.replace(turn, name, new, |_| false)
+    }
+
+    /// Like [`Self::put`], for the handle `Reminders`, which never drops a firing that is due.
+    pub(crate) fn put_by_handle(
+        &mut self,
+        turn: Turn<'_>,
+        name: &BirdName,
+        new: Option<StoredReminder>,
+    ) -> Result<(), RequestError> {
+        self.replace(turn, name, new, |old| old.retry.is_none())
+    }
+
+    /// `hatch` and `started` run at each wake-up, and so must neither drop nor keep postponing what an
+    /// earlier instance has set. In later turns, `spares` says whether an old reminder that is due stays.
+    fn replace(
+        &mut self,
+        turn: Turn<'_>,
+        name: &BirdName,
+        mut new: Option<StoredReminder>,
+        spares: fn(&StoredReminder) -> bool,
+    ) -> Result<(), RequestError> {
+        if let Some(new) = &mut new {
+            let is_same = |old: &StoredReminder| (&old.cron, &old.value) == (&new.cron, &new.value);
+            if new.cron.is_some() && self.list().named(name).last().is_some_and(is_same) {
+                return Ok(());
+            }
+            self.list().check_room(name)?;
+            new.setting.version = turn.version;
+        }
+        let old = self.list().named(name).min_by_key(|it| it.due).cloned();
+        let mut old =
+            old.filter(|it| if turn.is_first { it.setting.version == 0 } else { spares(it) });
+        if let Some(firing) = self.firing.as_mut().filter(|it| it.reminder.name == *name) {
+            (firing.overruled, old) = (firing.overruled.max(Overruled::InOpenTurn), None);
+        }
+        let now = turn.gate.storage().system_time();
+        let new = match (old, new) {
+            (Some(old), Some(new)) if turn.is_first && new.only_postpones(&old, now) => [
+                None,
+                Some(StoredReminder { due: old.due, retry: old.retry, error: old.error, ..new }),
+            ],
+            (Some(old), Some(new)) if (old.due..new.due).contains(&now) => [Some(old), Some(new)],
+            (_, new) => [None, new],
+        };
+        if self.list().named(name).ne(new.iter().flatten()) {
+            self.set(name, new.into_iter().flatten());
+            Limit::Reminders.watch(turn.gate, self.list().count(), MAX_REMINDERS);
+        }
+        Ok(())
+    }
+
+    fn set(&mut self, name: &BirdName, new: impl IntoIterator<Item = StoredReminder>) {
+        self.open.get_or_insert_with(|| self.sealed.clone()).put(name, new);
+    }
+
+    /// Adds the reminder that brings an undelivered message back.
+    pub(crate) fn add_return(&mut self, turn: Turn<'_>, mut back: StoredReminder) {
+        back.setting.version = turn.version;
+        self.set(&back.name.clone(), [back]);
+    }
+
+    /// Postpones a reminder that an earlier instance didn't finish, unless it has changed since.
+    pub(crate) fn back_off(&mut self, turn: Turn<'_>, reminder: &StoredReminder) {
+        if self.list().all().contains(reminder) {
+            let mut again = reminder.again(turn.gate.storage().system_time(), INTERRUPTED);
+            // This instance has loaded the reminder, and has versions of its own.
+            again.setting.version = 0;
+            self.set(&reminder.name, self.list().successor_of(reminder).into_iter().chain([again]));
+        }
+    }
+
+    /// Retries or drops a firing that has failed, unless its handler runs. Returns whether it has.
+    pub(crate) fn mend(&mut self, name: &str, remedy: Remedy, now: i64) -> bool {
+        let is_firing = self.firing.as_ref().is_some_and(|it| it.reminder.name.as_str() == name);
+        let mut list = self.list().clone();
+        let has_changed = !is_firing && list.mend(name, remedy, now);
+        if has_changed {
+            self.open = Some(list);
+        }
+        has_changed
+    }
+
+    /// When the bird must next look at its reminders, in microseconds since 1970.
+    #[inline]
+    pub(crate) fn wake_at(&self) -> Option<i64> {
+        self.firing.as_ref().map(|it| it.deadline).or_else(|| self.sealed.wake_at())
+    }
+
+    pub(crate) const fn is_firing(&self) -> bool {
+        self.firing.is_some()
+    }
+
+    /// Begins to fire the earliest reminder, if it is due and no other is being handled. Pending until
+    /// the turn that has set it is committed.
+    pub(crate) fn begin_firing(&mut self, gate: &Gate) -> Poll<Option<StoredReminder>> {
+        let now = gate.storage().system_time();
+        let due = self.list().all().first().filter(|it| it.fires_at() <= now && !self.is_firing());
+        let Some(due) = due.cloned() else { return Poll::Ready(None) };
+        if gate.stalls_for(due.setting.version) {
+            return Poll::Pending;
+        }
+        self.firing = Some(Firing::new(due.clone(), self.list().successor_of(&due), now).into());
+        Poll::Ready(Some(due))
+    }
+
+    /// If the handler's first turn has changes, removes the firing in that turn.
+    pub(crate) fn on_first_turn(&mut self, turn: Turn<'_>, may_await: bool) {
+        let Some(firing) = self.firing.as_mut().filter(|_| turn.has_changes) else { return };
+        let name = firing.reminder.name.clone();
+        if firing.overruled == Overruled::No {
+            firing.is_advanced = true;
+            let next = firing.next(firing.began);
+            self.set(&name, next);
+        }
+        if may_await {
+            self.at_risk.begin(turn.gate, name, turn.version);
+        }
+    }
+
+    /// From now on, the end of each turn polls for the handler's result.
+    pub(crate) fn await_outcome(&mut self, outcome: Outcome, task: &Waker) {
+        if let Some(firing) = &mut self.firing {
+            firing.outcome = Some((outcome, task.clone()));
+        }
+    }
+
+    /// Records the result of the firing's handler in the open turn.
+    fn finish(&mut self, gate: &Gate, firing: Firing, outcome: Result<(), Failure>) {
+        let (storage, name) = (gate.storage(), firing.reminder.name.clone());
+        let (now, is_overruled) = (storage.system_time(), firing.overruled != Overruled::No);
+        if matches!(outcome, Err(Failure::Unfinished(_))) {
+            self.at_risk.give_up(gate);
+        }
+        match outcome {
+            Ok(()) => {
+                let is_own = !firing.reminder.is_return;
+                storage.counters.reminders.fetch_add(is_own.into(), Ordering::Relaxed);
+                if !firing.is_advanced && !is_overruled {
+                    self.set(&name, firing.next(now));
+                }
+            }
+            // Its changes are committed without it, so another firing would repeat them.
+            Err(Failure::Unfinished(_)) if firing.is_advanced => {}
+            Err(Failure::Retry(why) | Failure::Unfinished(why)) => {
+                if !is_overruled {
+                    self.set(
+                        &name,
+                        firing.successor.into_iter().chain([firing.reminder.again(now, &why)]),
+                    );
+                }
+                storage.report(Event::ReminderFailed {
+                    bird: gate.name().clone(),
+                    reminder: name,
+                    why,
+                });
+            }
+        }
+        // The next reminder may be due, or need a timer.
+        gate.wake_task();
+    }
+
+    /// Warns if the bird yields while a handler runs that nothing would repeat.
+    pub(crate) fn on_yield(&self, gate: &Gate) {
+        if let Some(firing) = self.firing.as_ref().filter(|_| self.at_risk.is_running()) {
+            gate.storage().warnings.warn_of_handler(gate, &firing.reminder);
+        }
+    }
+
+    /// The reminder that was firing when the instance ended.
+    pub(crate) fn interrupted(&self) -> Option<StoredReminder> {
+        self.interrupted.as_deref().cloned()
+    }
+
+    /// Reports the handlers that the end of this instance has cut off for good.
+    pub(crate) fn report_cut_handlers(&mut self, gate: &Gate) {
+        self.at_risk.report(gate);
+    }
+
+    fn settle_overruling(&mut self, to: Overruled) {
+        let firing = self.firing.iter_mut().filter(|it| it.overruled == Overruled::InOpenTurn);
+        firing.for_each(|it| it.overruled = to);
+    }
+}
+
+impl Participant for Reminders {
+    fn load(bird: &mut Committed) -> Self {
+        Self { sealed: std::mem::take(&mut bird.record.reminders), ..Self::default() }
+    }
+
+    fn has_changes(&self) -> bool {
+        self.open.is_some()
+    }
+
+    fn prepare(&mut self, turn: Turn<'_>) -> Result<(), Unsealed> {
+        // Undoing a method must not take another handler's result with it.
+        if let Some(firing) = self.firing.as_mut().filter(|_| !turn.is_method)
+            && let Poll::Ready(outcome) = firing.poll(turn.gate.storage().system_time())
+            && let Some(firing) = self.firing.take()
+        {
+            self.finish(turn.gate, *firing, outcome);
+        }
+        Ok(())
+    }
+
+    fn seal(&mut self, turn: Turn<'_>, _: &mut Changes) {
+        self.open.take().into_iter().for_each(|list| self.sealed = list);
+        self.settle_overruling(Overruled::Yes);
+        if !self.is_firing() {
+            self.at_risk.finish(turn.version - u64::from(!turn.has_changes));
+        }
+    }
+
+    fn discard(&mut self) -> Result<(), String> {
+        self.open = None;
+        self.settle_overruling(Overruled::No);
+        Ok(())
+    }
+
+    fn record(&self, record: &mut Record) {
+        record.reminders.clone_from(&self.sealed);
+    }
+
+    fn close(&mut self, _: &Gate) {
+        self.interrupted = self.firing.take().map(|firing| firing.reminder.into());
+    }
+}

@@ -1,0 +1,413 @@
+//! The reminders of one durable bird. They are part of its record, so they commit with its state.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, SystemTime};
+
+use bytes::Bytes;
+use flock_proto::wire::ReminderValue;
+use flock_proto::{BirdName, MAX_REMINDERS, Time, reminder_backoff};
+use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
+
+use crate::durable::reminders::cron::Cron;
+use crate::durable::retry::{Remedy, marked, shortened};
+use crate::error::RequestError;
+
+/// The shortest period of a reminder. Firing is expensive: it takes a commit, or a message to every
+/// nest.
+pub(crate) const MIN_PERIOD: Duration = Duration::from_millis(100);
+
+/// How far a bird's reading of the clock may be from Flock's, in microseconds.
+const ABOUT_NOW: u64 = 1_000_000;
+
+/// When a reminder of a [durable](crate::Stored) bird fires. Convert it from a `SystemTime`, or
+/// from a `Duration`, which counts from now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Schedule {
+    first: First,
+    every: Option<Duration>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum First {
+    At(SystemTime),
+    After(Duration),
+}
+
+impl Schedule {
+    /// Fires at this time. If that is in the past, the reminder fires at once.
+    pub const fn at(time: SystemTime) -> Self {
+        Self { first: First::At(time), every: None }
+    }
+
+    /// Fires when this much time has passed.
+    pub const fn after(time: Duration) -> Self {
+        Self { first: First::After(time), every: None }
+    }
+
+    /// Repeats the reminder with this period, which is at least 100 ms. If several periods were
+    /// missed, the reminder fires once.
+    #[must_use]
+    pub fn every(self, period: Duration) -> Self {
+        Self { every: Some(period.max(MIN_PERIOD)), ..self }
+    }
+
+    /// The first time, in microseconds since 1970.
+    pub(crate) fn first_time(self, now: i64) -> i64 {
+        match self.first {
+            First::At(at) => micros(at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()),
+            First::After(time) => now.saturating_add(micros(time)),
+        }
+    }
+}
+
+impl From<SystemTime> for Schedule {
+    fn from(time: SystemTime) -> Self {
+        Self::at(time)
+    }
+}
+
+impl From<Duration> for Schedule {
+    fn from(time: Duration) -> Self {
+        Self::after(time)
+    }
+}
+
+/// When a reminder fires: a `SystemTime`, a `Duration` from now, a [`Schedule`], or with the feature
+/// `cron` a `Cron`.
+#[diagnostic::on_unimplemented(
+    message = "a reminder can't fire at a `{Self}`",
+    label = "pass a `SystemTime`, a `Duration`, a `Schedule` or a `Cron`"
+)]
+pub trait When {
+    #[doc(hidden)]
+    fn times(self) -> Times;
+}
+
+/// What a [`When`] stands for.
+#[derive(Debug)]
+pub enum Times {
+    Schedule(Schedule),
+    Cron(Cron),
+}
+
+impl<T: Into<Schedule>> When for T {
+    fn times(self) -> Times {
+        Times::Schedule(self.into())
+    }
+}
+
+impl When for Cron {
+    fn times(self) -> Times {
+        Times::Cron(self)
+    }
+}
+
+/// One reminder. Times are in microseconds since 1970, by the system's clock.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredReminder {
+    pub(crate) name: BirdName,
+    pub(crate) due: i64,
+    /// The period in microseconds.
+    pub(crate) every: Option<i64>,
+    /// `None` for a reminder that is delivered as `Reminder`.
+    pub(crate) value: Option<Value>,
+    /// Set if the handler has returned an error for this firing.
+    pub(crate) retry: Option<Backoff>,
+    /// Set if this isn't the bird's own reminder, but brings back an undelivered outbox message. Its value
+    /// is then the whole message.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_return: bool,
+    /// Set in place of `every` for a reminder that follows the calendar.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cron: Option<Box<Cron>>,
+    /// The error that has set `retry`. It needs no format of its own, because an older build may drop it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) error: Option<Box<str>>,
+    #[serde(skip)]
+    pub(crate) setting: Setting,
+}
+
+/// How this instance has set a reminder. That isn't stored, and doesn't count in comparisons.
+#[derive(Clone, Copy, Debug, Default, Eq)]
+pub(crate) struct Setting {
+    /// The version that commits the reminder. 0 if it was loaded.
+    pub(super) version: u64,
+    /// Whether its time was given as a span from now.
+    is_relative: bool,
+}
+
+impl PartialEq for Setting {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+/// The value of a reminder that is delivered as `Due<T>`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Value {
+    /// The wire name of `Due<T>`.
+    pub(crate) message: String,
+    pub(crate) bytes: Bytes,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Backoff {
+    pub(crate) failures: u32,
+    pub(crate) at: i64,
+}
+
+impl Backoff {
+    #[cfg(feature = "http")]
+    pub(crate) fn failed_at(self) -> i64 {
+        self.at.saturating_sub(micros(reminder_backoff(self.failures)))
+    }
+}
+
+/// A request from a `Reminders` handle, which may be on any thread. The answer is the bird's
+/// reminders, once the change is committed.
+pub(crate) struct PendingChange {
+    /// The name of the reminder to change, and what replaces it.
+    pub(crate) change: Option<(BirdName, Option<StoredReminder>)>,
+    pub(crate) answer: oneshot::Sender<Result<ReminderList, RequestError>>,
+}
+
+pub(crate) fn micros(span: Duration) -> i64 {
+    i64::try_from(span.as_micros()).unwrap_or(i64::MAX)
+}
+
+pub(crate) fn since_1970(time: Time) -> i64 {
+    micros(time.since(Time::default()))
+}
+
+fn span(micros: i64) -> Duration {
+    Duration::from_micros(micros.try_into().unwrap_or(0))
+}
+
+/// The time that is this many microseconds after 1970.
+pub(crate) fn system_time(micros: i64) -> SystemTime {
+    SystemTime::UNIX_EPOCH + span(micros)
+}
+
+impl StoredReminder {
+    pub(crate) fn new(name: BirdName, when: Schedule, value: Option<Value>, now: i64) -> Self {
+        let due = when.first_time(now);
+        let setting = Setting { version: 0, is_relative: matches!(when.first, First::After(_)) };
+        let every = when.every.map(micros);
+        let (retry, cron, error) = (None, None, None);
+        Self { name, due, every, value, retry, is_return: false, cron, error, setting }
+    }
+
+    /// The error says why this nest can't follow the schedule.
+    pub(crate) fn of_cron(
+        name: BirdName,
+        cron: Cron,
+        value: Option<Value>,
+        now: i64,
+    ) -> Result<Self, String> {
+        let first = Schedule::at(system_time(cron.after(now)?));
+        Ok(Self { cron: Some(cron.into()), ..Self::new(name, first, value, now) })
+    }
+
+    /// Makes a reminder from the fields of `ReminderAction::Set`.
+    pub(crate) fn of_request(
+        name: BirdName,
+        due: u64,
+        every: u64,
+        value: Option<ReminderValue>,
+    ) -> Self {
+        let [due, every] = [due, every].map(|it| micros(Duration::from_micros(it)));
+        let value = value.map(|it| Value { message: it.message, bytes: it.bytes });
+        Self {
+            name,
+            due,
+            every: Some(every).filter(|every| *every > 0),
+            value,
+            retry: None,
+            is_return: false,
+            cron: None,
+            error: None,
+            setting: Setting::default(),
+        }
+    }
+
+    /// Whether this periodic reminder differs from `old` only in that it counts from now.
+    pub(super) fn only_postpones(&self, old: &Self, now: i64) -> bool {
+        // The handle `Reminders` takes no span, so its callers write `SystemTime::now() + period`.
+        let is_a_period_away =
+            |every: i64| now.saturating_add(every).abs_diff(self.due) < ABOUT_NOW;
+        let counts_from_now = |every| self.setting.is_relative || is_a_period_away(every);
+        self.every == old.every && self.due >= old.due && self.every.is_some_and(counts_from_now)
+    }
+
+    pub(crate) fn fires_at(&self) -> i64 {
+        self.retry.map_or(self.due, |retry| retry.at)
+    }
+
+    pub(crate) fn due_time(&self) -> SystemTime {
+        system_time(self.due)
+    }
+
+    pub(crate) fn period(&self) -> Option<Duration> {
+        self.every.map(span)
+    }
+
+    pub(crate) fn failures(&self) -> u32 {
+        self.retry.map_or(0, |retry| retry.failures)
+    }
+
+    /// What follows this reminder once it is handled: its first period after `now`, if it repeats.
+    pub(crate) fn next(&self, now: i64) -> Option<Self> {
+        let due = match &self.cron {
+            // A nest that can't follow the schedule doesn't fire the reminder, and mustn't lose it.
+            Some(cron) => cron.after(now.max(self.due)).unwrap_or(now),
+            None => {
+                let every = self.every?.max(micros(MIN_PERIOD));
+                let periods = (now.saturating_sub(self.due).max(0) / every).saturating_add(1);
+                self.due.saturating_add(periods.saturating_mul(every))
+            }
+        };
+        Some(Self { due, retry: None, error: None, ..self.clone() })
+    }
+
+    /// What follows this reminder if its handler fails.
+    pub(crate) fn again(&self, now: i64, why: &str) -> Self {
+        let failures = self.failures().saturating_add(1);
+        let at = now.saturating_add(micros(reminder_backoff(failures)));
+        let error = Some(shortened(why.into()).into());
+        Self { retry: Some(Backoff { failures, at }), error, ..self.clone() }
+    }
+}
+
+/// The reminders of a bird, ordered by the time at which they fire. A name occurs twice if its
+/// reminder was replaced while it was due, and has yet to fire.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ReminderList(Vec<StoredReminder>);
+
+impl ReminderList {
+    pub(crate) fn all(&self) -> &[StoredReminder] {
+        &self.0
+    }
+
+    /// The reminders that the bird has set.
+    pub(crate) fn own(&self) -> impl Iterator<Item = &StoredReminder> {
+        self.0.iter().filter(|it| !it.is_return)
+    }
+
+    pub(crate) fn returns(&self) -> impl Iterator<Item = &StoredReminder> {
+        self.0.iter().filter(|it| it.is_return)
+    }
+
+    #[cfg(feature = "http")]
+    pub(crate) fn without_returns(&self) -> Self {
+        Self(self.own().cloned().collect())
+    }
+
+    pub(crate) fn only_returns(mut self) -> Self {
+        self.0.retain(|it| it.is_return);
+        self
+    }
+
+    pub(crate) fn wake_at(&self) -> Option<i64> {
+        self.0.first().map(StoredReminder::fires_at)
+    }
+
+    /// The row's `wake_at` for this time, which also tells whether a reminder fails.
+    pub(crate) fn mark(&self, time: i64) -> i64 {
+        if self.has_failing() { marked(time) } else { time }
+    }
+
+    pub(crate) fn has_failing(&self) -> bool {
+        self.0.iter().any(|it| it.retry.is_some())
+    }
+
+    /// Retries or drops the failing firing with this name. Returns whether there is one.
+    pub(crate) fn mend(&mut self, name: &str, remedy: Remedy, now: i64) -> bool {
+        let is_meant = |it: &&StoredReminder| it.name.as_str() == name && it.retry.is_some();
+        let Some(old) = self.0.iter().find(is_meant).cloned() else { return false };
+        let (name, successor) = (old.name.clone(), self.successor_of(&old));
+        let retry = old.retry.map(|it| Backoff { at: it.at.min(now), ..it });
+        match remedy {
+            Remedy::Retry => {
+                self.put(&name, successor.into_iter().chain([StoredReminder { retry, ..old }]))
+            }
+            Remedy::Drop => self.put(&name, successor.or_else(|| old.next(now))),
+        }
+        true
+    }
+
+    /// Drops the firing with this name, which is due but whose bird can't wake. Returns whether there is one.
+    #[cfg(feature = "http")]
+    pub(crate) fn drop_overdue(&mut self, name: &str, now: i64) -> bool {
+        let is_meant = |it: &&StoredReminder| it.name.as_str() == name && it.due <= now;
+        let Some(old) = self.0.iter().find(is_meant).cloned() else { return false };
+        self.put(&old.name, self.successor_of(&old).or_else(|| old.next(now)));
+        true
+    }
+
+    /// Fails if there is no room for a reminder with this name.
+    pub(crate) fn check_room(&self, name: &BirdName) -> Result<(), RequestError> {
+        let has_room = self.named(name).next().is_some() || self.count() < MAX_REMINDERS;
+        has_room.then_some(()).ok_or(RequestError::TooManyReminders)
+    }
+
+    /// How many reminders count towards the bird's limit.
+    pub(super) fn count(&self) -> usize {
+        self.own().map(|it| &it.name).collect::<BTreeSet<_>>().len()
+    }
+
+    pub(super) fn named(&self, name: &BirdName) -> impl Iterator<Item = &StoredReminder> {
+        self.0.iter().filter(move |it| it.name == *name)
+    }
+
+    /// The reminder that has replaced this one while it was due.
+    pub(super) fn successor_of(&self, old: &StoredReminder) -> Option<StoredReminder> {
+        self.named(&old.name).find(|it| it.due > old.due).cloned()
+    }
+
+    /// Replaces the reminders with this name.
+    pub(crate) fn put(&mut self, name: &BirdName, new: impl IntoIterator<Item = StoredReminder>) {
+        self.0.retain(|it| it.name != *name);
+        for reminder in new {
+            let place = self.0.partition_point(|it| it.fires_at() <= reminder.fires_at());
+            self.0.insert(place, reminder);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::durable::reminders::stored::*;
+
+    const SECOND: i64 = 1_000_000;
+
+    fn reminder(when: Schedule) -> StoredReminder {
+        StoredReminder::new(BirdName::new("rent").expect("a name"), when, None, 100 * SECOND)
+    }
+
+    #[test]
+    fn a_periodic_reminder_skips_the_periods_that_it_missed_and_keeps_its_rhythm() {
+        let weekly = reminder(Schedule::after(Duration::ZERO).every(Duration::from_secs(7)));
+        assert_eq!(weekly.next(100 * SECOND).map(|it| it.due), Some(107 * SECOND));
+        assert_eq!(weekly.next(130 * SECOND).map(|it| it.due), Some(135 * SECOND));
+        assert_eq!(reminder(Duration::ZERO.into()).next(130 * SECOND), None);
+    }
+
+    #[test]
+    fn the_pause_after_an_error_doubles_up_to_ten_minutes() {
+        let mut failing = reminder(Duration::ZERO.into());
+        let pauses = [0; 12].map(|_| {
+            failing = failing.again(0, "no");
+            failing.fires_at() / SECOND
+        });
+        assert_eq!(pauses, [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 600, 600]);
+        assert_eq!(failing.due, 100 * SECOND);
+    }
+
+    #[test]
+    fn the_longest_times_do_not_overflow() {
+        let never = reminder(Schedule::after(Duration::MAX).every(Duration::MAX));
+        assert_eq!(never.next(SECOND).map(|it| it.due), Some(i64::MAX));
+        assert!(never.due_time() > SystemTime::now());
+    }
+}

@@ -1,0 +1,5 @@
+//! Flock's own messages to a durable bird.
+
+pub(crate) mod deletions;
+pub(crate) mod remedies;
+pub(crate) mod rewrite;

@@ -1,0 +1,54 @@
+//! The message `flock.deleting`, which tells a durable bird's nest that the coming stop is part of a
+//! deletion. `docs/internals/wire.md` specifies it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flock_proto::{BirdName, MessageId, SpeciesId, Time};
+
+use crate::codec::{self, Format};
+use crate::delivery::DataPlane;
+use crate::delivery::boxed_call::BoxedCall;
+use crate::delivery::envelope::CallInfo;
+use crate::durable::reminders::stored::micros;
+use crate::durable::storage::Storage;
+use crate::durable::storage::gate::Gate;
+use crate::error::CallError;
+
+pub(crate) const DELETING: MessageId = MessageId::of("flock.deleting");
+
+/// The id of the deletion, and its deadline twice: as milliseconds after that of this message, which a
+/// stalled link extends, and as microseconds since 1970, which a wrong clock extends. The earlier counts.
+type Body = (u64, u32, i64);
+
+/// The answer `()`, encoded.
+pub(super) const NOTED: &[u8] = &[0xc0];
+
+/// Announces a deletion, and waits at most `within` for the bird. Wakes and starts no bird.
+pub(crate) async fn announce(
+    (plane, storage): (&Arc<DataPlane>, &Storage),
+    (name, species): (&BirdName, SpeciesId),
+    (request, deadline): (u64, Time),
+    within: Duration,
+) -> Result<(), CallError> {
+    let longer = deadline.since(plane.now() + within).as_millis();
+    let at = storage.system_time().saturating_add(micros(deadline.since(plane.now())));
+    let body: Body = (request, longer.try_into().unwrap_or(u32::MAX), at);
+    let body = codec::encode_for("", Format::Extended, &body)?.0.to_vec();
+    let info = CallInfo::new(plane.me(), species, DELETING);
+    plane.call_encoded(name.as_str(), info, &body, within).await
+}
+
+/// Handles the message for the instance with this gate.
+#[cold]
+pub(crate) fn note(call: BoxedCall, gate: &Gate) {
+    let storage = gate.storage();
+    let noted = call.reply.plane.decode::<Body>(&call.body).map(|(request, longer, at)| {
+        let deadline = call.info.deadline + Duration::from_millis(longer.into());
+        let left = at.saturating_sub(storage.system_time()).try_into().unwrap_or(0);
+        let deadline = deadline.min(storage.now() + Duration::from_micros(left));
+        storage.deletions.add(gate.name(), request, deadline, storage.now());
+        bytes::Bytes::from_static(NOTED)
+    });
+    call.into_reply().send(noted);
+}

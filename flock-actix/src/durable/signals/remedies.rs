@@ -1,0 +1,43 @@
+//! The message `flock.remedy`, with which an operator retries or drops the failing work of a durable bird.
+//! `docs/internals/wire.md` specifies it.
+
+use flock_proto::MessageId;
+use serde::{Deserialize, Serialize};
+
+use crate::codec::{self, Format};
+use crate::delivery::boxed_call::BoxedCall;
+use crate::durable::calls::claims;
+use crate::durable::jobs::stored::StoredJob;
+use crate::durable::retry::Remedy;
+use crate::durable::turns::Turns;
+use crate::error::CallError;
+
+pub(crate) const REMEDY: MessageId = MessageId::of("flock.remedy");
+
+/// The answer is the number of jobs and reminders that have changed.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Order {
+    pub(crate) remedy: Remedy,
+    /// The keys of jobs, and the names of reminders and returns.
+    pub(crate) jobs: Vec<String>,
+    pub(crate) reminders: Vec<String>,
+}
+
+/// Handles the message in a turn of its own. `is_known` says whether the species can take a job's result.
+#[cold]
+pub(crate) fn apply(call: BoxedCall, turns: &Turns, is_known: impl Fn(&StoredJob) -> bool) {
+    let (since, now) = (turns.version(), turns.gate().storage().system_time());
+    let answer =
+        call.reply.plane.decode(&call.body).and_then(|Order { remedy, jobs, reminders }| {
+            let changed = turns.change(|parts, _| {
+                let jobs =
+                    jobs.iter().filter(|key| parts.jobs.mend(key, remedy, now, &is_known)).count();
+                jobs + reminders
+                    .iter()
+                    .filter(|name| parts.reminders.mend(name, remedy, now))
+                    .count()
+            });
+            codec::encode_args("", Format::Extended, &changed).map_err(CallError::NotEncodable)
+        });
+    claims::answer(turns, since, call.into_reply(), answer);
+}

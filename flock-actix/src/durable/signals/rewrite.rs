@@ -1,0 +1,86 @@
+//! Writes the row of a durable bird from outside, while the bird may run.
+//!
+//! Such a write builds on the row that its author has read, and a busy bird would always be faster. So after
+//! a refusal, the message `flock.pause` makes the bird leave its row alone for a moment.
+//! `docs/internals/wire.md` specifies it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use flock_proto::{BirdName, MessageId, SpeciesId, Time};
+
+use crate::codec::{self, Format};
+use crate::delivery::DataPlane;
+use crate::delivery::boxed_call::BoxedCall;
+use crate::delivery::envelope::CallInfo;
+use crate::durable::signals::deletions::NOTED;
+use crate::durable::storage::gate::Gate;
+use crate::durable::storage::version::Version;
+use crate::error::{CallError, RequestError};
+
+pub(crate) const PAUSE: MessageId = MessageId::of("flock.pause");
+
+/// Each further pause is twice as long, up to the longest.
+const FIRST_PAUSE: Duration = Duration::from_millis(100);
+const LONGEST_PAUSE: Duration = Duration::from_secs(3);
+
+/// The writes of one request to one row.
+pub(crate) struct Rewrite<'a> {
+    plane: &'a Arc<DataPlane>,
+    name: &'a BirdName,
+    deadline: Time,
+    next_pause: Duration,
+    paused_until: Time,
+}
+
+impl<'a> Rewrite<'a> {
+    pub(crate) fn new(plane: &'a Arc<DataPlane>, name: &'a BirdName, deadline: Time) -> Self {
+        Self { plane, name, deadline, next_pause: FIRST_PAUSE, paused_until: plane.now() }
+    }
+
+    /// Commits through a gate of its own. Returns `false` if somebody else was faster: read the row
+    /// again then. After `TimedOut`, the write may have taken effect.
+    pub(crate) async fn commit(
+        &mut self,
+        gate: Arc<Gate>,
+        species: SpeciesId,
+        version: Version,
+    ) -> Result<bool, RequestError> {
+        gate.set_deadline(self.deadline);
+        match gate.commit_alone(version).await {
+            Ok(()) => Ok(true),
+            Err(CallError::NotStored { .. }) => self.pause_bird(species).await.map(|()| false),
+            Err(_) => Err(RequestError::TimedOut),
+        }
+    }
+
+    /// Call this before another attempt. It wakes and starts no bird. One on an older nest doesn't know
+    /// the message, and goes on.
+    pub(crate) async fn pause_bird(&mut self, species: SpeciesId) -> Result<(), RequestError> {
+        let Self { plane, name, next_pause: pause, .. } = *self;
+        let within = self.deadline.since(plane.now()).min(LONGEST_PAUSE);
+        if within.is_zero() {
+            return Err(RequestError::TimedOut);
+        }
+        let body = codec::encode_for("", Format::Extended, &(pause.as_millis() as u64));
+        if let Ok(body) = body.map(|it| it.0.to_vec())
+            && plane.now() >= self.paused_until
+        {
+            let info = CallInfo::new(plane.me(), species, PAUSE);
+            let _ = plane.call_encoded::<()>(name.as_str(), info, &body, within).await;
+            (self.paused_until, self.next_pause) =
+                (plane.now() + pause, LONGEST_PAUSE.min(2 * pause));
+        }
+        Ok(())
+    }
+}
+
+/// Answers the message, and returns how long the bird must pause.
+#[cold]
+pub(crate) fn grant_pause(call: BoxedCall) -> Duration {
+    let asked = call.reply.plane.decode(&call.body).map(Duration::from_millis);
+    let pause = asked.as_ref().map_or(Duration::ZERO, |it| LONGEST_PAUSE.min(*it));
+    call.into_reply().send(asked.map(|_| Bytes::from_static(NOTED)));
+    pause
+}

@@ -1,0 +1,49 @@
+//! The durable birds that are asleep. They exist only in the store, and cost the nests no memory.
+//!
+//! Uses `delivery` to wake a bird, and `control` to read the registry. A call wakes its bird by
+//! itself: see `delivery::stored_names`.
+//!
+//! - `reminders`: wakes the birds whose reminders or jobs are due. `search`: where it looks for them.
+//! - `outboxes`: delivers the messages of birds that can't wake.
+//! - `failing`: finds the work that fails, for operators. `sample`: the rows that it reads.
+//! - `unwoken`: the birds whose wake-ups fail.
+//! - `residents`: starts the birds without an idle time again after all nests were down.
+//! - `strays`: finds the stored birds that no nest runs, and takes over those of a former name.
+//! - `share`: which nest looks after which birds.
+//! - `pace`: limits the wake-ups, so that callers go first.
+
+mod due;
+pub(crate) mod failing;
+mod pace;
+mod residents;
+mod sample;
+mod search;
+mod share;
+mod strays;
+mod unwoken;
+
+use std::sync::Arc;
+
+use crate::control::core_handle::Core;
+use crate::delivery::DataPlane;
+use crate::durable::sleepers::pace::Pace;
+use crate::durable::storage::Storage;
+use crate::runtime::threads::Executor;
+
+/// Starts the tasks that wake birds. They end when the nest shuts down.
+pub(crate) fn start(
+    plane: &Arc<DataPlane>,
+    core: &Arc<Core>,
+    storage: &Arc<Storage>,
+    thread: &Executor,
+) {
+    let pace = Arc::new(Pace::new(plane.clone(), storage.clone()));
+    thread.spawn(due::wake_when_due(pace.clone()));
+    thread.spawn(failing::keep_searching(pace.clone()));
+    thread.spawn(strays::keep_looking(plane.clone(), core.clone(), storage.clone()));
+    for species in plane.all_species().filter(|species| species.rules.durable) {
+        if species.rules.idle_after.is_none() {
+            thread.spawn(residents::keep_running(pace.clone(), core.clone(), species.name));
+        }
+    }
+}

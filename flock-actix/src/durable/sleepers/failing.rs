@@ -1,0 +1,149 @@
+//! Searches this nest's slots for work that fails, whether its birds are awake or asleep. It reads the
+//! store's index of `wake_at`, and only a few of the rows.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use flock_proto::{BirdName, SpeciesId, reminder_backoff};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use crate::delivery::species::Species;
+use crate::durable::failing::{FailedWakeUps, FailingWork, Found, may_fail};
+use crate::durable::format::record::Record;
+use crate::durable::format::wake_at::Queue;
+use crate::durable::reminders::stored::micros;
+use crate::durable::sleepers::pace::Pace;
+use crate::durable::sleepers::sample::Sample;
+use crate::durable::sleepers::share;
+use crate::durable::storage::{Operation, Storage};
+use crate::store::{DueQuery, StoreError, WakeUp};
+
+/// The pause between two searches. It is longer if a search would otherwise take more than a
+/// [`SHARE_OF_TIME`]th of the time.
+const SEARCH_EVERY: Duration = Duration::from_secs(5);
+const SHARE_OF_TIME: u32 = 30;
+
+const PAGE: usize = 1024;
+
+/// How much work of a species is listed.
+const MAX_LISTED: usize = 100;
+
+/// How many rows are read at a time. They share a query.
+const READ_AT_ONCE: usize = 25;
+
+/// Reads the parts of the index that can have the failing work of a species.
+pub(crate) struct Scan<'a> {
+    storage: &'a Storage,
+    /// The last is read first.
+    queries: Vec<DueQuery>,
+}
+
+impl<'a> Scan<'a> {
+    pub(crate) fn new(storage: &'a Storage, species: &str, slots: Range<u16>) -> Self {
+        let queued = Queue::query(species, slots, Queue::ALL, PAGE);
+        // A reminder that fails is due within its longest pause.
+        let horizon = micros(reminder_backoff(u32::MAX) + SEARCH_EVERY);
+        let until = storage.system_time().saturating_add(horizon);
+        Self { storage, queries: vec![queued.clone(), DueQuery { after: None, until, ..queued }] }
+    }
+
+    pub(crate) async fn next_page(&mut self) -> Result<Option<Vec<WakeUp>>, StoreError> {
+        let Some(query) = self.queries.pop() else { return Ok(None) };
+        let page =
+            self.storage.run(Operation::Read, |store, flock| store.due(flock, &query)).await?;
+        if page.len() >= PAGE {
+            self.queries.push(DueQuery { after: page.last().cloned(), ..query });
+        }
+        Ok(Some(page))
+    }
+}
+
+pub(super) async fn keep_searching(pace: Arc<Pace>) {
+    let durable = || pace.plane.all_species().filter(|species| species.rules.durable);
+    // So that the metrics have each series from the start.
+    durable().for_each(|species| pace.storage.failing.set(species.name, Found::default()));
+    let mut pause = SEARCH_EVERY;
+    loop {
+        sleep(pause).await;
+        if pace.plane.is_closed() {
+            return;
+        }
+        let (begun, mut has_failed) = (Instant::now(), false);
+        for species in durable() {
+            // While the store fails, the last findings stand.
+            match search(&pace, species).await {
+                Ok(found) => pace.storage.failing.set(species.name, found),
+                Err(_) => has_failed = true,
+            }
+        }
+        let took = if has_failed { Duration::ZERO } else { begun.elapsed() };
+        pause = (took * SHARE_OF_TIME).clamp(SEARCH_EVERY, SEARCH_EVERY * 24);
+    }
+}
+
+async fn search(pace: &Pace, species: &Species) -> Result<Found, StoreError> {
+    let (Pace { plane, storage, .. }, id) = (pace, SpeciesId::of(species.name));
+    let mut scan = Scan::new(storage, species.name, share::slots(&plane.view(), id));
+    let unwoken = pace.unwoken.of(id, storage.now());
+    // A sample for each sign of failure, so that a million failing jobs hide no failing reminder.
+    let [mut stuck, mut queued, mut marked] = <[Sample; 3]>::default();
+    unwoken.keys().for_each(|name| stuck.add(name.clone()));
+    while let Some(page) = scan.next_page().await? {
+        for row in page.into_iter().filter(|it| may_fail(it.at) && !unwoken.contains_key(&it.name))
+        {
+            let sample = if Queue::of_row(row.at).is_some() { &mut queued } else { &mut marked };
+            sample.add(row.name);
+        }
+    }
+    let mut all = Found::default();
+    for sample in [stuck, queued, marked] {
+        let Found { birds, lasting, work } = examine(storage, &sample, &unwoken).await?;
+        all.birds += birds;
+        all.lasting += lasting;
+        all.work.extend(work);
+    }
+    let now = storage.system_time();
+    all.work.sort_by_key(|it| (!it.is_lasting(now), it.since_ms));
+    all.work.truncate(MAX_LISTED);
+    Ok(all)
+}
+
+/// Reads the rows of a sample until the list is full, and estimates the counts from them.
+async fn examine(
+    storage: &Arc<Storage>,
+    sample: &Sample,
+    unwoken: &BTreeMap<BirdName, FailedWakeUps>,
+) -> Result<Found, StoreError> {
+    let (mut found, mut read) = (Found::default(), 0);
+    for names in sample.names().chunks(READ_AT_ONCE) {
+        let begin =
+            |&name: &&BirdName| work_of(storage.clone(), name.clone(), unwoken.get(name).cloned());
+        let mut reads: JoinSet<_> = names.iter().map(begin).collect();
+        while let Some(Ok(work)) = reads.join_next().await {
+            let (work, now) = (work?, storage.system_time());
+            found.birds += usize::from(!work.is_empty());
+            found.lasting += usize::from(work.iter().any(|it| it.is_lasting(now)));
+            found.work.extend(work);
+        }
+        read += names.len();
+        if found.lasting >= MAX_LISTED {
+            break;
+        }
+    }
+    let [birds, lasting] = [found.birds, found.lasting].map(|hits| sample.estimate(hits, read));
+    Ok(Found { birds, lasting, ..found })
+}
+
+async fn work_of(
+    storage: Arc<Storage>,
+    name: BirdName,
+    wake_ups: Option<FailedWakeUps>,
+) -> Result<Vec<FailingWork>, StoreError> {
+    let Some(row) = storage.load(&name).await? else { return Ok(Vec::new()) };
+    // A row that can't be read is reported when its bird is due.
+    let Ok(record) = Record::decode(&row.record) else { return Ok(Vec::new()) };
+    Ok(FailingWork::in_row(&row, &record, wake_ups.as_ref()))
+}

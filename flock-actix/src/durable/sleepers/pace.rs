@@ -1,0 +1,103 @@
+//! Limits the wake-ups of a nest, so that callers go first when many birds are due at once.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flock_proto::{BirdName, Event, Hlc, SpeciesId};
+use tokio::sync::{Mutex, Semaphore};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use crate::delivery::DataPlane;
+use crate::durable::outbox::sleeping::Outboxes;
+use crate::durable::sleepers::unwoken::Unwoken;
+use crate::durable::storage::Storage;
+use crate::error::CallError;
+
+/// The time between two wake-ups, on average: 1,000 a second.
+pub(super) const INTERVAL: Duration = Duration::from_millis(1);
+
+/// The same for jobs that wait for a slot. Their birds wake only while the nest has room for them.
+pub(super) const INTERVAL_FOR_SLOTS: Duration = Duration::from_micros(125);
+
+/// How far the wake-ups may catch up after a delay. Timers are too coarse for a single interval.
+const BURST: Duration = Duration::from_millis(16);
+
+/// How many wake-ups may be under way. A call waits behind at most this many hatches and commits.
+const WINDOW: usize = 64;
+
+/// After this time a wake-up no longer counts for [`WINDOW`], so that hatches that hang don't hold
+/// up the other birds.
+const WAKE_WITHIN: Duration = Duration::from_secs(5);
+
+/// A wake-up waits while more birds than this wait for a commit, but no longer than [`YIELD_FOR`].
+const MAX_BACKLOG: usize = 256;
+const YIELD_FOR: Duration = Duration::from_millis(20);
+
+pub(super) struct Pace {
+    pub(super) plane: Arc<DataPlane>,
+    pub(super) storage: Arc<Storage>,
+    pub(super) unwoken: Arc<Unwoken>,
+    outboxes: Arc<Outboxes>,
+    window: Arc<Semaphore>,
+    next: Mutex<Option<Instant>>,
+}
+
+impl Pace {
+    pub(super) fn new(plane: Arc<DataPlane>, storage: Arc<Storage>) -> Self {
+        Self {
+            plane,
+            storage,
+            unwoken: Arc::default(),
+            outboxes: Arc::default(),
+            window: Arc::new(Semaphore::new(WINDOW)),
+            next: Mutex::default(),
+        }
+    }
+
+    /// Begins to wake a bird as soon as the limits allow it. `seen` is this nest's timestamp from
+    /// before it read the bird's row. A bird that was stopped after that doesn't wake.
+    pub(super) async fn wake(
+        &self,
+        name: BirdName,
+        species: SpeciesId,
+        seen: Hlc,
+        interval: Duration,
+    ) {
+        let mut next = self.next.lock().await;
+        let now = Instant::now();
+        let turn = next.unwrap_or(now).max(now.checked_sub(BURST).unwrap_or(now));
+        *next = Some(turn + interval);
+        if turn > now {
+            sleep_until(turn).await;
+        }
+        let room = async {
+            while self.storage.backlog() > MAX_BACKLOG {
+                sleep(INTERVAL).await;
+            }
+        };
+        // Under lasting load the reminders must still fire.
+        let _ = timeout(YIELD_FOR, room).await;
+        let (permit, plane) = (self.window.clone().acquire_owned().await, self.plane.clone());
+        let (storage, outboxes) = (self.storage.clone(), self.outboxes.clone());
+        let unwoken = self.unwoken.clone();
+        self.plane.spawn(async move {
+            let woken = plane.wake(&name, species, seen, WAKE_WITHIN).await;
+            drop(permit);
+            match woken {
+                Ok(()) => return unwoken.forget(&name),
+                // Another nest takes over the wake-up. An outage of the store is reported once, not
+                // for each bird.
+                Err(CallError::Leaving | CallError::NotStored { .. }) => return,
+                // The bird was stopped or deleted.
+                Err(CallError::NoSuchBird) => unwoken.forget(&name),
+                // The row stays due, so a later pass repeats the wake-up.
+                Err(error) => {
+                    let why = error.to_string();
+                    unwoken.note(&storage, &name, species, &why);
+                    plane.nest.event(Event::NotWoken { bird: name.clone(), why });
+                }
+            }
+            outboxes.deliver(&plane, &storage, &name).await;
+        });
+    }
+}

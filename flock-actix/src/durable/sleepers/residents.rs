@@ -1,0 +1,71 @@
+//! Keeps the durable birds without an idle time running. The registry forgets them when the last
+//! nest ends, so the nests compare it with the store.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flock_proto::{BirdName, SpeciesId};
+use tokio::time::sleep;
+
+use crate::control::core_handle::Core;
+use crate::durable::sleepers::pace::{INTERVAL, Pace};
+use crate::durable::sleepers::share;
+use crate::durable::storage::Operation;
+use crate::store::{Row, Status};
+
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+
+/// The pause after a pass that has found nothing missing, unless this nest's slots change. After
+/// other passes it grows from [`FIRST_PAUSE`].
+const LAST_PAUSE: Duration = Duration::from_secs(60);
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+
+const PAGE: usize = 1024;
+
+pub(super) async fn keep_running(pace: Arc<Pace>, core: Arc<Core>, species: &'static str) {
+    let plane = &pace.plane;
+    let (mut view, mut next, mut pause) = (plane.view().fingerprint(), plane.now(), FIRST_PAUSE);
+    while !plane.is_closed() {
+        let current = plane.view().fingerprint();
+        if std::mem::replace(&mut view, current) != current {
+            (next, pause) = (plane.now(), FIRST_PAUSE);
+        }
+        if next <= plane.now()
+            && let Some(missing) = pass(&pace, &core, species).await
+        {
+            next = plane.now() + if missing == 0 { LAST_PAUSE } else { pause };
+            pause = (pause * 2).min(LAST_PAUSE);
+        }
+        sleep(LOOK_EVERY).await;
+    }
+}
+
+/// Wakes the stored birds that the registry lacks, and returns their number. Returns `None` if the
+/// store fails or the nest is shut down.
+async fn pass(pace: &Pace, core: &Core, species: &'static str) -> Option<usize> {
+    let (Pace { plane, storage, .. }, id) = (pace, SpeciesId::of(species));
+    let slots = share::slots(&plane.view(), id);
+    let (mut after, mut missing) = (None::<BirdName>, 0);
+    while !slots.is_empty() {
+        let seen = plane.hlc();
+        let list = storage
+            .run(Operation::Read, |store, flock| store.list(flock, species, after.as_ref(), PAGE));
+        let page = list.await.ok()?;
+        after = page.last().map(|bird| bird.name.clone()).filter(|_| page.len() == PAGE);
+        let live =
+            page.into_iter().filter(|bird| bird.status == Status::Live).map(|bird| bird.name);
+        let mut names: Vec<_> = live.filter(|name| slots.contains(&Row::slot_of(name))).collect();
+        let unknown = move |nest: &flock_proto::Nest| {
+            names.retain(|name| nest.find(name).is_none());
+            names
+        };
+        for name in core.inspect(unknown).await? {
+            missing += 1;
+            pace.wake(name, id, seen, INTERVAL).await;
+        }
+        if after.is_none() {
+            break;
+        }
+    }
+    Some(missing)
+}

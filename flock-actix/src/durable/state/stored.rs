@@ -1,0 +1,293 @@
+//! [`Stored`], the state of a durable bird.
+
+use std::cell::{Ref, RefCell, RefMut};
+use std::fmt;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use anyhow::{Context as _, anyhow, bail};
+use flock_proto::BirdName;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::bird::{Hatching, OldState, versioned};
+use crate::codec::{self, Loss};
+use crate::delivery::bird_entry::BirdEntry;
+use crate::delivery::due::encode_value;
+use crate::delivery::field_rules::Decoder;
+use crate::delivery::reminders::Reminder;
+use crate::durable::format::record::{State, WITH_JOBS};
+use crate::durable::reminders::stored::{StoredReminder, Times, Value, When};
+use crate::durable::turns::Turns;
+use crate::durable::turns::state::{Decode, Typed};
+use crate::error::{CallError, RequestError};
+use crate::runtime::bugs::{Bug, planted};
+
+/// The state of a durable bird. No answer leaves the bird before the state that it could have seen
+/// is committed to the nest's [store](crate::Builder::store).
+///
+/// Keep it in a field of the bird:
+///
+/// ```
+/// use flock_actix::prelude::*;
+///
+/// #[derive(Hatch)]
+/// struct Room { visits: Stored<u64> } // as last committed, or the default
+///
+/// #[species("room", id = u64)]
+/// impl Room {
+///     pub fn visit(&mut self) -> u64 {
+///         *self.visits.write() += 1;
+///         *self.visits.read() // the caller gets this once it is on disk
+///     }
+/// }
+/// ```
+///
+/// A species that is written by hand is declared as `durable` in [`bird!`](crate::bird!), and gets its
+/// state from [`Hatching::state`](crate::Hatching::state).
+///
+/// A *turn* is one synchronous run of the bird's code, such as a handler or the part of an actor
+/// future between two awaits. All that a turn does through this handle commits together. A panic
+/// undoes the turn. So does the `Err` of a method, but not that of a hand-written handler.
+///
+/// Answers, jobs, reminders, events and the outbox wait for the commit.
+/// Whatever else the bird does, such as a call to
+/// another bird or an HTTP request, happens at once: see [`run`](Self::run),
+/// [`send`](Self::send) and [`committed`](Self::committed).
+///
+/// The whole state is encoded after each turn that writes. If it can't be encoded and read back, or
+/// is larger than [`snapshot_bytes`](crate::Builder::snapshot_bytes) (1 MiB), the turn is undone,
+/// and its call fails with [`CallError::NotEncodable`].
+pub struct Stored<T> {
+    value: Rc<RefCell<T>>,
+    pub(crate) turns: Rc<Turns>,
+    pub(crate) entry: Arc<BirdEntry>,
+}
+
+impl Hatching {
+    /// Returns the state of a durable bird as it was last committed, or `T::default()` for a new
+    /// bird. The state has version 1, unless `T` is [`Versioned`](crate::Versioned).
+    ///
+    /// Fields are stored by name, so a new field only needs `#[serde(default)]`. List a removed one in
+    /// [`DROPPED_FIELDS`](crate::Bird::DROPPED_FIELDS). For other changes of `T`, raise its version.
+    ///
+    /// # Errors
+    /// The stored state isn't a `T`, has a higher version, or seems to have a
+    /// [renamed](crate::Bird::REFUSES_RENAMES) field. It stays untouched, and calls fail
+    /// with [`NotHatched`](CallError::NotHatched). It is also an error to call this twice in one
+    /// `hatch`, or for a species that isn't durable.
+    pub fn state<T>(&self) -> anyhow::Result<Stored<T>>
+    where
+        T: Serialize + DeserializeOwned + Default + 'static,
+    {
+        self.state_with(versioned::version_of::<T>()?, |old| match old {
+            None => Ok(T::default()),
+            Some(migrated) => migrated.decode_encodable(),
+        })
+    }
+
+    /// Like [`state`](Self::state), for a state with this `version`. If the store has no such state,
+    /// `make` makes it: from `None` for a new bird, or from the state of a lower version. Version 0 is
+    /// the [snapshot](crate::Migrate) of a bird that has moved here while its species became durable.
+    ///
+    /// If `T` is [`Versioned`](crate::Versioned), `version` must be its version. The type then upgrades
+    /// itself, and `make` is called only for a new bird.
+    ///
+    /// An upgraded state is committed at once. The state of a new bird on demand is committed only
+    /// with its first change, so `make(None)` should depend only on the bird's arguments. It may
+    /// return [`Gone`](crate::Gone) to refuse the name.
+    ///
+    /// # Errors
+    /// Those of `make`, and those of [`state`](Self::state). A state of a higher version is
+    /// refused, so an older build never overwrites it.
+    pub fn state_with<T>(
+        &self,
+        version: u32,
+        make: impl FnOnce(Option<OldState>) -> anyhow::Result<T>,
+    ) -> anyhow::Result<Stored<T>>
+    where
+        T: Serialize + DeserializeOwned + 'static,
+    {
+        versioned::check_version::<T>(version)?;
+        let turns = self.turns()?;
+        let twice = |()| anyhow!("a bird has one state; put everything into one struct");
+        let limit = self.entry.home.settings.snapshot_bytes;
+        let loaded = turns.parts().state.loaded().map_err(twice)?;
+        let value = match loaded {
+            None => make(None)?,
+            Some(State { version: stored, .. })
+                if stored > version && !planted(Bug::MisreadVersions) =>
+            {
+                bail!(
+                    "its stored state has version {stored}, but this build knows only version \
+                 {version}; deploy the newer build, or run `flockctl undo-upgrade`"
+                )
+            }
+            Some(stored) => {
+                let old = OldState::new(stored, self.decoder()?);
+                let (loss, life) = (old.loss(), self.entry.home.settings.keep_copies_for);
+                let value = if old.version() == version {
+                    old.decode_encodable()?
+                } else {
+                    turns.parts().copies.before_upgrade(life);
+                    versioned::upgrade(old, |old| make(Some(old)))
+                        .inspect(|_| turns.change(|parts, turn| parts.state.write(turn)))?
+                };
+                let loss = loss.take();
+                self.report_drops(&loss);
+                if loss.drops_a_field() {
+                    turns.parts().copies.watch_state(life);
+                }
+                value
+            }
+        };
+        codec::refuse_inner_versions(&value).map_err(anyhow::Error::msg)?;
+        let value = Rc::new(RefCell::new(value));
+        let decode = self.decoder_for_undoing();
+        turns.parts().state.attach(Typed {
+            value: value.clone(),
+            version,
+            max_bytes: limit,
+            decode,
+        });
+        Ok(Stored { value, turns, entry: self.entry.clone() })
+    }
+
+    pub(super) fn decoder(&self) -> anyhow::Result<Decoder> {
+        let species = self.entry.species().context("this nest doesn't know the bird's species")?;
+        Ok(self.entry.home.decoder(species.fields))
+    }
+
+    pub(super) fn report_drops(&self, loss: &Loss) {
+        if !loss.fields.is_empty()
+            && let Some(species) = self.entry.species()
+        {
+            self.entry.home.dropped_fields.note(species.name, self.name(), &loss.fields);
+        }
+    }
+
+    pub(super) fn decoder_for_undoing<T: DeserializeOwned + 'static>(&self) -> Option<Decode<T>> {
+        let plane = self.entry.species()?.has_methods.then(|| self.entry.home.clone())?;
+        Some(Box::new(move |bytes| plane.decode(bytes)))
+    }
+
+    pub(crate) fn turns(&self) -> anyhow::Result<Rc<Turns>> {
+        let gate = self.gate.as_ref().context(
+            "the species isn't durable; remove `in_memory` from `#[species]`, or add `durable` to `bird!`",
+        )?;
+        Turns::of_hatch(gate).context("the state is available only within `hatch`")
+    }
+}
+
+impl<T> Stored<T> {
+    /// Returns the state for reading. A change through interior mutability, such as a `Cell`, isn't
+    /// noticed.
+    #[inline]
+    pub fn read(&self) -> Ref<'_, T> {
+        self.value.borrow()
+    }
+
+    /// Returns the state for changing. The turn commits the state, even if nothing has changed.
+    #[inline]
+    pub fn write(&mut self) -> RefMut<'_, T> {
+        self.turns.change(|parts, turn| parts.state.write(turn));
+        self.value.borrow_mut()
+    }
+
+    /// Sets a reminder, or replaces the one with this name. When it is due, the bird wakes and
+    /// receives [`Reminder`].
+    ///
+    /// The reminder commits with this turn, and doesn't fire before that. A firing is removed in the
+    /// commit of its handler's changes, so they take effect once. A handler that awaits should
+    /// therefore change the state only after its last await: see
+    /// [`Event::ReminderCutOff`](crate::Event::ReminderCutOff).
+    ///
+    /// `hatch` may set the same reminder each time. One that is due then still fires, and a periodic
+    /// one that counts from now keeps its rhythm. Setting the same `Cron` again changes nothing.
+    ///
+    /// # Errors
+    /// Nothing has changed after any of these:
+    ///
+    /// - [`NoReminderHandler`](RequestError::NoReminderHandler): the species lacks the message.
+    /// - [`TooManyReminders`](RequestError::TooManyReminders): the bird already has 64 reminders.
+    /// - [`BadName`](RequestError::BadName): the reminder's name is invalid.
+    /// - [`OldNests`](RequestError::OldNests): a nest on the store is too old for a `Cron`.
+    pub fn remind(&mut self, name: &str, when: impl When) -> Result<(), RequestError> {
+        self.entry.species().and_then(|it| it.reminder).ok_or(RequestError::NoReminderHandler)?;
+        self.set_reminder(name, when.times(), None)
+    }
+
+    /// Like [`remind`](Self::remind), but the bird receives [`Due<V>`](crate::Due) with this value.
+    /// Its handler can return an error, and is then tried again.
+    ///
+    /// # Errors
+    /// Those of `remind`, and [`BadReminderValue`](RequestError::BadReminderValue) if the value
+    /// can't be encoded or has more than 4 KiB.
+    pub fn remind_with<V: Serialize + DeserializeOwned + 'static>(
+        &mut self,
+        name: &str,
+        when: impl When,
+        value: &V,
+    ) -> Result<(), RequestError> {
+        let species = self.entry.species().ok_or(RequestError::NoReminderHandler)?;
+        let (message, bytes) = encode_value(species, value)?;
+        self.set_reminder(name, when.times(), Some(Value { message: message.into(), bytes }))
+    }
+
+    fn set_reminder(
+        &self,
+        name: &str,
+        when: Times,
+        value: Option<Value>,
+    ) -> Result<(), RequestError> {
+        let (name, storage) = (BirdName::new(name)?, self.turns.gate().storage());
+        let now = storage.system_time();
+        let reminder = match when {
+            Times::Schedule(when) => StoredReminder::new(name.clone(), when, value, now),
+            Times::Cron(_) if storage.nest_before_format(WITH_JOBS).is_some() => {
+                return Err(RequestError::OldNests);
+            }
+            Times::Cron(cron) => StoredReminder::of_cron(name.clone(), cron, value, now)
+                .map_err(RequestError::BadReminderValue)?,
+        };
+        self.turns.change(|parts, turn| parts.reminders.put(turn, &name, Some(reminder)))
+    }
+
+    /// Deletes the reminder with this name, if there is one. It doesn't fire after this turn.
+    pub fn cancel_reminder(&mut self, name: &str) {
+        // No reminder has an invalid name, and removing one can't fail.
+        let _ = BirdName::new(name)
+            .map(|name| self.turns.change(|parts, turn| parts.reminders.put(turn, &name, None)));
+    }
+
+    /// Returns the bird's reminders, the earliest first.
+    pub fn reminders(&self) -> Vec<Reminder> {
+        self.turns.parts().reminders.list().own().map(Reminder::of_stored).collect()
+    }
+
+    /// Erases the bird's state, map, arguments and reminders, and ends the bird after this turn. Its
+    /// name becomes free. The messages in its outbox are still delivered. The turn is undone if the
+    /// bird has a [job](Self::run) that has neither ended nor been cancelled.
+    ///
+    /// `ctx.stop()` also ends the bird, but keeps its state for the next bird of this name.
+    pub fn delete(&mut self) {
+        self.turns.change(|parts, _| parts.row.delete());
+    }
+
+    /// Resolves when this turn and all earlier ones are committed. Await it before an effect that
+    /// must not happen unless the change is stored, such as an email. If the process dies in
+    /// between, the effect doesn't happen; a [job](Self::run) makes sure that it does.
+    ///
+    /// # Errors
+    /// The error that a call would get in place of its answer, such as
+    /// [`NotStored`](CallError::NotStored). Within `hatch`, this always fails.
+    pub fn committed(&self) -> impl Future<Output = Result<(), CallError>> + Send + use<T> {
+        self.turns.committed()
+    }
+}
+
+impl<T: fmt::Debug> fmt::Debug for Stored<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Stored").field(&self.value.try_borrow().ok()).finish()
+    }
+}

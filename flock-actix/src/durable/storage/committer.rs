@@ -1,0 +1,229 @@
+//! Commits the changes of many birds together (group commit), and repeats failed commits.
+//!
+//! There is no timer. The birds that change during one commit make the next batch, and each is
+//! written as it is when that batch begins.
+
+use std::collections::HashSet;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tokio::sync::Notify;
+
+use crate::durable::storage::gate::Gate;
+use crate::durable::storage::held_up::{Cause, HeldUp};
+use crate::durable::storage::queues::{Lane, Place, Queues};
+use crate::durable::storage::{Effort, Operation, Storage};
+use crate::runtime::bugs::{Bug, planted};
+use crate::runtime::lock;
+use crate::store::{StoreError, StoreErrorKind, Write};
+
+/// A batch takes no further row once its records and changes have this size.
+const MAX_BYTES: usize = 4 << 20;
+
+/// The pause after a failed commit. It doubles with each further failure, up to [`LAST_PAUSE`].
+const FIRST_PAUSE: Duration = Duration::from_millis(10);
+const LAST_PAUSE: Duration = Duration::from_millis(250);
+
+#[derive(Default)]
+pub(super) struct Committer {
+    queues: Mutex<Queues>,
+    /// Wakes each [`Lane`].
+    news: [Notify; Lane::ALL.len()],
+    pub(super) held_up: HeldUp,
+    /// How many commits with writes have succeeded.
+    successes: AtomicU32,
+}
+
+/// The gates of one commit, and the write of each.
+#[derive(Default)]
+struct Batch {
+    /// Gates remain only if the task is dropped during a commit, because the nest shuts down.
+    gates: Abandoned,
+    writes: Vec<Write>,
+    bytes: usize,
+}
+
+/// Gates that give up their changes, and fail their answers, when this value is dropped.
+#[derive(Default)]
+pub(crate) struct Abandoned(Vec<Arc<Gate>>);
+
+impl Committer {
+    pub(super) fn enqueue(&self, gate: Arc<Gate>, place: Place) {
+        let pushed = lock(&self.queues).push(gate, place);
+        match pushed {
+            Ok(Some(ready)) => self.news[ready as usize].notify_one(),
+            Ok(None) => {}
+            Err(gate) => gate.abandon(),
+        }
+    }
+
+    /// How many birds wait for their commit to begin, apart from those that are held up.
+    pub(super) fn len(&self) -> usize {
+        let queues = lock(&self.queues);
+        queues.len(Lane::Small) + queues.len(Lane::Large)
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        lock(&self.queues).is_closed()
+    }
+
+    pub(super) fn close(&self) -> Abandoned {
+        let gates = lock(&self.queues).close();
+        self.news.iter().for_each(Notify::notify_one);
+        Abandoned(gates)
+    }
+
+    pub(super) async fn run(storage: Arc<Storage>, lane: Lane) {
+        let (committer, mut pause, mut is_failing) = (&storage.committer, FIRST_PAUSE, false);
+        while let Some(batch) = committer.next_batch(lane, is_failing).await {
+            match commit(&storage, lane, &batch).await {
+                Ok(accepted) => {
+                    (pause, is_failing) = (FIRST_PAUSE, false);
+                    committer.successes.fetch_add((!accepted.is_empty()).into(), Ordering::Relaxed);
+                    lock(&committer.queues).widen(lane);
+                    batch.finish(&storage, &accepted);
+                }
+                Err(error) => {
+                    let is_outage = lane != Lane::Apart && error.culprits().is_none();
+                    is_failing |= is_outage;
+                    // Otherwise the next batch is smaller, or lacks the culprit.
+                    let must_pause = is_outage || lane == Lane::Apart || batch.writes.is_empty();
+                    committer.on_failed(lane, batch, &error);
+                    if must_pause {
+                        tokio::time::sleep(pause).await;
+                        pause = (pause * 2).min(LAST_PAUSE);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Waits for something to commit. While commits fail, returns an empty batch instead of waiting,
+    /// so that the nest notices the end of the outage even if its birds have given up.
+    async fn next_batch(&self, lane: Lane, is_failing: bool) -> Option<Batch> {
+        loop {
+            let gates = lock(&self.queues).take(lane, is_failing)?;
+            if gates.is_empty() {
+                if is_failing {
+                    return Some(Batch::default());
+                }
+                self.news[lane as usize].notified().await;
+                continue;
+            }
+            let batch = self.fill(lane, gates);
+            if !batch.writes.is_empty() {
+                return Some(batch);
+            }
+        }
+    }
+
+    /// Makes a batch of these gates, and queues those again that don't fit.
+    fn fill(&self, lane: Lane, gates: Vec<Arc<Gate>>) -> Batch {
+        let (mut batch, mut later) = (Batch::default(), Vec::new());
+        let mut names = HashSet::with_capacity(gates.len());
+        for gate in gates {
+            // A name has two gates if a request stops a bird while an instance still writes.
+            if batch.bytes >= MAX_BYTES || !names.insert(gate.name().clone()) {
+                later.push(gate);
+            } else if let Some(write) = gate.begin_commit() {
+                let bytes = write.weight();
+                match lane.passes_on(bytes) {
+                    Some(Lane::Apart) => gate.set_apart(Cause::Size(bytes)),
+                    Some(other) => gate.requeue(None, Place::Last(other)),
+                    None => {
+                        batch.bytes += bytes;
+                        batch.writes.push(write);
+                        batch.gates.0.push(gate);
+                    }
+                }
+            }
+        }
+        later.into_iter().rev().for_each(|gate| self.enqueue(gate, Place::First(lane)));
+        batch
+    }
+
+    /// Queues the gates of a failed batch again, so that the next batches narrow down the cause.
+    fn on_failed(&self, lane: Lane, mut batch: Batch, error: &StoreError) {
+        let gates = std::mem::take(&mut batch.gates.0);
+        if gates.is_empty() || !error.may_be_due_to_batch() || planted(Bug::SharedLocks) {
+            return gates.iter().for_each(|gate| match lane {
+                Lane::Apart => gate.set_apart(Cause::Error(error.clone())),
+                _ => gate.requeue(Some(error), Place::Last(lane)),
+            });
+        }
+        let (named, rows) = (error.culprits().unwrap_or_default(), gates.len());
+        let (culprits, others): (Vec<_>, Vec<_>) =
+            gates.iter().partition(|gate| rows == 1 || named.contains(gate.name()));
+        if culprits.is_empty() || (rows == 1 && error.culprits().is_none()) {
+            lock(&self.queues).narrow(lane, rows / 2);
+        } else if lane == Lane::Apart && !others.is_empty() {
+            // The culprits wait right behind the others.
+            lock(&self.queues).narrow(lane, others.len());
+        }
+        others.iter().rev().for_each(|gate| gate.requeue(Some(error), Place::First(lane)));
+        let successes = self.successes.load(Ordering::Relaxed);
+        for gate in culprits {
+            // Unless the store says so, only the success of others shows that it works.
+            match error.culprits().is_some() || lane == Lane::Apart || gate.fails_alone(successes) {
+                true => gate.set_apart(Cause::Error(error.clone())),
+                false => gate.requeue(Some(error), Place::Last(lane)),
+            }
+        }
+    }
+}
+
+impl Batch {
+    /// Passes the store's verdicts on, and keeps the smallest accepted write as a witness.
+    fn finish(mut self, storage: &Storage, accepted: &[bool]) {
+        let gates = std::mem::take(&mut self.gates.0);
+        gates.iter().zip(accepted).for_each(|(gate, is_accepted)| gate.on_committed(*is_accepted));
+        let written = (gates.iter().zip(&self.writes).zip(accepted))
+            .filter(|((_, write), is_accepted)| {
+                **is_accepted && write.seen != Some(write.row.stamp)
+            })
+            .map(|((gate, write), _)| (gate, write.row.record.len()));
+        if let Some((gate, bytes)) = written.min_by_key(|(_, bytes)| *bytes)
+            && let Some(lineage) = gate.lineage()
+        {
+            storage.history.note_commit(lineage, bytes);
+        }
+    }
+}
+
+impl Drop for Abandoned {
+    fn drop(&mut self) {
+        self.0.iter().for_each(|gate| gate.abandon());
+    }
+}
+
+async fn commit(storage: &Storage, lane: Lane, batch: &Batch) -> Result<Vec<bool>, StoreError> {
+    let (Batch { gates, writes, bytes }, begun) = (batch, storage.now());
+    let unwritten = |why: String| StoreError::new(StoreErrorKind::Unavailable, why);
+    let effort = match lane {
+        Lane::Small | Lane::FullBatch => Effort::Small(*bytes),
+        Lane::Large => Effort::Large(*bytes),
+        Lane::Apart => Effort::Apart(*bytes),
+    };
+    let accepted = storage
+        .run_with(Operation::Commit, effort, |store, flock| {
+            Box::pin(async move {
+                if storage.history.is_in_question(storage) {
+                    storage.history.look(storage).await.map_err(|it| unwritten(it.to_string()))?;
+                    // The next batch leaves out the gates that may no longer commit.
+                    if let Some(why) = gates.0.iter().find_map(|gate| gate.obstacle()) {
+                        return Err(unwritten(why.into()));
+                    }
+                }
+                let accepted = store.commit(flock, writes).await?;
+                let why = "the store's `commit` didn't return one result for each write";
+                let error = || StoreError::new(StoreErrorKind::OutcomeUnknown, why);
+                (accepted.len() == writes.len()).then_some(accepted).ok_or_else(error)
+            })
+        })
+        .await?;
+    let rows = accepted.iter().filter(|is_accepted| **is_accepted).count();
+    storage.counters.rows_written.fetch_add(rows as u64, Ordering::Relaxed);
+    lock(&storage.counters.commit_times).add(storage.now().since(begun), 1);
+    Ok(accepted)
+}

@@ -1,0 +1,573 @@
+//! The output gate of one instance: holds answers until the state that they could have seen is
+//! committed.
+//!
+//! The instance numbers its versions from 1; version 0 is the row that it has loaded. The bird's
+//! thread publishes versions and answers here. The committer takes the newest version, and releases
+//! the answers when the store has accepted it. A gate has one commit in flight at a time.
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::task::Waker;
+use std::time::Duration;
+
+use bytes::Bytes;
+use flock_proto::{BirdName, Time};
+use tokio::sync::oneshot;
+
+use crate::durable::headroom::Reported;
+use crate::durable::reminders::stored::PendingChange;
+use crate::durable::storage::held_up::Cause;
+use crate::durable::storage::history::Lineage;
+use crate::durable::storage::queues::{Lane, Place};
+use crate::durable::storage::version::Version;
+use crate::durable::storage::{Operation, Storage};
+use crate::error::CallError;
+use crate::runtime::lock;
+use crate::runtime::panics::caught;
+use crate::store::{MARKER_LIFE, Row, Status, StoreError, StoreErrorKind, Write};
+
+/// A bird takes no further message while it holds this many answers, or once a change has waited
+/// this long for its commit.
+const MAX_HELD: usize = 1024;
+const MAX_LAG: Duration = Duration::from_secs(1);
+
+/// Nor does it take one while changes of this [weight](crate::store::Changes::weight) wait for their
+/// commit to begin.
+pub(crate) const MAX_WEIGHT: usize = 4 << 20;
+
+pub(crate) struct Gate {
+    storage: Arc<Storage>,
+    name: BirdName,
+    /// A random number. Version `n` is written with the stamp `stamps + n`.
+    stamps: i64,
+    base: Base,
+    /// How many rollbacks of the store the nest had seen when this gate was made.
+    rollbacks: u64,
+    committed: AtomicU64,
+    /// Whether the gate was closed or has got a change of reminders. Saves the bird's thread a lock.
+    has_news: AtomicBool,
+    pub(crate) near_limits: Reported,
+    state: Mutex<State>,
+}
+
+/// The row that a gate builds on, which is its version 0.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Base {
+    /// `None` if the name had no row.
+    pub(super) stamp: Option<i64>,
+    /// Whether the name had no row, or a deletion marker, which may expire at any time.
+    may_vanish: bool,
+}
+
+impl Base {
+    pub(crate) fn of(row: Option<&Row>) -> Self {
+        let may_vanish = row.is_none_or(|row| row.status == Status::Deleted);
+        Self { stamp: row.map(|row| row.stamp), may_vanish }
+    }
+}
+
+#[derive(Default)]
+struct State {
+    species: String,
+    /// The newest version that no commit has taken yet, and since when one has been waiting.
+    next: Option<(Version, Time)>,
+    flight: Option<Flight>,
+    /// Ordered by `needs`.
+    held: VecDeque<HeldAnswer>,
+    /// Whether the committer has this gate, in its queue or in a batch.
+    is_queued: bool,
+    /// Whether the flight is among those that are [held up](Gate::set_apart).
+    is_held_up: bool,
+    /// Why nothing more will be committed.
+    closed: Option<String>,
+    pending: Vec<PendingChange>,
+    /// The task of the bird.
+    task: Option<Waker>,
+    /// Whether the bird waits for a commit before it takes the next message.
+    is_stalled: bool,
+    /// While the bird has no row: when it looked up the receipt that it has written first.
+    first_look_up: Option<Time>,
+    /// No attempt begins after this time.
+    deadline: Option<Time>,
+    /// The `since` and the status of the last accepted flight.
+    accepted: Option<(Time, Status)>,
+    /// Set while there is something to commit.
+    #[cfg(feature = "testing")]
+    work: Option<crate::runtime::test_time::Work>,
+}
+
+/// A commit that the store hasn't accepted yet.
+struct Flight {
+    number: u64,
+    write: Write,
+    /// When the oldest of its changes was published.
+    since: Time,
+    /// Whether an attempt is under way or has ended with an unknown outcome.
+    may_have_landed: bool,
+    /// Whether an attempt has ended with an unknown outcome.
+    is_in_doubt: bool,
+    /// See [`Gate::fails_alone`].
+    failed_alone: Option<u32>,
+}
+
+/// An answer that waits for a commit.
+pub(crate) struct HeldAnswer {
+    /// The newest version before the call began.
+    pub(crate) since: u64,
+    /// The newest version that the answer could have seen.
+    pub(crate) needs: u64,
+    /// Sends the answer, or the error in its place.
+    pub(crate) release: Box<dyn FnOnce(Result<(), CallError>) + Send>,
+}
+
+impl Gate {
+    pub(crate) fn new(
+        storage: Arc<Storage>,
+        name: BirdName,
+        species: String,
+        base: Base,
+    ) -> Arc<Self> {
+        Self::with_stamps(storage.random().cast_signed(), storage, name, species, base)
+    }
+
+    /// A gate whose version 1 replaces this row, and supersedes the instances that have read it.
+    pub(crate) fn replacing(storage: Arc<Storage>, row: &Row) -> Arc<Self> {
+        Self::new(storage, row.name.clone(), row.species.clone(), Base::of(Some(row)))
+    }
+
+    /// A gate whose version 1 keeps the stamp of this row, and so supersedes no instance. It may only
+    /// make changes that such an instance can overwrite without harm.
+    pub(crate) fn in_place(storage: Arc<Storage>, row: &Row) -> Arc<Self> {
+        let base = Base { stamp: Some(row.stamp), may_vanish: false };
+        let (name, species) = (row.name.clone(), row.species.clone());
+        Self::with_stamps(row.stamp.wrapping_sub(1), storage, name, species, base)
+    }
+
+    fn with_stamps(
+        stamps: i64,
+        storage: Arc<Storage>,
+        name: BirdName,
+        species: String,
+        base: Base,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            stamps,
+            rollbacks: storage.history.rollbacks(),
+            storage,
+            name,
+            base,
+            committed: AtomicU64::new(0),
+            has_news: AtomicBool::new(false),
+            near_limits: Reported::default(),
+            state: Mutex::new(State { species, ..State::default() }),
+        })
+    }
+
+    pub(crate) const fn storage(&self) -> &Arc<Storage> {
+        &self.storage
+    }
+
+    pub(crate) const fn name(&self) -> &BirdName {
+        &self.name
+    }
+
+    /// The newest version that the store has accepted.
+    #[inline]
+    pub(crate) fn last_committed(&self) -> u64 {
+        self.committed.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn may_have_committed(&self, version: u64) -> bool {
+        let state = lock(&self.state);
+        let landed = state.flight.as_ref().filter(|it| it.may_have_landed);
+        version <= landed.map_or(self.last_committed(), |it| it.number)
+    }
+
+    pub(crate) fn species(&self) -> String {
+        lock(&self.state).species.clone()
+    }
+
+    /// Tells this instance from the others on the nest.
+    pub(crate) const fn id(&self) -> i64 {
+        self.stamps
+    }
+
+    fn stamp_of(&self, version: u64) -> Option<i64> {
+        if version == 0 {
+            self.base.stamp
+        } else {
+            Some(self.stamps.wrapping_add_unsigned(version))
+        }
+    }
+
+    const fn may_have_no_row(&self, committed: u64) -> bool {
+        committed == 0 && self.base.may_vanish
+    }
+
+    /// What the store has confirmed of this instance, if anything.
+    pub(crate) fn lineage(&self) -> Option<Lineage> {
+        let (state, &Self { stamps, rollbacks, .. }) = (lock(&self.state), self);
+        let (at, status) = state.accepted?;
+        let (name, base, committed) = (self.name.clone(), self.base.stamp, self.last_committed());
+        let is_deleted = status == Status::Deleted;
+        Some(Lineage { name, base, stamps, committed, is_deleted, at, rollbacks })
+    }
+
+    /// Whether the store has gone back since this gate was made.
+    fn is_outdated(&self) -> bool {
+        self.rollbacks != self.storage.history.rollbacks()
+    }
+
+    /// Why no attempt at a commit may begin any more, if that is so.
+    pub(super) fn obstacle(&self) -> Option<&'static str> {
+        let deadline = lock(&self.state).deadline;
+        let is_late = deadline.is_some_and(|deadline| self.storage.now() >= deadline);
+        let late = is_late.then_some("it was too slow for the deadline of a request");
+        self.is_outdated().then_some("the store has lost commits that it had confirmed").or(late)
+    }
+
+    /// Reads the row, and returns its record if it is still this instance's. If not, closes the gate.
+    /// A large record is read only if it `is_needed`.
+    pub(crate) async fn check_row(
+        self: &Arc<Self>,
+        newest: impl Fn() -> u64,
+        is_needed: impl Fn() -> bool,
+    ) -> Result<Option<Bytes>, StoreError> {
+        let (storage, oldest) = (&self.storage, self.last_committed());
+        storage.patiently(|| storage.history.verify(storage)).await?;
+        let row = match storage.patiently(|| storage.reads.preview(&self.name)).await? {
+            Some(it) if it.omitted > 0 && is_needed() => storage.load_patiently(&self.name).await?,
+            preview => preview.map(|it| it.row),
+        };
+        let stamp = row.as_ref().map(|row| row.stamp);
+        let is_own = self.is_own(stamp, oldest..=newest()) && !self.is_outdated();
+        if !is_own {
+            self.close(self.obstacle().map_or_else(superseded, Into::into));
+        }
+        Ok(is_own.then(|| row.map(|row| row.record).unwrap_or_default()))
+    }
+
+    /// Whether a row with this stamp is one of this instance's `versions`.
+    fn is_own(&self, stamp: Option<i64>, versions: std::ops::RangeInclusive<u64>) -> bool {
+        let version = stamp.map(|stamp| stamp.wrapping_sub(self.stamps).cast_unsigned());
+        stamp == self.stamp_of(*versions.start())
+            || (stamp.is_none() && self.may_have_no_row(*versions.start()))
+            || version.is_some_and(|it| versions.contains(&it))
+    }
+
+    /// Hands over a new version, if there is one, and answers that need no later version.
+    pub(crate) fn publish(
+        self: &Arc<Self>,
+        version: Option<Version>,
+        answers: impl IntoIterator<Item = HeldAnswer>,
+    ) {
+        let mut state = lock(&self.state);
+        state.held.extend(answers);
+        if let Some(version) = version.filter(|_| state.closed.is_none()) {
+            state.next = Some(match state.next.take() {
+                Some((earlier, since)) => (version.replacing(earlier), since),
+                None => (version, self.storage.now()),
+            });
+        }
+        self.advance(state);
+    }
+
+    /// Resolves when this version is committed, or can no longer be.
+    pub(crate) fn committed(
+        self: &Arc<Self>,
+        version: u64,
+    ) -> impl Future<Output = Result<(), CallError>> + Send + use<> {
+        let (held, committed) = HeldAnswer::waiter(self.last_committed().min(version), version);
+        self.publish(None, [held]);
+        committed
+    }
+
+    /// Commits the only version of a gate that has no instance.
+    pub(crate) async fn commit_alone(self: Arc<Self>, version: Version) -> Result<(), CallError> {
+        let (held, committed) = HeldAnswer::waiter(0, 1);
+        self.publish(Some(version), [held]);
+        committed.await
+    }
+
+    pub(crate) fn set_deadline(&self, deadline: Time) {
+        lock(&self.state).deadline = Some(deadline);
+    }
+
+    /// Whether the bird must wait for the store before it takes another message. If so, its task is
+    /// woken after the next commit.
+    pub(crate) fn is_full(&self) -> bool {
+        let mut state = lock(&self.state);
+        let flight = state.flight.as_ref().map(|flight| flight.since);
+        let oldest = flight.or(state.next.as_ref().map(|(_, since)| *since));
+        state.is_stalled = state.held.len() >= MAX_HELD
+            || state.next.as_ref().is_some_and(|(version, _)| version.weight >= MAX_WEIGHT)
+            || oldest.is_some_and(|since| self.storage.now().since(since) >= MAX_LAG);
+        state.is_stalled
+    }
+
+    /// Whether this version has yet to be committed. If so, the bird's task is woken after the next
+    /// attempt.
+    pub(crate) fn stalls_for(&self, version: u64) -> bool {
+        let mut state = lock(&self.state);
+        let stalls = self.last_committed() < version;
+        state.is_stalled |= stalls;
+        stalls
+    }
+
+    /// Call this when a turn writes a receipt that the bird looked for at this time.
+    pub(crate) fn rely_on_look_up(&self, at: Time) {
+        if self.may_have_no_row(self.last_committed()) {
+            lock(&self.state).first_look_up.get_or_insert(at);
+        }
+    }
+
+    pub(crate) fn set_task(&self, task: &Waker) {
+        lock(&self.state).task = Some(task.clone());
+    }
+
+    pub(crate) fn wake_task(&self) {
+        lock(&self.state).task.iter().for_each(Waker::wake_by_ref);
+    }
+
+    /// Passes a change of reminders from any thread to the bird's. It is dropped if the instance has ended.
+    pub(crate) fn add_change(&self, pending: PendingChange) {
+        let mut state = lock(&self.state);
+        if let Some(task) = state.task.clone() {
+            state.pending.push(pending);
+            self.has_news.store(true, Ordering::Release);
+            task.wake();
+        }
+    }
+
+    /// Returns the changes of reminders that have arrived, and whether the gate is closed.
+    #[inline]
+    pub(crate) fn take_news(&self) -> Option<(Vec<PendingChange>, bool)> {
+        self.has_news.load(Ordering::Acquire).then(|| {
+            let mut state = lock(&self.state);
+            self.has_news.store(state.closed.is_some(), Ordering::Release);
+            (std::mem::take(&mut state.pending), state.closed.is_some())
+        })
+    }
+
+    /// Accepts no further change, because the instance has ended.
+    pub(crate) fn forget_task(&self) {
+        let mut state = lock(&self.state);
+        (state.task, state.pending) = (None, Vec::new());
+    }
+
+    /// Returns the write that the committer must make next, and counts it as under way.
+    pub(super) fn begin_commit(self: &Arc<Self>) -> Option<Write> {
+        if let Some(why) = self.obstacle() {
+            self.close(why.into());
+        }
+        let mut state = lock(&self.state);
+        if state.closed.is_some() {
+            return None;
+        }
+        if state.flight.is_none() {
+            let (version, since) = state.next.take()?;
+            let (wake_at, record) = version.columns(|| self.storage.earliest_time());
+            let number = version.number;
+            let (name, species, stamp) =
+                (self.name.clone(), state.species.clone(), self.stamp_of(number)?);
+            let row = Row::new(name, species, stamp, version.status, wake_at, record);
+            let seen = self.stamp_of(self.last_committed());
+            let write = Write { seen, row, changes: version.into_changes() };
+            let (may_have_landed, is_in_doubt, failed_alone) = (false, false, None);
+            state.flight =
+                Some(Flight { number, write, since, may_have_landed, is_in_doubt, failed_alone });
+        }
+        let first_look_up = state.first_look_up;
+        let flight = state.flight.as_mut()?;
+        // A first commit is accepted again once a deletion marker has expired. It would then bring back
+        // a bird that an earlier attempt has created, or replace a receipt that a rival has written.
+        let is_too_old = |since| self.storage.now().since(since) > MARKER_LIFE / 2;
+        let risky_since = first_look_up.or(flight.is_in_doubt.then_some(flight.since));
+        if flight.write.seen.is_none() && risky_since.is_some_and(is_too_old) {
+            drop(state);
+            self.abandon();
+            return None;
+        }
+        flight.may_have_landed = true;
+        Some(flight.write.clone())
+    }
+
+    /// Takes the store's verdict on the write from [`Self::begin_commit`].
+    pub(super) fn on_committed(self: &Arc<Self>, is_accepted: bool) {
+        let mut state = lock(&self.state);
+        state.is_queued = false;
+        if !is_accepted {
+            state.flight.iter_mut().for_each(|it| it.may_have_landed = it.is_in_doubt);
+            // The marker that the write builds on may have expired, so it is tried on no row, too.
+            let first =
+                state.flight.as_mut().filter(|_| self.may_have_no_row(self.last_committed()));
+            if first.and_then(|it| it.write.seen.take()).is_none() {
+                state.closed.get_or_insert_with(superseded);
+            }
+        } else if let Some(flight) = state.flight.take() {
+            state.accepted = Some((flight.since, flight.write.row.status));
+            self.committed.store(flight.number, Ordering::Release);
+        }
+        self.advance(state);
+    }
+
+    /// Schedules another attempt at the write from [`Self::begin_commit`]. Without an error, none was
+    /// made.
+    pub(super) fn requeue(self: &Arc<Self>, error: Option<&StoreError>, place: Place) {
+        let mut state = lock(&self.state);
+        state.is_queued = false;
+        if let Some(flight) = &mut state.flight {
+            flight.is_in_doubt |=
+                error.is_some_and(|it| it.kind() == StoreErrorKind::OutcomeUnknown);
+            flight.may_have_landed = flight.is_in_doubt;
+        }
+        self.advance_to(state, place);
+    }
+
+    /// Like [`Self::requeue`], for a write that must not hold up others.
+    pub(super) fn set_apart(self: &Arc<Self>, cause: Cause) {
+        self.storage.committer.held_up.note(self, cause.clone());
+        lock(&self.state).is_held_up = true;
+        self.requeue(cause.error(), Place::Last(Lane::Apart));
+    }
+
+    /// Notes that the write has failed in a batch of its own. Returns whether it has done so before,
+    /// at another number of the nest's successful commits.
+    pub(super) fn fails_alone(&self, successes: u32) -> bool {
+        let mut state = lock(&self.state);
+        let before = state.flight.as_mut().and_then(|it| it.failed_alone.replace(successes));
+        before.is_some_and(|before| before != successes)
+    }
+
+    /// The store's error, if this gate's commit has been failing for longer than calls wait.
+    pub(crate) fn lasting_error(&self) -> Option<StoreError> {
+        let own = self.storage.committer.held_up.lasting_error(self);
+        own.or_else(|| self.storage.lasting_error(Operation::Commit))
+    }
+
+    /// Stops trying to commit, and fails the answers that are held.
+    pub(crate) fn abandon(self: &Arc<Self>) {
+        let why = self.lasting_error().map(|it| it.to_string()).or_else(|| self.storage.problem());
+        let why = why.unwrap_or_else(|| "it was too slow".into());
+        self.close(format!("the bird ended before the store took its changes: {why}"));
+    }
+
+    fn close(self: &Arc<Self>, why: String) {
+        let mut state = lock(&self.state);
+        state.closed.get_or_insert(why);
+        self.advance(state);
+    }
+
+    fn advance(self: &Arc<Self>, state: MutexGuard<'_, State>) {
+        self.advance_to(state, Place::Last(Lane::Small));
+    }
+
+    /// Does what a change of `state` calls for: queues the next commit, releases or fails answers,
+    /// and wakes the bird.
+    fn advance_to(self: &Arc<Self>, mut state: MutexGuard<'_, State>, place: Place) {
+        let (committed, is_closed) = (self.last_committed(), state.closed.is_some());
+        let ready = match is_closed {
+            true => state.held.len(),
+            false => state.held.partition_point(|held| held.needs <= committed),
+        };
+        let ready: Vec<_> = state.held.drain(..ready).collect();
+        let ready: Vec<_> =
+            ready.into_iter().map(|it| (state.verdict(&it, committed), it)).collect();
+        if state.is_held_up && (is_closed || state.flight.is_none()) {
+            state.is_held_up = false;
+            self.storage.committer.held_up.forget(self);
+        }
+        let has_work = !is_closed && (state.flight.is_some() || state.next.is_some());
+        #[cfg(feature = "testing")]
+        if let Some(time) = self.storage.test_time()
+            && has_work != state.work.is_some()
+        {
+            state.work = has_work.then(|| time.begin("a commit", &self.name));
+        }
+        let must_queue = has_work && !std::mem::replace(&mut state.is_queued, true);
+        let is_news = is_closed && !self.has_news.swap(true, Ordering::AcqRel);
+        let may_go_on = !state.is_queued || must_queue;
+        let must_wake = is_news || (may_go_on && std::mem::take(&mut state.is_stalled));
+        let task = must_wake.then(|| state.task.clone()).flatten();
+        drop(state);
+        if must_queue {
+            self.storage.committer.enqueue(self.clone(), place);
+        }
+        for (verdict, held) in ready {
+            // Releasing an answer encodes or drops it, which runs the user's code.
+            let _ = caught(|| (held.release)(verdict));
+        }
+        task.into_iter().for_each(Waker::wake);
+    }
+}
+
+impl State {
+    /// What the caller gets if the gate releases this answer now.
+    fn verdict(&self, held: &HeldAnswer, committed: u64) -> Result<(), CallError> {
+        let has_written = held.needs > held.since;
+        let landed = self.flight.as_ref().filter(|it| it.may_have_landed).map(|it| it.number);
+        match &self.closed {
+            _ if held.needs <= committed => Ok(()),
+            _ if has_written && landed.is_some_and(|it| held.since < it) => {
+                Err(CallError::OutcomeUnknown)
+            }
+            _ if has_written && held.since < committed => Err(CallError::Interrupted),
+            why => Err(CallError::NotStored { reason: why.clone().unwrap_or_default() }),
+        }
+    }
+}
+
+impl HeldAnswer {
+    /// Makes an answer that completes a future.
+    pub(crate) fn waiter(
+        since: u64,
+        needs: u64,
+    ) -> (Self, impl Future<Output = Result<(), CallError>> + Send + use<>) {
+        let (to, verdict) = oneshot::channel();
+        // The send fails if nobody waits any more.
+        let release = Box::new(move |verdict| _ = to.send(verdict));
+        (Self { since, needs, release }, async { verdict.await.unwrap_or(Err(CallError::Crashed)) })
+    }
+}
+
+fn superseded() -> String {
+    "another instance of the bird has changed its state".into()
+}
+
+impl std::fmt::Debug for Gate {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Gate").field("name", &self.name).finish_non_exhaustive()
+    }
+}
+
+#[cfg(all(test, feature = "testing"))]
+mod tests {
+    use crate::durable::storage::gate::*;
+    use crate::runtime::clock::{Clock, SystemClock};
+    use crate::store::memory::MemoryStore;
+
+    #[test]
+    fn a_first_commit_with_a_receipt_is_given_up_before_a_rivals_marker_can_expire() {
+        let system = SystemClock::default();
+        let clocks = (Clock::start(&system), system);
+        let storage =
+            Storage::new("test".into(), (Arc::new(MemoryStore::new()), None), clocks, drop);
+        let is_attempted = |stamp: Option<i64>, minutes: u64| {
+            let name = BirdName::new("robin").expect("a name");
+            let gate = Gate::new(
+                storage.clone(),
+                name,
+                "owl".into(),
+                Base { stamp, may_vanish: stamp.is_none() },
+            );
+            gate.rely_on_look_up(Time::from_micros(
+                storage.now().as_micros() - minutes * 60_000_000,
+            ));
+            gate.publish(Some(Version::unchanged(None)), []);
+            gate.begin_commit().is_some()
+        };
+        assert!(is_attempted(None, 29) && is_attempted(Some(7), 31));
+        assert!(!is_attempted(None, 31));
+    }
+}

@@ -1,0 +1,120 @@
+//! The birds whose commits fail or wait alone, as calls, the log, health checks and metrics show them.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+use bytesize::ByteSize;
+use flock_proto::{BirdName, Shown, Time};
+
+use crate::durable::storage::PATIENCE;
+use crate::durable::storage::gate::Gate;
+use crate::runtime::lock;
+use crate::store::StoreError;
+
+/// While more birds than this are named in the log, further ones aren't.
+const MAX_LOGGED: usize = 16;
+
+#[derive(Default)]
+pub(super) struct HeldUp(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    /// By the name and the id of their gates.
+    birds: BTreeMap<(BirdName, i64), Bird>,
+    logged: usize,
+}
+
+struct Bird {
+    since: Time,
+    cause: Cause,
+    is_logged: bool,
+}
+
+#[derive(Clone)]
+pub(super) enum Cause {
+    Error(StoreError),
+    /// The weight of a huge write.
+    Size(usize),
+}
+
+/// The birds that have been held up for longer than calls wait for a store that fails.
+pub(crate) struct Summary {
+    pub(crate) birds: usize,
+    /// The one that has waited longest.
+    pub(crate) first: BirdName,
+    pub(crate) why: String,
+}
+
+impl HeldUp {
+    pub(super) fn note(&self, gate: &Gate, cause: Cause) {
+        let (now, State { birds, logged }) = (gate.storage().now(), &mut *lock(&self.0));
+        let new = || Bird { since: now, cause: Cause::Size(0), is_logged: false };
+        let bird = birds.entry(key(gate)).or_insert_with(new);
+        bird.cause = cause;
+        if !bird.is_logged && bird.is_late(now) && *logged < MAX_LOGGED {
+            (bird.is_logged, *logged) = (true, *logged + 1);
+            let (name, why) = (Shown(gate.name().as_str()), bird.why());
+            tracing::warn!(
+                "the commit of {name} fails, so its calls wait or fail: {}",
+                Shown(&why)
+            );
+        }
+    }
+
+    /// Call this when the store has taken or refused the write, or the gate has given it up.
+    pub(super) fn forget(&self, gate: &Gate) {
+        let (now, State { birds, logged }) = (gate.storage().now(), &mut *lock(&self.0));
+        let Some(bird) = birds.remove(&key(gate)) else { return };
+        *logged -= usize::from(bird.is_logged);
+        if bird.is_logged || (bird.is_late(now) && matches!(bird.cause, Cause::Size(_))) {
+            let (name, seconds) = (Shown(gate.name().as_str()), now.since(bird.since).as_secs());
+            tracing::info!(
+                "the commit of {name} has ended after {seconds} s: {}",
+                Shown(&bird.why())
+            );
+        }
+    }
+
+    /// The error of this gate's commit, if that has been held up for longer than calls wait.
+    pub(super) fn lasting_error(&self, gate: &Gate) -> Option<StoreError> {
+        let state = lock(&self.0);
+        let bird = state.birds.get(&key(gate)).filter(|it| it.is_late(gate.storage().now()))?;
+        bird.cause.error().cloned()
+    }
+
+    pub(super) fn summary(&self, now: Time) -> Option<Summary> {
+        let state = lock(&self.0);
+        let late = || state.birds.iter().filter(|(_, bird)| bird.is_late(now));
+        let ((first, _), bird) = late().min_by_key(|(_, bird)| bird.since)?;
+        Some(Summary { birds: late().count(), first: first.clone(), why: bird.why() })
+    }
+}
+
+impl Cause {
+    pub(super) const fn error(&self) -> Option<&StoreError> {
+        match self {
+            Self::Error(error) => Some(error),
+            Self::Size(_) => None,
+        }
+    }
+}
+
+impl Bird {
+    fn is_late(&self, now: Time) -> bool {
+        now.since(self.since) >= PATIENCE
+    }
+
+    fn why(&self) -> String {
+        match &self.cause {
+            Cause::Error(error) => error.to_string(),
+            Cause::Size(bytes) => format!(
+                "a commit of {} takes long. Change less in one turn, or use a faster link or disk",
+                ByteSize(*bytes as u64)
+            ),
+        }
+    }
+}
+
+fn key(gate: &Gate) -> (BirdName, i64) {
+    (gate.name().clone(), gate.id())
+}

@@ -1,0 +1,289 @@
+//! Notices that the store has lost commits, as after a failover to a standby that lagged.
+//!
+//! Such a store loses its newest commits. So the nest keeps its own newest ones as *witnesses*, with
+//! the receipts for the outbox messages that it has delivered last, and looks for them. After an interruption
+//! it does so before it commits or delivers anything.
+//!
+//! A loss supersedes all instances on this nest. Even one whose row is intact may have removed an outbox message
+//! whose receipt is lost, or handled one that its sender no longer has.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::{Mutex, Weak};
+use std::time::Duration;
+
+use flock_proto::{BirdName, Event, Time};
+
+use crate::durable::format::receipts::{OUTBOX_RECEIPT_LIFE, OutboxReceipt};
+use crate::durable::storage::loader::Id;
+use crate::durable::storage::{Operation, Storage};
+use crate::runtime::lock;
+use crate::store::{Bounds, MARKER_LIFE, StoreError, StoreErrorKind};
+
+/// A proxy can change servers without any error. So the nest also looks this often, until its
+/// witnesses have this age.
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+const LOOK_FOR: Duration = Duration::from_secs(300);
+
+/// How many witnesses of each kind are kept. One isn't enough, as another nest may write its row.
+const MAX_WITNESSES: usize = 16;
+
+/// The size of the witnesses' records, apart from the newest.
+const MAX_BYTES: usize = 64 << 10;
+
+#[derive(Default)]
+pub(crate) struct History {
+    failures: AtomicU64,
+    /// The last [era](Self::era) in which an operation has succeeded.
+    reached: AtomicU64,
+    /// The last era in which the nest has looked for its witnesses.
+    verified: AtomicU64,
+    rollbacks: AtomicU64,
+    state: Mutex<State>,
+}
+
+#[derive(Clone, Default)]
+struct State {
+    /// With the sizes of their records. The newest comes first in both lists.
+    commits: VecDeque<(Lineage, usize)>,
+    deliveries: VecDeque<Delivery>,
+    /// The commit that was newest at the last look. On a busy nest, `commits` may hold only commits
+    /// from after a loss.
+    anchor: Option<Lineage>,
+    last_rollback: Option<Time>,
+}
+
+/// The commits of one instance that the store has confirmed. There is at least one.
+#[derive(Clone)]
+pub(crate) struct Lineage {
+    pub(super) name: BirdName,
+    /// The stamp that the instance has loaded. Version `n` has the stamp `stamps + n`.
+    pub(super) base: Option<i64>,
+    pub(super) stamps: i64,
+    pub(super) committed: u64,
+    /// Whether the last commit has left a deletion marker, which is as good as no row.
+    pub(super) is_deleted: bool,
+    /// A time before the last commit.
+    pub(super) at: Time,
+    /// How many rollbacks the nest had seen when the instance began.
+    pub(super) rollbacks: u64,
+}
+
+/// An outbox message whose receipt is committed.
+#[derive(Clone)]
+pub(crate) struct Delivery {
+    pub(crate) to: BirdName,
+    pub(crate) outbox: u64,
+    pub(crate) number: u64,
+    pub(crate) at: Time,
+}
+
+/// Asks a loader to look for the witnesses, so that all birds that wait after an outage share one read.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Witnesses;
+
+impl Id for Witnesses {
+    type Found = ();
+
+    async fn read(storage: &Storage, _: &[Self]) -> Result<BTreeMap<Self, ()>, StoreError> {
+        storage.run(Operation::Read, |_, _| Box::pin(storage.history.look(storage))).await?;
+        Ok(BTreeMap::new())
+    }
+}
+
+impl Delivery {
+    /// Whether its receipt can't have expired.
+    fn is_remembered(&self, storage: &Storage) -> bool {
+        storage.now_after(self.at).since(self.at) < OUTBOX_RECEIPT_LIFE / 4
+    }
+}
+
+impl Lineage {
+    /// Whether a row with this stamp is older than the last commit. A foreign stamp proves nothing.
+    fn is_lost(&self, stamp: Option<i64>, now: Time) -> bool {
+        let Some(stamp) = stamp else {
+            return !self.is_deleted && now.since(self.at) < MARKER_LIFE / 2;
+        };
+        let version = stamp.wrapping_sub(self.stamps).cast_unsigned();
+        version != self.committed && (version < self.committed || Some(stamp) == self.base)
+    }
+}
+
+impl History {
+    /// A number that grows whenever the store may have been replaced by another server.
+    pub(crate) fn era(&self, storage: &Storage) -> u64 {
+        self.failures.load(SeqCst).saturating_add(storage.store.reconnects())
+    }
+
+    /// How often this nest has seen the store go back.
+    pub(crate) fn rollbacks(&self) -> u64 {
+        self.rollbacks.load(SeqCst)
+    }
+
+    pub(crate) fn last_rollback(&self) -> Option<Time> {
+        lock(&self.state).last_rollback
+    }
+
+    /// Notes the end of an operation that began in `era`. Once the store is back, each instance compares
+    /// its row, which another nest may have written. Until then, birds answer reads from memory.
+    pub(super) fn note_operation(&self, storage: &Storage, era: u64, error: Option<&StoreError>) {
+        match error {
+            Some(it) if it.kind() == StoreErrorKind::Corrupt || it.culprits().is_some() => {}
+            Some(_) => _ = self.failures.fetch_add(1, SeqCst),
+            None if self.reached.fetch_max(era, SeqCst) < era => storage.trust.begin_epoch(),
+            None => {}
+        }
+    }
+
+    pub(super) fn note_commit(&self, lineage: Lineage, bytes: usize) {
+        let commits = &mut lock(&self.state).commits;
+        let mut sum = 0;
+        commits.retain(|(it, _)| (it.stamps, &it.name) != (lineage.stamps, &lineage.name));
+        commits.retain(|(_, bytes)| {
+            sum += bytes;
+            sum <= MAX_BYTES
+        });
+        commits.push_front((lineage, bytes));
+        commits.truncate(MAX_WITNESSES);
+    }
+
+    pub(crate) fn note_delivery(&self, delivery: Delivery) {
+        let deliveries = &mut lock(&self.state).deliveries;
+        deliveries.retain(|it| (it.outbox, &it.to) != (delivery.outbox, &delivery.to));
+        deliveries.push_front(delivery);
+        deliveries.truncate(MAX_WITNESSES);
+    }
+
+    /// The number of the last message that this nest has delivered from `outbox` to `to`, if it
+    /// still keeps that delivery as a witness.
+    pub(crate) fn last_delivered(
+        &self,
+        storage: &Storage,
+        outbox: u64,
+        to: &BirdName,
+    ) -> Option<u64> {
+        let deliveries = &lock(&self.state).deliveries;
+        let last = deliveries.iter().find(|it| (it.outbox, &it.to) == (outbox, to))?;
+        last.is_remembered(storage).then_some(last.number)
+    }
+
+    /// Compares commits with the stamp of a row that was read after them.
+    pub(crate) fn compare(&self, storage: &Storage, lineage: &Lineage, stamp: Option<i64>) {
+        if lineage.is_lost(stamp, storage.now_after(lineage.at)) {
+            self.note_rollback(storage, &lineage.name, lineage.rollbacks);
+        }
+    }
+
+    /// Does nothing if the nest has seen more than `known` rollbacks, as this loss is part of those.
+    pub(crate) fn note_rollback(&self, storage: &Storage, bird: &BirdName, known: u64) {
+        let mut state = lock(&self.state);
+        if self.rollbacks.compare_exchange(known, known + 1, SeqCst, SeqCst).is_ok() {
+            *state = State { last_rollback: Some(storage.now()), ..State::default() };
+            self.failures.fetch_add(1, SeqCst);
+            storage.trust.begin_epoch();
+            drop(state);
+            storage.report(Event::StoreWentBack { bird: bird.clone() });
+        }
+    }
+
+    /// Whether the store was interrupted since the nest last looked for its witnesses.
+    pub(super) fn is_in_question(&self, storage: &Storage) -> bool {
+        self.verified.load(SeqCst) != self.era(storage)
+    }
+
+    /// Looks for the witnesses if the store was interrupted.
+    pub(crate) async fn verify(&self, storage: &Storage) -> Result<(), StoreError> {
+        match self.is_in_question(storage) && self.newest_witness().is_some() {
+            true => storage.witnesses.load(Witnesses).await.map(drop),
+            false => Ok(()),
+        }
+    }
+
+    fn newest_witness(&self) -> Option<Time> {
+        let state = lock(&self.state);
+        state.commits.front().map(|(it, _)| it.at).max(state.deliveries.front().map(|it| it.at))
+    }
+
+    /// Looks for the witnesses. Call this within [`Storage::run`].
+    pub(super) async fn look(&self, storage: &Storage) -> Result<(), StoreError> {
+        let era = self.era(storage);
+        match self.read_witnesses(storage).await {
+            // A damaged witness must not stop the commits of other birds.
+            Err(error) if error.kind() == StoreErrorKind::Corrupt => {
+                let mut state = lock(&self.state);
+                *state = State { last_rollback: state.last_rollback, ..State::default() };
+            }
+            read => read?,
+        }
+        self.verified.store(era, SeqCst);
+        Ok(())
+    }
+
+    async fn read_witnesses(&self, storage: &Storage) -> Result<(), StoreError> {
+        let (Storage { store, flock, .. }, known) = (storage, self.rollbacks());
+        let State { commits, mut deliveries, anchor, .. } = lock(&self.state).clone();
+        let commits: Vec<_> = commits.into_iter().map(|(it, _)| it).chain(anchor).collect();
+        if !commits.is_empty() {
+            let names: BTreeSet<_> = commits.iter().map(|it| it.name.clone()).collect();
+            let rows = store.preview(flock, &Vec::from_iter(names), Bounds::new(0, 0)).await?;
+            lock(&self.state).anchor = commits.first().cloned();
+            for lineage in &commits {
+                let row = rows.iter().map(|it| &it.row).find(|row| row.name == lineage.name);
+                self.compare(storage, lineage, row.map(|row| row.stamp));
+            }
+        }
+        deliveries.retain(|it| it.is_remembered(storage));
+        if !deliveries.is_empty() {
+            let keys = deliveries.iter().map(|it| (it.to.clone(), OutboxReceipt::key(it.outbox)));
+            let receipts = store.receipts(flock, &keys.collect::<Vec<_>>()).await?;
+            for (delivery, receipt) in deliveries.iter().zip(receipts) {
+                if OutboxReceipt::decode(receipt.as_ref())
+                    .is_ok_and(|it| it.number < delivery.number)
+                    && delivery.is_remembered(storage)
+                {
+                    self.note_rollback(storage, &delivery.to, known);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Looks for the witnesses from time to time, until the nest shuts down.
+    pub(super) async fn watch(storage: Weak<Storage>) {
+        loop {
+            tokio::time::sleep(LOOK_EVERY).await;
+            let Some(storage) = storage.upgrade().filter(|it| !it.committer.is_closed()) else {
+                return;
+            };
+            let history = &storage.history;
+            let is_due =
+                |at| storage.now().since(at) < LOOK_FOR || history.is_in_question(&storage);
+            if history.newest_witness().is_some_and(is_due) {
+                // A failure is reported as an outage, and the next round tries again.
+                let _ = storage.witnesses.load(Witnesses).await;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::durable::storage::history::*;
+
+    #[test]
+    fn only_an_earlier_stamp_or_a_row_that_cannot_have_expired_proves_a_loss() {
+        let (name, at) = (BirdName::new("robin").expect("a name"), Time::default());
+        let lineage = Lineage {
+            name,
+            base: Some(7),
+            stamps: 100,
+            committed: 3,
+            is_deleted: false,
+            at,
+            rollbacks: 0,
+        };
+        let is_lost = [7, 102, 103, 104, 8].map(|stamp| lineage.is_lost(Some(stamp), at));
+        assert_eq!(is_lost, [true, true, false, false, false]);
+        assert!(lineage.is_lost(None, at) && !lineage.is_lost(None, at + MARKER_LIFE));
+    }
+}

@@ -1,0 +1,214 @@
+//! Reads rows, maps and receipts. Each read is bounded in bytes, and small ones pass large ones.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use flock_proto::BirdName;
+use tokio::sync::Semaphore;
+
+use crate::durable::format::record::Record;
+use crate::durable::storage::loader::{Id, Loader};
+use crate::durable::storage::{Effort, Operation, Storage};
+use crate::runtime::threads::Executor;
+use crate::store::{Bounds, Preview, Row, StoreError, StoreErrorKind};
+
+/// What comes with the first read of a bird, which it shares with up to 255 others.
+const SMALL: Bounds = Bounds::new(256, 16 << 10);
+
+/// The size of a batch of large rows, and of a batch of receipts.
+const BATCH_BYTES: usize = 1 << 20;
+
+const FIRST_PAGE: Bounds = Bounds::new(256, 64 << 10);
+const LATER_PAGE: Bounds = Bounds::new(2048, BATCH_BYTES);
+
+/// How many first pages of maps are read at a time.
+const FIRST_PAGES: usize = 4;
+
+pub(crate) type Entries = Vec<(Bytes, Bytes)>;
+
+pub(crate) struct Reads {
+    rows: Arc<Loader<Small<false>>>,
+    birds: Arc<Loader<Small<true>>>,
+    large_rows: Arc<Loader<Large>>,
+    pub(super) receipts: Arc<Loader<(BirdName, Bytes)>>,
+    first_pages: Semaphore,
+    /// One large read at a time leaves a connection, and a share of the link, to the small ones.
+    large: Semaphore,
+}
+
+/// Asks for a row if it is small.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Small<const WITH_MAP: bool>(BirdName);
+
+/// Asks for a row whose record had this size.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Large(BirdName, usize);
+
+impl Reads {
+    pub(super) fn new() -> Self {
+        Self {
+            rows: Loader::new(),
+            birds: Loader::new(),
+            large_rows: Loader::new(),
+            receipts: Loader::new(),
+            first_pages: Semaphore::new(FIRST_PAGES),
+            large: Semaphore::new(1),
+        }
+    }
+
+    pub(super) fn start(&self, storage: &Arc<Storage>, on: &Executor) {
+        on.spawn(self.rows.clone().run(storage.clone()));
+        on.spawn(self.birds.clone().run(storage.clone()));
+        on.spawn(self.large_rows.clone().run(storage.clone()));
+        on.spawn(self.receipts.clone().run(storage.clone()));
+    }
+
+    pub(super) fn close(&self) {
+        self.rows.close();
+        self.birds.close();
+        self.large_rows.close();
+        self.receipts.close();
+    }
+
+    /// Reads a row, without its record if that is large.
+    pub(crate) async fn preview(&self, name: &BirdName) -> Result<Option<Preview>, StoreError> {
+        self.rows.load(Small(name.clone())).await
+    }
+
+    /// Returns the whole row. It may be newer than the preview.
+    pub(super) async fn complete(&self, preview: Preview) -> Result<Option<Row>, StoreError> {
+        match preview.omitted {
+            0 => Ok(Some(preview.row)),
+            bytes => self.large_rows.load(Large(preview.row.name, bytes)).await,
+        }
+    }
+
+    /// Reads a row, and its map if that comes with it. A large row isn't read again if `earlier` has
+    /// its stamp.
+    pub(crate) async fn bird(
+        &self,
+        name: &BirdName,
+        earlier: Option<Row>,
+    ) -> Result<(Option<Row>, Option<Entries>), StoreError> {
+        Ok(match self.birds.load(Small(name.clone())).await? {
+            None => (None, None),
+            Some(Preview { row, omitted: 0, entries }) => (Some(row), entries),
+            Some(large) => match earlier.filter(|it| it.stamp == large.row.stamp) {
+                Some(row) => (Some(row), None),
+                None => (self.complete(large).await?, None),
+            },
+        })
+    }
+
+    /// Returns the map that belongs to this row, or `None` if the row has changed meanwhile. `known`
+    /// is what has come with the row.
+    pub(crate) async fn map(
+        &self,
+        storage: &Storage,
+        row: &Row,
+        known: Option<Entries>,
+    ) -> Result<Option<Entries>, StoreError> {
+        // Entries may be left from an earlier bird.
+        if known.as_ref().is_some_and(Vec::is_empty) || !Record::has_map(&row.record) {
+            return Ok(Some(Vec::new()));
+        }
+        if known.is_some() {
+            return Ok(known);
+        }
+        let entries = self.pages(storage, &row.name).await?;
+        let is_same = self.preview(&row.name).await?.is_some_and(|it| it.row.stamp == row.stamp);
+        Ok(is_same.then_some(entries))
+    }
+
+    /// Reads all entries of the name, whatever its row says.
+    pub(crate) async fn pages(
+        &self,
+        storage: &Storage,
+        name: &BirdName,
+    ) -> Result<Entries, StoreError> {
+        let (mut entries, mut halvings) = (Entries::new(), 0);
+        loop {
+            let (turns, page, effort, after) = match entries.last() {
+                None => (&self.first_pages, FIRST_PAGE, Effort::Small(0), Bytes::new()),
+                Some((key, _)) => {
+                    (&self.large, LATER_PAGE, Effort::Large(BATCH_BYTES), key.clone())
+                }
+            };
+            let bounds = Bounds::new((page.entries >> halvings).max(1), page.bytes >> halvings);
+            let _turn = turns.acquire().await;
+            let read = storage.run_with(Operation::Read, effort, |store, flock| {
+                store.entries_within(flock, name, &after, bounds)
+            });
+            match read.await {
+                Err(error) if error.culprits().is_some() && bounds.entries > 1 => halvings += 1,
+                Err(error) => return Err(error),
+                Ok(page) => {
+                    let is_last = !bounds.are_reached_by(&page);
+                    entries.extend(page);
+                    if is_last {
+                        return Ok(entries);
+                    }
+                }
+            }
+        }
+    }
+}
+
+impl<const WITH_MAP: bool> Id for Small<WITH_MAP> {
+    type Found = Preview;
+
+    async fn read(storage: &Storage, ids: &[Self]) -> Result<BTreeMap<Self, Preview>, StoreError> {
+        let names: Vec<_> = ids.iter().map(|it| it.0.clone()).collect();
+        let bounds = if WITH_MAP { SMALL } else { Bounds::new(0, SMALL.bytes) };
+        let found = storage
+            .run(Operation::Read, |store, flock| store.preview(flock, &names, bounds))
+            .await?;
+        let whole = found.iter().filter(|it| it.omitted == 0).count();
+        storage.counters.rows_read.fetch_add(whole as u64, Ordering::Relaxed);
+        Ok(found.into_iter().map(|it| (Self(it.row.name.clone()), it)).collect())
+    }
+}
+
+impl Id for Large {
+    type Found = Row;
+
+    fn is_enough<'a>(ids: impl Iterator<Item = &'a Self>) -> bool {
+        ids.map(|it| it.1).sum::<usize>() >= BATCH_BYTES
+    }
+
+    async fn read(storage: &Storage, ids: &[Self]) -> Result<BTreeMap<Self, Row>, StoreError> {
+        let names = Vec::from_iter(ids.iter().map(|it| it.0.clone()).collect::<BTreeSet<_>>());
+        let effort = Effort::Large(ids.iter().map(|it| it.1).sum());
+        let _turn = storage.reads.large.acquire().await;
+        let rows = storage
+            .run_with(Operation::Read, effort, |store, flock| store.load(flock, &names))
+            .await?;
+        storage.counters.rows_read.fetch_add(rows.len() as u64, Ordering::Relaxed);
+        let row_of = |id: &Self| rows.iter().find(|row| row.name == id.0).cloned();
+        Ok(ids.iter().filter_map(|id| Some((id.clone(), row_of(id)?))).collect())
+    }
+}
+
+/// The name of a bird, and the key of one of its receipts.
+impl Id for (BirdName, Bytes) {
+    type Found = Bytes;
+
+    async fn read(storage: &Storage, ids: &[Self]) -> Result<BTreeMap<Self, Bytes>, StoreError> {
+        let mut values = Vec::with_capacity(ids.len());
+        while let Some(rest @ [_, ..]) = ids.get(values.len()..) {
+            let read = storage.run(Operation::Read, |store, flock| {
+                store.receipts_within(flock, rest, BATCH_BYTES)
+            });
+            let first = read.await?;
+            let bytes: usize = first.iter().flatten().map(Bytes::len).sum();
+            if first.len() > rest.len() || (first.len() < rest.len() && bytes < BATCH_BYTES) {
+                let why = "the store's `receipts` didn't return one result for each key";
+                return Err(StoreError::new(StoreErrorKind::Misconfigured, why));
+            }
+            values.extend(first);
+        }
+        Ok(ids.iter().zip(values).filter_map(|(id, it)| Some((id.clone(), it?))).collect())
+    }
+}

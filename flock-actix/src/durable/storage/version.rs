@@ -1,0 +1,99 @@
+//! What one commit writes of a bird.
+
+use bytes::Bytes;
+
+use crate::durable::format::receipts::{RequestReceipt, is_part_of_copy};
+use crate::durable::format::record::{Birth, Record};
+use crate::store::views::Kept;
+use crate::store::{Changes, Row, Status};
+
+/// The bird as a turn has left it.
+pub(crate) struct Version {
+    /// An instance numbers its versions from 1.
+    pub(super) number: u64,
+    pub(super) status: Status,
+    content: Content,
+    /// What has changed beside the row since the last version that a commit has taken.
+    pub(crate) changes: Changes,
+    /// At least the weight of `changes`.
+    pub(super) weight: usize,
+}
+
+enum Content {
+    Record(Record),
+    /// The columns `wake_at` and `record`, which are written as they are.
+    Columns(Option<i64>, Bytes),
+}
+
+impl Version {
+    /// A bird with this status. Of `record` remains what such a bird keeps.
+    pub(crate) fn new(number: u64, status: Status, record: Record) -> Self {
+        let clears_entries = status == Status::Deleted && record.has_map;
+        let mut receipts = match record.birth {
+            Birth::Start(key) if status != Status::Live => RequestReceipt::Start(key).changes(),
+            _ => Changes::default(),
+        };
+        if status == Status::Deleted {
+            receipts.absorb(RequestReceipt::Marker.changes());
+        }
+        let content = match status {
+            Status::Live => Content::Record(record),
+            Status::Stopped => Content::Record(record.stopped()),
+            Status::Deleted => record.deleted().map_or(Content::MARKER, Content::Record),
+        };
+        let changes = Changes { clears_entries, ..receipts };
+        Self { number, status, content, changes, weight: 0 }.keeping(Kept::All)
+    }
+
+    /// The same row again, or a deletion marker if there is none. Its new stamp supersedes all
+    /// instances.
+    pub(crate) fn unchanged(row: Option<&Row>) -> Self {
+        let (status, content) = match row {
+            Some(row) => (row.status, Content::Columns(row.wake_at, row.record.clone())),
+            None => (Status::Deleted, Content::MARKER),
+        };
+        let changes =
+            if row.is_none() { RequestReceipt::Marker.changes() } else { Changes::default() };
+        Self { number: 1, status, content, changes, weight: 0 }.keeping(Kept::All)
+    }
+
+    /// Says which views the version keeps up. Whoever changes the state or a map must call this.
+    pub(crate) fn keeping(mut self, views: Kept) -> Self {
+        self.changes.views.kept = views;
+        self
+    }
+
+    /// Puts changes in front of those of this version.
+    pub(crate) fn after(mut self, earlier: Changes) -> Self {
+        self.weight += earlier.weight();
+        let later = std::mem::replace(&mut self.changes, earlier);
+        self.changes.absorb(later);
+        self
+    }
+
+    /// Takes over the changes of an earlier version, which no commit has taken.
+    pub(super) fn replacing(self, mut earlier: Self) -> Self {
+        earlier.changes.absorb(self.changes);
+        Self { changes: earlier.changes, weight: earlier.weight + self.weight, ..self }
+    }
+
+    /// What is written beside the row. A deletion leaves no copy, not even one from the same commit.
+    pub(super) fn into_changes(mut self) -> Changes {
+        if self.status == Status::Deleted {
+            self.changes.receipts.retain(|key, _| !is_part_of_copy(key));
+        }
+        self.changes
+    }
+
+    /// Returns the row's `wake_at` and `record`.
+    pub(super) fn columns(&self, now: impl Fn() -> i64) -> (Option<i64>, Bytes) {
+        match &self.content {
+            Content::Record(record) => (record.wake_at(self.status, now), record.encode()),
+            Content::Columns(wake_at, record) => (*wake_at, record.clone()),
+        }
+    }
+}
+
+impl Content {
+    const MARKER: Self = Self::Columns(None, Bytes::new());
+}

@@ -1,0 +1,177 @@
+//! [`View`], and a view's function without its types.
+
+use std::any::{Any, type_name};
+use std::fmt;
+use std::sync::Arc;
+
+use flock_proto::BirdName;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::bird::by_id::ById;
+use crate::bird::{Durable, OldState, OnDemand, field_rules, versioned};
+use crate::codec;
+use crate::delivery::field_rules::{Decoder, FieldRules};
+use crate::durable::format::key_space::KeySpace;
+use crate::durable::views::kept::{Function, KeptView, Source};
+use crate::durable::views::key::shape;
+use crate::durable::views::row::{Rows, ViewRow};
+use crate::store::views::{Column, Declaration, ViewId};
+
+/// The rows that a function with [`#[view]`](crate::views::view) returns. Their type stands for the view.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` isn't a view",
+    label = "no function with `#[view(\"name\", of = Species)]` returns this type"
+)]
+pub trait View: ViewRow {
+    /// The view's name.
+    const NAME: &'static str;
+
+    #[doc(hidden)]
+    fn definition() -> Definition;
+}
+
+/// Exists for the text of its compiler error.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` isn't the state of a bird",
+    label = "a view takes the `T` of the bird's `Stored<T>`"
+)]
+pub trait StoredState: Serialize + DeserializeOwned + 'static {}
+
+#[diagnostic::do_not_recommend]
+impl<T: Serialize + DeserializeOwned + 'static> StoredState for T {}
+
+/// The user's function, as the macro wraps it.
+type Typed<K, V, R> = fn(&BirdName, &K, &V) -> Result<Rows<R>, String>;
+
+pub(super) type Decoded = Result<Box<dyn Any>, String>;
+
+/// Decodes what the function takes, without the bird.
+#[derive(Clone, Copy)]
+pub(super) struct Decoders {
+    pub(super) rules: FieldRules,
+    pub(super) state: fn(OldState) -> Decoded,
+    pub(super) key: fn(&Decoder, &[u8]) -> Decoded,
+    pub(super) value: fn(&Decoder, &[u8]) -> Decoded,
+}
+
+/// A view that belongs to no flock yet.
+pub struct Definition {
+    pub(crate) name: &'static str,
+    pub(crate) species: &'static str,
+    columns: &'static [Column],
+    /// A hash of all that decides the rows, as far as Flock can see it.
+    shape: u64,
+    source: Result<Source, String>,
+    function: Box<dyn FnOnce() -> Box<Function> + Send + Sync>,
+    decoders: Decoders,
+}
+
+/// A view of this nest.
+#[derive(Clone)]
+pub(crate) struct OwnView {
+    pub(crate) kept: Arc<KeptView>,
+    pub(super) decoders: Decoders,
+}
+
+impl Definition {
+    /// `code` is a hash of the function and the attribute's options.
+    pub fn of_state<B: Durable, S: StoredState, R: View>(code: u64, rows: Typed<(), S, R>) -> Self {
+        let version = versioned::version_of::<S>().map_err(|error| error.to_string());
+        let code = shape("state", &[code, version.clone().unwrap_or(0).into()]);
+        Self::new::<B, _, _, _>(code, version.map(|version| Source::State { version }), rows)
+    }
+
+    /// The same for the entries of the map with this name.
+    pub fn of_entries<B: Durable, K, V, R: View>(
+        code: u64,
+        map: Option<&str>,
+        rows: Typed<K, V, R>,
+    ) -> Self
+    where
+        K: Serialize + DeserializeOwned + 'static,
+        V: Serialize + DeserializeOwned + 'static,
+    {
+        let space = map.map_or(Ok(KeySpace::default()), KeySpace::named);
+        let version = codec::own_version::<V>().filter(|it| *it > 1);
+        let code = version.map_or(code, |it| shape("value", &[code, it.into()]));
+        Self::new::<B, _, _, _>(code, space.map(Source::Entries), rows)
+    }
+
+    fn new<B: Durable, K, V, R: View>(
+        code: u64,
+        source: Result<Source, String>,
+        rows: Typed<K, V, R>,
+    ) -> Self
+    where
+        K: Serialize + DeserializeOwned + 'static,
+        V: Serialize + DeserializeOwned + 'static,
+    {
+        let state = |it| {
+            let state = versioned::read::<V>(it, OldState::decode_encodable);
+            Ok(Box::new(state.map_err(|why| format!("{why:#}"))?) as _)
+        };
+        let rules = field_rules::of::<B>();
+        // A fill upgrades in memory, so the rows of a faulty upgrade must not outlive its repair.
+        let code = versioned::code_of::<V>().map_or(code, |it| shape("upgrade", &[code, it]));
+        Self {
+            name: R::NAME,
+            species: B::SPECIES,
+            columns: R::COLUMNS,
+            shape: shape(R::NAME, &[shape(B::SPECIES, &[]), code, R::SHAPE]),
+            source,
+            function: Box::new(move || erase(rows)),
+            decoders: Decoders { rules, state, key: decode::<K>, value: decode::<V> },
+        }
+    }
+
+    pub(super) const fn id(&self, flock: &str) -> ViewId {
+        ViewId(shape(flock, &[self.shape]).cast_signed())
+    }
+
+    pub(crate) fn in_flock(self, flock: &str) -> Result<OwnView, String> {
+        let Self { name, species, columns, decoders, .. } = self;
+        let declaration = Declaration { id: self.id(flock), name, species, columns };
+        let kept = KeptView { declaration, source: self.source?, function: (self.function)() };
+        Ok(OwnView { kept: Arc::new(kept), decoders })
+    }
+}
+
+impl fmt::Debug for Definition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Definition").field("name", &self.name).finish_non_exhaustive()
+    }
+}
+
+/// The id of the bird with this name. A stopped bird has no arguments, so only its name can tell.
+pub fn id_of<B: ById>(name: &BirdName) -> Result<B::Args, String> {
+    <B as OnDemand>::args(name.as_str())
+        .ok_or_else(|| "the bird's name has no id; let the function take a `BirdName`".into())
+}
+
+fn erase<K: 'static, V: 'static, R: ViewRow>(function: Typed<K, V, R>) -> Box<Function> {
+    let keys: Vec<_> = R::COLUMNS.iter().map(Column::key).collect();
+    Box::new(move |input, known| {
+        let rows = function(input.name, typed(input.key)?, typed(input.value)?)?;
+        if let Some(known) = known
+            && known.replace(rows.digest()?) == *known
+        {
+            return Ok(None);
+        }
+        rows.encode(input, &keys).map(Some)
+    })
+}
+
+fn typed<T: 'static>(value: &dyn Any) -> Result<&T, String> {
+    let wrong =
+        || format!("it takes a `{}`, but the bird stores another type there", type_name::<T>());
+    value.downcast_ref().ok_or_else(wrong)
+}
+
+fn decode<T: Serialize + DeserializeOwned + 'static>(decoder: &Decoder, bytes: &[u8]) -> Decoded {
+    Ok(Box::new(
+        versioned::decode::<T>(decoder, bytes)
+            .map_err(|why| format!("an entry can't be read: {why}"))?
+            .0,
+    ))
+}

@@ -1,0 +1,87 @@
+//! Finds the column for the type of a row's field, and writes its value as JSON.
+
+use std::marker::PhantomData;
+
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::durable::views::cell::Cell;
+use crate::durable::views::key::ViewKey;
+use crate::store::views::ColumnType;
+
+/// How fields of the type `T` become columns.
+#[derive(Debug)]
+pub struct Field<T> {
+    /// The type of the column.
+    pub kind: ColumnType,
+    /// Changes if the field's type does, as far as Flock knows the type.
+    pub shape: u64,
+    cell: fn(&T) -> Cell<'_>,
+}
+
+/// The result of [`Field::json`].
+pub type Json = serde_json::Result<Value>;
+
+impl<T: Serialize> Field<T> {
+    /// Returns the value for the row's JSON.
+    pub fn json(&self, field: &T) -> Json {
+        Ok(without_nul(match (self.cell)(field) {
+            Cell::Null => Value::Null,
+            Cell::Bool(it) => it.into(),
+            Cell::Integer(it) => it.into(),
+            Cell::Float(f64::INFINITY) => "Infinity".into(),
+            Cell::Float(f64::NEG_INFINITY) => "-Infinity".into(),
+            Cell::Float(it) if it.is_nan() => "NaN".into(),
+            Cell::Float(it) => it.into(),
+            Cell::Text(it) => it.into(),
+            Cell::BySerde => serde_json::to_value(field)?,
+        }))
+    }
+}
+
+/// PostgreSQL would refuse the whole batch.
+fn without_nul(value: Value) -> Value {
+    let clean =
+        |text: String| if text.contains('\0') { text.replace('\0', "\u{fffd}") } else { text };
+    match value {
+        Value::String(text) => clean(text).into(),
+        Value::Array(items) => items.into_iter().map(without_nul).collect(),
+        Value::Object(items) => {
+            items.into_iter().map(|(key, it)| (clean(key), without_nul(it))).collect()
+        }
+        other => other,
+    }
+}
+
+/// Finds the [`Field`] of a concrete type. An inherent constant takes precedence over that of [`AsJson`].
+#[derive(Debug)]
+pub struct FieldOf<T>(PhantomData<T>);
+
+/// The [`Field`] of a type that Flock doesn't know.
+pub trait AsJson<T> {
+    /// A column of JSON.
+    const FIELD: Field<T> = Field { kind: ColumnType::Json, shape: 0, cell: |_| Cell::BySerde };
+}
+
+impl<T> AsJson<T> for FieldOf<T> {}
+
+impl<T: ViewKey> FieldOf<T> {
+    /// The key's own column.
+    pub const FIELD: Field<T> = Field { kind: T::COLUMN, shape: T::SHAPE, cell: T::cell };
+}
+
+macro_rules! floats {
+    ($($type:ty = $cell:expr;)*) => {$(
+        impl FieldOf<$type> {
+            /// A column of floats.
+            pub const FIELD: Field<$type> = Field { kind: ColumnType::Float, shape: 0, cell: $cell };
+        }
+    )*};
+}
+
+floats! {
+    f32 = |it| Cell::Float((*it).into());
+    f64 = |it| Cell::Float(*it);
+    Option<f32> = |it| it.map(f64::from).map_or(Cell::Null, Cell::Float);
+    Option<f64> = |it| it.map_or(Cell::Null, Cell::Float);
+}

@@ -1,0 +1,358 @@
+//! Fills one view from stored birds: first by its scan, and then gap by gap, for as long as the nest is its filler.
+//!
+//! Most birds are filled in batches, on condition of their stamps. A bird that is large, or too busy for
+//! that, is filled alone under a claim.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use flock_proto::BirdName;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep};
+
+use crate::durable::views::kept::Trouble;
+use crate::durable::views::recompute::Recompute;
+use crate::durable::views::sample;
+use crate::store::views::{
+    AFTER_ALL_SOURCES, Basis, BirdFill, EntriesFill, EntryFill, Filled, ScanStep, Sources,
+    StoredRow, ViewId,
+};
+use crate::store::{Bounds, Preview, StoreError};
+
+/// A commit may have to wait for one write of a fill, so these are small.
+const BIRDS_AT_ONCE: usize = 32;
+const ENTRIES_AT_ONCE: Bounds = Bounds::new(32, WEIGHT_AT_ONCE);
+const WEIGHT_AT_ONCE: usize = 32 << 10;
+
+const COUNTED_AT_ONCE: usize = 4096;
+
+/// The pause between two passes.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+
+/// The pause before failing birds are tried again doubles from the first to the last.
+const FIRST_RETRY: Duration = Duration::from_secs(1);
+const LAST_RETRY: Duration = Duration::from_secs(60);
+
+/// After this many failed passes in a row, the nest's health says so.
+const FAILURES_TO_REPORT: u32 = 10;
+
+/// Lets all fills of a nest together work for a third of the time.
+#[derive(Default)]
+pub(super) struct Pace(Mutex<()>);
+
+impl Pace {
+    pub(super) async fn step<T>(&self, work: impl Future<Output = T>) -> T {
+        let _turn = self.0.lock().await;
+        let (begun, result) = (Instant::now(), work.await);
+        sleep((2 * begun.elapsed()).min(Duration::from_secs(2))).await;
+        result
+    }
+}
+
+pub(super) struct Fill {
+    source: Arc<Recompute>,
+    pace: Arc<Pace>,
+    nest: i64,
+    /// Set by the upkeep, which lists the views anyway.
+    has_scan: Arc<AtomicBool>,
+    /// Where this nest has left the scan, and how many birds came after that.
+    counted: Option<(String, u64)>,
+    retry_at: Instant,
+    retry_pause: Duration,
+    has_failing_birds: bool,
+    is_sampled: bool,
+    failures: u32,
+}
+
+impl Fill {
+    pub(super) fn new(
+        source: Recompute,
+        pace: Arc<Pace>,
+        nest: i64,
+        has_scan: Arc<AtomicBool>,
+    ) -> Self {
+        Self {
+            source: Arc::new(source),
+            pace,
+            nest,
+            has_scan,
+            counted: None,
+            retry_at: Instant::now(),
+            retry_pause: FIRST_RETRY,
+            has_failing_birds: false,
+            is_sampled: false,
+            failures: 0,
+        }
+    }
+
+    pub(super) async fn run(mut self) {
+        loop {
+            let error = self.pass().await.err();
+            self.failures = error.as_ref().map_or(0, |_| self.failures.saturating_add(1));
+            let lasting = error.filter(|_| self.failures >= FAILURES_TO_REPORT);
+            self.report(Trouble::FillFails, lasting.map(|it| format!("it can't be filled: {it}")));
+            sleep(LOOK_EVERY).await;
+        }
+    }
+
+    async fn pass(&mut self) -> Result<(), StoreError> {
+        if let Some(from) = self.scanned_to().await? {
+            if !self.scan(from).await? {
+                return Ok(());
+            }
+            tracing::info!(
+                "the view {} has passed all stored birds",
+                self.source.declaration().name
+            );
+        }
+        let has_gaps = self.close_gaps().await?;
+        if has_gaps || self.has_failing_birds {
+            self.report_failing_birds().await?;
+        }
+        if !has_gaps && !self.is_sampled {
+            let verdict = sample::compare(&self.source, &self.pace).await?;
+            self.is_sampled = verdict.is_some();
+            self.report(Trouble::RowsDiffer, verdict.and_then(Result::err));
+        }
+        Ok(())
+    }
+
+    /// Where the scan is, unless it is over.
+    async fn scanned_to(&self) -> Result<Option<String>, StoreError> {
+        if !self.has_scan.load(Ordering::Relaxed) {
+            return Ok(None);
+        }
+        let listed = self.source.views()?.list(self.flock()).await?;
+        Ok(listed.into_iter().find(|it| it.id == self.id()).and_then(|it| it.scanned_to))
+    }
+
+    /// Returns false if the store refuses a step: it has lost earlier ones, or the view has another filler.
+    async fn scan(&mut self, mut from: String) -> Result<bool, StoreError> {
+        let mut left = match self.counted.clone() {
+            Some((at, left)) if at == from => left,
+            _ => self.count_after(from.clone()).await?,
+        };
+        loop {
+            self.counted = Some((from.clone(), left));
+            let (step, has_errors) = self.pace.step(self.scan_step(from, left)).await?;
+            self.failures = 0;
+            if has_errors && !self.has_failing_birds {
+                self.report_failing_birds().await?;
+            }
+            let Some(step) = step else { return Ok(false) };
+            let Some(to) = step.to else { return Ok(true) };
+            (from, left) = (to, step.left);
+        }
+    }
+
+    /// Returns the step if the store has taken it, and whether the view has failed for a bird.
+    async fn scan_step(
+        &self,
+        from: String,
+        left: u64,
+    ) -> Result<(Option<ScanStep>, bool), StoreError> {
+        let birds = self.read(self.names_after(&from, BIRDS_AT_ONCE).await?).await?;
+        let to = birds.last().map(|it| it.name.as_str().to_owned());
+        let step =
+            ScanStep { filler: self.nest, from, to, left: left.saturating_sub(birds.len() as u64) };
+        let Filled { has_stepped, .. } = self.write(&birds, Some(&step)).await?;
+        Ok((has_stepped.then_some(step), birds.iter().any(|it| it.rows.is_err())))
+    }
+
+    async fn count_after(&self, mut after: String) -> Result<u64, StoreError> {
+        let mut count = 0;
+        loop {
+            let names = self.pace.step(self.names_after(&after, COUNTED_AT_ONCE)).await?;
+            count += names.len() as u64;
+            let Some(last) = names.get(COUNTED_AT_ONCE - 1) else { return Ok(count) };
+            after = last.as_str().into();
+        }
+    }
+
+    async fn names_after(&self, after: &str, limit: usize) -> Result<Vec<BirdName>, StoreError> {
+        let (after, species) = (BirdName::new(after).ok(), self.source.declaration().species);
+        let birds =
+            self.source.storage.store.browse(self.flock(), species, after.as_ref(), limit).await?;
+        Ok(birds.into_iter().map(|it| it.name).collect())
+    }
+
+    /// Goes through all gaps once, and returns whether there were any. A bird that the store refuses
+    /// doesn't stop the others.
+    async fn close_gaps(&mut self) -> Result<bool, StoreError> {
+        let (mut after, mut outcome, retries) =
+            (String::new(), Ok(()), Instant::now() >= self.retry_at);
+        loop {
+            let page = self.source.views()?.gaps(self.flock(), self.id(), &after, BIRDS_AT_ONCE);
+            let gaps = self.pace.step(page).await?;
+            let Some(last) = gaps.last() else { break };
+            after = last.name.as_str().into();
+            let mut names: Vec<_> =
+                gaps.into_iter().filter(|it| retries || !it.has_error).map(|it| it.name).collect();
+            while !names.is_empty() {
+                let batch = async { self.write(&self.read(names.clone()).await?, None).await };
+                let Filled { accepted, .. } = self.pace.step(batch).await?;
+                for (name, _) in names.drain(..accepted.len()).zip(accepted).filter(|(_, it)| !it) {
+                    let filled = self.fill_alone(&name).await;
+                    outcome = outcome.and(
+                        filled.map_err(|it| StoreError::new(it.kind(), format!("{name}: {it}"))),
+                    );
+                }
+            }
+        }
+        if retries {
+            self.retry_pause = if self.has_failing_birds {
+                LAST_RETRY.min(self.retry_pause * 2)
+            } else {
+                FIRST_RETRY
+            };
+            self.retry_at = Instant::now() + self.retry_pause;
+        }
+        outcome.map(|()| !after.is_empty())
+    }
+
+    /// Makes the fills of as many of the first birds as fit into one write.
+    async fn read(&self, names: Vec<BirdName>) -> Result<Vec<BirdFill>, StoreError> {
+        let found = match self.source.previews(&names).await {
+            Err(error) if error.may_be_due_to_batch() => Vec::new(),
+            found => found?,
+        };
+        let make = move |source: &Recompute| {
+            let found: BTreeMap<_, _> = found.iter().map(|it| (&it.row.name, it)).collect();
+            let (mut names, mut birds, mut weight) = (names.into_iter(), Vec::new(), 0);
+            while weight < WEIGHT_AT_ONCE
+                && let Some(name) = names.next()
+            {
+                let made = found
+                    .get(&name)
+                    .and_then(|it| Some((Basis::Stamp(it.row.stamp), source.bird(it)?)));
+                let (basis, rows) = made.unwrap_or((Basis::None, Ok(Sources::new())));
+                weight += rows.iter().flatten().map(|(_, it)| StoredRow::weigh(it)).sum::<usize>();
+                birds.push(BirdFill { name, basis, rows });
+            }
+            birds
+        };
+        self.source.apart(make).await
+    }
+
+    /// If the store refuses a row, all birds of the batch get gaps, and so are filled alone later.
+    async fn write(
+        &self,
+        birds: &[BirdFill],
+        scan: Option<&ScanStep>,
+    ) -> Result<Filled, StoreError> {
+        let views = self.source.views()?;
+        let mut filled = match views.fill(self.flock(), self.id(), birds, scan).await {
+            Err(error) if error.culprits().is_some() => {
+                let unread: Vec<_> =
+                    birds.iter().map(|it| BirdFill { basis: Basis::None, ..it.clone() }).collect();
+                views.fill(self.flock(), self.id(), &unread, scan).await?
+            }
+            filled => filled?,
+        };
+        filled.accepted.resize(birds.len(), false);
+        Ok(filled)
+    }
+
+    async fn fill_alone(&self, name: &BirdName) -> Result<(), StoreError> {
+        let (storage, claim) = (&self.source.storage, self.source.storage.random().cast_signed());
+        let needs_entries = self.pace.step(async {
+            if !self.source.views()?.claim(self.flock(), self.id(), name, claim).await? {
+                return Ok(false);
+            }
+            let Some(row) = storage.load(name).await? else { return Ok(false) };
+            match self.source.apart(|it| it.bird(&Preview::new(row, 0, None))).await? {
+                Some(rows) => self.finish(name, claim, rows).await.map(|()| false),
+                None => Ok(true),
+            }
+        });
+        let first = self.source.map().map(|it| (claim, it.stored_key(&[])));
+        let mut next = needs_entries.await?.then_some(first).flatten();
+        while let Some((claim, after)) = next {
+            next = self.pace.step(self.fill_entries(name, claim, after)).await?;
+        }
+        Ok(())
+    }
+
+    /// Fills the next entries of a bird, and returns the claim and the key from which to go on. Each
+    /// part changes the claim, so that a store that loses one part refuses the rest.
+    async fn fill_entries(
+        &self,
+        name: &BirdName,
+        claim: i64,
+        after: Bytes,
+    ) -> Result<Option<(i64, Bytes)>, StoreError> {
+        let page = self
+            .source
+            .storage
+            .store
+            .entries_within(self.flock(), name, &after, ENTRIES_AT_ONCE)
+            .await?;
+        let (last, entries) = (AFTER_ALL_SOURCES.into(), Vec::new());
+        let mut part =
+            EntriesFill { name: name.clone(), claim, next_claim: None, after, last, entries };
+        let make = move |source: &Recompute| {
+            let (mut page, mut weight) = (page.into_iter(), 0);
+            while weight < WEIGHT_AT_ONCE
+                && let Some((key, value)) = page.next()
+            {
+                (part.last, part.next_claim) = (key.clone(), Some(claim.wrapping_add(1)));
+                if let Some(rows) = source.entry(&part.name, &key, &value).transpose()? {
+                    weight += StoredRow::weigh(&rows);
+                    part.entries.push(EntryFill { key, value, rows });
+                }
+            }
+            Ok(part)
+        };
+        match self.source.apart(make).await? {
+            Ok(part) => {
+                let has_claim =
+                    self.source.views()?.fill_entries(self.flock(), self.id(), &part).await?;
+                Ok(part.next_claim.filter(|_| has_claim).map(|claim| (claim, part.last)))
+            }
+            Err(why) => self.finish(name, claim, Err(why)).await.map(|()| None),
+        }
+    }
+
+    async fn finish(
+        &self,
+        name: &BirdName,
+        claim: i64,
+        rows: Result<Sources, String>,
+    ) -> Result<(), StoreError> {
+        let bird = [BirdFill { name: name.clone(), basis: Basis::Claim(claim), rows }];
+        self.source.views()?.fill(self.flock(), self.id(), &bird, None).await.map(drop)
+    }
+
+    async fn report_failing_birds(&mut self) -> Result<(), StoreError> {
+        let progress = self
+            .pace
+            .step(self.source.views()?.progress(self.flock(), self.id()))
+            .await?
+            .unwrap_or_default();
+        let why = progress.first_failure.map(|(bird, why)| {
+            let remedy = "mend its function, or change or delete them";
+            format!(
+                "birds that it can't take in: {}; {remedy}; the first is {bird}: {why}",
+                progress.failing
+            )
+        });
+        self.has_failing_birds = why.is_some();
+        self.report(Trouble::BirdsFail, why);
+        Ok(())
+    }
+
+    fn report(&self, trouble: Trouble, why: Option<String>) {
+        self.source.storage.views.report(self.source.declaration().name, trouble, why);
+    }
+
+    fn flock(&self) -> &str {
+        &self.source.storage.flock
+    }
+
+    fn id(&self) -> ViewId {
+        self.source.declaration().id
+    }
+}

@@ -1,0 +1,145 @@
+//! The views of this nest, as the turns of its birds need them. The module `views` has the rest.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, OnceLock};
+
+use flock_proto::BirdName;
+
+use crate::durable::format::key_space::KeySpace;
+#[cfg(feature = "metrics")]
+use crate::runtime::cached::Cached;
+use crate::runtime::lock;
+use crate::runtime::panics::{caught, explained};
+use crate::store::views::{Declaration, Kept, StoredRow};
+#[cfg(feature = "metrics")]
+use crate::store::views::{Progress, ViewId};
+
+/// A hash of one source's rows.
+pub(crate) type Digest = u128;
+
+/// A view's function without its types. It returns the encoded rows of one source.
+///
+/// The second argument can hold the digest of the source's last rows. The function then replaces it
+/// by that of the new rows, and returns `None` if the two are equal.
+pub(crate) type Function = dyn Fn(Input<'_>, Option<&mut Option<Digest>>) -> Result<Option<Vec<StoredRow>>, String>
+    + Send
+    + Sync;
+
+pub(crate) struct KeptView {
+    pub(crate) declaration: Declaration,
+    pub(crate) source: Source,
+    pub(crate) function: Box<Function>,
+}
+
+/// What a view's function takes.
+pub(crate) enum Source {
+    State { version: u32 },
+    Entries(KeySpace),
+}
+
+/// One state or one entry.
+#[derive(Clone, Copy)]
+pub(crate) struct Input<'a> {
+    pub(crate) name: &'a BirdName,
+    /// The entry's key in the store. Empty for the state.
+    pub(crate) source: &'a [u8],
+    /// `()` for the state.
+    pub(crate) key: &'a dyn Any,
+    pub(crate) value: &'a dyn Any,
+}
+
+pub(crate) struct SpeciesViews {
+    pub(super) views: Vec<Arc<KeptView>>,
+    pub(super) kept: Kept,
+}
+
+#[derive(Default)]
+pub(crate) struct NestViews {
+    species: OnceLock<BTreeMap<&'static str, Arc<SpeciesViews>>>,
+    troubles: Mutex<BTreeMap<(&'static str, Trouble), String>>,
+    /// Of all views of the flock, for operators.
+    #[cfg(feature = "metrics")]
+    pub(crate) progress: Cached<BTreeMap<ViewId, Progress>>,
+}
+
+/// What can be wrong with a view.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Trouble {
+    BirdsFail,
+    FillFails,
+    NotDeclared,
+    RowsDiffer,
+    NotInSql,
+}
+
+impl KeptView {
+    pub(crate) fn rows(&self, input: Input<'_>) -> Result<Vec<StoredRow>, String> {
+        self.changed_rows(input, None).map(Option::unwrap_or_default)
+    }
+
+    /// Runs the [`Function`], and catches its panic.
+    pub(super) fn changed_rows(
+        &self,
+        input: Input<'_>,
+        digest: Option<&mut Option<Digest>>,
+    ) -> Result<Option<Vec<StoredRow>>, String> {
+        caught(|| (self.function)(input, digest))
+            .map_err(|panic| format!("it {}", explained(panic, None)))?
+    }
+}
+
+impl<'a> Input<'a> {
+    pub(crate) const fn of_state(name: &'a BirdName, value: &'a dyn Any) -> Self {
+        Self { name, source: &[], key: &(), value }
+    }
+}
+
+impl SpeciesViews {
+    /// The map of each view of entries.
+    pub(crate) fn maps(&self) -> impl Iterator<Item = &KeySpace> {
+        self.views.iter().filter_map(|it| match &it.source {
+            Source::Entries(space) => Some(space),
+            Source::State { .. } => None,
+        })
+    }
+}
+
+impl NestViews {
+    /// Call this once, before the first bird hatches.
+    pub(crate) fn set(&self, views: impl Iterator<Item = Arc<KeptView>>) {
+        let mut lists = BTreeMap::<_, Vec<_>>::new();
+        views.for_each(|view| lists.entry(view.declaration.species).or_default().push(view));
+        let of_species = |(species, views): (_, Vec<Arc<KeptView>>)| {
+            let kept = Kept::Only(views.iter().map(|it| it.declaration.id).collect());
+            (species, Arc::new(SpeciesViews { views, kept }))
+        };
+        self.species.get_or_init(|| lists.into_iter().map(of_species).collect());
+    }
+
+    pub(crate) fn of(&self, species: &str) -> Option<Arc<SpeciesViews>> {
+        self.species.get()?.get(species).cloned()
+    }
+
+    #[cfg(feature = "metrics")]
+    pub(crate) fn declarations(&self) -> impl Iterator<Item = &Declaration> {
+        let species = self.species.get().into_iter().flat_map(BTreeMap::values);
+        species.flat_map(|it| &it.views).map(|it| &it.declaration)
+    }
+
+    /// Notes a trouble for the nest's health, or its end. Logs a new one.
+    pub(crate) fn report(&self, view: &'static str, trouble: Trouble, why: Option<String>) {
+        let Some(why) = why else { return drop(lock(&self.troubles).remove(&(view, trouble))) };
+        if lock(&self.troubles).insert((view, trouble), why.clone()).is_none() {
+            tracing::warn!("the view {view} needs attention: {}", flock_proto::Shown(&why));
+        }
+    }
+
+    pub(crate) fn forget_troubles(&self, view: &str) {
+        lock(&self.troubles).retain(|(name, _), _| *name != view);
+    }
+
+    pub(crate) fn troubles(&self) -> Vec<(&'static str, String)> {
+        lock(&self.troubles).iter().map(|((view, _), why)| (*view, why.clone())).collect()
+    }
+}

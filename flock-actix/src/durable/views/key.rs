@@ -1,0 +1,195 @@
+//! [`ViewKey`]: keys whose bytes sort as their values do. `docs/internals/views.md` specifies the bytes.
+//!
+//! This doesn't go through serde, which knows nothing of `Ord`, and writes most times as text.
+//!
+//! - `foreign`: the types of other crates.
+
+mod foreign;
+
+use std::cmp::Reverse;
+use std::time::{Duration, SystemTime};
+
+use flock_proto::BirdName;
+
+use crate::durable::views::cell::Cell;
+use crate::store::views::ColumnType;
+
+/// A type that can sort the rows of a view. [Derive](macro@crate::views::ViewKey) it for your own.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` can't be the key of a view",
+    label = "Flock doesn't know how this type sorts",
+    note = "derive `ViewKey` for your own types, and use an integer in place of a float",
+    note = "for the types of `uuid`, `chrono`, `jiff` and `time`, turn on that feature of flock-actix"
+)]
+pub trait ViewKey: Ord {
+    /// Changes with the meaning of the bytes, so that the view is filled anew.
+    #[doc(hidden)]
+    const SHAPE: u64 = 0;
+
+    #[doc(hidden)]
+    const COLUMN: ColumnType = ColumnType::Json;
+
+    /// Appends bytes that sort as `Ord` does. No value's bytes may be the beginning of another's. For a
+    /// type with a hand-written `Ord`, call this on the keys that it compares, in their order.
+    fn write_key(&self, bytes: &mut Vec<u8>);
+
+    #[doc(hidden)]
+    fn cell(&self) -> Cell<'_> {
+        Cell::BySerde
+    }
+}
+
+/// Hashes a name together with the shapes of its parts.
+pub const fn shape(name: &str, mut parts: &[u64]) -> u64 {
+    let mut hash = xxhash_rust::const_xxh3::xxh3_64(name.as_bytes());
+    while let [part, rest @ ..] = parts {
+        hash = xxhash_rust::const_xxh3::xxh3_64_with_seed(&part.to_le_bytes(), hash);
+        parts = rest;
+    }
+    hash
+}
+
+/// Implements [`ViewKey`] by another key, which sorts in the same way.
+macro_rules! keys {
+    ($($(#[$when:meta])* $type:ty = $name:literal: $column:ident, |$it:ident| $key:expr, $cell:expr;)*) => {$(
+        $(#[$when])*
+        #[diagnostic::do_not_recommend]
+        impl $crate::durable::views::key::ViewKey for $type {
+            const SHAPE: u64 = $crate::durable::views::key::shape($name, &[]);
+            const COLUMN: $crate::store::views::ColumnType = $crate::store::views::ColumnType::$column;
+
+            fn write_key(&self, bytes: &mut Vec<u8>) {
+                let $it = self;
+                $key.write_key(bytes);
+            }
+
+            fn cell(&self) -> $crate::durable::views::cell::Cell<'_> {
+                use $crate::durable::views::cell::Cell;
+                let $it = self;
+                $cell
+            }
+        }
+    )*};
+}
+use keys;
+
+keys! {
+    bool = "bool": Bool, |it| u8::from(*it), Cell::Bool(*it);
+    u8 = "integer": Integer, |it| u128::from(*it), Cell::Integer((*it).into());
+    u16 = "integer": Integer, |it| u128::from(*it), Cell::Integer((*it).into());
+    u32 = "integer": Integer, |it| u128::from(*it), Cell::Integer((*it).into());
+    u64 = "integer": Numeric, |it| u128::from(*it), Cell::numeric(*it);
+    usize = "integer": Numeric, |it| *it as u128, Cell::numeric(*it);
+    u128 = "integer": Numeric, |it| Integer { is_negative: false, size: *it }, Cell::numeric(*it);
+    i8 = "integer": Integer, |it| i128::from(*it), Cell::Integer((*it).into());
+    i16 = "integer": Integer, |it| i128::from(*it), Cell::Integer((*it).into());
+    i32 = "integer": Integer, |it| i128::from(*it), Cell::Integer((*it).into());
+    i64 = "integer": Integer, |it| i128::from(*it), Cell::Integer(*it);
+    isize = "integer": Integer, |it| *it as i128, Cell::numeric(*it);
+    i128 = "integer": Numeric, |it| Integer { is_negative: *it < 0, size: it.unsigned_abs() }, Cell::numeric(*it);
+    char = "char": Text, |it| u32::from(*it), Cell::Text(it.to_string().into());
+    String = "text": Text, |it| Text(it), Cell::Text(it.into());
+    BirdName = "text": Text, |it| Text(it.as_str()), Cell::Text(it.as_str().into());
+    Duration = "duration": Float, |it| it.as_nanos(), Cell::Float(it.as_secs_f64());
+    SystemTime = "system time": Time, |it| nanos_since_1970(*it), Cell::time(nanos_since_1970(*it));
+}
+
+struct Integer {
+    is_negative: bool,
+    size: u128,
+}
+
+impl Integer {
+    /// The number of bytes comes first, so that small numbers are short.
+    fn write_key(self, bytes: &mut Vec<u8>) {
+        let (all, zeros) = (self.size.to_be_bytes(), (self.size.leading_zeros() / 8) as u8);
+        let flip = if self.is_negative { 0xff } else { 0 };
+        bytes.push((0x90 - zeros) ^ flip);
+        bytes.extend(all[zeros.into()..].iter().map(|byte| byte ^ flip));
+    }
+}
+
+pub(super) struct Text<'a>(pub(super) &'a str);
+
+impl Text<'_> {
+    /// UTF-8 has no byte `ff`, so adding 1 frees the zero for the end.
+    pub(super) fn write_beginning(self, bytes: &mut Vec<u8>) {
+        bytes.extend(self.0.bytes().map(|byte| byte + 1));
+    }
+
+    pub(super) fn write_key(self, bytes: &mut Vec<u8>) {
+        self.write_beginning(bytes);
+        bytes.push(0);
+    }
+}
+
+fn nanos_since_1970(time: SystemTime) -> i128 {
+    match time.duration_since(SystemTime::UNIX_EPOCH) {
+        Ok(after) => after.as_nanos().cast_signed(),
+        Err(before) => -before.duration().as_nanos().cast_signed(),
+    }
+}
+
+impl<T: ViewKey> ViewKey for Option<T> {
+    const SHAPE: u64 = shape("option", &[T::SHAPE]);
+    const COLUMN: ColumnType = T::COLUMN;
+
+    fn write_key(&self, bytes: &mut Vec<u8>) {
+        bytes.push(self.is_some().into());
+        self.iter().for_each(|it| it.write_key(bytes));
+    }
+
+    fn cell(&self) -> Cell<'_> {
+        self.as_ref().map_or(Cell::Null, T::cell)
+    }
+}
+
+impl<T: ViewKey> ViewKey for Reverse<T> {
+    const SHAPE: u64 = shape("reverse", &[T::SHAPE]);
+    const COLUMN: ColumnType = T::COLUMN;
+
+    fn write_key(&self, bytes: &mut Vec<u8>) {
+        let start = bytes.len();
+        self.0.write_key(bytes);
+        bytes[start..].iter_mut().for_each(|byte| *byte = !*byte);
+    }
+
+    fn cell(&self) -> Cell<'_> {
+        self.0.cell()
+    }
+}
+
+impl<T: ViewKey> ViewKey for Vec<T> {
+    const SHAPE: u64 = shape("list", &[T::SHAPE]);
+
+    fn write_key(&self, bytes: &mut Vec<u8>) {
+        for item in self {
+            bytes.push(1);
+            item.write_key(bytes);
+        }
+        bytes.push(0);
+    }
+}
+
+impl<T: ViewKey, const N: usize> ViewKey for [T; N] {
+    const SHAPE: u64 = shape("array", &[T::SHAPE, N as u64]);
+
+    fn write_key(&self, bytes: &mut Vec<u8>) {
+        self.iter().for_each(|item| item.write_key(bytes));
+    }
+}
+
+macro_rules! tuples {
+    ($(($($part:ident $at:tt)*))*) => {$(
+        #[diagnostic::do_not_recommend]
+        impl<$($part: ViewKey),*> ViewKey for ($($part,)*) {
+            const SHAPE: u64 = shape("tuple", &[$($part::SHAPE),*]);
+
+            fn write_key(&self, bytes: &mut Vec<u8>) {
+                $(self.$at.write_key(bytes);)*
+            }
+        }
+    )*};
+}
+
+tuples! { (A 0) (A 0 B 1) (A 0 B 1 C 2) (A 0 B 1 C 2 D 3) (A 0 B 1 C 2 D 3 E 4) (A 0 B 1 C 2 D 3 E 4 F 5) }

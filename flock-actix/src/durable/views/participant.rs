@@ -1,0 +1,163 @@
+//! The bird's view rows as a participant of turns. They follow from what the state and the maps have prepared.
+//!
+//! An instance never knows its stored rows. It replaces all rows of each source that a turn has written,
+//! and skips that only for a state whose rows it has written itself.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::durable::format::key_space::KeySpace;
+use crate::durable::turns::maps::Maps;
+use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
+use crate::durable::turns::state::StatePart;
+use crate::durable::views::kept::{Digest, Input, KeptView, Source, SpeciesViews};
+use crate::runtime::bugs::{Bug, planted};
+use crate::store::Changes;
+use crate::store::views::{Kept, RowChanges, StoredRow, ViewChanges};
+
+const MAX_WEIGHT_PER_TURN: usize = 32 << 20;
+
+/// Boxed, so that a bird without views pays for one pointer.
+pub(crate) struct Views(Option<Box<Open>>);
+
+struct Open {
+    species: Arc<SpeciesViews>,
+    digests: Box<[Digests]>,
+    prepared: ViewChanges,
+}
+
+/// The digests of the rows that the state has in one view. `None` until the instance has made rows.
+#[derive(Clone, Copy, Default)]
+struct Digests {
+    /// As of the last sealed turn.
+    sealed: Option<Digest>,
+    /// With the open turn.
+    prepared: Option<Digest>,
+}
+
+/// One view's share of a turn.
+struct Run<'a> {
+    turn: Turn<'a>,
+    view: &'a KeptView,
+    /// The weight of the rows that the turn has made so far, in all views.
+    weight: &'a mut usize,
+}
+
+impl Views {
+    pub(crate) fn kept(&self) -> Kept {
+        self.0.as_ref().map_or(Kept::None, |it| it.species.kept.clone())
+    }
+
+    /// Takes the place of [`Participant::prepare`], after all others have prepared.
+    pub(crate) fn prepare_from(
+        &mut self,
+        turn: Turn<'_>,
+        state: &StatePart,
+        maps: &Maps,
+    ) -> Result<(), Unsealed> {
+        let Some(open) = self.0.as_deref_mut().filter(|_| turn.has_changes) else {
+            return Ok(());
+        };
+        if turn.deletes {
+            open.prepared.erased = open.species.maps().map(|it| maps.sealed_len(it)).sum();
+            return Ok(());
+        }
+        let (mut weight, mut erased) = (0, 0);
+        for (view, digests) in open.species.views.iter().zip(&mut open.digests) {
+            let run = Run { turn, view, weight: &mut weight };
+            let rows = match &view.source {
+                Source::State { version } => run.of_state(state, *version, &mut digests.prepared),
+                Source::Entries(space) => run.of_entries(maps, space),
+            };
+            let rows = rows.map_err(|why| {
+                let name = view.declaration.name;
+                Unsealed::Unstorable(format!(
+                    "the view {name} fails, and the change is undone: {why}"
+                ))
+            })?;
+            if let Source::Entries(space) = &view.source
+                && rows.as_ref().is_some_and(|it| it.is_whole)
+            {
+                erased += maps.sealed_len(space);
+            }
+            open.prepared.rows.extend(rows.map(|rows| (view.declaration.id, rows)));
+        }
+        open.prepared.erased = erased;
+        Ok(())
+    }
+}
+
+impl Run<'_> {
+    fn of_state(
+        mut self,
+        state: &StatePart,
+        own: u32,
+        digest: &mut Option<Digest>,
+    ) -> Result<Option<RowChanges>, String> {
+        let Some((value, version)) = state.prepared()? else { return Ok(None) };
+        let input = Input::of_state(self.turn.gate.name(), &*value);
+        let Some(rows) = self.view.changed_rows(input, Some(digest))? else { return Ok(None) };
+        if version != own {
+            return Err(
+                "it can't upgrade sleeping birds; move the state's version to `Versioned`".into()
+            );
+        }
+        self.weigh(&rows)?;
+        Ok(Some(RowChanges { is_whole: true, sources: [(Bytes::new(), rows)].into() }))
+    }
+
+    fn of_entries(mut self, maps: &Maps, space: &KeySpace) -> Result<Option<RowChanges>, String> {
+        let mut changes = RowChanges::default();
+        changes.is_whole = maps.visit_prepared(space, &mut |key, entry| {
+            let (name, source) = (self.turn.gate.name(), space.stored_key(key));
+            let rows = entry
+                .map(|(key, value)| self.view.rows(Input { name, source: &source, key, value }));
+            let rows = rows.transpose()?.unwrap_or_default();
+            self.weigh(&rows)?;
+            if !(rows.is_empty() && planted(Bug::StaleRows)) {
+                changes.sources.insert(source, rows);
+            }
+            Ok(())
+        })?;
+        Ok((changes.is_whole || !changes.sources.is_empty()).then_some(changes))
+    }
+
+    fn weigh(&mut self, rows: &[StoredRow]) -> Result<(), String> {
+        *self.weight += StoredRow::weigh(rows);
+        match *self.weight <= MAX_WEIGHT_PER_TURN {
+            true => Ok(()),
+            false => Err(format!(
+                "one turn can change {MAX_WEIGHT_PER_TURN} bytes of rows; change less at a time"
+            )),
+        }
+    }
+}
+
+impl Participant for Views {
+    fn load(bird: &mut Committed) -> Self {
+        Self(bird.views.take().map(|species| {
+            let digests = vec![Digests::default(); species.views.len()].into();
+            Box::new(Open { species, digests, prepared: ViewChanges::default() })
+        }))
+    }
+
+    fn has_changes(&self) -> bool {
+        false
+    }
+
+    fn seal(&mut self, _: Turn<'_>, changes: &mut Changes) {
+        if let Some(open) = &mut self.0 {
+            open.digests.iter_mut().for_each(|it| it.sealed = it.prepared);
+            changes.views = std::mem::take(&mut open.prepared);
+        }
+    }
+
+    fn discard(&mut self) -> Result<(), String> {
+        if let Some(open) = &mut self.0 {
+            open.digests.iter_mut().for_each(|it| it.prepared = it.sealed);
+            open.prepared = ViewChanges::default();
+        }
+        Ok(())
+    }
+}

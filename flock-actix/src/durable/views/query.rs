@@ -1,0 +1,331 @@
+//! [`Query`]: turns conditions on keys into a range of positions, and reads it.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::ops::{Bound, Range, RangeBounds};
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Serialize;
+use tokio::sync::oneshot;
+use tokio::time::{sleep, timeout};
+
+use crate::delivery::DataPlane;
+use crate::durable::views::cursor::Cursor;
+use crate::durable::views::definition::View;
+use crate::durable::views::key::{Text, ViewKey};
+use crate::durable::views::row::{FIRST_BYTE, ViewRow};
+use crate::error::ViewError;
+use crate::flock::Flock;
+use crate::store::views::{Found, FoundRow, QUERY_LIMIT, Read, Take, ViewId, ViewStore};
+use crate::store::{StoreError, StoreErrorKind, StoreFuture};
+
+const MAX_ROWS: usize = 10_000;
+
+/// How often [`Query::filled`] looks. A look counts all gaps, so it pauses longer if there may be many.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+const LOOK_AT_MANY_EVERY: Duration = Duration::from_secs(1);
+const MANY: u64 = 10_000;
+
+const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
+
+/// A query of the view `V`, from [`Flock::view`]. `Keys` are the key fields that have no condition yet.
+#[must_use = "a query does nothing until `.page(n)`, `.all()` or `.count()` is awaited"]
+pub struct Query<V: ViewRow, Keys = <V as ViewRow>::Key> {
+    selection: Selection,
+    types: PhantomData<fn() -> (V, Keys)>,
+}
+
+#[derive(Clone)]
+struct Selection {
+    plane: Arc<DataPlane>,
+    /// While further conditions can follow, the start is the prefix of all selected positions.
+    positions: Range<Vec<u8>>,
+    descends: bool,
+    after: Option<Cursor>,
+    is_partial: bool,
+}
+
+/// A part of a query's rows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Page<V> {
+    /// The rows, in the query's order.
+    pub rows: Vec<V>,
+    /// Leads to the next page. `None` if no row follows.
+    pub next: Option<Cursor>,
+    /// How many birds the whole view lacks. It is 0 unless the query is [`partial`](Query::partial).
+    pub missing: u64,
+}
+
+/// The key fields that a [`Query`] has left, if there are any.
+#[diagnostic::on_unimplemented(
+    message = "the query has no key field left for this condition",
+    label = "each `key` takes the next field with `#[key]`, and nothing follows a range"
+)]
+pub trait NextKey {
+    /// The type of the next field.
+    type Key: ViewKey;
+    /// The fields after it.
+    type Rest;
+}
+
+impl<K: ViewKey, Rest> NextKey for (K, Rest) {
+    type Key = K;
+    type Rest = Rest;
+}
+
+/// A key of type `K`, owned or borrowed: `K`, `&K`, or `&str` if `K` is `String`.
+#[diagnostic::on_unimplemented(
+    message = "the next key field of this view has the type `{K}`, not `{Self}`",
+    label = "conditions follow the order of the fields with `#[key]`"
+)]
+pub trait AsKey<K> {
+    #[doc(hidden)]
+    fn append_to(self, bytes: &mut Vec<u8>);
+}
+
+impl<K: ViewKey> AsKey<K> for K {
+    fn append_to(self, bytes: &mut Vec<u8>) {
+        self.write_key(bytes);
+    }
+}
+
+impl<K: ViewKey> AsKey<K> for &K {
+    fn append_to(self, bytes: &mut Vec<u8>) {
+        self.write_key(bytes);
+    }
+}
+
+impl AsKey<String> for &str {
+    fn append_to(self, bytes: &mut Vec<u8>) {
+        Text(self).write_key(bytes);
+    }
+}
+
+/// A range of keys of type `K`.
+#[diagnostic::on_unimplemented(
+    message = "the next key field of this view has the type `{K}`, and `{Self}` isn't a range of that",
+    label = "first call `key` for each earlier field with `#[key]`"
+)]
+pub trait KeyRange<K>: RangeBounds<K> {}
+
+#[diagnostic::do_not_recommend]
+impl<K, R: RangeBounds<K>> KeyRange<K> for R {}
+
+impl Flock {
+    /// Begins a query of a [view](crate::views), which selects all its rows in the order of their keys.
+    /// It reads the store, and wakes no bird. This nest needs neither the species nor the view.
+    pub fn view<V: View>(&self) -> Query<V> {
+        let (plane, positions) = (self.plane().clone(), beginning_with(vec![FIRST_BYTE]));
+        let selection =
+            Selection { plane, positions, descends: false, after: None, is_partial: false };
+        Query { selection, types: PhantomData }
+    }
+}
+
+impl<V: View, Keys> Query<V, Keys> {
+    /// Selects the rows whose next key field has this value.
+    pub fn key(self, value: impl AsKey<Keys::Key>) -> Query<V, Keys::Rest>
+    where
+        Keys: NextKey,
+    {
+        let positions = self.followed_by(|bytes| value.append_to(bytes));
+        self.within(positions)
+    }
+
+    /// Selects the rows whose next key field is in this range.
+    pub fn range(self, range: impl KeyRange<Keys::Key>) -> Query<V, ()>
+    where
+        Keys: NextKey,
+    {
+        let at = |key: &Keys::Key| self.followed_by(|bytes| key.write_key(bytes));
+        let start = match range.start_bound() {
+            Bound::Included(key) => at(key).start,
+            Bound::Excluded(key) => at(key).end,
+            Bound::Unbounded => self.selection.positions.start.clone(),
+        };
+        let end = match range.end_bound() {
+            Bound::Included(key) => at(key).end,
+            Bound::Excluded(key) => at(key).start,
+            Bound::Unbounded => self.selection.positions.end.clone(),
+        };
+        self.within(start..end)
+    }
+
+    /// Selects the rows whose next key field begins with this text. No character is special.
+    pub fn starts_with(self, text: &str) -> Query<V, ()>
+    where
+        Keys: NextKey<Key = String>,
+    {
+        let positions = self.followed_by(|bytes| Text(text).write_beginning(bytes));
+        self.within(positions)
+    }
+
+    /// Reverses the order of the rows.
+    pub const fn rev(mut self) -> Self {
+        self.selection.descends = !self.selection.descends;
+        self
+    }
+
+    /// Leaves out the rows up to the end of an earlier [`Page`] of the same query.
+    pub fn after(mut self, cursor: impl Into<Option<Cursor>>) -> Self {
+        self.selection.after = cursor.into();
+        self
+    }
+
+    /// Accepts a view that is [incomplete](ViewError::Incomplete). The rows of some birds may then be
+    /// absent, or out of date.
+    pub const fn partial(mut self) -> Self {
+        self.selection.is_partial = true;
+        self
+    }
+
+    /// Returns the first rows. A `limit` below 1 or above 10,000 counts as these.
+    ///
+    /// # Errors
+    /// See [`ViewError`].
+    pub async fn page(self, limit: usize) -> Result<Page<V>, ViewError> {
+        let limit = limit.clamp(1, MAX_ROWS);
+        let take = if self.selection.descends { Take::Last } else { Take::First };
+        let Found { rows, missing, .. } = self.read(take(limit + 1)).await?;
+        let next = (rows.len() > limit).then(|| Cursor::at::<V>(&rows[limit - 1].position));
+        let decode = |FoundRow { name, value, .. }| {
+            let row = self.selection.plane.decode(&value);
+            row.map_err(|it| ViewError::UnreadableRow {
+                view: V::NAME,
+                bird: name,
+                why: it.text().into(),
+            })
+        };
+        Ok(Page {
+            rows: rows.into_iter().take(limit).map(decode).collect::<Result<_, _>>()?,
+            next,
+            missing,
+        })
+    }
+
+    /// Returns all rows.
+    ///
+    /// # Errors
+    /// [`TooManyRows`](ViewError::TooManyRows) if there are more than 10,000, and those of [`page`](Self::page).
+    pub async fn all(self) -> Result<Vec<V>, ViewError> {
+        let page = self.page(MAX_ROWS).await?;
+        page.next.map_or(Ok(page.rows), |_| Err(ViewError::TooManyRows(V::NAME)))
+    }
+
+    /// Counts the rows. The store reads its index for each of them.
+    ///
+    /// # Errors
+    /// See [`ViewError`].
+    pub async fn count(self) -> Result<u64, ViewError> {
+        Ok(self.read(Take::Count).await?.count)
+    }
+
+    /// Waits until the view is complete.
+    ///
+    /// # Errors
+    /// [`Incomplete`](ViewError::Incomplete) once the number of missing birds has stayed the same for
+    /// about 30 s, for example because the function fails for a bird, or no nest fills the view.
+    pub async fn filled(self) -> Result<(), ViewError> {
+        let (plane, view) = (&self.selection.plane, self.id()?);
+        // A `Read` may stop counting gaps, and so wouldn't show that a large backlog shrinks.
+        let look = |pause| async move {
+            let progress =
+                ask(plane, pause, view, |views, flock, view| views.progress(flock, *view));
+            progress.await?.map(|it| it.missing).ok_or(ViewError::Unknown(V::NAME))
+        };
+        let (mut last, mut unchanged) = (look(Duration::ZERO).await?, Duration::ZERO);
+        while last > 0 {
+            let pause = if last < MANY { LOOK_EVERY } else { LOOK_AT_MANY_EVERY };
+            let missing = look(pause).await?;
+            unchanged = if missing == last { unchanged + pause } else { Duration::ZERO };
+            last = missing;
+            if unchanged >= GIVE_UP_AFTER {
+                return Err(ViewError::Incomplete { view: V::NAME, missing });
+            }
+        }
+        Ok(())
+    }
+
+    fn followed_by(&self, write: impl FnOnce(&mut Vec<u8>)) -> Range<Vec<u8>> {
+        let mut prefix = self.selection.positions.start.clone();
+        write(&mut prefix);
+        beginning_with(prefix)
+    }
+
+    fn within<Rest>(self, positions: Range<Vec<u8>>) -> Query<V, Rest> {
+        Query { selection: Selection { positions, ..self.selection }, types: PhantomData }
+    }
+
+    fn id(&self) -> Result<ViewId, ViewError> {
+        Ok(V::definition().id(&self.selection.plane.storage.get().ok_or(ViewError::NoStore)?.flock))
+    }
+
+    async fn read(&self, take: Take) -> Result<Found, ViewError> {
+        let Selection { plane, positions, descends, after, is_partial } = &self.selection;
+        let Range { mut start, mut end } = positions.clone();
+        // A cursor can only narrow the range.
+        match after.as_ref().map(Cursor::position::<V>).transpose()? {
+            Some(last) if *descends => end = end.min(last.to_vec()),
+            Some(last) => start = start.max([last, &[0]].concat()),
+            None => {}
+        }
+        let read = Read { view: self.id()?, positions: start.into()..end.into(), take };
+        match ask(plane, Duration::ZERO, read, |views, flock, read| views.read(flock, read)).await?
+        {
+            None => Err(ViewError::Unknown(V::NAME)),
+            Some(Found { missing: missing @ 1.., .. }) if !is_partial => {
+                Err(ViewError::Incomplete { view: V::NAME, missing })
+            }
+            Some(found) => Ok(found),
+        }
+    }
+}
+
+/// Pauses and asks the store on a thread of the nest, because the caller's runtime may have no timers.
+async fn ask<Q: Send + Sync + 'static, T: Send + 'static>(
+    plane: &DataPlane,
+    pause: Duration,
+    question: Q,
+    operation: for<'a> fn(&'a dyn ViewStore, &'a str, &'a Q) -> StoreFuture<'a, T>,
+) -> Result<T, ViewError> {
+    let storage =
+        plane.storage.get().filter(|_| !plane.is_closed()).ok_or(ViewError::Closed)?.clone();
+    let found = async move {
+        if !pause.is_zero() {
+            sleep(pause).await;
+        }
+        let views = storage.store.views().ok_or(ViewError::NoStore)?;
+        let late = |_| {
+            let text = format!("the query has taken {QUERY_LIMIT:?}. Select fewer rows");
+            Err(StoreError::new(StoreErrorKind::Unavailable, text))
+        };
+        let found = timeout(QUERY_LIMIT, operation(views, &storage.flock, &question)).await;
+        found.unwrap_or_else(late).map_err(ViewError::Store)
+    };
+    let (answer, answered) = oneshot::channel();
+    // The send fails if the caller has stopped waiting.
+    plane.spawn(async { drop(answer.send(found.await)) });
+    answered.await.unwrap_or(Err(ViewError::Closed))
+}
+
+/// All positions with this prefix, whose first byte isn't `ff`.
+pub(super) fn beginning_with(prefix: Vec<u8>) -> Range<Vec<u8>> {
+    let mut end = prefix.clone();
+    while end.pop_if(|last| *last == 0xff).is_some() {}
+    end.last_mut().into_iter().for_each(|last| *last += 1);
+    prefix..end
+}
+
+impl<V: ViewRow, Keys> Clone for Query<V, Keys> {
+    fn clone(&self) -> Self {
+        Self { selection: self.selection.clone(), types: PhantomData }
+    }
+}
+
+impl<V: View, Keys> fmt::Debug for Query<V, Keys> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Query").field("view", &V::NAME).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,119 @@
+//! Makes the rows of stored birds, without hatching them.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use flock_proto::{BirdName, Shown};
+
+use crate::bird::OldState;
+use crate::delivery::DataPlane;
+use crate::delivery::field_rules::Decoder;
+use crate::durable::format::key_space::KeySpace;
+use crate::durable::format::record::Record;
+use crate::durable::storage::Storage;
+use crate::durable::views::definition::OwnView;
+use crate::durable::views::kept::{Input, Source};
+use crate::runtime::job_threads;
+use crate::runtime::panics::caught;
+use crate::store::views::{Declaration, Sources, StoredRow, ViewStore};
+use crate::store::{Bounds, Preview, Row, Status, StoreError, StoreErrorKind};
+
+/// A bird within these bounds is read together with others.
+const SMALL: Bounds = Bounds::new(256, 16 << 10);
+
+/// One view, with the nest that reads birds for it.
+pub(super) struct Recompute {
+    pub(super) view: OwnView,
+    pub(super) plane: Arc<DataPlane>,
+    pub(super) storage: Arc<Storage>,
+}
+
+impl Recompute {
+    pub(super) fn declaration(&self) -> &Declaration {
+        &self.view.kept.declaration
+    }
+
+    pub(super) fn views(&self) -> Result<&dyn ViewStore, StoreError> {
+        super::upkeep::views_of(&*self.storage.store)
+    }
+
+    fn decoder(&self) -> Decoder {
+        self.plane.decoder(self.view.decoders.rules)
+    }
+
+    pub(super) fn map(&self) -> Option<&KeySpace> {
+        match &self.view.kept.source {
+            Source::Entries(space) => Some(space),
+            Source::State { .. } => None,
+        }
+    }
+
+    pub(super) async fn previews(&self, names: &[BirdName]) -> Result<Vec<Preview>, StoreError> {
+        let bounds = self.map().map_or(Bounds::new(0, SMALL.bytes), |_| SMALL);
+        self.storage.store.preview(&self.storage.flock, names, bounds).await
+    }
+
+    /// Runs the user's code on a thread on which it holds up no bird and no link.
+    pub(super) async fn apart<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> Result<T, StoreError> {
+        let (this, failed) =
+            (self.clone(), |why| StoreError::new(StoreErrorKind::Unavailable, why));
+        let mut task =
+            job_threads::spawn(self.storage.host(), async move { work(&this) }).map_err(failed)?;
+        task.join_next()
+            .await
+            .and_then(Result::ok)
+            .ok_or_else(|| failed("making rows has panicked".into()))
+    }
+
+    /// All rows of a bird. `None` if the preview lacks something that they need.
+    pub(super) fn bird(&self, preview: &Preview) -> Option<Result<Sources, String>> {
+        let Row { name, species, status, record, .. } = &preview.row;
+        if *status == Status::Deleted || species != self.declaration().species {
+            return Some(Ok(Sources::new()));
+        }
+        let record = match (preview.omitted == 0).then(|| Record::decode(record))? {
+            Ok(record) => record,
+            Err(why) => return Some(Err(Shown(&why).to_string())),
+        };
+        Some(match (self.map(), record.state) {
+            (None, Some(state)) => guarded(|| {
+                let state = (self.view.decoders.state)(OldState::new(state, self.decoder()))?;
+                Ok([(Bytes::new(), self.view.kept.rows(Input::of_state(name, &*state))?)].into())
+            }),
+            (Some(_), _) if record.has_map => {
+                let rows = |(key, value): &(Bytes, Bytes)| {
+                    Some(self.entry(name, key, value)?.map(|it| (key.clone(), it)))
+                };
+                preview.entries.as_ref()?.iter().filter_map(rows).collect()
+            }
+            _ => Ok(Sources::new()),
+        })
+    }
+
+    /// The rows of an entry. `None` if it belongs to another map.
+    pub(super) fn entry(
+        &self,
+        name: &BirdName,
+        source: &Bytes,
+        value: &[u8],
+    ) -> Option<Result<Vec<StoredRow>, String>> {
+        let ((space, key), decode) = (KeySpace::split(source), self.view.decoders);
+        (self.map() == Some(&space)).then(|| {
+            guarded(|| {
+                let decoder = self.decoder();
+                let (key, value) =
+                    ((decode.key)(&decoder, &key)?, (decode.value)(&decoder, value)?);
+                self.view.kept.rows(Input { name, source, key: &*key, value: &*value })
+            })
+        })
+    }
+}
+
+/// Catches the panic of an upgrade, and makes the error short and printable, so that a store takes it.
+fn guarded<T>(make: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+    let made = caught(make).unwrap_or_else(|panic| Err(format!("reading it {panic}")));
+    made.map_err(|why| Shown(&why).to_string())
+}

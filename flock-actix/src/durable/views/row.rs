@@ -1,0 +1,130 @@
+//! Encodes the rows of a view, and checks their limits. `docs/internals/views.md` specifies the format.
+
+use std::io::Write as _;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use smallvec::SmallVec;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
+
+use crate::codec::{self, Format};
+use crate::durable::views::field::Json;
+use crate::durable::views::kept::{Digest, Input};
+use crate::store::views::{Column, StoredRow};
+
+const MAX_KEY: usize = 1 << 10;
+const MAX_ROW: usize = 8 << 10;
+const MAX_ROWS_OF_STATE: usize = 1000;
+const MAX_ROWS_OF_ENTRY: usize = 16;
+
+/// Begins each position, so that none is empty, and each prefix has a successor.
+pub(super) const FIRST_BYTE: u8 = 1;
+
+/// After the key, a hash of the bird's name and the source tells rows apart. A cursor shows it, so it
+/// isn't the name itself. The row's number follows.
+const HASH_BYTES: usize = 10;
+
+pub(super) const MAX_POSITION: usize = 1 + MAX_KEY + HASH_BYTES + size_of::<u16>();
+
+/// A row of a view. [Derive](macro@crate::views::ViewRow) it.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` isn't the row of a view",
+    label = "use a struct with `#[derive(ViewRow, Serialize, Deserialize)]`"
+)]
+pub trait ViewRow: Serialize + DeserializeOwned + 'static {
+    /// The types of the key fields, as `(First, (Second, ()))`.
+    type Key;
+
+    #[doc(hidden)]
+    const COLUMNS: &'static [Column];
+
+    /// Changes with the key fields.
+    #[doc(hidden)]
+    const KEY_SHAPE: u64;
+
+    /// Changes with any field.
+    #[doc(hidden)]
+    const SHAPE: u64;
+
+    #[doc(hidden)]
+    fn write_key(&self, bytes: &mut Vec<u8>);
+
+    /// One value for each column.
+    #[doc(hidden)]
+    fn cells(&self) -> Vec<Json>;
+}
+
+/// What a view's function has returned for one source.
+#[derive(Debug)]
+pub struct Rows<R>(SmallVec<[R; 1]>);
+
+impl<R: ViewRow> Rows<R> {
+    /// Stops early if there are too many.
+    pub fn of(rows: impl IntoIterator<Item = R>) -> Self {
+        Self(rows.into_iter().take(MAX_ROWS_OF_STATE + 1).collect())
+    }
+
+    /// Tells whether the rows have changed, for much less than it costs to encode them. Their order
+    /// doesn't count.
+    pub(super) fn digest(&self) -> Result<Digest, String> {
+        self.0.iter().try_fold(0, |sum: Digest, row| {
+            let encoded = codec::encode_for("a row", Format::Extended, row);
+            let mut encoded = encoded.map_err(|it| it.text().to_owned())?;
+            row.write_key(&mut encoded.0);
+            Ok(sum.wrapping_add(xxh3_128_with_seed(&encoded.0, 0)))
+        })
+    }
+
+    /// `keys` has the [key](Column::key) of each column.
+    pub(super) fn encode(
+        &self,
+        input: Input<'_>,
+        keys: &[String],
+    ) -> Result<Vec<StoredRow>, String> {
+        let (most, source) = match input.source {
+            [] => (MAX_ROWS_OF_STATE, "a state"),
+            _ => (MAX_ROWS_OF_ENTRY, "an entry"),
+        };
+        if self.0.len() > most {
+            return Err(format!("it has more than {most} rows for {source}"));
+        }
+        let encode = |row: &R| {
+            let mut position = Vec::with_capacity(48);
+            position.push(FIRST_BYTE);
+            row.write_key(&mut position);
+            check_size("a key", position.len() - 1, MAX_KEY)?;
+            let value = codec::encode_args("a row", Format::Extended, row)?;
+            check_size("a row", value.len(), MAX_ROW)?;
+            Ok((position, value, json(row, keys)?))
+        };
+        let mut rows = self.0.iter().map(encode).collect::<Result<Vec<_>, String>>()?;
+        // The rows may come from a `HashMap`, and must get the same numbers each time.
+        rows.sort_unstable();
+        let hash = xxh3_128_with_seed(input.name.as_str().as_bytes(), xxh3_64(input.source));
+        let rows = (0u16..).zip(rows).map(|(number, (mut position, value, columns))| {
+            position.extend(&hash.to_be_bytes()[..HASH_BYTES]);
+            position.extend(number.to_be_bytes());
+            StoredRow { position: position.into(), value, columns }
+        });
+        Ok(rows.collect())
+    }
+}
+
+fn json(row: &impl ViewRow, keys: &[String]) -> Result<String, String> {
+    let mut json = Vec::with_capacity(128);
+    for (key, cell) in keys.iter().zip(row.cells()) {
+        // A key is an identifier with its type, and needs no escapes.
+        let _ = write!(json, "{}\"{key}\":", if json.is_empty() { '{' } else { ',' });
+        let written = cell.and_then(|cell| serde_json::to_writer(&mut json, &cell));
+        written.map_err(|why| format!("the field {key} can't be written as JSON: {why}"))?;
+    }
+    json.push(b'}');
+    String::from_utf8(json).map_err(|why| why.to_string())
+}
+
+fn check_size(what: &str, bytes: usize, limit: usize) -> Result<(), String> {
+    match bytes <= limit {
+        true => Ok(()),
+        false => Err(format!("{what} has {bytes} bytes, more than the limit of {limit}")),
+    }
+}

@@ -1,0 +1,83 @@
+//! Compares a few birds with their stored rows. That finds a function whose helpers have changed
+//! without its version, and one that depends on more than its arguments.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use flock_proto::BirdName;
+
+use crate::durable::views::fill::Pace;
+use crate::durable::views::query::beginning_with;
+use crate::durable::views::recompute::Recompute;
+use crate::durable::views::row::FIRST_BYTE;
+use crate::store::StoreError;
+use crate::store::views::{Found, Read, Take};
+
+/// The sample has this many of the first birds, and the birds of as many of the first and last rows.
+const OF_EACH: usize = 16;
+
+/// The error says what to do. `None` if the view has been incomplete meanwhile.
+type Verdict = Option<Result<(), String>>;
+
+pub(super) async fn compare(source: &Arc<Recompute>, pace: &Pace) -> Result<Verdict, StoreError> {
+    let (storage, species) = (&source.storage, source.declaration().species);
+    let first = storage.store.list(&storage.flock, species, None, OF_EACH).await?;
+    let mut birds: BTreeMap<_, _> = first.into_iter().map(|it| (it.name, Vec::new())).collect();
+    for take in [Take::First(OF_EACH), Take::Last(OF_EACH)] {
+        let Some(found) = read(source, &[FIRST_BYTE], take).await? else { return Ok(None) };
+        found.rows.into_iter().for_each(|it| birds.entry(it.name).or_default().push(it.position));
+    }
+    for (name, positions) in birds {
+        if pace.step(differs(source, &name, positions)).await? {
+            return Ok(Some(Err(format!(
+                "the stored rows of {name} aren't those that its function returns now; raise `version` \
+                 in `#[view]`, and let the function depend on nothing but its arguments"
+            ))));
+        }
+    }
+    Ok(Some(Ok(())))
+}
+
+/// Looks at these positions, and at the first of the bird's own. A bird that is large, or changes
+/// meanwhile, doesn't differ.
+async fn differs(
+    source: &Arc<Recompute>,
+    name: &BirdName,
+    mut positions: Vec<Bytes>,
+) -> Result<bool, StoreError> {
+    let preview = async || source.previews(std::slice::from_ref(name)).await.map(|mut it| it.pop());
+    let Some(before) = preview().await? else { return Ok(false) };
+    let stamp = before.row.stamp;
+    let Some(Ok(rows)) = source.apart(move |it| it.bird(&before)).await? else { return Ok(false) };
+    let rows: BTreeMap<_, _> =
+        rows.into_values().flatten().map(|it| (it.position, digest(&it.value))).collect();
+    positions.extend(
+        rows.keys().take(4).filter(|it| !positions.contains(it)).cloned().collect::<Vec<_>>(),
+    );
+    for position in positions {
+        let Some(found) = read(source, &position, Take::First(1)).await? else { break };
+        if found.rows.first().map(|it| digest(&it.value)).as_ref() != rows.get(&position) {
+            return Ok(preview().await?.is_some_and(|it| it.row.stamp == stamp));
+        }
+    }
+    Ok(false)
+}
+
+/// `None` unless the view is complete.
+async fn read(source: &Recompute, prefix: &[u8], take: Take) -> Result<Option<Found>, StoreError> {
+    let range = beginning_with(prefix.to_vec());
+    let read = Read {
+        view: source.declaration().id,
+        positions: range.start.into()..range.end.into(),
+        take,
+    };
+    Ok(source.views()?.read(&source.storage.flock, &read).await?.filter(|it| it.missing == 0))
+}
+
+/// A row's bytes in any order, because that of a `HashSet` or a `HashMap` differs each time.
+fn digest(value: &[u8]) -> Vec<u8> {
+    let mut bytes = value.to_vec();
+    bytes.sort_unstable();
+    bytes
+}

@@ -1,0 +1,230 @@
+//! Declares this nest's views, and decides which of them it fills and which version SQL shows.
+//!
+//! One nest at a time is the filler of each version. That only saves work: any number could fill it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use flock_proto::NestName;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::delivery::DataPlane;
+use crate::durable::storage::Storage;
+use crate::durable::views::definition::OwnView;
+use crate::durable::views::fill::{Fill, Pace};
+use crate::durable::views::kept::Trouble;
+use crate::durable::views::recompute::Recompute;
+use crate::store::views::{Declaration, LEASE, ListedView, ViewId, ViewStore};
+use crate::store::{Store, StoreError, StoreErrorKind};
+
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+const RENEW_AFTER: Duration = Duration::from_millis(1500);
+
+/// While a declaration waits for a lock, the commits of all nests wait behind it.
+const DECLARE_AGAIN_AFTER: Duration = Duration::from_secs(3);
+
+/// An attempt to change a database view makes its readers wait.
+const SHOW_AGAIN_AFTER: Duration = Duration::from_secs(5);
+
+/// How long a version that was replaced is kept for a rollback.
+const KEEP_OLD_VERSIONS: Duration = Duration::from_secs(3600);
+
+/// The views of a nest.
+#[derive(Clone)]
+pub(crate) struct OwnViews {
+    views: Vec<OwnView>,
+    /// From the nest's name, so that it needn't wait for its own lease after a restart.
+    nest: i64,
+}
+
+struct Upkeep {
+    plane: Arc<DataPlane>,
+    storage: Arc<Storage>,
+    nest: i64,
+    pace: Arc<Pace>,
+    duties: BTreeMap<ViewId, Duty>,
+    /// The end of the pause after a failed attempt to add each view.
+    add_at: BTreeMap<ViewId, Instant>,
+    removal: JoinSet<Result<(), StoreError>>,
+}
+
+/// What the filler of a view has.
+struct Duty {
+    /// Dropping this ends the fill.
+    fill: JoinSet<()>,
+    /// Whether the view's scan was under way at the last look.
+    has_scan: Arc<AtomicBool>,
+    has_shown: bool,
+    show_at: Instant,
+}
+
+impl OwnViews {
+    pub(crate) fn new(views: Vec<OwnView>, nest: &NestName) -> Self {
+        Self { views, nest: xxh3_64(nest.as_str().as_bytes()).cast_signed() }
+    }
+
+    /// Makes the views known to the store and to SQL, so that queries work as soon as the nest has started.
+    pub(crate) async fn declare(&self, store: &dyn Store, flock: &str) -> Result<(), StoreError> {
+        for view in self.views.iter().map(|it| &it.kept.declaration) {
+            let views = views_of(store)?;
+            let declared = views.declare(flock, view, self.nest).await;
+            if declared.as_ref().is_err_and(StoreError::may_pass) {
+                sleep(DECLARE_AGAIN_AFTER).await;
+            }
+            declared?;
+            if should_show(views, flock, view, &views.list(flock).await?).await? {
+                // The view's filler tries again, and reports the error.
+                let _ = views.show(flock, view).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Hands the views to the nest's birds, and returns the task that looks after them.
+    pub(crate) fn start(
+        self,
+        plane: Arc<DataPlane>,
+        storage: Arc<Storage>,
+    ) -> Option<impl Future<Output = ()>> {
+        storage.views.set(self.views.iter().map(|it| it.kept.clone()));
+        let (pace, duties, add_at, removal) = Default::default();
+        let mut upkeep = Upkeep { plane, storage, nest: self.nest, pace, duties, add_at, removal };
+        (!self.views.is_empty()).then_some(async move {
+            loop {
+                // Queries and fills report a store that fails.
+                if let Err(error) = upkeep.look(&self.views).await {
+                    tracing::debug!("can't look after the views: {error}");
+                }
+                sleep(LOOK_EVERY).await;
+            }
+        })
+    }
+}
+
+impl Upkeep {
+    async fn look(&mut self, own: &[OwnView]) -> Result<(), StoreError> {
+        let storage = self.storage.clone();
+        let (views, flock) = (views_of(&*storage.store)?, &storage.flock);
+        let all = views.list(flock).await?;
+        for view in own {
+            let declaration @ Declaration { id, name, .. } = &view.kept.declaration;
+            let listed = all.iter().find(|it| it.id == *id);
+            let is_filler = listed.is_some_and(|it| it.filler == self.nest);
+            let is_on_duty = is_filler && listed.is_some_and(|it| it.is_active);
+            if !is_on_duty && self.duties.remove(id).is_some() {
+                storage.views.forget_troubles(name);
+            }
+            self.declare_if_due(views, declaration, listed).await;
+            if is_on_duty {
+                self.serve(view, &all).await?;
+            }
+            if is_filler {
+                let is_spent =
+                    |it: &ListedView| it.id != *id && !it.is_shown && it.age > KEEP_OLD_VERSIONS;
+                let spent =
+                    all.iter().find(|it| it.name == *name && (!it.is_active || is_spent(it)));
+                spent.into_iter().for_each(|it| self.remove(it));
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds a view that the store lacks, renews this nest's lease, or takes over one that has ended.
+    async fn declare_if_due(
+        &mut self,
+        views: &dyn ViewStore,
+        own: &Declaration,
+        listed: Option<&ListedView>,
+    ) {
+        let is_due = match listed {
+            None if self.add_at.get(&own.id).is_some_and(|it| Instant::now() < *it) => return,
+            None => true,
+            Some(it) => it.age > if it.filler == self.nest { RENEW_AFTER } else { LEASE },
+        };
+        let error = match is_due {
+            true => views.declare(&self.storage.flock, own, self.nest).await.err(),
+            false => None,
+        };
+        if error.is_some() && listed.is_none() {
+            self.add_at.insert(own.id, Instant::now() + DECLARE_AGAIN_AFTER);
+        }
+        let why = error.map(|it| format!("it can't be declared: {it}"));
+        self.storage.views.report(own.name, Trouble::NotDeclared, why);
+    }
+
+    async fn serve(&mut self, view: &OwnView, all: &[ListedView]) -> Result<(), StoreError> {
+        let Self { plane, storage, .. } = &*self;
+        let (plane, storage, declaration) =
+            (plane.clone(), storage.clone(), &view.kept.declaration);
+        let new = || Duty {
+            fill: JoinSet::new(),
+            has_scan: Arc::default(),
+            has_shown: false,
+            show_at: Instant::now(),
+        };
+        let duty = self.duties.entry(declaration.id).or_insert_with(new);
+        let has_scan = all.iter().any(|it| it.id == declaration.id && it.scanned_to.is_some());
+        duty.has_scan.store(has_scan, Ordering::Relaxed);
+        // A fill ends only if a store of the user's panics.
+        duty.fill.try_join_next();
+        if duty.fill.is_empty() {
+            let source = Recompute { view: view.clone(), plane, storage: storage.clone() };
+            duty.fill.spawn(
+                Fill::new(source, self.pace.clone(), self.nest, duty.has_scan.clone()).run(),
+            );
+        }
+        let (views, flock) = (views_of(&*storage.store)?, &storage.flock);
+        let is_done = duty.has_shown && all.iter().any(|it| it.id == declaration.id && it.is_shown);
+        if !is_done
+            && Instant::now() >= duty.show_at
+            && should_show(views, flock, declaration, all).await?
+        {
+            let error = views.show(flock, declaration).await.err();
+            (duty.has_shown, duty.show_at) = (error.is_none(), Instant::now() + SHOW_AGAIN_AFTER);
+            let why = error.map(|it| format!("SQL doesn't have it yet: {it}"));
+            storage.views.report(declaration.name, Trouble::NotInSql, why);
+        }
+        Ok(())
+    }
+
+    /// Removes one version at a time, in the background. After an error, a later look begins again.
+    fn remove(&mut self, view: &ListedView) {
+        self.removal.try_join_next();
+        if self.removal.is_empty() {
+            let (storage, pace) = (self.storage.clone(), self.pace.clone());
+            let (id, mut has_begun) = (view.id, !view.is_active);
+            self.removal.spawn(async move {
+                while !pace
+                    .step(views_of(&*storage.store)?.remove(&storage.flock, id, has_begun))
+                    .await?
+                {
+                    has_begun = true;
+                }
+                Ok(())
+            });
+        }
+    }
+}
+
+/// An older version takes SQL over only from one that no nest has, so that two builds don't take turns.
+async fn should_show(
+    views: &dyn ViewStore,
+    flock: &str,
+    own: &Declaration,
+    all: &[ListedView],
+) -> Result<bool, StoreError> {
+    let is_rival =
+        |it: &ListedView| it.name == own.name && it.id != own.id && it.is_shown && it.is_in_use();
+    let Some(rival) = all.iter().position(is_rival) else { return Ok(true) };
+    let is_newer = all[rival..].iter().any(|it| it.id == own.id && it.scanned_to.is_none());
+    Ok(is_newer && views.gaps(flock, own.id, "", 1).await?.is_empty())
+}
+
+pub(super) fn views_of(store: &dyn Store) -> Result<&dyn ViewStore, StoreError> {
+    let text = "the store keeps no views. Implement `Store::views`, or pass it on to the store that you wrap";
+    store.views().ok_or_else(|| StoreError::new(StoreErrorKind::Misconfigured, text))
+}
