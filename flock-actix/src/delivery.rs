@@ -58,14 +58,13 @@
 mod ageing;
 pub(crate) mod bird_entry;
 pub(crate) mod bird_table;
-pub(crate) mod blame;
 pub(crate) mod boxed_call;
+pub(crate) mod call_info;
 pub(crate) mod checkpoint_requests;
 pub(crate) mod commands;
 mod deadlines;
 pub(crate) mod decode;
 pub(crate) mod dropped_fields;
-pub(crate) mod due;
 pub(crate) mod effects;
 mod encoded_calls;
 pub(crate) mod ending;
@@ -74,32 +73,27 @@ pub(crate) mod failed_hatches;
 pub(crate) mod field_rules;
 pub(crate) mod firings;
 pub(crate) mod first_calls;
-mod for_durable;
 pub(crate) mod handled;
 pub(crate) mod inbox;
 pub(crate) mod missing_labels;
-pub(crate) mod open_calls;
+pub(crate) mod orders;
 pub(crate) mod pending_calls;
 pub(crate) mod pulse;
 pub(crate) mod receive;
 mod relay;
-pub(crate) mod reminders;
-pub(crate) mod reminders_in_progress;
 pub(crate) mod reply;
 pub(crate) mod save_limit;
 pub(crate) mod send;
 pub(crate) mod service;
+pub(crate) mod settings;
 pub(crate) mod species;
 pub(crate) mod stats;
-pub(crate) mod store_probes;
 pub(crate) mod stored_names;
-pub(crate) mod unanswered_calls;
 mod unproven;
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::Duration;
 
 use actix::Recipient;
 use arc_swap::ArcSwap;
@@ -111,118 +105,23 @@ use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::bird_table::BirdTable;
 use crate::delivery::effects::StartInstances;
 use crate::delivery::envelope::{Envelope, WaitingBytes};
-use crate::delivery::inbox::InboxLimits;
 use crate::delivery::pending_calls::PendingCalls;
 use crate::delivery::pulse::Pulse;
 use crate::delivery::relay::Forwarded;
 use crate::delivery::send::Parked;
 use crate::delivery::service::Service;
+use crate::delivery::settings::Settings;
 use crate::delivery::species::{Species, SpeciesTable};
 use crate::delivery::unproven::Unproven;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
-use crate::memory::{self, Budget};
+use crate::memory::Budget;
 use crate::older;
-use crate::runtime::clock::{Clock, SystemClock};
+use crate::runtime::clock::Clock;
 use crate::runtime::lock;
 use crate::runtime::threads::Executor;
 use crate::runtime::watched::Watched;
 use crate::transport::interface::{DataLink, LinkId, Links, NestHandle};
-
-/// Settings of the data plane, filled in by the `Builder`.
-#[derive(Clone, Debug)]
-pub(crate) struct Settings {
-    /// How many messages, and how many bytes, may wait for one bird.
-    pub(crate) inbox: InboxLimits,
-    /// Maximum number of restarts within `restart_window`. After one more crash the bird isn't
-    /// restarted: it is *grounded*.
-    pub(crate) restarts: u32,
-    /// Crashes older than this don't count against `restarts`.
-    pub(crate) restart_window: Duration,
-    /// How long a bird waits after its first crash before it hatches again. The wait doubles with
-    /// each further crash within the window, up to 200 times this value.
-    pub(crate) backoff: Duration,
-    /// A hatch that takes longer than this fails.
-    pub(crate) hatch_timeout: Duration,
-    /// How long an ending instance waits for its calls in progress.
-    pub(crate) drain_timeout: Duration,
-    /// How long this nest may take to hand over its birds when it leaves.
-    pub(crate) leave_timeout: Duration,
-    /// Maximum size of a bird's state that is sent to another nest, in bytes.
-    pub(crate) snapshot_bytes: usize,
-    /// The nest's budget of memory.
-    pub(crate) memory_bytes: usize,
-    /// How long this nest keeps forwarding a bird's calls after the bird has moved away.
-    pub(crate) forward_for: Duration,
-    /// Default deadline of calls. Also the longest time that a cast may take to reach its bird.
-    pub(crate) call_deadline: Duration,
-    /// How long the receipt of a keyed call lives.
-    pub(crate) keep_keys_for: Duration,
-    /// How long a copy of overwritten values lives.
-    pub(crate) keep_copies_for: Duration,
-    /// How long an outbox message is tried after errors that may pass.
-    pub(crate) deliver_within: Duration,
-    /// The wire names of the species whose renamed fields aren't refused.
-    pub(crate) allow_renames: Vec<String>,
-    /// Whether to repeat each keyed call and each outbox message that has succeeded.
-    #[cfg(feature = "testing")]
-    pub(crate) delivers_twice: Arc<AtomicBool>,
-    /// Whether the nest reports ready without any peer, even if its seed list names other nests.
-    pub(crate) ready_when_alone: bool,
-    /// The version of the application, for operators.
-    pub(crate) app_version: Option<String>,
-    /// The values that birds can read when they hatch.
-    pub(crate) data: Vec<Arc<dyn std::any::Any + Send + Sync>>,
-    /// Whether to encode messages even for local birds. This lets tests catch messages that
-    /// couldn't be sent to another nest.
-    #[cfg(feature = "testing")]
-    pub(crate) encodes_all: bool,
-    /// How long `join` waits for the other members after this nest is up. One may be frozen.
-    pub(crate) settle_timeout: Duration,
-    pub(crate) system_clock: SystemClock,
-}
-
-impl Settings {
-    /// The last value of this type that was passed to `Builder::data`.
-    pub(crate) fn data<T: 'static>(&self) -> anyhow::Result<&T> {
-        let value = self.data.iter().rev().find_map(|it| it.downcast_ref());
-        let name = std::any::type_name::<T>();
-        value.ok_or_else(|| {
-            anyhow::anyhow!("this nest has no `{name}`; add one with `Builder::data`")
-        })
-    }
-}
-
-impl Default for Settings {
-    fn default() -> Self {
-        Self {
-            inbox: InboxLimits { messages: 1024, bytes: 64 << 20 },
-            restarts: 5,
-            restart_window: Duration::from_secs(30),
-            backoff: Duration::from_millis(50),
-            hatch_timeout: Duration::from_secs(30),
-            drain_timeout: Duration::from_secs(5),
-            leave_timeout: Duration::from_secs(30),
-            snapshot_bytes: 1 << 20,
-            memory_bytes: memory::default_budget(),
-            forward_for: Duration::from_secs(30),
-            call_deadline: Duration::from_secs(5),
-            keep_keys_for: Duration::from_secs(24 * 3600),
-            keep_copies_for: Duration::from_hours(14 * 24),
-            deliver_within: Duration::from_secs(3600),
-            allow_renames: Vec::new(),
-            #[cfg(feature = "testing")]
-            delivers_twice: Arc::default(),
-            ready_when_alone: true,
-            app_version: None,
-            data: Vec::new(),
-            #[cfg(feature = "testing")]
-            encodes_all: false,
-            settle_timeout: Duration::from_secs(1),
-            system_clock: SystemClock::default(),
-        }
-    }
-}
 
 /// Maximum number of bird lookups that may wait for the nest's core.
 const MAX_WAITING: usize = 16_384;

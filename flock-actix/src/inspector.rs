@@ -8,27 +8,26 @@
 //! - `reminders`: lists the reminders of one bird.
 //! - `stored`: what the store keeps about one bird. `as_json` shows its state.
 //! - `sleepers`: searches the birds that exist only in the store. `stored_counts` counts them.
-//! - `views`: lists the views. `view_removal` removes one.
-//! - `failing`: lists the work that fails. `remedy`: retries or drops it.
-//! - `restore`: lists kept copies, restores a bird, and takes back an upgrade.
+//! - `views`: lists the views.
+//! - `failing`: lists the work that fails.
+//! - `copies`: lists and shows kept copies. `walk`: visits the stored birds of a species.
 //! - `species`: the figures of each species and message.
 //! - `rates`: turns counters into rates.
 
 mod as_json;
 pub(crate) mod birds;
-mod failing;
+pub(crate) mod copies;
+pub(crate) mod failing;
 pub(crate) mod overview;
 mod rates;
-pub(crate) mod remedy;
 pub(crate) mod reminders;
 mod report;
-pub(crate) mod restore;
 mod sleepers;
 mod species;
-mod stored;
+pub(crate) mod stored;
 mod stored_counts;
-pub(crate) mod view_removal;
 mod views;
+pub(crate) mod walk;
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
@@ -54,7 +53,7 @@ const DEADLINE: Duration = Duration::from_millis(500);
 const STORE_PATIENCE: Duration = Duration::from_secs(1);
 
 /// How long a request waits for a store that doesn't answer. The live page gives up after 5 s.
-const STORE_DEADLINE: Duration = Duration::from_secs(3);
+pub(crate) const STORE_DEADLINE: Duration = Duration::from_secs(3);
 
 /// How many searches may run at the same time.
 const MAX_SCANS: usize = 2;
@@ -123,7 +122,7 @@ pub(crate) struct State {
     store_scans: Semaphore,
     stored_counts: Cached<stored_counts::Counts>,
     /// Held during each step of a view's removal, and the pause after it.
-    removal_turn: tokio::sync::Mutex<()>,
+    pub(crate) removal_turn: tokio::sync::Mutex<()>,
     reporter: Arc<tokio::sync::Mutex<report::Reporter>>,
     reports: tokio::sync::Mutex<overview::Reports>,
     /// The nest's weight before the API drained it, or 0 if the API hasn't drained it.

@@ -123,6 +123,7 @@ mod error;
 mod flock;
 #[cfg(feature = "http")]
 mod http;
+mod in_flight;
 #[cfg(feature = "http")]
 mod inspector;
 mod memory;
@@ -130,6 +131,7 @@ mod monitor;
 mod older;
 #[cfg(doctest)]
 mod pages;
+mod repair;
 mod runtime;
 mod security;
 mod settings;

@@ -117,7 +117,7 @@ pub struct Builder {
     directory: Option<Arc<Directory>>,
     duplicate: Option<&'static str>,
     pub(crate) config: Config,
-    pub(crate) settings: delivery::Settings,
+    pub(crate) settings: delivery::settings::Settings,
     /// How far this nest's clock is ahead of the machine's clock. Only set in tests.
     pub(crate) clock_ahead: Duration,
     pub(crate) host: Host,
@@ -158,7 +158,7 @@ impl Builder {
             idle_times: Vec::new(),
             hosting: flock_proto::Hosting::default(),
             config: Config { resolve_for: RESOLVE_TIME, ..Config::default() },
-            settings: delivery::Settings::default(),
+            settings: delivery::settings::Settings::default(),
             clock_ahead: Duration::ZERO,
             host: Host::default(),
             machine_addresses: None,

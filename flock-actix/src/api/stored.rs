@@ -1,10 +1,4 @@
 //! Requests about birds that a store keeps: stopping, deleting, erasing, listing and reading them.
-//!
-//! - `end_request`: the steps of one stop or deletion.
-//! - `erasure`: what an erasure does after its deletion.
-
-mod end_request;
-mod erasure;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,13 +8,14 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{Semaphore, oneshot};
 
 use crate::api::request::{DEADLINE, Request};
-use crate::api::stored::end_request::EndRequest;
 use crate::bird::{Bird, Durable, OldState, field_rules, versioned};
 use crate::calls::bird_ref::BirdRef;
 use crate::durable::format::record::Record;
 use crate::durable::storage::{Operation, PATIENCE, Storage};
 use crate::error::RequestError;
 use crate::flock::Flock;
+use crate::repair::end_request::EndRequest;
+use crate::repair::erasure;
 use crate::store::{Capabilities, ListedBird, Status};
 
 /// The most birds that [`Flock::stored_birds`] returns at a time.
@@ -139,7 +134,7 @@ impl Flock {
         record.map_err(RequestError::UnreadableState)
     }
 
-    pub(super) fn storage(&self) -> Result<Arc<Storage>, RequestError> {
+    pub(crate) fn storage(&self) -> Result<Arc<Storage>, RequestError> {
         self.plane().storage.get().cloned().ok_or(RequestError::NoStore)
     }
 
@@ -236,7 +231,7 @@ impl Flock {
     }
 
     /// Stops the bird that has this name in the registry.
-    pub(super) async fn stop_registered(
+    pub(crate) async fn stop_registered(
         &self,
         name: BirdName,
         within: Duration,

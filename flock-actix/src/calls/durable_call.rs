@@ -14,7 +14,7 @@ use crate::bird::{Durable, Hears, Wire, repeats};
 use crate::calls::request::{Attempt, Callee, Deferred, Outgoing, Reply, Unsent};
 use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
-use crate::delivery::envelope::CallInfo;
+use crate::delivery::call_info::CallInfo;
 use crate::delivery::pending_calls::DecodeAnswer;
 use crate::delivery::send::Target;
 use crate::durable::calls::claims;

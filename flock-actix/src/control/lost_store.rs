@@ -5,6 +5,7 @@
 //!
 //! - `verdict`: decides when that begins and ends.
 
+mod probes;
 mod verdict;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +19,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::control::core_handle::Core;
 use crate::control::lost_store::verdict::Verdict;
-use crate::delivery::{DataPlane, store_probes};
+use crate::delivery::DataPlane;
 use crate::runtime::lock;
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -64,7 +65,7 @@ pub(crate) async fn watch(plane: Arc<DataPlane>, core: Arc<Core>) {
                 rest.iter().cycle().skip(round * ASKED % rest.len().max(1)).take(rest.len());
             for &peer in sure.iter().chain(turns).take(ASKED).filter(|it| asked.insert(**it)) {
                 let plane = plane.clone();
-                probes.spawn(async move { (peer, store_probes::ask(&plane, peer, species).await) });
+                probes.spawn(async move { (peer, probes::ask(&plane, peer, species).await) });
             }
         }
     }

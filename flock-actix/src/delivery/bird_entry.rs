@@ -9,11 +9,12 @@ use flock_proto::{BirdName, EndWhy, Fence, MessageId, NestId, Time};
 use tokio::sync::Notify;
 
 use crate::delivery::DataPlane;
+use crate::delivery::call_info::CallInfo;
 use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::delivery::commands::Command;
-use crate::delivery::effects::HatchOrder;
-use crate::delivery::envelope::{CallInfo, Envelope};
+use crate::delivery::envelope::Envelope;
 use crate::delivery::inbox::{Inbox, Verdict};
+use crate::delivery::orders::HatchOrder;
 use crate::delivery::species::{Restart, Species};
 use crate::runtime::lock;
 use crate::store::{Row, Status};

@@ -9,7 +9,7 @@ use flock_proto::{BirdName, Hlc, Input, Time};
 
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
-use crate::delivery::effects::fail_all;
+use crate::delivery::envelope::fail_all;
 use crate::delivery::send::Parked;
 use crate::error::CallError;
 use crate::runtime::lock;

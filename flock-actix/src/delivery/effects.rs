@@ -5,18 +5,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use actix::Message;
-use bytes::Bytes;
 use flock_proto::{
-    BirdName, CheckpointFailure, EndWhy, Fence, Hlc, Input, NestId, NestName, Origin, Route,
-    SpeciesId, Suspension, View, Why,
+    BirdName, CheckpointFailure, EndWhy, Fence, Hlc, Input, NestId, NestName, Route, View, Why,
 };
 
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase, InstanceHandle};
+use crate::delivery::call_info::NEVER_STARTS;
 use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::delivery::commands::{Command, Commands};
-use crate::delivery::envelope::Envelope;
-use crate::delivery::first_calls::NEVER_STARTS;
+use crate::delivery::envelope::{Envelope, fail_all};
+use crate::delivery::orders::{HatchOrder, InstanceEnd};
 use crate::delivery::species::Restart;
 use crate::error::{CallError, CheckpointError};
 use crate::older;
@@ -25,23 +24,6 @@ use crate::runtime::lock;
 /// How long to cache that a bird is grounded (not restarted after too many crashes). Calls to the
 /// bird are rejected during this time.
 const GROUNDED_FOR: Duration = Duration::from_secs(1);
-
-/// The parts of [`flock_proto::Effect::Hatch`] that a hatch needs.
-#[derive(Clone, Debug)]
-pub(crate) struct HatchOrder {
-    pub(crate) name: BirdName,
-    pub(crate) fence: Fence,
-    pub(crate) species: SpeciesId,
-    pub(crate) args: Bytes,
-    pub(crate) why: Why,
-    pub(crate) crashes: Vec<Duration>,
-    /// The state to restore the bird from. If `None`, the bird hatches from its arguments.
-    pub(crate) snapshot: Option<Bytes>,
-    /// States of other instances of the bird, merged before the bird handles its first message.
-    pub(crate) merges: Vec<Bytes>,
-    /// Set if the species is durable.
-    pub(crate) origin: Option<Box<Origin>>,
-}
 
 /// Everything that a worker thread needs to start a bird.
 pub(crate) struct InstanceOrder {
@@ -56,30 +38,6 @@ pub(crate) struct InstanceOrder {
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct StartInstances(pub(crate) Vec<InstanceOrder>);
-
-/// How an instance of a bird ended, or why none could start.
-#[derive(Debug)]
-pub(crate) enum InstanceEnd {
-    /// The bird stopped itself, or its `hatch` reported that the bird no longer exists.
-    Itself,
-    /// The nest's core ended the instance. Contains the bird's state if another instance takes
-    /// over.
-    Stopped(EndWhy, Option<Bytes>),
-    /// The bird moves to another nest, and takes its state along.
-    Departed(Suspension, Option<Bytes>),
-    /// The bird's code panicked. Contains the text of the panic.
-    Crashed(String),
-    NotHatched(String),
-    /// The first `hatch` reported that the bird doesn't exist.
-    NoSuchThing(String),
-    /// The bird had no messages and no work for a while.
-    Idle,
-    /// The instance may no longer match the bird's stored state, so the bird must hatch again. This
-    /// isn't a crash.
-    Outdated,
-    /// The store keeps another bird under this name, of this species.
-    Displaced(SpeciesId),
-}
 
 impl DataPlane {
     /// Applies `Effect::Hatch`: starts an instance of the bird. Does nothing if an instance with
@@ -472,10 +430,4 @@ impl DataPlane {
 /// Returns `None` if the messages go to another instance instead.
 fn after(why: EndWhy) -> Option<CallError> {
     (why == EndWhy::Stopped).then_some(CallError::NoSuchBird)
-}
-
-pub(crate) fn fail_all(messages: impl IntoIterator<Item = Envelope>, error: &CallError) {
-    for message in messages {
-        message.fail(error.clone());
-    }
 }

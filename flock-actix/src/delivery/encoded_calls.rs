@@ -8,7 +8,8 @@ use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
 use crate::delivery::DataPlane;
-use crate::delivery::envelope::{CallInfo, Envelope};
+use crate::delivery::call_info::CallInfo;
+use crate::delivery::envelope::Envelope;
 use crate::error::CallError;
 
 impl DataPlane {

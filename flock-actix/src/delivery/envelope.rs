@@ -8,16 +8,16 @@ use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use flock_proto::{CallId, MessageId, NestId, SpeciesId, Time};
+use flock_proto::Time;
 use smallvec::SmallVec;
 
 use crate::codec::{self, Format};
 use crate::delivery::boxed_call::BoxedCall;
-use crate::delivery::first_calls::NEVER_STARTS;
+use crate::delivery::call_info::CallInfo;
 use crate::delivery::reply::ReplyTo;
-use crate::delivery::unanswered_calls::LazyInFlight;
 use crate::durable::calls::terms::{TERMS, Wrapped};
 use crate::error::CallError;
+use crate::in_flight::LazyInFlight;
 use crate::runtime::panics::caught;
 use crate::spans::Parent;
 use crate::transport::interface::{DataLink, LinkError};
@@ -28,52 +28,6 @@ pub(crate) enum Envelope {
     /// A message as bytes. Either it arrived over a link, or this nest sent it and got it back
     /// undelivered.
     Encoded(BoxedCall),
-}
-
-/// The metadata of a call or cast.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct CallInfo {
-    /// The call's key in the calling nest's table of pending calls. A cast has the default id.
-    pub(crate) id: CallId,
-    /// The call's deadline. A call made on this nest has `Time::NEVER` here until it crosses a
-    /// link. This saves reading the clock for each call. The call still times out, because the
-    /// table of pending calls enforces its real deadline.
-    pub(crate) deadline: Time,
-    pub(crate) species: SpeciesId,
-    pub(crate) message: MessageId,
-    pub(crate) origin: NestId,
-    /// When the call was made, by the calling nest's clock. A call may restart an on-demand bird
-    /// only if the call was made after the bird was stopped.
-    pub(crate) made: flock_proto::Hlc,
-    pub(crate) is_call: bool,
-    pub(crate) hop: u8,
-    /// The number of pending calls on the sender's thread, including this one, or 0 if unknown. The
-    /// link uses it as a hint for batching writes. Threads that share a table of pending calls are
-    /// counted together.
-    pub(crate) among: u32,
-    /// The call's sample weight in the latency histogram. 0 if the call isn't sampled.
-    pub(crate) weight: u8,
-}
-
-impl CallInfo {
-    /// Creates the metadata of a cast (a one-way message). For a call, `id` and `is_call` are set
-    /// later, when it is added to the pending calls.
-    #[inline]
-    pub(crate) fn new(origin: NestId, species: SpeciesId, message: MessageId) -> Self {
-        let (id, deadline) = (CallId::default(), Time::NEVER);
-        Self {
-            id,
-            deadline,
-            species,
-            message,
-            made: NEVER_STARTS,
-            origin,
-            is_call: false,
-            hop: 0,
-            among: 0,
-            weight: 0,
-        }
-    }
 }
 
 /// Appends an encoded message to a link.
@@ -266,6 +220,12 @@ impl Envelope {
             Self::Typed(message) => message.disarm(),
             Self::Encoded(call) => call.into_reply().disarm(),
         });
+    }
+}
+
+pub(crate) fn fail_all(messages: impl IntoIterator<Item = Envelope>, error: &CallError) {
+    for message in messages {
+        message.fail(error.clone());
     }
 }
 

@@ -7,15 +7,12 @@ use flock_proto::{BirdName, FirstCall, Hlc, Input, Local, NestId};
 
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
-use crate::delivery::envelope::{CallInfo, Envelope};
-use crate::delivery::stored_names::WAKE;
+use crate::delivery::call_info::{CallInfo, NEVER_STARTS, WAKE};
+use crate::delivery::envelope::Envelope;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
 use crate::older;
 use crate::runtime::panics::caught;
-
-/// The value of `CallInfo::made` for messages that must not start a bird on demand.
-pub(crate) const NEVER_STARTS: Hlc = Hlc(0);
 
 impl DataPlane {
     /// Builds the request that starts this call's bird on demand. Runs user code.

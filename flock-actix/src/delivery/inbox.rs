@@ -5,7 +5,8 @@ use std::collections::VecDeque;
 
 use flock_proto::{CallId, NestId};
 
-use crate::delivery::envelope::{CallInfo, Envelope};
+use crate::delivery::call_info::CallInfo;
+use crate::delivery::envelope::Envelope;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct InboxLimits {

@@ -11,7 +11,7 @@ use flock_proto::{CallId, Pending, Time, Timeout};
 use tokio::sync::oneshot;
 
 use crate::delivery::DataPlane;
-use crate::delivery::envelope::CallInfo;
+use crate::delivery::call_info::CallInfo;
 use crate::error::CallError;
 use crate::runtime::panics::caught;
 use crate::runtime::{lock, threads};

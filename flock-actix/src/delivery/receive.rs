@@ -11,7 +11,8 @@ use flock_proto::{
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdPhase;
 use crate::delivery::boxed_call::BoxedCall;
-use crate::delivery::envelope::{CallInfo, EncodedCall, Envelope, Payload};
+use crate::delivery::call_info::CallInfo;
+use crate::delivery::envelope::{EncodedCall, Envelope, Payload};
 use crate::delivery::inbox::Inbox;
 use crate::delivery::relay::REPORT_WITHIN;
 use crate::delivery::reply::ReplyTo;

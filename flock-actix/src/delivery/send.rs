@@ -16,8 +16,8 @@ use serde::de::DeserializeOwned;
 
 use crate::codec::{self, Format};
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
-use crate::delivery::effects::fail_all;
-use crate::delivery::envelope::{CallInfo, Envelope};
+use crate::delivery::call_info::CallInfo;
+use crate::delivery::envelope::{Envelope, fail_all};
 use crate::delivery::{DataPlane, MAX_WAITING};
 use crate::error::CallError;
 use crate::older;

@@ -8,16 +8,24 @@ use std::time::Duration;
 use flock_proto::{CallHead, DataFrame, MessageId, NestId, SpeciesId, Step, Time, pass_on};
 use serde::de::DeserializeOwned;
 
+use crate::codec;
+use crate::codec::Format;
 use crate::delivery::DataPlane;
-use crate::delivery::envelope::{CallInfo, Envelope};
+use crate::delivery::call_info::CallInfo;
+use crate::delivery::envelope::Envelope;
 use crate::delivery::reply::ReplyTo;
-use crate::delivery::store_probes::{self, HAS_STORE};
 use crate::error::CallError;
 use crate::transport::interface::DataLink;
 
 /// What such a call has in place of a bird's name and species.
 const NAME: &str = "flock.feeds";
 pub(super) const SERVICE: SpeciesId = SpeciesId::of(NAME);
+
+/// A call to a nest's service. The answer says whether the store has lately taken a write of that nest.
+pub(crate) const HAS_STORE: MessageId = MessageId::of("flock.has_store");
+
+/// A nest writes every 2 s, and the write may take a while.
+pub(crate) const LATELY: Duration = Duration::from_secs(5);
 
 /// Sent only between the nests of a `TestFlock`. Any answer will do.
 #[cfg(feature = "testing")]
@@ -95,8 +103,14 @@ impl DataPlane {
             return reply.fail(CallError::NotHeard);
         }
         if head.message == HAS_STORE {
-            return store_probes::answer(self, reply);
+            return answer_probe(self, reply);
         }
         self.service.on_call(self, head.message, body, reply);
     }
+}
+
+fn answer_probe(plane: &DataPlane, reply: ReplyTo) {
+    let directory = plane.storage.get().and_then(|it| it.directory.as_ref());
+    let has_store = directory.is_some_and(|it| it.unwritten_for() < LATELY);
+    reply.send(codec::encode_for("", Format::Plain, &has_store).map(|it| it.0.clone().into()));
 }

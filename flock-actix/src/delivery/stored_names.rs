@@ -8,17 +8,13 @@ use flock_proto::{BirdName, FirstCall, Hlc, Input, MessageId, SpeciesId, with_la
 use crate::codec;
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
-use crate::delivery::effects::fail_all;
-use crate::delivery::envelope::CallInfo;
-use crate::delivery::first_calls::NEVER_STARTS;
+use crate::delivery::call_info::{CallInfo, NEVER_STARTS, WAKE};
+use crate::delivery::envelope::fail_all;
 use crate::durable::format::record::Record;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
 use crate::older;
 use crate::store::{Row, Status};
-
-/// A message that wakes a sleeping durable bird, but never starts one on demand.
-pub(crate) const WAKE: MessageId = MessageId::of("flock.wake");
 
 /// A message that makes a durable bird check its row if it is awake. Like [`WAKE`], it is handled as
 /// a `Chirp`.

@@ -22,4 +22,5 @@
 pub(crate) mod admission;
 pub(crate) mod answers;
 pub(crate) mod claims;
+mod for_delivery;
 pub(crate) mod terms;

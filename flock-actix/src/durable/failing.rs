@@ -180,6 +180,20 @@ impl FailingWork {
     }
 }
 
+impl Record {
+    /// When the job with this key, or the reminder with this name, has last failed.
+    #[cfg(feature = "http")]
+    pub(crate) fn failed_at(&self, kind: WorkKind, id: &str) -> i64 {
+        let time = if kind == WorkKind::Job {
+            self.jobs.iter().flat_map(|it| &it.list).find(|it| it.key == id).map(|it| it.failed_at)
+        } else {
+            let named = self.reminders.all().iter().filter(|it| it.name.as_str() == id);
+            named.filter_map(|it| Some(it.retry?.failed_at())).max()
+        };
+        time.unwrap_or(0)
+    }
+}
+
 impl WorkKind {
     pub(crate) const fn as_str(self) -> &'static str {
         match self {

@@ -5,4 +5,5 @@ pub(crate) mod effects;
 pub(crate) mod key_space;
 pub(crate) mod receipts;
 pub(crate) mod record;
+pub(crate) mod time;
 pub(crate) mod wake_at;

@@ -23,10 +23,10 @@ use tokio::time::{sleep, timeout};
 
 use crate::directory::Directory;
 use crate::durable::failing::Findings;
+use crate::durable::format::time::since_1970;
 use crate::durable::jobs::slots::NestJobs;
 use crate::durable::life::row_end::AnnouncedDeletions;
 use crate::durable::outbox::backlog::Backlog;
-use crate::durable::reminders::stored::since_1970;
 use crate::durable::storage::committer::{Abandoned, Committer};
 use crate::durable::storage::held_up::Summary;
 use crate::durable::storage::history::{History, Witnesses};

@@ -20,6 +20,7 @@ mod events;
 pub(crate) mod machine;
 pub(crate) mod maps;
 pub(crate) mod participant;
+mod parts;
 pub(crate) mod receipts;
 mod row;
 pub(crate) mod state;
@@ -35,7 +36,8 @@ use crate::durable::reminders::stored::PendingChange;
 use crate::durable::storage::gate::{Gate, HeldAnswer};
 use crate::durable::turns::machine::{End, Halt, Machine, Outcome, Output};
 pub(crate) use crate::durable::turns::participant::Committed;
-use crate::durable::turns::participant::{Participants, Turn};
+use crate::durable::turns::participant::Turn;
+use crate::durable::turns::parts::Participants;
 use crate::error::{CallError, RequestError};
 use crate::runtime::panics::caught;
 

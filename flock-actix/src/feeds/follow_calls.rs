@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use crate::delivery::DataPlane;
-use crate::delivery::envelope::CallInfo;
+use crate::delivery::call_info::CallInfo;
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
 use crate::error::{CallError, FollowError};
 use crate::feeds::Feeds;

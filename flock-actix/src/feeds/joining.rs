@@ -10,15 +10,16 @@ use tokio::sync::oneshot;
 
 use crate::codec;
 use crate::delivery::DataPlane;
-use crate::delivery::blame::Blame;
 use crate::delivery::boxed_call::BoxedCall;
-use crate::delivery::envelope::{CallInfo, EncodedCall, Envelope};
+use crate::delivery::call_info::CallInfo;
+use crate::delivery::envelope::{EncodedCall, Envelope};
 use crate::delivery::reply::ReplyTo;
-use crate::delivery::unanswered_calls::LazyInFlight;
 use crate::error::CallError;
 use crate::feeds::Feeds;
 use crate::feeds::publisher::{Join, Publisher, Step};
 use crate::feeds::wire::{self, Accepted, FollowAnswer, FollowCall, MAX_SNAPSHOT, Refusal};
+use crate::in_flight::LazyInFlight;
+use crate::in_flight::blame::Blame;
 
 type Snapshot = oneshot::Receiver<Result<Bytes, CallError>>;
 

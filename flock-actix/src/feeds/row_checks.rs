@@ -9,7 +9,7 @@ use std::time::Duration;
 use flock_proto::{BirdName, MessageId, SpeciesId, Time};
 
 use crate::delivery::DataPlane;
-use crate::delivery::envelope::CallInfo;
+use crate::delivery::call_info::CallInfo;
 use crate::durable::storage::trust::Epoch;
 use crate::error::CallError;
 use crate::feeds::{Feeds, wire};

@@ -10,9 +10,10 @@ use serde::{Deserialize, Serialize};
 use crate::durable::retry::Remedy;
 use crate::error::RequestError;
 use crate::http::{Context, access, error};
-use crate::inspector::remedy::Selection;
-use crate::inspector::view_removal::{self, RemovalError};
 use crate::inspector::{Absent, Inspector, Query};
+use crate::repair::remedy::Selection;
+use crate::repair::view_removal;
+use crate::repair::view_removal::RemovalError;
 
 pub(super) const NAMES: [&str; 14] = [
     "stop",

@@ -6,8 +6,9 @@ use actix_web::{HttpRequest, HttpResponse};
 use serde::de::DeserializeOwned;
 
 use crate::http::{Context, actions, error};
-use crate::inspector::restore::request::{Refusal, Request};
-use crate::inspector::restore::{copies, undo};
+use crate::inspector::copies;
+use crate::repair::restore::request::{Refusal, Request};
+use crate::repair::restore::undo;
 
 /// Has room for the largest bird of an export, in base64.
 const MAX_BODY: usize = 128 << 20;

@@ -1,37 +1,27 @@
-//! Lists the failing work of the whole flock, and retries or drops it for an operator.
+//! Lists the failing work of the whole flock.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::time::Duration;
 
-use flock_proto::{BirdName, Shown};
+use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use tokio::sync::{oneshot, watch};
 
-use crate::delivery::species::wire_name;
 use crate::durable::failing::{FailingWork, WorkKind};
 use crate::durable::outbox::backlog::Stall;
-use crate::durable::retry::Remedy;
-use crate::error::RequestError;
 use crate::flock::Flock;
-use crate::inspector::remedy::{Selection, Treatment};
 use crate::inspector::{Inspector, Query};
 
 /// How much work a nest lists, and how much the whole flock does.
 const MAX_OF_NEST: usize = 500;
 const MAX_LISTED: usize = 1000;
 
-/// How long a request waits for a remedy, which then goes on without it.
-const ANSWER_WITHIN: Duration = Duration::from_secs(8);
-
 /// The failing work that one nest knows of.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Share {
+pub(crate) struct Share {
     /// For each durable species of the nest: its birds with failing jobs, reminders or returns.
-    birds: BTreeMap<String, usize>,
-    work: Vec<FailingWork>,
+    pub(crate) birds: BTreeMap<String, usize>,
+    pub(crate) work: Vec<FailingWork>,
     has_more: bool,
 }
 
@@ -74,7 +64,7 @@ fn of_stall(stall: Stall) -> FailingWork {
 
 impl Inspector {
     /// Also returns the nests that haven't answered.
-    async fn shares(&self) -> (Share, Vec<String>) {
+    pub(crate) async fn shares(&self) -> (Share, Vec<String>) {
         let (view, mut all, mut silent) = (self.flock.plane().view(), Share::default(), Vec::new());
         for (nest, share) in self.ask_all::<Share>(&view, |_| Query::Failing).await {
             let Ok(Share { birds, work, has_more }) = share else {
@@ -102,41 +92,5 @@ impl Inspector {
         work.truncate(MAX_LISTED);
         let birds = birds.into_iter().map(|(name, birds)| json!({ "name": name, "birds": birds }));
         json!({ "species": birds.collect::<Value>(), "work": work, "more": more, "silent": silent })
-    }
-
-    /// Retries or drops all failing work that is selected, listed or not. Returns how much has changed, and
-    /// whether that is all. If not, this nest goes on, and logs the end.
-    pub(crate) async fn treat(
-        &self,
-        remedy: Remedy,
-        mut selection: Selection,
-    ) -> Result<(usize, bool), RequestError> {
-        let plane = self.flock.plane().clone();
-        let storage = plane.storage.get().cloned().ok_or(RequestError::NoStore)?;
-        selection.species = selection.species.map(|it| wire_name(&plane, &it).into());
-        let Share { birds, work, .. } = match selection.bird {
-            Some(_) => Share::default(),
-            None => self.shares().await.0,
-        };
-        let species = selection.species.clone().map_or(birds.into_keys().collect(), |it| vec![it]);
-        let unwoken =
-            work.into_iter().filter(FailingWork::waits_for_its_bird).map(|it| it.bird).collect();
-        let (changed, (done, outcome)) = (watch::Sender::new(0), oneshot::channel());
-        let (count, began) = (changed.subscribe(), storage.system_time());
-        let treatment =
-            Treatment { plane: plane.clone(), storage, remedy, selection, began, changed };
-        plane.spawn(async move {
-            let treatment = Arc::new(treatment);
-            let Err(outcome) = done.send(treatment.run(species, unwoken).await) else { return };
-            let (count, outcome) = (*treatment.changed.borrow(), outcome.map_err(|it| it.to_string()));
-            let why = outcome.err().unwrap_or("it is complete".into());
-            tracing::info!(target: "flock_actix::audit", "{remedy:?} has changed {count}: {}", Shown(&why));
-        });
-        let is_complete = match tokio::time::timeout(ANSWER_WITHIN, outcome).await {
-            Ok(outcome) => outcome.unwrap_or(Err(RequestError::Closed)).map(|()| true)?,
-            Err(_) => false,
-        };
-        let count = *count.borrow();
-        Ok((count, is_complete))
     }
 }

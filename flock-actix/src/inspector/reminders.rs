@@ -5,10 +5,10 @@ use std::time::{Duration, SystemTime};
 use flock_proto::{BirdName, Nest, SpeciesId};
 use serde::{Deserialize, Serialize};
 
-use crate::delivery::reminders::Reminder;
 use crate::durable::format::record::Record;
 use crate::flock::Flock;
 use crate::inspector::{DEADLINE, Inspector, Query};
+use crate::reminders::reminder::Reminder;
 use crate::store::Status;
 
 #[derive(Serialize, Deserialize)]

@@ -23,7 +23,7 @@ const NAMES_AT_ONCE: usize = 2048;
 #[serde(default)]
 pub(super) struct Sleepers {
     /// The first matches after the search's cursor: one more than its limit, if there are as many.
-    pub(super) birds: Vec<Row>,
+    pub(crate) birds: Vec<Row>,
     pub(super) total: usize,
     /// Whether there may be more matches than `total`.
     pub(super) is_total_partial: bool,

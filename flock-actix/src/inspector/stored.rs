@@ -100,7 +100,7 @@ pub(super) async fn read(flock: &Flock, name: BirdName, with_state: bool) -> Opt
 }
 
 /// Why this nest doesn't show the values of a species. `with_state` says whether the client may see any.
-pub(super) fn why_withheld(
+pub(crate) fn why_withheld(
     plane: &DataPlane,
     species: &str,
     with_state: bool,
@@ -192,7 +192,7 @@ pub(super) fn entry_within((key, value): &(Bytes, Bytes), limit: usize) -> Value
     entry
 }
 
-pub(super) fn part(encoded: &[u8], limit: usize) -> Value {
+pub(crate) fn part(encoded: &[u8], limit: usize) -> Value {
     shown(encoded, limit).unwrap_or_else(|why| format!("({why})").into())
 }
 

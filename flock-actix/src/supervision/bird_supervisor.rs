@@ -15,12 +15,13 @@ use actix::prelude::*;
 use flock_proto::{MessageId, SpeciesId, Why};
 
 use crate::bird::{Bird, MessageHandler, field_rules};
-use crate::delivery::effects::{InstanceEnd, InstanceOrder, StartInstances};
+use crate::delivery::effects::{InstanceOrder, StartInstances};
 use crate::delivery::handled::Handled;
-use crate::delivery::reminders::Reminder;
+use crate::delivery::orders::InstanceEnd;
 use crate::delivery::save_limit::SaveLimit;
 use crate::delivery::species::{HatchLimit, Outage, Species};
 use crate::flock::Flock;
+use crate::reminders::reminder::Reminder;
 use crate::runtime::heap;
 use crate::runtime::panics::caught;
 use crate::supervision::bird_task;

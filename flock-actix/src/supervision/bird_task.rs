@@ -19,7 +19,8 @@ use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::delivery::commands::{Command, Commands};
-use crate::delivery::effects::{InstanceEnd, InstanceOrder};
+use crate::delivery::effects::InstanceOrder;
+use crate::delivery::orders::InstanceEnd;
 use crate::delivery::pulse::Thaw;
 use crate::delivery::species::{Permit, Species};
 use crate::durable::calls::admission::LOOK_EVERY;
@@ -125,7 +126,7 @@ pub(super) struct Restarter {
     pub(super) args: Bytes,
     pub(super) checkpoints: Option<Arc<CheckpointRequests>>,
     pub(super) commands: Commands,
-    pub(super) flock: Arc<Flock>,
+    pub(crate) flock: Arc<Flock>,
     pub(super) why: Why,
     /// Whether the first hatch was reported to the nest's core, or is about to be.
     is_reported: bool,

@@ -15,8 +15,8 @@ use crate::bird::{Bird, Migration};
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::checkpoint_requests::CheckpointRequests;
-use crate::delivery::unanswered_calls::InFlight;
 use crate::error::CheckpointError;
+use crate::in_flight::InFlight;
 
 pub(crate) struct Checkpointer {
     checkpoints: Arc<CheckpointRequests>,

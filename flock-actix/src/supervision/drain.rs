@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use crate::bird::Bird;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::commands::Commands;
-use crate::delivery::unanswered_calls::{Admits, InFlight};
+use crate::in_flight::{Admits, InFlight};
 use crate::supervision::instance::{Ended, Instance};
 
 /// How long a moving bird takes no message before it goes on answering. Most calls finish by then, and

@@ -13,7 +13,7 @@ use flock_proto::Event;
 use crate::bird::field_rules::decode_args;
 use crate::bird::{Bird, FenceHandle, Gone, HatchWhy, Hatching};
 use crate::codec::Format;
-use crate::delivery::effects::InstanceEnd;
+use crate::delivery::orders::InstanceEnd;
 use crate::durable::turns::Turns;
 use crate::runtime::panics::{caught, explained};
 use crate::spans;

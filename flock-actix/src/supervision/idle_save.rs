@@ -14,7 +14,7 @@ use crate::bird::Bird;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::ending::Ending;
 use crate::delivery::save_limit::SaveTurn;
-use crate::delivery::unanswered_calls::{Flight, InFlight};
+use crate::in_flight::{Flight, InFlight};
 use crate::supervision::saving::saved;
 
 /// How long messages wait for a save. A longer one may be waiting for one of these messages itself, as

@@ -19,7 +19,7 @@ use crate::bird::Bird;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::ending::Ending;
 use crate::delivery::save_limit::SaveTurn;
-use crate::delivery::unanswered_calls::LazyInFlight;
+use crate::in_flight::LazyInFlight;
 use crate::memory::{Budget, Candidacy};
 use crate::older;
 use crate::supervision::idle_save::IdleSave;

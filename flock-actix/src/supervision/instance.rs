@@ -16,13 +16,13 @@ use bytes::Bytes;
 
 use crate::bird::Bird;
 use crate::delivery::bird_entry::BirdEntry;
-use crate::delivery::effects::InstanceEnd;
-use crate::delivery::unanswered_calls::{InFlight, LazyInFlight};
+use crate::delivery::orders::InstanceEnd;
 use crate::durable::jobs::runner::JobRunner;
 use crate::durable::life::stored_bird::Loaded;
 use crate::durable::outbox::dispatcher;
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::{End, Halt};
+use crate::in_flight::{InFlight, LazyInFlight};
 use crate::runtime::activity;
 use crate::runtime::panics::{caught, explained};
 use crate::supervision::checkpointer::Checkpointer;

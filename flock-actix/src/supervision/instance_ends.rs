@@ -12,8 +12,8 @@ use tokio::time::sleep;
 
 use crate::bird::Bird;
 use crate::delivery::bird_entry::BirdPhase;
-use crate::delivery::effects::InstanceEnd;
 use crate::delivery::ending::Ending;
+use crate::delivery::orders::InstanceEnd;
 use crate::delivery::species::Restart;
 use crate::durable::life::stored_bird::{Loaded, StoredBird};
 use crate::feeds::Feeds;

@@ -21,7 +21,7 @@ use crate::bird::Bird;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::ending::Ending;
 use crate::delivery::save_limit::SaveTurn;
-use crate::delivery::unanswered_calls::InFlight;
+use crate::in_flight::InFlight;
 use crate::supervision::instance::{Ended, Instance};
 use crate::supervision::pump::merge_states;
 use crate::supervision::saving::saved;

@@ -84,7 +84,7 @@ async fn a_call_for_another_species_is_refused_even_if_made_before_the_hatch() {
 
 #[actix::test]
 async fn a_full_inbox_rejects_calls_or_lets_them_wait() {
-    let nest = with_settings(crate::delivery::Settings { inbox: room(4), ..settings() });
+    let nest = with_settings(crate::delivery::settings::Settings { inbox: room(4), ..settings() });
     let wren = nest.start::<Probe>("full", Plan::default()).await;
     let holding = wren.send(Atomic("full".into())).at_once();
     until("the bird is busy", || diary("full").len() == 2).await;

@@ -100,7 +100,7 @@ async fn a_later_hatch_that_fails_or_panics_is_repeated() {
 
 #[actix::test]
 async fn a_hatch_that_takes_too_long_fails() {
-    let nest = with_settings(crate::delivery::Settings {
+    let nest = with_settings(crate::delivery::settings::Settings {
         hatch_timeout: Duration::from_millis(30),
         ..settings()
     });
@@ -295,7 +295,7 @@ async fn an_unknown_species_fails_the_hatch() {
 
 #[actix::test]
 async fn a_thousand_panics_lose_no_other_call_and_affect_no_other_bird() {
-    let nest = with_settings(crate::delivery::Settings {
+    let nest = with_settings(crate::delivery::settings::Settings {
         restarts: u32::MAX,
         backoff: Duration::from_micros(1),
         ..settings()

@@ -104,7 +104,7 @@ async fn the_fence_of_a_running_instance_can_be_raised() {
 
 #[actix::test]
 async fn a_bird_can_depart_during_its_backoff_and_its_hatch() {
-    let nest = with_settings(crate::delivery::Settings {
+    let nest = with_settings(crate::delivery::settings::Settings {
         backoff: std::time::Duration::from_secs(600),
         ..settings()
     });

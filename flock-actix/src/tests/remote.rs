@@ -89,7 +89,7 @@ async fn an_owner_rejects_calls_to_unknown_and_grounded_birds() {
 
 #[actix::test]
 async fn a_full_inbox_on_another_nest_rejects_calls() {
-    let nests = planes(2, crate::delivery::Settings { inbox: room(2), ..settings() });
+    let nests = planes(2, crate::delivery::settings::Settings { inbox: room(2), ..settings() });
     let bird = name_of(&nests[0], 2, "far-full");
     nests[1].start::<Probe>(bird.as_str(), Plan::default()).await;
     let far: BirdRef<Probe> = nests[0].bird(bird.as_str());
@@ -108,7 +108,7 @@ async fn a_full_inbox_on_another_nest_rejects_calls() {
 /// lengths, and the third is short. Returns the results of the three calls.
 async fn wait_together(stem: &str, lengths: [usize; 2]) -> [Result<u64, CallError>; 3] {
     let inbox = crate::delivery::inbox::InboxLimits { messages: 100, bytes: 10_000 };
-    let nests = planes(2, crate::delivery::Settings { inbox, ..settings() });
+    let nests = planes(2, crate::delivery::settings::Settings { inbox, ..settings() });
     let bird = name_of(&nests[0], 2, stem);
     nests[1].start::<Probe>(bird.as_str(), Plan::default()).await;
     let far: BirdRef<Probe> = nests[0].bird(bird.as_str());

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use flock_proto::{Event, Input, Suspension, Why};
 
 use crate::calls::bird_ref::BirdRef;
-use crate::delivery::Settings;
 use crate::delivery::commands::Command;
+use crate::delivery::settings::Settings;
 use crate::error::CallError;
 use crate::tests::birds::*;
 use crate::tests::fake::*;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use flock_proto::{EndWhy, Fence, MessageId, NestId, SpeciesId};
 
 use crate::bird::message_handler::typed;
-use crate::delivery::envelope::CallInfo;
+use crate::delivery::call_info::CallInfo;
 use crate::delivery::pending_calls::Completion;
 use crate::error::CallError;
 use crate::tests::birds::*;

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::bird;
 use crate::bird::{Bird, Hatching};
 use crate::calls::bird_ref::BirdRef;
-use crate::delivery::Settings;
+use crate::delivery::settings::Settings;
 use crate::error::CallError;
 use crate::tests::birds::*;
 use crate::tests::fake::*;

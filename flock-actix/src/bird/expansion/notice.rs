@@ -4,11 +4,11 @@ use std::marker::PhantomData;
 
 use actix::Message;
 
-use crate::delivery::due::{Due, Retry};
-use crate::delivery::reminders::Reminder;
 use crate::durable::jobs::done::Done;
 use crate::durable::jobs::job::Job;
 use crate::durable::outbox::undelivered::Undelivered;
+use crate::reminders::due::{Due, Retry};
+use crate::reminders::reminder::Reminder;
 
 /// A message that Flock sends, and sends again if its method fails.
 #[diagnostic::on_unimplemented(

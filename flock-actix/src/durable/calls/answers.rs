@@ -18,11 +18,11 @@ use tokio::sync::{Notify, oneshot};
 
 use crate::bird::method::{Returned, note_stop};
 use crate::delivery::reply::AnswerTo;
-use crate::delivery::unanswered_calls::InFlight;
 use crate::durable::calls::claims::Claimed;
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
 use crate::error::CallError;
+use crate::in_flight::InFlight;
 use crate::runtime::around::{self, PollWith};
 
 /// Ends the turn of a handler that has answered at once. `since` is the bird's version before it.

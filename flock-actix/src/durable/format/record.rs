@@ -119,18 +119,6 @@ impl Record {
         }
     }
 
-    /// When the job with this key, or the reminder with this name, has last failed.
-    #[cfg(feature = "http")]
-    pub(crate) fn failed_at(&self, kind: crate::durable::failing::WorkKind, id: &str) -> i64 {
-        let time = if kind == crate::durable::failing::WorkKind::Job {
-            self.jobs.iter().flat_map(|it| &it.list).find(|it| it.key == id).map(|it| it.failed_at)
-        } else {
-            let named = self.reminders.all().iter().filter(|it| it.name.as_str() == id);
-            named.filter_map(|it| Some(it.retry?.failed_at())).max()
-        };
-        time.unwrap_or(0)
-    }
-
     pub(crate) fn encode(&self) -> Bytes {
         let state = self.state.as_ref().map_or(0, |state| state.value.len());
         let mut bytes = Vec::with_capacity(state + self.args.len() + 128);

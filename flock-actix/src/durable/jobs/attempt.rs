@@ -5,8 +5,9 @@ use std::time::{Duration, SystemTime};
 
 use flock_proto::BirdName;
 
+use crate::durable::format::time::system_time;
 use crate::durable::jobs::stored::StoredJob;
-use crate::durable::reminders::stored::{Schedule, system_time};
+use crate::durable::reminders::schedule::Schedule;
 use crate::durable::retry::shortened;
 use crate::flock::Flock;
 

@@ -21,7 +21,6 @@ use crate::bird::message_handler::{Fired, MessageHandler};
 use crate::bird::{Bird, field_rules, message_handler, method};
 use crate::codec::{self, Format};
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
-use crate::delivery::unanswered_calls::InFlight;
 use crate::durable::jobs::attempt::Attempt;
 use crate::durable::jobs::attempts::Attempts;
 use crate::durable::jobs::done::EncodedDone;
@@ -36,6 +35,7 @@ use crate::durable::storage::Storage;
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
 use crate::flock::Flock;
+use crate::in_flight::InFlight;
 use crate::spans;
 
 /// How many steps the bird takes before it yields. A method can start and cancel jobs without end.

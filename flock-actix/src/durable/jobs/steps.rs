@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use flock_proto::reminder_backoff;
 
+use crate::durable::format::time::micros;
 use crate::durable::jobs::attempt::{AttemptError, Next};
 use crate::durable::jobs::attempts::Own;
 use crate::durable::jobs::policy::JobPolicy;
 use crate::durable::jobs::stored::{FailureKind, JobFailure, JobResult, Stage, StoredJob};
 use crate::durable::jobs::supervised::Outcome;
-use crate::durable::reminders::stored::micros;
 use crate::durable::retry::shortened;
 use crate::durable::storage::Storage;
 

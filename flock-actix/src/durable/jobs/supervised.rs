@@ -23,7 +23,7 @@ use crate::spans;
 
 /// An attempt that hasn't begun.
 pub(super) struct Supervised {
-    pub(super) work: Work,
+    pub(crate) work: Work,
     pub(super) slot: Slot,
     pub(super) span: Span,
     pub(super) policy: JobPolicy,

@@ -13,11 +13,11 @@ use flock_proto::{BirdName, Event, MessageId, SpeciesId};
 
 use crate::durable::calls::terms::{Refusal, Terms, Wrapped};
 use crate::durable::format::receipts::{OUTBOX_RECEIPT_LIFE, OutboxReceipt};
+use crate::durable::format::time::micros;
 use crate::durable::outbox::backlog::{Obstacle, STALLED_AFTER, Stall};
 use crate::durable::outbox::stored::{Batch, Failure, OutboxMessage};
 #[cfg(feature = "testing")]
 use crate::durable::outbox::test_attempts::TestAttempt;
-use crate::durable::reminders::stored::micros;
 use crate::durable::retry::{compact, unreadable};
 use crate::durable::storage::Storage;
 use crate::durable::storage::gate::{Base, Gate};

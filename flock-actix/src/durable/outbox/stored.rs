@@ -15,7 +15,8 @@ use flock_proto::BirdName;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::codec::{self, Format};
-use crate::durable::reminders::stored::{Schedule, StoredReminder, Value};
+use crate::durable::reminders::schedule::Schedule;
+use crate::durable::reminders::stored::{StoredReminder, Value};
 
 /// The size of one encoded message.
 pub(crate) const MAX_MESSAGE: usize = 64 << 10;

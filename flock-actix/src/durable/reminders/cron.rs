@@ -35,8 +35,9 @@ mod calendar {
     use jiff::Timestamp;
     use jiff::tz::TimeZone;
 
+    use crate::durable::format::time::system_time;
     use crate::durable::reminders::cron::Cron;
-    use crate::durable::reminders::stored::{Schedule, system_time};
+    use crate::durable::reminders::schedule::Schedule;
     use crate::error::CronError;
 
     /// The length of an expression, and of a zone's name, in bytes.

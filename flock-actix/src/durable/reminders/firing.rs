@@ -6,7 +6,8 @@
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use crate::durable::reminders::stored::{StoredReminder, micros};
+use crate::durable::format::time::micros;
+use crate::durable::reminders::stored::StoredReminder;
 
 /// A handler that takes longer than this counts as failed, so that the bird's other reminders fire.
 const HANDLE_WITHIN: Duration = Duration::from_secs(600);

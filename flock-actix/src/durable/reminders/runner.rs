@@ -13,15 +13,15 @@ use crate::bird::message_handler::Fired;
 use crate::bird::{Bird, MessageHandler, message_handler, method};
 use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
-use crate::delivery::due::EncodedDue;
-use crate::delivery::reminders::Reminder;
-use crate::delivery::unanswered_calls::InFlight;
 use crate::durable::reminders::firing::{Failure, Outcome};
 use crate::durable::reminders::stored::StoredReminder;
 use crate::durable::retry::{compact, unreadable};
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
 use crate::error::CallError;
+use crate::in_flight::InFlight;
+use crate::reminders::due::EncodedDue;
+use crate::reminders::reminder::Reminder;
 
 /// The timer runs for at most this long, because the system's clock may be set meanwhile.
 const LONGEST_SLEEP: Duration = Duration::from_secs(60);

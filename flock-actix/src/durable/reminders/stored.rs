@@ -5,103 +5,18 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use flock_proto::wire::ReminderValue;
-use flock_proto::{BirdName, MAX_REMINDERS, Time, reminder_backoff};
+use flock_proto::{BirdName, MAX_REMINDERS, reminder_backoff};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
+use crate::durable::format::time::{micros, span, system_time};
 use crate::durable::reminders::cron::Cron;
+use crate::durable::reminders::schedule::{First, MIN_PERIOD, Schedule};
 use crate::durable::retry::{Remedy, marked, shortened};
 use crate::error::RequestError;
 
-/// The shortest period of a reminder. Firing is expensive: it takes a commit, or a message to every
-/// nest.
-pub(crate) const MIN_PERIOD: Duration = Duration::from_millis(100);
-
 /// How far a bird's reading of the clock may be from Flock's, in microseconds.
 const ABOUT_NOW: u64 = 1_000_000;
-
-/// When a reminder of a [durable](crate::Stored) bird fires. Convert it from a `SystemTime`, or
-/// from a `Duration`, which counts from now.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Schedule {
-    first: First,
-    every: Option<Duration>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum First {
-    At(SystemTime),
-    After(Duration),
-}
-
-impl Schedule {
-    /// Fires at this time. If that is in the past, the reminder fires at once.
-    pub const fn at(time: SystemTime) -> Self {
-        Self { first: First::At(time), every: None }
-    }
-
-    /// Fires when this much time has passed.
-    pub const fn after(time: Duration) -> Self {
-        Self { first: First::After(time), every: None }
-    }
-
-    /// Repeats the reminder with this period, which is at least 100 ms. If several periods were
-    /// missed, the reminder fires once.
-    #[must_use]
-    pub fn every(self, period: Duration) -> Self {
-        Self { every: Some(period.max(MIN_PERIOD)), ..self }
-    }
-
-    /// The first time, in microseconds since 1970.
-    pub(crate) fn first_time(self, now: i64) -> i64 {
-        match self.first {
-            First::At(at) => micros(at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()),
-            First::After(time) => now.saturating_add(micros(time)),
-        }
-    }
-}
-
-impl From<SystemTime> for Schedule {
-    fn from(time: SystemTime) -> Self {
-        Self::at(time)
-    }
-}
-
-impl From<Duration> for Schedule {
-    fn from(time: Duration) -> Self {
-        Self::after(time)
-    }
-}
-
-/// When a reminder fires: a `SystemTime`, a `Duration` from now, a [`Schedule`], or with the feature
-/// `cron` a `Cron`.
-#[diagnostic::on_unimplemented(
-    message = "a reminder can't fire at a `{Self}`",
-    label = "pass a `SystemTime`, a `Duration`, a `Schedule` or a `Cron`"
-)]
-pub trait When {
-    #[doc(hidden)]
-    fn times(self) -> Times;
-}
-
-/// What a [`When`] stands for.
-#[derive(Debug)]
-pub enum Times {
-    Schedule(Schedule),
-    Cron(Cron),
-}
-
-impl<T: Into<Schedule>> When for T {
-    fn times(self) -> Times {
-        Times::Schedule(self.into())
-    }
-}
-
-impl When for Cron {
-    fn times(self) -> Times {
-        Times::Cron(self)
-    }
-}
 
 /// One reminder. Times are in microseconds since 1970, by the system's clock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -170,23 +85,6 @@ pub(crate) struct PendingChange {
     /// The name of the reminder to change, and what replaces it.
     pub(crate) change: Option<(BirdName, Option<StoredReminder>)>,
     pub(crate) answer: oneshot::Sender<Result<ReminderList, RequestError>>,
-}
-
-pub(crate) fn micros(span: Duration) -> i64 {
-    i64::try_from(span.as_micros()).unwrap_or(i64::MAX)
-}
-
-pub(crate) fn since_1970(time: Time) -> i64 {
-    micros(time.since(Time::default()))
-}
-
-fn span(micros: i64) -> Duration {
-    Duration::from_micros(micros.try_into().unwrap_or(0))
-}
-
-/// The time that is this many microseconds after 1970.
-pub(crate) fn system_time(micros: i64) -> SystemTime {
-    SystemTime::UNIX_EPOCH + span(micros)
 }
 
 impl StoredReminder {

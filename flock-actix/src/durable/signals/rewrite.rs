@@ -13,7 +13,7 @@ use flock_proto::{BirdName, MessageId, SpeciesId, Time};
 use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
 use crate::delivery::boxed_call::BoxedCall;
-use crate::delivery::envelope::CallInfo;
+use crate::delivery::call_info::CallInfo;
 use crate::durable::signals::deletions::NOTED;
 use crate::durable::storage::gate::Gate;
 use crate::durable::storage::version::Version;

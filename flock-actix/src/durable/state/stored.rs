@@ -6,21 +6,18 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use anyhow::{Context as _, anyhow, bail};
-use flock_proto::BirdName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::bird::{Hatching, OldState, versioned};
 use crate::codec::{self, Loss};
 use crate::delivery::bird_entry::BirdEntry;
-use crate::delivery::due::encode_value;
 use crate::delivery::field_rules::Decoder;
-use crate::delivery::reminders::Reminder;
-use crate::durable::format::record::{State, WITH_JOBS};
-use crate::durable::reminders::stored::{StoredReminder, Times, Value, When};
+use crate::durable::format::record::State;
+use crate::durable::reminders::schedule::When;
 use crate::durable::turns::Turns;
 use crate::durable::turns::state::{Decode, Typed};
-use crate::error::{CallError, RequestError};
+use crate::error::CallError;
 use crate::runtime::bugs::{Bug, planted};
 
 /// The state of a durable bird. No answer leaves the bird before the state that it could have seen
@@ -192,77 +189,6 @@ impl<T> Stored<T> {
     pub fn write(&mut self) -> RefMut<'_, T> {
         self.turns.change(|parts, turn| parts.state.write(turn));
         self.value.borrow_mut()
-    }
-
-    /// Sets a reminder, or replaces the one with this name. When it is due, the bird wakes and
-    /// receives [`Reminder`].
-    ///
-    /// The reminder commits with this turn, and doesn't fire before that. A firing is removed in the
-    /// commit of its handler's changes, so they take effect once. A handler that awaits should
-    /// therefore change the state only after its last await: see
-    /// [`Event::ReminderCutOff`](crate::Event::ReminderCutOff).
-    ///
-    /// `hatch` may set the same reminder each time. One that is due then still fires, and a periodic
-    /// one that counts from now keeps its rhythm. Setting the same `Cron` again changes nothing.
-    ///
-    /// # Errors
-    /// Nothing has changed after any of these:
-    ///
-    /// - [`NoReminderHandler`](RequestError::NoReminderHandler): the species lacks the message.
-    /// - [`TooManyReminders`](RequestError::TooManyReminders): the bird already has 64 reminders.
-    /// - [`BadName`](RequestError::BadName): the reminder's name is invalid.
-    /// - [`OldNests`](RequestError::OldNests): a nest on the store is too old for a `Cron`.
-    pub fn remind(&mut self, name: &str, when: impl When) -> Result<(), RequestError> {
-        self.entry.species().and_then(|it| it.reminder).ok_or(RequestError::NoReminderHandler)?;
-        self.set_reminder(name, when.times(), None)
-    }
-
-    /// Like [`remind`](Self::remind), but the bird receives [`Due<V>`](crate::Due) with this value.
-    /// Its handler can return an error, and is then tried again.
-    ///
-    /// # Errors
-    /// Those of `remind`, and [`BadReminderValue`](RequestError::BadReminderValue) if the value
-    /// can't be encoded or has more than 4 KiB.
-    pub fn remind_with<V: Serialize + DeserializeOwned + 'static>(
-        &mut self,
-        name: &str,
-        when: impl When,
-        value: &V,
-    ) -> Result<(), RequestError> {
-        let species = self.entry.species().ok_or(RequestError::NoReminderHandler)?;
-        let (message, bytes) = encode_value(species, value)?;
-        self.set_reminder(name, when.times(), Some(Value { message: message.into(), bytes }))
-    }
-
-    fn set_reminder(
-        &self,
-        name: &str,
-        when: Times,
-        value: Option<Value>,
-    ) -> Result<(), RequestError> {
-        let (name, storage) = (BirdName::new(name)?, self.turns.gate().storage());
-        let now = storage.system_time();
-        let reminder = match when {
-            Times::Schedule(when) => StoredReminder::new(name.clone(), when, value, now),
-            Times::Cron(_) if storage.nest_before_format(WITH_JOBS).is_some() => {
-                return Err(RequestError::OldNests);
-            }
-            Times::Cron(cron) => StoredReminder::of_cron(name.clone(), cron, value, now)
-                .map_err(RequestError::BadReminderValue)?,
-        };
-        self.turns.change(|parts, turn| parts.reminders.put(turn, &name, Some(reminder)))
-    }
-
-    /// Deletes the reminder with this name, if there is one. It doesn't fire after this turn.
-    pub fn cancel_reminder(&mut self, name: &str) {
-        // No reminder has an invalid name, and removing one can't fail.
-        let _ = BirdName::new(name)
-            .map(|name| self.turns.change(|parts, turn| parts.reminders.put(turn, &name, None)));
-    }
-
-    /// Returns the bird's reminders, the earliest first.
-    pub fn reminders(&self) -> Vec<Reminder> {
-        self.turns.parts().reminders.list().own().map(Reminder::of_stored).collect()
     }
 
     /// Erases the bird's state, map, arguments and reminders, and ends the bird after this turn. Its

@@ -7,9 +7,8 @@ use crate::durable::format::record::Record;
 use crate::durable::storage::gate::{Gate, HeldAnswer, MAX_WEIGHT};
 use crate::durable::storage::version::Version;
 use crate::durable::turns::discards::Discards;
-use crate::durable::turns::participant::{
-    Committed, Participant as _, Participants, Turn, Unsealed,
-};
+use crate::durable::turns::participant::{Committed, Participant as _, Turn, Unsealed};
+use crate::durable::turns::parts::Participants;
 use crate::error::CallError;
 use crate::runtime::panics::caught;
 use crate::store::{Changes, Status};

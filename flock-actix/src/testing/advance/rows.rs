@@ -10,12 +10,12 @@ use tokio::time::Instant;
 
 use crate::delivery::DataPlane;
 use crate::durable::format::record::Record;
+use crate::durable::format::time::since_1970;
 use crate::durable::format::wake_at::Queue;
 use crate::durable::jobs::stored::Stage;
 use crate::durable::outbox::sleeping;
 use crate::durable::outbox::stored::WAKE_AFTER;
 use crate::durable::outbox::test_attempts::holds_time_up;
-use crate::durable::reminders::stored::since_1970;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
 use crate::runtime::test_time::TestTime;

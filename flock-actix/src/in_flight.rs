@@ -1,5 +1,13 @@
 //! Tracks a bird instance's calls in progress: the handler has returned, but its asynchronous
 //! answer isn't ready yet.
+//!
+//! - `open_calls`: counts those calls, for an instance that ends.
+//! - `excuses`: whether a crash has interrupted a message that Flock itself repeats.
+//! - `blame`: whether a follower's repeated message has caused a crash.
+
+pub(crate) mod blame;
+pub(crate) mod excuses;
+mod open_calls;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
@@ -12,15 +20,15 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, oneshot};
 
 use crate::delivery::bird_entry::BirdEntry;
-use crate::delivery::blame::Blame;
-use crate::delivery::envelope::CallInfo;
+use crate::delivery::call_info::CallInfo;
 use crate::delivery::inbox::Verdict;
-use crate::delivery::open_calls::{GroupId, NO_MESSAGE, OpenCalls};
 use crate::delivery::pulse::Thaw;
-use crate::delivery::reminders_in_progress::RemindersInProgress;
 use crate::delivery::reply::AnswerTo;
 use crate::durable::turns::Turns;
 use crate::error::CallError;
+use crate::in_flight::blame::Blame;
+use crate::in_flight::excuses::RemindersInProgress;
+use crate::in_flight::open_calls::{GroupId, NO_MESSAGE, OpenCalls};
 
 /// The [`InFlight`] of one instance, created when it is first needed. Most birds never need it,
 /// because they answer all calls at once.

@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 use actix::{Actor, ActorResponse, AtomicResponse, ResponseActFuture};
 
-use crate::delivery::reminders_in_progress::{InProgress, RemindersInProgress};
+use crate::in_flight::excuses::{InProgress, RemindersInProgress};
 use crate::runtime::around;
 
 /// Watches the handler of one repeated message.

@@ -7,8 +7,8 @@ use std::rc::Rc;
 
 use actix::Message;
 
-use crate::delivery::due::Retry;
-use crate::delivery::reminders::Reminder;
+use crate::reminders::due::Retry;
+use crate::reminders::reminder::Reminder;
 
 /// Counts the handlers of reminders that an instance has begun and not finished.
 #[derive(Default)]

@@ -2,22 +2,24 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use flock_proto::{BirdName, Shown, SpeciesId};
 use serde::Deserialize;
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 
 use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
-use crate::delivery::envelope::CallInfo;
+use crate::delivery::call_info::CallInfo;
+use crate::delivery::species::wire_name;
 use crate::durable::failing::{FailedWakeUps, FailingWork, WorkKind, may_fail};
 use crate::durable::format::record::Record;
+use crate::durable::format::time::micros;
 use crate::durable::format::wake_at::Queue;
 use crate::durable::outbox::attempts::{Route, Transport};
 use crate::durable::outbox::backlog::STALLED_AFTER;
 use crate::durable::outbox::stored::WAKE_AFTER;
-use crate::durable::reminders::stored::micros;
 use crate::durable::retry::Remedy;
 use crate::durable::signals::remedies::{Order, REMEDY};
 use crate::durable::sleepers::failing::Scan;
@@ -25,7 +27,12 @@ use crate::durable::storage::Storage;
 use crate::durable::storage::gate::Gate;
 use crate::durable::storage::version::Version;
 use crate::error::{CallError, RequestError};
+use crate::inspector::Inspector;
+use crate::inspector::failing::Share;
 use crate::store::{Row, SLOTS, Status, StoreError, StoreErrorKind};
+
+/// How long a request waits for a remedy, which then goes on without it.
+const ANSWER_WITHIN: Duration = Duration::from_secs(8);
 
 /// How many birds are treated at a time.
 const AT_ONCE: usize = 64;
@@ -52,6 +59,44 @@ pub(super) struct Treatment {
     /// Work that fails after this time is left alone. It may be the work that was just retried.
     pub(super) began: i64,
     pub(super) changed: watch::Sender<usize>,
+}
+
+impl Inspector {
+    /// Retries or drops all failing work that is selected, listed or not. Returns how much has changed, and
+    /// whether that is all. If not, this nest goes on, and logs the end.
+    pub(crate) async fn treat(
+        &self,
+        remedy: Remedy,
+        mut selection: Selection,
+    ) -> Result<(usize, bool), RequestError> {
+        let plane = self.flock.plane().clone();
+        let storage = plane.storage.get().cloned().ok_or(RequestError::NoStore)?;
+        selection.species = selection.species.map(|it| wire_name(&plane, &it).into());
+        let Share { birds, work, .. } = match selection.bird {
+            Some(_) => Share::default(),
+            None => self.shares().await.0,
+        };
+        let species = selection.species.clone().map_or(birds.into_keys().collect(), |it| vec![it]);
+        let unwoken =
+            work.into_iter().filter(FailingWork::waits_for_its_bird).map(|it| it.bird).collect();
+        let (changed, (done, outcome)) = (watch::Sender::new(0), oneshot::channel());
+        let (count, began) = (changed.subscribe(), storage.system_time());
+        let treatment =
+            Treatment { plane: plane.clone(), storage, remedy, selection, began, changed };
+        plane.spawn(async move {
+            let treatment = Arc::new(treatment);
+            let Err(outcome) = done.send(treatment.run(species, unwoken).await) else { return };
+            let (count, outcome) = (*treatment.changed.borrow(), outcome.map_err(|it| it.to_string()));
+            let why = outcome.err().unwrap_or("it is complete".into());
+            tracing::info!(target: "flock_actix::audit", "{remedy:?} has changed {count}: {}", Shown(&why));
+        });
+        let is_complete = match tokio::time::timeout(ANSWER_WITHIN, outcome).await {
+            Ok(outcome) => outcome.unwrap_or(Err(RequestError::Closed)).map(|()| true)?,
+            Err(_) => false,
+        };
+        let count = *count.borrow();
+        Ok((count, is_complete))
+    }
 }
 
 impl Selection {

@@ -5,13 +5,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use flock_proto::SpeciesId;
 
-use crate::api::stored::end_request::EndRequest;
 use crate::durable::format::receipts::CallReceipt;
 use crate::durable::format::record::Record;
 use crate::durable::signals::rewrite::Rewrite;
 use crate::durable::storage::gate::{Base, Gate};
 use crate::durable::storage::version::Version;
 use crate::error::RequestError;
+use crate::repair::end_request::EndRequest;
 use crate::store::{Changes, Status};
 
 /// How many answers one commit replaces.
@@ -22,7 +22,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// The wait for the outbox ends this long before the deadline, so that the caller learns the cause.
 const MARGIN: Duration = Duration::from_millis(500);
 
-pub(super) async fn erase(request: EndRequest) -> Result<(), RequestError> {
+pub(crate) async fn erase(request: EndRequest) -> Result<(), RequestError> {
     let was_deleted = match request.delete().await {
         Err(RequestError::NoSuchBird) => false,
         deleted => deleted.map(|()| true)?,

@@ -12,11 +12,11 @@ use crate::durable::format::copies::{Content, Head, Part, Reason};
 use crate::durable::format::record::Record;
 use crate::durable::storage::Storage;
 use crate::error::RequestError;
-use crate::inspector::Inspector;
-use crate::inspector::restore::old_entries::{MapVersions, OldEntries, version_of};
-use crate::inspector::restore::request::Refusal;
-use crate::inspector::restore::target::Source;
-use crate::inspector::restore::{Restore, walk};
+use crate::inspector::{Inspector, walk};
+use crate::repair::restore::Restore;
+use crate::repair::restore::old_entries::{MapVersions, OldEntries, version_of};
+use crate::repair::restore::request::Refusal;
+use crate::repair::restore::target::Source;
 use crate::runtime::lock;
 use crate::store::Capabilities;
 

@@ -1,13 +1,16 @@
 //! Visits the stored birds of a species, a page for each request.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use flock_proto::BirdName;
 use futures_util::future::join_all;
 
+use crate::delivery::DataPlane;
 use crate::durable::storage::{Operation, Storage};
 use crate::error::RequestError;
-use crate::inspector::restore::request::Refusal;
+use crate::inspector::Inspector;
+use crate::repair::restore::request::Refusal;
 
 /// The limits of one page: its number of birds, and the time after which no further visit begins.
 const PAGE: usize = 2048;
@@ -17,7 +20,7 @@ const PAGE_TIME: Duration = Duration::from_secs(2);
 const AT_ONCE: usize = 16;
 
 /// Returns each visited bird with its result. The page after the last bird is empty.
-pub(super) async fn page<F: Future>(
+pub(crate) async fn page<F: Future>(
     storage: &Storage,
     species: &str,
     after: Option<&BirdName>,
@@ -34,4 +37,20 @@ pub(super) async fn page<F: Future>(
         }
     }
     Ok(names.into_iter().zip(results).collect())
+}
+
+impl Inspector {
+    /// Runs work on the store in a task of its own, because an operation of the store must run to its end.
+    pub(crate) async fn beside<
+        T: Send + 'static,
+        F: Future<Output = Result<T, Refusal>> + Send + 'static,
+    >(
+        &self,
+        work: impl FnOnce(Arc<DataPlane>, Arc<Storage>) -> F,
+    ) -> Result<T, Refusal> {
+        let plane = self.flock.plane();
+        let storage = plane.storage.get().ok_or(RequestError::NoStore)?.clone();
+        let thread = plane.side_thread.get().ok_or(RequestError::Closed)?;
+        thread.spawn(work(plane.clone(), storage)).await.map_err(|_| RequestError::Closed)?
+    }
 }

@@ -1,52 +1,21 @@
 //! Delivers reminders to birds, as calls from their own nest.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use actix::Message;
 use flock_proto::wire::ReminderEntry;
 use flock_proto::{Event, Firing, Input, MessageId};
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 
 use crate::codec;
-use crate::delivery::due::{EncodedDue, Retry};
-use crate::delivery::envelope::CallInfo;
+use crate::delivery::call_info::CallInfo;
 use crate::delivery::{DataPlane, firings};
-use crate::durable::reminders::stored::StoredReminder;
 use crate::error::CallError;
+use crate::reminders::due::{EncodedDue, Retry};
+use crate::reminders::reminder::Reminder;
 
 /// A reminder whose handler takes longer than this fires again.
 const HANDLE_WITHIN: Duration = Duration::from_secs(600);
-
-/// The message that a bird receives when one of its [reminders](crate::Reminders) is due. Write a
-/// [method](macro@crate::species) that takes it, or list its `Handler` in [`bird!`](crate::bird!).
-/// A reminder with a value arrives as [`Due`](crate::Due) instead.
-#[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
-#[rtype(result = "()")]
-#[non_exhaustive]
-pub struct Reminder {
-    /// The name that the bird gave the reminder.
-    pub name: String,
-    /// When the reminder is or was due. The time stays the same if the delivery is retried.
-    pub due: SystemTime,
-    /// The period, if the reminder repeats.
-    pub every: Option<Duration>,
-}
-
-impl Reminder {
-    pub(crate) fn of_stored(stored: &StoredReminder) -> Self {
-        Self { name: stored.name.to_string(), due: stored.due_time(), every: stored.period() }
-    }
-
-    pub(crate) fn of(entry: &ReminderEntry) -> Self {
-        Self {
-            name: entry.key.to_string(),
-            due: SystemTime::UNIX_EPOCH + Duration::from_micros(entry.due),
-            every: (entry.every > 0).then(|| Duration::from_micros(entry.every)),
-        }
-    }
-}
 
 impl DataPlane {
     /// Applies `Effect::Remind`. `firing` keeps the bird on this nest until the outcome is reported.

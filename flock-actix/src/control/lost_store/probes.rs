@@ -3,30 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flock_proto::{BirdName, MessageId, Needs, NestId, SpeciesId};
+use flock_proto::{BirdName, Needs, NestId, SpeciesId};
 
-use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
-use crate::delivery::reply::ReplyTo;
+use crate::delivery::service::{HAS_STORE, LATELY};
 use crate::error::CallError;
-
-/// A call to a nest's service. The answer says whether the store has lately taken a write of that nest.
-pub(super) const HAS_STORE: MessageId = MessageId::of("flock.has_store");
-
-/// A nest writes every 2 s, and the write may take a while.
-const LATELY: Duration = Duration::from_secs(5);
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 
 /// How many names are tried to find one that a given nest would run. Enough for weight 1 among a hundred
 /// nests of weight 64, most of the time.
 const MAX_NAMES: u64 = 16_384;
-
-pub(super) fn answer(plane: &DataPlane, reply: ReplyTo) {
-    let directory = plane.storage.get().and_then(|it| it.directory.as_ref());
-    let has_store = directory.is_some_and(|it| it.unwritten_for() < LATELY);
-    reply.send(codec::encode_for("", Format::Plain, &has_store).map(|it| it.0.clone().into()));
-}
 
 /// Whether `peer`, on which `species` is durable, can use the store. `None` if that is unknown.
 pub(crate) async fn ask(plane: &Arc<DataPlane>, peer: NestId, species: SpeciesId) -> Option<bool> {

@@ -3,18 +3,15 @@
 //! A restore is a new commit. It rewinds neither keys, outbox, jobs nor reminders, and keeps a copy of what
 //! it overwrites.
 //!
-//! - `request`: what the API takes and answers. `copies`: lists and shows copies.
+//! - `request`: what the API takes and answers.
 //! - `target`: what the bird is, and what it shall become. `differences`: shows that.
 //! - `undo`: takes back the upgrades of a species. `old_entries`: finds the old values of upgraded entries.
-//! - `walk`: visits the birds of a species.
 
-pub(crate) mod copies;
 mod differences;
 mod old_entries;
 pub(crate) mod request;
 mod target;
 pub(crate) mod undo;
-mod walk;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,10 +25,10 @@ use crate::durable::signals::rewrite::Rewrite;
 use crate::durable::storage::gate::{Base, Gate};
 use crate::durable::storage::{PATIENCE, Storage};
 use crate::error::{CallError, RequestError};
-use crate::inspector::restore::differences::Differences;
-use crate::inspector::restore::request::{Refusal, Report, Request};
-use crate::inspector::restore::target::{Bird, Source, Target};
 use crate::inspector::{Inspector, stored};
+use crate::repair::restore::differences::Differences;
+use crate::repair::restore::request::{Refusal, Report, Request};
+use crate::repair::restore::target::{Bird, Source, Target};
 use crate::store::{Capabilities, Changes};
 
 /// No write of a restore begins later.
@@ -71,17 +68,6 @@ impl Inspector {
             }
         })
         .await
-    }
-
-    /// Runs work on the store in a task of its own, because an operation of the store must run to its end.
-    async fn beside<T: Send + 'static, F: Future<Output = Result<T, Refusal>> + Send + 'static>(
-        &self,
-        work: impl FnOnce(Arc<DataPlane>, Arc<Storage>) -> F,
-    ) -> Result<T, Refusal> {
-        let plane = self.flock.plane();
-        let storage = plane.storage.get().ok_or(RequestError::NoStore)?.clone();
-        let thread = plane.side_thread.get().ok_or(RequestError::Closed)?;
-        thread.spawn(work(plane.clone(), storage)).await.map_err(|_| RequestError::Closed)?
     }
 }
 

@@ -11,9 +11,8 @@ use crate::durable::format::copies::read::{Copies, Listed};
 use crate::durable::format::copies::{Part, Reason};
 use crate::durable::storage::Storage;
 use crate::error::RequestError;
-use crate::inspector::restore::request::Refusal;
-use crate::inspector::restore::walk;
-use crate::inspector::{Inspector, stored};
+use crate::inspector::{Inspector, stored, walk};
+use crate::repair::restore::request::Refusal;
 use crate::store::Capabilities;
 
 /// The newest copies come with their state and their first entries. The others are only named.

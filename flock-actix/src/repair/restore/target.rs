@@ -13,7 +13,7 @@ use crate::durable::signals::rewrite::Rewrite;
 use crate::durable::storage::Storage;
 use crate::durable::storage::version::Version;
 use crate::error::RequestError;
-use crate::inspector::restore::request::{Exported, Refusal};
+use crate::repair::restore::request::{Exported, Refusal};
 use crate::store::views::Kept;
 use crate::store::{Capabilities, Changes, Row, Status};
 

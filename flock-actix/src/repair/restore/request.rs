@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, de};
 
 use crate::durable::format::effects::Since;
 use crate::error::RequestError;
-use crate::inspector::restore::differences::Differences;
+use crate::repair::restore::differences::Differences;
 use crate::store::StoreError;
 
 #[derive(Deserialize)]

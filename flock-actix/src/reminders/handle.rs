@@ -10,11 +10,16 @@ use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
 use crate::api::request::{DEADLINE, Pending};
-use crate::delivery::due::encode_value;
+use crate::bird::fields::FromHatching;
+use crate::bird::{FenceHandle, Hatching};
 use crate::delivery::species::Species;
-use crate::durable::reminders::stored::{MIN_PERIOD, PendingChange, StoredReminder};
+use crate::durable::reminders::schedule::MIN_PERIOD;
+use crate::durable::reminders::stored::{PendingChange, StoredReminder};
 use crate::durable::storage::gate::Gate;
-use crate::{FenceHandle, Flock, FromHatching, Hatching, Reminder, RequestError};
+use crate::error::RequestError;
+use crate::flock::Flock;
+use crate::reminders::due::encode_value;
+use crate::reminders::reminder::Reminder;
 
 /// A handle that lets a bird set, cancel and list its reminders. Get it from
 /// [`Hatching::reminders`], and store it in the bird.

@@ -10,8 +10,8 @@ use flock_proto::{BirdName, SpeciesId};
 
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
-use crate::delivery::effects::fail_all;
-use crate::delivery::envelope::{CallInfo, Envelope};
+use crate::delivery::call_info::CallInfo;
+use crate::delivery::envelope::{Envelope, fail_all};
 use crate::delivery::reply::ReplyTo;
 use crate::delivery::species::Species;
 use crate::durable::calls::admission::{Inbox, Need};

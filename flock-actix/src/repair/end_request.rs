@@ -17,16 +17,16 @@ use crate::error::{CallError, RequestError};
 use crate::flock::Flock;
 use crate::store::{Row, Status};
 
-pub(super) struct EndRequest {
-    pub(super) flock: Flock,
-    pub(super) storage: Arc<Storage>,
-    pub(super) name: BirdName,
-    pub(super) deadline: Time,
+pub(crate) struct EndRequest {
+    pub(crate) flock: Flock,
+    pub(crate) storage: Arc<Storage>,
+    pub(crate) name: BirdName,
+    pub(crate) deadline: Time,
 }
 
 impl EndRequest {
     /// A sleeping bird is woken, so that the registry orders the stop against calls and starts.
-    pub(super) async fn stop(self) -> Result<(), RequestError> {
+    pub(crate) async fn stop(self) -> Result<(), RequestError> {
         let (plane, registered) = (self.flock.plane(), self.registered().await?);
         if registered.is_some_and(|species| !plane.view().is_durable(species)) {
             return self.stop_registered().await;
@@ -43,7 +43,7 @@ impl EndRequest {
         self.reach(Goal::Stop(Record::decode(&record).ok().map(|record| record.birth))).await
     }
 
-    pub(super) async fn delete(&self) -> Result<(), RequestError> {
+    pub(crate) async fn delete(&self) -> Result<(), RequestError> {
         self.reach(Goal::Erase(self.storage.random())).await
     }
 

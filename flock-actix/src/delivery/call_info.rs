@@ -1,0 +1,55 @@
+//! What a call or cast carries beside its message.
+
+use flock_proto::{CallId, Hlc, MessageId, NestId, SpeciesId, Time};
+
+/// The value of `CallInfo::made` for messages that must not start a bird on demand.
+pub(crate) const NEVER_STARTS: Hlc = Hlc(0);
+
+/// A message that wakes a sleeping durable bird, but never starts one on demand.
+pub(crate) const WAKE: MessageId = MessageId::of("flock.wake");
+
+/// The metadata of a call or cast.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CallInfo {
+    /// The call's key in the calling nest's table of pending calls. A cast has the default id.
+    pub(crate) id: CallId,
+    /// The call's deadline. A call made on this nest has `Time::NEVER` here until it crosses a
+    /// link. This saves reading the clock for each call. The call still times out, because the
+    /// table of pending calls enforces its real deadline.
+    pub(crate) deadline: Time,
+    pub(crate) species: SpeciesId,
+    pub(crate) message: MessageId,
+    pub(crate) origin: NestId,
+    /// When the call was made, by the calling nest's clock. A call may restart an on-demand bird
+    /// only if the call was made after the bird was stopped.
+    pub(crate) made: Hlc,
+    pub(crate) is_call: bool,
+    pub(crate) hop: u8,
+    /// The number of pending calls on the sender's thread, including this one, or 0 if unknown. The
+    /// link uses it as a hint for batching writes. Threads that share a table of pending calls are
+    /// counted together.
+    pub(crate) among: u32,
+    /// The call's sample weight in the latency histogram. 0 if the call isn't sampled.
+    pub(crate) weight: u8,
+}
+
+impl CallInfo {
+    /// Creates the metadata of a cast (a one-way message). For a call, `id` and `is_call` are set
+    /// later, when it is added to the pending calls.
+    #[inline]
+    pub(crate) fn new(origin: NestId, species: SpeciesId, message: MessageId) -> Self {
+        let (id, deadline) = (CallId::default(), Time::NEVER);
+        Self {
+            id,
+            deadline,
+            species,
+            message,
+            made: NEVER_STARTS,
+            origin,
+            is_call: false,
+            hop: 0,
+            among: 0,
+            weight: 0,
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! The list of all participants.
+
+use crate::durable::turns::participant::{Committed, Participant};
+
+macro_rules! participants {
+    ($($name:ident: $type:ty,)*) => {
+        pub(crate) struct Participants {
+            $(pub(crate) $name: $type,)*
+        }
+
+        impl Participants {
+            pub(super) fn load(bird: &mut Committed) -> Self {
+                Self { $($name: Participant::load(bird),)* }
+            }
+
+            pub(crate) fn has_changes(&self) -> bool {
+                $(self.$name.has_changes())||*
+            }
+
+            pub(super) fn each(&mut self) -> impl Iterator<Item = &mut dyn Participant> {
+                [$(&mut self.$name as &mut dyn Participant),*].into_iter()
+            }
+        }
+    };
+}
+
+participants! {
+    // First, because it looks at all that the others take when they load.
+    copies: super::copies::Copies,
+    reminders: crate::durable::reminders::participant::Reminders,
+    state: super::state::StatePart,
+    maps: super::maps::Maps,
+    outbox: crate::durable::outbox::participant::OutboxPart,
+    jobs: crate::durable::jobs::participant::Jobs,
+    receipts: super::receipts::Receipts,
+    events: super::events::Events,
+    row: super::row::RowPart,
+    views: crate::durable::views::participant::Views,
+}
