@@ -38,6 +38,9 @@ use crate::delivery::receive::FrameReceiver;
 use crate::delivery::species::SpeciesTable;
 use crate::delivery::{self, DataPlane};
 use crate::directory::Directory;
+use crate::durable::storage::Storage;
+use crate::durable::storage::client::Client;
+use crate::durable::storage::clocks::Clocks;
 use crate::durable::views::definition::Definition;
 use crate::durable::views::upkeep::OwnViews;
 use crate::error::StartError;
@@ -576,15 +579,11 @@ impl Builder {
         let plane =
             DataPlane::new(name.clone(), view, self.species, settings, clock, core.clone(), feeds);
         if let Some(store) = store {
-            let clocks = (clock, system_clock.clone());
-            store::start(
-                self.flock.clone(),
-                (store, self.directory.clone()),
-                clocks,
-                (&plane, &core),
-                executors,
-                opened.views,
-            );
+            let clocks = Clocks::new(clock, system_clock.clone());
+            let nest = plane.nest.clone();
+            let client = Client::new(self.flock.clone(), store, clocks, move |it| nest.event(it));
+            let storage = Storage::new(client, self.directory.clone());
+            store::start(storage, &plane, &core, executors, opened.views);
         }
         let (flock, id) = (self.flock, nest.id());
         let identity =

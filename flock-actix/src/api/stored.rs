@@ -11,7 +11,9 @@ use crate::api::request::{DEADLINE, Request};
 use crate::bird::{Bird, Durable, OldState, field_rules, versioned};
 use crate::calls::bird_ref::BirdRef;
 use crate::durable::format::record::Record;
-use crate::durable::storage::{Operation, PATIENCE, Storage};
+use crate::durable::storage::Storage;
+use crate::durable::storage::client::PATIENCE;
+use crate::durable::storage::outage::Operation;
 use crate::error::RequestError;
 use crate::flock::Flock;
 use crate::repair::end_request::EndRequest;
@@ -40,7 +42,7 @@ impl Flock {
         let (flock, name) = (self.without_keeper(), BirdName::new(name));
         Request::new(move |within| async move {
             let (name, storage) = (name?, flock.storage()?);
-            let deadline = storage.now() + within;
+            let deadline = storage.clocks.now() + within;
             let request = EndRequest { flock: flock.clone(), storage, name, deadline };
             flock.run_detached(within, async move { request.delete().await }).await
         })
@@ -65,7 +67,7 @@ impl Flock {
             let (name, storage) = (name?, flock.storage()?);
             let capabilities = storage.store.capabilities();
             capabilities.require(Capabilities::COPIES).map_err(RequestError::StoreLacks)?;
-            let deadline = storage.now() + within;
+            let deadline = storage.clocks.now() + within;
             let request = EndRequest { flock: flock.clone(), storage, name, deadline };
             flock.run_detached(within, erasure::erase(request)).await
         })
@@ -86,8 +88,9 @@ impl Flock {
         let (storage, after) = (self.storage()?, after.map(BirdName::new).transpose()?);
         let list = async move {
             let (after, limit) = (after.as_ref(), limit.min(MAX_PAGE));
-            let page =
-                storage.run(Operation::Read, |it, flock| it.list(flock, B::SPECIES, after, limit));
+            let page = storage
+                .client
+                .run(Operation::Read, |it, flock| it.list(flock, B::SPECIES, after, limit));
             page.await.map_err(RequestError::Store)
         };
         self.run_detached(DEADLINE, list).await
@@ -124,7 +127,7 @@ impl Flock {
         bird: &BirdRef<B>,
     ) -> Result<Option<Record>, RequestError> {
         let (storage, name) = (self.storage()?, bird.name().clone());
-        let load = async move { storage.load(&name).await.map_err(RequestError::Store) };
+        let load = async move { storage.reads.load(&name).await.map_err(RequestError::Store) };
         let row = self.run_detached(DEADLINE, load).await?;
         let record = match row.filter(|row| row.status != Status::Deleted) {
             None => Ok(None),
@@ -170,7 +173,7 @@ impl Flock {
         within: Duration,
     ) -> Option<Vec<Result<(), RequestError>>> {
         let (storage, flock) = (self.storage().ok()?, self.without_keeper());
-        let deadline = storage.now() + within;
+        let deadline = storage.clocks.now() + within;
         let stop = |(name, _): &(BirdName, T)| {
             let (flock, storage, name) = (flock.clone(), storage.clone(), name.clone());
             EndRequest { flock, storage, name, deadline }.stop()
@@ -185,12 +188,12 @@ impl Flock {
         &self,
         names: &[(BirdName, T)],
     ) -> Vec<Option<RequestError>> {
-        let storage = self.storage().ok().filter(|it| !B::DURABLE && it.problem().is_none());
+        let storage = self.storage().ok().filter(|it| !B::DURABLE && it.client.problem().is_none());
         let Some(storage) = storage else { return Vec::new() };
         let species_of = |(name, _): &(BirdName, T)| {
             let (storage, name) = (storage.clone(), name.clone());
             async move {
-                let row = storage.load(&name).await.map_err(RequestError::Store)?;
+                let row = storage.reads.load(&name).await.map_err(RequestError::Store)?;
                 Ok(row.filter(|row| row.status == Status::Live).map(|row| row.species))
             }
         };

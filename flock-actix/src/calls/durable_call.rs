@@ -245,9 +245,10 @@ impl<R: Send + 'static> Call<R> {
         key: &[u8],
     ) -> Option<Result<bytes::Bytes, CallError>> {
         let (storage, name) = (plane.storage.get()?, self.to.name());
-        let (Ok(row), Ok(receipt)) =
-            (storage.load(name).await, storage.receipt(name, CallReceipt::key(key)).await)
-        else {
+        let (Ok(row), Ok(receipt)) = (
+            storage.reads.load(name).await,
+            storage.reads.receipt(name, CallReceipt::key(key)).await,
+        ) else {
             return Some(Err(CallError::OutcomeUnknown));
         };
         // A handler that has begun can store its answer only while its bird exists.

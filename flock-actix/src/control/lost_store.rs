@@ -39,7 +39,7 @@ pub(crate) async fn watch(plane: Arc<DataPlane>, core: Arc<Core>) {
             return;
         }
         // On a slow link, the renewal of this nest's row may wait behind its commits.
-        let written = storage.counters.rows_written.load(Ordering::Relaxed);
+        let written = storage.client.counters.rows_written.load(Ordering::Relaxed);
         if std::mem::replace(&mut rows, written) != written {
             directory.note_write();
         }

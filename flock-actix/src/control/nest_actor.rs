@@ -282,7 +282,7 @@ impl NestActor {
             Effect::Publish(view) => self.publish(view),
             Effect::WallClock { ahead, system } => {
                 self.links.set_clock(ahead, system);
-                self.plane.storage.get().inspect(|storage| storage.set_agreed_time(ahead));
+                self.plane.storage.get().inspect(|storage| storage.clocks.set_agreed_time(ahead));
             }
             other => tracing::error!(?other, "this driver doesn't know how to carry out an effect"),
         }
@@ -352,7 +352,7 @@ impl NestActor {
     /// Tells the durable birds whether another instance may be running unnoticed.
     fn renew_trust(&self, contact: impl FnOnce(&Nest) -> Contact) {
         if let Some(storage) = self.plane.storage.get() {
-            storage.trust.renew(self.plane.now(), contact(&self.nest));
+            storage.client.trust.renew(self.plane.now(), contact(&self.nest));
         }
     }
 

@@ -53,7 +53,7 @@ impl DataPlane {
     fn guess(&self, storage: &Storage, name: &BirdName, info: &CallInfo) -> Option<FirstCall> {
         let may_guess = !self.species(info.species)?.needs_look_ups.load(Ordering::Relaxed)
             && self.view.load().is_uniform()
-            && storage.problem().is_none();
+            && storage.client.problem().is_none();
         may_guess.then(|| self.first_call(name, info).ok())?
     }
 

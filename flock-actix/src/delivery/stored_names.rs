@@ -39,7 +39,7 @@ impl DataPlane {
         let (storage, entry) = (storage.clone(), entry.clone());
         self.spawn(async move {
             let (plane, name) = (&entry.home, &entry.name);
-            let call = match storage.load_patiently(name).await {
+            let call = match storage.reads.load_patiently(name).await {
                 Ok(None) => Ok(None),
                 Ok(Some(row)) => {
                     entry.with(|state| state.keep_looked_up(row.clone()));

@@ -1,6 +1,6 @@
 //! Reports that a bird comes near one of its limits, while its changes are still accepted.
 
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::atomic::Ordering;
 
 use flock_proto::Event;
 
@@ -22,17 +22,12 @@ pub(crate) enum Limit {
     JobBytes,
 }
 
-/// The limits that an instance has reported, with one bit for each.
-#[derive(Default)]
-pub(super) struct Reported(AtomicU16);
-
 impl Limit {
     /// Reports the first time that the instance with this gate uses four fifths of this limit.
     #[inline]
     pub(crate) fn watch(self, gate: &Gate, used: usize, most: usize) {
         let bit = 1 << self as u16;
-        if used >= most - most / 5 && gate.near_limits.0.fetch_or(bit, Ordering::Relaxed) & bit == 0
-        {
+        if used >= most - most / 5 && gate.near_limits.fetch_or(bit, Ordering::Relaxed) & bit == 0 {
             let (bird, what) = (gate.name().clone(), self.unit());
             gate.storage().report(Event::NearLimit { bird, what, used, most });
         }

@@ -38,6 +38,7 @@ use crate::durable::turns::machine::{End, Halt, Machine, Outcome, Output};
 pub(crate) use crate::durable::turns::participant::Committed;
 use crate::durable::turns::participant::Turn;
 use crate::durable::turns::parts::Participants;
+use crate::durable::warnings;
 use crate::error::{CallError, RequestError};
 use crate::runtime::panics::caught;
 
@@ -163,7 +164,7 @@ impl Turns {
         match outcome {
             Outcome::Unstorable(why) => return Some(why),
             Outcome::Guarded { is_new: true } => {
-                self.gate.storage().warnings.warn_of_guard(&self.gate);
+                warnings::of_guard(&self.gate);
                 self.gate.wake_task();
             }
             Outcome::Sealed { was_guarded: true } => self.gate.wake_task(),

@@ -33,7 +33,7 @@ struct State {
 impl RowChecks {
     pub(super) fn sweep(&self, plane: &Arc<DataPlane>, now: Time) {
         let Some(storage) = plane.storage.get() else { return };
-        let (epoch, mut state) = (storage.trust.epoch(now), lock(&self.0));
+        let (epoch, mut state) = (storage.client.trust.epoch(now), lock(&self.0));
         if (epoch.is_some() && epoch == state.checked) || now < state.next_round {
             return;
         }

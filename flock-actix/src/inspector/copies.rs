@@ -43,7 +43,7 @@ impl Inspector {
             capabilities.require(Capabilities::COPIES).map_err(RequestError::StoreLacks)?;
             match wanted {
                 Request { name: Some(name), species: None, copy, after } => {
-                    let row = storage.patiently(|| storage.reads.preview(&name)).await?;
+                    let row = storage.client.patiently(|| storage.reads.preview(&name)).await?;
                     let species = row.ok_or(RequestError::NoSuchBird)?.row.species;
                     let withheld = stored::why_withheld(&plane, &species, with_values);
                     let copies = Copies { storage: &storage, name: &name };
@@ -65,7 +65,7 @@ impl Inspector {
 async fn of_bird(copies: Copies<'_>, withheld: Option<&str>) -> Result<Value, Refusal> {
     let (all, mut shown) = (copies.list().await?, Vec::new());
     for copy in all.iter().take(LISTED) {
-        let mut listed = describe(copy, copies.storage.system_time());
+        let mut listed = describe(copy, copies.storage.clocks.system_time());
         if withheld.is_none() && shown.len() < WITH_VALUES {
             let mut parts = copies.parts(copy.id, ENTRIES + 1).await?;
             let entries = parts.iter().filter(|it| matches!(it, Part::Entry(..))).count();
@@ -105,7 +105,7 @@ async fn page_of_species(
     let after = after.map_err(RequestError::from)?;
     let summary = |name: BirdName| async move {
         let all = Copies { storage, name: &name }.list().await?;
-        let newest = all.first().map(|it| describe(it, storage.system_time()));
+        let newest = all.first().map(|it| describe(it, storage.clocks.system_time()));
         Ok(newest.map(|it| json!({ "name": name, "copies": all.len(), "newest": it })))
     };
     let page = walk::page(storage, wire_name(plane, species), after.as_ref(), summary).await?;

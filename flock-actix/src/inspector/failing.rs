@@ -39,7 +39,7 @@ impl Share {
             share.birds.insert(species.into(), found.birds);
             share.work.extend(found.work);
         }
-        share.work.extend(storage.outboxes.stalls(storage.now()).into_iter().map(of_stall));
+        share.work.extend(storage.outboxes.stalls(storage.clocks.now()).into_iter().map(of_stall));
         share.has_more |= share.work.len() > MAX_OF_NEST;
         share.work.truncate(MAX_OF_NEST);
         share

@@ -60,7 +60,7 @@ impl Inspector {
 
 /// Reads the reminders in a bird's row. Returns `None` if that fails or takes too long.
 pub(super) async fn stored(flock: &Flock, name: &BirdName) -> Option<Vec<Listed>> {
-    let row = tokio::time::timeout(DEADLINE, flock.plane().storage.get()?.load(name));
+    let row = tokio::time::timeout(DEADLINE, flock.plane().storage.get()?.reads.load(name));
     let Some(row) = row.await.ok()?.ok()?.filter(|row| row.status == Status::Live) else {
         return Some(Vec::new());
     };

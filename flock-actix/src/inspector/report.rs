@@ -8,7 +8,8 @@ use flock_proto::{BirdName, Nest, NestName};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::durable::storage::{Operation, Storage};
+use crate::durable::storage::Storage;
+use crate::durable::storage::outage::Operation;
 use crate::feeds::Feeds;
 use crate::flock::Flock;
 use crate::inspector::rates::{Tally, WINDOW, Window};
@@ -81,15 +82,16 @@ struct StoreFigures {
 
 impl StoreFigures {
     fn of(storage: &Storage, now: Instant, commits: &mut Window) -> Self {
-        let (counters, times) = (&storage.counters, *lock(&storage.counters.commit_times));
+        let (counters, times) =
+            (&storage.client.counters, *lock(&storage.client.counters.commit_times));
         let rates = commits.add(now, Tally { count: times.count(), failures: 0, times });
         let errors = [Operation::Read, Operation::Commit].map(|it| &counters.errors[it as usize]);
         Self {
-            problem: storage.problem(),
+            problem: storage.client.problem(),
             commits_per_second: rates.as_ref().map(|it| it.per_second),
             commit_p99_seconds: rates.and_then(|it| it.p99_seconds),
             errors: errors.iter().map(|count| count.load(Relaxed)).sum(),
-            backlog: storage.backlog(),
+            backlog: storage.committer.backlog(),
             outbox_messages: storage.outboxes.sum().0,
         }
     }

@@ -13,7 +13,8 @@ use crate::delivery::DataPlane;
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::Record;
 use crate::durable::outbox::stored::Outbox;
-use crate::durable::storage::{Operation, Storage};
+use crate::durable::storage::Storage;
+use crate::durable::storage::outage::Operation;
 use crate::flock::Flock;
 use crate::inspector::{DEADLINE, Inspector, Query, as_json};
 use crate::store::{Row, Status, StoreError};
@@ -86,7 +87,7 @@ pub(super) async fn read(flock: &Flock, name: BirdName, with_state: bool) -> Opt
     // In a task of its own, because an operation of the store must run to its end.
     flock.plane().side_thread.get()?.spawn(async move {
         let lookup = async {
-            let row = storage.load(&name).await.map_err(|error| error.to_string())?;
+            let row = storage.reads.load(&name).await.map_err(|error| error.to_string())?;
             let Some(row) = row.filter(|row| row.status != Status::Deleted) else {
                 return Ok(None);
             };
@@ -141,7 +142,7 @@ impl Kept {
     async fn add_maps(&mut self, storage: &Storage, name: &BirdName) -> Result<(), StoreError> {
         let (mut maps, mut after) = (BTreeMap::<_, Vec<_>>::new(), Bytes::new());
         while maps.len() <= LISTED_MAPS {
-            let read = storage.run(Operation::Read, |store, flock| {
+            let read = storage.client.run(Operation::Read, |store, flock| {
                 store.entries(flock, name, &after, LISTED + 1)
             });
             let page = read.await?;

@@ -64,7 +64,7 @@ impl Inspector {
 }
 
 async fn count(flock: Flock, species: Vec<String>) -> Result<Counts, String> {
-    let time_ms = flock.plane().storage.get().map(|it| it.system_time() / 1000);
+    let time_ms = flock.plane().storage.get().map(|it| it.clocks.system_time() / 1000);
     let mut counts = Counts { time_ms, ..Counts::default() };
     for species in species {
         let (mut count, mut cursor) = (Count::default(), Some(String::new()));

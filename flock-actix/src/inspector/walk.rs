@@ -7,7 +7,8 @@ use flock_proto::BirdName;
 use futures_util::future::join_all;
 
 use crate::delivery::DataPlane;
-use crate::durable::storage::{Operation, Storage};
+use crate::durable::storage::Storage;
+use crate::durable::storage::outage::Operation;
 use crate::error::RequestError;
 use crate::inspector::Inspector;
 use crate::repair::restore::request::Refusal;
@@ -27,12 +28,13 @@ pub(crate) async fn page<F: Future>(
     visit: impl Fn(BirdName) -> F,
 ) -> Result<Vec<(BirdName, F::Output)>, Refusal> {
     BirdName::new(species).map_err(RequestError::from)?;
-    let birds = storage.run(Operation::Read, |it, flock| it.browse(flock, species, after, PAGE));
+    let birds =
+        storage.client.run(Operation::Read, |it, flock| it.browse(flock, species, after, PAGE));
     let names: Vec<BirdName> = birds.await?.into_iter().map(|it| it.name).collect();
-    let (until, mut results) = (storage.now() + PAGE_TIME, Vec::new());
+    let (until, mut results) = (storage.clocks.now() + PAGE_TIME, Vec::new());
     for names in names.chunks(AT_ONCE) {
         results.extend(join_all(names.iter().cloned().map(&visit)).await);
-        if storage.now() >= until {
+        if storage.clocks.now() >= until {
             break;
         }
     }

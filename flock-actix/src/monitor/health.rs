@@ -261,7 +261,11 @@ impl Flock {
             status.lacks_species.then_some(Problem::UnknownSpecies),
             (status.unplaced > 0).then_some(Problem::NoEligibleNest { birds: status.unplaced }),
             has_lost_store.then_some(Problem::StoreLost { species }),
-            plane.storage.get().and_then(|it| it.problem()).map(|why| Problem::StoreFails { why }),
+            plane
+                .storage
+                .get()
+                .and_then(|it| it.client.problem())
+                .map(|why| Problem::StoreFails { why }),
         ];
         let mut problems: Vec<_> = problems.into_iter().flatten().collect();
         for MissingLabel { species, label, similar } in plane.missing_labels() {
@@ -281,13 +285,15 @@ impl Flock {
         for (species, field, last) in plane.dropped_fields.all() {
             problems.push(Problem::FieldDropped { species: shown(plane, species), field, last });
         }
-        if let Some(it) = plane.storage.get().and_then(|it| it.held_up()) {
+        if let Some(it) = plane.storage.get().and_then(|it| it.committer.held_up()) {
             problems.push(Problem::CommitsHeldUp { birds: it.birds, first: it.first, why: it.why });
         }
         let rollback = plane.storage.get().and_then(|it| it.history.last_rollback());
         let rollback = rollback.filter(|at| plane.now().since(*at) < ROLLBACK_SHOWN_FOR);
         problems.extend(rollback.map(|_| Problem::StoreWentBack));
-        problems.extend(plane.storage.get().and_then(|it| stalled(&it.outboxes.stalls(it.now()))));
+        problems.extend(
+            plane.storage.get().and_then(|it| stalled(&it.outboxes.stalls(it.clocks.now()))),
+        );
         problems.extend(
             plane
                 .storage

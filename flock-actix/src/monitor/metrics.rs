@@ -17,7 +17,8 @@ use prometheus_client::registry::Registry;
 use crate::control::core_handle::Core;
 use crate::delivery::DataPlane;
 use crate::delivery::species::{Restart, shown};
-use crate::durable::storage::{Operation, Storage};
+use crate::durable::storage::Storage;
+use crate::durable::storage::outage::Operation;
 use crate::feeds::{FeedCounts, Feeds};
 use crate::flock::Flock;
 use crate::memory::{Budget, Usage};
@@ -187,8 +188,8 @@ fn memory(out: &mut Writer<'_>, budget: &Budget) -> fmt::Result {
 }
 
 fn store(out: &mut Writer<'_>, storage: &Storage) -> fmt::Result {
-    let counters = &storage.counters;
-    out.gauge("store_up", "1 if the store works.", u32::from(storage.problem().is_none()))?;
+    let counters = &storage.client.counters;
+    out.gauge("store_up", "1 if the store works.", u32::from(storage.client.problem().is_none()))?;
     let times = *lock(&counters.commit_times);
     out.histograms("store_commit_seconds", "Durations of commits.", [], [([], times)])?;
     let rows = [(["read"], &counters.rows_read), (["written"], &counters.rows_written)];
@@ -197,8 +198,12 @@ fn store(out: &mut Writer<'_>, storage: &Storage) -> fmt::Result {
     let rows = [(["read"], Operation::Read), (["commit"], Operation::Commit)];
     let rows = rows.map(|(name, it)| (name, counters.errors[it as usize].load(Relaxed)));
     out.counters("store_errors", "Failed operations of the store.", ["operation"], rows)?;
-    out.gauge("store_backlog", "Birds that wait for their commit to begin.", storage.backlog())?;
-    let held_up = storage.held_up().map_or(0, |it| it.birds);
+    out.gauge(
+        "store_backlog",
+        "Birds that wait for their commit to begin.",
+        storage.committer.backlog(),
+    )?;
+    let held_up = storage.committer.held_up().map_or(0, |it| it.birds);
     out.gauge("store_held_up_birds", "Birds whose commits fail or wait alone.", held_up)?;
     let rollbacks = storage.history.rollbacks();
     out.counter("store_rollbacks", "Times that the store has lost confirmed commits.", rollbacks)?;
@@ -215,10 +220,11 @@ fn store(out: &mut Writer<'_>, storage: &Storage) -> fmt::Result {
     out.counters("outbox_settled", "Messages that have left an outbox.", ["outcome"], rows)?;
     let (messages, oldest) = storage.outboxes.sum();
     out.gauge("outbox_messages", "Messages in the outboxes of birds that are awake.", messages)?;
-    let parked = storage.outboxes.stalls(storage.now()).into_iter().filter(|it| it.is_parked());
+    let parked =
+        storage.outboxes.stalls(storage.clocks.now()).into_iter().filter(|it| it.is_parked());
     let parked: usize = parked.map(|it| it.messages).sum();
     out.gauge("outbox_parked_messages", "Messages in outboxes that wait for an operator.", parked)?;
-    let age = oldest.map_or(0, |at| storage.system_time().saturating_sub(at).max(0));
+    let age = oldest.map_or(0, |at| storage.clocks.system_time().saturating_sub(at).max(0));
     out.gauge("outbox_age_seconds", "The age of the oldest of those messages.", age as f64 / 1e6)
 }
 
@@ -250,7 +256,7 @@ fn birds(out: &mut Writer<'_>, plane: &DataPlane, census: &Census) -> fmt::Resul
 }
 
 fn demand(out: &mut Writer<'_>, plane: &DataPlane, figures: &CoreFigures) -> fmt::Result {
-    let stored = plane.storage.get().map_or(0, |it| it.counters.reminders.load(Relaxed));
+    let stored = plane.storage.get().map_or(0, |it| it.client.counters.reminders.load(Relaxed));
     out.counter(
         "idle_ends",
         "Birds that ended because they were idle.",

@@ -12,7 +12,8 @@ use flock_proto::{BirdName, SpeciesId, Time};
 use crate::durable::format::record::Record;
 use crate::durable::life::row_end::{Goal, RowEnd};
 use crate::durable::signals::deletions;
-use crate::durable::storage::{PATIENCE, Storage};
+use crate::durable::storage::Storage;
+use crate::durable::storage::client::PATIENCE;
 use crate::error::{CallError, RequestError};
 use crate::flock::Flock;
 use crate::store::{Row, Status};
@@ -31,7 +32,8 @@ impl EndRequest {
         if registered.is_some_and(|species| !plane.view().is_durable(species)) {
             return self.stop_registered().await;
         }
-        let row = self.storage.load_patiently(&self.name).await.map_err(RequestError::Store)?;
+        let row =
+            self.storage.reads.load_patiently(&self.name).await.map_err(RequestError::Store)?;
         let Some(Row { species, record, .. }) = row.filter(|row| row.status == Status::Live) else {
             return self.stop_registered().await;
         };
@@ -105,7 +107,7 @@ impl EndRequest {
     }
 
     fn time_left(&self) -> Result<Duration, RequestError> {
-        let left = self.deadline.since(self.storage.now());
+        let left = self.deadline.since(self.storage.clocks.now());
         if left.is_zero() { Err(RequestError::TimedOut) } else { Ok(left) }
     }
 }

@@ -40,8 +40,8 @@ async fn erase_answers(request: &EndRequest) -> Result<bool, RequestError> {
     let (mut after, before) = (Bytes::from_static(CallReceipt::KEYS.0), CallReceipt::KEYS.1);
     loop {
         // In this order, so that the store refuses the write if a receipt has changed.
-        let row = storage.load_patiently(name).await.map_err(RequestError::Store)?;
-        let page = storage.list_receipts(name, (&after, before), PAGE).await;
+        let row = storage.reads.load_patiently(name).await.map_err(RequestError::Store)?;
+        let page = storage.reads.list_receipts(name, (&after, before), PAGE).await;
         let page = page.map_err(RequestError::Store)?;
         let Some((last, _)) = page.last().cloned() else {
             return Ok(row.is_some() || after != CallReceipt::KEYS.0);
@@ -72,12 +72,12 @@ const NO_SPECIES: &str = "flock.erased";
 async fn await_outbox(request: &EndRequest) -> Result<(), RequestError> {
     let EndRequest { flock, storage, name, deadline } = request;
     loop {
-        let row = storage.load_patiently(name).await.map_err(RequestError::Store)?;
+        let row = storage.reads.load_patiently(name).await.map_err(RequestError::Store)?;
         let marker = row.filter(|it| it.status == Status::Deleted);
         let outbox = marker.and_then(|it| Record::decode(&it.record).ok()?.outbox);
         match outbox.map_or(0, |it| it.messages().count()) {
             0 => return Ok(()),
-            left if storage.now() + MARGIN >= *deadline => {
+            left if storage.clocks.now() + MARGIN >= *deadline => {
                 return Err(RequestError::MessagesLeft(left));
             }
             _ => flock.plane().pause(LOOK_EVERY).await,

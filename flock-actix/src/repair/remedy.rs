@@ -80,7 +80,7 @@ impl Inspector {
         let unwoken =
             work.into_iter().filter(FailingWork::waits_for_its_bird).map(|it| it.bird).collect();
         let (changed, (done, outcome)) = (watch::Sender::new(0), oneshot::channel());
-        let (count, began) = (changed.subscribe(), storage.system_time());
+        let (count, began) = (changed.subscribe(), storage.clocks.system_time());
         let treatment =
             Treatment { plane: plane.clone(), storage, remedy, selection, began, changed };
         plane.spawn(async move {
@@ -152,7 +152,7 @@ impl Treatment {
     }
 
     async fn treat(&self, bird: &BirdName) -> Result<(), RequestError> {
-        let row = self.storage.load_patiently(bird).await.map_err(RequestError::Store)?;
+        let row = self.storage.reads.load_patiently(bird).await.map_err(RequestError::Store)?;
         let row = row.ok_or(RequestError::NoSuchBird)?;
         let damaged = |why| StoreError::new(StoreErrorKind::Corrupt, format!("{bird}: {why}"));
         let record = match row.record.is_empty() {
@@ -241,7 +241,7 @@ impl Treatment {
         Order { remedy, jobs, reminders }: Order,
         cannot_wake: bool,
     ) -> Result<usize, RequestError> {
-        let (now, is_live) = (self.storage.system_time(), row.status == Status::Live);
+        let (now, is_live) = (self.storage.clocks.system_time(), row.status == Status::Live);
         let mend = |name: &&String| match remedy {
             Remedy::Drop if cannot_wake => record.reminders.drop_overdue(name, now),
             _ => record.reminders.mend(name, remedy, now),
@@ -253,7 +253,7 @@ impl Treatment {
         record.jobs.take_if(|it| it.list.is_empty());
         if changed > 0 {
             let gate = Gate::replacing(self.storage.clone(), row);
-            gate.set_deadline(self.storage.now() + self.plane.settings.call_deadline);
+            gate.set_deadline(self.storage.clocks.now() + self.plane.settings.call_deadline);
             let committed = gate.commit_alone(Version::new(1, row.status, record)).await;
             committed.map_err(|_| RequestError::TimedOut)?;
         }

@@ -22,8 +22,9 @@ use crate::delivery::DataPlane;
 use crate::durable::format::copies::{CopyId, Head, Reason};
 use crate::durable::format::effects::Since;
 use crate::durable::signals::rewrite::Rewrite;
+use crate::durable::storage::Storage;
+use crate::durable::storage::client::PATIENCE;
 use crate::durable::storage::gate::{Base, Gate};
-use crate::durable::storage::{PATIENCE, Storage};
 use crate::error::{CallError, RequestError};
 use crate::inspector::{Inspector, stored};
 use crate::repair::restore::differences::Differences;
@@ -132,7 +133,7 @@ impl Restore {
     fn copy_of(&self, Plan { now, target }: &Plan) -> Option<(CopyId, Changes)> {
         self.keeps_copies().ok().filter(|()| now.exists())?;
         let (id, life) = (CopyId::new(&self.storage), self.plane.settings.keep_copies_for);
-        let (made_at, mut changes) = (self.storage.system_time(), Changes::default());
+        let (made_at, mut changes) = (self.storage.clocks.system_time(), Changes::default());
         let head = Head { made_at, reason: Reason::Restore, effects: now.effects() };
         id.write_head(&head, life, &mut changes);
         let parts = now.content.parts_unlike(&target.content).into_iter().chain(now.damage());

@@ -57,7 +57,7 @@ async fn resume(
     (from, to): (&BirdName, &BirdName),
     number: u64,
 ) -> Result<usize, RequestError> {
-    let row = storage.load_patiently(from).await.map_err(RequestError::Store)?;
+    let row = storage.reads.load_patiently(from).await.map_err(RequestError::Store)?;
     let outbox = row.and_then(|row| Record::decode(&row.record).ok()?.outbox);
     let (outbox, last) = outbox.zip(number.checked_sub(1)).ok_or(RequestError::NoSuchMessage)?;
     // A number that is too high would also drop messages that have yet to be sent.

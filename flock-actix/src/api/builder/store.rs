@@ -14,7 +14,6 @@ use crate::durable::format::record;
 use crate::durable::sleepers;
 use crate::durable::storage::Storage;
 use crate::durable::views::upkeep::OwnViews;
-use crate::runtime::clock::{Clock, SystemClock};
 use crate::runtime::threads::Executors;
 use crate::store::{NestRow, Store, StoreError, StoreSource};
 use crate::{Builder, StartError};
@@ -161,15 +160,12 @@ where
 
 /// Gives the nest its store, and starts the tasks that commit, load and wake birds.
 pub(super) fn start(
-    flock: String,
-    (store, directory): (Arc<dyn Store>, Option<Arc<Directory>>),
-    clocks: (Clock, SystemClock),
-    (plane, core): (&Arc<DataPlane>, &Arc<Core>),
+    storage: Arc<Storage>,
+    plane: &Arc<DataPlane>,
+    core: &Arc<Core>,
     threads: &Executors,
     views: OwnViews,
 ) {
-    let nest = plane.nest.clone();
-    let storage = Storage::new(flock, (store, directory), clocks, move |event| nest.event(event));
     // A single worker commits for itself, which saves each call two changes of thread. Among several
     // workers, one that is blocked must not hold up the commits of the others.
     storage.start(threads.at((threads.workers() == 1).then_some(0)), threads.at(None));

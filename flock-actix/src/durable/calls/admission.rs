@@ -17,8 +17,9 @@ use flock_proto::Time;
 use tokio::time::{Sleep, sleep};
 
 use crate::durable::calls::terms::Terms;
+use crate::durable::storage::client::READ_AGAIN_AFTER;
+use crate::durable::storage::outage::Operation;
 use crate::durable::storage::trust::Epoch;
-use crate::durable::storage::{Operation, READ_AGAIN_AFTER};
 use crate::durable::turns::Turns;
 use crate::store::StoreError;
 
@@ -124,7 +125,7 @@ impl Admission {
         }
         let storage = turns.gate().storage();
         if let Some((need, _)) = &self.check
-            && let Some(error) = storage.lasting_error(Operation::Read)
+            && let Some(error) = storage.client.lasting_error(Operation::Read)
         {
             inbox.fail_calls(*need, &error);
             self.check.take_if(|(need, _)| *need != Need::Row);
@@ -197,7 +198,7 @@ impl Admission {
 
     #[inline]
     fn is_trusted(&self, turns: &Turns, now: Time) -> bool {
-        self.epoch.is_some() && turns.gate().storage().trust.epoch(now) == self.epoch
+        self.epoch.is_some() && turns.gate().storage().client.trust.epoch(now) == self.epoch
     }
 
     /// Begins to read what the messages need that are in the inbox now.
@@ -249,7 +250,7 @@ impl Admission {
         let (messages, withdrawals) = inbox.counts();
         (self.covered, self.withdrawals) = (0, withdrawals);
         let storage = turns.gate().storage();
-        let epoch = storage.trust.epoch(storage.now());
+        let epoch = storage.client.trust.epoch(storage.clocks.now());
         Box::pin(async move {
             let inherits = || !turns.parts().row.exists();
             let Some(record) = turns.gate().check_row(|| turns.version(), inherits).await? else {
@@ -265,12 +266,13 @@ impl Admission {
 
 fn look_up_receipts(turns: &Turns, inbox: &impl Inbox) -> Check {
     let (keys, receipts) = (inbox.receipt_keys(), &mut turns.parts().receipts);
-    receipts.begin_look_up(turns.gate().storage().now());
+    receipts.begin_look_up(turns.gate().storage().clocks.now());
     let keys: Vec<_> = keys.into_iter().filter(|key| !receipts.knows(key)).collect();
     let gate = turns.gate().clone();
     Box::pin(async move {
         let storage = gate.storage();
-        let values = storage.patiently(|| storage.receipts(gate.name(), &keys)).await?;
+        let values =
+            storage.client.patiently(|| storage.reads.receipts(gate.name(), &keys)).await?;
         Ok(Finding::Receipts(keys, values))
     })
 }

@@ -60,7 +60,7 @@ pub(crate) fn judge(
     let Some(Known::Value(receipt)) = turns.parts().receipts.get(&key) else {
         return Err(Refusal::StillRunning.into());
     };
-    let counters = &turns.gate().storage().counters;
+    let counters = &turns.gate().storage().client.counters;
     let (number, after) = match wrapped.terms {
         Terms::Outbox { number, after, .. } => (number, Some(after)),
         Terms::Withdrawal { number, .. } => (number, None),

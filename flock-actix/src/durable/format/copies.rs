@@ -78,7 +78,7 @@ pub(crate) struct Content {
 
 impl CopyId {
     pub(crate) fn new(storage: &Storage) -> Self {
-        Self((storage.system_time().unsigned_abs() / 1000) << 12 | storage.random() & 0xfff)
+        Self((storage.clocks.system_time().unsigned_abs() / 1000) << 12 | storage.random() & 0xfff)
     }
 
     fn key(self, kind: &[u8], rest: &[&[u8]]) -> Bytes {

@@ -171,7 +171,7 @@ impl<T> Stored<T> {
             return Err(JobError::OldNest(nest));
         }
         let key = [prefix, &StoredJob::new_key(storage.random(), storage.random())].concat();
-        let now = storage.system_time();
+        let now = storage.clocks.system_time();
         let job = StoredJob {
             name,
             key: key.clone(),

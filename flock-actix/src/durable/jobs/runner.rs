@@ -120,7 +120,7 @@ impl JobRunner {
     ) -> Option<(StoredJob, Step, Option<Slot>)> {
         let turns = self.turns.clone();
         let (storage, parts) = (turns.gate().storage(), turns.parts());
-        let (jobs, now) = (parts.jobs.all(), storage.system_time());
+        let (jobs, now) = (parts.jobs.all(), storage.clocks.system_time());
         let may_begin = !self.attempts.delays_move() && !storage.jobs.is_leaving();
         let (mut lacking, mut next) = (Vec::<(&str, _)>::new(), i64::MAX);
         let first = jobs.list.len().min(*cursor);
@@ -191,7 +191,7 @@ impl JobRunner {
     /// Notes the job's next attempt in the record. It begins when that is committed. A job that this
     /// build can't run waits for another, and loses no attempt.
     fn begin<B: Bird>(&self, job: StoredJob, slot: Option<Slot>) {
-        let (storage, now) = (self.storage(), self.storage().system_time());
+        let (storage, now) = (self.storage(), self.storage().clocks.system_time());
         let (job_type, work, slot) = match self.prepare::<B>(&job, slot) {
             Ok(prepared) => prepared,
             Err(why) => return self.update(steps::not_runnable(&job, why, now)),
@@ -268,7 +268,7 @@ impl JobRunner {
         match error {
             None => self.attempts.on_recorded(&job.key, self.turns.version()),
             Some(why) => {
-                let now = self.storage().system_time();
+                let now = self.storage().clocks.system_time();
                 self.update(steps::not_taken(&job, result, &why, now));
             }
         }

@@ -59,7 +59,7 @@ impl Supervised {
         if !is_committed || storage.jobs.is_leaving() {
             return Outcome::NotBegun;
         }
-        let (slots, rests) = (slot.of.clone(), !storage.is_time_simulated());
+        let (slots, rests) = (slot.of.clone(), !storage.clocks.is_time_simulated());
         // The slot stays with the job's code, which may outlast its time-out.
         let task = async move {
             let result = catching_panics(work).await;
@@ -67,7 +67,7 @@ impl Supervised {
             result
         };
         let result = async {
-            let task = job_threads::spawn(storage.host(), task.instrument(span.clone()));
+            let task = job_threads::spawn(storage.clocks.host(), task.instrument(span.clone()));
             let ended = task.map_err(AttemptError::passing)?.join_next().await;
             ended.and_then(Result::ok).unwrap_or_else(|| Err(AttemptError::passing("it panicked")))
         };

@@ -25,7 +25,7 @@ struct Pending<'a>(&'a Work);
 impl TestAttempt {
     /// `None` unless the bird's nest is part of a `TestFlock`.
     pub(super) fn begin(gate: &Gate, job_type: TypeId, key: &str) -> Option<Self> {
-        let work = Arc::new(gate.storage().test_time()?.begin("a job", gate.name()));
+        let work = Arc::new(gate.storage().clocks.test_time()?.begin("a job", gate.name()));
         Some(Self { work, job_type, key: key.into(), has_begun: Arc::default() })
     }
 

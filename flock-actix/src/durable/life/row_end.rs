@@ -1,7 +1,6 @@
 //! Stops or erases a bird's row from outside its instance: once, and only until a deadline.
 
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use flock_proto::{BirdName, Time};
 
@@ -11,7 +10,6 @@ use crate::durable::storage::Storage;
 use crate::durable::storage::gate::Gate;
 use crate::durable::storage::version::Version;
 use crate::error::{CallError, RequestError};
-use crate::runtime::lock;
 use crate::store::views::ViewChanges;
 use crate::store::{Changes, Row, Status, StoreError, StoreErrorKind};
 
@@ -66,7 +64,7 @@ impl<'a> RowEnd<'a> {
         }
         match committed {
             Ok(()) => Ok(true),
-            Err(_) if self.storage.now() >= self.deadline => Err(RequestError::TimedOut),
+            Err(_) if self.storage.clocks.now() >= self.deadline => Err(RequestError::TimedOut),
             Err(_) => Ok(self.plan().await.map_err(RequestError::Store)?.is_none()),
         }
     }
@@ -74,7 +72,7 @@ impl<'a> RowEnd<'a> {
     /// Returns the row and what replaces it, or `None` if nothing is left to do.
     async fn plan(&mut self) -> Result<Option<(Row, Version)>, StoreError> {
         let Self { storage, name, .. } = *self;
-        let Some(row) = storage.load_patiently(name).await? else { return Ok(None) };
+        let Some(row) = storage.reads.load_patiently(name).await? else { return Ok(None) };
         let version = match &mut self.goal {
             Goal::Stop(_) if row.status != Status::Live => None,
             Goal::Stop(birth) => {
@@ -88,7 +86,10 @@ impl<'a> RowEnd<'a> {
                 // The receipt is read after the row. If it is committed later, the row has a new
                 // stamp, and the store refuses this write.
                 let deletion = RequestReceipt::Deletion(*request);
-                let receipt = storage.patiently(|| storage.receipt(name, deletion.key())).await?;
+                let receipt = storage
+                    .client
+                    .patiently(|| storage.reads.receipt(name, deletion.key()))
+                    .await?;
                 self.has_effect = receipt.is_some();
                 let remains = !self.has_effect && row.status != Status::Deleted;
                 remains.then(|| marker_for(storage, &row).after(deletion.changes()))
@@ -107,25 +108,4 @@ fn marker_for(storage: &Storage, row: &Row) -> Version {
         marker.changes.views.erased = views.maps().count() * ViewChanges::ROWS_OF_UNKNOWN_MAP;
     }
     marker
-}
-
-/// The deletions that are about to stop birds on this nest, with their ids and deadlines.
-///
-/// The bird's own nest erases the row, because the name stays taken until it has done so. A write from
-/// another nest would race with the next bird, which a caller may start at once.
-#[derive(Default)]
-pub(crate) struct AnnouncedDeletions(Mutex<HashMap<BirdName, (u64, Time)>>);
-
-impl AnnouncedDeletions {
-    pub(crate) fn add(&self, name: &BirdName, request: u64, deadline: Time, now: Time) {
-        let mut all = lock(&self.0);
-        if all.len() == all.capacity() {
-            all.retain(|_, (_, deadline)| now < *deadline);
-        }
-        all.insert(name.clone(), (request, deadline));
-    }
-
-    pub(crate) fn take(&self, name: &BirdName) -> Option<(Goal, Time)> {
-        lock(&self.0).remove(name).map(|(request, deadline)| (Goal::Erase(request), deadline))
-    }
 }

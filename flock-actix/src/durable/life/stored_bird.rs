@@ -22,10 +22,11 @@ use crate::durable::format::receipts::RequestReceipt;
 use crate::durable::format::record::{Birth, Record, State};
 use crate::durable::life::row_end::{Goal, RowEnd};
 use crate::durable::reminders::stored::StoredReminder;
+use crate::durable::storage::Storage;
+use crate::durable::storage::client::READ_AGAIN_AFTER;
 use crate::durable::storage::gate::{Base, Gate};
 use crate::durable::storage::history::Lineage;
 use crate::durable::storage::trust::Epoch;
-use crate::durable::storage::{READ_AGAIN_AFTER, Storage};
 use crate::durable::turns::machine::{End, Halt};
 use crate::durable::turns::{Committed, Turns};
 use crate::error::{CallError, RequestError};
@@ -116,7 +117,11 @@ impl StoredBird {
         let request = self.origin.request;
         async move {
             loop {
-                match storage.patiently(|| find(&storage, &entry, request, is_first_hatch)).await {
+                match storage
+                    .client
+                    .patiently(|| find(&storage, &entry, request, is_first_hatch))
+                    .await
+                {
                     Ok(Some(found)) => return Ok(found),
                     Ok(None) => sleep(READ_AGAIN_AFTER).await,
                     Err(error) => {
@@ -143,7 +148,7 @@ impl StoredBird {
     ) -> Result<(), InstanceEnd> {
         let (stamp, base) = (row.as_ref().map(|row| row.stamp), Base::of(row.as_ref()));
         if let Some(previous) = self.previous.take() {
-            self.storage.history.compare(&self.storage, &previous, stamp);
+            self.storage.history.compare(&previous, stamp);
         }
         let marker =
             row.as_ref().filter(|row| row.status == Status::Deleted && !row.record.is_empty());
@@ -333,7 +338,7 @@ impl StoredBird {
         let bird = self.entry.name.clone();
         match halt {
             Some(Halt::Superseded) if !self.has_lost_store() => {
-                self.storage.counters.superseded.fetch_add(1, Ordering::Relaxed);
+                self.storage.client.counters.superseded.fetch_add(1, Ordering::Relaxed);
                 self.storage.report(Event::Superseded(bird));
             }
             Some(Halt::NotEncodable { why: reason, is_reported: true }) => {
@@ -370,7 +375,7 @@ impl StoredBird {
         let profile = view.member(view.me()).and_then(|me| me.profile.as_ref());
         let offers =
             |it: &Species| profile.is_none_or(|own| own.is_durable(SpeciesId::of(it.name)));
-        !self.entry.species().is_none_or(offers) && self.storage.problem().is_some()
+        !self.entry.species().is_none_or(offers) && self.storage.client.problem().is_some()
     }
 
     /// Marks the row as stopped if the bird ends for good, or erases it if a deletion has stopped the
@@ -389,6 +394,7 @@ impl StoredBird {
             it.turns.is_committed() && it.turns.parts().row.status != Status::Live
         });
         let deletion = self.storage.deletions.take(&self.entry.name);
+        let deletion = deletion.map(|(request, deadline)| (Goal::Erase(request), deadline));
         let deletion = deletion.filter(|_| matches!(end, InstanceEnd::Stopped(..)));
         let plane = &self.entry.home;
         // A nest that shuts down ends its birds as if they were stopped.
@@ -418,7 +424,7 @@ impl StoredBird {
         if entry.with(|state| state.inbox.is_empty()) {
             return;
         }
-        if let Ok(Some(row)) = storage.load(&entry.name).await
+        if let Ok(Some(row)) = storage.reads.load(&entry.name).await
             && row.status == Status::Live
             && Record::decode(&row.record).is_ok_and(|it| Some(it.birth) != own)
         {
@@ -429,7 +435,7 @@ impl StoredBird {
     /// Returns whether it has replaced the row.
     async fn end_row(&self, goal: Goal, deadline: Time) -> bool {
         let mut end = RowEnd::new(&self.storage, &self.entry.name, goal, deadline);
-        while !self.entry.home.is_closed() && self.storage.now() < deadline {
+        while !self.entry.home.is_closed() && self.storage.clocks.now() < deadline {
             match end.attempt().await {
                 Ok(true) => return end.replaced.is_some(),
                 Ok(false) => {}
@@ -457,10 +463,10 @@ async fn find(
     request: Option<u64>,
     is_first_hatch: bool,
 ) -> Result<Option<Found>, StoreError> {
-    let (name, era) = (&entry.name, storage.history.era(storage));
+    let (name, era) = (&entry.name, storage.client.era());
     // A rollback that is noticed later would supersede this instance, too.
-    storage.history.verify(storage).await?;
-    let epoch = storage.trust.epoch(storage.now());
+    storage.history.verify().await?;
+    let epoch = storage.client.trust.epoch(storage.clocks.now());
     let (row, entries) = storage.reads.bird(name, entry.with(|it| it.take_looked_up())).await?;
     let may_be_over = row.as_ref().map_or(!is_first_hatch, |row| row.status != Status::Live);
     let is_over = match request.filter(|_| may_be_over) {
@@ -468,7 +474,7 @@ async fn find(
             let keys =
                 [RequestReceipt::Start(key), RequestReceipt::Marker].map(RequestReceipt::key);
             let is_marker = row.as_ref().is_some_and(|row| row.status == Status::Deleted);
-            match storage.receipts(name, &keys).await?[..] {
+            match storage.reads.receipts(name, &keys).await?[..] {
                 [Some(_), _] => true,
                 // A marker of version 0.1.2 may be this bird's, which must not come back.
                 [None, None] => is_marker && !is_first_hatch,
@@ -477,11 +483,11 @@ async fn find(
         }
         None => false,
     };
-    if is_over && storage.load(name).await? != row {
+    if is_over && storage.reads.load(name).await? != row {
         return Ok(None);
     }
     let entries = match &row {
-        Some(row) => storage.reads.map(storage, row, entries).await?,
+        Some(row) => storage.reads.map(row, entries).await?,
         None => Some(Vec::new()),
     };
     Ok(entries.map(|entries| Found { row, entries, epoch, era, is_over }))

@@ -97,7 +97,7 @@ impl Route<'_> {
                     to,
                     batch,
                     why.clone(),
-                    storage.now(),
+                    storage.clocks.now(),
                 ));
             }
             _ => storage.outboxes.forget_stall(from, to),
@@ -148,7 +148,7 @@ impl Route<'_> {
         // The first message names the one delivered before it. If the store has lost that delivery, the
         // receiver refuses this message, whose receipt would otherwise hide the loss.
         let (history, rollbacks) = (&self.storage.history, self.storage.history.rollbacks());
-        let before = history.last_delivered(self.storage, self.outbox, self.to);
+        let before = history.last_delivered(self.outbox, self.to);
         let answer = self.send(first, before.unwrap_or(0));
         let messages = || [first].into_iter().chain(others);
         let others: Vec<_> = others
@@ -162,7 +162,7 @@ impl Route<'_> {
         {
             match self.receipt().await {
                 Some(receipt) if receipt.number < before => {
-                    history.note_rollback(self.storage, self.to, rollbacks);
+                    history.note_rollback(self.to, rollbacks);
                     return Ok(Round::Failed(Obstacle::Error("the store has lost commits".into())));
                 }
                 // A message in between was withdrawn, or delivered by another nest.
@@ -210,21 +210,22 @@ impl Route<'_> {
 
     /// Notes that the message with this number has arrived, and returns the number.
     fn delivered(&self, number: u64) -> u64 {
-        let (to, outbox, at) = (self.to.clone(), self.outbox, self.storage.now());
+        let (to, outbox, at) = (self.to.clone(), self.outbox, self.storage.clocks.now());
         self.storage.history.note_delivery(Delivery { to, outbox, number, at });
-        self.storage.counters.delivered_messages.fetch_add(1, Ordering::Relaxed);
+        self.storage.client.counters.delivered_messages.fetch_add(1, Ordering::Relaxed);
         number
     }
 
     /// Reads the receiver's receipt for this outbox. `None` if that fails.
     pub(crate) async fn receipt(&self) -> Option<OutboxReceipt> {
-        let receipt = self.storage.receipt(self.to, OutboxReceipt::key(self.outbox)).await.ok()?;
+        let receipt =
+            self.storage.reads.receipt(self.to, OutboxReceipt::key(self.outbox)).await.ok()?;
         OutboxReceipt::decode(receipt.as_ref()).ok()
     }
 
     /// Reports a message whose return, or loss, is committed.
     pub(crate) fn report(&self, message: &OutboxMessage, failure: Failure) {
-        self.storage.counters.undelivered_messages.fetch_add(1, Ordering::Relaxed);
+        self.storage.client.counters.undelivered_messages.fetch_add(1, Ordering::Relaxed);
         let (bird, to, is_returned) =
             (self.from.clone(), self.to.clone(), message.returns_as.is_some());
         self.storage.report(Event::Undelivered { bird, to, why: failure.why, is_returned });
@@ -241,11 +242,11 @@ impl Route<'_> {
     }
 
     pub(crate) fn is_older(&self, message: &OutboxMessage, age: Duration) -> bool {
-        self.storage.system_time().saturating_sub(message.sent_at) >= micros(age)
+        self.storage.clocks.system_time().saturating_sub(message.sent_at) >= micros(age)
     }
 
     fn is_hopeless(&self, message: &OutboxMessage, error: &CallError) -> bool {
-        let (patience, opened) = (self.transport.deliver_within(), self.storage.opened);
+        let (patience, opened) = (self.transport.deliver_within(), self.storage.clocks.opened);
         match error {
             _ if message.never_gives_up => false,
             CallError::NoSuchBird
@@ -257,7 +258,7 @@ impl Route<'_> {
             // The others may pass. For example, a rolling deploy ends `NotHeard`.
             _ => {
                 self.is_older(message, patience)
-                    && self.storage.now_after(opened).since(opened) >= patience.min(WARM_UP)
+                    && self.storage.clocks.now_after(opened).since(opened) >= patience.min(WARM_UP)
             }
         }
     }
@@ -295,7 +296,7 @@ impl Route<'_> {
         let key = OutboxReceipt::key(self.outbox);
         for _ in 0..WRITES {
             // In this order, so that the store refuses the write if the receipt has changed.
-            let row = self.storage.load(self.to).await.ok()?;
+            let row = self.storage.reads.load(self.to).await.ok()?;
             if let Some(is_handled) = self.receipt().await?.fate_of(number) {
                 return Some(is_handled);
             }

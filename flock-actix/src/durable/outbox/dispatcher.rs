@@ -65,7 +65,7 @@ impl Dispatcher {
         let (storage, mut window, mut pause) = (gate.storage(), WINDOW, FIRST_PAUSE);
         while let Some(batch) = self.next_batch(window).await {
             // After an interruption, the store may no longer have these messages.
-            let era = storage.history.era(storage);
+            let era = storage.client.era();
             if era != shared.checked.get() {
                 match gate.check_row(|| turns.version(), || false).await {
                     Ok(Some(_)) => shared.checked.set(era),
@@ -125,7 +125,7 @@ impl Dispatcher {
         if turns.is_halted() {
             return false;
         }
-        let back = message.returned(to, failure, turns.gate().storage().earliest_time());
+        let back = message.returned(to, failure, turns.gate().storage().clocks.earliest_time());
         turns.change(|parts, turn| {
             parts.outbox.give_up(to, message.number);
             back.into_iter().for_each(|back| parts.reminders.add_return(turn, back));
@@ -151,7 +151,7 @@ impl Dispatcher {
 #[cfg_attr(not(feature = "testing"), expect(unused_variables, reason = "only tests move time"))]
 async fn wait_for_attempt(route: &Route<'_>, pause: Duration) {
     #[cfg(feature = "testing")]
-    if let Some(time) = route.storage.test_time() {
+    if let Some(time) = route.storage.clocks.test_time() {
         return time.shared.wait_for_attempt(route.outbox, route.to, pause).await;
     }
     sleep(pause).await;
@@ -160,7 +160,7 @@ async fn wait_for_attempt(route: &Route<'_>, pause: Duration) {
 #[cfg_attr(not(feature = "testing"), expect(unused_variables, reason = "only tests move time"))]
 async fn wait_to_tidy(storage: &Storage) {
     #[cfg(feature = "testing")]
-    if let Some(time) = storage.test_time() {
+    if let Some(time) = storage.clocks.test_time() {
         return time.shared.sleep(TIDY_AFTER).await;
     }
     sleep(TIDY_AFTER).await;

@@ -160,7 +160,7 @@ impl Participant for OutboxPart {
         for (to, message) in sent {
             let outbox = self.sealed.get_or_insert_with(|| Outbox::new(storage.random()));
             if !std::mem::replace(&mut self.has_sent, true) {
-                outbox.skip_numbers(storage.earliest_time());
+                outbox.skip_numbers(storage.clocks.earliest_time());
             }
             outbox.push(to, OutboxMessage { version: turn.version, ..message });
         }

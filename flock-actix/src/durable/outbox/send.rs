@@ -113,7 +113,7 @@ impl<T> Stored<T> {
             species: B::SPECIES.into(),
             name: B::NAME.into(),
             body,
-            sent_at: self.turns.gate().storage().system_time(),
+            sent_at: self.turns.gate().storage().clocks.system_time(),
             returns_as: returns_as.map(Into::into),
             never_gives_up: returns_as.is_none(),
             version: 0,

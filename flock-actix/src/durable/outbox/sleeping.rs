@@ -11,9 +11,10 @@ use crate::delivery::DataPlane;
 use crate::durable::format::record::Record;
 use crate::durable::outbox::attempts::{Round, Route, Transport, WINDOW};
 use crate::durable::outbox::stored::{Outbox, OutboxMessage};
+use crate::durable::storage::Storage;
+use crate::durable::storage::client::PATIENCE;
 use crate::durable::storage::gate::Gate;
 use crate::durable::storage::version::Version;
-use crate::durable::storage::{PATIENCE, Storage};
 use crate::runtime::lock;
 use crate::store::{Row, Status};
 
@@ -50,7 +51,7 @@ pub(crate) async fn deliver(
     name: &BirdName,
 ) -> Option<()> {
     let rollbacks = storage.history.rollbacks();
-    let mut outbox = outbox_of(&storage.load(name).await.ok()??)?;
+    let mut outbox = outbox_of(&storage.reads.load(name).await.ok()??)?;
     let transport: Arc<dyn Transport> = plane.clone();
     let mut attempts = JoinSet::new();
     let (id, mut next) = (outbox.id, outbox.receivers().cloned().collect::<Vec<_>>());
@@ -106,7 +107,7 @@ async fn commit(
     // The stamp and the status of the row that was written.
     let mut written = None;
     loop {
-        let row = storage.load_patiently(name).await.ok()??;
+        let row = storage.reads.load_patiently(name).await.ok()??;
         // The store has gone back, and may have lost the receipts.
         if storage.history.rollbacks() != rollbacks {
             return None;
@@ -115,7 +116,7 @@ async fn commit(
         if row.status == Status::Live && written.is_some_and(|(_, status)| status != Status::Live) {
             return Some(Outbox::new(id));
         }
-        let Some(version) = settle(&row, id, attempts, storage.earliest_time()) else {
+        let Some(version) = settle(&row, id, attempts, storage.clocks.earliest_time()) else {
             let rest = outbox_of(&row).filter(|it| it.id == id);
             return written.map(|_| rest.unwrap_or_else(|| Outbox::new(id)));
         };

@@ -39,14 +39,14 @@ pub(super) struct TestAttempt<'a> {
 
 impl<'a> TestAttempt<'a> {
     pub(super) fn begin(route: &'a Route<'a>) -> Self {
-        let began = route.storage.test_time().map(|it| it.shared.calendar());
+        let began = route.storage.clocks.test_time().map(|it| it.shared.calendar());
         Self { route, began: began.unwrap_or_default() }
     }
 
     pub(super) fn on_error(&self, message: &OutboxMessage, error: &CallError) {
         let Some(now) = self.began.stands_at.filter(|_| !holds_time_up(error)) else { return };
         let is_slow = matches!(error, CallError::NotHatched { .. } | CallError::Crashed);
-        let age = self.route.storage.system_time().saturating_sub(message.sent_at);
+        let age = self.route.storage.clocks.system_time().saturating_sub(message.sent_at);
         let age = Duration::from_micros(age.try_into().unwrap_or(0));
         let grown = (age * if is_slow { GROWTH_IF_SLOW } else { GROWTH }).max(age + FIRST_PAUSE);
         let limits = [self.route.transport.deliver_within(), OUTBOX_RECEIPT_LIFE / 2];
@@ -61,6 +61,6 @@ impl<'a> TestAttempt<'a> {
     fn note(&self, why: String, retry_at: Time, is_slow: bool) {
         let Route { storage, outbox, to, .. } = *self.route;
         let refusal = Refusal { why, step: self.began.step, retry_at, is_slow };
-        storage.test_time().inspect(|it| it.shared.note_refusal(outbox, to, refusal));
+        storage.clocks.test_time().inspect(|it| it.shared.note_refusal(outbox, to, refusal));
     }
 }

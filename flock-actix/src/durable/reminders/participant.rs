@@ -13,6 +13,7 @@ use crate::durable::reminders::stored::{ReminderList, StoredReminder};
 use crate::durable::retry::Remedy;
 use crate::durable::storage::gate::Gate;
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
+use crate::durable::warnings;
 use crate::error::RequestError;
 use crate::store::Changes;
 
@@ -77,7 +78,7 @@ impl Reminders {
         if let Some(firing) = self.firing.as_mut().filter(|it| it.reminder.name == *name) {
             (firing.overruled, old) = (firing.overruled.max(Overruled::InOpenTurn), None);
         }
-        let now = turn.gate.storage().system_time();
+        let now = turn.gate.storage().clocks.system_time();
         let new = match (old, new) {
             (Some(old), Some(new)) if turn.is_first && new.only_postpones(&old, now) => [
                 None,
@@ -106,7 +107,7 @@ impl Reminders {
     /// Postpones a reminder that an earlier instance didn't finish, unless it has changed since.
     pub(crate) fn back_off(&mut self, turn: Turn<'_>, reminder: &StoredReminder) {
         if self.list().all().contains(reminder) {
-            let mut again = reminder.again(turn.gate.storage().system_time(), INTERRUPTED);
+            let mut again = reminder.again(turn.gate.storage().clocks.system_time(), INTERRUPTED);
             // This instance has loaded the reminder, and has versions of its own.
             again.setting.version = 0;
             self.set(&reminder.name, self.list().successor_of(reminder).into_iter().chain([again]));
@@ -137,7 +138,7 @@ impl Reminders {
     /// Begins to fire the earliest reminder, if it is due and no other is being handled. Pending until
     /// the turn that has set it is committed.
     pub(crate) fn begin_firing(&mut self, gate: &Gate) -> Poll<Option<StoredReminder>> {
-        let now = gate.storage().system_time();
+        let now = gate.storage().clocks.system_time();
         let due = self.list().all().first().filter(|it| it.fires_at() <= now && !self.is_firing());
         let Some(due) = due.cloned() else { return Poll::Ready(None) };
         if gate.stalls_for(due.setting.version) {
@@ -171,14 +172,14 @@ impl Reminders {
     /// Records the result of the firing's handler in the open turn.
     fn finish(&mut self, gate: &Gate, firing: Firing, outcome: Result<(), Failure>) {
         let (storage, name) = (gate.storage(), firing.reminder.name.clone());
-        let (now, is_overruled) = (storage.system_time(), firing.overruled != Overruled::No);
+        let (now, is_overruled) = (storage.clocks.system_time(), firing.overruled != Overruled::No);
         if matches!(outcome, Err(Failure::Unfinished(_))) {
             self.at_risk.give_up(gate);
         }
         match outcome {
             Ok(()) => {
                 let is_own = !firing.reminder.is_return;
-                storage.counters.reminders.fetch_add(is_own.into(), Ordering::Relaxed);
+                storage.client.counters.reminders.fetch_add(is_own.into(), Ordering::Relaxed);
                 if !firing.is_advanced && !is_overruled {
                     self.set(&name, firing.next(now));
                 }
@@ -206,7 +207,7 @@ impl Reminders {
     /// Warns if the bird yields while a handler runs that nothing would repeat.
     pub(crate) fn on_yield(&self, gate: &Gate) {
         if let Some(firing) = self.firing.as_ref().filter(|_| self.at_risk.is_running()) {
-            gate.storage().warnings.warn_of_handler(gate, &firing.reminder);
+            warnings::of_handler(gate, &firing.reminder);
         }
     }
 
@@ -238,7 +239,7 @@ impl Participant for Reminders {
     fn prepare(&mut self, turn: Turn<'_>) -> Result<(), Unsealed> {
         // Undoing a method must not take another handler's result with it.
         if let Some(firing) = self.firing.as_mut().filter(|_| !turn.is_method)
-            && let Poll::Ready(outcome) = firing.poll(turn.gate.storage().system_time())
+            && let Poll::Ready(outcome) = firing.poll(turn.gate.storage().clocks.system_time())
             && let Some(firing) = self.firing.take()
         {
             self.finish(turn.gate, *firing, outcome);

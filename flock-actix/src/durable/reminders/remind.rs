@@ -60,7 +60,7 @@ impl<T> Stored<T> {
         value: Option<Value>,
     ) -> Result<(), RequestError> {
         let (name, storage) = (BirdName::new(name)?, self.turns.gate().storage());
-        let now = storage.system_time();
+        let now = storage.clocks.system_time();
         let reminder = match when {
             Times::Schedule(when) => StoredReminder::new(name.clone(), when, value, now),
             Times::Cron(_) if storage.nest_before_format(WITH_JOBS).is_some() => {

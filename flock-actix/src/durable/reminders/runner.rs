@@ -42,7 +42,7 @@ impl Alarm {
 
     /// Whether this time has come. If not, the bird's task is woken when it has.
     pub(crate) fn poll(&mut self, at: i64, turns: &Turns, task: &mut TaskContext<'_>) -> bool {
-        let left = at.saturating_sub(turns.gate().storage().system_time());
+        let left = at.saturating_sub(turns.gate().storage().clocks.system_time());
         let Ok(left @ 1..) = u64::try_from(left) else { return true };
         if self.timer.as_ref().is_none_or(|(set_for, timer)| *set_for != at || timer.is_elapsed()) {
             let timer = Box::pin(sleep(Duration::from_micros(left).min(LONGEST_SLEEP)));

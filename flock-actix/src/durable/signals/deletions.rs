@@ -32,7 +32,7 @@ pub(crate) async fn announce(
     within: Duration,
 ) -> Result<(), CallError> {
     let longer = deadline.since(plane.now() + within).as_millis();
-    let at = storage.system_time().saturating_add(micros(deadline.since(plane.now())));
+    let at = storage.clocks.system_time().saturating_add(micros(deadline.since(plane.now())));
     let body: Body = (request, longer.try_into().unwrap_or(u32::MAX), at);
     let body = codec::encode_for("", Format::Extended, &body)?.0.to_vec();
     let info = CallInfo::new(plane.me(), species, DELETING);
@@ -45,9 +45,9 @@ pub(crate) fn note(call: BoxedCall, gate: &Gate) {
     let storage = gate.storage();
     let noted = call.reply.plane.decode::<Body>(&call.body).map(|(request, longer, at)| {
         let deadline = call.info.deadline + Duration::from_millis(longer.into());
-        let left = at.saturating_sub(storage.system_time()).try_into().unwrap_or(0);
-        let deadline = deadline.min(storage.now() + Duration::from_micros(left));
-        storage.deletions.add(gate.name(), request, deadline, storage.now());
+        let left = at.saturating_sub(storage.clocks.system_time()).try_into().unwrap_or(0);
+        let deadline = deadline.min(storage.clocks.now() + Duration::from_micros(left));
+        storage.deletions.add(gate.name(), request, deadline, storage.clocks.now());
         bytes::Bytes::from_static(NOTED)
     });
     call.into_reply().send(noted);

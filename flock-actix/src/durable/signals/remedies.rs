@@ -26,7 +26,7 @@ pub(crate) struct Order {
 /// Handles the message in a turn of its own. `is_known` says whether the species can take a job's result.
 #[cold]
 pub(crate) fn apply(call: BoxedCall, turns: &Turns, is_known: impl Fn(&StoredJob) -> bool) {
-    let (since, now) = (turns.version(), turns.gate().storage().system_time());
+    let (since, now) = (turns.version(), turns.gate().storage().clocks.system_time());
     let answer =
         call.reply.plane.decode(&call.body).and_then(|Order { remedy, jobs, reminders }| {
             let changed = turns.change(|parts, _| {

@@ -18,7 +18,8 @@ use crate::durable::format::wake_at::Queue;
 use crate::durable::sleepers::pace::Pace;
 use crate::durable::sleepers::sample::Sample;
 use crate::durable::sleepers::share;
-use crate::durable::storage::{Operation, Storage};
+use crate::durable::storage::Storage;
+use crate::durable::storage::outage::Operation;
 use crate::store::{DueQuery, StoreError, WakeUp};
 
 /// The pause between two searches. It is longer if a search would otherwise take more than a
@@ -46,14 +47,17 @@ impl<'a> Scan<'a> {
         let queued = Queue::query(species, slots, Queue::ALL, PAGE);
         // A reminder that fails is due within its longest pause.
         let horizon = micros(reminder_backoff(u32::MAX) + SEARCH_EVERY);
-        let until = storage.system_time().saturating_add(horizon);
+        let until = storage.clocks.system_time().saturating_add(horizon);
         Self { storage, queries: vec![queued.clone(), DueQuery { after: None, until, ..queued }] }
     }
 
     pub(crate) async fn next_page(&mut self) -> Result<Option<Vec<WakeUp>>, StoreError> {
         let Some(query) = self.queries.pop() else { return Ok(None) };
-        let page =
-            self.storage.run(Operation::Read, |store, flock| store.due(flock, &query)).await?;
+        let page = self
+            .storage
+            .client
+            .run(Operation::Read, |store, flock| store.due(flock, &query))
+            .await?;
         if page.len() >= PAGE {
             self.queries.push(DueQuery { after: page.last().cloned(), ..query });
         }
@@ -87,7 +91,7 @@ pub(super) async fn keep_searching(pace: Arc<Pace>) {
 async fn search(pace: &Pace, species: &Species) -> Result<Found, StoreError> {
     let (Pace { plane, storage, .. }, id) = (pace, SpeciesId::of(species.name));
     let mut scan = Scan::new(storage, species.name, share::slots(&plane.view(), id));
-    let unwoken = pace.unwoken.of(id, storage.now());
+    let unwoken = pace.unwoken.of(id, storage.clocks.now());
     // A sample for each sign of failure, so that a million failing jobs hide no failing reminder.
     let [mut stuck, mut queued, mut marked] = <[Sample; 3]>::default();
     unwoken.keys().for_each(|name| stuck.add(name.clone()));
@@ -105,7 +109,7 @@ async fn search(pace: &Pace, species: &Species) -> Result<Found, StoreError> {
         all.lasting += lasting;
         all.work.extend(work);
     }
-    let now = storage.system_time();
+    let now = storage.clocks.system_time();
     all.work.sort_by_key(|it| (!it.is_lasting(now), it.since_ms));
     all.work.truncate(MAX_LISTED);
     Ok(all)
@@ -123,7 +127,7 @@ async fn examine(
             |&name: &&BirdName| work_of(storage.clone(), name.clone(), unwoken.get(name).cloned());
         let mut reads: JoinSet<_> = names.iter().map(begin).collect();
         while let Some(Ok(work)) = reads.join_next().await {
-            let (work, now) = (work?, storage.system_time());
+            let (work, now) = (work?, storage.clocks.system_time());
             found.birds += usize::from(!work.is_empty());
             found.lasting += usize::from(work.iter().any(|it| it.is_lasting(now)));
             found.work.extend(work);
@@ -142,7 +146,7 @@ async fn work_of(
     name: BirdName,
     wake_ups: Option<FailedWakeUps>,
 ) -> Result<Vec<FailingWork>, StoreError> {
-    let Some(row) = storage.load(&name).await? else { return Ok(Vec::new()) };
+    let Some(row) = storage.reads.load(&name).await? else { return Ok(Vec::new()) };
     // A row that can't be read is reported when its bird is due.
     let Ok(record) = Record::decode(&row.record) else { return Ok(Vec::new()) };
     Ok(FailingWork::in_row(&row, &record, wake_ups.as_ref()))

@@ -71,7 +71,7 @@ impl Pace {
             sleep_until(turn).await;
         }
         let room = async {
-            while self.storage.backlog() > MAX_BACKLOG {
+            while self.storage.committer.backlog() > MAX_BACKLOG {
                 sleep(INTERVAL).await;
             }
         };

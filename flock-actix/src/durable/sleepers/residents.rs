@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use crate::control::core_handle::Core;
 use crate::durable::sleepers::pace::{INTERVAL, Pace};
 use crate::durable::sleepers::share;
-use crate::durable::storage::Operation;
+use crate::durable::storage::outage::Operation;
 use crate::store::{Row, Status};
 
 const LOOK_EVERY: Duration = Duration::from_millis(250);
@@ -49,6 +49,7 @@ async fn pass(pace: &Pace, core: &Core, species: &'static str) -> Option<usize> 
     while !slots.is_empty() {
         let seen = plane.hlc();
         let list = storage
+            .client
             .run(Operation::Read, |store, flock| store.list(flock, species, after.as_ref(), PAGE));
         let page = list.await.ok()?;
         after = page.last().map(|bird| bird.name.clone()).filter(|_| page.len() == PAGE);

@@ -80,7 +80,7 @@ impl Search {
     }
 
     pub(super) fn first_page(&self, pace: &Pace) -> DueQuery {
-        let (species, now) = (self.species, pace.storage.system_time());
+        let (species, now) = (self.species, pace.storage.clocks.system_time());
         let slots = self.slots(pace);
         match &self.rows {
             Rows::Due => DueQuery::new(species.into(), slots, now, None, PAGE),

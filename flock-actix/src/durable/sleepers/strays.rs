@@ -108,7 +108,8 @@ impl Look<'_> {
             matches!(caught(|| args_of_name(it.as_str(), Format::Extended)), Ok(None))
         });
         for example in names {
-            let record = self.storage.load(&example).await?.map(|row| Record::decode(&row.record));
+            let record =
+                self.storage.reads.load(&example).await?.map(|row| Record::decode(&row.record));
             if let Some(Ok(Record { birth: Birth::Call(_), .. })) = record {
                 return Ok(Some(Strays {
                     species: species.shown_as.into(),
@@ -164,7 +165,7 @@ async fn relabel(
     from: String,
     to: &'static str,
 ) -> Option<()> {
-    let row = storage.load(&bird).await.ok()?.filter(|it| it.species == from)?;
+    let row = storage.reads.load(&bird).await.ok()?.filter(|it| it.species == from)?;
     let gate = Gate::new(storage, bird, to.into(), Base::of(Some(&row)));
     gate.commit_alone(Version::unchanged(Some(&row)).keeping(Kept::None)).await.ok()
 }

@@ -34,9 +34,9 @@ impl Unwoken {
         let mut all = lock(&self.0);
         let count = all.remove(bird).map_or(1, |it| it.wake_ups.count.saturating_add(1));
         if all.len() < MAX_BIRDS {
-            let (last_at, why) = (storage.system_time(), shortened(why.into()).into());
+            let (last_at, why) = (storage.clocks.system_time(), shortened(why.into()).into());
             let wake_ups = FailedWakeUps { count, last_at, why };
-            all.insert(bird.clone(), Entry { species, noted: storage.now(), wake_ups });
+            all.insert(bird.clone(), Entry { species, noted: storage.clocks.now(), wake_ups });
         }
     }
 

@@ -10,10 +10,12 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
+use crate::durable::storage::client::{Client, Effort};
 use crate::durable::storage::gate::Gate;
-use crate::durable::storage::held_up::{Cause, HeldUp};
+use crate::durable::storage::held_up::{Cause, HeldUp, Summary};
+use crate::durable::storage::history::History;
+use crate::durable::storage::outage::Operation;
 use crate::durable::storage::queues::{Lane, Place, Queues};
-use crate::durable::storage::{Effort, Operation, Storage};
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::lock;
 use crate::store::{StoreError, StoreErrorKind, Write};
@@ -25,9 +27,10 @@ const MAX_BYTES: usize = 4 << 20;
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 const LAST_PAUSE: Duration = Duration::from_millis(250);
 
-#[derive(Default)]
-pub(super) struct Committer {
-    queues: Mutex<Queues>,
+pub(crate) struct Committer {
+    client: Arc<Client>,
+    history: Arc<History>,
+    queues: Mutex<Queues<Arc<Gate>>>,
     /// Wakes each [`Lane`].
     news: [Notify; Lane::ALL.len()],
     pub(super) held_up: HeldUp,
@@ -49,6 +52,17 @@ struct Batch {
 pub(crate) struct Abandoned(Vec<Arc<Gate>>);
 
 impl Committer {
+    pub(super) fn new(client: Arc<Client>, history: Arc<History>) -> Arc<Self> {
+        Arc::new(Self {
+            client,
+            history,
+            queues: Mutex::new(Queues::new()),
+            news: Default::default(),
+            held_up: HeldUp::default(),
+            successes: AtomicU32::new(0),
+        })
+    }
+
     pub(super) fn enqueue(&self, gate: Arc<Gate>, place: Place) {
         let pushed = lock(&self.queues).push(gate, place);
         match pushed {
@@ -59,13 +73,14 @@ impl Committer {
     }
 
     /// How many birds wait for their commit to begin, apart from those that are held up.
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn backlog(&self) -> usize {
         let queues = lock(&self.queues);
         queues.len(Lane::Small) + queues.len(Lane::Large)
     }
 
-    pub(super) fn is_closed(&self) -> bool {
-        lock(&self.queues).is_closed()
+    /// The birds whose commits fail or wait alone.
+    pub(crate) fn held_up(&self) -> Option<Summary> {
+        self.held_up.summary(self.client.clocks.now())
     }
 
     pub(super) fn close(&self) -> Abandoned {
@@ -74,22 +89,23 @@ impl Committer {
         Abandoned(gates)
     }
 
-    pub(super) async fn run(storage: Arc<Storage>, lane: Lane) {
-        let (committer, mut pause, mut is_failing) = (&storage.committer, FIRST_PAUSE, false);
-        while let Some(batch) = committer.next_batch(lane, is_failing).await {
-            match commit(&storage, lane, &batch).await {
+    pub(super) async fn run(self: Arc<Self>, lane: Lane) {
+        let mut pause = FIRST_PAUSE;
+        let mut is_failing = false;
+        while let Some(batch) = self.next_batch(lane, is_failing).await {
+            match self.commit(lane, &batch).await {
                 Ok(accepted) => {
                     (pause, is_failing) = (FIRST_PAUSE, false);
-                    committer.successes.fetch_add((!accepted.is_empty()).into(), Ordering::Relaxed);
-                    lock(&committer.queues).widen(lane);
-                    batch.finish(&storage, &accepted);
+                    self.successes.fetch_add((!accepted.is_empty()).into(), Ordering::Relaxed);
+                    lock(&self.queues).widen(lane);
+                    batch.finish(&self.history, &accepted);
                 }
                 Err(error) => {
                     let is_outage = lane != Lane::Apart && error.culprits().is_none();
                     is_failing |= is_outage;
                     // Otherwise the next batch is smaller, or lacks the culprit.
                     let must_pause = is_outage || lane == Lane::Apart || batch.writes.is_empty();
-                    committer.on_failed(lane, batch, &error);
+                    self.on_failed(lane, batch, &error);
                     if must_pause {
                         tokio::time::sleep(pause).await;
                         pause = (pause * 2).min(LAST_PAUSE);
@@ -143,6 +159,39 @@ impl Committer {
         batch
     }
 
+    async fn commit(&self, lane: Lane, batch: &Batch) -> Result<Vec<bool>, StoreError> {
+        let Self { client, history, .. } = self;
+        let Batch { gates, writes, bytes } = batch;
+        let begun = client.clocks.now();
+        let unwritten = |why: String| StoreError::new(StoreErrorKind::Unavailable, why);
+        let effort = match lane {
+            Lane::Small | Lane::FullBatch => Effort::Small(*bytes),
+            Lane::Large => Effort::Large(*bytes),
+            Lane::Apart => Effort::Apart(*bytes),
+        };
+        let accepted = client
+            .run_with(Operation::Commit, effort, |store, flock| {
+                Box::pin(async move {
+                    if history.is_in_question() {
+                        history.look().await.map_err(|it| unwritten(it.to_string()))?;
+                        // The next batch leaves out the gates that may no longer commit.
+                        if let Some(why) = gates.0.iter().find_map(|gate| gate.obstacle()) {
+                            return Err(unwritten(why.into()));
+                        }
+                    }
+                    let accepted = store.commit(flock, writes).await?;
+                    let why = "the store's `commit` didn't return one result for each write";
+                    let error = || StoreError::new(StoreErrorKind::OutcomeUnknown, why);
+                    (accepted.len() == writes.len()).then_some(accepted).ok_or_else(error)
+                })
+            })
+            .await?;
+        let rows = accepted.iter().filter(|is_accepted| **is_accepted).count();
+        client.counters.rows_written.fetch_add(rows as u64, Ordering::Relaxed);
+        lock(&client.counters.commit_times).add(client.clocks.now().since(begun), 1);
+        Ok(accepted)
+    }
+
     /// Queues the gates of a failed batch again, so that the next batches narrow down the cause.
     fn on_failed(&self, lane: Lane, mut batch: Batch, error: &StoreError) {
         let gates = std::mem::take(&mut batch.gates.0);
@@ -175,7 +224,7 @@ impl Committer {
 
 impl Batch {
     /// Passes the store's verdicts on, and keeps the smallest accepted write as a witness.
-    fn finish(mut self, storage: &Storage, accepted: &[bool]) {
+    fn finish(mut self, history: &History, accepted: &[bool]) {
         let gates = std::mem::take(&mut self.gates.0);
         gates.iter().zip(accepted).for_each(|(gate, is_accepted)| gate.on_committed(*is_accepted));
         let written = (gates.iter().zip(&self.writes).zip(accepted))
@@ -186,7 +235,7 @@ impl Batch {
         if let Some((gate, bytes)) = written.min_by_key(|(_, bytes)| *bytes)
             && let Some(lineage) = gate.lineage()
         {
-            storage.history.note_commit(lineage, bytes);
+            history.note_commit(lineage, bytes);
         }
     }
 }
@@ -195,35 +244,4 @@ impl Drop for Abandoned {
     fn drop(&mut self) {
         self.0.iter().for_each(|gate| gate.abandon());
     }
-}
-
-async fn commit(storage: &Storage, lane: Lane, batch: &Batch) -> Result<Vec<bool>, StoreError> {
-    let (Batch { gates, writes, bytes }, begun) = (batch, storage.now());
-    let unwritten = |why: String| StoreError::new(StoreErrorKind::Unavailable, why);
-    let effort = match lane {
-        Lane::Small | Lane::FullBatch => Effort::Small(*bytes),
-        Lane::Large => Effort::Large(*bytes),
-        Lane::Apart => Effort::Apart(*bytes),
-    };
-    let accepted = storage
-        .run_with(Operation::Commit, effort, |store, flock| {
-            Box::pin(async move {
-                if storage.history.is_in_question(storage) {
-                    storage.history.look(storage).await.map_err(|it| unwritten(it.to_string()))?;
-                    // The next batch leaves out the gates that may no longer commit.
-                    if let Some(why) = gates.0.iter().find_map(|gate| gate.obstacle()) {
-                        return Err(unwritten(why.into()));
-                    }
-                }
-                let accepted = store.commit(flock, writes).await?;
-                let why = "the store's `commit` didn't return one result for each write";
-                let error = || StoreError::new(StoreErrorKind::OutcomeUnknown, why);
-                (accepted.len() == writes.len()).then_some(accepted).ok_or_else(error)
-            })
-        })
-        .await?;
-    let rows = accepted.iter().filter(|is_accepted| **is_accepted).count();
-    storage.counters.rows_written.fetch_add(rows as u64, Ordering::Relaxed);
-    lock(&storage.counters.commit_times).add(storage.now().since(begun), 1);
-    Ok(accepted)
 }

@@ -6,7 +6,7 @@
 //! the answers when the store has accepted it. A gate has one commit in flight at a time.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::Waker;
 use std::time::Duration;
@@ -15,13 +15,13 @@ use bytes::Bytes;
 use flock_proto::{BirdName, Time};
 use tokio::sync::oneshot;
 
-use crate::durable::headroom::Reported;
 use crate::durable::reminders::stored::PendingChange;
-use crate::durable::storage::held_up::Cause;
+use crate::durable::storage::Storage;
+use crate::durable::storage::held_up::{Cause, GateId};
 use crate::durable::storage::history::Lineage;
+use crate::durable::storage::outage::Operation;
 use crate::durable::storage::queues::{Lane, Place};
 use crate::durable::storage::version::Version;
-use crate::durable::storage::{Operation, Storage};
 use crate::error::CallError;
 use crate::runtime::lock;
 use crate::runtime::panics::caught;
@@ -47,7 +47,8 @@ pub(crate) struct Gate {
     committed: AtomicU64,
     /// Whether the gate was closed or has got a change of reminders. Saves the bird's thread a lock.
     has_news: AtomicBool,
-    pub(crate) near_limits: Reported,
+    /// The limits that the instance has reported, with one bit for each.
+    pub(crate) near_limits: AtomicU16,
     state: Mutex<State>,
 }
 
@@ -159,7 +160,7 @@ impl Gate {
             base,
             committed: AtomicU64::new(0),
             has_news: AtomicBool::new(false),
-            near_limits: Reported::default(),
+            near_limits: AtomicU16::new(0),
             state: Mutex::new(State { species, ..State::default() }),
         })
     }
@@ -193,6 +194,14 @@ impl Gate {
         self.stamps
     }
 
+    fn full_id(&self) -> GateId {
+        (self.name.clone(), self.stamps)
+    }
+
+    fn now(&self) -> Time {
+        self.storage.clocks.now()
+    }
+
     fn stamp_of(&self, version: u64) -> Option<i64> {
         if version == 0 {
             self.base.stamp
@@ -222,7 +231,7 @@ impl Gate {
     /// Why no attempt at a commit may begin any more, if that is so.
     pub(super) fn obstacle(&self) -> Option<&'static str> {
         let deadline = lock(&self.state).deadline;
-        let is_late = deadline.is_some_and(|deadline| self.storage.now() >= deadline);
+        let is_late = deadline.is_some_and(|deadline| self.now() >= deadline);
         let late = is_late.then_some("it was too slow for the deadline of a request");
         self.is_outdated().then_some("the store has lost commits that it had confirmed").or(late)
     }
@@ -235,9 +244,11 @@ impl Gate {
         is_needed: impl Fn() -> bool,
     ) -> Result<Option<Bytes>, StoreError> {
         let (storage, oldest) = (&self.storage, self.last_committed());
-        storage.patiently(|| storage.history.verify(storage)).await?;
-        let row = match storage.patiently(|| storage.reads.preview(&self.name)).await? {
-            Some(it) if it.omitted > 0 && is_needed() => storage.load_patiently(&self.name).await?,
+        storage.client.patiently(|| storage.history.verify()).await?;
+        let row = match storage.client.patiently(|| storage.reads.preview(&self.name)).await? {
+            Some(it) if it.omitted > 0 && is_needed() => {
+                storage.reads.load_patiently(&self.name).await?
+            }
             preview => preview.map(|it| it.row),
         };
         let stamp = row.as_ref().map(|row| row.stamp);
@@ -267,7 +278,7 @@ impl Gate {
         if let Some(version) = version.filter(|_| state.closed.is_none()) {
             state.next = Some(match state.next.take() {
                 Some((earlier, since)) => (version.replacing(earlier), since),
-                None => (version, self.storage.now()),
+                None => (version, self.now()),
             });
         }
         self.advance(state);
@@ -302,7 +313,7 @@ impl Gate {
         let oldest = flight.or(state.next.as_ref().map(|(_, since)| *since));
         state.is_stalled = state.held.len() >= MAX_HELD
             || state.next.as_ref().is_some_and(|(version, _)| version.weight >= MAX_WEIGHT)
-            || oldest.is_some_and(|since| self.storage.now().since(since) >= MAX_LAG);
+            || oldest.is_some_and(|since| self.now().since(since) >= MAX_LAG);
         state.is_stalled
     }
 
@@ -367,7 +378,7 @@ impl Gate {
         }
         if state.flight.is_none() {
             let (version, since) = state.next.take()?;
-            let (wake_at, record) = version.columns(|| self.storage.earliest_time());
+            let (wake_at, record) = version.columns(|| self.storage.clocks.earliest_time());
             let number = version.number;
             let (name, species, stamp) =
                 (self.name.clone(), state.species.clone(), self.stamp_of(number)?);
@@ -382,7 +393,7 @@ impl Gate {
         let flight = state.flight.as_mut()?;
         // A first commit is accepted again once a deletion marker has expired. It would then bring back
         // a bird that an earlier attempt has created, or replace a receipt that a rival has written.
-        let is_too_old = |since| self.storage.now().since(since) > MARKER_LIFE / 2;
+        let is_too_old = |since| self.now().since(since) > MARKER_LIFE / 2;
         let risky_since = first_look_up.or(flight.is_in_doubt.then_some(flight.since));
         if flight.write.seen.is_none() && risky_since.is_some_and(is_too_old) {
             drop(state);
@@ -427,7 +438,7 @@ impl Gate {
 
     /// Like [`Self::requeue`], for a write that must not hold up others.
     pub(super) fn set_apart(self: &Arc<Self>, cause: Cause) {
-        self.storage.committer.held_up.note(self, cause.clone());
+        self.storage.committer.held_up.note(&self.full_id(), cause.clone(), self.now());
         lock(&self.state).is_held_up = true;
         self.requeue(cause.error(), Place::Last(Lane::Apart));
     }
@@ -442,13 +453,14 @@ impl Gate {
 
     /// The store's error, if this gate's commit has been failing for longer than calls wait.
     pub(crate) fn lasting_error(&self) -> Option<StoreError> {
-        let own = self.storage.committer.held_up.lasting_error(self);
-        own.or_else(|| self.storage.lasting_error(Operation::Commit))
+        let own = self.storage.committer.held_up.lasting_error(&self.full_id(), self.now());
+        own.or_else(|| self.storage.client.lasting_error(Operation::Commit))
     }
 
     /// Stops trying to commit, and fails the answers that are held.
     pub(crate) fn abandon(self: &Arc<Self>) {
-        let why = self.lasting_error().map(|it| it.to_string()).or_else(|| self.storage.problem());
+        let why =
+            self.lasting_error().map(|it| it.to_string()).or_else(|| self.storage.client.problem());
         let why = why.unwrap_or_else(|| "it was too slow".into());
         self.close(format!("the bird ended before the store took its changes: {why}"));
     }
@@ -476,11 +488,11 @@ impl Gate {
             ready.into_iter().map(|it| (state.verdict(&it, committed), it)).collect();
         if state.is_held_up && (is_closed || state.flight.is_none()) {
             state.is_held_up = false;
-            self.storage.committer.held_up.forget(self);
+            self.storage.committer.held_up.forget(&self.full_id(), self.now());
         }
         let has_work = !is_closed && (state.flight.is_some() || state.next.is_some());
         #[cfg(feature = "testing")]
-        if let Some(time) = self.storage.test_time()
+        if let Some(time) = self.storage.clocks.test_time()
             && has_work != state.work.is_some()
         {
             state.work = has_work.then(|| time.begin("a commit", &self.name));
@@ -544,15 +556,10 @@ impl std::fmt::Debug for Gate {
 #[cfg(all(test, feature = "testing"))]
 mod tests {
     use crate::durable::storage::gate::*;
-    use crate::runtime::clock::{Clock, SystemClock};
-    use crate::store::memory::MemoryStore;
 
     #[test]
     fn a_first_commit_with_a_receipt_is_given_up_before_a_rivals_marker_can_expire() {
-        let system = SystemClock::default();
-        let clocks = (Clock::start(&system), system);
-        let storage =
-            Storage::new("test".into(), (Arc::new(MemoryStore::new()), None), clocks, drop);
+        let storage = Storage::in_memory();
         let is_attempted = |stamp: Option<i64>, minutes: u64| {
             let name = BirdName::new("robin").expect("a name");
             let gate = Gate::new(
@@ -562,7 +569,7 @@ mod tests {
                 Base { stamp, may_vanish: stamp.is_none() },
             );
             gate.rely_on_look_up(Time::from_micros(
-                storage.now().as_micros() - minutes * 60_000_000,
+                storage.clocks.now().as_micros() - minutes * 60_000_000,
             ));
             gate.publish(Some(Version::unchanged(None)), []);
             gate.begin_commit().is_some()

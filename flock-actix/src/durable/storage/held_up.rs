@@ -6,21 +6,22 @@ use std::sync::Mutex;
 use bytesize::ByteSize;
 use flock_proto::{BirdName, Shown, Time};
 
-use crate::durable::storage::PATIENCE;
-use crate::durable::storage::gate::Gate;
+use crate::durable::storage::client::PATIENCE;
 use crate::runtime::lock;
 use crate::store::StoreError;
 
 /// While more birds than this are named in the log, further ones aren't.
 const MAX_LOGGED: usize = 16;
 
+/// The name of a gate's bird, and the number that tells its instance from others.
+pub(super) type GateId = (BirdName, i64);
+
 #[derive(Default)]
 pub(super) struct HeldUp(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    /// By the name and the id of their gates.
-    birds: BTreeMap<(BirdName, i64), Bird>,
+    birds: BTreeMap<GateId, Bird>,
     logged: usize,
 }
 
@@ -46,14 +47,14 @@ pub(crate) struct Summary {
 }
 
 impl HeldUp {
-    pub(super) fn note(&self, gate: &Gate, cause: Cause) {
-        let (now, State { birds, logged }) = (gate.storage().now(), &mut *lock(&self.0));
+    pub(super) fn note(&self, gate: &GateId, cause: Cause, now: Time) {
+        let State { birds, logged } = &mut *lock(&self.0);
         let new = || Bird { since: now, cause: Cause::Size(0), is_logged: false };
-        let bird = birds.entry(key(gate)).or_insert_with(new);
+        let bird = birds.entry(gate.clone()).or_insert_with(new);
         bird.cause = cause;
         if !bird.is_logged && bird.is_late(now) && *logged < MAX_LOGGED {
             (bird.is_logged, *logged) = (true, *logged + 1);
-            let (name, why) = (Shown(gate.name().as_str()), bird.why());
+            let (name, why) = (Shown(gate.0.as_str()), bird.why());
             tracing::warn!(
                 "the commit of {name} fails, so its calls wait or fail: {}",
                 Shown(&why)
@@ -62,12 +63,12 @@ impl HeldUp {
     }
 
     /// Call this when the store has taken or refused the write, or the gate has given it up.
-    pub(super) fn forget(&self, gate: &Gate) {
-        let (now, State { birds, logged }) = (gate.storage().now(), &mut *lock(&self.0));
-        let Some(bird) = birds.remove(&key(gate)) else { return };
+    pub(super) fn forget(&self, gate: &GateId, now: Time) {
+        let State { birds, logged } = &mut *lock(&self.0);
+        let Some(bird) = birds.remove(gate) else { return };
         *logged -= usize::from(bird.is_logged);
         if bird.is_logged || (bird.is_late(now) && matches!(bird.cause, Cause::Size(_))) {
-            let (name, seconds) = (Shown(gate.name().as_str()), now.since(bird.since).as_secs());
+            let (name, seconds) = (Shown(gate.0.as_str()), now.since(bird.since).as_secs());
             tracing::info!(
                 "the commit of {name} has ended after {seconds} s: {}",
                 Shown(&bird.why())
@@ -76,9 +77,9 @@ impl HeldUp {
     }
 
     /// The error of this gate's commit, if that has been held up for longer than calls wait.
-    pub(super) fn lasting_error(&self, gate: &Gate) -> Option<StoreError> {
+    pub(super) fn lasting_error(&self, gate: &GateId, now: Time) -> Option<StoreError> {
         let state = lock(&self.0);
-        let bird = state.birds.get(&key(gate)).filter(|it| it.is_late(gate.storage().now()))?;
+        let bird = state.birds.get(gate).filter(|it| it.is_late(now))?;
         bird.cause.error().cloned()
     }
 
@@ -113,8 +114,4 @@ impl Bird {
             ),
         }
     }
-}
-
-fn key(gate: &Gate) -> (BirdName, i64) {
-    (gate.name().clone(), gate.id())
 }

@@ -9,15 +9,18 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
-use std::sync::{Mutex, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use flock_proto::{BirdName, Event, Time};
 
 use crate::durable::format::receipts::{OUTBOX_RECEIPT_LIFE, OutboxReceipt};
-use crate::durable::storage::loader::Id;
-use crate::durable::storage::{Operation, Storage};
+use crate::durable::storage::client::Client;
+use crate::durable::storage::clocks::Clocks;
+use crate::durable::storage::loader::{Id, Loader};
+use crate::durable::storage::outage::Operation;
 use crate::runtime::lock;
+use crate::runtime::threads::Executor;
 use crate::store::{Bounds, MARKER_LIFE, StoreError, StoreErrorKind};
 
 /// A proxy can change servers without any error. So the nest also looks this often, until its
@@ -31,11 +34,9 @@ const MAX_WITNESSES: usize = 16;
 /// The size of the witnesses' records, apart from the newest.
 const MAX_BYTES: usize = 64 << 10;
 
-#[derive(Default)]
 pub(crate) struct History {
-    failures: AtomicU64,
-    /// The last [era](Self::era) in which an operation has succeeded.
-    reached: AtomicU64,
+    client: Arc<Client>,
+    loader: Loader<Witnesses>,
     /// The last era in which the nest has looked for its witnesses.
     verified: AtomicU64,
     rollbacks: AtomicU64,
@@ -80,21 +81,22 @@ pub(crate) struct Delivery {
 
 /// Asks a loader to look for the witnesses, so that all birds that wait after an outage share one read.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Witnesses;
+struct Witnesses;
 
 impl Id for Witnesses {
     type Found = ();
+    type Owner = History;
 
-    async fn read(storage: &Storage, _: &[Self]) -> Result<BTreeMap<Self, ()>, StoreError> {
-        storage.run(Operation::Read, |_, _| Box::pin(storage.history.look(storage))).await?;
+    async fn read(history: &History, _: &[Self]) -> Result<BTreeMap<Self, ()>, StoreError> {
+        history.client.run(Operation::Read, |_, _| Box::pin(history.look())).await?;
         Ok(BTreeMap::new())
     }
 }
 
 impl Delivery {
     /// Whether its receipt can't have expired.
-    fn is_remembered(&self, storage: &Storage) -> bool {
-        storage.now_after(self.at).since(self.at) < OUTBOX_RECEIPT_LIFE / 4
+    fn is_remembered(&self, clocks: &Clocks) -> bool {
+        clocks.now_after(self.at).since(self.at) < OUTBOX_RECEIPT_LIFE / 4
     }
 }
 
@@ -110,9 +112,23 @@ impl Lineage {
 }
 
 impl History {
-    /// A number that grows whenever the store may have been replaced by another server.
-    pub(crate) fn era(&self, storage: &Storage) -> u64 {
-        self.failures.load(SeqCst).saturating_add(storage.store.reconnects())
+    pub(super) fn new(client: Arc<Client>) -> Arc<Self> {
+        Arc::new(Self {
+            client,
+            loader: Loader::new(),
+            verified: AtomicU64::new(0),
+            rollbacks: AtomicU64::new(0),
+            state: Mutex::default(),
+        })
+    }
+
+    pub(super) fn start(self: &Arc<Self>, on: &Executor) {
+        on.spawn(Self::watch(Arc::downgrade(self)));
+        Loader::start(self, |it| &it.loader, on);
+    }
+
+    pub(super) fn close(&self) {
+        self.loader.close();
     }
 
     /// How often this nest has seen the store go back.
@@ -122,17 +138,6 @@ impl History {
 
     pub(crate) fn last_rollback(&self) -> Option<Time> {
         lock(&self.state).last_rollback
-    }
-
-    /// Notes the end of an operation that began in `era`. Once the store is back, each instance compares
-    /// its row, which another nest may have written. Until then, birds answer reads from memory.
-    pub(super) fn note_operation(&self, storage: &Storage, era: u64, error: Option<&StoreError>) {
-        match error {
-            Some(it) if it.kind() == StoreErrorKind::Corrupt || it.culprits().is_some() => {}
-            Some(_) => _ = self.failures.fetch_add(1, SeqCst),
-            None if self.reached.fetch_max(era, SeqCst) < era => storage.trust.begin_epoch(),
-            None => {}
-        }
     }
 
     pub(super) fn note_commit(&self, lineage: Lineage, bytes: usize) {
@@ -156,45 +161,40 @@ impl History {
 
     /// The number of the last message that this nest has delivered from `outbox` to `to`, if it
     /// still keeps that delivery as a witness.
-    pub(crate) fn last_delivered(
-        &self,
-        storage: &Storage,
-        outbox: u64,
-        to: &BirdName,
-    ) -> Option<u64> {
+    pub(crate) fn last_delivered(&self, outbox: u64, to: &BirdName) -> Option<u64> {
         let deliveries = &lock(&self.state).deliveries;
         let last = deliveries.iter().find(|it| (it.outbox, &it.to) == (outbox, to))?;
-        last.is_remembered(storage).then_some(last.number)
+        last.is_remembered(&self.client.clocks).then_some(last.number)
     }
 
     /// Compares commits with the stamp of a row that was read after them.
-    pub(crate) fn compare(&self, storage: &Storage, lineage: &Lineage, stamp: Option<i64>) {
-        if lineage.is_lost(stamp, storage.now_after(lineage.at)) {
-            self.note_rollback(storage, &lineage.name, lineage.rollbacks);
+    pub(crate) fn compare(&self, lineage: &Lineage, stamp: Option<i64>) {
+        if lineage.is_lost(stamp, self.client.clocks.now_after(lineage.at)) {
+            self.note_rollback(&lineage.name, lineage.rollbacks);
         }
     }
 
     /// Does nothing if the nest has seen more than `known` rollbacks, as this loss is part of those.
-    pub(crate) fn note_rollback(&self, storage: &Storage, bird: &BirdName, known: u64) {
+    pub(crate) fn note_rollback(&self, bird: &BirdName, known: u64) {
         let mut state = lock(&self.state);
         if self.rollbacks.compare_exchange(known, known + 1, SeqCst, SeqCst).is_ok() {
-            *state = State { last_rollback: Some(storage.now()), ..State::default() };
-            self.failures.fetch_add(1, SeqCst);
-            storage.trust.begin_epoch();
+            *state = State { last_rollback: Some(self.client.clocks.now()), ..State::default() };
+            self.client.begin_era();
+            self.client.trust.begin_epoch();
             drop(state);
-            storage.report(Event::StoreWentBack { bird: bird.clone() });
+            (self.client.report)(Event::StoreWentBack { bird: bird.clone() });
         }
     }
 
     /// Whether the store was interrupted since the nest last looked for its witnesses.
-    pub(super) fn is_in_question(&self, storage: &Storage) -> bool {
-        self.verified.load(SeqCst) != self.era(storage)
+    pub(super) fn is_in_question(&self) -> bool {
+        self.verified.load(SeqCst) != self.client.era()
     }
 
     /// Looks for the witnesses if the store was interrupted.
-    pub(crate) async fn verify(&self, storage: &Storage) -> Result<(), StoreError> {
-        match self.is_in_question(storage) && self.newest_witness().is_some() {
-            true => storage.witnesses.load(Witnesses).await.map(drop),
+    pub(crate) async fn verify(&self) -> Result<(), StoreError> {
+        match self.is_in_question() && self.newest_witness().is_some() {
+            true => self.loader.load(Witnesses).await.map(drop),
             false => Ok(()),
         }
     }
@@ -204,10 +204,10 @@ impl History {
         state.commits.front().map(|(it, _)| it.at).max(state.deliveries.front().map(|it| it.at))
     }
 
-    /// Looks for the witnesses. Call this within [`Storage::run`].
-    pub(super) async fn look(&self, storage: &Storage) -> Result<(), StoreError> {
-        let era = self.era(storage);
-        match self.read_witnesses(storage).await {
+    /// Looks for the witnesses. Call this within [`Client::run`].
+    pub(super) async fn look(&self) -> Result<(), StoreError> {
+        let era = self.client.era();
+        match self.read_witnesses().await {
             // A damaged witness must not stop the commits of other birds.
             Err(error) if error.kind() == StoreErrorKind::Corrupt => {
                 let mut state = lock(&self.state);
@@ -219,8 +219,9 @@ impl History {
         Ok(())
     }
 
-    async fn read_witnesses(&self, storage: &Storage) -> Result<(), StoreError> {
-        let (Storage { store, flock, .. }, known) = (storage, self.rollbacks());
+    async fn read_witnesses(&self) -> Result<(), StoreError> {
+        let Client { store, flock, .. } = &*self.client;
+        let known = self.rollbacks();
         let State { commits, mut deliveries, anchor, .. } = lock(&self.state).clone();
         let commits: Vec<_> = commits.into_iter().map(|(it, _)| it).chain(anchor).collect();
         if !commits.is_empty() {
@@ -229,19 +230,19 @@ impl History {
             lock(&self.state).anchor = commits.first().cloned();
             for lineage in &commits {
                 let row = rows.iter().map(|it| &it.row).find(|row| row.name == lineage.name);
-                self.compare(storage, lineage, row.map(|row| row.stamp));
+                self.compare(lineage, row.map(|row| row.stamp));
             }
         }
-        deliveries.retain(|it| it.is_remembered(storage));
+        deliveries.retain(|it| it.is_remembered(&self.client.clocks));
         if !deliveries.is_empty() {
             let keys = deliveries.iter().map(|it| (it.to.clone(), OutboxReceipt::key(it.outbox)));
             let receipts = store.receipts(flock, &keys.collect::<Vec<_>>()).await?;
             for (delivery, receipt) in deliveries.iter().zip(receipts) {
                 if OutboxReceipt::decode(receipt.as_ref())
                     .is_ok_and(|it| it.number < delivery.number)
-                    && delivery.is_remembered(storage)
+                    && delivery.is_remembered(&self.client.clocks)
                 {
-                    self.note_rollback(storage, &delivery.to, known);
+                    self.note_rollback(&delivery.to, known);
                 }
             }
         }
@@ -249,18 +250,17 @@ impl History {
     }
 
     /// Looks for the witnesses from time to time, until the nest shuts down.
-    pub(super) async fn watch(storage: Weak<Storage>) {
+    async fn watch(history: Weak<Self>) {
         loop {
             tokio::time::sleep(LOOK_EVERY).await;
-            let Some(storage) = storage.upgrade().filter(|it| !it.committer.is_closed()) else {
+            let Some(history) = history.upgrade().filter(|it| !it.loader.is_closed()) else {
                 return;
             };
-            let history = &storage.history;
-            let is_due =
-                |at| storage.now().since(at) < LOOK_FOR || history.is_in_question(&storage);
+            let now = history.client.clocks.now();
+            let is_due = |at| now.since(at) < LOOK_FOR || history.is_in_question();
             if history.newest_witness().is_some_and(is_due) {
                 // A failure is reported as an outage, and the next round tries again.
-                let _ = storage.witnesses.load(Witnesses).await;
+                let _ = history.loader.load(Witnesses).await;
             }
         }
     }

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex};
 
 use tokio::sync::{Notify, oneshot};
 
-use crate::durable::storage::Storage;
 use crate::runtime::lock;
+use crate::runtime::threads::Executor;
 use crate::store::{StoreError, StoreErrorKind};
 
 const MAX_IDS: usize = 256;
@@ -15,6 +15,8 @@ const MAX_IDS: usize = 256;
 /// Names something that the store can be asked for.
 pub(super) trait Id: Clone + Ord + Send + Sync + 'static {
     type Found: Clone + Send + Sync;
+    /// The owner of the loader.
+    type Owner: Send + Sync;
 
     /// Whether a batch with these has enough bytes.
     fn is_enough<'a>(_ids: impl Iterator<Item = &'a Self>) -> bool {
@@ -22,7 +24,7 @@ pub(super) trait Id: Clone + Ord + Send + Sync + 'static {
     }
 
     fn read(
-        storage: &Storage,
+        owner: &Self::Owner,
         ids: &[Self],
     ) -> impl Future<Output = Result<BTreeMap<Self, Self::Found>, StoreError>> + Send;
 }
@@ -41,8 +43,8 @@ pub(super) struct Loader<I: Id> {
 }
 
 impl<I: Id> Loader<I> {
-    pub(super) fn new() -> Arc<Self> {
-        Arc::new(Self { queue: Mutex::new(Some(VecDeque::new())), news: Notify::new() })
+    pub(super) fn new() -> Self {
+        Self { queue: Mutex::new(Some(VecDeque::new())), news: Notify::new() }
     }
 
     /// The read is queued at once, not when the future is polled.
@@ -66,11 +68,25 @@ impl<I: Id> Loader<I> {
         self.news.notify_one();
     }
 
-    pub(super) async fn run(self: Arc<Self>, storage: Arc<Storage>) {
+    pub(super) fn is_closed(&self) -> bool {
+        lock(&self.queue).is_none()
+    }
+
+    /// Starts the task of the loader that `of` finds in its owner.
+    pub(super) fn start<O>(owner: &Arc<O>, of: fn(&O) -> &Self, on: &Executor)
+    where
+        I: Id<Owner = O>,
+        O: Send + Sync + 'static,
+    {
+        let owner = owner.clone();
+        on.spawn(async move { of(&owner).run(&owner).await });
+    }
+
+    async fn run(&self, owner: &I::Owner) {
         let mut max_ids = MAX_IDS;
         while let Some(batch) = self.next_batch(max_ids).await {
             let ids: Vec<_> = batch.keys().cloned().collect();
-            let mut all = I::read(&storage, &ids).await;
+            let mut all = I::read(owner, &ids).await;
             match &all {
                 // One row must not hide the others, so smaller batches try them again.
                 Err(error) if ids.len() > 1 && error.may_be_due_to_batch() => {

@@ -1,9 +1,7 @@
 //! The gates that have something to commit. Each is here at most once, which bounds the queues.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 
-use crate::durable::storage::gate::Gate;
 use crate::store::Write;
 
 const MAX_ROWS: usize = 256;
@@ -31,22 +29,15 @@ pub(super) enum Place {
     Last(Lane),
 }
 
-#[derive(Default)]
-pub(super) struct Queues {
-    queues: [Queue; 3],
+pub(super) struct Queues<G> {
+    queues: [Queue<G>; 3],
     is_closed: bool,
 }
 
-struct Queue {
-    gates: VecDeque<Arc<Gate>>,
+struct Queue<G> {
+    gates: VecDeque<G>,
     /// The size of the next batch.
     rows: usize,
-}
-
-impl Default for Queue {
-    fn default() -> Self {
-        Self { gates: VecDeque::new(), rows: MAX_ROWS }
-    }
 }
 
 impl Lane {
@@ -76,13 +67,14 @@ impl Lane {
     }
 }
 
-impl Queues {
+impl<G> Queues<G> {
+    pub(super) fn new() -> Self {
+        let queues = std::array::from_fn(|_| Queue { gates: VecDeque::new(), rows: MAX_ROWS });
+        Self { queues, is_closed: false }
+    }
+
     /// Returns the lane that has enough to commit now, or the gate if the nest shuts down.
-    pub(super) fn push(
-        &mut self,
-        gate: Arc<Gate>,
-        place: Place,
-    ) -> Result<Option<Lane>, Arc<Gate>> {
+    pub(super) fn push(&mut self, gate: G, place: Place) -> Result<Option<Lane>, G> {
         if self.is_closed {
             return Err(gate);
         }
@@ -97,7 +89,7 @@ impl Queues {
     }
 
     /// Returns the gates of the next batch, or `None` if the nest shuts down.
-    pub(super) fn take(&mut self, lane: Lane, takes_any: bool) -> Option<Vec<Arc<Gate>>> {
+    pub(super) fn take(&mut self, lane: Lane, takes_any: bool) -> Option<Vec<G>> {
         let Queue { gates, rows } = &mut self.queues[lane.queue()];
         let is_ready = takes_any || gates.len() >= lane.min_rows();
         let count = if is_ready { gates.len().min(*rows) } else { 0 };
@@ -118,11 +110,7 @@ impl Queues {
         self.queues[lane.queue()].gates.len()
     }
 
-    pub(super) const fn is_closed(&self) -> bool {
-        self.is_closed
-    }
-
-    pub(super) fn close(&mut self) -> Vec<Arc<Gate>> {
+    pub(super) fn close(&mut self) -> Vec<G> {
         self.is_closed = true;
         self.queues.iter_mut().flat_map(|it| std::mem::take(&mut it.gates)).collect()
     }

@@ -9,10 +9,11 @@ use flock_proto::BirdName;
 use tokio::sync::Semaphore;
 
 use crate::durable::format::record::Record;
+use crate::durable::storage::client::{Client, Effort};
 use crate::durable::storage::loader::{Id, Loader};
-use crate::durable::storage::{Effort, Operation, Storage};
+use crate::durable::storage::outage::Operation;
 use crate::runtime::threads::Executor;
-use crate::store::{Bounds, Preview, Row, StoreError, StoreErrorKind};
+use crate::store::{Bounds, Preview, Receipt, Row, StoreError, StoreErrorKind};
 
 /// What comes with the first read of a bird, which it shares with up to 255 others.
 const SMALL: Bounds = Bounds::new(256, 16 << 10);
@@ -26,13 +27,17 @@ const LATER_PAGE: Bounds = Bounds::new(2048, BATCH_BYTES);
 /// How many first pages of maps are read at a time.
 const FIRST_PAGES: usize = 4;
 
+/// The size of a page of receipts.
+const LISTED_BYTES: usize = 1 << 20;
+
 pub(crate) type Entries = Vec<(Bytes, Bytes)>;
 
 pub(crate) struct Reads {
-    rows: Arc<Loader<Small<false>>>,
-    birds: Arc<Loader<Small<true>>>,
-    large_rows: Arc<Loader<Large>>,
-    pub(super) receipts: Arc<Loader<(BirdName, Bytes)>>,
+    client: Arc<Client>,
+    rows: Loader<Small<false>>,
+    birds: Loader<Small<true>>,
+    large_rows: Loader<Large>,
+    receipts: Loader<(BirdName, Bytes)>,
     first_pages: Semaphore,
     /// One large read at a time leaves a connection, and a share of the link, to the small ones.
     large: Semaphore,
@@ -47,22 +52,23 @@ struct Small<const WITH_MAP: bool>(BirdName);
 struct Large(BirdName, usize);
 
 impl Reads {
-    pub(super) fn new() -> Self {
-        Self {
+    pub(super) fn new(client: Arc<Client>) -> Arc<Self> {
+        Arc::new(Self {
+            client,
             rows: Loader::new(),
             birds: Loader::new(),
             large_rows: Loader::new(),
             receipts: Loader::new(),
             first_pages: Semaphore::new(FIRST_PAGES),
             large: Semaphore::new(1),
-        }
+        })
     }
 
-    pub(super) fn start(&self, storage: &Arc<Storage>, on: &Executor) {
-        on.spawn(self.rows.clone().run(storage.clone()));
-        on.spawn(self.birds.clone().run(storage.clone()));
-        on.spawn(self.large_rows.clone().run(storage.clone()));
-        on.spawn(self.receipts.clone().run(storage.clone()));
+    pub(super) fn start(self: &Arc<Self>, on: &Executor) {
+        Loader::start(self, |it| &it.rows, on);
+        Loader::start(self, |it| &it.birds, on);
+        Loader::start(self, |it| &it.large_rows, on);
+        Loader::start(self, |it| &it.receipts, on);
     }
 
     pub(super) fn close(&self) {
@@ -72,13 +78,66 @@ impl Reads {
         self.receipts.close();
     }
 
+    /// Reads a bird's row. The read begins after this call, so it sees all earlier commits.
+    pub(crate) async fn load(&self, name: &BirdName) -> Result<Option<Row>, StoreError> {
+        match self.preview(name).await? {
+            Some(preview) => self.complete(preview).await,
+            None => Ok(None),
+        }
+    }
+
+    /// Reads receipts of a bird, in the order of the keys. The reads begin after this call.
+    pub(crate) async fn receipts(
+        &self,
+        name: &BirdName,
+        keys: &[Bytes],
+    ) -> Result<Vec<Option<Bytes>>, StoreError> {
+        let reads = keys.iter().map(|key| self.receipts.load((name.clone(), key.clone())));
+        let mut values = Vec::with_capacity(keys.len());
+        for read in reads.collect::<Vec<_>>() {
+            values.push(read.await?);
+        }
+        Ok(values)
+    }
+
+    pub(crate) async fn receipt(
+        &self,
+        name: &BirdName,
+        key: Bytes,
+    ) -> Result<Option<Bytes>, StoreError> {
+        self.receipts.load((name.clone(), key)).await
+    }
+
+    /// Reads the first of a bird's receipts whose keys lie between two others. Empty if there are none.
+    pub(crate) async fn list_receipts(
+        &self,
+        name: &BirdName,
+        keys: (&[u8], &[u8]),
+        most: usize,
+    ) -> Result<Vec<(Bytes, Receipt)>, StoreError> {
+        let bounds = Bounds::new(most, LISTED_BYTES);
+        let read = || {
+            self.client.run_with(
+                Operation::Read,
+                Effort::Large(LISTED_BYTES),
+                move |store, flock| store.list_receipts(flock, name, keys, bounds),
+            )
+        };
+        self.client.patiently(read).await
+    }
+
+    /// Like [`Self::load`], but tries again for as long as the client's patience lasts.
+    pub(crate) async fn load_patiently(&self, name: &BirdName) -> Result<Option<Row>, StoreError> {
+        self.client.patiently(|| self.load(name)).await
+    }
+
     /// Reads a row, without its record if that is large.
     pub(crate) async fn preview(&self, name: &BirdName) -> Result<Option<Preview>, StoreError> {
         self.rows.load(Small(name.clone())).await
     }
 
-    /// Returns the whole row. It may be newer than the preview.
-    pub(super) async fn complete(&self, preview: Preview) -> Result<Option<Row>, StoreError> {
+    /// Repermits the whole row. It may be newer than the preview.
+    async fn complete(&self, preview: Preview) -> Result<Option<Row>, StoreError> {
         match preview.omitted {
             0 => Ok(Some(preview.row)),
             bytes => self.large_rows.load(Large(preview.row.name, bytes)).await,
@@ -102,11 +161,10 @@ impl Reads {
         })
     }
 
-    /// Returns the map that belongs to this row, or `None` if the row has changed meanwhile. `known`
+    /// Repermits the map that belongs to this row, or `None` if the row has changed meanwhile. `known`
     /// is what has come with the row.
     pub(crate) async fn map(
         &self,
-        storage: &Storage,
         row: &Row,
         known: Option<Entries>,
     ) -> Result<Option<Entries>, StoreError> {
@@ -117,28 +175,24 @@ impl Reads {
         if known.is_some() {
             return Ok(known);
         }
-        let entries = self.pages(storage, &row.name).await?;
+        let entries = self.pages(&row.name).await?;
         let is_same = self.preview(&row.name).await?.is_some_and(|it| it.row.stamp == row.stamp);
         Ok(is_same.then_some(entries))
     }
 
     /// Reads all entries of the name, whatever its row says.
-    pub(crate) async fn pages(
-        &self,
-        storage: &Storage,
-        name: &BirdName,
-    ) -> Result<Entries, StoreError> {
+    pub(crate) async fn pages(&self, name: &BirdName) -> Result<Entries, StoreError> {
         let (mut entries, mut halvings) = (Entries::new(), 0);
         loop {
-            let (turns, page, effort, after) = match entries.last() {
+            let (permits, page, effort, after) = match entries.last() {
                 None => (&self.first_pages, FIRST_PAGE, Effort::Small(0), Bytes::new()),
                 Some((key, _)) => {
                     (&self.large, LATER_PAGE, Effort::Large(BATCH_BYTES), key.clone())
                 }
             };
             let bounds = Bounds::new((page.entries >> halvings).max(1), page.bytes >> halvings);
-            let _turn = turns.acquire().await;
-            let read = storage.run_with(Operation::Read, effort, |store, flock| {
+            let _permit = permits.acquire().await;
+            let read = self.client.run_with(Operation::Read, effort, |store, flock| {
                 store.entries_within(flock, name, &after, bounds)
             });
             match read.await {
@@ -158,34 +212,38 @@ impl Reads {
 
 impl<const WITH_MAP: bool> Id for Small<WITH_MAP> {
     type Found = Preview;
+    type Owner = Reads;
 
-    async fn read(storage: &Storage, ids: &[Self]) -> Result<BTreeMap<Self, Preview>, StoreError> {
+    async fn read(reads: &Reads, ids: &[Self]) -> Result<BTreeMap<Self, Preview>, StoreError> {
         let names: Vec<_> = ids.iter().map(|it| it.0.clone()).collect();
         let bounds = if WITH_MAP { SMALL } else { Bounds::new(0, SMALL.bytes) };
-        let found = storage
+        let found = reads
+            .client
             .run(Operation::Read, |store, flock| store.preview(flock, &names, bounds))
             .await?;
         let whole = found.iter().filter(|it| it.omitted == 0).count();
-        storage.counters.rows_read.fetch_add(whole as u64, Ordering::Relaxed);
+        reads.client.counters.rows_read.fetch_add(whole as u64, Ordering::Relaxed);
         Ok(found.into_iter().map(|it| (Self(it.row.name.clone()), it)).collect())
     }
 }
 
 impl Id for Large {
     type Found = Row;
+    type Owner = Reads;
 
     fn is_enough<'a>(ids: impl Iterator<Item = &'a Self>) -> bool {
         ids.map(|it| it.1).sum::<usize>() >= BATCH_BYTES
     }
 
-    async fn read(storage: &Storage, ids: &[Self]) -> Result<BTreeMap<Self, Row>, StoreError> {
+    async fn read(reads: &Reads, ids: &[Self]) -> Result<BTreeMap<Self, Row>, StoreError> {
         let names = Vec::from_iter(ids.iter().map(|it| it.0.clone()).collect::<BTreeSet<_>>());
         let effort = Effort::Large(ids.iter().map(|it| it.1).sum());
-        let _turn = storage.reads.large.acquire().await;
-        let rows = storage
+        let _permit = reads.large.acquire().await;
+        let rows = reads
+            .client
             .run_with(Operation::Read, effort, |store, flock| store.load(flock, &names))
             .await?;
-        storage.counters.rows_read.fetch_add(rows.len() as u64, Ordering::Relaxed);
+        reads.client.counters.rows_read.fetch_add(rows.len() as u64, Ordering::Relaxed);
         let row_of = |id: &Self| rows.iter().find(|row| row.name == id.0).cloned();
         Ok(ids.iter().filter_map(|id| Some((id.clone(), row_of(id)?))).collect())
     }
@@ -194,11 +252,12 @@ impl Id for Large {
 /// The name of a bird, and the key of one of its receipts.
 impl Id for (BirdName, Bytes) {
     type Found = Bytes;
+    type Owner = Reads;
 
-    async fn read(storage: &Storage, ids: &[Self]) -> Result<BTreeMap<Self, Bytes>, StoreError> {
+    async fn read(reads: &Reads, ids: &[Self]) -> Result<BTreeMap<Self, Bytes>, StoreError> {
         let mut values = Vec::with_capacity(ids.len());
         while let Some(rest @ [_, ..]) = ids.get(values.len()..) {
-            let read = storage.run(Operation::Read, |store, flock| {
+            let read = reads.client.run(Operation::Read, |store, flock| {
                 store.receipts_within(flock, rest, BATCH_BYTES)
             });
             let first = read.await?;

@@ -92,7 +92,7 @@ impl Copies {
         let (storage, (reason, parts)) = (turn.gate.storage(), watched.overwritten(state, changes));
         match storage.store.capabilities().require(Capabilities::COPIES) {
             _ if parts.is_empty() => {}
-            Err(why) => storage.warnings.warn_of_no_copies(turn.gate, &why),
+            Err(why) => crate::durable::warnings::of_no_copies(turn.gate, &why),
             Ok(()) => {
                 // With a mark, the copy shows later whether an older build has written the record.
                 let mark = *watched.effects.mark.get_or_insert(turn.gate.id().cast_unsigned());
@@ -127,12 +127,13 @@ impl Watched {
     }
 
     fn write(&mut self, turn: Turn<'_>, reason: Reason, parts: Vec<Part>, changes: &mut Changes) {
-        let (storage, now) = (turn.gate.storage(), turn.gate.storage().now());
+        let (storage, now) = (turn.gate.storage(), turn.gate.storage().clocks.now());
         let growing = self.growing.filter(|(_, until)| now < *until);
         let (id, until) = growing.unwrap_or_else(|| {
             let may_grow = reason == Reason::ChangedType && !self.is_done();
             let time = if may_grow { GROWS_FOR.min(self.life) } else { Duration::ZERO };
-            let head = Head { made_at: storage.system_time(), reason, effects: Some(self.effects) };
+            let head =
+                Head { made_at: storage.clocks.system_time(), reason, effects: Some(self.effects) };
             let id = CopyId::new(storage);
             id.write_head(&head, self.life + time, changes);
             (id, now + time)

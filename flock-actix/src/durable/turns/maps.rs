@@ -12,6 +12,7 @@ use crate::durable::headroom::Limit;
 use crate::durable::storage::gate::Gate;
 use crate::durable::turns::entries::{AnyEntries, Visit, unstorable};
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
+use crate::durable::warnings;
 use crate::runtime::bugs::{Bug, planted};
 use crate::store::{Capabilities, Changes};
 
@@ -79,7 +80,7 @@ impl Maps {
 
     pub(super) fn on_hatched(&mut self, gate: &Gate) {
         for space in std::mem::take(&mut self.loaded).into_keys() {
-            gate.storage().warnings.warn_of_unused_map(gate, space);
+            warnings::of_unused_map(gate, space);
         }
     }
 

@@ -23,8 +23,6 @@ use crate::durable::turns::entries::Entries;
 use crate::durable::turns::machine::{End, Halt, Machine, Outcome};
 use crate::durable::turns::maps::MapId;
 use crate::durable::turns::state::Typed;
-use crate::runtime::clock::{Clock, SystemClock};
-use crate::store::memory::MemoryStore;
 use crate::store::{Receipt, Status};
 
 /// The limit for the state and for each value.
@@ -121,10 +119,7 @@ impl World {
 
 impl<'a> Instance<'a> {
     fn hatch(world: &'a mut World) -> Self {
-        let system = SystemClock::default();
-        let clocks = (Clock::start(&system), system);
-        let storage =
-            Storage::new("test".into(), (Arc::new(MemoryStore::new()), None), clocks, drop);
+        let storage = Storage::in_memory();
         let gate = Gate::new(storage, name(0), "owl".into(), Base::of(None));
         let ((status, record), bird) = (world.row.clone().unzip(), world.stored());
         let mut machine = Machine::new(Committed {

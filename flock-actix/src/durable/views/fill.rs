@@ -262,7 +262,7 @@ impl Fill {
             if !self.source.views()?.claim(self.flock(), self.id(), name, claim).await? {
                 return Ok(false);
             }
-            let Some(row) = storage.load(name).await? else { return Ok(false) };
+            let Some(row) = storage.reads.load(name).await? else { return Ok(false) };
             match self.source.apart(|it| it.bird(&Preview::new(row, 0, None))).await? {
                 Some(rows) => self.finish(name, claim, rows).await.map(|()| false),
                 None => Ok(true),

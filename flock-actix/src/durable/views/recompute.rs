@@ -16,7 +16,7 @@ use crate::durable::views::kept::{Input, Source};
 use crate::runtime::job_threads;
 use crate::runtime::panics::caught;
 use crate::store::views::{Declaration, Sources, StoredRow, ViewStore};
-use crate::store::{Bounds, Preview, Row, Status, StoreError, StoreErrorKind};
+use crate::store::{Bounds, Preview, Row, Status, Store, StoreError, StoreErrorKind};
 
 /// A bird within these bounds is read together with others.
 const SMALL: Bounds = Bounds::new(256, 16 << 10);
@@ -34,7 +34,7 @@ impl Recompute {
     }
 
     pub(super) fn views(&self) -> Result<&dyn ViewStore, StoreError> {
-        super::upkeep::views_of(&*self.storage.store)
+        views_of(&*self.storage.store)
     }
 
     fn decoder(&self) -> Decoder {
@@ -60,8 +60,8 @@ impl Recompute {
     ) -> Result<T, StoreError> {
         let (this, failed) =
             (self.clone(), |why| StoreError::new(StoreErrorKind::Unavailable, why));
-        let mut task =
-            job_threads::spawn(self.storage.host(), async move { work(&this) }).map_err(failed)?;
+        let mut task = job_threads::spawn(self.storage.clocks.host(), async move { work(&this) })
+            .map_err(failed)?;
         task.join_next()
             .await
             .and_then(Result::ok)
@@ -116,4 +116,9 @@ impl Recompute {
 fn guarded<T>(make: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
     let made = caught(make).unwrap_or_else(|panic| Err(format!("reading it {panic}")));
     made.map_err(|why| Shown(&why).to_string())
+}
+
+pub(super) fn views_of(store: &dyn Store) -> Result<&dyn ViewStore, StoreError> {
+    let text = "the store keeps no views. Implement `Store::views`, or pass it on to the store that you wrap";
+    store.views().ok_or_else(|| StoreError::new(StoreErrorKind::Misconfigured, text))
 }

@@ -17,9 +17,9 @@ use crate::durable::storage::Storage;
 use crate::durable::views::definition::OwnView;
 use crate::durable::views::fill::{Fill, Pace};
 use crate::durable::views::kept::Trouble;
-use crate::durable::views::recompute::Recompute;
+use crate::durable::views::recompute::{Recompute, views_of};
 use crate::store::views::{Declaration, LEASE, ListedView, ViewId, ViewStore};
-use crate::store::{Store, StoreError, StoreErrorKind};
+use crate::store::{Store, StoreError};
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 const RENEW_AFTER: Duration = Duration::from_millis(1500);
@@ -222,9 +222,4 @@ async fn should_show(
     let Some(rival) = all.iter().position(is_rival) else { return Ok(true) };
     let is_newer = all[rival..].iter().any(|it| it.id == own.id && it.scanned_to.is_none());
     Ok(is_newer && views.gaps(flock, own.id, "", 1).await?.is_empty())
-}
-
-pub(super) fn views_of(store: &dyn Store) -> Result<&dyn ViewStore, StoreError> {
-    let text = "the store keeps no views. Implement `Store::views`, or pass it on to the store that you wrap";
-    store.views().ok_or_else(|| StoreError::new(StoreErrorKind::Misconfigured, text))
 }

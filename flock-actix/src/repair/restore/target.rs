@@ -58,17 +58,18 @@ impl Bird {
         rewrite: &mut Rewrite<'_>,
     ) -> Result<Self, Refusal> {
         loop {
-            let (row, entries) = storage.patiently(|| storage.reads.bird(name, None)).await?;
+            let (row, entries) =
+                storage.client.patiently(|| storage.reads.bird(name, None)).await?;
             let Some(own) = row.as_ref().filter(|it| it.status != Status::Deleted) else {
                 return Ok(Self { row, record: None, content: Content::default() });
             };
             let (record, entries) = match Record::decode(&own.record) {
-                Ok(record) => (Some(record), storage.reads.map(storage, own, entries).await?),
+                Ok(record) => (Some(record), storage.reads.map(own, entries).await?),
                 Err(why) if own.record.first() > Some(&FORMAT) => {
                     return Err(Refusal::Impossible(why));
                 }
                 // No instance can write such a row.
-                Err(_) => (None, Some(storage.reads.pages(storage, name).await?)),
+                Err(_) => (None, Some(storage.reads.pages(name).await?)),
             };
             if let Some(entries) = entries {
                 let state = record.as_ref().and_then(|it| it.state.clone());
@@ -183,7 +184,7 @@ impl Source {
 async fn may_have_received(storage: &Storage, name: &BirdName) -> Result<bool, Refusal> {
     let can_list = storage.store.capabilities().contains(Capabilities::COPIES);
     for keys in FROM_BIRDS {
-        if !can_list || !storage.list_receipts(name, keys, 1).await?.is_empty() {
+        if !can_list || !storage.reads.list_receipts(name, keys, 1).await?.is_empty() {
             return Ok(true);
         }
     }

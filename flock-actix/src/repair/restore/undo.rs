@@ -142,7 +142,7 @@ impl Undo {
     /// Reads a bird's state and entries without pausing it, so the entries may be newer than the state.
     async fn read(&self, name: &BirdName) -> Result<Content, Refusal> {
         let storage = &self.storage;
-        let (row, entries) = storage.patiently(|| storage.reads.bird(name, None)).await?;
+        let (row, entries) = storage.client.patiently(|| storage.reads.bird(name, None)).await?;
         let Some(row) = row.filter(|it| !it.record.is_empty()) else {
             return Ok(Content::default());
         };
@@ -150,7 +150,7 @@ impl Undo {
         let entries = match entries {
             _ if !record.has_map => Vec::new(),
             Some(entries) => entries,
-            None => storage.reads.pages(storage, name).await?,
+            None => storage.reads.pages(name).await?,
         };
         Ok(Content { state: record.state, entries: entries.into_iter().collect() })
     }

@@ -65,7 +65,7 @@ impl Copies<'_> {
         after: &[u8],
     ) -> Result<(Vec<Part>, Option<Bytes>), StoreError> {
         let [after, end] = [after, b"z"].map(|it| id.key(PART, &[it]));
-        let page = self.storage.list_receipts(self.name, (&after, &end), PAGE).await?;
+        let page = self.storage.reads.list_receipts(self.name, (&after, &end), PAGE).await?;
         let next = page.last().map(|(key, _)| key.slice(KIND_AT..));
         Ok((self.decode(page.into_iter())?, next))
     }
@@ -91,7 +91,8 @@ impl Copies<'_> {
         let mut all = Vec::new();
         while all.len() < most {
             let wanted = PAGE.min(most - all.len());
-            let page = self.storage.list_receipts(self.name, (&after, before), wanted).await?;
+            let page =
+                self.storage.reads.list_receipts(self.name, (&after, before), wanted).await?;
             let Some((last, _)) = page.last() else { break };
             after = last.clone();
             all.extend(page);

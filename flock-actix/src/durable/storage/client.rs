@@ -1,0 +1,196 @@
+//! Runs the operations of the store: limits their time, catches their panics, and notes how they end.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::Poll;
+use std::time::Duration;
+
+use flock_proto::{Event, Histogram};
+use tokio::time::{sleep, timeout};
+
+use crate::durable::storage::clocks::Clocks;
+use crate::durable::storage::outage::{Operation, Outage};
+use crate::durable::storage::trust::Trust;
+use crate::runtime::lock;
+use crate::runtime::panics::caught;
+use crate::store::{Store, StoreError, StoreErrorKind, StoreFuture};
+
+/// How long calls and requests wait for a store that fails. A database that restarts is usually
+/// back by then. Afterwards they fail with the store's error, well before their deadline.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
+
+/// The pause before a failed read is repeated.
+pub(crate) const READ_AGAIN_AFTER: Duration = Duration::from_millis(100);
+
+/// An operation without a result for this long is dropped. The stores of this crate give up sooner,
+/// unless it makes progress.
+const OPERATION_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// An operation gets one more second for this many bytes.
+const SLOWEST_BYTES_PER_SECOND: usize = 64 << 10;
+
+/// What an operation asks of the store, with its number of bytes if that is known.
+#[derive(Clone, Copy)]
+pub(super) enum Effort {
+    Small(usize),
+    /// It may take long although the store works.
+    Large(usize),
+    /// It may also fail although the store works.
+    Apart(usize),
+}
+
+pub(crate) struct Client {
+    pub(super) flock: String,
+    pub(super) store: Arc<dyn Store>,
+    pub(super) clocks: Arc<Clocks>,
+    pub(crate) trust: Trust,
+    pub(crate) counters: StoreCounters,
+    pub(super) report: Box<dyn Fn(Event) + Send + Sync>,
+    outage: Mutex<Outage>,
+    failures: AtomicU64,
+    /// The last [era](Self::era) in which an operation has succeeded.
+    reached: AtomicU64,
+}
+
+/// The figures for metrics.
+#[derive(Debug, Default)]
+pub(crate) struct StoreCounters {
+    pub(crate) commit_times: Mutex<Histogram>,
+    pub(crate) rows_written: AtomicU64,
+    pub(crate) rows_read: AtomicU64,
+    /// Failed operations, indexed by [`Operation`].
+    pub(crate) errors: [AtomicU64; 2],
+    pub(crate) superseded: AtomicU64,
+    pub(crate) reminders: AtomicU64,
+    pub(crate) repeated_calls: AtomicU64,
+    pub(crate) repeated_messages: AtomicU64,
+    pub(crate) delivered_messages: AtomicU64,
+    pub(crate) undelivered_messages: AtomicU64,
+}
+
+impl Client {
+    pub(crate) fn new(
+        flock: String,
+        store: Arc<dyn Store>,
+        clocks: Clocks,
+        report: impl Fn(Event) + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            flock,
+            store,
+            clocks: Arc::new(clocks),
+            trust: Trust::default(),
+            counters: StoreCounters::default(),
+            report: Box::new(report),
+            outage: Mutex::default(),
+            failures: AtomicU64::new(0),
+            reached: AtomicU64::new(0),
+        }
+    }
+
+    /// What is wrong with the store at the moment, if anything.
+    pub(crate) fn problem(&self) -> Option<String> {
+        lock(&self.outage).problem(self.clocks.now())
+    }
+
+    /// The store's error, if this operation has been failing for longer than calls wait.
+    pub(crate) fn lasting_error(&self, operation: Operation) -> Option<StoreError> {
+        let (error, since) = lock(&self.outage).error_of(operation)?.clone();
+        (self.clocks.now().since(since) >= PATIENCE).then_some(error)
+    }
+
+    /// Runs an operation of the store, and records how it ended. The future must run to its end.
+    pub(crate) async fn run<'a, T>(
+        &'a self,
+        operation: Operation,
+        begin: impl FnOnce(&'a dyn Store, &'a str) -> StoreFuture<'a, T>,
+    ) -> Result<T, StoreError> {
+        self.run_with(operation, Effort::Small(0), begin).await
+    }
+
+    pub(super) async fn run_with<'a, T>(
+        &'a self,
+        operation: Operation,
+        effort: Effort,
+        begin: impl FnOnce(&'a dyn Store, &'a str) -> StoreFuture<'a, T>,
+    ) -> Result<T, StoreError> {
+        let (Effort::Small(bytes) | Effort::Large(bytes) | Effort::Apart(bytes)) = effort;
+        let limit =
+            OPERATION_TIMEOUT + Duration::from_secs((bytes / SLOWEST_BYTES_PER_SECOND) as u64);
+        if let Effort::Small(_) = effort {
+            lock(&self.outage).begin(operation, self.clocks.now());
+        }
+        let era = self.era();
+        // The store may be the user's code. Its panic must not end the task that serves all birds.
+        let mut future = std::pin::pin!(async { begin(&*self.store, &self.flock).await });
+        let future = std::future::poll_fn(|cx| match caught(|| future.as_mut().poll(cx)) {
+            Ok(polled) => polled.map(Ok),
+            Err(panic) => Poll::Ready(Err(format!("the store {panic}"))),
+        });
+        let late = |_| Err(format!("the store hasn't answered for {limit:?}"));
+        let result = timeout(limit, future).await.unwrap_or_else(late);
+        let result =
+            result.unwrap_or_else(|why| Err(StoreError::new(StoreErrorKind::OutcomeUnknown, why)));
+        let error = result.as_ref().err();
+        self.note_era(era, error);
+        self.counters.errors[operation as usize]
+            .fetch_add(error.is_some().into(), Ordering::Relaxed);
+        let event = self.note_end(operation, effort, error);
+        event.into_iter().for_each(&self.report);
+        result
+    }
+
+    fn note_end(
+        &self,
+        operation: Operation,
+        effort: Effort,
+        error: Option<&StoreError>,
+    ) -> Option<Event> {
+        let mut outage = lock(&self.outage);
+        let now = self.clocks.now();
+        if let Effort::Small(_) = effort {
+            outage.end(operation, now);
+        }
+        // Such a commit is reported with its bird, unless a smaller batch succeeds.
+        let has_culprits = error.is_some_and(|it| it.culprits().is_some());
+        match (effort, operation) {
+            (Effort::Apart(_), _) => None,
+            (_, Operation::Commit) if has_culprits => None,
+            _ => outage.note(operation, now, error),
+        }
+    }
+
+    /// Repeats a read that fails, for as long as [`PATIENCE`] lasts.
+    pub(crate) async fn patiently<T, F>(&self, read: impl Fn() -> F) -> Result<T, StoreError>
+    where
+        F: Future<Output = Result<T, StoreError>>,
+    {
+        let until = self.clocks.now() + PATIENCE;
+        loop {
+            match read().await {
+                Err(_) if self.clocks.now() < until => sleep(READ_AGAIN_AFTER).await,
+                read => return read,
+            }
+        }
+    }
+
+    /// A number that grows whenever the store may have been replaced by another server.
+    pub(crate) fn era(&self) -> u64 {
+        self.failures.load(Ordering::SeqCst).saturating_add(self.store.reconnects())
+    }
+
+    pub(super) fn begin_era(&self) {
+        self.failures.fetch_add(1, Ordering::SeqCst);
+    }
+
+    /// Notes the end of an operation that began in `era`. Once the store is back, each instance compares
+    /// its row, which another nest may have written. Until then, birds answer reads from memory.
+    fn note_era(&self, era: u64, error: Option<&StoreError>) {
+        match error {
+            Some(it) if it.kind() == StoreErrorKind::Corrupt || it.culprits().is_some() => {}
+            Some(_) => self.begin_era(),
+            None if self.reached.fetch_max(era, Ordering::SeqCst) < era => self.trust.begin_epoch(),
+            None => {}
+        }
+    }
+}
