@@ -38,6 +38,7 @@ use crate::delivery::receive::FrameReceiver;
 use crate::delivery::species::SpeciesTable;
 use crate::delivery::{self, DataPlane};
 use crate::directory::Directory;
+use crate::durable::jobs::slots::JobKinds;
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::Client;
 use crate::durable::storage::clocks::Clocks;
@@ -110,6 +111,7 @@ pub struct Builder {
     chosen: Settings,
     species: SpeciesTable,
     launchers: Launchers,
+    job_kinds: JobKinds,
     views: Vec<fn() -> Definition>,
     /// What a check needs of each durable species.
     readers: Vec<fn(&[String]) -> Reader>,
@@ -154,6 +156,7 @@ impl Builder {
             },
             species: SpeciesTable::default(),
             launchers: Launchers::default(),
+            job_kinds: JobKinds::new(),
             views: Vec::new(),
             readers: Vec::new(),
             directory: None,
@@ -205,6 +208,8 @@ impl Builder {
         self.launchers.add::<B>();
         if B::DURABLE {
             self.readers.push(Reader::of::<B>);
+            let kinds = B::HANDLERS.iter().filter_map(|it| Some(it.job?.kind(it.name())));
+            self.job_kinds.insert(B::SPECIES, kinds.collect());
         }
         if B::IMPLEMENTS_MIGRATE && B::MIGRATION.is_none() {
             tracing::warn!(
@@ -583,6 +588,7 @@ impl Builder {
             let nest = plane.nest.clone();
             let client = Client::new(self.flock.clone(), store, clocks, move |it| nest.event(it));
             let storage = Storage::new(client, self.directory.clone());
+            storage.jobs.set_kinds(self.job_kinds);
             store::start(storage, &plane, &core, executors, opened.views);
         }
         let (flock, id) = (self.flock, nest.id());

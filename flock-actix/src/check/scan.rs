@@ -11,7 +11,8 @@ use crate::check::Progress;
 use crate::check::examination::Examination;
 use crate::check::reader::Build;
 use crate::check::report::{Report, SpeciesReport};
-use crate::store::{Bounds, DueQuery, Preview, SLOTS, Status, Store, StoreError, StoreFuture};
+use crate::durable::format::wake_at::Rows;
+use crate::store::{Bounds, Preview, SLOTS, Status, Store, StoreError, StoreFuture};
 
 const PAGE: usize = 128;
 
@@ -98,7 +99,7 @@ impl<'a> Scan<'a> {
         report: &mut SpeciesReport,
     ) -> Result<(), StoreError> {
         let (store, flock) = (self.store, self.flock);
-        let mut query = DueQuery::new(species.into(), 0..SLOTS, i64::MAX, None, PAGE);
+        let mut query = Rows::All.query(species, 0..SLOTS, PAGE);
         loop {
             let mut page = patiently(|| store.due(flock, &query)).await?;
             let names: Vec<_> = page.iter().map(|it| it.name.clone()).collect();

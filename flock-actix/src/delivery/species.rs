@@ -13,7 +13,6 @@ use crate::delivery::DataPlane;
 use crate::delivery::field_rules::FieldRules;
 use crate::delivery::handled::Handled;
 use crate::delivery::save_limit::SaveLimit;
-use crate::durable::jobs::slots::JobKind;
 use crate::runtime::lock;
 
 /// A gap of more than this starts a new `Outage`. The gap is the time since a bird was last added
@@ -43,8 +42,6 @@ pub(crate) struct Species {
     pub(crate) fields: FieldRules,
     /// Whether a method handles any of its messages, so that turns can be undone in place.
     pub(crate) has_methods: bool,
-    /// The types of job whose results it takes, also under their former names.
-    pub(crate) jobs: Vec<JobKind>,
     pub(crate) needs: crate::store::Capabilities,
     pub(crate) args_of_name: Option<ArgsOfName>,
     /// The message id of `Reminder`, if the species handles reminders.

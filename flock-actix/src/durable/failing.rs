@@ -8,11 +8,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec;
 use crate::durable::format::record::Record;
-use crate::durable::format::wake_at::Queue;
 use crate::durable::jobs::stored::{FailureKind, Stage, StoredJob, type_name};
 use crate::durable::outbox::stored::EncodedUndelivered;
 use crate::durable::reminders::stored::StoredReminder;
-use crate::durable::retry::{compact, is_marked};
+use crate::durable::retry::compact;
 use crate::runtime::lock;
 use crate::store::{Row, Status};
 
@@ -76,11 +75,6 @@ pub(crate) struct Found {
     pub(crate) lasting: usize,
     /// Some of that work, with what is lasting first.
     pub(crate) work: Vec<FailingWork>,
-}
-
-/// Whether a row with this `wake_at` may have a job, a reminder or a return that fails.
-pub(crate) fn may_fail(wake_at: i64) -> bool {
-    if Queue::of_row(wake_at).is_some() { wake_at & 1 == 1 } else { is_marked(wake_at) }
 }
 
 impl FailingWork {

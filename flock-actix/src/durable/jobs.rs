@@ -8,6 +8,7 @@ pub(crate) mod job;
 pub(crate) mod participant;
 pub(crate) mod policy;
 pub(crate) mod runner;
+pub(crate) mod search;
 pub(crate) mod slots;
 mod steps;
 pub(crate) mod stored;

@@ -5,10 +5,6 @@ use serde::{Deserialize, Serialize};
 /// The text of an error is cut to this many bytes.
 const MAX_ERROR: usize = 1000;
 
-/// The last three digits of the `wake_at` of a row whose reminder fails. So the index alone tells which
-/// rows are worth reading. One other row in a thousand has them by chance.
-const MARK: i64 = 777;
-
 /// What an operator does with work that fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -40,13 +36,4 @@ pub(crate) fn unreadable(what: &str, wire_name: &str, why: &str) -> String {
          with the old type under the wire name {:?}",
         compact(wire_name)
     )
-}
-
-/// Rounds a time up to one that [`is_marked`] recognises.
-pub(super) const fn marked(time: i64) -> i64 {
-    time.saturating_add((MARK - time % 1000).rem_euclid(1000))
-}
-
-pub(super) const fn is_marked(time: i64) -> bool {
-    time % 1000 == MARK
 }

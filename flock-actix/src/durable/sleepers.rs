@@ -17,7 +17,7 @@ pub(crate) mod failing;
 mod pace;
 mod residents;
 mod sample;
-mod search;
+pub(crate) mod search;
 mod share;
 mod strays;
 mod unwoken;

@@ -13,13 +13,12 @@ use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::species::wire_name;
-use crate::durable::failing::{FailedWakeUps, FailingWork, WorkKind, may_fail};
+use crate::durable::failing::{FailedWakeUps, FailingWork, WorkKind};
 use crate::durable::format::record::Record;
 use crate::durable::format::time::micros;
-use crate::durable::format::wake_at::Queue;
+use crate::durable::format::wake_at::{WAKE_AFTER, WakeAt};
 use crate::durable::outbox::attempts::{Route, Transport};
 use crate::durable::outbox::backlog::STALLED_AFTER;
-use crate::durable::outbox::stored::WAKE_AFTER;
 use crate::durable::retry::Remedy;
 use crate::durable::signals::remedies::{Order, REMEDY};
 use crate::durable::sleepers::failing::Scan;
@@ -135,9 +134,8 @@ impl Treatment {
             let mut scan = Scan::new(&self.storage, &species, 0..SLOTS);
             while let Some(page) = scan.next_page().await.map_err(RequestError::Store)? {
                 for row in page.into_iter().filter(|it| {
-                    may_fail(it.at)
-                        || Queue::time_of(it.at) <= stalled
-                        || unwoken.contains(&it.name)
+                    let wake_at = WakeAt::decode(it.at);
+                    wake_at.may_fail || wake_at.time <= stalled || unwoken.contains(&it.name)
                 }) {
                     if birds.len() >= AT_ONCE {
                         outcome = outcome

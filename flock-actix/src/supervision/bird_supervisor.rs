@@ -84,7 +84,6 @@ pub(crate) fn species<B: Bird>() -> Species {
         },
         has_checkpoints: B::MIGRATION.is_some_and(|migration| migration.standby.is_on()),
         has_methods: B::HANDLERS.iter().any(|it| it.is_method),
-        jobs: B::HANDLERS.iter().filter_map(|it| Some(it.job?.kind(it.name()))).collect(),
         needs: B::NEEDS,
         message: message::<B>,
         args_of_name: B::DEMAND.map(|demand| demand.0),

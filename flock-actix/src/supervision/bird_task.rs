@@ -410,7 +410,9 @@ impl Restarter {
 
     fn job_runner<B: Bird>(&mut self) -> Option<Box<JobRunner>> {
         let turns = self.loaded::<B>()?.turns.clone();
-        if self.species::<B>()?.jobs.is_empty() && turns.parts().jobs.all().list.is_empty() {
+        if turns.gate().storage().jobs.kinds_of(B::SPECIES).is_empty()
+            && turns.parts().jobs.all().list.is_empty()
+        {
             return None;
         }
         let attempts = self.rare().attempts.get_or_insert_default().clone();

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::durable::format::wake_at::Queue;
-use crate::durable::jobs::stored::{JobList, Place};
+use crate::durable::format::wake_at::WakeAt;
+use crate::durable::jobs::stored::JobList;
 use crate::durable::outbox::stored::Outbox;
 use crate::durable::reminders::stored::ReminderList;
 use crate::store::Status;
@@ -105,18 +105,13 @@ impl Record {
         Some(Self { outbox: Some(outbox), ..Self::new(self.birth, Bytes::new(), Vec::new()) })
     }
 
-    pub(crate) fn wake_at(&self, status: Status, now: impl Fn() -> i64) -> Option<i64> {
-        let reminder = self.reminders.wake_at().filter(|_| status == Status::Live);
-        let outbox = self.outbox.as_ref().and_then(|it| it.wake_at(now()));
+    pub(crate) fn wake_at(&self, status: Status, now: impl Fn() -> i64) -> Option<WakeAt> {
+        let reminder = self.reminders.due_at().filter(|_| status == Status::Live);
+        let outbox = self.outbox.as_ref().and_then(|it| it.due_at(now()));
         let time = reminder.into_iter().chain(outbox).min();
-        let queued = self
-            .jobs
-            .as_ref()
-            .map(|it| it.wake_at(status, time, self.reminders.has_failing(), now()));
-        match queued.unwrap_or(Place::Outside(time)) {
-            Place::Queued(wake_at) => Some(wake_at),
-            Place::Outside(time) => time.map(|it| Queue::outside(self.reminders.mark(it))),
-        }
+        let may_fail = self.reminders.has_failing();
+        let other = time.map(|time| WakeAt { time, queue: None, may_fail });
+        self.jobs.as_ref().map_or(other, |jobs| jobs.wake_at(status, other, now()))
     }
 
     pub(crate) fn encode(&self) -> Bytes {

@@ -1,11 +1,17 @@
-//! Queues of rows within the store's index of `wake_at`, beyond all real times.
+//! [`WakeAt`], the column `wake_at` of a bird's row. No other code knows its encoding.
 //!
-//! A million jobs may wait for a slot. As due rows, they would be found by every search, and delay all
-//! reminders. So such a row is in the queue of its job's type, from which a nest takes only as many as it
-//! has room for. Rows whose jobs have failed are in a queue, too, so that they can be listed. Within a
-//! queue, rows are ordered by the time at which they must wake in any case.
+//! For most rows the column is a time. Its index also answers two other questions, so that no store needs
+//! to know about them:
 //!
-//! | bits of `wake_at` | content |
+//! - **Which rows wait for a slot?** A million jobs may wait. As due rows, they would be found by every
+//!   search, and delay all reminders. So such a row is in the *queue* of its job's type, from which a nest
+//!   takes only as many as it has room for. Rows whose jobs have failed are in a queue, too.
+//! - **Which rows have work that fails?** In a queue, the lowest bit says so. Outside the queues, the time
+//!   is rounded up so that it ends in 777. One other time in a thousand does so by chance.
+//!
+//! The queues lie beyond all real times:
+//!
+//! | bits | content |
 //! |---|---|
 //! | 62 | 1 |
 //! | 60 to 44 | the queue |
@@ -18,88 +24,105 @@ use flock_proto::{BirdName, MessageId};
 
 use crate::store::{DueQuery, WakeUp};
 
-const FIRST: i64 = 1 << 62;
+const FIRST_QUEUED: i64 = 1 << 62;
 const QUEUE_SHIFT: u32 = 44;
-const QUEUES: u64 = 1 << 17;
+const QUEUES: i64 = 1 << 17;
 const LAST_MILLISECOND: i64 = (1 << (QUEUE_SHIFT - 1)) - 1;
 
-/// A hundred years, in microseconds.
-const FAR: i64 = 36_525 * 86_400 * 1_000_000;
+/// The last three digits of a time outside the queues, if a reminder fails.
+const FAILING_DIGITS: i64 = 777;
+
+/// A row is due once the work of its running bird is one to two times this old, in microseconds. The bird
+/// has usually finished by then.
+pub(crate) const WAKE_AFTER: i64 = 1_000_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct WakeAt {
+    /// When the bird must wake in any case, in microseconds since 1970. Encoding may round it up.
+    pub(crate) time: i64,
+    pub(crate) queue: Option<Queue>,
+    /// Whether a job, a reminder or a return may be failing.
+    pub(crate) may_fail: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Queue(i64);
+
+/// A part of the index that a query selects.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Rows {
+    /// The rows in no queue that are due at this time.
+    Due(i64),
+    DueIn(Queue, i64),
+    In(RangeInclusive<Queue>),
+    All,
+}
+
+impl WakeAt {
+    pub(crate) fn decode(column: i64) -> Self {
+        match column.saturating_sub(FIRST_QUEUED) >> QUEUE_SHIFT {
+            queue @ 0..QUEUES => Self {
+                time: (column >> 1 & LAST_MILLISECOND) * 1000,
+                queue: Some(Queue(queue)),
+                may_fail: column & 1 == 1,
+            },
+            _ => Self { time: column, queue: None, may_fail: column % 1000 == FAILING_DIGITS },
+        }
+    }
+
+    pub(crate) fn encode(self) -> i64 {
+        let Self { time, queue, may_fail } = self;
+        if let Some(queue) = queue {
+            return queue.column(time.saturating_add(999).max(1000)) | i64::from(may_fail);
+        }
+        let rounding = if may_fail { (FAILING_DIGITS - time % 1000).rem_euclid(1000) } else { 0 };
+        Some(time.saturating_add(rounding)).filter(|it| *it < FIRST_QUEUED).unwrap_or(i64::MAX)
+    }
+
+    /// When a row is due for work that a running bird has had since this time. It is rounded, so that most
+    /// commits of a busy bird leave the store's index alone.
+    pub(crate) const fn found_after(since: i64) -> i64 {
+        (since / WAKE_AFTER).saturating_add(2).saturating_mul(WAKE_AFTER)
+    }
+}
 
 impl Queue {
     /// The rows with a job that has failed, unless one of their jobs waits for a slot.
     pub(crate) const FAILING: Self = Self(0);
 
-    /// The values of `wake_at` in all queues.
-    pub(crate) const ALL: RangeInclusive<i64> =
-        FIRST..=FIRST + (QUEUES.cast_signed() << QUEUE_SHIFT) - 1;
+    pub(crate) const ALL: RangeInclusive<Self> = Self(0)..=Self(QUEUES - 1);
 
     /// The rows whose oldest job without a slot has this wire name. Two types may share a queue.
     pub(crate) const fn of_type(message: &str) -> Self {
-        Self((MessageId::of(message).0 % (QUEUES - 1) + 1).cast_signed())
+        Self((MessageId::of(message).0 % (QUEUES - 1).cast_unsigned() + 1).cast_signed())
     }
 
-    /// The values of `wake_at` in the queues of all types but these.
-    pub(crate) fn of_other_types(
-        mut known: Vec<Self>,
-    ) -> impl Iterator<Item = RangeInclusive<i64>> {
-        known.push(Self::FAILING);
-        known.sort_by_key(|it| it.0);
-        let starts: Vec<_> = known.iter().map(|it| it.all().end() + 1).collect();
-        let ends = known.into_iter().skip(1).map(|it| it.at(0) - 1).chain([*Self::ALL.end()]);
-        starts.into_iter().zip(ends).map(|(start, end)| start..=end).filter(|it| !it.is_empty())
+    /// The queues of all types but these.
+    pub(crate) fn of_other_types(mut known: Vec<Self>) -> Vec<RangeInclusive<Self>> {
+        known.extend([Self::FAILING, Self(QUEUES)]);
+        known.sort();
+        let gaps = known.windows(2).map(|pair| Self(pair[0].0 + 1)..=Self(pair[1].0 - 1));
+        gaps.filter(|it| !it.is_empty()).collect()
     }
 
-    pub(crate) fn of_row(wake_at: i64) -> Option<Self> {
-        Self::ALL.contains(&wake_at).then(|| Self((wake_at - FIRST) >> QUEUE_SHIFT))
+    fn column(self, time: i64) -> i64 {
+        FIRST_QUEUED | self.0 << QUEUE_SHIFT | (time / 1000).clamp(0, LAST_MILLISECOND) << 1
     }
+}
 
-    /// The time at which a row must wake, whether it is in a queue or not.
-    #[cfg(feature = "http")]
-    pub(crate) fn time_of(wake_at: i64) -> i64 {
-        Self::of_row(wake_at).map_or(wake_at, |_| (wake_at >> 1 & LAST_MILLISECOND) * 1000)
-    }
-
-    /// The `wake_at` of a row that is in no queue.
-    pub(crate) fn outside(time: i64) -> i64 {
-        if time < FIRST { time } else { i64::MAX }
-    }
-
-    /// The time for a row that has nothing due. Such rows are in the order of their arrival.
-    pub(crate) const fn without_time(since: i64) -> i64 {
-        since.saturating_add(FAR)
-    }
-
-    /// The `wake_at` of a row in this queue that must wake at `time`.
-    pub(crate) fn wake_at(self, time: i64, is_failing: bool) -> i64 {
-        self.at(time.saturating_add(999).max(1000)) | i64::from(is_failing)
-    }
-
-    /// The values of `wake_at` in this queue that are due at `time`.
-    pub(crate) fn due_at(self, time: i64) -> RangeInclusive<i64> {
-        self.at(0)..=self.at(time) | 1
-    }
-
-    pub(crate) fn all(self) -> RangeInclusive<i64> {
-        self.due_at(i64::MAX)
-    }
-
-    /// Selects the rows in a range from this module, whose first value no row has.
-    pub(crate) fn query(
-        species: &str,
-        slots: Range<u16>,
-        range: RangeInclusive<i64>,
-        limit: usize,
-    ) -> DueQuery {
-        let after = BirdName::new("-").ok().map(|name| WakeUp { at: *range.start(), name });
-        DueQuery::new(species.into(), slots, *range.end(), after, limit)
-    }
-
-    fn at(self, time: i64) -> i64 {
-        FIRST | self.0 << QUEUE_SHIFT | (time / 1000).clamp(0, LAST_MILLISECOND) << 1
+impl Rows {
+    /// The query for the first page of these rows.
+    pub(crate) fn query(&self, species: &str, slots: Range<u16>, limit: usize) -> DueQuery {
+        // No row has the first value of a queue, so the query can begin after it.
+        let (first, until) = match self {
+            Self::Due(time) => (None, (FIRST_QUEUED - 1).min(*time)),
+            Self::DueIn(queue, time) => (Some(*queue), queue.column(*time) | 1),
+            Self::In(queues) => (Some(*queues.start()), queues.end().column(i64::MAX) | 1),
+            Self::All => (None, i64::MAX),
+        };
+        let after = first.zip(BirdName::new("-").ok());
+        let after = after.map(|(queue, name)| WakeUp { at: queue.column(0), name });
+        DueQuery::new(species.into(), slots, until, after, limit)
     }
 }
 
@@ -108,20 +131,39 @@ mod tests {
     use crate::durable::format::wake_at::*;
 
     #[test]
+    fn each_kind_of_value_has_its_stored_form() {
+        let forms = [
+            (WakeAt { time: 5001, queue: None, may_fail: false }, 5001),
+            (WakeAt { time: 5777, queue: None, may_fail: true }, 5777),
+            (WakeAt { time: 6000, queue: Some(Queue(0)), may_fail: true }, 0x4000_0000_0000_000d),
+            (WakeAt { time: 6000, queue: Some(Queue(3)), may_fail: false }, 0x4000_3000_0000_000c),
+        ];
+        for (wake_at, column) in forms {
+            assert_eq!((wake_at.encode(), WakeAt::decode(column)), (column, wake_at));
+        }
+        assert_eq!(WakeAt { time: 5778, queue: None, may_fail: true }.encode(), 6777);
+    }
+
+    #[test]
     fn the_queues_of_other_types_are_all_that_are_left() {
-        let others: Vec<_> = Queue::of_other_types([5, 2, 3, 3].map(Queue).into()).collect();
-        assert_eq!(others, [Queue(1).all(), Queue(4).all(), Queue(6).at(0)..=*Queue::ALL.end()]);
+        let others = Queue::of_other_types([5, 2, 3, 3].map(Queue).into());
+        assert_eq!(
+            others,
+            [Queue(1)..=Queue(1), Queue(4)..=Queue(4), Queue(6)..=*Queue::ALL.end()]
+        );
     }
 
     #[test]
     fn a_row_stays_in_its_queue_at_any_time_and_is_never_due_early() {
-        let queue = Queue::of_type("Done<Charge>");
-        for time in [i64::MIN, 0, 1_800_000_000_000_001, i64::MAX] {
-            assert_eq!(Queue::of_row(queue.wake_at(time, true)), Some(queue));
-            assert_eq!(Queue::of_row(Queue::outside(time)), None);
+        let own = Queue::of_type("Done<Charge>");
+        for time in [i64::MIN, 0, 1_800_000_000_000_001, FIRST_QUEUED + 1, i64::MAX] {
+            for queue in [None, Some(own)] {
+                let column = WakeAt { time, queue, may_fail: true }.encode();
+                assert_eq!(WakeAt::decode(column).queue, queue);
+            }
         }
-        assert_eq!(Queue::of_row(Queue::outside(FIRST + 1)), None);
-        let row = queue.wake_at(5001, true);
-        assert!(!queue.due_at(5000).contains(&row) && queue.due_at(6000).contains(&row));
+        let row = WakeAt { time: 5001, queue: Some(own), may_fail: true }.encode();
+        let is_due = |time| row <= Rows::DueIn(own, time).query("owl", 0..1, 1).until;
+        assert!(!is_due(5000) && is_due(6000));
     }
 }

@@ -164,7 +164,7 @@ impl<T> Stored<T> {
         job: J,
     ) -> Result<String, JobError> {
         let (name, storage) = (BirdName::new(name)?, self.turns.gate().storage());
-        let kinds = self.entry.species().map_or(&[][..], |it| &it.jobs);
+        let kinds = self.entry.species().map_or(&[][..], |it| storage.jobs.kinds_of(it.name));
         let kind = kinds.iter().find(|it| it.type_id == TypeId::of::<J>());
         let kind = kind.ok_or(JobError::NoMethod(type_name::<J>()))?;
         if let Some(nest) = storage.nest_before_format(WITH_JOBS) {

@@ -1,9 +1,10 @@
 //! Limits how many jobs of each type run on a nest, and counts them.
 
 use std::any::TypeId;
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -28,9 +29,13 @@ pub(crate) struct JobKind {
     pub(crate) at_once: usize,
 }
 
+/// By the wire name of each species: the types of job whose results it takes, also under their former names.
+pub(crate) type JobKinds = BTreeMap<&'static str, Vec<JobKind>>;
+
 /// What the jobs of one nest share.
 #[derive(Debug, Default)]
 pub(crate) struct NestJobs {
+    kinds: OnceLock<JobKinds>,
     types: Mutex<Vec<Arc<Slots>>>,
     /// Set once the nest leaves: when the attempts that still run are interrupted.
     leaves_at: Watched<Option<Instant>>,
@@ -64,6 +69,15 @@ pub(crate) struct Waiter {
 }
 
 impl NestJobs {
+    /// Call this once, before the first bird hatches.
+    pub(crate) fn set_kinds(&self, kinds: JobKinds) {
+        self.kinds.get_or_init(|| kinds);
+    }
+
+    pub(crate) fn kinds_of(&self, species: &str) -> &[JobKind] {
+        self.kinds.get().and_then(|all| all.get(species)).map_or(&[], Vec::as_slice)
+    }
+
     pub(crate) fn slots(&self, kind: JobKind) -> Arc<Slots> {
         let mut types = lock(&self.types);
         if let Some(known) = types.iter().find(|it| it.kind.type_id == kind.type_id) {

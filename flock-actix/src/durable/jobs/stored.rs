@@ -10,8 +10,7 @@ use bytes::Bytes;
 use flock_proto::{BirdName, Event, Shown};
 use serde::{Deserialize, Serialize};
 
-use crate::durable::format::wake_at::Queue;
-use crate::durable::outbox::stored::found_after;
+use crate::durable::format::wake_at::{Queue, WakeAt};
 use crate::durable::retry::Remedy;
 use crate::store::Status;
 
@@ -23,6 +22,9 @@ pub(crate) const MAX_VALUE: usize = 64 << 10;
 
 /// The size of all encoded jobs of a bird.
 pub(crate) const MAX_INPUTS: usize = 1 << 20;
+
+/// A hundred years, in microseconds.
+const CENTURY: i64 = 36_525 * 86_400 * 1_000_000;
 
 /// The jobs of a bird, in the order in which it has started them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,13 +70,6 @@ pub(crate) enum Stage {
     Pausing { until: i64 },
     /// The bird's method has failed this often to take the result, and gets it again at `until`.
     Ended { result: JobResult, failures: u32, until: i64 },
-}
-
-/// Where a row is in the store's index of `wake_at`.
-pub(crate) enum Place {
-    Queued(i64),
-    /// In no queue, and due at this time.
-    Outside(Option<i64>),
 }
 
 /// The encoded output of a job, or why it has none.
@@ -135,7 +130,7 @@ impl StoredJob {
     fn due_at(&self, now: i64) -> Option<i64> {
         match self.stage {
             // The row stays due during an attempt, so that it is found if its nest dies.
-            Stage::Running { since, .. } => Some(found_after(since.min(now))),
+            Stage::Running { since, .. } => Some(WakeAt::found_after(since.min(now))),
             Stage::Ended { until, .. } => Some(until),
             _ if self.ends_as.is_some() => Some(now),
             Stage::Pausing { until } => Some(until),
@@ -158,28 +153,31 @@ impl JobList {
         ready.next().is_some_and(|first| ready.any(|it| it != first))
     }
 
-    /// `other` is the time of the bird's reminders and outbox, and `other_fails` whether a reminder fails.
+    /// Adds the jobs to what the bird's reminders and outbox make of the column.
     pub(crate) fn wake_at(
         &self,
         status: Status,
-        other: Option<i64>,
-        other_fails: bool,
+        other: Option<WakeAt>,
         now: i64,
-    ) -> Place {
+    ) -> Option<WakeAt> {
+        let failing = |time| WakeAt { time, queue: Some(Queue::FAILING), may_fail: true };
+        let other_time = other.map(|it| it.time);
         if status != Status::Live {
-            return Place::Queued(Queue::FAILING.wake_at(other.unwrap_or(i64::MAX), true));
+            return Some(failing(other_time.unwrap_or(i64::MAX)));
         }
         let look_again = self.waits_in_several_queues().then_some(self.look_again);
         let own = self.list.iter().filter_map(|job| job.due_at(now));
-        let at = own.chain(look_again).chain(other).min();
-        let is_failing = self.list.iter().any(|job| job.error.is_some());
-        match (self.ready().next(), at) {
-            (Some((job, since)), _) => {
-                let at = at.unwrap_or(Queue::without_time(since));
-                Place::Queued(Queue::of_type(&job.message).wake_at(at, is_failing || other_fails))
+        let time = own.chain(look_again).chain(other_time).min();
+        let has_failed = self.list.iter().any(|job| job.error.is_some());
+        let may_fail = has_failed || other.is_some_and(|it| it.may_fail);
+        match self.ready().next() {
+            Some((job, since)) => {
+                // Rows that have nothing due are in the order of their arrival.
+                let time = time.unwrap_or(since.saturating_add(CENTURY));
+                Some(WakeAt { time, queue: Some(Queue::of_type(&job.message)), may_fail })
             }
-            (None, Some(at)) if is_failing => Place::Queued(Queue::FAILING.wake_at(at, true)),
-            (None, at) => Place::Outside(at),
+            None if has_failed => time.map(failing),
+            None => time.map(|time| WakeAt { time, queue: None, may_fail }),
         }
     }
 

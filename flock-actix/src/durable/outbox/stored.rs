@@ -15,15 +15,12 @@ use flock_proto::BirdName;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::codec::{self, Format};
+use crate::durable::format::wake_at::WakeAt;
 use crate::durable::reminders::schedule::Schedule;
 use crate::durable::reminders::stored::{StoredReminder, Value};
 
 /// The size of one encoded message.
 pub(crate) const MAX_MESSAGE: usize = 64 << 10;
-
-/// The sender is woken once a message is one to two times this old, in microseconds. A running sender
-/// has usually removed it by then.
-pub(crate) const WAKE_AFTER: i64 = 1_000_000;
 
 /// How many numbers an instance skips before its first message, at least.
 const NUMBER_GAP: u64 = 1 << 20;
@@ -89,12 +86,6 @@ pub(crate) struct EncodedUndelivered {
     pub(crate) message: Bytes,
     pub(crate) may_have_arrived: bool,
     pub(crate) why: String,
-}
-
-/// When a row is due for work that a running bird has had since this time. Rounded, so that most commits
-/// of a busy bird leave the store's index of due rows alone.
-pub(crate) const fn found_after(since: i64) -> i64 {
-    (since / WAKE_AFTER).saturating_add(2).saturating_mul(WAKE_AFTER)
 }
 
 impl Outbox {
@@ -175,8 +166,8 @@ impl Outbox {
     }
 
     /// No message counts as sent after `now`, whichever clock gave it its time.
-    pub(crate) fn wake_at(&self, now: i64) -> Option<i64> {
-        Some(found_after(self.oldest()?.min(now)))
+    pub(crate) fn due_at(&self, now: i64) -> Option<i64> {
+        Some(WakeAt::found_after(self.oldest()?.min(now)))
     }
 
     /// The outbox of a deleted bird. No message may return to a later bird of that name.

@@ -127,8 +127,8 @@ impl Reminders {
 
     /// When the bird must next look at its reminders, in microseconds since 1970.
     #[inline]
-    pub(crate) fn wake_at(&self) -> Option<i64> {
-        self.firing.as_ref().map(|it| it.deadline).or_else(|| self.sealed.wake_at())
+    pub(crate) fn due_at(&self) -> Option<i64> {
+        self.firing.as_ref().map(|it| it.deadline).or_else(|| self.sealed.due_at())
     }
 
     pub(crate) const fn is_firing(&self) -> bool {

@@ -36,7 +36,7 @@ impl Alarm {
     /// Whether the bird must look at its reminders now. If not, its task is woken when it must.
     #[inline]
     pub(crate) fn is_due(&mut self, turns: &Turns, task: &mut TaskContext<'_>) -> bool {
-        let wake_at = turns.parts().reminders.wake_at();
+        let wake_at = turns.parts().reminders.due_at();
         wake_at.is_some_and(|at| self.poll(at, turns, task))
     }
 

@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use crate::durable::format::time::{micros, span, system_time};
 use crate::durable::reminders::cron::Cron;
 use crate::durable::reminders::schedule::{First, MIN_PERIOD, Schedule};
-use crate::durable::retry::{Remedy, marked, shortened};
+use crate::durable::retry::{Remedy, shortened};
 use crate::error::RequestError;
 
 /// How far a bird's reading of the clock may be from Flock's, in microseconds.
@@ -206,13 +206,8 @@ impl ReminderList {
         self
     }
 
-    pub(crate) fn wake_at(&self) -> Option<i64> {
+    pub(crate) fn due_at(&self) -> Option<i64> {
         self.0.first().map(StoredReminder::fires_at)
-    }
-
-    /// The row's `wake_at` for this time, which also tells whether a reminder fails.
-    pub(crate) fn mark(&self, time: i64) -> i64 {
-        if self.has_failing() { marked(time) } else { time }
     }
 
     pub(crate) fn has_failing(&self) -> bool {

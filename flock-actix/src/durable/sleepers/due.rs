@@ -9,8 +9,9 @@ use flock_proto::{BirdName, SpeciesId, Time, reminder_backoff};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use crate::durable::jobs;
 use crate::durable::sleepers::pace::Pace;
-use crate::durable::sleepers::search::{PAGE, Search};
+use crate::durable::sleepers::search::{PAGE, Search, Wanted};
 use crate::durable::storage::outage::Operation;
 use crate::runtime::bugs::{Bug, planted};
 use crate::store::WakeUp;
@@ -47,7 +48,10 @@ pub(super) async fn wake_when_due(pace: Arc<Pace>) {
         return;
     }
     let durable = pace.plane.all_species().filter(|species| species.rules.durable);
-    let searches = durable.flat_map(|species| Search::all_of(species, &pace.storage));
+    let searches = durable.flat_map(|species| {
+        let due = Search { species: species.name, wanted: Wanted::Due, is_rare: false };
+        [due].into_iter().chain(jobs::search::all_of(species.name, &pace.storage.jobs))
+    });
     let mut idle: Vec<_> = searches.map(|search| (search, Woken::default())).collect();
     let (mut passes, mut polls) = (JoinSet::new(), 0);
     while !pace.plane.is_closed() && idle.len() + passes.len() > 0 {

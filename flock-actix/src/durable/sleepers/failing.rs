@@ -11,10 +11,10 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::delivery::species::Species;
-use crate::durable::failing::{FailedWakeUps, FailingWork, Found, may_fail};
+use crate::durable::failing::{FailedWakeUps, FailingWork, Found};
 use crate::durable::format::record::Record;
 use crate::durable::format::time::micros;
-use crate::durable::format::wake_at::Queue;
+use crate::durable::format::wake_at::{Queue, Rows, WakeAt};
 use crate::durable::sleepers::pace::Pace;
 use crate::durable::sleepers::sample::Sample;
 use crate::durable::sleepers::share;
@@ -44,11 +44,11 @@ pub(crate) struct Scan<'a> {
 
 impl<'a> Scan<'a> {
     pub(crate) fn new(storage: &'a Storage, species: &str, slots: Range<u16>) -> Self {
-        let queued = Queue::query(species, slots, Queue::ALL, PAGE);
         // A reminder that fails is due within its longest pause.
         let horizon = micros(reminder_backoff(u32::MAX) + SEARCH_EVERY);
         let until = storage.clocks.system_time().saturating_add(horizon);
-        Self { storage, queries: vec![queued.clone(), DueQuery { after: None, until, ..queued }] }
+        let query = |rows: Rows| rows.query(species, slots.clone(), PAGE);
+        Self { storage, queries: vec![query(Rows::In(Queue::ALL)), query(Rows::Due(until))] }
     }
 
     pub(crate) async fn next_page(&mut self) -> Result<Option<Vec<WakeUp>>, StoreError> {
@@ -96,10 +96,12 @@ async fn search(pace: &Pace, species: &Species) -> Result<Found, StoreError> {
     let [mut stuck, mut queued, mut marked] = <[Sample; 3]>::default();
     unwoken.keys().for_each(|name| stuck.add(name.clone()));
     while let Some(page) = scan.next_page().await? {
-        for row in page.into_iter().filter(|it| may_fail(it.at) && !unwoken.contains_key(&it.name))
-        {
-            let sample = if Queue::of_row(row.at).is_some() { &mut queued } else { &mut marked };
-            sample.add(row.name);
+        for row in page.into_iter().filter(|it| !unwoken.contains_key(&it.name)) {
+            match WakeAt::decode(row.at) {
+                WakeAt { may_fail: false, .. } => {}
+                WakeAt { queue: Some(_), .. } => queued.add(row.name),
+                WakeAt { queue: None, .. } => marked.add(row.name),
+            }
         }
     }
     let mut all = Found::default();

@@ -13,6 +13,7 @@ use crate::control::core_handle::Core;
 use crate::delivery::DataPlane;
 use crate::delivery::species::Species;
 use crate::durable::format::record::{Birth, Record};
+use crate::durable::format::wake_at::Rows;
 use crate::durable::outbox::sleeping;
 use crate::durable::storage::Storage;
 use crate::durable::storage::gate::{Base, Gate};
@@ -21,7 +22,7 @@ use crate::durable::strays::{Cause, Strays};
 use crate::runtime::lock;
 use crate::runtime::panics::caught;
 use crate::store::views::Kept;
-use crate::store::{DueQuery, SLOTS, StoreError};
+use crate::store::{SLOTS, StoreError};
 
 /// The pause between two looks, and the pause while something is left to mend.
 const LOOK_EVERY: Duration = Duration::from_secs(30);
@@ -152,7 +153,7 @@ impl Look<'_> {
     }
 
     async fn with_wake_ups(&self, species: &str) -> Result<Vec<BirdName>, StoreError> {
-        let query = DueQuery::new(species.into(), 0..SLOTS, i64::MAX, None, PAGE);
+        let query = Rows::All.query(species, 0..SLOTS, PAGE);
         let page = self.storage.store.due(&self.storage.flock, &query).await?;
         Ok(page.into_iter().map(|it| it.name).collect())
     }

@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use crate::durable::format::receipts::{RequestReceipt, is_part_of_copy};
 use crate::durable::format::record::{Birth, Record};
+use crate::durable::format::wake_at::WakeAt;
 use crate::store::views::Kept;
 use crate::store::{Changes, Row, Status};
 
@@ -88,7 +89,9 @@ impl Version {
     /// Returns the row's `wake_at` and `record`.
     pub(super) fn columns(&self, now: impl Fn() -> i64) -> (Option<i64>, Bytes) {
         match &self.content {
-            Content::Record(record) => (record.wake_at(self.status, now), record.encode()),
+            Content::Record(record) => {
+                (record.wake_at(self.status, now).map(WakeAt::encode), record.encode())
+            }
             Content::Columns(wake_at, record) => (*wake_at, record.clone()),
         }
     }

@@ -1,6 +1,6 @@
 //! The attempts that a test expects to hang, and the jobs that wait for their slots.
 
-use flock_proto::{BirdName, SpeciesId};
+use flock_proto::BirdName;
 
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdPhase;
@@ -54,8 +54,8 @@ impl OnNest<'_> {
     }
 
     fn lacks_slot(&self, row: &Row, job: &StoredJob) -> bool {
-        let species = self.plane.species(SpeciesId::of(&row.species));
-        let kind = species.and_then(|it| it.jobs.iter().find(|kind| kind.message == job.message));
+        let kinds = self.plane.storage.get().map_or(&[][..], |it| it.jobs.kinds_of(&row.species));
+        let kind = kinds.iter().find(|kind| kind.message == job.message);
         kind.is_some_and(|kind| {
             self.attempts.iter().filter(|(_, it)| it.job_type == kind.type_id).count()
                 >= kind.at_once

@@ -11,15 +11,14 @@ use tokio::time::Instant;
 use crate::delivery::DataPlane;
 use crate::durable::format::record::Record;
 use crate::durable::format::time::since_1970;
-use crate::durable::format::wake_at::Queue;
+use crate::durable::format::wake_at::{self, Queue, WAKE_AFTER, WakeAt};
 use crate::durable::jobs::stored::Stage;
 use crate::durable::outbox::sleeping;
-use crate::durable::outbox::stored::WAKE_AFTER;
 use crate::durable::outbox::test_attempts::holds_time_up;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
 use crate::runtime::test_time::TestTime;
-use crate::store::{DueQuery, Row, SLOTS, Status, StoreError};
+use crate::store::{Row, SLOTS, Status, StoreError};
 use crate::testing::advance::hanging::Hanging;
 use crate::testing::advance::nests::{Nests, SpeciesHost};
 use crate::testing::advance::survey::Survey;
@@ -139,12 +138,12 @@ impl Rows {
 /// - all rows in the queues of jobs, because the index orders them by queue before time.
 async fn earliest_rows(storage: &Storage, species: &str, now: i64) -> Result<Vec<Row>, StoreError> {
     let (Storage { store, flock, .. }, mut rows) = (storage, Vec::new());
-    let queued = Queue::query(species, 0..SLOTS, Queue::ALL, PAGE);
-    let timed = DueQuery { after: None, until: *Queue::ALL.start(), ..queued.clone() };
+    let queued = wake_at::Rows::In(Queue::ALL).query(species, 0..SLOTS, PAGE);
+    let timed = wake_at::Rows::Due(i64::MAX).query(species, 0..SLOTS, PAGE);
     for (mut query, until) in [(timed, now + 2 * WAKE_AFTER), (queued, i64::MAX)] {
         loop {
             let page = store.due(flock, &query).await?;
-            let soon = page.partition_point(|it| it.at <= until);
+            let soon = page.partition_point(|it| WakeAt::decode(it.at).time <= until);
             let names: Vec<_> = page.iter().take(soon + 1).map(|it| it.name.clone()).collect();
             if !names.is_empty() {
                 rows.extend(store.load(flock, &names).await?);

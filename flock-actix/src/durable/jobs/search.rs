@@ -1,0 +1,24 @@
+//! Where a nest looks for the sleeping birds whose jobs need them. `format/wake_at` explains the queues.
+
+use crate::durable::format::wake_at::Queue;
+use crate::durable::jobs::slots::NestJobs;
+use crate::durable::sleepers::search::{Search, Wanted};
+
+/// The searches for the jobs of one species.
+pub(crate) fn all_of(species: &'static str, jobs: &NestJobs) -> Vec<Search> {
+    let search = |wanted, is_rare| Search { species, wanted, is_rare };
+    let kinds = jobs.kinds_of(species);
+    let mut all = vec![search(Wanted::DueIn(Queue::FAILING), kinds.is_empty())];
+    let mut known = Vec::new();
+    for kind in kinds {
+        let queue = Queue::of_type(kind.message);
+        all.push(search(Wanted::DueIn(queue), false));
+        all.push(search(Wanted::ForSlots(queue, jobs.slots(*kind)), false));
+        known.push(queue);
+    }
+    // After a rollback, rows wait in the queues of types that this build doesn't know. Once awake, their
+    // birds store these jobs as failing.
+    let unknown = Queue::of_other_types(known).into_iter();
+    all.extend(unknown.map(|queues| search(Wanted::AllIn(queues), true)));
+    all
+}
