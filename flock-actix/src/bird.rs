@@ -26,6 +26,7 @@
 //! - `awake`: guards that keep a bird from becoming idle.
 //! - `wire_name`: computes and checks wire names at compile time.
 
+pub(crate) mod any_actor;
 mod awake;
 pub(crate) mod by_id;
 mod checkpoint;
@@ -34,16 +35,17 @@ pub(crate) mod expansion;
 mod feed;
 pub(crate) mod field_rules;
 pub(crate) mod fields;
+pub(crate) mod handlers;
 pub(crate) mod hatching;
 pub(crate) mod macros;
 pub(crate) mod message_handler;
 pub(crate) mod method;
 mod migrate;
-mod old_state;
+pub(crate) mod old_state;
 mod on_demand;
-pub(crate) mod repeats;
+mod responses;
+pub(crate) mod shared;
 pub(crate) mod stored_part;
-mod traced_response;
 pub(crate) mod versioned;
 mod wire_name;
 
@@ -327,6 +329,9 @@ pub trait Hears<M: Wire>: Bird + Handler<M> {
     /// Set if that method takes the result of a job.
     #[doc(hidden)]
     const JOB: Option<crate::durable::jobs::job::JobType> = None;
+    /// Whether a hand-written handler answers the message with a `Result`.
+    #[doc(hidden)]
+    const HANDLER_MAY_FAIL: bool = false;
 }
 
 /// Implemented for each species whose birds a store keeps.
@@ -553,6 +558,11 @@ macro_rules! bird {
                 const NAME: &'static str = $crate::bird!(@name $m, $($name)?);
                 const ID: $crate::__private::MessageId =
                     $crate::__private::MessageId::of(<$b as $crate::Hears<$m>>::NAME);
+                const HANDLER_MAY_FAIL: bool = {
+                    use $crate::__private::Otherwise as _;
+                    let _ = <$crate::__private::Probe<()>>::IS_RESULT;
+                    <$crate::__private::Probe<<$m as $crate::__private::actix::Message>::Result>>::IS_RESULT
+                };
             }
         )*
         const _: () = assert!(

@@ -112,8 +112,8 @@ use crate::delivery::send::Parked;
 use crate::delivery::service::Service;
 use crate::delivery::settings::Settings;
 use crate::delivery::species::{Species, SpeciesTable};
+use crate::delivery::stored_names::BirdStore;
 use crate::delivery::unproven::Unproven;
-use crate::durable::storage::Storage;
 use crate::error::CallError;
 use crate::memory::Budget;
 use crate::older;
@@ -148,7 +148,7 @@ pub(crate) struct DataPlane {
     /// The supervisors of birds, one on each worker thread. Must be set before the first hatch.
     pub(crate) workers: OnceLock<Vec<Recipient<StartInstances>>>,
     /// Set before the first hatch if the nest has a store.
-    pub(crate) storage: OnceLock<Arc<Storage>>,
+    pub(crate) store: OnceLock<Box<dyn BirdStore>>,
     pub(crate) service: Box<dyn Service>,
     pending: PendingCalls,
     parked: Mutex<VecDeque<Parked>>,
@@ -214,7 +214,7 @@ impl DataPlane {
             table: BirdTable::new(),
             links: OnceLock::new(),
             workers: OnceLock::new(),
-            storage: OnceLock::new(),
+            store: OnceLock::new(),
             service,
             pending: PendingCalls::new(),
             parked: Mutex::default(),

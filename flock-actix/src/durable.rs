@@ -1,8 +1,11 @@
 //! Durable birds: their state is committed to a store before their answers leave.
 
+mod alarm;
 pub(crate) mod calls;
+pub(crate) mod door;
 pub(crate) mod failing;
 pub(crate) mod format;
+pub(crate) mod handle;
 pub(crate) mod headroom;
 pub(crate) mod jobs;
 pub(crate) mod life;
@@ -14,6 +17,6 @@ pub(crate) mod sleepers;
 pub(crate) mod state;
 pub(crate) mod storage;
 pub(crate) mod strays;
-pub(crate) mod turns;
+mod turns;
 pub(crate) mod views;
 mod warnings;

@@ -21,13 +21,12 @@ use tokio::sync::{Notify, oneshot};
 
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::call_info::CallInfo;
-use crate::delivery::inbox::Verdict;
+use crate::delivery::inbox::Pick;
 use crate::delivery::pulse::Thaw;
 use crate::delivery::reply::AnswerTo;
-use crate::durable::turns::Turns;
 use crate::error::CallError;
 use crate::in_flight::blame::Blame;
-use crate::in_flight::excuses::RemindersInProgress;
+use crate::in_flight::excuses::Excuses;
 use crate::in_flight::open_calls::{GroupId, NO_MESSAGE, OpenCalls};
 
 /// The [`InFlight`] of one instance, created when it is first needed. Most birds never need it,
@@ -57,9 +56,7 @@ pub(crate) struct InFlight {
     pub(crate) merges: RefCell<Vec<Bytes>>,
     /// Set during the first turn of a follower's repeated message.
     pub(crate) blame: Cell<Option<Rc<Blame>>>,
-    pub(crate) reminders: RemindersInProgress,
-    /// Set if the bird is durable.
-    pub(crate) turns: Option<Rc<Turns>>,
+    pub(crate) excuses: Excuses,
 }
 
 /// Which messages an instance takes from its inbox while it ends.
@@ -75,10 +72,6 @@ pub(crate) enum Admits {
 }
 
 impl InFlight {
-    pub(crate) fn durable(turns: Rc<Turns>) -> Rc<Self> {
-        Rc::new(Self { turns: Some(turns), ..Self::default() })
-    }
-
     /// Spawns a task that awaits `answer` and passes it to `answer_to`. `guards`, such as the
     /// handler's span, are dropped then.
     pub(crate) fn follow<R: Serialize + DeserializeOwned + 'static>(
@@ -110,14 +103,9 @@ impl InFlight {
         self.open.count()
     }
 
-    /// Whether a call is in progress, or something still has to be merged, committed, delivered or run.
+    /// Whether a call is in progress, or something still has to be merged.
     pub(crate) fn has_work(&self) -> bool {
-        self.calls() > 0
-            || !self.merges.borrow().is_empty()
-            || self
-                .turns
-                .as_ref()
-                .is_some_and(|turns| !turns.is_committed() || turns.machine().has_work())
+        self.calls() > 0 || !self.merges.borrow().is_empty()
     }
 
     /// Whether the process was frozen since the instance began to hatch.
@@ -126,17 +114,17 @@ impl InFlight {
     }
 
     /// Whether an ending instance takes this message. `is_firing` says if it is a fired reminder.
-    pub(crate) fn verdict(&self, info: &CallInfo, is_firing: bool) -> Verdict {
+    pub(crate) fn pick(&self, info: &CallInfo, is_firing: bool) -> Pick {
         match self.admits.get() {
-            Admits::Nothing => Verdict::Stop,
-            _ if is_firing => Verdict::Take,
-            Admits::Reminders => Verdict::Skip,
+            Admits::Nothing => Pick::Stop,
+            _ if is_firing => Pick::Take,
+            Admits::Reminders => Pick::Skip,
             // The sender of a cast can't wait for it, and relies on its order.
             Admits::QuickMessages if self.open.is_slow(info.message) => match info.is_call {
-                true => Verdict::Skip,
-                false => Verdict::Stop,
+                true => Pick::Skip,
+                false => Pick::Stop,
             },
-            Admits::QuickMessages | Admits::Everything => Verdict::Take,
+            Admits::QuickMessages | Admits::Everything => Pick::Take,
         }
     }
 

@@ -29,7 +29,9 @@
 
 pub(crate) mod bird_supervisor;
 mod bird_task;
+mod blueprint;
 mod checkpointer;
+mod context;
 mod drain;
 mod failures;
 mod hatch;

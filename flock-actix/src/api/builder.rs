@@ -28,7 +28,7 @@ use flock_proto::{Config, MAX_WEIGHT, Me, Nest, NestName, Policy, Rebalancing, S
 use tokio::sync::{oneshot, watch};
 use tracing::Instrument;
 
-use crate::bird::Bird;
+use crate::bird::{Bird, message_handler};
 use crate::check::reader::Reader;
 use crate::control::core_handle::Core;
 use crate::control::events::{Events, Hub};
@@ -208,7 +208,8 @@ impl Builder {
         self.launchers.add::<B>();
         if B::DURABLE {
             self.readers.push(Reader::of::<B>);
-            let kinds = B::HANDLERS.iter().filter_map(|it| Some(it.job?.kind(it.name())));
+            let kinds =
+                message_handler::of::<B>().all().filter_map(|it| Some(it.job?.kind(it.name)));
             self.job_kinds.insert(B::SPECIES, kinds.collect());
         }
         if B::IMPLEMENTS_MIGRATE && B::MIGRATION.is_none() {

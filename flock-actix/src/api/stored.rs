@@ -138,7 +138,7 @@ impl Flock {
     }
 
     pub(crate) fn storage(&self) -> Result<Arc<Storage>, RequestError> {
-        self.plane().storage.get().cloned().ok_or(RequestError::NoStore)
+        Storage::of(self.plane()).cloned().ok_or(RequestError::NoStore)
     }
 
     /// Runs a request on a thread of the nest, because the caller's runtime may have no timers. The

@@ -61,6 +61,11 @@ impl<T: ById> Probe<T> {
     pub const ID_PREFIX: Option<&'static str> = Some(T::PREFIX);
 }
 
+impl<T, E> Probe<Result<T, E>> {
+    /// The type is a `Result`.
+    pub const IS_RESULT: bool = true;
+}
+
 impl<J: Job> Probe<Done<J>> {
     /// The job whose result this message is.
     pub const JOB: Option<JobType> = Some(JobType::of::<J>());
@@ -68,6 +73,8 @@ impl<J: Job> Probe<Done<J>> {
 
 /// The constants of a [`Probe`] whose type lacks the trait.
 pub trait Otherwise {
+    /// For all types but `Result`.
+    const IS_RESULT: bool = false;
     /// Without `Message`.
     const IS_MESSAGE: bool = false;
     /// Without serde's traits or `Send`.

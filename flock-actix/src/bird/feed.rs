@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::marker::PhantomData;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -14,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::bird::{Bird, Hatching};
 use crate::delivery::DataPlane;
-use crate::durable::turns::Turns;
+use crate::durable::handle::{EngineHandle, EventTurns};
 use crate::error::{CallError, PublishError};
 use crate::feeds::Feeds;
 use crate::feeds::publisher::{Committed, Limits, Publisher, Step};
@@ -111,7 +110,7 @@ pub trait Publishes: Bird {
 pub struct Feed<B> {
     publisher: Arc<Publisher>,
     /// Set if the bird is durable.
-    turns: Option<Rc<Turns>>,
+    turns: Option<EventTurns>,
     bird: PhantomData<fn() -> B>,
 }
 
@@ -152,7 +151,7 @@ impl Hatching {
     pub fn feed<B: Publishes>(&self) -> anyhow::Result<Feed<B>> {
         let is_own = self.entry.species().is_some_and(|it| it.name == B::SPECIES);
         ensure!(is_own, "this bird isn't a {:?}; its feed has the type `Feed<Self>`", B::SPECIES);
-        let turns = self.gate.as_ref().map(Turns::of_hatch);
+        let turns = self.engine.as_ref().map(EngineHandle::event_turns);
         let turns = turns.map(|it| it.context("the feed is available only within `hatch`"));
         let turns = turns.transpose()?;
         let limits = Limits {
@@ -197,16 +196,7 @@ impl<B: Publishes> Feed<B> {
     }
 
     fn committed(&self) -> Option<Committed> {
-        // Nobody follows a bird that hatches.
-        let turns = self.turns.as_ref().filter(|it| !it.machine().is_hatching())?;
-        let (is_undone, committed) =
-            (turns.change(|parts, _| parts.events.add()), turns.committed());
-        Some(Box::pin(async move {
-            match committed.await {
-                Err(_) if is_undone.load(Ordering::Acquire) => Ok(false),
-                verdict => verdict.map(|()| true),
-            }
-        }))
+        Some(Box::pin(self.turns.as_ref()?.committed()?))
     }
 
     /// Returns how many followers the bird has on all nests.

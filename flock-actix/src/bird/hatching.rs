@@ -9,7 +9,7 @@ use flock_proto::{BirdName, Fence, NestName, Why};
 use crate::bird::Checkpoints;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::checkpoint_requests::CheckpointRequests;
-use crate::durable::storage::gate::Gate;
+use crate::durable::handle::EngineHandle;
 use crate::flock::Flock;
 
 /// Why a bird hatches. See [`Hatching::why`].
@@ -82,7 +82,7 @@ pub struct Hatching {
     pub(crate) fence: FenceHandle,
     pub(crate) checkpoints: Option<Arc<CheckpointRequests>>,
     /// Set if the species is durable.
-    pub(crate) gate: Option<Arc<Gate>>,
+    pub(crate) engine: Option<EngineHandle>,
 }
 
 impl Hatching {

@@ -4,41 +4,32 @@ use std::any::{Any, TypeId};
 use std::fmt;
 use std::marker::PhantomData;
 use std::pin::Pin;
-use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::dev::MessageResponse;
 use actix::{Actor, ActorContext, Context, MessageResult, ResponseFuture};
 use flock_proto::{MessageId, SpeciesId};
-use tokio::sync::oneshot;
+use tokio::sync::oneshot::{self, error::TryRecvError};
 
+use crate::bird::any_actor::{Fired, NotHandled};
 use crate::bird::field_rules::decode_message;
+use crate::bird::handlers::{Accepted, Handlers};
 use crate::bird::method::{Returned, warn_of_unheard_error};
-use crate::bird::stored_part::{self, ReadMessage, StoredField};
-use crate::bird::{Bird, Hears, Migration, Wire, repeats, traced_response};
+use crate::bird::shared::Shared;
+use crate::bird::stored_part::{self, StoredField};
+use crate::bird::{Bird, Hears, Migration, Wire, field_rules, responses};
 use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
 use crate::delivery::boxed_call::BoxedCall;
-use crate::delivery::call_info::{CallInfo, WAKE};
-use crate::delivery::envelope::{Append, EncodedCall, Envelope, TypedMessage};
+use crate::delivery::call_info::CallInfo;
+use crate::delivery::envelope::{Append, Envelope, TypedMessage};
 use crate::delivery::pending_calls::Completion;
 use crate::delivery::reply::{AnswerTo, Caller};
-use crate::delivery::stored_names::CHECK;
-use crate::durable::calls::answers;
-use crate::durable::calls::claims::{self, Claim, KeyRules, Verdict};
-use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
-use crate::durable::jobs::job::JobType;
-use crate::durable::jobs::stored::StoredJob;
-use crate::durable::reminders::firing::{Failure, Outcome};
-use crate::durable::signals::deletions::DELETING;
-use crate::durable::signals::remedies::REMEDY;
-use crate::durable::signals::{deletions, remedies};
-use crate::durable::turns::Turns;
-use crate::durable::turns::machine::End;
+use crate::durable::calls::answers::Later;
+use crate::durable::door::Engine;
 use crate::error::CallError;
 use crate::feeds::joining::on_follow;
 use crate::feeds::wire::FOLLOW;
-use crate::in_flight::LazyInFlight;
 use crate::in_flight::excuses::is_reminder;
 use crate::reminders::due::Retry;
 use crate::runtime::activity;
@@ -88,27 +79,13 @@ pub trait SpeciesInfo: Actor<Context = Context<Self>> {
 
 /// One message that a species accepts, with the function that decodes and handles it.
 pub struct MessageHandler<B: Actor<Context = Context<B>>> {
-    name: &'static str,
-    message_type: TypeId,
-    id: MessageId,
-    pub(crate) is_method: bool,
-    /// Decodes a stored message without handling it.
-    pub(crate) read: ReadMessage,
-    pub(crate) job: Option<JobType>,
-    run: fn(&mut B, &mut Context<B>, &LazyInFlight, BoxedCall),
+    pub(crate) accepted: Accepted,
+    run: fn(&mut B, &mut Context<B>, &Shared, BoxedCall),
     /// Set if the species is durable, whose reminders don't pass through the inbox.
-    fire: Option<Fire<B>>,
-    pub(super) rewrite: fn(&[u8]) -> Option<Vec<u8>>,
+    pub(crate) fire: Option<Fire<B>>,
 }
 
 type Fire<B> = fn(&mut B, &mut Context<B>, &Arc<DataPlane>, &[u8]) -> Result<Fired, CallError>;
-
-/// What the first turn of a reminder's handler has left.
-pub(crate) enum Fired {
-    Handler(Outcome),
-    /// A method has returned, with this error.
-    Method(Option<String>),
-}
 
 impl<B: Actor<Context = Context<B>>> MessageHandler<B> {
     /// Creates the handler for the message `M`.
@@ -116,58 +93,61 @@ impl<B: Actor<Context = Context<B>>> MessageHandler<B> {
     where
         B: Hears<M>,
     {
-        Self {
+        let accepted = Accepted {
             name: B::NAME,
             id: B::ID,
+            message_type: TypeId::of::<M>(),
             is_method: B::METHOD.is_some(),
+            job: B::JOB,
             read: if B::DURABLE {
                 stored_part::read_message::<M>
             } else {
                 |_, _| Err(String::new())
             },
-            job: B::JOB,
-            message_type: TypeId::of::<M>(),
-            run: handle_encoded::<B, M>,
-            fire: if B::DURABLE { Some(fire::<B, M>) } else { None },
-            rewrite: if B::DURABLE { repeats::rewrite::<M> } else { |_| None },
-        }
-    }
-
-    /// Runs the handler for the encoded message of a reminder, or for the result of a job.
-    pub(crate) fn fire(
-        &self,
-        bird: &mut B,
-        ctx: &mut Context<B>,
-        plane: &Arc<DataPlane>,
-        body: &[u8],
-    ) -> Result<Fired, CallError> {
-        self.fire.ok_or(CallError::NotHeard)?(bird, ctx, plane, body)
-    }
-
-    pub(crate) const fn message_type(&self) -> TypeId {
-        self.message_type
+            rewrite: if B::DURABLE { stored_part::rewrite_message::<M> } else { |_| None },
+        };
+        let fire: Option<Fire<B>> = if B::DURABLE { Some(fire::<B, M>) } else { None };
+        Self { accepted, run: handle_encoded::<B, M>, fire }
     }
 
     /// Returns the same handler under another wire name.
     pub const fn named(self, name: &'static str) -> Self {
-        Self { name, id: MessageId::of(name), ..self }
+        Self { accepted: Accepted { name, id: MessageId::of(name), ..self.accepted }, ..self }
     }
 
     /// The wire name of the message.
     pub const fn name(&self) -> &'static str {
-        self.name
+        self.accepted.name
     }
 
     /// The message's id on the wire: the hash of its wire name.
     pub const fn id(&self) -> MessageId {
-        self.id
+        self.accepted.id
     }
 }
 
 impl<B: Actor<Context = Context<B>>> fmt::Debug for MessageHandler<B> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "MessageHandler({})", self.name)
+        write!(f, "MessageHandler({})", self.name())
     }
+}
+
+/// The messages that the species `B` accepts.
+pub(crate) const fn of<B: Bird>() -> &'static Handlers {
+    &const {
+        Handlers {
+            species: B::SPECIES,
+            id: SpeciesId::of(B::SPECIES),
+            shown_as: B::SHOWN_AS,
+            fields: field_rules::of::<B>(),
+            at: |position| Some(&B::HANDLERS.get(position)?.accepted),
+        }
+    }
+}
+
+#[inline(always)]
+pub(crate) fn find<B: Bird>(message: MessageId) -> Option<&'static MessageHandler<B>> {
+    B::HANDLERS.iter().find(|handler| handler.id() == message)
 }
 
 /// Runs the bird's handler for a message. Decodes the message first if it is encoded.
@@ -176,158 +156,63 @@ pub(crate) fn run<B: Bird>(
     envelope: Envelope,
     bird: &mut B,
     ctx: &mut Context<B>,
-    in_flight: &LazyInFlight,
+    shared: &Shared,
 ) {
     match envelope {
-        Envelope::Typed(message) => message.run(bird, ctx, in_flight, B::SPECIES),
+        Envelope::Typed(message) => message.run(bird, ctx, shared, B::SPECIES),
+        Envelope::Encoded(call) if call.info.species == const { SpeciesId::of(B::SPECIES) } => {
+            run_encoded(call, bird, ctx, shared);
+        }
         Envelope::Encoded(call) => {
-            if call.info.species != const { SpeciesId::of(B::SPECIES) }
-                && !(B::DURABLE && is_withdrawal(&call))
-            {
-                let actual = Some(B::SPECIES.into());
-                return call.into_reply().fail(CallError::WrongSpecies { actual });
-            }
-            match call.info.message {
-                TERMS if B::DURABLE => run_on_terms(call, bird, ctx, in_flight),
-                // The row that is due belongs to an earlier bird, and the waker looks after it.
-                WAKE if B::DURABLE
-                    && !turns_of(in_flight).is_some_and(|it| it.parts().row.exists()) =>
-                {
-                    call.into_reply().fail(CallError::NoSuchBird)
-                }
-                WAKE | CHECK if B::DURABLE => {
-                    run_encoded(const { MessageId::of("flock.chirp") }, call, bird, ctx, in_flight);
-                }
-                DELETING
-                    if B::DURABLE
-                        && let Some(turns) = turns_of(in_flight) =>
-                {
-                    deletions::note(call, turns.gate());
-                }
-                REMEDY
-                    if B::DURABLE
-                        && let Some(turns) = turns_of(in_flight) =>
-                {
-                    remedies::apply(call, turns, can_take::<B>);
-                }
-                message => run_encoded(message, call, bird, ctx, in_flight),
-            }
+            call.into_reply().fail(CallError::WrongSpecies { actual: Some(B::SPECIES.into()) });
         }
     }
-}
-
-/// Counts a message that a bird takes, if it is one of its species.
-#[inline]
-pub(crate) fn count<B: Bird>(plane: &DataPlane, message: MessageId) {
-    if cfg!(feature = "metrics")
-        && let Some(position) = B::HANDLERS.iter().position(|handler| handler.id == message)
-        && let Some(species) = plane.species(const { SpeciesId::of(B::SPECIES) })
-    {
-        species.handled.count(position);
-    }
-}
-
-/// Whether the bird has a method for the result of this job, and can read the job that comes with it.
-fn can_take<B: Bird>(job: &StoredJob) -> bool {
-    let own = B::HANDLERS.iter().find(|it| it.name == job.message).and_then(|it| it.job);
-    own.is_some_and(|it| (it.can_read)(&job.input))
-}
-
-fn turns_of(in_flight: &LazyInFlight) -> Option<&Turns> {
-    in_flight.get()?.turns.as_deref()
-}
-
-/// A withdrawal concerns the name, so a durable bird of any species takes it.
-fn is_withdrawal(call: &EncodedCall) -> bool {
-    call.info.message == TERMS
-        && Wrapped::read(&call.body).is_some_and(|it| matches!(it.terms, Terms::Withdrawal { .. }))
 }
 
 #[inline(always)]
-fn run_encoded<B: Bird>(
-    message: MessageId,
-    call: BoxedCall,
-    bird: &mut B,
-    ctx: &mut Context<B>,
-    in_flight: &LazyInFlight,
-) {
-    match B::HANDLERS.iter().find(|handler| handler.id == message) {
-        Some(handler) => (handler.run)(bird, ctx, in_flight, call),
-        None if message == FOLLOW => follow(bird, ctx, in_flight, call.into_inner()),
+fn run_encoded<B: Bird>(call: BoxedCall, bird: &mut B, ctx: &mut Context<B>, shared: &Shared) {
+    match find::<B>(call.info.message) {
+        Some(handler) => (handler.run)(bird, ctx, shared, call),
+        None if call.info.message == FOLLOW => follow(call, bird, ctx, shared),
         None => call.into_reply().fail(CallError::NotHeard),
     }
-}
-
-#[inline(never)]
-fn run_on_terms<B: Bird>(
-    mut call: BoxedCall,
-    bird: &mut B,
-    ctx: &mut Context<B>,
-    lazy: &LazyInFlight,
-) {
-    let in_flight = lazy.get_or_init(Rc::default);
-    let Some(turns) = &in_flight.turns else { return call.into_reply().fail(CallError::NotHeard) };
-    let Some(wrapped) = Wrapped::read(&call.body) else {
-        return call.into_reply().fail(CallError::NotHeard);
-    };
-    let settings = &call.reply.plane.settings;
-    let rules = KeyRules { life: settings.keep_keys_for, max_answer: settings.snapshot_bytes };
-    let claim = match claims::judge((&wrapped, repeats::was_sent_as::<B>), rules, turns) {
-        Ok(Verdict::Handle(claim)) => claim,
-        Ok(Verdict::Answer(it)) => {
-            return claims::answer(turns, turns.version(), call.into_reply(), it);
-        }
-        Err(error) => return call.into_reply().fail(error),
-    };
-    // Flock's own repeats must not count towards the restart limit, or they would ground the bird.
-    let is_excused =
-        matches!(wrapped.terms, Terms::Outbox { .. } | Terms::Once { has_crashed: true, .. });
-    let _excuse = is_excused.then(|| in_flight.reminders.begin());
-    let (message, head) = (wrapped.message, call.body.len() - wrapped.payload.len());
-    call.body.drain(..head);
-    (call.info.message, call.reply.claim) = (message, claim.map(Box::new));
-    run_encoded(message, call, bird, ctx, lazy);
 }
 
 /// Handles the call of a follower, which wraps the message whose answer is the snapshot.
 #[cold]
 #[inline(never)]
-fn follow<B: Bird>(
-    bird: &mut B,
-    ctx: &mut Context<B>,
-    in_flight: &LazyInFlight,
-    call: EncodedCall,
-) {
-    let hears = |message| B::HANDLERS.iter().any(|handler| handler.id == message);
-    on_follow(call, hears, in_flight, &mut |inner| {
-        run_encoded(inner.info.message, inner, bird, ctx, in_flight);
-    });
+fn follow<B: Bird>(call: BoxedCall, bird: &mut B, ctx: &mut Context<B>, shared: &Shared) {
+    let hears = |message| find::<B>(message).is_some();
+    let run = &mut |inner| run_encoded(inner, bird, ctx, shared);
+    on_follow(call.into_inner(), hears, &shared.lazy, run);
 }
 
 fn handle_encoded<B: Hears<M>, M: Wire>(
     bird: &mut B,
     ctx: &mut Context<B>,
-    in_flight: &LazyInFlight,
+    shared: &Shared,
     call: BoxedCall,
 ) {
+    let is_from_outbox = engine::<B>(shared).is_some_and(Engine::runs_outbox_message);
     // A hand-written handler's `Err` can't return an outbox message, so the message would be lost. Its
     // sender has a build in which this handler is a method.
-    if B::DURABLE
-        && B::METHOD.is_none()
-        && matches!(call.reply.claim.as_deref(), Some(Claim::Outbox { .. }))
-        && std::any::type_name::<M::Result>().starts_with("core::result::Result<")
-    {
+    if B::HANDLER_MAY_FAIL && is_from_outbox {
         return call.into_reply().fail(CallError::NotHeard);
     }
     let mut decoded = decode_message::<B, M>(&call.reply.plane, &call.body);
-    if B::DURABLE && matches!(call.reply.claim.as_deref(), Some(Claim::Outbox { .. })) {
+    if B::DURABLE && is_from_outbox {
         decoded = decoded.and_then(unversioned);
     }
     let reply = call.into_reply();
     match decoded {
-        Ok(message) => handle(bird, ctx, message, in_flight, AnswerTo::Nest(reply, B::SPECIES)),
+        Ok(message) => handle(bird, ctx, message, shared, AnswerTo::Nest(reply, B::SPECIES)),
         Err(error) => reply.fail(error),
     }
+}
+
+#[inline(always)]
+fn engine<B: SpeciesInfo>(shared: &Shared) -> Option<&Engine> {
+    if B::DURABLE { shared.engine.as_deref() } else { None }
 }
 
 /// Refuses a stored message with a part whose type has a version, since nothing has upgraded that.
@@ -342,7 +227,8 @@ fn fire<B: Hears<M>, M: Wire>(
     body: &[u8],
 ) -> Result<Fired, CallError> {
     let message = decode_message::<B, M>(plane, body).and_then(unversioned)?;
-    if let Some(method) = B::METHOD {
+    if const { B::METHOD.is_some() } {
+        let method = B::METHOD.ok_or(CallError::NotHeard)?;
         return Ok(Fired::Method(activity::handling(B::ID, || method(bird, message, ctx)).error));
     }
     let (to, mut from) = oneshot::channel();
@@ -351,9 +237,9 @@ fn fire<B: Hears<M>, M: Wire>(
         // `unconstrained`, so that a result is seen in the turn in which it appears.
         Pin::new(&mut tokio::task::unconstrained(&mut from)).poll(task).map(|result| {
             let result =
-                result.map_err(|_| Failure::Unfinished("its handler was interrupted".into()))?;
+                result.map_err(|_| NotHandled::Unfinished("its handler was interrupted".into()))?;
             match (&result as &dyn Any).downcast_ref::<Result<(), Retry>>() {
-                Some(Err(retry)) => Err(Failure::Retry(retry.reason().to_owned())),
+                Some(Err(retry)) => Err(NotHandled::Retry(retry.reason().to_owned())),
                 _ => Ok(()),
             }
         })
@@ -361,104 +247,86 @@ fn fire<B: Hears<M>, M: Wire>(
 }
 
 /// Makes the bird handle a message. `answer_to` gets the answer, at once or when it is ready.
+#[inline(always)]
 fn handle<B: Hears<M>, M: Wire>(
     bird: &mut B,
     ctx: &mut Context<B>,
     message: M,
-    in_flight: &LazyInFlight,
+    shared: &Shared,
     answer_to: AnswerTo<M::Result>,
 ) {
-    // The answer of a durable bird passes its gate. For other species this is a constant `None`.
-    let turns = if B::DURABLE { in_flight.get().and_then(|it| it.turns.as_ref()) } else { None };
-    let gate = turns.map(|turns| (turns, turns.version()));
-    let finish = |ctx: &Context<B>, answer_to: AnswerTo<M::Result>, outcome| match gate {
-        Some((turns, since)) if B::DURABLE => {
-            answers::finish((turns, since), ctx.state().stopping(), answer_to, outcome);
-        }
-        _ => answer_to.finish(outcome),
-    };
-    let mut reminder =
-        is_reminder::<M>().then(|| in_flight.get_or_init(Rc::default).reminders.begin());
-    if let Some(method) = B::METHOD {
-        let returned = activity::handling(B::ID, || method(bird, message, ctx));
-        return finish_method::<B, M>(gate, ctx, answer_to, returned);
+    // The condition is a constant, so that only one of the two is compiled for each message.
+    if const { B::METHOD.is_some() } {
+        run_method(bird, ctx, message, shared, answer_to);
+    } else {
+        run_handler(bird, ctx, message, shared, answer_to);
     }
+}
+
+fn run_method<B: Hears<M>, M: Wire>(
+    bird: &mut B,
+    ctx: &mut Context<B>,
+    message: M,
+    shared: &Shared,
+    answer_to: AnswerTo<M::Result>,
+) {
+    let Some(method) = B::METHOD else { return };
+    let _excuse = is_reminder::<M>().then(|| shared.in_flight().excuses.begin());
+    let Returned { answer, error } = activity::handling(B::ID, || method(bird, message, ctx));
+    if let Some(why) = &error
+        && (!answer_to.is_call() || is_reminder::<M>())
+    {
+        warn_of_unheard_error(B::SPECIES, B::NAME, why);
+    }
+    match &shared.engine {
+        Some(engine) if B::DURABLE => {
+            engine.answer_method(answer_to, answer, error, ctx.state().stopping());
+        }
+        _ => answer_to.finish(Ok(answer)),
+    }
+}
+
+fn run_handler<B: Hears<M>, M: Wire>(
+    bird: &mut B,
+    ctx: &mut Context<B>,
+    message: M,
+    shared: &Shared,
+    answer_to: AnswerTo<M::Result>,
+) {
+    let finish = |ctx: &Context<B>, to: AnswerTo<M::Result>, outcome| match &shared.engine {
+        Some(engine) if B::DURABLE => engine.answer(to, outcome, ctx.state().stopping()),
+        _ => to.finish(outcome),
+    };
+    let mut excuse = is_reminder::<M>().then(|| shared.in_flight().excuses.begin());
     let mut response = Some(activity::handling(B::ID, || B::handle(bird, message, ctx)));
     if let Some(answer) = ready_answer::<M, _>(&mut response) {
-        return match turns {
-            Some(turns) if !ends_as_read(turns, ctx, &answer_to) => {
-                finish(ctx, answer_to, Ok(answer))
-            }
-            _ => answer_to.finish(Ok(answer)),
-        };
+        return finish(ctx, answer_to, Ok(answer));
     }
     // actix runs a `ResponseFuture` outside the actor, where no crash interrupts it.
-    reminder.take_if(|_| (&response as &dyn Any).is::<Option<ResponseFuture<M::Result>>>());
-    if let Some(blame) = in_flight.get().and_then(|it| it.blame.take()) {
+    excuse.take_if(|_| (&response as &dyn Any).is::<Option<ResponseFuture<M::Result>>>());
+    if let Some(blame) = shared.lazy.get().and_then(|it| it.blame.take()) {
         blame.watch::<B, M::Result>(&mut response);
     }
-    let span = spans::are_on().then(|| traced_response::instrument::<B, M::Result>(&mut response));
-    let saw_undone = turns.and_then(|it| answers::watch_future::<B, M::Result>(it, &mut response));
+    let span = spans::are_on().then(|| responses::instrument::<B, M::Result>(&mut response));
+    let undone = engine::<B>(shared)
+        .and_then(|engine| responses::watch_for_undoing::<B, M::Result>(engine, &mut response));
     let Some(response) = response else {
         return finish(ctx, answer_to, Err(CallError::Interrupted));
     };
     // A cast has no answer, but still needs this channel to signal that the handler has finished.
     // The bird waits for that signal before it moves to another nest.
-    let (to, mut from) = oneshot::channel();
-    response.handle(ctx, Some(to));
-    match from.try_recv() {
-        Ok(answer) => finish(ctx, answer_to, Ok(answer)),
-        Err(oneshot::error::TryRecvError::Closed) => {
-            finish(ctx, answer_to, Err(CallError::Interrupted))
+    let (sender, mut answer) = oneshot::channel();
+    response.handle(ctx, Some(sender));
+    match (answer.try_recv(), &shared.engine) {
+        (Ok(answer), _) => finish(ctx, answer_to, Ok(answer)),
+        (Err(TryRecvError::Closed), _) => finish(ctx, answer_to, Err(CallError::Interrupted)),
+        (Err(TryRecvError::Empty), Some(engine)) if B::DURABLE => {
+            engine.answer_later(Later { message: B::ID, answer, to: answer_to, undone, span });
         }
-        Err(oneshot::error::TryRecvError::Empty) => {
-            match (in_flight.get_or_init(Rc::default), gate) {
-                (in_flight, Some((turns, since))) if B::DURABLE => {
-                    answers::follow(
-                        (in_flight, turns),
-                        (B::ID, since),
-                        (from, answer_to),
-                        saw_undone,
-                        span,
-                    );
-                }
-                (in_flight, _) => in_flight.follow(B::ID, from, answer_to, (span, reminder)),
-            }
+        (Err(TryRecvError::Empty), _) => {
+            shared.in_flight().follow(B::ID, answer, answer_to, (span, excuse));
         }
     }
-}
-
-#[inline(always)]
-fn finish_method<B: Hears<M>, M: Wire>(
-    gate: Option<(&Rc<Turns>, u64)>,
-    ctx: &Context<B>,
-    answer_to: AnswerTo<M::Result>,
-    returned: Returned<M::Result>,
-) {
-    if let Some(why) = &returned.error
-        && (!answer_to.is_call() || is_reminder::<M>())
-    {
-        warn_of_unheard_error(B::SPECIES, B::NAME, why);
-    }
-    match gate {
-        Some((turns, since)) if B::DURABLE && !ends_as_read(turns, ctx, &answer_to) => {
-            answers::finish_method((turns, since), ctx.state().stopping(), answer_to, returned);
-        }
-        _ => answer_to.finish(Ok(returned.answer)),
-    }
-}
-
-/// The short way for reads: ends the turn, if its answer may leave at once.
-#[inline(always)]
-fn ends_as_read<B: Bird, R>(turns: &Turns, ctx: &Context<B>, answer_to: &AnswerTo<R>) -> bool
-where
-    R: serde::Serialize + serde::de::DeserializeOwned,
-{
-    let is_read = turns.machine().is_quiet()
-        && turns.is_committed()
-        && !ctx.state().stopping()
-        && !answer_to.has_claim();
-    is_read && turns.end(End::Keep).is_none()
 }
 
 /// Returns the answer if the handler responded synchronously. This fast path avoids allocating a
@@ -513,16 +381,16 @@ impl<B: Hears<M>, M: Wire> TypedMessage for Typed<B, M> {
         self: Box<Self>,
         bird: &mut dyn Any,
         ctx: &mut dyn Any,
-        in_flight: &LazyInFlight,
+        shared: &dyn Any,
         species: &'static str,
     ) {
         if self.is_cancelled() {
             return Envelope::Typed(self).fail(CallError::TimedOut);
         }
         let Self { message, mut caller, .. } = *self;
-        match (bird.downcast_mut::<B>(), ctx.downcast_mut()) {
-            (Some(bird), Some(ctx)) => {
-                handle(bird, ctx, message, in_flight, AnswerTo::Caller(caller))
+        match (bird.downcast_mut::<B>(), ctx.downcast_mut(), shared.downcast_ref()) {
+            (Some(bird), Some(ctx), Some(shared)) => {
+                handle(bird, ctx, message, shared, AnswerTo::Caller(caller))
             }
             _ => caller.finish(Err(CallError::WrongSpecies { actual: Some(species.into()) })),
         }

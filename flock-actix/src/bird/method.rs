@@ -4,8 +4,7 @@ use actix::{Actor, ActorContext, Context, Message, MessageResult};
 use flock_proto::Shown;
 
 use crate::bird::{Hears, Wire};
-use crate::durable::turns::Turns;
-use crate::durable::turns::machine::{End, Halt};
+use crate::durable::door::Engine;
 use crate::runtime::activity;
 
 /// Calls a method of the species `B` with the arguments in a message.
@@ -28,43 +27,15 @@ pub fn handle_with<B: Hears<M>, M: Wire>(
     ctx: &mut Context<B>,
 ) -> MessageResult<M> {
     // Within another handler, the method is a plain function, and part of that handler's turn.
-    let turns = Turns::current().filter(|_| B::DURABLE && activity::message().is_none());
-    let Some(turns) = turns else { return MessageResult(method(bird, message, ctx).answer) };
-    turns.end(End::Keep);
+    if !B::DURABLE || activity::message().is_some() || !Engine::begin_own_turn() {
+        return MessageResult(method(bird, message, ctx).answer);
+    }
     let was_running = !ctx.state().stopping();
     let Returned { answer, error } = activity::handling(B::ID, || method(bird, message, ctx));
-    note_stop(&turns, was_running && ctx.state().stopping());
-    let how = End::of_method(error.is_some());
-    if let Some(why) = turns.end(how).or(error) {
+    if let Some(why) = Engine::end_own_turn(error, was_running && ctx.state().stopping()) {
         warn_of_unheard_error(B::SPECIES, B::NAME, &why);
-        if was_running && ctx.state().stopping() {
-            // The next instance may send itself the same message, so its hatch needs a pause.
-            turns.end(End::Halt(Halt::NotEncodable { why, is_reported: false }));
-        }
     }
     MessageResult(answer)
-}
-
-/// Ends the turn of a method that Flock itself has called. Returns why it was undone, if it was.
-pub(crate) fn end_notice<B: Actor<Context = Context<B>>>(
-    turns: &Turns,
-    ctx: &Context<B>,
-    error: Option<String>,
-) -> Option<String> {
-    note_stop(turns, ctx.state().stopping());
-    let error = turns.end(End::of_method(error.is_some())).or(error);
-    if error.is_some() && ctx.state().stopping() {
-        turns.undo_stop();
-    }
-    error
-}
-
-/// Call this before a method's turn ends. It can't be sealed if it stops a bird that has jobs.
-#[inline]
-pub(crate) fn note_stop(turns: &Turns, is_stopping: bool) {
-    if is_stopping && !turns.parts().jobs.all().list.is_empty() {
-        turns.change(|parts, _| parts.jobs.note_stop());
-    }
 }
 
 #[cold]

@@ -88,3 +88,9 @@ pub(super) fn read_message<M: Serialize + DeserializeOwned>(
     let (message, loss) = decoder.read::<M>(bytes).map_err(|why| why.to_string())?;
     codec::refuse_versions(&message).map(|()| loss)
 }
+
+/// Encodes a message again, with the fields that it has in this build.
+pub(super) fn rewrite_message<M: Serialize + DeserializeOwned>(payload: &[u8]) -> Option<Vec<u8>> {
+    let message = codec::decode::<M>(payload).ok()?;
+    Some(codec::encode_for("", Format::Extended, &message).ok()?.0.clone())
+}

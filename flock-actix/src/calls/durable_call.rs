@@ -10,7 +10,8 @@ use flock_proto::{Hlc, MessageId};
 use serde::de::DeserializeOwned;
 
 use crate::bird::field_rules::decode_answer;
-use crate::bird::{Durable, Hears, Wire, repeats};
+use crate::bird::handlers::Handlers;
+use crate::bird::{Durable, Hears, Wire, message_handler};
 use crate::calls::request::{Attempt, Callee, Deferred, Outgoing, Reply, Unsent};
 use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
@@ -21,6 +22,7 @@ use crate::durable::calls::claims;
 use crate::durable::calls::terms::{MAX_KEY, TERMS, Terms, Wrapped};
 use crate::durable::format::receipts::CallReceipt;
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
+use crate::durable::storage::Storage;
 use crate::error::CallError;
 use crate::store::Status;
 
@@ -91,7 +93,7 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
                 message: B::ID,
                 payload,
                 decode,
-                was_sent_as: repeats::was_sent_as::<B>,
+                handlers: message_handler::of::<B>(),
                 key,
                 deadline,
                 wait,
@@ -117,7 +119,7 @@ struct Call<R> {
     message: MessageId,
     payload: Vec<u8>,
     decode: DecodeAnswer<R>,
-    was_sent_as: claims::WasSentAs,
+    handlers: &'static Handlers,
     /// `None` for a fresh read.
     key: Option<Box<[u8]>>,
     deadline: Option<Duration>,
@@ -244,7 +246,7 @@ impl<R: Send + 'static> Call<R> {
         plane: &DataPlane,
         key: &[u8],
     ) -> Option<Result<bytes::Bytes, CallError>> {
-        let (storage, name) = (plane.storage.get()?, self.to.name());
+        let (storage, name) = (Storage::of(plane)?, self.to.name());
         let (Ok(row), Ok(receipt)) = (
             storage.reads.load(name).await,
             storage.reads.receipt(name, CallReceipt::key(key)).await,
@@ -254,8 +256,7 @@ impl<R: Send + 'static> Call<R> {
         // A handler that has begun can store its answer only while its bird exists.
         let is_live = row.is_some_and(|row| row.status == Status::Live);
         let begun = if is_live { CallError::OutcomeUnknown } else { CallError::Unfinished };
-        let digest =
-            claims::digest(&self.wrapped(Terms::Fresh), self.was_sent_as, receipt.as_ref());
+        let digest = claims::digest(&self.wrapped(Terms::Fresh), self.handlers, receipt.as_ref());
         Some(claims::first_outcome(&receipt?, digest).unwrap_or(Err(begun)))
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use flock_proto::BirdName;
 
 use crate::bird::stored_part::{Read, ReadEntry, StoredPart};
-use crate::bird::{Bird, OldState, field_rules, versioned};
+use crate::bird::{Bird, OldState, field_rules, message_handler, versioned};
 use crate::codec::{self, Format, Loss};
 use crate::delivery::field_rules::Decoder;
 use crate::durable::format::key_space::KeySpace;
@@ -74,7 +74,8 @@ impl Reader {
                 read.map(|(_, loss)| loss).map_err(|why| why.to_string())
             },
             reminder: |decoder, reminder| {
-                let (handler, body) = reminders::runner::message_of::<B>(reminder)?;
+                let (handler, body) =
+                    reminders::runner::message_of(message_handler::of::<B>(), reminder)?;
                 (handler.read)(decoder, &body)
             },
             job: read_job::<B>,
@@ -105,12 +106,12 @@ fn read_job<B: Bird>(decoder: &Decoder, job: &StoredJob) -> Result<Loss, String>
         Stage::Ended { result, .. } => result.clone(),
         _ => Err(none),
     };
-    let (handler, body) = jobs::runner::message_of::<B>(job, result)?;
+    let (handler, body) = jobs::runner::message_of(message_handler::of::<B>(), job, result)?;
     (handler.read)(decoder, &body)
 }
 
 fn read_message<B: Bird>(decoder: &Decoder, message: &OutboxMessage) -> Result<Loss, String> {
-    let handler = B::HANDLERS.iter().find(|it| it.name() == message.name).ok_or_else(|| {
+    let handler = message_handler::of::<B>().named(&message.name).ok_or_else(|| {
         format!(
             "the species {} has no handler with the wire name {:?}; if that was renamed, add it as \
              an `alias`",

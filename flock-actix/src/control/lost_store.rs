@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep};
 use crate::control::core_handle::Core;
 use crate::control::lost_store::verdict::Verdict;
 use crate::delivery::DataPlane;
+use crate::durable::storage::Storage;
 use crate::runtime::lock;
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -29,7 +30,7 @@ const ASKED: usize = 4;
 
 /// Runs until the nest shuts down. Ends at once if the nest has no store.
 pub(crate) async fn watch(plane: Arc<DataPlane>, core: Arc<Core>) {
-    let Some(storage) = plane.storage.get() else { return };
+    let Some(storage) = Storage::of(&plane) else { return };
     let Some(directory) = &storage.directory else { return };
     let (mut verdict, mut rows) = (Verdict::default(), 0);
     let (mut probes, mut asked) = (JoinSet::new(), BTreeSet::new());

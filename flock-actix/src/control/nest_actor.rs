@@ -23,6 +23,7 @@ use crate::delivery::DataPlane;
 use crate::delivery::commands::Command;
 use crate::delivery::effects::InstanceOrder;
 use crate::delivery::orders::HatchOrder;
+use crate::durable::storage::Storage;
 use crate::durable::storage::trust::Contact;
 use crate::error::StartError;
 use crate::runtime::clock::SystemClock;
@@ -282,7 +283,7 @@ impl NestActor {
             Effect::Publish(view) => self.publish(view),
             Effect::WallClock { ahead, system } => {
                 self.links.set_clock(ahead, system);
-                self.plane.storage.get().inspect(|storage| storage.clocks.set_agreed_time(ahead));
+                Storage::of(&self.plane).inspect(|storage| storage.clocks.set_agreed_time(ahead));
             }
             other => tracing::error!(?other, "this driver doesn't know how to carry out an effect"),
         }
@@ -351,7 +352,7 @@ impl NestActor {
 
     /// Tells the durable birds whether another instance may be running unnoticed.
     fn renew_trust(&self, contact: impl FnOnce(&Nest) -> Contact) {
-        if let Some(storage) = self.plane.storage.get() {
+        if let Some(storage) = Storage::of(&self.plane) {
             storage.client.trust.renew(self.plane.now(), contact(&self.nest));
         }
     }

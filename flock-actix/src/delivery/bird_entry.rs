@@ -9,11 +9,10 @@ use flock_proto::{BirdName, EndWhy, Fence, MessageId, NestId, Time};
 use tokio::sync::Notify;
 
 use crate::delivery::DataPlane;
-use crate::delivery::call_info::CallInfo;
 use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::delivery::commands::Command;
 use crate::delivery::envelope::Envelope;
-use crate::delivery::inbox::{Inbox, Verdict};
+use crate::delivery::inbox::{Inbox, Pick};
 use crate::delivery::orders::HatchOrder;
 use crate::delivery::species::{Restart, Species};
 use crate::runtime::lock;
@@ -426,11 +425,15 @@ impl BirdEntry {
     /// the message is a fired reminder. It must not run user code.
     pub(crate) fn pop_admitted(
         &self,
-        admits: impl Fn(&CallInfo, bool) -> Verdict,
+        admits: impl Fn(&Envelope, bool) -> Pick,
     ) -> Option<Envelope> {
         let mut state = lock(&self.state);
-        let at = state.inbox.position(|info| {
-            admits(info, info.origin == self.home.me() && state.firings().contains(&info.message))
+        let at = state.inbox.position(|envelope| {
+            let info = envelope.info();
+            admits(
+                envelope,
+                info.origin == self.home.me() && state.firings().contains(&info.message),
+            )
         })?;
         let envelope = match at {
             0 => state.inbox.pop(),

@@ -282,7 +282,7 @@ impl DataPlane {
         self.pending.fail_all(&CallError::Leaving);
         self.aside(waiting, |_, waiting| fail_all(waiting, &CallError::Leaving));
         if let Some((abandoned, thread)) =
-            self.storage.get().map(|it| it.close()).zip(self.side_thread.get())
+            self.store.get().map(|it| it.close()).zip(self.side_thread.get())
         {
             thread.spawn(async { drop(abandoned) });
         }

@@ -15,9 +15,7 @@ use crate::codec::{self, Format};
 use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::reply::ReplyTo;
-use crate::durable::calls::terms::{TERMS, Wrapped};
 use crate::error::CallError;
-use crate::in_flight::LazyInFlight;
 use crate::runtime::panics::caught;
 use crate::spans::Parent;
 use crate::transport::interface::{DataLink, LinkError};
@@ -41,12 +39,12 @@ pub(crate) trait TypedMessage: Send {
     fn is_cancelled(&self) -> bool;
     /// Runs the bird's handler for this message. Fails the call instead if the bird has the wrong
     /// species or the caller has stopped waiting. `species` names the bird's actual species in the
-    /// error.
+    /// error. `shared` is the instance's `Shared`, which this layer doesn't know.
     fn run(
         self: Box<Self>,
         bird: &mut dyn Any,
         ctx: &mut dyn Any,
-        in_flight: &LazyInFlight,
+        shared: &dyn Any,
         species: &'static str,
     );
     fn fail(self: Box<Self>, error: CallError);
@@ -76,10 +74,10 @@ impl TypedMessage for Traced {
         self: Box<Self>,
         bird: &mut dyn Any,
         ctx: &mut dyn Any,
-        in_flight: &LazyInFlight,
+        shared: &dyn Any,
         species: &'static str,
     ) {
-        self.0.run(bird, ctx, in_flight, species);
+        self.0.run(bird, ctx, shared, species);
     }
 
     fn fail(self: Box<Self>, error: CallError) {
@@ -115,21 +113,6 @@ impl Envelope {
             Self::Typed(message) => message.info(),
             Self::Encoded(call) => &call.info,
         }
-    }
-
-    /// The terms of a keyed call, a fresh read or a message from an outbox.
-    #[inline]
-    pub(crate) fn wrapped(&self) -> Option<Wrapped<'_>> {
-        match self {
-            Self::Encoded(call) if call.info.message == TERMS => Wrapped::read(&call.body),
-            _ => None,
-        }
-    }
-
-    /// The id of the message, also if it is wrapped in terms.
-    #[inline]
-    pub(crate) fn message(&self) -> flock_proto::MessageId {
-        self.wrapped().map_or_else(|| self.info().message, |it| it.message)
     }
 
     /// Attaches the caller's span.

@@ -9,7 +9,7 @@ use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::call_info::{CallInfo, NEVER_STARTS, WAKE};
 use crate::delivery::envelope::Envelope;
-use crate::durable::storage::Storage;
+use crate::delivery::stored_names::BirdStore;
 use crate::error::CallError;
 use crate::older;
 use crate::runtime::panics::caught;
@@ -37,12 +37,13 @@ impl DataPlane {
     /// Asks the nest's core to locate the bird and, if this call allows it, to wake the bird from
     /// the store or to start it on demand.
     pub(super) fn want(&self, entry: &Arc<BirdEntry>, info: &CallInfo) {
-        match self.storage_for(info) {
-            Some(storage) => match self.guess(storage, &entry.name, info) {
-                Some(call) => self.nest.submit(Input::FirstCall(call)),
-                None => self.look_up(storage, entry, *info),
-            },
-            None => self.want_unstored(entry.name.clone(), info),
+        let Some(store) = self.store_for(info) else {
+            return self.want_unstored(entry.name.clone(), info);
+        };
+        if let Some(call) = self.guess(store, &entry.name, info) {
+            self.nest.submit(Input::FirstCall(call));
+        } else if entry.with(|state| state.begin_look_up()) {
+            store.look_up(entry.clone(), *info);
         }
     }
 
@@ -50,16 +51,16 @@ impl DataPlane {
     /// anyway, and gives the name back if the row has labels or another species.
     ///
     /// Only in a uniform flock does the nest that guesses also run the bird, and so learn of a mistake.
-    fn guess(&self, storage: &Storage, name: &BirdName, info: &CallInfo) -> Option<FirstCall> {
+    fn guess(&self, store: &dyn BirdStore, name: &BirdName, info: &CallInfo) -> Option<FirstCall> {
         let may_guess = !self.species(info.species)?.needs_look_ups.load(Ordering::Relaxed)
             && self.view.load().is_uniform()
-            && storage.client.problem().is_none();
+            && !store.has_problem();
         may_guess.then(|| self.first_call(name, info).ok())?
     }
 
     /// Whether this call may wake its bird from the store, as far as is known.
     fn may_wake(&self, entry: &BirdEntry, info: &CallInfo) -> bool {
-        self.storage_for(info).is_some() && !entry.with(|state| state.is_unstored())
+        self.store_for(info).is_some() && !entry.with(|state| state.is_unstored())
     }
 
     /// Like [`Self::want`], for a bird that isn't in the store.

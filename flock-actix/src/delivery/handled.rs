@@ -2,6 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
+use flock_proto::MessageId;
+
 use crate::runtime::threads::thread_number;
 
 /// Threads count apart, so that they don't fight over a cache line.
@@ -13,6 +15,7 @@ pub(crate) struct Handled {
     /// The wire names of the species' messages.
     #[cfg_attr(not(feature = "metrics"), expect(dead_code, reason = "only metrics read it"))]
     names: Vec<&'static str>,
+    ids: Box<[MessageId]>,
     stride: usize,
     counts: Box<[AtomicU64]>,
 }
@@ -20,12 +23,19 @@ pub(crate) struct Handled {
 impl Handled {
     pub(crate) fn new(names: Vec<&'static str>) -> Self {
         let stride = names.len() + PER_LINE;
-        Self { names, stride, counts: (0..SHARDS * stride).map(|_| AtomicU64::new(0)).collect() }
+        let ids = names.iter().map(|name| MessageId::of(name)).collect();
+        Self {
+            names,
+            ids,
+            stride,
+            counts: (0..SHARDS * stride).map(|_| AtomicU64::new(0)).collect(),
+        }
     }
 
-    /// Counts the message at this position among the species' handlers.
+    /// Counts a message, if it is one of the species.
     #[inline]
-    pub(crate) fn count(&self, position: usize) {
+    pub(crate) fn count(&self, message: MessageId) {
+        let Some(position) = self.ids.iter().position(|id| *id == message) else { return };
         let at = thread_number() as usize % SHARDS * self.stride + position;
         self.counts.get(at).inspect(|count| _ = count.fetch_add(1, Relaxed));
     }

@@ -5,7 +5,6 @@ use std::collections::VecDeque;
 
 use flock_proto::{CallId, NestId};
 
-use crate::delivery::call_info::CallInfo;
 use crate::delivery::envelope::Envelope;
 
 #[derive(Clone, Copy, Debug)]
@@ -19,7 +18,7 @@ pub(crate) struct InboxLimits {
 
 /// What a search does with a message in the inbox.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum Pick {
     Take,
     /// The message stays, and later ones may overtake it.
     Skip,
@@ -104,14 +103,9 @@ impl Inbox {
     }
 
     /// The position of the first message to take.
-    pub(super) fn position(&self, judge: impl Fn(&CallInfo) -> Verdict) -> Option<usize> {
-        let unwrapped = |envelope: &Envelope| {
-            let info = *envelope.info();
-            envelope.wrapped().map_or(info, |it| CallInfo { message: it.message, ..info })
-        };
-        let mut verdicts = self.iter().map(|envelope| judge(&unwrapped(envelope))).enumerate();
-        let (at, verdict) = verdicts.find(|(_, verdict)| *verdict != Verdict::Skip)?;
-        (verdict == Verdict::Take).then_some(at)
+    pub(super) fn position(&self, pick: impl Fn(&Envelope) -> Pick) -> Option<usize> {
+        let (at, pick) = self.iter().map(pick).enumerate().find(|(_, pick)| *pick != Pick::Skip)?;
+        (pick == Pick::Take).then_some(at)
     }
 
     pub(super) fn take_at(&mut self, at: usize) -> Option<Envelope> {

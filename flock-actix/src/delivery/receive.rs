@@ -256,7 +256,6 @@ impl DataPlane {
                 redirected: head.redirected,
                 alone: link.is_some_and(|link| link.came_alone()),
                 armed: is_call,
-                claim: None,
             },
         });
         if !has_room {

@@ -16,7 +16,6 @@ use serde::de::DeserializeOwned;
 use crate::codec;
 use crate::delivery::DataPlane;
 use crate::delivery::pending_calls::Completion;
-use crate::durable::calls::claims::Claim;
 use crate::error::CallError;
 use crate::runtime::lock;
 use crate::transport::interface::{DataLink, LinkError};
@@ -42,20 +41,6 @@ impl<R: Serialize + DeserializeOwned> AnswerTo<R> {
             Self::Caller(caller) => caller.0.is_some(),
             Self::Nest(reply, _) => reply.armed,
         }
-    }
-
-    /// If the message has made a claim, returns that, and takes over the duty to answer.
-    #[inline]
-    pub(crate) fn take_claim(&mut self) -> Option<(Claim, ReplyTo)> {
-        let Self::Nest(reply, _) = self else { return None };
-        let (claim, armed) = (reply.claim.take()?, std::mem::take(&mut reply.armed));
-        let (plane, link) = (reply.plane.clone(), reply.link.clone());
-        Some((*claim, ReplyTo { plane, link, armed, claim: None, ..*reply }))
-    }
-
-    #[inline]
-    pub(crate) const fn has_claim(&self) -> bool {
-        matches!(self, Self::Nest(ReplyTo { claim: Some(_), .. }, _))
     }
 
     #[inline]
@@ -106,7 +91,6 @@ pub(crate) struct ReplyTo {
     pub(crate) alone: bool,
     /// Whether a reply must still be sent. Never set for a cast.
     pub(crate) armed: bool,
-    pub(crate) claim: Option<Box<Claim>>,
 }
 
 impl ReplyTo {
@@ -118,6 +102,12 @@ impl ReplyTo {
     /// Sends an error in place of an answer.
     pub(crate) fn fail(mut self, error: CallError) {
         self.put(Err(error));
+    }
+
+    /// Takes over the duty to answer.
+    pub(crate) fn take(&mut self) -> Self {
+        let armed = std::mem::take(&mut self.armed);
+        Self { plane: self.plane.clone(), link: self.link.clone(), armed, ..*self }
     }
 
     pub(crate) fn disarm(mut self) {

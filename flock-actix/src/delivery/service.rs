@@ -110,7 +110,7 @@ impl DataPlane {
 }
 
 fn answer_probe(plane: &DataPlane, reply: ReplyTo) {
-    let directory = plane.storage.get().and_then(|it| it.directory.as_ref());
-    let has_store = directory.is_some_and(|it| it.unwritten_for() < LATELY);
+    let has_store =
+        plane.store.get().and_then(|it| it.unwritten_for()).is_some_and(|it| it < LATELY);
     reply.send(codec::encode_for("", Format::Plain, &has_store).map(|it| it.0.clone().into()));
 }

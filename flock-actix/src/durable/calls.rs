@@ -22,5 +22,7 @@
 pub(crate) mod admission;
 pub(crate) mod answers;
 pub(crate) mod claims;
-mod for_delivery;
+pub(crate) mod dispatch;
+pub(crate) mod methods;
+pub(crate) mod repeats;
 pub(crate) mod terms;

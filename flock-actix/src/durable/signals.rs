@@ -4,3 +4,4 @@ pub(crate) mod announced;
 pub(crate) mod deletions;
 pub(crate) mod remedies;
 pub(crate) mod rewrite;
+pub(crate) mod wake;

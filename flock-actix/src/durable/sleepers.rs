@@ -14,6 +14,7 @@
 
 mod due;
 pub(crate) mod failing;
+mod look_up;
 mod pace;
 mod residents;
 mod sample;

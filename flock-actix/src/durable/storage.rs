@@ -30,11 +30,13 @@ pub(crate) mod trust;
 pub(crate) mod version;
 pub(super) mod warned;
 
+use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
 
 use flock_proto::{Event, NestName};
 
+use crate::delivery::DataPlane;
 use crate::directory::Directory;
 use crate::durable::failing::Findings;
 use crate::durable::jobs::slots::NestJobs;
@@ -96,21 +98,19 @@ impl Storage {
         })
     }
 
-    /// Starts the tasks that commit and load. They end with the thread, or after [`Self::close`].
+    /// The storage of this nest, if it has a store.
+    pub(crate) fn of(plane: &DataPlane) -> Option<&Arc<Self>> {
+        let store: &dyn Any = &**plane.store.get()?;
+        store.downcast_ref()
+    }
+
+    /// Starts the tasks that commit and load. They end with the thread, or when the nest shuts down.
     pub(crate) fn start(&self, commits_on: &Executor, loads_on: &Executor) {
         for lane in Lane::ALL {
             commits_on.spawn(self.committer.clone().run(lane));
         }
         self.history.start(loads_on);
         self.reads.start(loads_on);
-    }
-
-    /// Gives up all commits and loads, because the nest shuts down. No commit begins after this
-    /// call. The answers that were held are dropped with the returned value.
-    pub(crate) fn close(&self) -> impl Send + use<> {
-        self.history.close();
-        self.reads.close();
-        self.committer.close()
     }
 
     /// A nest on this store that can't read records of this format. It couldn't run such a bird, and

@@ -33,7 +33,7 @@ use std::sync::Arc;
 use std::task::Waker;
 
 use crate::durable::reminders::stored::PendingChange;
-use crate::durable::storage::gate::{Gate, HeldAnswer};
+use crate::durable::storage::gate::{Gate, HeldAnswer, Release};
 use crate::durable::turns::machine::{End, Halt, Machine, Outcome, Output};
 pub(crate) use crate::durable::turns::participant::Committed;
 use crate::durable::turns::participant::Turn;
@@ -73,11 +73,6 @@ impl Turns {
 
     pub(crate) fn current() -> Option<Rc<Self>> {
         CURRENT.with_borrow(Clone::clone)
-    }
-
-    /// The turns of the instance with this gate, if its `hatch` is running on this thread.
-    pub(crate) fn of_hatch(gate: &Arc<Gate>) -> Option<Rc<Self>> {
-        Self::current().filter(|it| Arc::ptr_eq(&it.gate, gate))
     }
 
     pub(crate) const fn gate(&self) -> &Arc<Gate> {
@@ -138,12 +133,8 @@ impl Turns {
     }
 
     /// Holds an answer until all that it could have seen is committed.
-    pub(crate) fn hold(
-        &self,
-        since: u64,
-        release: impl FnOnce(Result<(), CallError>) + Send + 'static,
-    ) {
-        let held = HeldAnswer { since, needs: self.version(), release: Box::new(release) };
+    pub(crate) fn hold(&self, since: u64, release: Release) {
+        let held = HeldAnswer { since, needs: self.version(), release };
         self.machine.borrow_mut().hold(held);
     }
 
@@ -249,8 +240,8 @@ impl Turns {
 
     /// Notes that the actor runs, also if its `stopping` has refused a stop.
     #[inline]
-    pub(crate) fn on_running(&self) {
-        if self.stop.get() == Stop::IsUndone {
+    pub(crate) fn on_running(&self, runs: impl FnOnce() -> bool) {
+        if self.stop.get() == Stop::IsUndone && runs() {
             self.stop.set(Stop::EndsBird);
         }
     }

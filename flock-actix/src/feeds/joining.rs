@@ -128,7 +128,7 @@ fn first_turn(
         return None;
     }
     let in_flight = in_flight.get_or_init(Rc::default);
-    let blame = Blame::new(&in_flight.reminders, follow.gives_up);
+    let blame = Blame::new(&in_flight.excuses, follow.gives_up);
     in_flight.blame.set(Some(blame.clone()));
     blame.run(handle, on_panic);
     in_flight.blame.set(None);

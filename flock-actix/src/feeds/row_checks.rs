@@ -10,6 +10,7 @@ use flock_proto::{BirdName, MessageId, SpeciesId, Time};
 
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
+use crate::durable::storage::Storage;
 use crate::durable::storage::trust::Epoch;
 use crate::error::CallError;
 use crate::feeds::{Feeds, wire};
@@ -32,7 +33,7 @@ struct State {
 
 impl RowChecks {
     pub(super) fn sweep(&self, plane: &Arc<DataPlane>, now: Time) {
-        let Some(storage) = plane.storage.get() else { return };
+        let Some(storage) = Storage::of(plane) else { return };
         let (epoch, mut state) = (storage.client.trust.epoch(now), lock(&self.0));
         if (epoch.is_some() && epoch == state.checked) || now < state.next_round {
             return;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use flock_proto::{Answer, BirdName, Input};
 use tokio::sync::watch;
 
+use crate::durable::storage::Storage;
 use crate::error::RequestError;
 use crate::flock::parts::NestParts;
 
@@ -85,7 +86,7 @@ impl NestParts {
     /// The threads keep running.
     async fn hand_over(&self) -> Result<Departure, RequestError> {
         tracing::info!("this nest is leaving the flock");
-        if let Some(storage) = self.plane.storage.get() {
+        if let Some(storage) = Storage::of(&self.plane) {
             // The rest of the time is for the birds' calls, their last commits and their moves.
             storage.jobs.begin_leave(self.plane.settings.leave_timeout / 3 * 2);
         }

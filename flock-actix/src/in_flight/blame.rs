@@ -10,23 +10,23 @@ use std::rc::Rc;
 
 use actix::{Actor, ActorResponse, AtomicResponse, ResponseActFuture};
 
-use crate::in_flight::excuses::{InProgress, RemindersInProgress};
+use crate::in_flight::excuses::{Excuse, Excuses};
 use crate::runtime::around;
 
 /// Watches the handler of one repeated message.
 pub(crate) struct Blame {
-    excuses: RemindersInProgress,
+    excuses: Excuses,
     /// Whether the follower ends after a few crashes. Otherwise only the restart limit ends them.
     gives_up: bool,
     /// Whether a panic in any turn of the handler is noticed.
     sees_all: Cell<bool>,
     has_panicked: Cell<bool>,
     /// Excuses any crash during a future that can't be watched.
-    excuse: Cell<Option<InProgress>>,
+    excuse: Cell<Option<Excuse>>,
 }
 
 impl Blame {
-    pub(crate) fn new(excuses: &RemindersInProgress, gives_up: bool) -> Rc<Self> {
+    pub(crate) fn new(excuses: &Excuses, gives_up: bool) -> Rc<Self> {
         let (sees_all, has_panicked, excuse) = Default::default();
         Rc::new(Self { excuses: excuses.share(), gives_up, sees_all, has_panicked, excuse })
     }

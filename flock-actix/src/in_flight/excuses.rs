@@ -1,5 +1,5 @@
-//! Tells whether a crash has interrupted the handler of a reminder, or of another message that Flock
-//! itself repeats.
+//! Tells whether a crash has interrupted a message that Flock itself repeats, such as a reminder. Such a
+//! crash is *excused*: it doesn't count towards the restart limit.
 
 use std::any::TypeId;
 use std::cell::{Cell, OnceCell};
@@ -10,12 +10,12 @@ use actix::Message;
 use crate::reminders::due::Retry;
 use crate::reminders::reminder::Reminder;
 
-/// Counts the handlers of reminders that an instance has begun and not finished.
+/// Counts the handlers of such messages that an instance has begun and not finished.
 #[derive(Default)]
-pub(crate) struct RemindersInProgress(OnceCell<Rc<Cell<u32>>>);
+pub(crate) struct Excuses(OnceCell<Rc<Cell<u32>>>);
 
 /// Counts one handler until it is dropped. If a panic drops it, the handler stays counted.
-pub(crate) struct InProgress(Rc<Cell<u32>>);
+pub(crate) struct Excuse(Rc<Cell<u32>>);
 
 /// Whether `M` is `Reminder` or a `Due<T>`.
 #[inline]
@@ -24,11 +24,11 @@ pub(crate) fn is_reminder<M: Message + 'static>() -> bool {
         || TypeId::of::<M::Result>() == TypeId::of::<Result<(), Retry>>()
 }
 
-impl RemindersInProgress {
-    pub(crate) fn begin(&self) -> InProgress {
+impl Excuses {
+    pub(crate) fn begin(&self) -> Excuse {
         let count = self.0.get_or_init(Rc::default);
         count.set(count.get() + 1);
-        InProgress(count.clone())
+        Excuse(count.clone())
     }
 
     /// Another handle to the same count.
@@ -41,7 +41,7 @@ impl RemindersInProgress {
     }
 }
 
-impl Drop for InProgress {
+impl Drop for Excuse {
     fn drop(&mut self) {
         if !std::thread::panicking() {
             self.0.set(self.0.get() - 1);

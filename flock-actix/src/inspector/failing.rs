@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::durable::failing::{FailingWork, WorkKind};
 use crate::durable::outbox::backlog::Stall;
+use crate::durable::storage::Storage;
 use crate::flock::Flock;
 use crate::inspector::{Inspector, Query};
 
@@ -27,7 +28,7 @@ pub(crate) struct Share {
 
 impl Share {
     pub(super) fn of(flock: &Flock) -> Self {
-        let Some(storage) = flock.plane().storage.get() else { return Self::default() };
+        let Some(storage) = Storage::of(flock.plane()) else { return Self::default() };
         let durable = flock.plane().all_species().filter(|it| it.rules.durable);
         let mut share =
             Self { birds: durable.map(|it| (it.name.into(), 0)).collect(), ..Self::default() };

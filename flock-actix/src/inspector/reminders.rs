@@ -6,6 +6,8 @@ use flock_proto::{BirdName, Nest, SpeciesId};
 use serde::{Deserialize, Serialize};
 
 use crate::durable::format::record::Record;
+use crate::durable::reminders::stored::StoredReminder;
+use crate::durable::storage::Storage;
 use crate::flock::Flock;
 use crate::inspector::{DEADLINE, Inspector, Query};
 use crate::reminders::reminder::Reminder;
@@ -48,7 +50,7 @@ impl Inspector {
         let keeper = self.keeper(species);
         let stored = match keeper {
             None => Some(Vec::new()),
-            Some(_) if plane.storage.get().is_some() => stored(&self.flock, name).await,
+            Some(_) if Storage::of(plane).is_some() => stored(&self.flock, name).await,
             Some(keeper) => self.ask(keeper, Query::StoredReminders(name.clone())).await.ok(),
         };
         let is_complete = stored.is_some();
@@ -60,10 +62,10 @@ impl Inspector {
 
 /// Reads the reminders in a bird's row. Returns `None` if that fails or takes too long.
 pub(super) async fn stored(flock: &Flock, name: &BirdName) -> Option<Vec<Listed>> {
-    let row = tokio::time::timeout(DEADLINE, flock.plane().storage.get()?.reads.load(name));
+    let row = tokio::time::timeout(DEADLINE, Storage::of(flock.plane())?.reads.load(name));
     let Some(row) = row.await.ok()?.ok()?.filter(|row| row.status == Status::Live) else {
         return Some(Vec::new());
     };
     let record = Record::decode(&row.record).ok()?;
-    Some(record.reminders.own().map(|it| Reminder::of_stored(it).into()).collect())
+    Some(record.reminders.own().map(|it| StoredReminder::message(it).into()).collect())
 }

@@ -181,7 +181,7 @@ impl Reporter {
         }
         figures.app_version = plane.settings.app_version.clone();
         figures.memory_bytes = process::memory();
-        figures.store = plane.storage.get().map(|it| StoreFigures::of(it, now, &mut self.commits));
+        figures.store = Storage::of(plane).map(|it| StoreFigures::of(it, now, &mut self.commits));
         let cpu_before = std::mem::replace(&mut self.cpu_time, process::cpu_time());
         if let Some(rates) = self.calls.add(now, Tally::of(&Calls::sum(kinds.values()))) {
             let (seconds, cpu_times) = (rates.seconds, self.cpu_time.zip(cpu_before));

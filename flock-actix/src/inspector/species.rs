@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::delivery::DataPlane;
+use crate::durable::storage::Storage;
 use crate::inspector::rates::{Tally, Window, is_failure};
 use crate::monitor::census::{Calls, Census, Kind};
 
@@ -58,7 +59,7 @@ impl Windows {
         kinds: &BTreeMap<Kind, Calls>,
     ) -> AllSpecies {
         let mut all = BTreeMap::<String, Species>::new();
-        let failing = plane.storage.get().map(|it| it.failing.each(|name, it| (name, it.lasting)));
+        let failing = Storage::of(plane).map(|it| it.failing.each(|name, it| (name, it.lasting)));
         let failing = failing.unwrap_or_default();
         let handled = |(name, handled): (&str, _)| {
             (name.into(), CallFigures { handled, ..Default::default() })

@@ -12,6 +12,7 @@ use crate::delivery::missing_labels::MissingLabel;
 use crate::delivery::species::shown;
 use crate::durable::failing::{FailingWork, Found, WorkKind};
 use crate::durable::outbox::backlog::Stall;
+use crate::durable::storage::Storage;
 use crate::durable::strays::{Cause, Strays};
 use crate::flock::Flock;
 use crate::memory::describe_excess;
@@ -261,9 +262,7 @@ impl Flock {
             status.lacks_species.then_some(Problem::UnknownSpecies),
             (status.unplaced > 0).then_some(Problem::NoEligibleNest { birds: status.unplaced }),
             has_lost_store.then_some(Problem::StoreLost { species }),
-            plane
-                .storage
-                .get()
+            Storage::of(plane)
                 .and_then(|it| it.client.problem())
                 .map(|why| Problem::StoreFails { why }),
         ];
@@ -285,25 +284,23 @@ impl Flock {
         for (species, field, last) in plane.dropped_fields.all() {
             problems.push(Problem::FieldDropped { species: shown(plane, species), field, last });
         }
-        if let Some(it) = plane.storage.get().and_then(|it| it.committer.held_up()) {
+        if let Some(it) = Storage::of(plane).and_then(|it| it.committer.held_up()) {
             problems.push(Problem::CommitsHeldUp { birds: it.birds, first: it.first, why: it.why });
         }
-        let rollback = plane.storage.get().and_then(|it| it.history.last_rollback());
+        let rollback = Storage::of(plane).and_then(|it| it.history.last_rollback());
         let rollback = rollback.filter(|at| plane.now().since(*at) < ROLLBACK_SHOWN_FOR);
         problems.extend(rollback.map(|_| Problem::StoreWentBack));
         problems.extend(
-            plane.storage.get().and_then(|it| stalled(&it.outboxes.stalls(it.clocks.now()))),
+            Storage::of(plane).and_then(|it| stalled(&it.outboxes.stalls(it.clocks.now()))),
         );
         problems.extend(
-            plane
-                .storage
-                .get()
+            Storage::of(plane)
                 .into_iter()
                 .flat_map(|it| it.failing.each(|name, it| fails(shown(plane, name), it)))
                 .flatten(),
         );
         problems.extend(strays(plane));
-        let views = plane.storage.get().into_iter().flat_map(|it| it.views.troubles());
+        let views = Storage::of(plane).into_iter().flat_map(|it| it.views.troubles());
         problems.extend(views.map(|(view, why)| Problem::ViewNeedsAttention { view, why }));
         let troubles = directory.map(|it| lock(&it.upkeep).troubles()).unwrap_or_default();
         problems.extend(troubles.into_iter().map(|why| Problem::StoreNeedsAttention { why }));
@@ -322,7 +319,7 @@ impl Flock {
 }
 
 fn strays(plane: &DataPlane) -> impl Iterator<Item = Problem> {
-    let found = plane.storage.get().into_iter().flat_map(|it| it.strays.all());
+    let found = Storage::of(plane).into_iter().flat_map(|it| it.strays.all());
     found.filter_map(|Strays { species, example, cause }| match cause {
         // A nest with the species has joined since.
         Cause::UnknownSpecies if plane.view().is_durable(SpeciesId::of(&species)) => None,

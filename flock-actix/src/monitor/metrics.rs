@@ -80,9 +80,9 @@ impl Collector for NestCollector {
         calls(out, plane)?;
         feeds(out, &Feeds::of(plane).counts)?;
         memory(out, &plane.memory)?;
-        plane.storage.get().map_or(Ok(()), |storage| store(out, storage))?;
-        plane.storage.get().map_or(Ok(()), |storage| work::write(out, plane, storage))?;
-        plane.storage.get().map_or(Ok(()), |storage| views::write(out, plane, storage))?;
+        Storage::of(plane).map_or(Ok(()), |storage| store(out, storage))?;
+        Storage::of(plane).map_or(Ok(()), |storage| work::write(out, plane, storage))?;
+        Storage::of(plane).map_or(Ok(()), |storage| views::write(out, plane, storage))?;
         let read = |nest: &Nest| CoreFigures {
             counters: nest.counters(),
             records: nest.records(),
@@ -256,7 +256,7 @@ fn birds(out: &mut Writer<'_>, plane: &DataPlane, census: &Census) -> fmt::Resul
 }
 
 fn demand(out: &mut Writer<'_>, plane: &DataPlane, figures: &CoreFigures) -> fmt::Result {
-    let stored = plane.storage.get().map_or(0, |it| it.client.counters.reminders.load(Relaxed));
+    let stored = Storage::of(plane).map_or(0, |it| it.client.counters.reminders.load(Relaxed));
     out.counter(
         "idle_ends",
         "Birds that ended because they were idle.",

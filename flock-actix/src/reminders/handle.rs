@@ -1,21 +1,19 @@
 //! [`Reminders`]: timers that survive crashes, moves and idle timeouts.
 
-use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use flock_proto::wire::ReminderValue;
 use flock_proto::{Answer, BirdName, Input, ReminderAction, ReminderRequest, SpeciesId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::sync::oneshot;
 
 use crate::api::request::{DEADLINE, Pending};
 use crate::bird::fields::FromHatching;
 use crate::bird::{FenceHandle, Hatching};
 use crate::delivery::species::Species;
+use crate::durable::handle::EngineHandle;
 use crate::durable::reminders::schedule::MIN_PERIOD;
-use crate::durable::reminders::stored::{PendingChange, StoredReminder};
-use crate::durable::storage::gate::Gate;
+use crate::durable::reminders::stored::StoredReminder;
 use crate::error::RequestError;
 use crate::flock::Flock;
 use crate::reminders::due::encode_value;
@@ -41,7 +39,7 @@ pub struct Reminders {
     fence: FenceHandle,
     species: Option<SpeciesId>,
     /// Set if the bird is durable.
-    gate: Option<Arc<Gate>>,
+    engine: Option<EngineHandle>,
 }
 
 /// A request to set a reminder, made by [`Reminders::remind`].
@@ -72,7 +70,7 @@ impl Hatching {
             bird: self.name().clone(),
             fence: self.fence(),
             species,
-            gate: self.gate.clone(),
+            engine: self.engine.clone(),
         }
     }
 }
@@ -137,15 +135,15 @@ impl Reminders {
     }
 
     async fn ask(self, action: ReminderAction) -> Result<Vec<Reminder>, RequestError> {
-        match &self.gate {
-            Some(gate) => self.ask_stored(gate, action).await,
+        match &self.engine {
+            Some(engine) => self.ask_stored(engine, action).await,
             None => self.ask_core(action).await,
         }
     }
 
     async fn ask_stored(
         &self,
-        gate: &Gate,
+        engine: &EngineHandle,
         action: ReminderAction,
     ) -> Result<Vec<Reminder>, RequestError> {
         let change = match action {
@@ -155,16 +153,14 @@ impl Reminders {
             ReminderAction::Cancel { key } => Some((key, None)),
             ReminderAction::List => None,
         };
-        let (changed, (answer, answered)) =
-            (change.as_ref().map(|it| it.0.clone()), oneshot::channel());
-        gate.add_change(PendingChange { change, answer });
-        let stored = answered.await.unwrap_or(Err(RequestError::NoSuchBird))?;
+        let changed = change.as_ref().map(|it| it.0.clone());
+        let stored = engine.change_reminder(change).await?;
         // The reminders from before the species became durable are still in memory.
         let mut all = self.ask_core(ReminderAction::List).await.unwrap_or_default();
         if let Some(key) = changed.filter(|key| all.iter().any(|it| it.name == key.as_str())) {
             self.ask_core(ReminderAction::Cancel { key }).await?;
         }
-        all.extend(stored.own().map(Reminder::of_stored));
+        all.extend(stored);
         all.sort_by_key(|reminder| reminder.due);
         Ok(all)
     }

@@ -6,8 +6,6 @@ use actix::Message;
 use flock_proto::wire::ReminderEntry;
 use serde::{Deserialize, Serialize};
 
-use crate::durable::reminders::stored::StoredReminder;
-
 /// The message that a bird receives when one of its [reminders](crate::Reminders) is due. Write a
 /// [method](macro@crate::species) that takes it, or list its `Handler` in [`bird!`](crate::bird!).
 /// A reminder with a value arrives as [`Due`](crate::Due) instead.
@@ -24,10 +22,6 @@ pub struct Reminder {
 }
 
 impl Reminder {
-    pub(crate) fn of_stored(stored: &StoredReminder) -> Self {
-        Self { name: stored.name.to_string(), due: stored.due_time(), every: stored.period() }
-    }
-
     pub(crate) fn of(entry: &ReminderEntry) -> Self {
         Self {
             name: entry.key.to_string(),

@@ -11,7 +11,7 @@ use flock_proto::{BirdName, SpeciesId, Time};
 
 use crate::durable::format::record::Record;
 use crate::durable::life::row_end::{Goal, RowEnd};
-use crate::durable::signals::deletions;
+use crate::durable::signals::{deletions, wake};
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::PATIENCE;
 use crate::error::{CallError, RequestError};
@@ -40,7 +40,8 @@ impl EndRequest {
         if registered.is_none() {
             // If the bird doesn't wake, this request marks its row.
             let within = PATIENCE.min(self.time_left()? / 2);
-            let _ = plane.wake(&self.name, SpeciesId::of(&species), plane.hlc(), within).await;
+            let _ =
+                wake::wake(&plane, &self.name, SpeciesId::of(&species), plane.hlc(), within).await;
         }
         self.reach(Goal::Stop(Record::decode(&record).ok().map(|record| record.birth))).await
     }
@@ -87,7 +88,7 @@ impl EndRequest {
     /// A call may have hatched the bird from the old row just before that was replaced.
     async fn check_instance(&self, species: SpeciesId) -> Result<(), RequestError> {
         let within = self.time_left().unwrap_or_default().max(PATIENCE);
-        match self.flock.plane().check_row(&self.name, species, within).await {
+        match wake::check_row(self.flock.plane(), &self.name, species, within).await {
             Err(CallError::TimedOut | CallError::OutcomeUnknown | CallError::NotStored { .. }) => {
                 Err(RequestError::TimedOut)
             }

@@ -17,10 +17,11 @@ use crate::durable::failing::{FailedWakeUps, FailingWork, WorkKind};
 use crate::durable::format::record::Record;
 use crate::durable::format::time::micros;
 use crate::durable::format::wake_at::{WAKE_AFTER, WakeAt};
-use crate::durable::outbox::attempts::{Route, Transport};
+use crate::durable::outbox::attempts::Route;
 use crate::durable::outbox::backlog::STALLED_AFTER;
 use crate::durable::retry::Remedy;
 use crate::durable::signals::remedies::{Order, REMEDY};
+use crate::durable::signals::wake;
 use crate::durable::sleepers::failing::Scan;
 use crate::durable::storage::Storage;
 use crate::durable::storage::gate::Gate;
@@ -69,7 +70,7 @@ impl Inspector {
         mut selection: Selection,
     ) -> Result<(usize, bool), RequestError> {
         let plane = self.flock.plane().clone();
-        let storage = plane.storage.get().cloned().ok_or(RequestError::NoStore)?;
+        let storage = Storage::of(&plane).cloned().ok_or(RequestError::NoStore)?;
         selection.species = selection.species.map(|it| wire_name(&plane, &it).into());
         let Share { birds, work, .. } = match selection.bird {
             Some(_) => Share::default(),
@@ -192,7 +193,9 @@ impl Treatment {
         let due = self.selected(row, record, Some(&failed(String::new())));
         due.iter().find(|it| it.waits_for_its_bird())?;
         let (plane, species) = (&self.plane, SpeciesId::of(&row.species));
-        match plane.wake(&row.name, species, plane.hlc(), plane.settings.call_deadline).await {
+        match wake::wake(&plane, &row.name, species, plane.hlc(), plane.settings.call_deadline)
+            .await
+        {
             Err(
                 error @ (CallError::NotHatched { .. }
                 | CallError::Grounded { .. }
@@ -271,12 +274,11 @@ impl Treatment {
     /// those behind it.
     async fn treat_messages(&self, row: &Row, record: &Record) -> Result<(), RequestError> {
         let Some(outbox) = &record.outbox else { return Ok(()) };
-        let (transport, storage): (Arc<dyn Transport>, _) = (self.plane.clone(), &self.storage);
+        let Self { plane, storage, .. } = self;
         for (to, first) in
             outbox.receivers().filter_map(|to| Some((to, outbox.messages_to(to).next()?)))
         {
-            let route =
-                Route { transport: &transport, storage, from: &row.name, outbox: outbox.id, to };
+            let route = Route { plane, storage, from: &row.name, outbox: outbox.id, to };
             let number = first.number.to_string();
             let is_meant =
                 self.selection.has(row, WorkKind::Message, [to.as_str(), &first.name, &number]);

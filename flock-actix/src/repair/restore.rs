@@ -22,6 +22,7 @@ use crate::delivery::DataPlane;
 use crate::durable::format::copies::{CopyId, Head, Reason};
 use crate::durable::format::effects::Since;
 use crate::durable::signals::rewrite::Rewrite;
+use crate::durable::signals::wake;
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::PATIENCE;
 use crate::durable::storage::gate::{Base, Gate};
@@ -148,7 +149,7 @@ impl Restore {
         deadline: Time,
     ) -> Result<(), RequestError> {
         loop {
-            match self.plane.check_row(&self.name, species, PATIENCE).await {
+            match wake::check_row(&self.plane, &self.name, species, PATIENCE).await {
                 Err(
                     CallError::TimedOut | CallError::OutcomeUnknown | CallError::NotStored { .. },
                 ) => {}

@@ -6,8 +6,9 @@ use std::time::Duration;
 use flock_proto::{BirdName, Shown};
 use tokio::sync::oneshot;
 
+use crate::delivery::DataPlane;
 use crate::durable::format::record::Record;
-use crate::durable::outbox::attempts::{Route, Transport};
+use crate::durable::outbox::attempts::Route;
 use crate::durable::storage::Storage;
 use crate::error::RequestError;
 use crate::flock::Flock;
@@ -38,13 +39,13 @@ impl Flock {
     ) -> Result<usize, RequestError> {
         let (from, to) = (BirdName::new(from)?, BirdName::new(to)?);
         let storage = self.storage()?;
-        let (transport, (done, result)) = (self.plane().clone(), oneshot::channel());
+        let (plane, (done, result)) = (self.plane().clone(), oneshot::channel());
         // In a task of the nest, because the caller's runtime may have no timers. Not `run_detached`,
         // which would go on to drop messages after the deadline.
         self.plane().spawn(async move {
-            let within = transport.settings.call_deadline.saturating_add(WRITE_WITHIN);
+            let within = plane.settings.call_deadline.saturating_add(WRITE_WITHIN);
             let resumed =
-                tokio::time::timeout(within, resume(transport, &storage, (&from, &to), number));
+                tokio::time::timeout(within, resume(plane, &storage, (&from, &to), number));
             let _ = done.send(resumed.await.unwrap_or(Err(RequestError::TimedOut)));
         });
         result.await.unwrap_or(Err(RequestError::Closed))
@@ -52,7 +53,7 @@ impl Flock {
 }
 
 async fn resume(
-    transport: Arc<dyn Transport>,
+    plane: Arc<DataPlane>,
     storage: &Arc<Storage>,
     (from, to): (&BirdName, &BirdName),
     number: u64,
@@ -63,7 +64,7 @@ async fn resume(
     // A number that is too high would also drop messages that have yet to be sent.
     let named = outbox.messages_to(to).find(|it| (last..=number).contains(&it.number));
     let named = named.ok_or(RequestError::NoSuchMessage)?;
-    let route = Route { transport: &transport, storage, from, outbox: outbox.id, to };
+    let route = Route { plane: &plane, storage, from, outbox: outbox.id, to };
     let dropped: Vec<_> = outbox.messages_to(to).take_while(|it| it.number < number).collect();
     if let Some(returning) =
         dropped.iter().find(|it| !it.never_gives_up && !route.may_be_forgotten(it))

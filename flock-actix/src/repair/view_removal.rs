@@ -57,7 +57,7 @@ impl Inspector {
     /// Returns whether the view is gone. If not, this nest goes on, and logs the end.
     pub(crate) async fn remove_view(&self, request: &Request) -> Result<bool, RemovalError> {
         let (plane, name) = (self.flock.plane(), request.name.clone());
-        let storage = plane.storage.get().ok_or(RemovalError::NoStore)?;
+        let storage = Storage::of(plane).ok_or(RemovalError::NoStore)?;
         let list = storage.store.views().ok_or(RemovalError::NoStore)?.list(&storage.flock);
         let mut versions = within(STORE_DEADLINE, list).await.map_err(RemovalError::Unreadable)?;
         versions.retain(|it| it.name == name);

@@ -25,6 +25,7 @@ use crate::reminders::reminder::Reminder;
 use crate::runtime::heap;
 use crate::runtime::panics::caught;
 use crate::supervision::bird_task;
+use crate::supervision::blueprint::Blueprint;
 
 /// Roughly how many bytes a worker thread allocates for an idle bird.
 const BYTES_PER_BIRD: usize = 1000;
@@ -39,7 +40,8 @@ pub(crate) struct Launchers(pub(crate) BTreeMap<SpeciesId, Launch>);
 
 impl Launchers {
     pub(crate) fn add<B: Bird>(&mut self) {
-        self.0.insert(SpeciesId::of(B::SPECIES), bird_task::run::<B>);
+        let launch = |order, flock| bird_task::run(&const { Blueprint::of::<B>() }, order, flock);
+        self.0.insert(SpeciesId::of(B::SPECIES), launch);
     }
 }
 
@@ -65,7 +67,10 @@ pub(crate) fn species<B: Bird>() -> Species {
         B::HANDLERS.iter().find(|handler| handler.id() == id).map(MessageHandler::name)
     }
     fn message_of_type<B: Bird>(of: TypeId) -> Option<&'static str> {
-        B::HANDLERS.iter().find(|handler| handler.message_type() == of).map(MessageHandler::name)
+        B::HANDLERS
+            .iter()
+            .find(|handler| handler.accepted.message_type == of)
+            .map(MessageHandler::name)
     }
     Species {
         name: B::SPECIES,
@@ -83,7 +88,7 @@ pub(crate) fn species<B: Bird>() -> Species {
             spread: B::MIGRATION.is_some_and(|migration| migration.standby.spread),
         },
         has_checkpoints: B::MIGRATION.is_some_and(|migration| migration.standby.is_on()),
-        has_methods: B::HANDLERS.iter().any(|it| it.is_method),
+        has_methods: B::HANDLERS.iter().any(|it| it.accepted.is_method),
         needs: B::NEEDS,
         message: message::<B>,
         args_of_name: B::DEMAND.map(|demand| demand.0),

@@ -5,16 +5,14 @@
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::{BirdName, EndWhy, Input, SpeciesId, Suspension, Why};
+use flock_proto::{BirdName, EndWhy, Input, Suspension, Why};
 use tokio::time::timeout;
 
-use crate::bird::Bird;
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::checkpoint_requests::CheckpointRequests;
@@ -23,47 +21,46 @@ use crate::delivery::effects::InstanceOrder;
 use crate::delivery::orders::InstanceEnd;
 use crate::delivery::pulse::Thaw;
 use crate::delivery::species::{Permit, Species};
-use crate::durable::calls::admission::LOOK_EVERY;
-use crate::durable::jobs::attempts::Attempts;
-use crate::durable::jobs::runner::JobRunner;
-use crate::durable::life::stored_bird::{Loaded, StoredBird};
+use crate::durable::door::Engine;
+use crate::durable::life::stored_bird::StoredBird;
 use crate::flock::Flock;
+use crate::runtime::activity::RunningBird;
+use crate::supervision::blueprint::Blueprint;
 use crate::supervision::checkpointer::Checkpointer;
 use crate::supervision::failures::Failures;
 use crate::supervision::hatch::Hatch;
 use crate::supervision::hatch_reports;
-use crate::supervision::instance::{Fault, Instance};
+use crate::supervision::instance::{Fault, Hatched, Instance};
+use crate::supervision::pump::Pump;
 use crate::supervision::restart_limit::CrashLog;
-use crate::supervision::watchdog::RunningBird;
 
-/// Starts a task on the current thread that runs all instances of a bird of species `B`.
-pub(super) fn run<B: Bird>(order: InstanceOrder, flock: Arc<Flock>) {
-    actix_rt::spawn(BirdTask::<B>::New(Restarter::new(order, flock)));
+/// How often a bird that is being created looks whether its first turn has ended.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// Starts a task on the current thread that runs all instances of a bird.
+pub(super) fn run(blueprint: &'static Blueprint, order: InstanceOrder, flock: Arc<Flock>) {
+    actix_rt::spawn(BirdTask::New(Restarter::new(blueprint, order, flock)));
 }
 
 /// The task of a bird, which exists as long as the bird is on this nest.
 ///
 /// This is a hand-written future in a single allocation, because every call to the bird accesses
 /// this memory. An `async` block would take 20 % more memory per bird.
-#[expect(clippy::large_enum_variant, reason = "a running bird is the usual state")]
-enum BirdTask<B: Bird> {
+enum BirdTask {
     New(Restarter),
-    Running(Running<B>),
+    Running(Running),
     /// Between two instances. The future ends the previous instance and hatches the next one. Its
     /// result is `None` if the bird won't hatch again on this nest.
-    Waiting(Pin<Box<dyn Future<Output = Option<Running<B>>>>>),
+    Waiting(Pin<Box<dyn Future<Output = Option<Running>>>>),
     Ended,
 }
 
-struct Running<B: Bird> {
+struct Running {
     restarter: Restarter,
-    instance: Instance<B>,
+    instance: Instance,
 }
 
-// No field is pinned: the instance polls its context through a reference.
-impl<B: Bird> Unpin for BirdTask<B> {}
-
-impl<B: Bird> Future for BirdTask<B> {
+impl Future for BirdTask {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
@@ -89,7 +86,7 @@ impl<B: Bird> Future for BirdTask<B> {
             // The new instance has already been polled once. Don't poll it again if it has nothing
             // to do. A durable bird may have missed a wake-up while its row was being created.
             if let Self::Running(running) = task
-                && !B::DURABLE
+                && !running.restarter.blueprint.is_durable
                 && running.restarter.entry().is_idle()
             {
                 return Poll::Pending;
@@ -98,7 +95,7 @@ impl<B: Bird> Future for BirdTask<B> {
     }
 }
 
-impl<B: Bird> Running<B> {
+impl Running {
     /// Handles the end of the instance, and hatches the next one.
     async fn end(self, end: InstanceEnd) -> Option<Self> {
         let Self { mut restarter, instance } = self;
@@ -106,9 +103,11 @@ impl<B: Bird> Running<B> {
             InstanceEnd::Stopped(..) | InstanceEnd::Departed(..) | InstanceEnd::Idle => {
                 restarter.wind_down(instance, end).await
             }
-            InstanceEnd::Outdated if B::REHATCHES => restarter.wind_down(instance, end).await,
+            InstanceEnd::Outdated if restarter.blueprint.rehatches => {
+                restarter.wind_down(instance, end).await
+            }
             end => {
-                if matches!(end, InstanceEnd::Crashed(_)) && instance.was_reminded() {
+                if matches!(end, InstanceEnd::Crashed(_)) && instance.is_excused() {
                     restarter.crashes().excuse_next();
                 } else if matches!(end, InstanceEnd::Crashed(_)) && instance.has_overflowed() {
                     restarter.crashes().excuse_overflow();
@@ -123,6 +122,7 @@ impl<B: Bird> Running<B> {
 
 /// Hatches a bird, and decides whether to restart it each time an instance ends.
 pub(super) struct Restarter {
+    pub(super) blueprint: &'static Blueprint,
     pub(super) args: Bytes,
     pub(super) checkpoints: Option<Arc<CheckpointRequests>>,
     pub(super) commands: Commands,
@@ -147,8 +147,6 @@ pub(super) struct Rare {
     merges: Vec<Bytes>,
     /// Set if the bird is durable.
     stored: Option<Box<StoredBird>>,
-    /// Set if the bird has jobs, or can start some.
-    attempts: Option<Rc<Attempts>>,
     /// For a species that rehatches: whether the next instance replaces a superseded one.
     pub(super) is_superseded: bool,
     /// For a species that rehatches: when the last hatch began.
@@ -158,15 +156,16 @@ pub(super) struct Rare {
 impl Rare {
     #[inline]
     fn has_news(&self) -> bool {
-        !self.merges.is_empty() || self.attempts.as_ref().is_some_and(|it| it.delays_move())
+        !self.merges.is_empty() || self.stored.as_ref().is_some_and(|it| it.delays_move())
     }
 }
 
 impl Restarter {
-    fn new(order: InstanceOrder, flock: Arc<Flock>) -> Self {
+    fn new(blueprint: &'static Blueprint, order: InstanceOrder, flock: Arc<Flock>) -> Self {
         let InstanceOrder { order, checkpoints, commands } = order;
         let (args, why) = (order.args, order.why);
         let mut restarter = Self {
+            blueprint,
             args,
             checkpoints,
             commands,
@@ -184,7 +183,8 @@ impl Restarter {
         if let Some(origin) = order.origin {
             let snapshot = restarter.rare().snapshot.take();
             restarter.rare().stored =
-                StoredBird::new(restarter.entry(), *origin, snapshot).map(Box::new);
+                StoredBird::new(restarter.entry(), blueprint.handlers, *origin, snapshot)
+                    .map(Box::new);
         }
         restarter
     }
@@ -193,16 +193,12 @@ impl Restarter {
         self.rare.get_or_insert_default()
     }
 
-    pub(super) fn stored<B: Bird>(&self) -> Option<&StoredBird> {
-        if B::DURABLE { self.rare.as_ref()?.stored.as_deref() } else { None }
+    pub(super) fn stored(&self) -> Option<&StoredBird> {
+        self.rare.as_ref()?.stored.as_deref()
     }
 
     pub(super) fn stored_mut(&mut self) -> Option<&mut StoredBird> {
         self.rare.as_mut()?.stored.as_deref_mut()
-    }
-
-    pub(super) fn loaded<B: Bird>(&self) -> Option<&Loaded> {
-        self.stored::<B>()?.instance.as_ref()
     }
 
     fn crash_log(&self, ages: &[Duration]) -> CrashLog {
@@ -236,17 +232,19 @@ impl Restarter {
 
     /// Hatches the bird for the first time. Nearly all hatches finish in one poll, so the hatch is
     /// first polled in place. It is moved into a boxed future only if it has to wait.
-    fn first_hatch<B: Bird>(mut self, cx: &mut Context<'_>) -> BirdTask<B> {
+    fn first_hatch(mut self, cx: &mut Context<'_>) -> BirdTask {
         if let Poll::Ready(end) = self.poll_commands(cx) {
             return BirdTask::Waiting(Box::pin(self.next_instance(Err(end))));
         }
-        if B::DURABLE || self.species::<B>().is_some_and(|species| species.hatch_limit.applies()) {
+        if self.blueprint.is_durable
+            || self.species().is_some_and(|species| species.hatch_limit.applies())
+        {
             return BirdTask::Waiting(Box::pin(async move {
                 let instance = self.hatch().await;
                 self.next_instance(instance).await
             }));
         }
-        let mut hatch = Hatch::new(&mut self);
+        let mut hatch = Hatch::new(&mut self, None);
         let instance = match Pin::new(&mut hatch).poll(cx) {
             Poll::Ready(bird) => bird.and_then(|bird| self.start_instance(bird, cx)),
             Poll::Pending => {
@@ -264,15 +262,12 @@ impl Restarter {
 
     /// Retries the hatch until an instance is running. `last` is the result of the previous
     /// attempt. Returns `None` if the bird has ended.
-    async fn next_instance<B: Bird>(
-        mut self,
-        mut last: Result<Instance<B>, InstanceEnd>,
-    ) -> Option<Running<B>> {
+    async fn next_instance(mut self, mut last: Result<Instance, InstanceEnd>) -> Option<Running> {
         loop {
             match last {
                 Ok(instance) => return Some(Running { restarter: self, instance }),
                 Err(end) => {
-                    if self.has_ended::<B>(end).await {
+                    if self.has_ended(end).await {
                         return None;
                     }
                 }
@@ -281,45 +276,48 @@ impl Restarter {
         }
     }
 
-    fn species<B: Bird>(&self) -> Option<&Species> {
-        self.plane().species(const { SpeciesId::of(B::SPECIES) })
+    pub(super) fn running(&self) -> RunningBird {
+        RunningBird::new(self.entry().hash, self.blueprint.handlers.id)
+    }
+
+    pub(super) fn species(&self) -> Option<&Species> {
+        self.plane().species(self.blueprint.handlers.id)
     }
 
     /// Makes one attempt to hatch the bird, subject to its species' limit on concurrent hatches.
-    async fn hatch<B: Bird>(&mut self) -> Result<Instance<B>, InstanceEnd> {
+    async fn hatch(&mut self) -> Result<Instance, InstanceEnd> {
         let entry = self.entry().clone();
-        let species = entry.home.species(const { SpeciesId::of(B::SPECIES) });
-        if B::DURABLE {
-            self.unless_ended(entry.home.memory.room()).await?;
-            self.load::<B>(species).await?;
-        }
+        let species = entry.home.species(self.blueprint.handlers.id);
+        let engine = if self.blueprint.is_durable { Some(self.load().await?) } else { None };
         let limit = species.map(|species| &species.hatch_limit);
         let permit = match limit.filter(|limit| limit.applies()) {
             Some(limit) => Some(self.unless_ended(limit.permit()).await?),
             None => None,
         };
-        let hatch = Hatch::new(self);
+        let hatch = Hatch::new(self, engine);
         self.finish_hatch(hatch, permit).await
     }
 
     /// Reads the row of a durable bird for its next instance.
-    async fn load<B: Bird>(&mut self, species: Option<&Species>) -> Result<(), InstanceEnd> {
+    async fn load(&mut self) -> Result<Box<Engine>, InstanceEnd> {
+        let plane = self.plane().clone();
+        self.unless_ended(plane.memory.room()).await?;
         let no_store = || InstanceEnd::NotHatched("this nest has no store".into());
-        let (why, is_first, args) = (self.why, self.is_first_hatch(), self.args.clone());
-        let read = self.stored::<B>().ok_or_else(no_store)?.read(is_first);
-        let row = self.unless_ended(read).await??;
-        let (stored, species) = self.stored_mut().zip(species).ok_or_else(no_store)?;
-        stored.open(species, row, &args, (why, is_first))
+        let is_first = self.is_first_hatch();
+        let read = self.stored().ok_or_else(no_store)?.read(is_first);
+        let found = self.unless_ended(read).await??;
+        let stored = self.rare.as_mut().and_then(|rare| rare.stored.as_mut());
+        stored.ok_or_else(no_store)?.open(found, &self.args, self.why, is_first)
     }
 
     /// Waits for a hatch that has begun, and starts the instance.
-    async fn finish_hatch<B: Bird>(
+    async fn finish_hatch(
         &mut self,
-        mut hatch: Hatch<B>,
+        mut hatch: Hatch,
         permit: Option<Permit>,
-    ) -> Result<Instance<B>, InstanceEnd> {
+    ) -> Result<Instance, InstanceEnd> {
         let entry = self.entry().clone();
-        let species = entry.home.species(const { SpeciesId::of(B::SPECIES) });
+        let species = entry.home.species(self.blueprint.handlers.id);
         let hatch = poll_fn(|cx| {
             let hatched = Pin::new(&mut hatch).poll(cx);
             if let (Poll::Pending, Some(species)) = (&hatched, species) {
@@ -343,14 +341,13 @@ impl Restarter {
             None => Poll::Pending,
         })
         .await?;
-        if let Some(turns) = self.stored::<B>().and_then(StoredBird::creating) {
-            // `start` may return only when the bird is in the store. A future from `started` may keep
-            // the first turn open.
-            while turns.machine().is_guarded() && !ended {
-                let ran = self.unless_ended(timeout(LOOK_EVERY, instance.run(&entry))).await?;
-                ended = ran.ok().transpose()?.is_some();
-            }
-            let created = turns.gate().committed(turns.version());
+        // `start` may return only when the bird is in the store. A future from `started` may keep the
+        // first turn open.
+        while !ended && instance.engine().is_some_and(Engine::is_creating) {
+            let ran = self.unless_ended(timeout(LOOK_EVERY, instance.run())).await?;
+            ended = ran.ok().transpose()?.is_some();
+        }
+        if let Some(created) = instance.engine().and_then(Engine::created) {
             self.unless_ended(created).await?.map_err(|_| InstanceEnd::Outdated)?;
         }
         self.announce(instance, ended)
@@ -370,36 +367,38 @@ impl Restarter {
     }
 
     /// Starts the instance of a bird that has hatched.
-    fn start_instance<B: Bird>(
+    fn start_instance(
         &mut self,
-        bird: B,
+        bird: Hatched,
         cx: &mut Context<'_>,
-    ) -> Result<Instance<B>, InstanceEnd> {
+    ) -> Result<Instance, InstanceEnd> {
         let (instance, ended) = self.first_poll(bird, cx)?;
         self.announce(instance, ended)
     }
 
     /// Makes the instance and runs the actor's `started()`. The `bool` is true if the bird has
     /// stopped itself there.
-    fn first_poll<B: Bird>(
+    fn first_poll(
         &mut self,
-        bird: B,
+        bird: Hatched,
         cx: &mut Context<'_>,
-    ) -> Result<(Instance<B>, bool), InstanceEnd> {
-        let new = |checkpoints| Checkpointer::new(checkpoints, self.commands.fence.clone());
-        let checkpointer = self.checkpoints.clone().map(new);
-        let jobs = self.job_runner::<B>();
+    ) -> Result<(Instance, bool), InstanceEnd> {
+        let Blueprint { handlers, standby, actor_bytes, .. } = *self.blueprint;
+        let checkpointer = self.checkpoints.clone().zip(standby).map(|(requests, standby)| {
+            Box::new(Checkpointer::new(requests, self.commands.fence.clone(), standby))
+        });
+        bird.engine.iter().for_each(|engine| engine.start(&self.flock, actor_bytes));
         let mut instance =
-            Instance::new(bird, self.entry().clone(), checkpointer, self.loaded::<B>(), jobs);
+            Instance::new(bird, Pump::new(self.entry().clone(), handlers, checkpointer));
         if let Some(rare) = &mut self.rare {
             (rare.failures, rare.is_superseded) = (None, false);
-            if B::REHATCHES {
-                instance.in_flight().thaw.set(rare.thaw);
+            if self.blueprint.rehatches {
+                instance.shared.in_flight().thaw.set(rare.thaw);
             }
         }
         self.merge_into(&instance);
         // The bird handles no message yet, because its phase isn't `Running`.
-        match instance.poll(RunningBird::of::<B>(self.entry()), cx) {
+        match instance.poll(cx) {
             Poll::Ready(Err(Fault::Panic(why))) if instance.has_overflowed() => {
                 Err(InstanceEnd::NotHatched(why))
             }
@@ -408,23 +407,8 @@ impl Restarter {
         }
     }
 
-    fn job_runner<B: Bird>(&mut self) -> Option<Box<JobRunner>> {
-        let turns = self.loaded::<B>()?.turns.clone();
-        if turns.gate().storage().jobs.kinds_of(B::SPECIES).is_empty()
-            && turns.parts().jobs.all().list.is_empty()
-        {
-            return None;
-        }
-        let attempts = self.rare().attempts.get_or_insert_default().clone();
-        Some(JobRunner::new(turns, attempts, self.entry().clone(), self.flock.clone()))
-    }
-
     /// Lets the instance handle messages, and reports the bird's first hatch on this nest.
-    fn announce<B: Bird>(
-        &mut self,
-        instance: Instance<B>,
-        ended: bool,
-    ) -> Result<Instance<B>, InstanceEnd> {
+    fn announce(&mut self, instance: Instance, ended: bool) -> Result<Instance, InstanceEnd> {
         // Set the phase to `Running` before reporting the hatch. Once the nest's core has the
         // report, it tells other nests that the bird is running, and calls may arrive at once.
         if !ended {
@@ -446,11 +430,7 @@ impl Restarter {
     /// Polls a running instance. Ready when the instance has ended, or when the nest's core wants
     /// it to end.
     #[inline]
-    fn poll<B: Bird>(
-        &mut self,
-        instance: &mut Instance<B>,
-        cx: &mut Context<'_>,
-    ) -> Poll<InstanceEnd> {
+    fn poll(&mut self, instance: &mut Instance, cx: &mut Context<'_>) -> Poll<InstanceEnd> {
         if self.commands.has_news() || self.rare.as_deref().is_some_and(Rare::has_news) {
             let end = self.poll_commands(cx);
             self.merge_into(instance);
@@ -458,10 +438,10 @@ impl Restarter {
                 return end;
             }
         }
-        if B::REHATCHES && instance.in_flight().was_frozen(self.entry()) {
+        if self.blueprint.rehatches && instance.shared.in_flight().was_frozen(self.entry()) {
             return Poll::Ready(InstanceEnd::Outdated);
         }
-        instance.poll(RunningBird::of::<B>(self.entry()), cx).map(|ended| match ended {
+        instance.poll(cx).map(|ended| match ended {
             Ok(()) => InstanceEnd::Itself,
             Err(fault) => fault.into(),
         })
@@ -472,11 +452,7 @@ impl Restarter {
     fn poll_commands(&mut self, cx: &Context<'_>) -> Poll<InstanceEnd> {
         loop {
             let Poll::Ready(command) = self.commands.poll(cx) else {
-                let Some(attempts) = self.attempts() else { return Poll::Pending };
-                let stored = self.rare.as_ref().and_then(|it| it.stored.as_deref());
-                let has_lost_store = || stored.is_some_and(StoredBird::has_lost_store);
-                let patience = self.plane().settings.drain_timeout;
-                let moves = attempts.poll_move(patience, has_lost_store, cx.waker());
+                let moves = self.stored().map_or(Poll::Pending, |it| it.poll_move(cx.waker()));
                 return moves.map(|why| InstanceEnd::Departed(why, None));
             };
             return Poll::Ready(match command {
@@ -498,13 +474,9 @@ impl Restarter {
         }
     }
 
-    fn attempts(&self) -> Option<&Attempts> {
-        self.rare.as_ref()?.attempts.as_deref()
-    }
-
     /// Whether the bird goes on running for now, although it was told to depart.
     fn waits_for_jobs(&self, why: Suspension) -> bool {
-        let Some(count) = self.attempts().and_then(|it| it.delay_move(why)) else { return false };
+        let Some(count) = self.stored().and_then(|it| it.delay_move(why)) else { return false };
         tracing::debug!(bird = %self.name(), "the bird's move waits for {count} of its jobs");
         self.plane().nest.submit(Input::Lingers { name: self.name().clone() });
         true
@@ -513,9 +485,11 @@ impl Restarter {
     /// Passes the snapshots from pending `Merge` commands to `instance`, which merges them into the
     /// bird's state.
     #[inline]
-    fn merge_into<B: Bird>(&mut self, instance: &Instance<B>) {
-        if let Some(rare) = &mut self.rare {
-            instance.merge(std::mem::take(&mut rare.merges));
+    fn merge_into(&mut self, instance: &Instance) {
+        let Some(rare) = self.rare.as_mut().filter(|it| !it.merges.is_empty()) else { return };
+        let merges = std::mem::take(&mut rare.merges);
+        if self.blueprint.standby.is_some() {
+            instance.shared.in_flight().merges.borrow_mut().extend(merges);
         }
     }
 }

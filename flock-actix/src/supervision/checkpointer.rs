@@ -11,7 +11,8 @@ use bytes::Bytes;
 use flock_proto::{Event, Fence, Input};
 use tokio::time::{Instant, Sleep};
 
-use crate::bird::{Bird, Migration};
+use crate::bird::Standby;
+use crate::bird::any_actor::AnyActor;
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::checkpoint_requests::CheckpointRequests;
@@ -21,6 +22,7 @@ use crate::in_flight::InFlight;
 pub(crate) struct Checkpointer {
     checkpoints: Arc<CheckpointRequests>,
     fence: Arc<AtomicU64>,
+    standby: Standby,
     /// When the last checkpoint was taken.
     last: Option<Instant>,
     /// A timer that fires when the next periodic checkpoint may be taken.
@@ -31,23 +33,26 @@ pub(crate) struct Checkpointer {
 }
 
 impl Checkpointer {
-    pub(crate) fn new(checkpoints: Arc<CheckpointRequests>, fence: Arc<AtomicU64>) -> Self {
-        Self { checkpoints, fence, last: None, pause: None, failed: false }
+    pub(crate) fn new(
+        checkpoints: Arc<CheckpointRequests>,
+        fence: Arc<AtomicU64>,
+        standby: Standby,
+    ) -> Self {
+        Self { checkpoints, fence, standby, last: None, pause: None, failed: false }
     }
 
     /// Takes a checkpoint, if one was requested or a periodic one is due.
-    pub(crate) fn poll<B: Bird>(
+    pub(crate) fn poll(
         &mut self,
-        bird: &mut B,
+        actor: &mut dyn AnyActor,
         entry: &BirdEntry,
         in_flight: &InFlight,
         task: &mut TaskContext<'_>,
     ) {
-        let Some(migration) = &B::MIGRATION else { return };
         let plane = &entry.home;
         // `is_wanted` must be called in each poll, because it also registers this task to be woken
         // by the next request.
-        if !self.checkpoints.is_wanted(task.waker()) && !self.is_due(migration, in_flight, task) {
+        if !self.checkpoints.is_wanted(task.waker()) && !self.is_due(in_flight, task) {
             return;
         }
         let number = self.checkpoints.begin();
@@ -58,7 +63,7 @@ impl Checkpointer {
         if self.checkpoints.is_wanted(task.waker()) {
             task.waker().wake_by_ref();
         }
-        let snapshot = match take(migration, bird, plane) {
+        let snapshot = match take(actor, plane) {
             Ok(state) => {
                 self.failed = false;
                 Some(state)
@@ -77,13 +82,8 @@ impl Checkpointer {
     }
 
     /// Whether a periodic checkpoint is due.
-    fn is_due<B>(
-        &mut self,
-        migration: &Migration<B>,
-        in_flight: &InFlight,
-        task: &mut TaskContext<'_>,
-    ) -> bool {
-        let Some(period) = migration.standby.period() else { return false };
+    fn is_due(&mut self, in_flight: &InFlight, task: &mut TaskContext<'_>) -> bool {
+        let Some(period) = self.standby.period() else { return false };
         if !in_flight.touched.get() {
             in_flight.on_answer.set(Some(task.waker().clone()));
             return false;
@@ -95,12 +95,9 @@ impl Checkpointer {
     }
 }
 
-fn take<B>(
-    migration: &Migration<B>,
-    bird: &mut B,
-    plane: &DataPlane,
-) -> Result<Bytes, CheckpointError> {
-    let state = (migration.take)(plane.format(), bird).map_err(CheckpointError::NotTaken)?;
+fn take(actor: &mut dyn AnyActor, plane: &DataPlane) -> Result<Bytes, CheckpointError> {
+    let state = actor.snapshot(plane.format()).ok_or(CheckpointError::Off)?;
+    let state = state.map_err(CheckpointError::NotTaken)?;
     if let Some(why) = state.flaw {
         return Err(CheckpointError::NotTaken(format!(
             "a copy of its state couldn't be restored: {why}"

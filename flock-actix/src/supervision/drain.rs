@@ -17,10 +17,9 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use flock_proto::{Event, Input, SpeciesId, Suspension};
+use flock_proto::{Event, Input, Suspension};
 use tokio::time::Instant;
 
-use crate::bird::Bird;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::commands::Commands;
 use crate::in_flight::{Admits, InFlight};
@@ -33,8 +32,8 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// How long a moving bird waits for the reports of its reminders after it has interrupted them.
 const REPORTS_WITHIN: Duration = Duration::from_secs(1);
 
-pub(super) struct Drain<'a, B: Bird> {
-    instance: &'a mut Instance<B>,
+pub(super) struct Drain<'a> {
+    instance: &'a mut Instance,
     commands: &'a Commands,
     in_flight: Rc<InFlight>,
     /// The rounds whose calls are still waited for. The end is the current round.
@@ -57,17 +56,17 @@ enum Waited {
     Hurried,
 }
 
-impl<'a, B: Bird> Drain<'a, B> {
+impl<'a> Drain<'a> {
     /// `suspension` is set if the bird departs. The entry's phase must be `Ending`.
     pub(super) fn new(
-        instance: &'a mut Instance<B>,
+        instance: &'a mut Instance,
         commands: &'a Commands,
         suspension: Option<Suspension>,
     ) -> Self {
         let (settings, now) = (&commands.entry.home.settings, Instant::now());
         let patience = settings.drain_timeout;
         Self {
-            in_flight: instance.in_flight().clone(),
+            in_flight: instance.shared.in_flight().clone(),
             instance,
             commands,
             awaited: 0..0,
@@ -166,7 +165,7 @@ impl<'a, B: Bird> Drain<'a, B> {
             }
             if awaits_reminders { entry.poll_firings(cx) } else { Poll::Ready(()) }
         };
-        let mut run = pin!(self.instance.run(entry));
+        let mut run = pin!(self.instance.run());
         let run = poll_fn(|cx| {
             // Close the inbox first, or the messages that were held back would begin after all.
             if finished(cx).is_ready() {
@@ -184,7 +183,7 @@ impl<'a, B: Bird> Drain<'a, B> {
     }
 
     fn describe_calls(&self) -> String {
-        let species = self.entry().home.species(const { SpeciesId::of(B::SPECIES) });
+        let species = self.entry().species();
         self.in_flight.open.describe(|message| (species?.message)(message))
     }
 

@@ -5,12 +5,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{ActorFutureExt, AsyncContext, Context, ResponseFuture, fut};
+use actix::ResponseFuture;
 use flock_proto::Event;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 
-use crate::bird::Bird;
+use crate::bird::any_actor::{AnyActor, Script};
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::ending::Ending;
 use crate::delivery::save_limit::SaveTurn;
@@ -34,8 +34,8 @@ pub(super) struct IdleSave {
 
 impl IdleSave {
     /// Begins to save. The instance must keep the returned sender for as long as it lives.
-    pub(super) fn begin<B: Bird>(
-        (bird, ctx): (&mut B, &mut Context<B>),
+    pub(super) fn begin(
+        actor: &mut dyn AnyActor,
         entry: Arc<BirdEntry>,
         in_flight: Rc<InFlight>,
         turn: SaveTurn,
@@ -43,15 +43,15 @@ impl IdleSave {
         let (alive, instance) = oneshot::channel();
         let (begun, flight) = (Instant::now(), in_flight.begin());
         let this = Self { entry, in_flight, begun, instance, _turn: turn, flight };
-        let first = fut::wrap_future(this.run(bird.before_idle_end()));
-        ctx.wait(first.then(|this: Option<Self>, bird: &mut B, _| {
-            let second = this.map(|this| this.run(bird.before_end(Ending::Idle)));
-            fut::wrap_future(async {
-                if let Some(second) = second
-                    && let Some(this) = second.await
-                {
-                    this.end_instance();
-                }
+        let first = this.run(actor.before_idle_end());
+        actor.run_alone(Script::after(async {
+            let Some(this) = first.await else { return Script::Done };
+            Script::act(|actor| {
+                let second = this.run(actor.before_end(Ending::Idle));
+                Script::after(async {
+                    second.await.into_iter().for_each(Self::end_instance);
+                    Script::Done
+                })
             })
         }));
         alive

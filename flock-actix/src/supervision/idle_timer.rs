@@ -4,22 +4,19 @@
 //! A durable bird also joins the queue before its time if the nest's budget of memory asks it to.
 
 use std::pin::Pin;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context as TaskContext, Poll, Waker};
 use std::time::Duration;
 
-use actix::Context;
-use flock_proto::SpeciesId;
 use tokio::sync::oneshot;
 use tokio::time::{Sleep, sleep};
 
-use crate::bird::Bird;
+use crate::bird::any_actor::AnyActor;
+use crate::bird::shared::Shared;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::ending::Ending;
 use crate::delivery::save_limit::SaveTurn;
-use crate::in_flight::LazyInFlight;
 use crate::memory::{Budget, Candidacy};
 use crate::older;
 use crate::supervision::idle_save::IdleSave;
@@ -62,20 +59,24 @@ impl IdleTimer {
 
     /// Returns true if the bird has begun to save. Must always be called from the same task.
     #[inline]
-    pub(super) fn poll<B: Bird>(
+    pub(super) fn poll(
         &mut self,
-        actor: (&mut B, &mut Context<B>),
+        actor: &mut dyn AnyActor,
         entry: &Arc<BirdEntry>,
-        in_flight: &LazyInFlight,
+        shared: &Shared,
         task: &mut TaskContext<'_>,
     ) -> bool {
-        if self.sleep.as_ref().is_none_or(|sleep| sleep.is_elapsed()) {
-            self.tick(entry, task);
-            self.queue_if_idle(const { SpeciesId::of(B::SPECIES) }, entry, in_flight);
-        } else if B::DURABLE && self.is_asked() && self.turn.is_none() {
-            self.queue_if_idle(const { SpeciesId::of(B::SPECIES) }, entry, in_flight);
+        let is_tick = self.sleep.as_ref().is_none_or(|sleep| sleep.is_elapsed());
+        if (!is_tick && !self.is_asked() && self.turn.is_none()) || actor.is_waiting() {
+            return false;
         }
-        self.turn.is_some() && self.poll_turn(actor, entry, in_flight, task)
+        if is_tick {
+            self.tick(entry, task);
+            self.queue_if_idle(entry, shared);
+        } else if self.is_asked() && self.turn.is_none() {
+            self.queue_if_idle(entry, shared);
+        }
+        self.turn.is_some() && self.poll_turn(actor, entry, shared, task)
     }
 
     fn tick(&mut self, entry: &BirdEntry, task: &mut TaskContext<'_>) {
@@ -91,27 +92,27 @@ impl IdleTimer {
         }
     }
 
-    fn queue_if_idle(&mut self, species: SpeciesId, entry: &BirdEntry, in_flight: &LazyInFlight) {
+    fn queue_if_idle(&mut self, entry: &BirdEntry, shared: &Shared) {
         if self.is_asked() && entry.take_touch() {
             self.touch();
         }
-        if self.is_idle(entry, in_flight)
+        if self.is_idle(entry, shared)
             && self.turn.is_none()
-            && let Some(species) = entry.home.species(species)
+            && let Some(species) = entry.species()
         {
             self.turn = Some(Box::pin(species.save_limit.turn(Ending::Idle)));
         }
     }
 
     #[cold]
-    fn poll_turn<B: Bird>(
+    fn poll_turn(
         &mut self,
-        actor: (&mut B, &mut Context<B>),
+        actor: &mut dyn AnyActor,
         entry: &Arc<BirdEntry>,
-        in_flight: &LazyInFlight,
+        shared: &Shared,
         task: &mut TaskContext<'_>,
     ) -> bool {
-        let Some(mut queued) = self.turn.take().filter(|_| self.is_idle(entry, in_flight)) else {
+        let Some(mut queued) = self.turn.take().filter(|_| self.is_idle(entry, shared)) else {
             return false;
         };
         let Poll::Ready(turn) = queued.as_mut().poll(task) else {
@@ -122,18 +123,17 @@ impl IdleTimer {
         if self.early.as_ref().is_some_and(Candidacy::begin_to_save) {
             entry.home.memory.early_sleeps.fetch_add(1, Ordering::Relaxed);
         }
-        let in_flight = in_flight.get_or_init(Rc::default).clone();
+        let in_flight = shared.in_flight().clone();
         self._save = Some(IdleSave::begin(actor, entry.clone(), in_flight, turn));
         true
     }
 
     /// Whether the idle time has passed, or the budget cuts it short. It begins anew if the bird is busy
     /// now.
-    fn is_idle(&mut self, entry: &BirdEntry, in_flight: &LazyInFlight) -> bool {
+    fn is_idle(&mut self, entry: &BirdEntry, shared: &Shared) -> bool {
         // Calls can't start birds beside a nest of version 0.1.0, so an idle bird must keep
         // running.
-        let has_work = in_flight.get().is_some_and(|it| it.has_work());
-        if !entry.may_sleep() || has_work || older::may_include_0_1_0(&entry.home.view()) {
+        if !entry.may_sleep() || shared.has_work() || older::may_include_0_1_0(&entry.home.view()) {
             self.touch();
         }
         self.quiet_ticks > TICKS || self.is_asked()

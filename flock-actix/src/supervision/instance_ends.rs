@@ -10,12 +10,11 @@ use bytes::Bytes;
 use flock_proto::{EndWhy, Event};
 use tokio::time::sleep;
 
-use crate::bird::Bird;
 use crate::delivery::bird_entry::BirdPhase;
 use crate::delivery::ending::Ending;
 use crate::delivery::orders::InstanceEnd;
 use crate::delivery::species::Restart;
-use crate::durable::life::stored_bird::{Loaded, StoredBird};
+use crate::durable::life::stored_bird::StoredBird;
 use crate::feeds::Feeds;
 use crate::supervision::bird_task::Restarter;
 use crate::supervision::drain::Drain;
@@ -30,8 +29,8 @@ const MAX_REASON: usize = 1000;
 impl Restarter {
     /// Handles the end of an instance, or a failed hatch. If the bird won't hatch again on this
     /// nest, reports that to the nest's core and returns `true`.
-    pub(super) async fn has_ended<B: Bird>(&mut self, end: InstanceEnd) -> bool {
-        let end = if B::DURABLE { self.finish_commits::<B>(end).await } else { end };
+    pub(super) async fn has_ended(&mut self, end: InstanceEnd) -> bool {
+        let end = self.finish_commits(end).await;
         let is_stop = matches!(end, InstanceEnd::Itself | InstanceEnd::Stopped(EndWhy::Stopped, _));
         Feeds::of(self.plane()).publishers.end(self.name(), is_stop && !self.plane().is_closed());
         let retried = match end {
@@ -41,18 +40,16 @@ impl Restarter {
                 self.after_failed_first_hatch(reason).await
             }
             InstanceEnd::Crashed(reason) => self.after_crash(reason).await,
-            InstanceEnd::NotHatched(reason) => self.after_failed_hatch::<B>(reason).await,
+            InstanceEnd::NotHatched(reason) => self.after_failed_hatch(reason).await,
             end => Err(end),
         };
         let end = match retried {
             Ok(()) | Err(InstanceEnd::Outdated) => {
-                if B::REHATCHES && retried.is_err() {
+                if self.blueprint.rehatches && retried.is_err() {
                     self.note_superseded();
                 }
                 self.attempt += 1;
-                if B::DURABLE {
-                    self.stored_mut().into_iter().for_each(StoredBird::forget_instance);
-                }
+                self.stored_mut().into_iter().for_each(StoredBird::forget_instance);
                 return false;
             }
             // If the nest's core has queued an `End` command, end the bird even if it was about to
@@ -64,7 +61,7 @@ impl Restarter {
             }
             Err(end) => end,
         };
-        if let Some(stored) = self.stored::<B>() {
+        if let Some(stored) = self.stored() {
             stored.stop_if_ended(&end).await;
         }
         if let Some(checkpoints) = &self.checkpoints {
@@ -89,20 +86,14 @@ impl Restarter {
 
     /// Waits for the last commit of a durable bird's instance, so that the next instance finds it.
     /// Returns how the instance ended, which the nest's core may change meanwhile.
-    async fn finish_commits<B: Bird>(&mut self, mut end: InstanceEnd) -> InstanceEnd {
-        let Some(last_commit) = self.stored::<B>().map(StoredBird::last_commit) else { return end };
+    async fn finish_commits(&mut self, mut end: InstanceEnd) -> InstanceEnd {
+        let Some(last_commit) = self.stored().map(StoredBird::last_commit) else { return end };
         if matches!(end, InstanceEnd::Crashed(_) | InstanceEnd::Outdated | InstanceEnd::Itself) {
             self.entry().with(|state| state.enter(BirdPhase::Hatching));
             end = self.unless_ended(last_commit).await.err().unwrap_or(end);
         }
         let Some(stored) = self.stored_mut() else { return end };
-        stored.drain().await;
-        stored.report_halt();
-        match end {
-            // The bird has stopped itself on old state. The store has refused that, like any change.
-            InstanceEnd::Itself if stored.has_lost_changes() => InstanceEnd::Outdated,
-            end => end,
-        }
+        stored.finish(end).await
     }
 
     /// Fails the bird's start, unless this nest is leaving. A leaving nest refuses requests, such as
@@ -141,13 +132,14 @@ impl Restarter {
     ///
     /// A failed hatch doesn't count as a crash, so that a temporary database outage can't exhaust
     /// the restart limit. The hatch is retried for as long as the core wants the bird here.
-    async fn after_failed_hatch<B: Bird>(&mut self, mut reason: String) -> Result<(), InstanceEnd> {
+    async fn after_failed_hatch(&mut self, mut reason: String) -> Result<(), InstanceEnd> {
         reason.truncate(reason.floor_char_boundary(MAX_REASON));
         let (plane, bird) = (self.plane().clone(), self.name().clone());
+        let species = self.blueprint.handlers.species;
         let failures = self
             .rare()
             .failures
-            .get_or_insert_with(|| Failures::new(plane.clone(), B::SPECIES, bird, reason.clone()));
+            .get_or_insert_with(|| Failures::new(plane.clone(), species, bird, reason.clone()));
         failures.count = failures.count.saturating_add(1);
         let count = failures.count;
         self.entry().count_restart(Restart::HatchFailed, &reason);
@@ -158,16 +150,16 @@ impl Restarter {
 
     /// Ends an instance in order, unlike a crash. Returns how it ended, including a snapshot of the
     /// bird's state if one was taken.
-    pub(super) async fn wind_down<B: Bird>(
+    pub(super) async fn wind_down(
         &mut self,
-        mut instance: Instance<B>,
+        mut instance: Instance,
         end: InstanceEnd,
     ) -> InstanceEnd {
         self.entry().with(|state| state.enter(BirdPhase::Ending));
         // Calls in progress may be waiting for a commit, too.
-        self.stored::<B>().into_iter().for_each(StoredBird::give_up_if_store_is_lost);
+        self.stored().into_iter().for_each(StoredBird::give_up_if_store_is_lost);
         let (ended, state) = self.finish(&mut instance, &end).await;
-        let is_stored = self.loaded::<B>().is_some_and(Loaded::may_have_row);
+        let is_stored = self.stored().is_some_and(StoredBird::may_have_row);
         let would_go_on = matches!(end, InstanceEnd::Departed(..) | InstanceEnd::Outdated);
         let fault = match ended {
             // The bird was about to move, but stopped itself first. So there is nothing left to
@@ -175,7 +167,7 @@ impl Restarter {
             // The stop of a stored bird counts only once it is committed, so its next nest decides.
             Some(Ok(())) if would_go_on && !is_stored => return InstanceEnd::Itself,
             Some(ended) => ended.err(),
-            None => instance.stop(self.entry()).await,
+            None => instance.stop().await,
         };
         if let Some(Fault::Panic(reason)) = fault {
             self.record_crash(reason);
@@ -190,9 +182,9 @@ impl Restarter {
 
     /// Lets the instance finish its calls and run its hooks. Returns how it has ended meanwhile, if it
     /// has, and its snapshot if another instance needs one.
-    async fn finish<B: Bird>(
+    async fn finish(
         &self,
-        instance: &mut Instance<B>,
+        instance: &mut Instance,
         end: &InstanceEnd,
     ) -> (Option<Ended>, Option<Result<Bytes, String>>) {
         let (why, suspension) = match *end {
@@ -213,18 +205,23 @@ impl Restarter {
             Ok(_) if self.plane().is_closed() => return (None, None),
             Ok(deadline) => {
                 let why = self.latest_ending(instance, why).await;
-                turn.run(instance, (why, continues), deadline).await
+                turn.run(instance, why, continues, deadline).await
             }
             Err(ended) => Some(ended),
         };
         let patience = self.plane().settings.drain_timeout;
         let late = || Err(format!("its snapshot could not be taken within {patience:?}"));
-        (ended, (continues && B::MIGRATION.is_some()).then(|| turn.snapshot().unwrap_or_else(late)))
+        (
+            ended,
+            (continues && self.blueprint.standby.is_some())
+                .then(|| turn.snapshot().unwrap_or_else(late)),
+        )
     }
 
     /// The reason to end, which may have changed since it was `why`.
-    async fn latest_ending<B: Bird>(&self, instance: &Instance<B>, why: Ending) -> Ending {
-        let was_frozen = B::REHATCHES && instance.in_flight().was_frozen(self.entry());
+    async fn latest_ending(&self, instance: &Instance, why: Ending) -> Ending {
+        let was_frozen =
+            self.blueprint.rehatches && instance.shared.in_flight().was_frozen(self.entry());
         match poll_fn(|cx| Poll::Ready(self.commands.poll_next_ending(cx))).await {
             _ if why == Ending::Superseded || was_frozen => Ending::Superseded,
             Poll::Ready(next) => next,

@@ -6,18 +6,16 @@
 
 use std::cell::Cell;
 use std::future::{pending, poll_fn};
-use std::marker::PhantomData;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use actix::{ActorFutureExt, Context, fut};
 use bytes::Bytes;
-use flock_proto::{Event, SpeciesId};
+use flock_proto::Event;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::bird::Bird;
+use crate::bird::any_actor::{AnyActor, Script};
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::ending::Ending;
 use crate::delivery::save_limit::SaveTurn;
@@ -37,14 +35,23 @@ const AFTER_CUT_SHORT: Duration = Duration::from_millis(400);
 /// partition takes the bird over 3 s after that timeout.
 const AFTER_DRAIN: Duration = Duration::from_secs(1);
 
-pub(super) struct LastTurn<B> {
+pub(super) struct LastTurn {
     entry: Arc<BirdEntry>,
     in_flight: Rc<InFlight>,
     /// The argument for `will_end`, until that has been called.
     notice: Cell<Option<Ending>>,
     stage: Cell<Stage>,
     snapshot: Cell<Option<Result<Bytes, String>>>,
-    bird: PhantomData<fn() -> B>,
+}
+
+/// How an instance ends.
+#[derive(Clone, Copy)]
+struct Plan {
+    why: Ending,
+    /// Whether another instance needs a snapshot.
+    continues: bool,
+    /// When saving must be over, if that is sooner than usual.
+    latest: Option<Instant>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,29 +61,31 @@ enum Stage {
     Over,
 }
 
-impl<B: Bird> LastTurn<B> {
+impl LastTurn {
     /// Makes the instance call `will_end` when it is next polled.
     pub(super) fn announce(
-        instance: &mut Instance<B>,
+        instance: &mut Instance,
         entry: Arc<BirdEntry>,
         why: Ending,
     ) -> Rc<Self> {
         let turn = Rc::new(Self {
             entry,
-            in_flight: instance.in_flight().clone(),
+            in_flight: instance.shared.in_flight().clone(),
             notice: Cell::new(Some(why)),
             stage: Cell::new(Stage::Draining),
             snapshot: Cell::new(None),
-            bird: PhantomData,
         });
         let this = turn.clone();
-        instance.run_alone(fut::ready(()).map(move |(), bird, ctx| this.give_notice(bird, ctx)));
+        instance.run_alone(Script::act(move |actor| {
+            this.give_notice(actor);
+            Script::Done
+        }));
         turn
     }
 
-    fn give_notice(&self, bird: &mut B, ctx: &mut Context<B>) {
+    fn give_notice(&self, actor: &mut dyn AnyActor) {
         if let Some(why) = self.notice.take() {
-            bird.will_end(why, ctx);
+            actor.will_end(why);
         }
     }
 
@@ -84,12 +93,16 @@ impl<B: Bird> LastTurn<B> {
     /// with an `AtomicResponse` has time until `deadline`. If the instance ends first, returns how.
     pub(super) async fn run(
         self: &Rc<Self>,
-        instance: &mut Instance<B>,
-        (why, continues): (Ending, bool),
+        instance: &mut Instance,
+        why: Ending,
+        continues: bool,
         deadline: Instant,
     ) -> Option<Ended> {
         let latest = (why == Ending::NoQuorum).then(|| deadline + AFTER_DRAIN);
-        self.schedule(instance, (why, continues), latest);
+        let this = self.clone();
+        instance.run_alone(Script::act(move |actor| {
+            this.begin(actor, Plan { why, continues, latest })
+        }));
         let reached = |stage| {
             // The instance wakes this task, and is polled first.
             poll_fn(
@@ -98,7 +111,7 @@ impl<B: Bird> LastTurn<B> {
         };
         tokio::select! {
             biased;
-            ended = instance.run(&self.entry) => return Some(ended),
+            ended = instance.run() => return Some(ended),
             () = reached(Stage::Saving) => {}
             () = self.entry.home.out_of_time(deadline) => {
                 self.report("it was still busy with an `AtomicResponse` or `ctx.wait`".into());
@@ -110,44 +123,44 @@ impl<B: Bird> LastTurn<B> {
         }
         tokio::select! {
             biased;
-            ended = instance.run(&self.entry) => Some(ended),
+            ended = instance.run() => Some(ended),
             () = reached(Stage::Over) => None,
         }
     }
 
-    fn schedule(
-        self: &Rc<Self>,
-        instance: &mut Instance<B>,
-        (why, continues): (Ending, bool),
-        latest: Option<Instant>,
-    ) {
-        let this = self.clone();
-        let turn = fut::ready(()).then(move |(), bird: &mut B, ctx| {
-            this.stage.set(Stage::Saving);
-            // If the actor was busy all the time, it hasn't seen to these yet.
-            this.give_notice(bird, ctx);
-            merge_states(bird, &this.entry, &this.in_flight);
-            fut::wrap_future(async move { (this.wait_for_turn(why, latest).await, this) })
-        });
-        let save = turn.then(move |(turn, this), bird: &mut B, _| {
-            let save = turn.map(|turn| (turn, bird.before_end(why)));
-            fut::wrap_future(async move {
-                let patience = this.entry.home.settings.drain_timeout;
-                let outcome = match save {
-                    Ok((_turn, save)) => saved(save, this.time_is_up(patience, latest)).await,
-                    Err(why) => Err(why),
-                };
-                outcome.unwrap_or_else(|why| this.report(why));
-                this
+    fn begin(self: Rc<Self>, actor: &mut dyn AnyActor, plan: Plan) -> Script {
+        self.stage.set(Stage::Saving);
+        // If the actor was busy all the time, it hasn't seen to these yet.
+        self.give_notice(actor);
+        merge_states(actor, &self.entry, &self.in_flight);
+        Script::after(async move {
+            let turn = self.wait_for_turn(plan.why, plan.latest).await;
+            Script::act(move |actor| self.save(actor, turn, plan))
+        })
+    }
+
+    fn save(
+        self: Rc<Self>,
+        actor: &mut dyn AnyActor,
+        turn: Result<SaveTurn, String>,
+        plan: Plan,
+    ) -> Script {
+        let save = turn.map(|turn| (turn, actor.before_end(plan.why)));
+        Script::after(async move {
+            let patience = self.entry.home.settings.drain_timeout;
+            let outcome = match save {
+                Ok((_turn, save)) => saved(save, self.time_is_up(patience, plan.latest)).await,
+                Err(why) => Err(why),
+            };
+            outcome.unwrap_or_else(|why| self.report(why));
+            Script::act(move |actor| {
+                if plan.continues {
+                    self.take_snapshot(actor);
+                }
+                self.stage.set(Stage::Over);
+                Script::after(pending())
             })
-        });
-        instance.run_alone(save.then(move |this, bird: &mut B, _| {
-            if continues {
-                this.take_snapshot(bird);
-            }
-            this.stage.set(Stage::Over);
-            fut::wrap_future(pending())
-        }));
+        })
     }
 
     async fn wait_for_turn(
@@ -155,7 +168,7 @@ impl<B: Bird> LastTurn<B> {
         why: Ending,
         latest: Option<Instant>,
     ) -> Result<SaveTurn, String> {
-        let species = self.entry.home.species(const { SpeciesId::of(B::SPECIES) });
+        let species = self.entry.species();
         let species = species.ok_or("this nest doesn't know its species")?;
         tokio::select! {
             biased;
@@ -185,9 +198,9 @@ impl<B: Bird> LastTurn<B> {
         self.entry.home.nest.event(Event::EndedUnsaved { bird: self.entry.name.clone(), why });
     }
 
-    fn take_snapshot(&self, bird: &mut B) {
-        let Some(migration) = &B::MIGRATION else { return };
-        let state = (migration.take)(self.entry.home.format(), bird).map(|state| {
+    fn take_snapshot(&self, actor: &mut dyn AnyActor) {
+        let Some(state) = actor.snapshot(self.entry.home.format()) else { return };
+        let state = state.map(|state| {
             if let Some(why) = state.flaw {
                 let bird = &self.entry.name;
                 tracing::warn!(%bird, "the state of this bird may not be restored as it was: {why}");

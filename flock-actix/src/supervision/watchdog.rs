@@ -14,10 +14,7 @@ use actix_rt::ArbiterHandle;
 use flock_proto::{MessageId, SpeciesId};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use crate::bird::Bird;
 use crate::delivery::DataPlane;
-use crate::delivery::bird_entry::BirdEntry;
-pub(crate) use crate::runtime::activity::RunningBird;
 use crate::runtime::activity::{Activity, Snapshot};
 use crate::runtime::lock;
 
@@ -31,13 +28,6 @@ const FIRST_WARNING: Duration = Duration::from_secs(1);
 /// suspended, a long time passes between two checks. This cap is below [`FIRST_WARNING`], so such a
 /// gap doesn't cause a false warning.
 const MAX_PER_CHECK: Duration = Duration::from_millis(750);
-
-impl RunningBird {
-    #[inline]
-    pub(crate) fn of<B: Bird>(entry: &BirdEntry) -> Self {
-        Self::new(entry.hash, const { SpeciesId::of(B::SPECIES) })
-    }
-}
 
 pub(crate) struct Watchdog(Vec<Watched>);
 

@@ -173,5 +173,5 @@ pub(super) fn start(
         threads.at(None).spawn(core.clone().until_closed(upkeep));
     }
     sleepers::start(plane, core, &storage, threads.at(None));
-    let _ = plane.storage.set(storage);
+    let _ = plane.store.set(Box::new(storage));
 }

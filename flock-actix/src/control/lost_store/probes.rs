@@ -7,6 +7,8 @@ use flock_proto::{BirdName, Needs, NestId, SpeciesId};
 
 use crate::delivery::DataPlane;
 use crate::delivery::service::{HAS_STORE, LATELY};
+use crate::durable::signals::wake;
+use crate::durable::storage::Storage;
 use crate::error::CallError;
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(3);
@@ -26,7 +28,7 @@ pub(crate) async fn ask(plane: &Arc<DataPlane>, peer: NestId, species: SpeciesId
 /// Version 0.1.2 doesn't know the question. But it reads the store before it says that a bird doesn't
 /// exist, so it is asked to wake one.
 async fn ask_older(plane: &Arc<DataPlane>, peer: NestId, species: SpeciesId) -> Option<bool> {
-    let (storage, view) = (plane.storage.get()?, plane.view());
+    let (storage, view) = (Storage::of(plane)?, plane.view());
     // That shows only that the peer can read. If this nest can, too, the store may refuse all writes, and
     // the peer's row tells.
     let listing = storage.directory.as_ref()?.listing();
@@ -37,7 +39,7 @@ async fn ask_older(plane: &Arc<DataPlane>, peer: NestId, species: SpeciesId) -> 
     let name = (0..MAX_NAMES)
         .filter_map(|number| BirdName::new(&format!("flock.probe-{random:x}-{number}")).ok())
         .find(|name| view.runner(name.hash64(), needs) == Some(peer))?;
-    match plane.wake(&name, species, plane.hlc(), ANSWER_WITHIN).await {
+    match wake::wake(&plane, &name, species, plane.hlc(), ANSWER_WITHIN).await {
         Err(CallError::NoSuchBird) => Some(true),
         Err(CallError::NotStored { .. }) => Some(false),
         _ => None,

@@ -16,28 +16,21 @@ use bytes::Bytes;
 use flock_proto::Time;
 use tokio::time::{Sleep, sleep};
 
-use crate::durable::calls::terms::Terms;
+use crate::delivery::bird_entry::BirdEntry;
+use crate::delivery::envelope::{Envelope, fail_all};
+use crate::durable::calls::terms::{Terms, Wrapped};
+use crate::durable::signals::rewrite::{self, PAUSE};
+use crate::durable::signals::wake::CHECK;
 use crate::durable::storage::client::READ_AGAIN_AFTER;
 use crate::durable::storage::outage::Operation;
 use crate::durable::storage::trust::Epoch;
 use crate::durable::turns::Turns;
+use crate::error::CallError;
 use crate::store::StoreError;
 
 /// How often a waiting bird looks whether its store has been failing for too long, and whether a
 /// guard of its state was dropped.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(100);
-
-/// The messages that wait for the bird.
-pub(crate) trait Inbox {
-    /// How many messages wait, and how often some were taken out of their order.
-    fn counts(&self) -> (usize, u32);
-    /// Whether the bird has found the inbox empty, and nothing has arrived since.
-    fn is_drained(&self) -> bool;
-    fn receipt_keys(&self) -> BTreeSet<Bytes>;
-    /// Fails all calls for [`Need::Row`], and otherwise those with terms. Casts go on waiting, as nobody would
-    /// learn of their loss.
-    fn fail_calls(&self, need: Need, why: &dyn Display);
-}
 
 pub(crate) struct Admission {
     /// The epoch of trust in which the instance last saw its row.
@@ -91,7 +84,7 @@ impl Admission {
     pub(crate) fn is_open(
         &mut self,
         turns: &Turns,
-        inbox: &impl Inbox,
+        inbox: &BirdEntry,
         task: &mut Context<'_>,
     ) -> bool {
         self.is_fresh = false;
@@ -101,7 +94,7 @@ impl Admission {
         (self.check.is_none() && turns.is_committed()) || self.poll(turns, inbox, task)
     }
 
-    fn poll(&mut self, turns: &Turns, inbox: &impl Inbox, task: &mut Context<'_>) -> bool {
+    fn poll(&mut self, turns: &Turns, inbox: &BirdEntry, task: &mut Context<'_>) -> bool {
         if let Some((need, check)) = &mut self.check
             && let Poll::Ready(finding) = check.as_mut().poll(task)
         {
@@ -116,7 +109,7 @@ impl Admission {
                 Ok(Finding::Receipts(keys, values)) => {
                     turns.parts().receipts.learn(keys.into_iter().zip(values))
                 }
-                Err(error) => inbox.fail_calls(need, &error),
+                Err(error) => fail_calls(inbox, need, &error),
             }
             if !goes_on {
                 task.waker().wake_by_ref();
@@ -127,7 +120,7 @@ impl Admission {
         if let Some((need, _)) = &self.check
             && let Some(error) = storage.client.lasting_error(Operation::Read)
         {
-            inbox.fail_calls(*need, &error);
+            fail_calls(inbox, *need, &error);
             self.check.take_if(|(need, _)| *need != Need::Row);
         }
         let is_full = !turns.is_committed() && turns.gate().is_full();
@@ -136,7 +129,7 @@ impl Admission {
             return true;
         }
         if is_full && let Some(error) = turns.gate().lasting_error() {
-            inbox.fail_calls(Need::Row, &error);
+            fail_calls(inbox, Need::Row, &error);
         }
         let look = self.look.take().filter(|look| !look.is_elapsed());
         if self
@@ -151,16 +144,42 @@ impl Admission {
         false
     }
 
-    /// What the bird must read before it may handle a message with these terms, which it took from its
-    /// inbox before `now`.
+    /// Returns the message if the bird may handle it. `now` is a time after it has left the inbox.
     #[inline]
-    pub(crate) fn need_of(
+    pub(crate) fn admit(
         &mut self,
+        envelope: Envelope,
+        turns: &Rc<Turns>,
+        inbox: &BirdEntry,
+        now: Time,
+        task: &Context<'_>,
+    ) -> Option<Envelope> {
+        let envelope = match envelope {
+            Envelope::Encoded(call) if call.info.message == PAUSE => {
+                self.pause(rewrite::grant_pause(call), turns, inbox, task);
+                return None;
+            }
+            envelope => envelope,
+        };
+        let Some(need) = self.need_of(&envelope, turns, inbox, now) else { return Some(envelope) };
+        inbox.put_back(envelope).into_iter().for_each(|it| it.fail(CallError::Leaving));
+        self.begin(need, turns, inbox, task);
+        None
+    }
+
+    /// What the bird must read before it may handle this message.
+    #[inline]
+    fn need_of(
+        &mut self,
+        envelope: &Envelope,
         turns: &Turns,
-        inbox: &impl Inbox,
-        (terms, demands_check): (Option<Terms<'_>>, bool),
+        inbox: &BirdEntry,
         now: Time,
     ) -> Option<Need> {
+        // Flock's own messages are always encoded, so typed ones need no look at their ids.
+        let demands_check =
+            matches!(envelope, Envelope::Encoded(call) if call.info.message == CHECK);
+        let terms = Wrapped::of(envelope).map(|it| it.terms);
         if terms
             .and_then(|it| it.receipt_key())
             .is_some_and(|key| !turns.parts().receipts.knows(&key))
@@ -178,15 +197,15 @@ impl Admission {
 
     /// Forgets the receipts that the bird needs no longer.
     #[inline]
-    pub(crate) fn end_poll(&self, turns: &Turns, inbox: &impl Inbox) {
-        if self.has_receipts && self.check.is_none() && inbox.is_drained() {
+    pub(crate) fn end_poll(&self, turns: &Turns, inbox: &BirdEntry) {
+        if self.has_receipts && self.check.is_none() && inbox.is_asleep() {
             turns.parts().receipts.forget_look_up();
         }
     }
 
     #[cold]
-    fn take_cover(&mut self, inbox: &impl Inbox) -> bool {
-        let is_valid = inbox.counts().1 == self.withdrawals;
+    fn take_cover(&mut self, inbox: &BirdEntry) -> bool {
+        let is_valid = inbox.with(|state| state.withdrawals()) == self.withdrawals;
         self.covered = if is_valid { self.covered - 1 } else { 0 };
         is_valid
     }
@@ -207,7 +226,7 @@ impl Admission {
         &mut self,
         need: Need,
         turns: &Rc<Turns>,
-        inbox: &impl Inbox,
+        inbox: &BirdEntry,
         task: &Context<'_>,
     ) {
         let read = match need {
@@ -228,13 +247,7 @@ impl Admission {
 
     /// Takes no message for this long, and then reads the row, which somebody else wants to write.
     #[cold]
-    pub(crate) fn pause(
-        &mut self,
-        time: Duration,
-        turns: &Rc<Turns>,
-        inbox: &impl Inbox,
-        task: &Context<'_>,
-    ) {
+    fn pause(&mut self, time: Duration, turns: &Rc<Turns>, inbox: &BirdEntry, task: &Context<'_>) {
         self.begin(Need::Row, turns, inbox, task);
         let delayed = |(need, check): (Need, Check)| -> (Need, Check) {
             let check = async move {
@@ -246,8 +259,8 @@ impl Admission {
         self.check = self.check.take().map(delayed);
     }
 
-    fn check_row(&mut self, turns: Rc<Turns>, inbox: &impl Inbox) -> Check {
-        let (messages, withdrawals) = inbox.counts();
+    fn check_row(&mut self, turns: Rc<Turns>, inbox: &BirdEntry) -> Check {
+        let (messages, withdrawals) = inbox.with(|state| (state.inbox.len(), state.withdrawals()));
         (self.covered, self.withdrawals) = (0, withdrawals);
         let storage = turns.gate().storage();
         let epoch = storage.client.trust.epoch(storage.clocks.now());
@@ -264,8 +277,10 @@ impl Admission {
     }
 }
 
-fn look_up_receipts(turns: &Turns, inbox: &impl Inbox) -> Check {
-    let (keys, receipts) = (inbox.receipt_keys(), &mut turns.parts().receipts);
+fn look_up_receipts(turns: &Turns, inbox: &BirdEntry) -> Check {
+    let key_of = |envelope: &Envelope| Wrapped::of(envelope)?.terms.receipt_key();
+    let keys: BTreeSet<_> = inbox.with(|state| state.inbox.iter().filter_map(key_of).collect());
+    let receipts = &mut turns.parts().receipts;
     receipts.begin_look_up(turns.gate().storage().clocks.now());
     let keys: Vec<_> = keys.into_iter().filter(|key| !receipts.knows(key)).collect();
     let gate = turns.gate().clone();
@@ -275,4 +290,15 @@ fn look_up_receipts(turns: &Turns, inbox: &impl Inbox) -> Check {
             storage.client.patiently(|| storage.reads.receipts(gate.name(), &keys)).await?;
         Ok(Finding::Receipts(keys, values))
     })
+}
+
+/// Fails all waiting calls for [`Need::Row`], and otherwise those with terms. Casts go on waiting, as
+/// nobody would learn of their loss.
+pub(crate) fn fail_calls(inbox: &BirdEntry, need: Need, why: &dyn Display) {
+    let fails = |it: &Envelope| match need {
+        Need::Row => it.info().is_call,
+        Need::FreshRow | Need::Receipts => Wrapped::of(it).is_some(),
+    };
+    let calls = inbox.with(|state| state.withdraw(|inbox| inbox.take_if(fails)));
+    fail_all(calls, &CallError::NotStored { reason: why.to_string() });
 }

@@ -1,8 +1,6 @@
-//! Ends the turns of a durable bird's handlers, and passes their answers through its gate.
+//! Ends the turns of a durable bird's handlers, and holds their answers until those turns are committed.
 
-use std::any::Any;
-use std::cell::Cell;
-use std::future::poll_fn;
+use std::cell::{Cell, RefCell};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -10,167 +8,222 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, ThreadId};
 
-use actix::{Actor, ResponseActFuture, ResponseFuture};
 use flock_proto::MessageId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, oneshot};
 
-use crate::bird::method::{Returned, note_stop};
 use crate::delivery::reply::AnswerTo;
-use crate::durable::calls::claims::Claimed;
+use crate::durable::calls::claims::{Claim, Claimed};
+use crate::durable::calls::methods::note_stop;
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
 use crate::error::CallError;
 use crate::in_flight::InFlight;
-use crate::runtime::around::{self, PollWith};
 
-/// Ends the turn of a handler that has answered at once. `since` is the bird's version before it.
-/// If the handler has called `ctx.stop()`, its answer waits for that, too.
-#[inline]
-pub(crate) fn finish<R: Serialize + DeserializeOwned + Send + 'static>(
-    (turns, since): (&Turns, u64),
-    is_stopping: bool,
-    mut answer_to: AnswerTo<R>,
-    outcome: Result<R, CallError>,
-) {
-    if let Some((claim, reply)) = answer_to.take_claim() {
-        return Claimed { claim, reply, since }.finish(turns, outcome);
-    }
-    match turns.end_call(End::Keep).and(outcome) {
-        Ok(answer) if is_stopping => hold(turns, since, answer_to, answer),
-        outcome => pass(turns, since, answer_to, outcome),
-    }
+/// What a handler can answer.
+pub(crate) trait Answer: Serialize + DeserializeOwned + Send + 'static {}
+
+impl<R: Serialize + DeserializeOwned + Send + 'static> Answer for R {}
+
+/// Knows the call whose handler runs.
+pub(crate) struct Answers {
+    turns: Rc<Turns>,
+    /// The bird's version before the call.
+    since: Cell<u64>,
+    /// Set if the handler must leave a receipt.
+    claim: RefCell<Option<Claim>>,
 }
 
-/// Like [`finish`], for a method.
-#[inline]
-pub(crate) fn finish_method<R: Serialize + DeserializeOwned + Send + 'static>(
-    (turns, since): (&Turns, u64),
-    is_stopping: bool,
-    mut answer_to: AnswerTo<R>,
-    Returned { answer, error }: Returned<R>,
-) {
-    note_stop(turns, is_stopping);
-    let is_kept = if let Some((claim, reply)) = answer_to.take_claim() {
-        Claimed { claim, reply, since }.finish_method(turns, &answer, error)
-    } else {
-        let ended = turns.end_call(End::of_method(error.is_some()));
-        let is_kept = error.is_none() && ended.is_ok();
-        match ended {
-            Ok(()) if is_stopping => hold(turns, since, answer_to, answer),
-            Ok(()) => pass(turns, since, answer_to, Ok(answer)),
-            Err(error) if answer_to.is_call() => answer_to.finish(Err(error)),
-            Err(error) => tracing::warn!(bird = %turns.gate().name(), "a cast has failed: {error}"),
+/// A handler that has returned without its answer.
+pub(crate) struct Later<R> {
+    pub(crate) message: MessageId,
+    pub(crate) answer: oneshot::Receiver<R>,
+    pub(crate) to: AnswerTo<R>,
+    pub(crate) undone: Option<Undone>,
+    pub(crate) span: Option<tracing::Span>,
+}
+
+impl Answers {
+    pub(crate) const fn new(turns: Rc<Turns>) -> Self {
+        Self { turns, since: Cell::new(0), claim: RefCell::new(None) }
+    }
+
+    #[inline]
+    pub(crate) fn begin_call(&self) {
+        self.since.set(self.turns.version());
+    }
+
+    /// Runs a handler that must leave this receipt.
+    pub(super) fn with_claim(&self, claim: Option<Claim>, handle: impl FnOnce()) {
+        self.claim.replace(claim);
+        handle();
+        // The claim is still here if the message was refused.
+        self.claim.take();
+    }
+
+    pub(crate) fn is_for_outbox(&self) -> bool {
+        matches!(*self.claim.borrow(), Some(Claim::Outbox { .. }))
+    }
+
+    /// Ends the turn of a handler that has answered at once. If the handler has called `ctx.stop()`,
+    /// its answer waits for that, too.
+    #[inline]
+    pub(crate) fn finish<R: Answer>(
+        &self,
+        mut to: AnswerTo<R>,
+        outcome: Result<R, CallError>,
+        is_stopping: bool,
+    ) {
+        if self.ends_as_read(is_stopping) {
+            return to.finish(outcome);
         }
-        is_kept
-    };
-    if is_stopping && !is_kept {
-        turns.undo_stop();
+        let turns = &self.turns;
+        if let Some(claimed) = self.take_claim(&mut to) {
+            return claimed.finish(turns, outcome.as_ref().ok().map(|it| it as _));
+        }
+        let outcome = turns.end_call(End::Keep).and(outcome);
+        pass(turns, self.since.get(), to, outcome, is_stopping);
+    }
+
+    /// Like [`Self::finish`], for a method.
+    #[inline]
+    pub(crate) fn finish_method<R: Answer>(
+        &self,
+        mut to: AnswerTo<R>,
+        answer: R,
+        error: Option<String>,
+        is_stopping: bool,
+    ) {
+        if self.ends_as_read(is_stopping) {
+            return to.finish(Ok(answer));
+        }
+        let turns = &self.turns;
+        note_stop(turns, is_stopping);
+        let is_kept = if let Some(claimed) = self.take_claim(&mut to) {
+            claimed.finish_method(turns, &answer, error)
+        } else {
+            let ended = turns.end_call(End::of_method(error.is_some()));
+            let is_kept = error.is_none() && ended.is_ok();
+            match ended {
+                Err(error) if !to.is_call() => warn_of_cast(turns, &error),
+                ended => pass(turns, self.since.get(), to, ended.and(Ok(answer)), is_stopping),
+            }
+            is_kept
+        };
+        if is_stopping && !is_kept {
+            turns.undo_stop();
+        }
+    }
+
+    /// The short way for reads: ends the turn, if its answer may leave at once.
+    #[inline]
+    fn ends_as_read(&self, is_stopping: bool) -> bool {
+        let turns = &self.turns;
+        let is_read = turns.machine().is_quiet()
+            && turns.is_committed()
+            && !is_stopping
+            && self.claim.borrow().is_none();
+        is_read && turns.end(End::Keep).is_none()
+    }
+
+    /// If the message has made a claim, returns that. It takes over the duty to answer.
+    fn take_claim<R>(&self, to: &mut AnswerTo<R>) -> Option<Claimed> {
+        let claim = self.claim.take()?;
+        let AnswerTo::Nest(reply, _) = to else { return None };
+        Some(Claimed { claim, reply: reply.take(), since: self.since.get() })
+    }
+
+    /// Ends the turn of a handler whose answer comes later, and spawns a task that passes the answer on.
+    /// The answer waits for the newest version at that time.
+    pub(crate) fn follow<R: Answer>(&self, in_flight: &Rc<InFlight>, later: Later<R>) {
+        let Later { message, mut answer, mut to, undone, span } = later;
+        let turns = self.turns.clone();
+        let since = self.since.get();
+        let claimed = self.take_claim(&mut to).and_then(|claimed| claimed.begin(&turns));
+        if let Err(error) = turns.end_call(End::Keep) {
+            return to.finish(Err(error));
+        }
+        let pass = move |turns: &Turns, outcome: Result<R, CallError>| match claimed {
+            Some(claimed) => claimed.finish(turns, outcome.as_ref().ok().map(|it| it as _)),
+            None => pass(turns, since, to, outcome, false),
+        };
+        let news = Arc::new(News::default());
+        let appearance = TurnWaker::new(&turns, &Waker::from(news.clone()));
+        let waker = Waker::from(appearance.clone());
+        // `unconstrained` makes the poll register the waker even if the task has used up its budget.
+        let mut unconstrained = tokio::task::unconstrained(&mut answer);
+        if let Poll::Ready(sent) =
+            Pin::new(&mut unconstrained).poll(&mut Context::from_waker(&waker))
+        {
+            return pass(&turns, sent.map_err(|_| CallError::Interrupted));
+        }
+        let flight = in_flight.begin_call(message);
+        actix_rt::spawn(async move {
+            let _span = span;
+            let sent = async {
+                news.0.notified().await;
+                answer.try_recv().ok()
+            };
+            let outcome = flight.answer(sent).await.and_then(|answer| {
+                turns.end(End::Keep);
+                let is_undone = appearance.was_undone(&turns)
+                    || undone.is_some_and(|it| it.0.has_happened.get());
+                if is_undone { Err(turns.machine().error_for_discarded(since)) } else { Ok(answer) }
+            });
+            pass(&turns, outcome);
+            turns.publish();
+        });
     }
 }
 
-fn hold<R: Serialize + DeserializeOwned + Send + 'static>(
+/// Holds an answer, unless all that it could have seen is committed.
+fn pass<R: Answer>(
     turns: &Turns,
     since: u64,
-    answer_to: AnswerTo<R>,
-    answer: R,
-) {
-    turns.hold(since, move |verdict| answer_to.finish(verdict.map(|()| answer)));
-}
-
-#[inline]
-fn pass<R: Serialize + DeserializeOwned + Send + 'static>(
-    turns: &Turns,
-    since: u64,
-    answer_to: AnswerTo<R>,
+    to: AnswerTo<R>,
     outcome: Result<R, CallError>,
+    is_stopping: bool,
 ) {
     match outcome {
-        Ok(answer) if !turns.is_committed() && answer_to.is_call() => {
-            hold(turns, since, answer_to, answer)
+        Ok(answer) if is_stopping || (!turns.is_committed() && to.is_call()) => {
+            turns.hold(since, Box::new(move |committed| to.finish(committed.and(Ok(answer)))));
         }
-        outcome => answer_to.finish(outcome),
+        outcome => to.finish(outcome),
     }
 }
 
-/// Ends the turn of a handler whose answer comes later, and spawns a task that passes the answer on.
-/// The answer waits for the newest version at that time.
-pub(crate) fn follow<R: Serialize + DeserializeOwned + Send + 'static>(
-    (in_flight, turns): (&Rc<InFlight>, &Rc<Turns>),
-    (message, since): (MessageId, u64),
-    (mut answer, mut answer_to): (oneshot::Receiver<R>, AnswerTo<R>),
-    saw_undone: Option<Rc<Cell<bool>>>,
-    span: Option<tracing::Span>,
-) {
-    let claimed = answer_to.take_claim().map(|(claim, reply)| Claimed { claim, reply, since });
-    let claimed = claimed.and_then(|claimed| claimed.begin(turns));
-    if let Err(error) = turns.end_call(End::Keep) {
-        return answer_to.finish(Err(error));
-    }
-    let pass = move |turns: &Turns, outcome| match claimed {
-        Some(claimed) => claimed.finish(turns, outcome),
-        None => pass(turns, since, answer_to, outcome),
-    };
-    let news = Arc::new(News::default());
-    let appearance = TurnWaker::new(turns, &Waker::from(news.clone()));
-    // `unconstrained` makes the poll register the waker even if the task has used up its budget.
-    let waker = Waker::from(appearance.clone());
-    let mut unconstrained = tokio::task::unconstrained(&mut answer);
-    if let Poll::Ready(sent) = Pin::new(&mut unconstrained).poll(&mut Context::from_waker(&waker)) {
-        return pass(turns, sent.map_err(|_| CallError::Interrupted));
-    }
-    let (flight, turns) = (in_flight.begin_call(message), turns.clone());
-    actix_rt::spawn(async move {
-        let _span = span;
-        let sent = async {
-            news.0.notified().await;
-            answer.try_recv().ok()
-        };
-        let outcome = flight.answer(sent).await.and_then(|answer| {
-            turns.end(End::Keep);
-            let is_undone = turns.machine().was_discarded(appearance.turn.load(Ordering::Relaxed))
-                || saw_undone.is_some_and(|it| it.get());
-            if is_undone { Err(turns.machine().error_for_discarded(since)) } else { Ok(answer) }
-        });
-        pass(&turns, outcome);
-        turns.publish();
-    });
+#[cold]
+fn warn_of_cast(turns: &Turns, error: &CallError) {
+    tracing::warn!(bird = %turns.gate().name(), "a cast has failed: {error}");
 }
 
-/// If `response` is a future in an `Option`, returns a flag that is set when a turn that was undone has
-/// woken it. A long poll gets its answer through a channel from another turn, and must share that turn's
-/// fate.
-///
-/// A `ResponseFuture` runs apart from the bird, and so outlives the panics of other calls. An actor
-/// future outlives only the turns of methods.
-pub(crate) fn watch_future<B: Actor, R: 'static>(
-    turns: &Rc<Turns>,
-    response: &mut dyn Any,
-) -> Option<Rc<Cell<bool>>> {
-    if !response.is::<Option<ResponseFuture<R>>>()
-        && !response.is::<Option<ResponseActFuture<B, R>>>()
-    {
-        return None;
+/// Notices that a turn which was undone has woken the future of a handler. A long poll gets its answer
+/// through a channel from another turn, and must share that turn's fate.
+#[derive(Clone)]
+pub(crate) struct Undone(Rc<Watch>);
+
+struct Watch {
+    turns: Rc<Turns>,
+    waker: RefCell<Option<Arc<TurnWaker>>>,
+    has_happened: Cell<bool>,
+}
+
+impl Undone {
+    pub(crate) fn new(turns: &Rc<Turns>) -> Self {
+        let turns = turns.clone();
+        Self(Rc::new(Watch { turns, waker: RefCell::default(), has_happened: Cell::new(false) }))
     }
-    let saw_undone = Rc::new(Cell::new(false));
-    let (turns, flag, mut waker) = (turns.clone(), saw_undone.clone(), None::<Arc<TurnWaker>>);
-    let mut watch = move |poll: PollWith<'_, R>, task: &mut Context<'_>| {
+
+    /// Returns the waker for the next poll of the future.
+    pub(crate) fn waker(&self, task: &Waker) -> Waker {
+        let Watch { turns, waker, has_happened } = &*self.0;
+        let mut waker = waker.borrow_mut();
         let woken_in = waker.as_ref().map_or(0, |it| it.turn.load(Ordering::Relaxed));
-        flag.set(flag.get() || turns.machine().was_discarded(woken_in));
-        waker.take_if(|it| !it.task.will_wake(task.waker()));
-        let waker = waker.get_or_insert_with(|| TurnWaker::new(&turns, task.waker()));
-        poll(&mut Context::from_waker(&Waker::from(waker.clone())))
-    };
-    if let Some(response) = response.downcast_mut::<Option<ResponseFuture<R>>>() {
-        let mut future = response.take()?;
-        *response = Some(Box::pin(poll_fn(move |task| {
-            watch(&mut |task| future.as_mut().poll(task), task)
-        })));
-    } else {
-        around::each_poll::<B, R>(response.downcast_mut()?, watch);
+        has_happened.set(has_happened.get() || turns.machine().was_discarded(woken_in));
+        waker.take_if(|it| !it.task.will_wake(task));
+        Waker::from(waker.get_or_insert_with(|| TurnWaker::new(turns, task)).clone())
     }
-    Some(saw_undone)
 }
 
 /// A waker that notes the turn in which it was last woken.
@@ -193,6 +246,10 @@ impl TurnWaker {
             task: task.clone(),
             thread: thread::current().id(),
         })
+    }
+
+    fn was_undone(&self, turns: &Turns) -> bool {
+        turns.machine().was_discarded(self.turn.load(Ordering::Relaxed))
     }
 }
 

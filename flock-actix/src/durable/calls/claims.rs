@@ -10,7 +10,10 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::bird::handlers::Handlers;
 use crate::codec::{self, Format};
+use crate::delivery::reply::ReplyTo;
+use crate::durable::calls::repeats::was_sent_as;
 use crate::durable::calls::terms::{Refusal, Terms, Wrapped};
 use crate::durable::format::receipts::{CallReceipt, OutboxReceipt};
 use crate::durable::turns::Turns;
@@ -22,9 +25,16 @@ use crate::store::Receipt;
 /// The answers `false` and `true`, encoded.
 const FATES: [&[u8]; 2] = [&[0xc2], &[0xc3]];
 
-/// Where the answer to a wrapped message goes.
-pub(crate) trait Reply: Send + 'static {
-    fn send(self, outcome: Result<Bytes, CallError>);
+/// An answer without its type.
+pub(crate) trait Encode {
+    fn encode(&self) -> Result<Bytes, CallError>;
+}
+
+impl<R: Serialize + DeserializeOwned> Encode for R {
+    fn encode(&self) -> Result<Bytes, CallError> {
+        let encoded = codec::encode_for("the answer", Format::Extended, self)?;
+        Ok(Bytes::copy_from_slice(&encoded.0))
+    }
 }
 
 /// The nest's settings for keyed calls.
@@ -34,9 +44,6 @@ pub(crate) struct KeyRules {
     pub(crate) max_answer: usize,
 }
 
-/// Tells whether another build has given this message that digest.
-pub(crate) type WasSentAs = fn(&Wrapped<'_>, u64) -> bool;
-
 /// The receipt that a handler must leave.
 pub(crate) enum Claim {
     Call { key: Bytes, digest: u64, rules: KeyRules },
@@ -44,7 +51,7 @@ pub(crate) enum Claim {
 }
 
 /// What becomes of a wrapped message.
-pub(crate) enum Verdict {
+pub(crate) enum Ruling {
     Handle(Option<Claim>),
     /// The caller gets this through [`answer`].
     Answer(Result<Bytes, CallError>),
@@ -52,11 +59,12 @@ pub(crate) enum Verdict {
 
 /// Decides whether the handler runs. The bird must know the message's receipt.
 pub(crate) fn judge(
-    (wrapped, was_sent_as): (&Wrapped<'_>, WasSentAs),
+    wrapped: &Wrapped<'_>,
+    handlers: &Handlers,
     rules: KeyRules,
     turns: &Turns,
-) -> Result<Verdict, CallError> {
-    let Some(key) = wrapped.terms.receipt_key() else { return Ok(Verdict::Handle(None)) };
+) -> Result<Ruling, CallError> {
+    let Some(key) = wrapped.terms.receipt_key() else { return Ok(Ruling::Handle(None)) };
     let Some(Known::Value(receipt)) = turns.parts().receipts.get(&key) else {
         return Err(Refusal::StillRunning.into());
     };
@@ -65,9 +73,9 @@ pub(crate) fn judge(
         Terms::Outbox { number, after, .. } => (number, Some(after)),
         Terms::Withdrawal { number, .. } => (number, None),
         Terms::Once { .. } | Terms::Fresh => {
-            let digest = digest(wrapped, was_sent_as, receipt.as_ref());
+            let digest = digest(wrapped, handlers, receipt.as_ref());
             let Some(receipt) = receipt else {
-                return Ok(Verdict::Handle(Some(Claim::Call { key, digest, rules })));
+                return Ok(Ruling::Handle(Some(Claim::Call { key, digest, rules })));
             };
             counters.repeated_calls.fetch_add(1, Ordering::Relaxed);
             let outcome = first_outcome(&receipt, digest).unwrap_or_else(|| {
@@ -76,36 +84,32 @@ pub(crate) fn judge(
                 put(turns, key, receipt.encode(rules.life));
                 Err(CallError::Unfinished)
             });
-            return Ok(Verdict::Answer(outcome));
+            return Ok(Ruling::Answer(outcome));
         }
     };
     let receipt = OutboxReceipt::decode(receipt.as_ref())?;
     match (receipt.fate_of(number), after) {
         (Some(is_handled), _) => {
             counters.repeated_messages.fetch_add(after.is_some().into(), Ordering::Relaxed);
-            Ok(Verdict::Answer(Ok(fate(is_handled))))
+            Ok(Ruling::Answer(Ok(fate(is_handled))))
         }
         (None, Some(after)) if receipt.allows(after) => {
-            Ok(Verdict::Handle(Some(Claim::Outbox { key, number })))
+            Ok(Ruling::Handle(Some(Claim::Outbox { key, number })))
         }
         (None, Some(_)) => Err(Refusal::OutOfOrder.into()),
         (None, None) => {
             put(turns, key, OutboxReceipt { number, is_withdrawn: true }.encode());
-            Ok(Verdict::Answer(Ok(fate(false))))
+            Ok(Ruling::Answer(Ok(fate(false))))
         }
     }
 }
 
 /// Tells this message from all others, whatever its terms. It is the digest in the `receipt` of its key,
 /// if that is from the same message in another build.
-pub(crate) fn digest(
-    wrapped: &Wrapped<'_>,
-    was_sent_as: WasSentAs,
-    receipt: Option<&Bytes>,
-) -> u64 {
+pub(crate) fn digest(wrapped: &Wrapped<'_>, handlers: &Handlers, receipt: Option<&Bytes>) -> u64 {
     let own = codec::digest(wrapped.payload) ^ wrapped.message.0;
     let stored = receipt.and_then(|it| CallReceipt::decode(it).ok()).map(|it| it.digest);
-    stored.filter(|stored| *stored != own && was_sent_as(wrapped, *stored)).unwrap_or(own)
+    stored.filter(|stored| *stored != own && was_sent_as(handlers, wrapped, *stored)).unwrap_or(own)
 }
 
 /// What a repeat of a keyed call gets. `None` if the handler has begun, and not finished.
@@ -128,30 +132,25 @@ fn put(turns: &Turns, key: Bytes, receipt: Receipt) {
 
 /// Ends the open turn, and sends `outcome` when that is committed. `since` is the bird's version
 /// before the call.
-pub(crate) fn answer(
-    turns: &Turns,
-    since: u64,
-    reply: impl Reply,
-    outcome: Result<Bytes, CallError>,
-) {
+pub(crate) fn answer(turns: &Turns, since: u64, reply: ReplyTo, outcome: Result<Bytes, CallError>) {
     match turns.end_call(End::Keep) {
-        Ok(()) => turns.hold(since, move |verdict| reply.send(verdict.and(outcome))),
+        Ok(()) => turns.hold(since, Box::new(move |committed| reply.send(committed.and(outcome)))),
         Err(error) => reply.send(Err(error)),
     }
 }
 
 /// A message whose handler has begun. `since` is the bird's version before that.
-pub(crate) struct Claimed<R> {
+pub(crate) struct Claimed {
     pub(crate) claim: Claim,
-    pub(crate) reply: R,
+    pub(crate) reply: ReplyTo,
     pub(crate) since: u64,
 }
 
-impl<R: Reply> Claimed<R> {
+impl Claimed {
     /// Ends the first turn of a handler that takes several. An outbox message is delivered with this turn.
     pub(crate) fn begin(self, turns: &Turns) -> Option<Self> {
         let Claim::Call { key, digest, rules } = &self.claim else {
-            self.finish(turns, Ok(()));
+            self.finish(turns, None);
             return None;
         };
         put(turns, key.clone(), CallReceipt { digest: *digest, outcome: None }.encode(rules.life));
@@ -163,19 +162,16 @@ impl<R: Reply> Claimed<R> {
         Some(self)
     }
 
-    /// Ends the turn in which the result of a hand-written handler is known.
-    pub(crate) fn finish<A: Serialize + DeserializeOwned>(
-        self,
-        turns: &Turns,
-        result: Result<A, CallError>,
-    ) {
+    /// Ends the turn in which the result of a hand-written handler is known. It is `None` if the handler
+    /// was interrupted.
+    pub(crate) fn finish(self, turns: &Turns, result: Option<&dyn Encode>) {
         if turns.is_halted() {
             return self.reply.send(Err(CallError::Interrupted));
         }
         let outcome = match (&self.claim, result) {
             (Claim::Outbox { .. }, _) => Ok(fate(true)),
-            (Claim::Call { rules, .. }, Ok(it)) => rules.encode(&it, "the call was handled, but"),
-            (Claim::Call { .. }, Err(_)) => Err(CallError::Unfinished),
+            (Claim::Call { rules, .. }, Some(it)) => rules.encode(it, "the call was handled, but"),
+            (Claim::Call { .. }, None) => Err(CallError::Unfinished),
         };
         self.claim.redeem(turns, outcome.clone());
         answer(turns, self.since, self.reply, outcome);
@@ -184,10 +180,10 @@ impl<R: Reply> Claimed<R> {
     /// Ends the turn of a method, and returns whether its changes are kept. The `Err` of a keyed call
     /// is its answer, and gets a receipt. A call that exceeds a limit gets none, nor does an outbox
     /// message whose turn is undone.
-    pub(crate) fn finish_method<A: Serialize + DeserializeOwned>(
+    pub(crate) fn finish_method(
         self,
         turns: &Turns,
-        result: &A,
+        result: &dyn Encode,
         error: Option<String>,
     ) -> bool {
         let has_failed = error.is_some();
@@ -204,7 +200,7 @@ impl<R: Reply> Claimed<R> {
             outcome = turns.end_call(End::KeepOrUndo).and(outcome);
         }
         let (is_kept, reply) = (!has_failed && outcome.is_ok(), self.reply);
-        turns.hold(self.since, move |verdict| reply.send(verdict.and(outcome)));
+        turns.hold(self.since, Box::new(move |committed| reply.send(committed.and(outcome))));
         is_kept
     }
 }
@@ -226,14 +222,10 @@ impl Claim {
 
 impl KeyRules {
     /// `effect` begins the error for an answer that is too large.
-    fn encode<A: Serialize + DeserializeOwned>(
-        self,
-        answer: &A,
-        effect: &str,
-    ) -> Result<Bytes, CallError> {
-        let encoded = codec::encode_for("the answer", Format::Extended, answer)?;
-        match (encoded.0.len(), self.max_answer) {
-            (length, limit) if length <= limit => Ok(Bytes::copy_from_slice(&encoded.0)),
+    fn encode(self, answer: &dyn Encode, effect: &str) -> Result<Bytes, CallError> {
+        let encoded = answer.encode()?;
+        match (encoded.len(), self.max_answer) {
+            (length, limit) if length <= limit => Ok(encoded),
             (length, limit) => Err(CallError::NotEncodable(format!(
                 "{effect} its answer has {length} bytes, more than the {limit} that \
                  `Builder::snapshot_bytes` allows a keyed call to store"

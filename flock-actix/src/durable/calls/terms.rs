@@ -5,6 +5,7 @@
 use bytes::Bytes;
 use flock_proto::MessageId;
 
+use crate::delivery::envelope::Envelope;
 use crate::durable::format::receipts::{CallReceipt, OutboxReceipt};
 use crate::error::CallError;
 
@@ -39,6 +40,15 @@ pub(crate) struct Wrapped<'a> {
 }
 
 impl<'a> Wrapped<'a> {
+    /// `None` unless the message is a keyed call, a fresh read, or from an outbox.
+    #[inline]
+    pub(crate) fn of(envelope: &'a Envelope) -> Option<Self> {
+        match envelope {
+            Envelope::Encoded(call) if call.info.message == TERMS => Self::read(&call.body),
+            _ => None,
+        }
+    }
+
     pub(crate) fn write(&self) -> Vec<u8> {
         let mut body = Vec::with_capacity(self.payload.len() + 64);
         let (kind, numbers): (u8, &[u64]) = match self.terms {

@@ -12,15 +12,16 @@
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::task::{Context as TaskContext, Poll};
+use std::task::{Context, Poll};
 
-use actix::{AsyncContext, Context};
 use flock_proto::Event;
 
-use crate::bird::message_handler::{Fired, MessageHandler};
-use crate::bird::{Bird, field_rules, message_handler, method};
+use crate::bird::any_actor::{AnyActor, Fired};
+use crate::bird::handlers::{Accepted, Handlers};
 use crate::codec::{self, Format};
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
+use crate::durable::alarm::Alarm;
+use crate::durable::calls::methods::end_notice;
 use crate::durable::jobs::attempt::Attempt;
 use crate::durable::jobs::attempts::Attempts;
 use crate::durable::jobs::done::EncodedDone;
@@ -29,7 +30,7 @@ use crate::durable::jobs::slots::{Slot, Slots, Waiter};
 use crate::durable::jobs::steps::{self, Moment, Step};
 use crate::durable::jobs::stored::{FailureKind, JobResult, Stage, StoredJob};
 use crate::durable::jobs::supervised::Supervised;
-use crate::durable::reminders::runner::Alarm;
+use crate::durable::life::loaded::Loaded;
 use crate::durable::retry::unreadable;
 use crate::durable::storage::Storage;
 use crate::durable::turns::Turns;
@@ -49,6 +50,7 @@ pub(crate) struct JobRunner {
     turns: Rc<Turns>,
     attempts: Rc<Attempts>,
     entry: Arc<BirdEntry>,
+    handlers: &'static Handlers,
     flock: Arc<Flock>,
     /// One for each type of which a job waits for a slot.
     waiters: Vec<Waiter>,
@@ -56,22 +58,32 @@ pub(crate) struct JobRunner {
 }
 
 impl JobRunner {
+    /// `None` if the bird has no job, and can't start any.
     pub(crate) fn new(
-        turns: Rc<Turns>,
-        attempts: Rc<Attempts>,
-        entry: Arc<BirdEntry>,
-        flock: Arc<Flock>,
-    ) -> Box<Self> {
-        attempts.on_hatch(turns.parts().jobs.all());
-        Box::new(Self { turns, attempts, entry, flock, waiters: vec![], alarm: Alarm::default() })
+        loaded: &Loaded,
+        entry: &Arc<BirdEntry>,
+        handlers: &'static Handlers,
+        flock: &Arc<Flock>,
+    ) -> Option<Box<Self>> {
+        let attempts = loaded.attempts.clone()?;
+        attempts.on_hatch(loaded.turns.parts().jobs.all());
+        Some(Box::new(Self {
+            turns: loaded.turns.clone(),
+            attempts,
+            entry: entry.clone(),
+            handlers,
+            flock: flock.clone(),
+            waiters: Vec::new(),
+            alarm: Alarm::default(),
+        }))
     }
 
     /// Takes the steps that are due. The bird's task is woken when there may be another.
-    pub(crate) fn poll<B: Bird>(
+    pub(crate) fn poll(
         &mut self,
-        (bird, ctx): (&mut B, &mut Context<B>),
+        actor: &mut dyn AnyActor,
         in_flight: &InFlight,
-        task: &mut TaskContext<'_>,
+        task: &mut Context<'_>,
     ) {
         self.attempts.forget_committed(self.turns.gate().last_committed());
         if self.turns.parts().jobs.all().list.is_empty() || self.entry.phase() != BirdPhase::Running
@@ -79,32 +91,32 @@ impl JobRunner {
             return self.waiters.clear();
         }
         self.attempts.poll(task);
-        self.take_steps((bird, ctx), in_flight, task);
+        self.take_steps(actor, in_flight, task);
         // The attempts that have just begun must wake the task, too.
         self.attempts.poll(task);
         // A slot that came to this bird would be of no use to anybody until the wait is over.
-        if ctx.waiting() {
+        if actor.is_waiting() {
             self.waiters.clear();
         }
     }
 
-    fn take_steps<B: Bird>(
+    fn take_steps(
         &mut self,
-        (bird, ctx): (&mut B, &mut Context<B>),
+        actor: &mut dyn AnyActor,
         in_flight: &InFlight,
-        task: &mut TaskContext<'_>,
+        task: &mut Context<'_>,
     ) {
         let mut cursor = 0;
         for _ in 0..STEPS_PER_POLL {
             // The pump is polled again when any of this is over.
-            if ctx.waiting() || self.turns.is_halted() || self.turns.machine().must_yield() {
+            if actor.is_waiting() || self.turns.is_halted() || self.turns.machine().must_yield() {
                 return;
             }
-            let Some((job, step, slot)) = self.next_step::<B>(&mut cursor, task) else { return };
+            let Some((job, step, slot)) = self.next_step(&mut cursor, task) else { return };
             match step {
-                Step::Offer(result) => self.offer((bird, ctx), in_flight, job, result),
+                Step::Offer(result) => self.offer(actor, in_flight, job, result),
                 Step::Update(changed) => self.update(*changed),
-                Step::Begin => self.begin::<B>(job, slot),
+                Step::Begin => self.begin(job, slot),
                 Step::Interrupt => self.interrupt(&job.key),
             }
         }
@@ -113,10 +125,10 @@ impl JobRunner {
 
     /// Goes round the list from `cursor`, and leaves that at the first job with something to do. If there
     /// is none, sets the timer, and queues for the slots that are needed.
-    fn next_step<B: Bird>(
+    fn next_step(
         &mut self,
         cursor: &mut usize,
-        task: &mut TaskContext<'_>,
+        task: &mut Context<'_>,
     ) -> Option<(StoredJob, Step, Option<Slot>)> {
         let turns = self.turns.clone();
         let (storage, parts) = (turns.gate().storage(), turns.parts());
@@ -128,7 +140,7 @@ impl JobRunner {
             *cursor = at;
             let job = &jobs.list[at];
             let own = self.attempts.of(job);
-            let job_type = job_type::<B>(job);
+            let job_type = self.job_type(job);
             let policy = job_type.map(|(_, it)| it.policy);
             match (Moment { now, policy, storage }).step(job, own) {
                 Err(until) => next = next.min(until),
@@ -162,7 +174,7 @@ impl JobRunner {
         None
     }
 
-    fn take_slot(&mut self, slots: &Arc<Slots>, task: &mut TaskContext<'_>) -> Option<Slot> {
+    fn take_slot(&mut self, slots: &Arc<Slots>, task: &mut Context<'_>) -> Option<Slot> {
         let at = match self.waiters.iter().position(|it| Arc::ptr_eq(&it.of, slots)) {
             Some(at) => at,
             None if let Some(slot) = slots.try_take() => return Some(slot),
@@ -190,9 +202,9 @@ impl JobRunner {
 
     /// Notes the job's next attempt in the record. It begins when that is committed. A job that this
     /// build can't run waits for another, and loses no attempt.
-    fn begin<B: Bird>(&self, job: StoredJob, slot: Option<Slot>) {
+    fn begin(&self, job: StoredJob, slot: Option<Slot>) {
         let (storage, now) = (self.storage(), self.storage().clocks.system_time());
-        let (job_type, work, slot) = match self.prepare::<B>(&job, slot) {
+        let (job_type, work, slot) = match self.prepare(&job, slot) {
             Ok(prepared) => prepared,
             Err(why) => return self.update(steps::not_runnable(&job, why, now)),
         };
@@ -218,14 +230,14 @@ impl JobRunner {
         self.turns.end(End::Keep);
     }
 
-    fn prepare<B: Bird>(
+    fn prepare(
         &self,
         job: &StoredJob,
         slot: Option<Slot>,
     ) -> Result<(JobType, Work, Slot), String> {
-        let ((_, job_type), slot) = job_type::<B>(job).zip(slot).ok_or_else(|| no_method(job))?;
+        let ((_, job_type), slot) = self.job_type(job).zip(slot).ok_or_else(|| no_method(job))?;
         let attempt = Attempt::new(job, self.entry.name.clone(), Flock::clone(&self.flock));
-        let work = (job_type.prepare)(&field_rules::of::<B>(), &job.input, attempt)
+        let work = (job_type.prepare)(&self.handlers.fields, &job.input, attempt)
             .map_err(|error| unreadable("the job", &job.message, error.text()))?;
         Ok((job_type, work, slot))
     }
@@ -234,25 +246,27 @@ impl JobRunner {
     fn interrupt(&self, key: &str) {
         if let Some(stop) = self.attempts.take_stop(key) {
             // Otherwise the next instance, which may find the job uncancelled, decides.
-            self.turns.hold(0, move |verdict| verdict.into_iter().for_each(|()| stop.notify_one()));
+            self.turns
+                .hold(0, Box::new(move |committed| _ = committed.map(|()| stop.notify_one())));
         }
     }
 
     /// Passes a result to the bird's method, in a turn that also removes the job. If that turn is
     /// undone, stores the result instead.
-    fn offer<B: Bird>(
+    fn offer(
         &self,
-        actor: (&mut B, &mut Context<B>),
+        actor: &mut dyn AnyActor,
         in_flight: &InFlight,
         job: StoredJob,
         result: JobResult,
     ) {
         let error = if self.attempts.begin_offer(&job.key) {
             // A panic here must not ground the bird, because Flock itself repeats the message.
-            let _excuse = in_flight.reminders.begin();
+            let _excuse = in_flight.excuses.begin();
             self.turns.change(|parts, _| parts.jobs.remove(&job.key));
             let place = (&self.entry.home.name, &self.entry.name);
-            let span = spans::result(job.trace.as_ref(), place, B::SHOWN_AS, &job.message);
+            let span =
+                spans::result(job.trace.as_ref(), place, self.handlers.shown_as, &job.message);
             let error = span.in_scope(|| self.call_method(actor, &job, &result));
             if error.is_some() && self.turns.is_halted() {
                 return;
@@ -263,7 +277,7 @@ impl JobRunner {
         };
         self.attempts.end_offer();
         if !matches!(job.stage, Stage::Ended { .. }) {
-            self.report_result::<B>(&job, &result);
+            self.report_result(&job, &result);
         }
         match error {
             None => self.attempts.on_recorded(&job.key, self.turns.version()),
@@ -275,16 +289,16 @@ impl JobRunner {
     }
 
     /// Ends the open turn. Returns why it was undone, if it was.
-    fn call_method<B: Bird>(
+    fn call_method(
         &self,
-        (bird, ctx): (&mut B, &mut Context<B>),
+        actor: &mut dyn AnyActor,
         job: &StoredJob,
         result: &JobResult,
     ) -> Option<String> {
-        let fired = message_of::<B>(job, result.clone()).and_then(|(handler, body)| {
-            message_handler::count::<B>(&self.entry.home, handler.id());
-            handler
-                .fire(bird, ctx, &self.entry.home, &body)
+        let fired = message_of(self.handlers, job, result.clone()).and_then(|(handler, body)| {
+            self.handlers.count(&self.entry.home, || handler.id);
+            actor
+                .fire(handler.id, &self.entry.home, &body)
                 .map_err(|error| unreadable("the job or its output", &job.message, error.text()))
         });
         let error = match fired {
@@ -292,19 +306,24 @@ impl JobRunner {
             Ok(Fired::Handler(_)) => Some(no_method(job)),
             Err(why) => Some(why),
         };
-        method::end_notice(&self.turns, ctx, error)
+        end_notice(&self.turns, error, actor.is_stopping())
     }
 
-    fn report_result<B: Bird>(&self, job: &StoredJob, result: &JobResult) {
+    fn report_result(&self, job: &StoredJob, result: &JobResult) {
         let Some(failure) = result.as_ref().err().filter(|it| it.kind != FailureKind::Cancelled)
         else {
             return;
         };
-        if let Some((name, job_type)) = job_type::<B>(job) {
+        if let Some((name, job_type)) = self.job_type(job) {
             self.storage().jobs.slots(job_type.kind(name)).given_up.fetch_add(1, Ordering::Relaxed);
         }
         let (bird, why) = (self.entry.name.clone(), failure.to_string());
         self.storage().report(Event::JobGaveUp { bird, job: job.name.clone(), why });
+    }
+
+    /// The type of a job, with the wire name of its `Done`.
+    fn job_type(&self, job: &StoredJob) -> Option<(&'static str, JobType)> {
+        handler(self.handlers, job).and_then(|it| Some((it.name, it.job?)))
     }
 
     fn storage(&self) -> &Arc<Storage> {
@@ -313,11 +332,12 @@ impl JobRunner {
 }
 
 /// The handler of a job's result, and the encoded message for it.
-pub(crate) fn message_of<B: Bird>(
+pub(crate) fn message_of(
+    handlers: &Handlers,
     job: &StoredJob,
     result: JobResult,
-) -> Result<(&'static MessageHandler<B>, bytes::Bytes), String> {
-    let handler = handler::<B>(job).ok_or_else(|| no_method(job))?;
+) -> Result<(&'static Accepted, bytes::Bytes), String> {
+    let handler = handler(handlers, job).ok_or_else(|| no_method(job))?;
     let done = EncodedDone {
         name: job.name.as_str().into(),
         key: job.key.clone(),
@@ -325,15 +345,11 @@ pub(crate) fn message_of<B: Bird>(
         job: job.input.clone(),
         result,
     };
-    Ok((handler, codec::encode_args(B::SPECIES, Format::Extended, &done)?))
+    Ok((handler, codec::encode_args(handlers.species, Format::Extended, &done)?))
 }
 
-fn handler<B: Bird>(job: &StoredJob) -> Option<&'static MessageHandler<B>> {
-    B::HANDLERS.iter().find(|it| it.job.is_some() && it.name() == job.message)
-}
-
-fn job_type<B: Bird>(job: &StoredJob) -> Option<(&'static str, JobType)> {
-    handler::<B>(job).and_then(|it| Some((it.name(), it.job?)))
+fn handler(handlers: &Handlers, job: &StoredJob) -> Option<&'static Accepted> {
+    handlers.all().find(|it| it.job.is_some() && it.name == job.message)
 }
 
 fn no_method(job: &StoredJob) -> String {

@@ -4,22 +4,27 @@
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::{EndWhy, Event, Origin, SpeciesId, Time, Why};
+use flock_proto::{EndWhy, Event, Origin, SpeciesId, Suspension, Time, Why};
 use tokio::time::{Instant, sleep};
 
 use crate::bird::HatchWhy;
+use crate::bird::handlers::Handlers;
 use crate::codec::Format;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::call_info::WAKE;
 use crate::delivery::envelope::fail_all;
 use crate::delivery::orders::InstanceEnd;
 use crate::delivery::species::Species;
-use crate::durable::calls::admission::{Inbox as _, Need};
+use crate::durable::calls::admission::{Need, fail_calls};
+use crate::durable::door::Engine;
 use crate::durable::format::receipts::RequestReceipt;
 use crate::durable::format::record::{Birth, Record, State};
+use crate::durable::jobs::attempts::Attempts;
+use crate::durable::life::loaded::Loaded;
 use crate::durable::life::row_end::{Goal, RowEnd};
 use crate::durable::reminders::stored::StoredReminder;
 use crate::durable::storage::Storage;
@@ -40,13 +45,14 @@ const MARK_AGAIN_AFTER: Duration = Duration::from_millis(100);
 pub(crate) struct StoredBird {
     entry: Arc<BirdEntry>,
     storage: Arc<Storage>,
+    handlers: &'static Handlers,
     origin: Origin,
     /// The state that the bird has brought from a nest on which its species isn't durable yet.
     snapshot: Option<Bytes>,
     /// The bird that the last instance was, or was about to be.
     birth: Option<Birth>,
     /// The instance that is hatching or running, or whose last commit is still to come.
-    pub(crate) instance: Option<Loaded>,
+    instance: Option<Rc<Loaded>>,
     /// Whether an earlier instance on this nest has read or written a live row.
     had_row: bool,
     was_superseded: bool,
@@ -54,21 +60,8 @@ pub(crate) struct StoredBird {
     previous: Option<Box<Lineage>>,
     /// The reminder whose handler an earlier instance on this nest didn't finish.
     interrupted: Option<StoredReminder>,
-}
-
-/// What an instance has found in the store.
-#[derive(Clone)]
-pub(crate) struct Loaded {
-    pub(crate) turns: Rc<Turns>,
-    pub(crate) args: Bytes,
-    /// Whether a call has created the bird.
-    pub(crate) is_on_demand: bool,
-    /// Whether the bird existed in the store. If not, it is new, or takes over a stopped bird's state.
-    pub(super) has_row: bool,
-    /// The epoch of trust in which the row was read.
-    pub(crate) epoch: Option<Epoch>,
-    /// The store's era at that time.
-    pub(crate) era: u64,
+    /// The attempts at jobs outlive the instances. Set once an instance may have a job.
+    attempts: Option<Rc<Attempts>>,
 }
 
 /// What the store has under a bird's name.
@@ -81,22 +74,17 @@ pub(crate) struct Found {
     is_over: bool,
 }
 
-impl Loaded {
-    pub(crate) fn may_have_row(&self) -> bool {
-        self.has_row || self.turns.version() > 0
-    }
-}
-
 impl StoredBird {
     pub(crate) fn new(
         entry: &Arc<BirdEntry>,
+        handlers: &'static Handlers,
         origin: Origin,
         snapshot: Option<Bytes>,
     ) -> Option<Self> {
-        let (entry, storage) = (entry.clone(), entry.home.storage.get()?.clone());
         Some(Self {
-            entry,
-            storage,
+            entry: entry.clone(),
+            storage: Storage::of(&entry.home)?.clone(),
+            handlers,
             origin,
             snapshot,
             birth: None,
@@ -105,6 +93,7 @@ impl StoredBird {
             was_superseded: false,
             previous: None,
             interrupted: None,
+            attempts: None,
         })
     }
 
@@ -125,7 +114,7 @@ impl StoredBird {
                     Ok(Some(found)) => return Ok(found),
                     Ok(None) => sleep(READ_AGAIN_AFTER).await,
                     Err(error) => {
-                        entry.fail_calls(Need::Row, &error);
+                        fail_calls(&entry, Need::Row, &error);
                         if is_first_hatch {
                             return Err(InstanceEnd::NotHatched(format!(
                                 "the store fails: {error}"
@@ -141,11 +130,14 @@ impl StoredBird {
     /// only if the bird is new.
     pub(crate) fn open(
         &mut self,
-        species: &Species,
         Found { row, entries, epoch, era, is_over }: Found,
         args: &Bytes,
-        (why, is_first_hatch): (Why, bool),
-    ) -> Result<(), InstanceEnd> {
+        why: Why,
+        is_first_hatch: bool,
+    ) -> Result<Box<Engine>, InstanceEnd> {
+        let plane = self.entry.home.clone();
+        let unknown = || InstanceEnd::NotHatched("this nest doesn't know the species".into());
+        let species = plane.species(self.handlers.id).ok_or_else(unknown)?;
         let (stamp, base) = (row.as_ref().map(|row| row.stamp), Base::of(row.as_ref()));
         if let Some(previous) = self.previous.take() {
             self.storage.history.compare(&previous, stamp);
@@ -173,7 +165,7 @@ impl StoredBird {
             Some(record) if has_row => self.check_stored(record, species)?,
             _ if is_over => return Err(gone(is_first_hatch)),
             stopped => {
-                self.check_new(species, stamp.is_some(), (why, is_first_hatch))?;
+                self.check_new(species, stamp.is_some(), why, is_first_hatch)?;
                 self.new_record(stopped, species, args, is_first_hatch)?
             }
         };
@@ -190,34 +182,59 @@ impl StoredBird {
             Gate::new(self.storage.clone(), self.entry.name.clone(), species.name.into(), base);
         let (args, is_on_demand) = (record.args.clone(), matches!(record.birth, Birth::Call(_)));
         let views = self.storage.views.of(species.name);
+        if record.jobs.is_some() || !self.storage.jobs.kinds_of(species.name).is_empty() {
+            self.attempts.get_or_insert_default();
+        }
         let turns = Turns::new(gate, Committed { record, entries, has_row, views });
-        let loaded = Loaded { turns, args, is_on_demand, has_row, epoch, era };
-        if self.is_created_by(&loaded) {
-            loaded.turns.change(|parts, turn| parts.state.write(turn));
+        let creates_bird = !has_row && self.origin.request.is_some();
+        if creates_bird {
+            turns.change(|parts, turn| parts.state.write(turn));
         }
         if let Some(reminder) = &self.interrupted {
-            loaded.turns.change(|parts, turn| parts.reminders.back_off(turn, reminder));
+            turns.change(|parts, turn| parts.reminders.back_off(turn, reminder));
         }
-        self.instance = Some(loaded);
-        Ok(())
+        let attempts = self.attempts.clone();
+        let loaded =
+            Loaded { turns, args, is_on_demand, has_row, epoch, era, creates_bird, attempts };
+        let loaded = self.instance.insert(Rc::new(loaded)).clone();
+        Ok(Engine::new(loaded, self.entry.clone(), self.handlers))
     }
 
-    /// Whether the instance's first turn creates the row, so that a start request can be answered.
-    const fn is_created_by(&self, instance: &Loaded) -> bool {
-        !instance.has_row && self.origin.request.is_some()
+    /// The arguments in the bird's row.
+    pub(crate) fn args(&self) -> Option<&Bytes> {
+        Some(&self.instance.as_ref()?.args)
     }
 
-    /// The turns of the instance, if the first of them creates the row.
-    pub(crate) fn creating(&self) -> Option<Rc<Turns>> {
-        Some(self.instance.as_ref().filter(|it| self.is_created_by(it))?.turns.clone())
+    /// Whether a call has created the bird.
+    pub(crate) fn is_on_demand(&self) -> bool {
+        self.instance.as_ref().is_some_and(|it| it.is_on_demand)
+    }
+
+    pub(crate) fn may_have_row(&self) -> bool {
+        self.instance.as_ref().is_some_and(|it| it.may_have_row())
+    }
+
+    /// Delays a departure if attempts at jobs are under way, and returns their number.
+    pub(crate) fn delay_move(&self, why: Suspension) -> Option<usize> {
+        self.attempts.as_ref()?.delay_move(why)
+    }
+
+    #[inline]
+    pub(crate) fn delays_move(&self) -> bool {
+        self.attempts.as_ref().is_some_and(|it| it.delays_move())
+    }
+
+    /// Ready when a move that was delayed may go on.
+    pub(crate) fn poll_move(&self, task: &Waker) -> Poll<Suspension> {
+        let Some(attempts) = &self.attempts else { return Poll::Pending };
+        attempts.poll_move(self.entry.home.settings.drain_timeout, || self.has_lost_store(), task)
     }
 
     /// Call this before the bird hatches again.
     pub(crate) fn forget_instance(&mut self) {
         let Some(instance) = self.instance.take() else { return };
         // If the store has refused to create a started bird, the next instance tries again.
-        let is_unborn =
-            self.is_created_by(&instance) && instance.turns.gate().last_committed() == 0;
+        let is_unborn = instance.creates_bird && instance.turns.gate().last_committed() == 0;
         self.had_row |= instance.may_have_row() && !is_unborn;
         self.previous = instance.turns.gate().lineage().map(Box::new);
         self.interrupted =
@@ -246,7 +263,8 @@ impl StoredBird {
         &self,
         species: &Species,
         has_ended: bool,
-        (why, is_first_hatch): (Why, bool),
+        why: Why,
+        is_first_hatch: bool,
     ) -> Result<(), InstanceEnd> {
         if self.origin.request.is_some() {
             let is_gone = !is_first_hatch && self.had_row;
@@ -311,7 +329,8 @@ impl StoredBird {
     /// Closes the turns of an instance that has ended. The future resolves when they are committed,
     /// or can no longer be.
     pub(crate) fn last_commit(&self) -> impl Future<Output = ()> + use<> {
-        let committed = self.instance.as_ref().map(|Loaded { turns, .. }| {
+        let committed = self.instance.as_ref().map(|instance| {
+            let turns = &instance.turns;
             turns.end(End::Close { stops_bird: false });
             turns.gate().committed(turns.version())
         });
@@ -324,12 +343,12 @@ impl StoredBird {
     }
 
     /// Whether the store has refused a change of the last instance, or the instance has given it up.
-    pub(crate) fn has_lost_changes(&self) -> bool {
+    fn has_lost_changes(&self) -> bool {
         self.instance.as_ref().is_some_and(|it| !it.turns.is_committed())
     }
 
     /// Reports why the last instance ended, if it was for the store's sake, and what that has cut off.
-    pub(crate) fn report_halt(&mut self) {
+    fn report_halt(&mut self) {
         self.instance
             .iter()
             .for_each(|it| it.turns.parts().reminders.report_cut_handlers(it.turns.gate()));
@@ -349,8 +368,19 @@ impl StoredBird {
     }
 
     /// Waits for the last commit of a bird that leaves this nest. If the store takes longer than
-    /// the drain timeout, the changes that no caller has seen are given up.
-    pub(crate) async fn drain(&self) {
+    /// the drain timeout, the changes that no caller has seen are given up. Returns how the instance has
+    /// ended, as the store sees it.
+    pub(crate) async fn finish(&mut self, end: InstanceEnd) -> InstanceEnd {
+        self.drain().await;
+        self.report_halt();
+        match end {
+            // The bird has stopped itself on old state. The store has refused that, like any change.
+            InstanceEnd::Itself if self.has_lost_changes() => InstanceEnd::Outdated,
+            end => end,
+        }
+    }
+
+    async fn drain(&self) {
         let (plane, last_commit) = (&self.entry.home, self.last_commit());
         self.give_up_if_store_is_lost();
         tokio::select! {
@@ -370,7 +400,7 @@ impl StoredBird {
         }
     }
 
-    pub(crate) fn has_lost_store(&self) -> bool {
+    fn has_lost_store(&self) -> bool {
         let view = self.entry.home.view();
         let profile = view.member(view.me()).and_then(|me| me.profile.as_ref());
         let offers =
@@ -382,7 +412,7 @@ impl StoredBird {
     /// bird. The name isn't free until that is done, however long the store is away.
     pub(crate) async fn stop_if_ended(&self, end: &InstanceEnd) {
         let last = self.instance.as_ref();
-        let has_row = last.is_some_and(Loaded::may_have_row);
+        let has_row = self.may_have_row();
         let ends = match end {
             InstanceEnd::Stopped(EndWhy::Stopped, _) => true,
             InstanceEnd::Itself | InstanceEnd::NoSuchThing(_) => has_row,
@@ -428,7 +458,7 @@ impl StoredBird {
             && row.status == Status::Live
             && Record::decode(&row.record).is_ok_and(|it| Some(it.birth) != own)
         {
-            entry.fail_calls(Need::Row, &"another nest has started a new bird of this name");
+            fail_calls(entry, Need::Row, &"another nest has started a new bird of this name");
         }
     }
 

@@ -11,7 +11,10 @@ use std::time::Duration;
 
 use flock_proto::{BirdName, Event, MessageId, SpeciesId};
 
-use crate::durable::calls::terms::{Refusal, Terms, Wrapped};
+use crate::delivery::DataPlane;
+use crate::delivery::call_info::CallInfo;
+use crate::delivery::species::Species;
+use crate::durable::calls::terms::{Refusal, TERMS, Terms, Wrapped};
 use crate::durable::format::receipts::{OUTBOX_RECEIPT_LIFE, OutboxReceipt};
 use crate::durable::format::time::micros;
 use crate::durable::outbox::backlog::{Obstacle, STALLED_AFTER, Stall};
@@ -42,20 +45,9 @@ const WRITES: usize = 3;
 /// Whether the receiver has handled the message.
 pub(crate) type Answer = Pin<Box<dyn Future<Output = Result<bool, CallError>> + Send>>;
 
-/// The nest that carries the messages.
-pub(crate) trait Transport: Send + Sync {
-    /// Sends at once, so that messages leave in the order of these calls.
-    fn call(self: Arc<Self>, to: &BirdName, species: SpeciesId, message: Wrapped<'_>) -> Answer;
-    fn is_closed(&self) -> bool;
-    /// How long a message is tried after errors that may pass.
-    fn deliver_within(&self) -> Duration;
-    #[cfg(feature = "testing")]
-    fn delivers_twice(&self) -> bool;
-}
-
 /// The way from one outbox to one receiver.
 pub(crate) struct Route<'a> {
-    pub(crate) transport: &'a Arc<dyn Transport>,
+    pub(crate) plane: &'a Arc<DataPlane>,
     pub(crate) storage: &'a Arc<Storage>,
     pub(crate) from: &'a BirdName,
     pub(crate) outbox: u64,
@@ -200,7 +192,7 @@ impl Route<'_> {
             last = self.delivered(number);
         }
         #[cfg(feature = "testing")]
-        if self.transport.delivers_twice() {
+        if self.plane.settings.delivers_twice.load(Ordering::Relaxed) {
             for message in messages().take_while(|it| it.number <= last).collect::<Vec<_>>() {
                 let _ = self.send(message, 0).await;
             }
@@ -236,9 +228,18 @@ impl Route<'_> {
         self.call(message, terms, &message.body)
     }
 
+    /// Sends at once, so that messages leave in the order of these calls.
     fn call(&self, message: &OutboxMessage, terms: Terms<'_>, payload: &[u8]) -> Answer {
         let wrapped = Wrapped { terms, message: MessageId::of(&message.name), payload };
-        self.transport.clone().call(self.to, SpeciesId::of(&message.species), wrapped)
+        let plane = self.plane;
+        let species = SpeciesId::of(&message.species);
+        // The build that has stored the message may have had another wire name for its receiver.
+        let is_heir = |it: &&Species| it.also_stored_as.contains(&message.species.as_str());
+        let heir = plane.all_species().find(is_heir).filter(|_| !plane.view().is_durable(species));
+        let species = heir.map_or(species, |it| SpeciesId::of(it.name));
+        let info = CallInfo { made: plane.hlc(), ..CallInfo::new(plane.me(), species, TERMS) };
+        let within = plane.settings.call_deadline;
+        Box::pin(plane.call_encoded(self.to.as_str(), info, &wrapped.write(), within))
     }
 
     pub(crate) fn is_older(&self, message: &OutboxMessage, age: Duration) -> bool {
@@ -246,7 +247,7 @@ impl Route<'_> {
     }
 
     fn is_hopeless(&self, message: &OutboxMessage, error: &CallError) -> bool {
-        let (patience, opened) = (self.transport.deliver_within(), self.storage.clocks.opened);
+        let (patience, opened) = (self.plane.settings.deliver_within, self.storage.clocks.opened);
         match error {
             _ if message.never_gives_up => false,
             CallError::NoSuchBird

@@ -9,7 +9,8 @@ use std::time::Duration;
 use flock_proto::BirdName;
 use tokio::time::sleep;
 
-use crate::durable::outbox::attempts::{Round, Route, Transport, WINDOW};
+use crate::delivery::DataPlane;
+use crate::durable::outbox::attempts::{Round, Route, WINDOW};
 use crate::durable::outbox::stored::{Batch, Failure, OutboxMessage};
 use crate::durable::storage::Storage;
 use crate::durable::turns::Turns;
@@ -32,19 +33,19 @@ struct Shared {
 /// The task for one receiver.
 struct Dispatcher {
     turns: Rc<Turns>,
-    transport: Arc<dyn Transport>,
+    plane: Arc<DataPlane>,
     shared: Rc<Shared>,
     to: BirdName,
 }
 
 /// Begins to deliver the messages that the instance has loaded, and those that it will send. `era` is
 /// the one in which it has read its row.
-pub(crate) fn start(turns: &Rc<Turns>, transport: Arc<dyn Transport>, era: u64) {
+pub(crate) fn start(turns: &Rc<Turns>, plane: &Arc<DataPlane>, era: u64) {
     let shared = Rc::new(Shared { checked: Cell::new(era), will_tidy: Cell::new(false) });
-    let (weak, transport) = (Rc::downgrade(turns), Arc::downgrade(&transport));
+    let (weak, plane) = (Rc::downgrade(turns), Arc::downgrade(plane));
     let start = Box::new(move |to| {
-        if let Some((turns, transport)) = weak.upgrade().zip(transport.upgrade()) {
-            let task = Dispatcher { turns, transport, shared: shared.clone(), to };
+        if let Some((turns, plane)) = weak.upgrade().zip(plane.upgrade()) {
+            let task = Dispatcher { turns, plane, shared: shared.clone(), to };
             actix_rt::spawn(async move {
                 task.deliver().await;
                 let gate = task.turns.gate();
@@ -61,7 +62,7 @@ impl Dispatcher {
     /// Runs until the receiver has no message left. After the instance has ended, it stops at the first
     /// failure.
     async fn deliver(&self) {
-        let (Self { turns, transport, shared, to }, gate) = (self, self.turns.gate());
+        let (Self { turns, plane, shared, to }, gate) = (self, self.turns.gate());
         let (storage, mut window, mut pause) = (gate.storage(), WINDOW, FIRST_PAUSE);
         while let Some(batch) = self.next_batch(window).await {
             // After an interruption, the store may no longer have these messages.
@@ -69,11 +70,11 @@ impl Dispatcher {
             if era != shared.checked.get() {
                 match gate.check_row(|| turns.version(), || false).await {
                     Ok(Some(_)) => shared.checked.set(era),
-                    Err(_) if !turns.is_halted() && !transport.is_closed() => continue,
+                    Err(_) if !turns.is_halted() && !plane.is_closed() => continue,
                     _ => return,
                 }
             }
-            let route = Route { transport, storage, from: gate.name(), outbox: batch.outbox, to };
+            let route = Route { plane, storage, from: gate.name(), outbox: batch.outbox, to };
             // After a failure, the messages behind the first would most likely be sent in vain.
             window = 1;
             match route.deliver(&batch).await {
@@ -90,7 +91,7 @@ impl Dispatcher {
                 Round::Failed(_) => {
                     wait_for_attempt(&route, pause).await;
                     pause = (pause * 2).min(LAST_PAUSE);
-                    if turns.is_halted() || transport.is_closed() {
+                    if turns.is_halted() || plane.is_closed() {
                         return;
                     }
                 }

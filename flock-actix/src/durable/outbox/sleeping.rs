@@ -9,8 +9,9 @@ use tokio::task::JoinSet;
 
 use crate::delivery::DataPlane;
 use crate::durable::format::record::Record;
-use crate::durable::outbox::attempts::{Round, Route, Transport, WINDOW};
+use crate::durable::outbox::attempts::{Round, Route, WINDOW};
 use crate::durable::outbox::stored::{Outbox, OutboxMessage};
+use crate::durable::signals::wake;
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::PATIENCE;
 use crate::durable::storage::gate::Gate;
@@ -52,21 +53,15 @@ pub(crate) async fn deliver(
 ) -> Option<()> {
     let rollbacks = storage.history.rollbacks();
     let mut outbox = outbox_of(&storage.reads.load(name).await.ok()??)?;
-    let transport: Arc<dyn Transport> = plane.clone();
     let mut attempts = JoinSet::new();
     let (id, mut next) = (outbox.id, outbox.receivers().cloned().collect::<Vec<_>>());
     loop {
         for to in next.drain(..) {
             let Some(batch) = outbox.batch(&to, WINDOW) else { continue };
-            let (transport, storage, from) = (transport.clone(), storage.clone(), name.clone());
+            let (plane, storage, from) = (plane.clone(), storage.clone(), name.clone());
             attempts.spawn(async move {
-                let route = Route {
-                    transport: &transport,
-                    storage: &storage,
-                    from: &from,
-                    outbox: id,
-                    to: &to,
-                };
+                let route =
+                    Route { plane: &plane, storage: &storage, from: &from, outbox: id, to: &to };
                 Attempt { round: route.deliver(&batch).await, to, sent: batch.first }
             });
         }
@@ -80,8 +75,7 @@ pub(crate) async fn deliver(
         outbox = commit(plane, storage, (name, id), &ended, rollbacks).await?;
         for Attempt { to, sent, round } in ended {
             if let Round::GivenUp(failure) = round {
-                Route { transport: &transport, storage, from: name, outbox: id, to: &to }
-                    .report(&sent, failure);
+                Route { plane, storage, from: name, outbox: id, to: &to }.report(&sent, failure);
             }
             next.push(to);
         }
@@ -133,7 +127,7 @@ async fn commit(
         }
         if row.status != Status::Live {
             // If this fails, the next bird only learns of the change later.
-            let _ = plane.check_row(name, SpeciesId::of(&row.species), PATIENCE).await;
+            let _ = wake::check_row(&plane, name, SpeciesId::of(&row.species), PATIENCE).await;
         }
     }
 }

@@ -49,7 +49,7 @@ impl<'a> TestAttempt<'a> {
         let age = self.route.storage.clocks.system_time().saturating_sub(message.sent_at);
         let age = Duration::from_micros(age.try_into().unwrap_or(0));
         let grown = (age * if is_slow { GROWTH_IF_SLOW } else { GROWTH }).max(age + FIRST_PAUSE);
-        let limits = [self.route.transport.deliver_within(), OUTBOX_RECEIPT_LIFE / 2];
+        let limits = [self.route.plane.settings.deliver_within, OUTBOX_RECEIPT_LIFE / 2];
         let next = limits.into_iter().filter(|limit| *limit > age).fold(grown, Duration::min);
         self.note(terms::Refusal::explain(error), now + next.saturating_sub(age), is_slow);
     }

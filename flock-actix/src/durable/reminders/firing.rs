@@ -6,30 +6,19 @@
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use crate::bird::any_actor::{NotHandled, PollResult};
 use crate::durable::format::time::micros;
 use crate::durable::reminders::stored::StoredReminder;
 
 /// A handler that takes longer than this counts as failed, so that the bird's other reminders fire.
 const HANDLE_WITHIN: Duration = Duration::from_secs(600);
 
-/// Why a reminder wasn't handled.
-#[derive(Clone)]
-pub(crate) enum Failure {
-    /// The handler has asked to be tried again.
-    Retry(String),
-    /// The handler couldn't begin, or didn't come to its end.
-    Unfinished(String),
-}
-
-/// Polls for the result of a reminder's handler.
-pub(crate) type Outcome = Box<dyn FnMut(&mut Context<'_>) -> Poll<Result<(), Failure>>>;
-
 pub(super) struct Firing {
     pub(super) reminder: StoredReminder,
     /// What has replaced the reminder while it was due. It follows in place of the next period.
     pub(super) successor: Option<StoredReminder>,
     /// `None` while the handler's first turn runs.
-    pub(super) outcome: Option<(Outcome, Waker)>,
+    pub(super) outcome: Option<(PollResult, Waker)>,
     /// Whether the reminder has been replaced by what follows it.
     pub(super) is_advanced: bool,
     pub(super) overruled: Overruled,
@@ -69,10 +58,10 @@ impl Firing {
         self.successor.clone().or_else(|| self.reminder.next(now))
     }
 
-    pub(super) fn poll(&mut self, now: i64) -> Poll<Result<(), Failure>> {
+    pub(super) fn poll(&mut self, now: i64) -> Poll<Result<(), NotHandled>> {
         let Some((outcome, task)) = &mut self.outcome else { return Poll::Pending };
         match outcome(&mut Context::from_waker(task)) {
-            Poll::Pending if now >= self.deadline => Poll::Ready(Err(Failure::Unfinished(
+            Poll::Pending if now >= self.deadline => Poll::Ready(Err(NotHandled::Unfinished(
                 format!("it took longer than {HANDLE_WITHIN:?}"),
             ))),
             polled => polled,

@@ -5,10 +5,11 @@ use std::task::{Poll, Waker};
 
 use flock_proto::{BirdName, Event, MAX_REMINDERS};
 
+use crate::bird::any_actor::{NotHandled, PollResult};
 use crate::durable::format::record::Record;
 use crate::durable::headroom::Limit;
 use crate::durable::reminders::at_risk::AtRisk;
-use crate::durable::reminders::firing::{Failure, Firing, Outcome, Overruled};
+use crate::durable::reminders::firing::{Firing, Overruled};
 use crate::durable::reminders::stored::{ReminderList, StoredReminder};
 use crate::durable::retry::Remedy;
 use crate::durable::storage::gate::Gate;
@@ -163,17 +164,17 @@ impl Reminders {
     }
 
     /// From now on, the end of each turn polls for the handler's result.
-    pub(crate) fn await_outcome(&mut self, outcome: Outcome, task: &Waker) {
+    pub(crate) fn await_outcome(&mut self, outcome: PollResult, task: &Waker) {
         if let Some(firing) = &mut self.firing {
             firing.outcome = Some((outcome, task.clone()));
         }
     }
 
     /// Records the result of the firing's handler in the open turn.
-    fn finish(&mut self, gate: &Gate, firing: Firing, outcome: Result<(), Failure>) {
+    fn finish(&mut self, gate: &Gate, firing: Firing, outcome: Result<(), NotHandled>) {
         let (storage, name) = (gate.storage(), firing.reminder.name.clone());
         let (now, is_overruled) = (storage.clocks.system_time(), firing.overruled != Overruled::No);
-        if matches!(outcome, Err(Failure::Unfinished(_))) {
+        if matches!(outcome, Err(NotHandled::Unfinished(_))) {
             self.at_risk.give_up(gate);
         }
         match outcome {
@@ -185,8 +186,8 @@ impl Reminders {
                 }
             }
             // Its changes are committed without it, so another firing would repeat them.
-            Err(Failure::Unfinished(_)) if firing.is_advanced => {}
-            Err(Failure::Retry(why) | Failure::Unfinished(why)) => {
+            Err(NotHandled::Unfinished(_)) if firing.is_advanced => {}
+            Err(NotHandled::Retry(why) | NotHandled::Unfinished(why)) => {
                 if !is_overruled {
                     self.set(
                         &name,

@@ -3,10 +3,12 @@
 use flock_proto::BirdName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::sync::oneshot;
 
 use crate::durable::format::record::WITH_JOBS;
+use crate::durable::handle::EngineHandle;
 use crate::durable::reminders::schedule::{Times, When};
-use crate::durable::reminders::stored::{StoredReminder, Value};
+use crate::durable::reminders::stored::{PendingChange, StoredReminder, Value};
 use crate::durable::state::stored::Stored;
 use crate::error::RequestError;
 use crate::reminders::due::encode_value;
@@ -81,6 +83,20 @@ impl<T> Stored<T> {
 
     /// Returns the bird's reminders, the earliest first.
     pub fn reminders(&self) -> Vec<Reminder> {
-        self.turns.parts().reminders.list().own().map(Reminder::of_stored).collect()
+        self.turns.parts().reminders.list().own().map(StoredReminder::message).collect()
+    }
+}
+
+impl EngineHandle {
+    /// Replaces or cancels the reminder with this name, in a turn of its own. Returns the bird's reminders
+    /// once that is committed.
+    pub(crate) async fn change_reminder(
+        &self,
+        change: Option<(BirdName, Option<StoredReminder>)>,
+    ) -> Result<Vec<Reminder>, RequestError> {
+        let (answer, answered) = oneshot::channel();
+        self.0.add_change(PendingChange { change, answer });
+        let list = answered.await.unwrap_or(Err(RequestError::NoSuchBird))?;
+        Ok(list.own().map(StoredReminder::message).collect())
     }
 }

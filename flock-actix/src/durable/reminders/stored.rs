@@ -14,6 +14,7 @@ use crate::durable::reminders::cron::Cron;
 use crate::durable::reminders::schedule::{First, MIN_PERIOD, Schedule};
 use crate::durable::retry::{Remedy, shortened};
 use crate::error::RequestError;
+use crate::reminders::reminder::Reminder;
 
 /// How far a bird's reading of the clock may be from Flock's, in microseconds.
 const ABOUT_NOW: u64 = 1_000_000;
@@ -142,12 +143,13 @@ impl StoredReminder {
         self.retry.map_or(self.due, |retry| retry.at)
     }
 
-    pub(crate) fn due_time(&self) -> SystemTime {
-        system_time(self.due)
+    /// The reminder as its bird sees it.
+    pub(crate) fn message(&self) -> Reminder {
+        Reminder { name: self.name.to_string(), due: self.due_time(), every: self.every.map(span) }
     }
 
-    pub(crate) fn period(&self) -> Option<Duration> {
-        self.every.map(span)
+    pub(crate) fn due_time(&self) -> SystemTime {
+        system_time(self.due)
     }
 
     pub(crate) fn failures(&self) -> u32 {

@@ -4,6 +4,7 @@
 use flock_proto::MessageId;
 use serde::{Deserialize, Serialize};
 
+use crate::bird::handlers::Handlers;
 use crate::codec::{self, Format};
 use crate::delivery::boxed_call::BoxedCall;
 use crate::durable::calls::claims;
@@ -23,15 +24,20 @@ pub(crate) struct Order {
     pub(crate) reminders: Vec<String>,
 }
 
-/// Handles the message in a turn of its own. `is_known` says whether the species can take a job's result.
+/// Handles the message in a turn of its own.
 #[cold]
-pub(crate) fn apply(call: BoxedCall, turns: &Turns, is_known: impl Fn(&StoredJob) -> bool) {
+pub(crate) fn apply(call: BoxedCall, turns: &Turns, handlers: &Handlers) {
+    // Whether the bird has a method for the result of a job, and can read the job that comes with it.
+    let is_known = |job: &StoredJob| {
+        let job_type = handlers.named(&job.message).and_then(|it| it.job);
+        job_type.is_some_and(|it| (it.can_read)(&job.input))
+    };
     let (since, now) = (turns.version(), turns.gate().storage().clocks.system_time());
     let answer =
         call.reply.plane.decode(&call.body).and_then(|Order { remedy, jobs, reminders }| {
             let changed = turns.change(|parts, _| {
                 let jobs =
-                    jobs.iter().filter(|key| parts.jobs.mend(key, remedy, now, &is_known)).count();
+                    jobs.iter().filter(|key| parts.jobs.mend(key, remedy, now, is_known)).count();
                 jobs + reminders
                     .iter()
                     .filter(|name| parts.reminders.mend(name, remedy, now))

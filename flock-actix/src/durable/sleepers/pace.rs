@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::delivery::DataPlane;
 use crate::durable::outbox::sleeping::Outboxes;
+use crate::durable::signals::wake;
 use crate::durable::sleepers::unwoken::Unwoken;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
@@ -81,7 +82,7 @@ impl Pace {
         let (storage, outboxes) = (self.storage.clone(), self.outboxes.clone());
         let unwoken = self.unwoken.clone();
         self.plane.spawn(async move {
-            let woken = plane.wake(&name, species, seen, WAKE_WITHIN).await;
+            let woken = wake::wake(&plane, &name, species, seen, WAKE_WITHIN).await;
             drop(permit);
             match woken {
                 Ok(()) => return unwoken.forget(&name),

@@ -9,7 +9,9 @@ use anyhow::{Context as _, anyhow, bail};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::bird::{Hatching, OldState, versioned};
+use crate::bird::hatching::Hatching;
+use crate::bird::old_state::OldState;
+use crate::bird::versioned;
 use crate::codec::{self, Loss};
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::field_rules::Decoder;
@@ -57,7 +59,7 @@ use crate::runtime::bugs::{Bug, planted};
 /// and its call fails with [`CallError::NotEncodable`].
 pub struct Stored<T> {
     value: Rc<RefCell<T>>,
-    pub(crate) turns: Rc<Turns>,
+    pub(in crate::durable) turns: Rc<Turns>,
     pub(crate) entry: Arc<BirdEntry>,
 }
 
@@ -169,10 +171,10 @@ impl Hatching {
     }
 
     pub(crate) fn turns(&self) -> anyhow::Result<Rc<Turns>> {
-        let gate = self.gate.as_ref().context(
+        let engine = self.engine.as_ref().context(
             "the species isn't durable; remove `in_memory` from `#[species]`, or add `durable` to `bird!`",
         )?;
-        Turns::of_hatch(gate).context("the state is available only within `hatch`")
+        engine.turns().context("the state is available only within `hatch`")
     }
 }
 

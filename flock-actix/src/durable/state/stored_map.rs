@@ -11,7 +11,8 @@ use flock_proto::BirdName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::bird::{Hatching, versioned};
+use crate::bird::hatching::Hatching;
+use crate::bird::versioned;
 use crate::codec::{self, Loss};
 use crate::delivery::field_rules::{Decoder, Unfit};
 use crate::durable::format::key_space::KeySpace;

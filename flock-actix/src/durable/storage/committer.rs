@@ -83,7 +83,7 @@ impl Committer {
         self.held_up.summary(self.client.clocks.now())
     }
 
-    pub(super) fn close(&self) -> Abandoned {
+    pub(crate) fn close(&self) -> Abandoned {
         let gates = lock(&self.queues).close();
         self.news.iter().for_each(Notify::notify_one);
         Abandoned(gates)

@@ -118,9 +118,11 @@ pub(crate) struct HeldAnswer {
     pub(crate) since: u64,
     /// The newest version that the answer could have seen.
     pub(crate) needs: u64,
-    /// Sends the answer, or the error in its place.
-    pub(crate) release: Box<dyn FnOnce(Result<(), CallError>) + Send>,
+    pub(crate) release: Release,
 }
+
+/// Sends an answer, or the error in its place.
+pub(crate) type Release = Box<dyn FnOnce(Result<(), CallError>) + Send>;
 
 impl Gate {
     pub(crate) fn new(

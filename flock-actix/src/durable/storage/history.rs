@@ -127,7 +127,7 @@ impl History {
         Loader::start(self, |it| &it.loader, on);
     }
 
-    pub(super) fn close(&self) {
+    pub(crate) fn close(&self) {
         self.loader.close();
     }
 

@@ -71,7 +71,7 @@ impl Reads {
         Loader::start(self, |it| &it.receipts, on);
     }
 
-    pub(super) fn close(&self) {
+    pub(crate) fn close(&self) {
         self.rows.close();
         self.birds.close();
         self.large_rows.close();

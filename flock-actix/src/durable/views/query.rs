@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
 use crate::delivery::DataPlane;
+use crate::durable::storage::Storage;
 use crate::durable::views::cursor::Cursor;
 use crate::durable::views::definition::View;
 use crate::durable::views::key::{Text, ViewKey};
@@ -259,7 +260,7 @@ impl<V: View, Keys> Query<V, Keys> {
     }
 
     fn id(&self) -> Result<ViewId, ViewError> {
-        Ok(V::definition().id(&self.selection.plane.storage.get().ok_or(ViewError::NoStore)?.flock))
+        Ok(V::definition().id(&Storage::of(&self.selection.plane).ok_or(ViewError::NoStore)?.flock))
     }
 
     async fn read(&self, take: Take) -> Result<Found, ViewError> {
@@ -291,7 +292,7 @@ async fn ask<Q: Send + Sync + 'static, T: Send + 'static>(
     operation: for<'a> fn(&'a dyn ViewStore, &'a str, &'a Q) -> StoreFuture<'a, T>,
 ) -> Result<T, ViewError> {
     let storage =
-        plane.storage.get().filter(|_| !plane.is_closed()).ok_or(ViewError::Closed)?.clone();
+        Storage::of(plane).filter(|_| !plane.is_closed()).ok_or(ViewError::Closed)?.clone();
     let found = async move {
         if !pause.is_zero() {
             sleep(pause).await;

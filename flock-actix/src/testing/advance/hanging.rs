@@ -5,6 +5,7 @@ use flock_proto::BirdName;
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdPhase;
 use crate::durable::jobs::stored::{Stage, StoredJob};
+use crate::durable::storage::Storage;
 use crate::runtime::test_time::{PendingAttempt, TestTime};
 use crate::store::Row;
 use crate::testing::advance::nests::Nests;
@@ -54,7 +55,7 @@ impl OnNest<'_> {
     }
 
     fn lacks_slot(&self, row: &Row, job: &StoredJob) -> bool {
-        let kinds = self.plane.storage.get().map_or(&[][..], |it| it.jobs.kinds_of(&row.species));
+        let kinds = Storage::of(&self.plane).map_or(&[][..], |it| it.jobs.kinds_of(&row.species));
         let kind = kinds.iter().find(|kind| kind.message == job.message);
         kind.is_some_and(|kind| {
             self.attempts.iter().filter(|(_, it)| it.job_type == kind.type_id).count()

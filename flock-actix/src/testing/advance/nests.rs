@@ -33,7 +33,7 @@ impl<'a> Nests<'a> {
     pub(super) fn durable_species(&self) -> impl Iterator<Item = SpeciesHost<'a>> + use<'a> {
         let mut hosts = BTreeMap::new();
         for plane in self.0.iter().map(|nest| nest.plane()) {
-            let Some(storage) = plane.storage.get() else { continue };
+            let Some(storage) = Storage::of(plane) else { continue };
             for species in plane.all_species().filter(|it| it.rules.durable) {
                 hosts.insert(species.name, SpeciesHost { species, plane, storage });
             }

@@ -9,6 +9,7 @@ use flock_proto::{BirdName, SpeciesId};
 use tokio::task::JoinSet;
 
 use crate::durable::outbox::test_attempts::holds_time_up;
+use crate::durable::signals::wake;
 use crate::store::Status;
 use crate::testing::advance::nests::Nests;
 
@@ -42,7 +43,7 @@ impl Residents {
                     let species = SpeciesId::of(host.species.name);
                     wake_ups.spawn(async move {
                         let within = plane.settings.call_deadline;
-                        let result = plane.wake(&name, species, plane.hlc(), within).await;
+                        let result = wake::wake(&plane, &name, species, plane.hlc(), within).await;
                         (name, result)
                     });
                 }

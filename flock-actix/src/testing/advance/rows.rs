@@ -15,6 +15,7 @@ use crate::durable::format::wake_at::{self, Queue, WAKE_AFTER, WakeAt};
 use crate::durable::jobs::stored::Stage;
 use crate::durable::outbox::sleeping;
 use crate::durable::outbox::test_attempts::holds_time_up;
+use crate::durable::signals::wake;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
 use crate::runtime::test_time::TestTime;
@@ -169,7 +170,7 @@ async fn wake(
         return None;
     }
     let (species, within) = (SpeciesId::of(&row.species), plane.settings.call_deadline);
-    let error = plane.wake(&row.name, species, plane.hlc(), within).await.err()?;
+    let error = wake::wake(&plane, &row.name, species, plane.hlc(), within).await.err()?;
     // The bird has just ended, and the next survey shows what has become of it.
     let has_ended = matches!(error, CallError::NoSuchBird | CallError::Crashed);
     (!has_ended && !holds_time_up(&error)).then_some((row, error))

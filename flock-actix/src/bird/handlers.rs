@@ -1,0 +1,59 @@
+//! The messages that a species accepts, without the species' type.
+
+use std::any::TypeId;
+
+use flock_proto::{MessageId, SpeciesId};
+
+use crate::bird::stored_part::ReadMessage;
+use crate::delivery::DataPlane;
+use crate::delivery::field_rules::FieldRules;
+use crate::durable::jobs::job::JobType;
+
+/// What Flock knows about one message that a species accepts.
+pub(crate) struct Accepted {
+    /// The wire name, and its hash.
+    pub(crate) name: &'static str,
+    pub(crate) id: MessageId,
+    pub(crate) message_type: TypeId,
+    pub(crate) is_method: bool,
+    /// Set if the message is the result of a job.
+    pub(crate) job: Option<JobType>,
+    /// Decodes a stored message without handling it.
+    pub(crate) read: ReadMessage,
+    /// Encodes a message again, with the fields that it has in this build.
+    pub(crate) rewrite: fn(&[u8]) -> Option<Vec<u8>>,
+}
+
+/// The messages of one species. `message_handler::of` returns them.
+pub(crate) struct Handlers {
+    /// The wire name of the species, and its hash.
+    pub(crate) species: &'static str,
+    pub(crate) id: SpeciesId,
+    pub(crate) shown_as: &'static str,
+    pub(crate) fields: FieldRules,
+    pub(super) at: fn(usize) -> Option<&'static Accepted>,
+}
+
+impl Handlers {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &'static Accepted> + use<> {
+        (0..).map_while(self.at)
+    }
+
+    pub(crate) fn with_id(&self, id: MessageId) -> Option<&'static Accepted> {
+        self.all().find(|it| it.id == id)
+    }
+
+    /// Counts a message that a bird takes, for the metrics.
+    #[inline]
+    pub(crate) fn count(&self, plane: &DataPlane, message: impl FnOnce() -> MessageId) {
+        if cfg!(feature = "metrics")
+            && let Some(species) = plane.species(self.id)
+        {
+            species.handled.count(message());
+        }
+    }
+
+    pub(crate) fn named(&self, name: &str) -> Option<&'static Accepted> {
+        self.all().find(|it| it.name == name)
+    }
+}

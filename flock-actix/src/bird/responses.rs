@@ -1,0 +1,56 @@
+//! Wraps the future that a handler has returned, to trace it or to watch who wakes it.
+
+use std::any::Any;
+use std::future::poll_fn;
+use std::task::Context;
+
+use actix::{Actor, ResponseActFuture, ResponseFuture};
+use tracing::{Instrument, Span};
+
+use crate::durable::calls::answers::Undone;
+use crate::durable::door::Engine;
+use crate::runtime::around::{self, PollWith};
+
+/// Attaches the current span to the future that a handler returned, and returns the span.
+/// `response` must be the handler's result, wrapped in an `Option`. An `AtomicResponse` doesn't get
+/// the span, because actix keeps its future private.
+#[cold]
+pub(super) fn instrument<B: Actor, R: 'static>(response: &mut dyn Any) -> Span {
+    let span = Span::current();
+    if let Some(response) = response.downcast_mut::<Option<ResponseFuture<R>>>() {
+        *response = response.take().map(|future| Box::pin(future.instrument(span.clone())) as _);
+    } else if let Some(response) = response.downcast_mut::<Option<ResponseActFuture<B, R>>>() {
+        let span = span.clone();
+        around::each_poll(response, move |poll, task| span.in_scope(|| poll(task)));
+    }
+    span
+}
+
+/// If `response` is a future in an `Option`, notices when a turn that is undone wakes it.
+///
+/// A `ResponseFuture` runs apart from the bird, and so outlives the panics of other calls. An actor
+/// future outlives only the turns of methods.
+pub(super) fn watch_for_undoing<B: Actor, R: 'static>(
+    engine: &Engine,
+    response: &mut dyn Any,
+) -> Option<Undone> {
+    if !response.is::<Option<ResponseFuture<R>>>()
+        && !response.is::<Option<ResponseActFuture<B, R>>>()
+    {
+        return None;
+    }
+    let undone = engine.watch_for_undoing();
+    let shared = undone.clone();
+    let watch = move |poll: PollWith<'_, R>, task: &mut Context<'_>| {
+        poll(&mut Context::from_waker(&shared.waker(task.waker())))
+    };
+    if let Some(response) = response.downcast_mut::<Option<ResponseFuture<R>>>() {
+        let mut future = response.take()?;
+        *response = Some(Box::pin(poll_fn(move |task| {
+            watch(&mut |task| future.as_mut().poll(task), task)
+        })));
+    } else {
+        around::each_poll::<B, R>(response.downcast_mut()?, watch);
+    }
+    Some(undone)
+}

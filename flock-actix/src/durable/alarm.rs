@@ -1,0 +1,36 @@
+//! Wakes a bird's task at a time of the system's clock.
+
+use std::pin::Pin;
+use std::task::Context;
+use std::time::Duration;
+
+use tokio::time::{Sleep, sleep};
+
+use crate::durable::turns::Turns;
+
+/// The timer runs for at most this long, because the system's clock may be set meanwhile.
+const LONGEST_SLEEP: Duration = Duration::from_secs(60);
+
+#[derive(Default)]
+pub(crate) struct Alarm {
+    /// The timer, and the time that it is set for.
+    timer: Option<(i64, Pin<Box<Sleep>>)>,
+}
+
+impl Alarm {
+    /// Whether this time has come. If not, the bird's task is woken when it has.
+    pub(crate) fn poll(&mut self, at: i64, turns: &Turns, task: &mut Context<'_>) -> bool {
+        let left = at.saturating_sub(turns.gate().storage().clocks.system_time());
+        let Ok(left @ 1..) = u64::try_from(left) else { return true };
+        if self.timer.as_ref().is_none_or(|(set_for, timer)| *set_for != at || timer.is_elapsed()) {
+            let timer = Box::pin(sleep(Duration::from_micros(left).min(LONGEST_SLEEP)));
+            // `unconstrained` makes the poll register the timer even if the task has used up its
+            // budget.
+            let mut timer = tokio::task::unconstrained(&mut self.timer.insert((at, timer)).1);
+            if Pin::new(&mut timer).poll(task).is_ready() {
+                task.waker().wake_by_ref();
+            }
+        }
+        false
+    }
+}

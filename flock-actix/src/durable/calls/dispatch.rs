@@ -1,0 +1,76 @@
+//! Decides what an encoded message means to a durable bird: a wrapped message, one of Flock's own, or a
+//! plain one.
+
+use crate::bird::any_actor::AnyActor;
+use crate::bird::handlers::Handlers;
+use crate::delivery::boxed_call::BoxedCall;
+use crate::delivery::call_info::WAKE;
+use crate::delivery::envelope::Envelope;
+use crate::durable::calls::answers::Answers;
+use crate::durable::calls::claims::{self, KeyRules, Ruling};
+use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
+use crate::durable::signals::deletions::{self, DELETING};
+use crate::durable::signals::remedies::{self, REMEDY};
+use crate::durable::signals::wake::{CHECK, CHIRP};
+use crate::durable::turns::Turns;
+use crate::error::CallError;
+use crate::in_flight::InFlight;
+
+pub(crate) struct Dispatch<'a> {
+    pub(crate) turns: &'a Turns,
+    pub(crate) handlers: &'a Handlers,
+    pub(crate) in_flight: &'a InFlight,
+    pub(crate) answers: &'a Answers,
+}
+
+impl Dispatch<'_> {
+    pub(crate) fn run(&self, mut call: BoxedCall, actor: &mut dyn AnyActor) {
+        let Self { turns, handlers, .. } = *self;
+        if call.info.species != handlers.id && !is_withdrawal(&call) {
+            let actual = Some(handlers.species.into());
+            return call.into_reply().fail(CallError::WrongSpecies { actual });
+        }
+        match call.info.message {
+            TERMS => self.run_wrapped(call, actor),
+            // The row that is due belongs to an earlier bird, and the waker looks after it.
+            WAKE if !turns.parts().row.exists() => call.into_reply().fail(CallError::NoSuchBird),
+            WAKE | CHECK => {
+                call.info.message = CHIRP;
+                actor.handle(Envelope::Encoded(call));
+            }
+            DELETING => deletions::note(call, turns.gate()),
+            REMEDY => remedies::apply(call, turns, handlers),
+            _ => actor.handle(Envelope::Encoded(call)),
+        }
+    }
+
+    fn run_wrapped(&self, mut call: BoxedCall, actor: &mut dyn AnyActor) {
+        let Self { turns, handlers, in_flight, answers } = *self;
+        let Some(wrapped) = Wrapped::read(&call.body) else {
+            return call.into_reply().fail(CallError::NotHeard);
+        };
+        let settings = &call.reply.plane.settings;
+        let rules = KeyRules { life: settings.keep_keys_for, max_answer: settings.snapshot_bytes };
+        let claim = match claims::judge(&wrapped, handlers, rules, turns) {
+            Ok(Ruling::Handle(claim)) => claim,
+            Ok(Ruling::Answer(outcome)) => {
+                return claims::answer(turns, turns.version(), call.into_reply(), outcome);
+            }
+            Err(error) => return call.into_reply().fail(error),
+        };
+        // Flock's own repeats must not count towards the restart limit, or they would ground the bird.
+        let is_excused =
+            matches!(wrapped.terms, Terms::Outbox { .. } | Terms::Once { has_crashed: true, .. });
+        let _excuse = is_excused.then(|| in_flight.excuses.begin());
+        let head = call.body.len() - wrapped.payload.len();
+        call.info.message = wrapped.message;
+        call.body.drain(..head);
+        answers.with_claim(claim, || actor.handle(Envelope::Encoded(call)));
+    }
+}
+
+/// A withdrawal concerns the name, so a durable bird of any species takes it.
+fn is_withdrawal(call: &BoxedCall) -> bool {
+    call.info.message == TERMS
+        && Wrapped::read(&call.body).is_some_and(|it| matches!(it.terms, Terms::Withdrawal { .. }))
+}

@@ -1,0 +1,45 @@
+//! What `Hatching` holds of an instance's engine. Unlike the engine, it can be sent to other threads.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use crate::durable::storage::gate::Gate;
+use crate::durable::turns::Turns;
+use crate::error::CallError;
+
+#[derive(Clone, Debug)]
+pub(crate) struct EngineHandle(pub(super) Arc<Gate>);
+
+/// Ties the events that a bird publishes to its turns.
+pub(crate) struct EventTurns(Rc<Turns>);
+
+impl EngineHandle {
+    /// `None` unless the instance's `hatch` is running on this thread.
+    pub(super) fn turns(&self) -> Option<Rc<Turns>> {
+        Turns::current().filter(|it| Arc::ptr_eq(it.gate(), &self.0))
+    }
+
+    /// `None` unless the instance's `hatch` is running on this thread.
+    pub(crate) fn event_turns(&self) -> Option<EventTurns> {
+        self.turns().map(EventTurns)
+    }
+}
+
+impl EventTurns {
+    /// Resolves to `true` when the open turn is committed, and to `false` if it is undone while the
+    /// instance goes on. `None` during `hatch`, when the bird has no followers.
+    pub(crate) fn committed(
+        &self,
+    ) -> Option<impl Future<Output = Result<bool, CallError>> + Send + use<>> {
+        let turns = Some(&self.0).filter(|it| !it.machine().is_hatching())?;
+        let is_undone = turns.change(|parts, _| parts.events.add());
+        let committed = turns.committed();
+        Some(async move {
+            match committed.await {
+                Err(_) if is_undone.load(Ordering::Acquire) => Ok(false),
+                outcome => outcome.map(|()| true),
+            }
+        })
+    }
+}

@@ -1,0 +1,32 @@
+//! What an instance has found in the store.
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+
+use crate::durable::jobs::attempts::Attempts;
+use crate::durable::storage::trust::Epoch;
+use crate::durable::turns::Turns;
+
+pub(crate) struct Loaded {
+    pub(crate) turns: Rc<Turns>,
+    pub(crate) args: Bytes,
+    /// Whether a call has created the bird.
+    pub(crate) is_on_demand: bool,
+    /// Whether the bird existed in the store. If not, it is new, or takes over a stopped bird's state.
+    pub(crate) has_row: bool,
+    /// The epoch of trust in which the row was read.
+    pub(crate) epoch: Option<Epoch>,
+    /// The store's era at that time.
+    pub(crate) era: u64,
+    /// Whether the first turn creates the row, so that a start request can be answered.
+    pub(crate) creates_bird: bool,
+    /// Set if the bird has jobs, or can start some.
+    pub(crate) attempts: Option<Rc<Attempts>>,
+}
+
+impl Loaded {
+    pub(crate) fn may_have_row(&self) -> bool {
+        self.has_row || self.turns.version() > 0
+    }
+}

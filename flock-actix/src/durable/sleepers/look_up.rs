@@ -1,0 +1,63 @@
+//! Looks for the row of a bird that a call is waiting for. This is how the data plane sees the store.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flock_proto::{FirstCall, SpeciesId, with_labels};
+
+use crate::delivery::bird_entry::BirdEntry;
+use crate::delivery::call_info::CallInfo;
+use crate::delivery::stored_names::BirdStore;
+use crate::durable::format::record::Record;
+use crate::durable::storage::Storage;
+use crate::error::CallError;
+use crate::store::{Row, Status};
+
+impl BirdStore for Arc<Storage> {
+    fn look_up(&self, entry: Arc<BirdEntry>, info: CallInfo) {
+        let reads = self.reads.clone();
+        entry.home.clone().spawn(async move {
+            let found = match reads.load_patiently(&entry.name).await {
+                Ok(None) => Ok(None),
+                Ok(Some(row)) => {
+                    entry.with(|state| state.keep_looked_up(row.clone()));
+                    first_call(row, &info).transpose()
+                }
+                Err(error) => Err(CallError::NotStored { reason: error.to_string() }),
+            };
+            entry.home.on_looked_up(&entry, &info, found);
+        });
+    }
+
+    fn has_problem(&self) -> bool {
+        self.client.problem().is_some()
+    }
+
+    fn unwritten_for(&self) -> Option<Duration> {
+        Some(self.directory.as_ref()?.unwritten_for())
+    }
+
+    fn close(&self) -> Box<dyn Send> {
+        self.history.close();
+        self.reads.close();
+        Box::new(self.committer.close())
+    }
+}
+
+/// The request that wakes a stored bird. `None` if the row belongs to no bird.
+fn first_call(row: Row, info: &CallInfo) -> Option<Result<FirstCall, CallError>> {
+    let &CallInfo { species, made, .. } = info;
+    (row.status == Status::Live).then(|| {
+        if SpeciesId::of(&row.species) != species {
+            return Err(CallError::WrongSpecies { actual: Some(row.species) });
+        }
+        let record =
+            Record::decode(&row.record).map_err(|reason| CallError::NotHatched { reason })?;
+        Ok(FirstCall {
+            name: row.name,
+            species,
+            args: with_labels(record.args, &record.labels),
+            made,
+        })
+    })
+}

@@ -1,0 +1,76 @@
+//! How to make and run the birds of one species, without its type.
+
+use std::pin::Pin;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::bird::field_rules::decode_args;
+use crate::bird::handlers::Handlers;
+use crate::bird::{Bird, Hatching, Standby, message_handler};
+use crate::delivery::DataPlane;
+use crate::supervision::context::{self, ActorContext};
+
+pub(super) type NewActor = Box<dyn ActorContext>;
+
+/// Runs the application's `hatch`.
+pub(super) type HatchFuture = Pin<Box<dyn Future<Output = anyhow::Result<NewActor>>>>;
+
+pub(super) struct Blueprint {
+    pub(super) handlers: &'static Handlers,
+    pub(super) is_durable: bool,
+    /// Whether a bird hatches again whenever another instance of it may have run.
+    pub(super) rehatches: bool,
+    /// Set if the species migrates.
+    pub(super) standby: Option<Standby>,
+    pub(super) actor_bytes: usize,
+    /// The error says why the arguments can't be decoded.
+    pub(super) hatch: fn(Arguments<'_>, Hatching) -> Result<HatchFuture, String>,
+    /// Makes the actor from a snapshot.
+    pub(super) restore: fn(Arguments<'_>, Bytes, &Hatching) -> Result<NewActor, String>,
+}
+
+/// The encoded arguments of a bird.
+#[derive(Clone, Copy)]
+pub(super) struct Arguments<'a> {
+    pub(super) plane: &'a Arc<DataPlane>,
+    pub(super) bytes: &'a Bytes,
+    /// Returns other arguments, if `bytes` can't be decoded.
+    pub(super) fallback: &'a dyn Fn() -> Option<Bytes>,
+}
+
+impl Blueprint {
+    pub(super) const fn of<B: Bird>() -> Self {
+        Self {
+            handlers: message_handler::of::<B>(),
+            is_durable: B::DURABLE,
+            rehatches: B::REHATCHES,
+            standby: match &B::MIGRATION {
+                Some(migration) => Some(migration.standby),
+                None => None,
+            },
+            actor_bytes: size_of::<B>(),
+            hatch: hatch::<B>,
+            restore: restore::<B>,
+        }
+    }
+}
+
+fn hatch<B: Bird>(args: Arguments<'_>, hatching: Hatching) -> Result<HatchFuture, String> {
+    let args = match decode_args::<B>(args.plane, args.bytes) {
+        Ok(decoded) => decoded,
+        Err(error) => decode_args::<B>(args.plane, &(args.fallback)().ok_or(error)?)?,
+    };
+    Ok(Box::pin(async move { Ok(context::new(B::hatch(args, &hatching).await?)) }))
+}
+
+fn restore<B: Bird>(
+    args: Arguments<'_>,
+    snapshot: Bytes,
+    hatching: &Hatching,
+) -> Result<NewActor, String> {
+    let Some(migration) = B::MIGRATION else {
+        return Err("in this build, the species doesn't keep its state when it moves".to_owned());
+    };
+    Ok(context::new((migration.restore)(args.plane, args.bytes, snapshot, hatching)?))
+}
