@@ -73,8 +73,12 @@ pub(crate) mod failed_hatches;
 pub(crate) mod field_rules;
 pub(crate) mod firings;
 pub(crate) mod first_calls;
+mod forwarded;
 pub(crate) mod handled;
 pub(crate) mod inbox;
+pub(crate) mod instances;
+pub(crate) mod losses;
+pub(crate) mod members;
 pub(crate) mod missing_labels;
 pub(crate) mod orders;
 pub(crate) mod pending_calls;
@@ -86,42 +90,44 @@ pub(crate) mod save_limit;
 pub(crate) mod send;
 pub(crate) mod service;
 pub(crate) mod settings;
+pub(crate) mod shutdown;
+pub(crate) mod side_thread;
 pub(crate) mod species;
+pub(crate) mod stamps;
 pub(crate) mod stats;
 pub(crate) mod stored_names;
 mod unproven;
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex, OnceLock};
 
 use actix::Recipient;
-use arc_swap::ArcSwap;
 use flock_proto::{BirdName, Hlc, NestId, NestName, ReplyHead, SpeciesId, Time, View};
 
-use crate::codec::Format;
 use crate::delivery::ageing::Ageing;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::bird_table::BirdTable;
-use crate::delivery::effects::StartInstances;
-use crate::delivery::envelope::{Envelope, WaitingBytes};
+use crate::delivery::envelope::WaitingBytes;
+use crate::delivery::forwarded::Forwarded;
+use crate::delivery::instances::{Instances, StartInstances};
+use crate::delivery::losses::Losses;
+use crate::delivery::members::Members;
 use crate::delivery::pending_calls::PendingCalls;
 use crate::delivery::pulse::Pulse;
-use crate::delivery::relay::Forwarded;
 use crate::delivery::send::Parked;
 use crate::delivery::service::Service;
 use crate::delivery::settings::Settings;
+use crate::delivery::shutdown::Shutdown;
+use crate::delivery::side_thread::SideThread;
 use crate::delivery::species::{Species, SpeciesTable};
+use crate::delivery::stamps::Stamps;
 use crate::delivery::stored_names::BirdStore;
 use crate::delivery::unproven::Unproven;
-use crate::error::CallError;
 use crate::memory::Budget;
-use crate::older;
 use crate::runtime::clock::Clock;
 use crate::runtime::lock;
-use crate::runtime::threads::Executor;
-use crate::runtime::watched::Watched;
-use crate::transport::interface::{DataLink, LinkId, Links, NestHandle};
+use crate::transport::interface::{DataLink, Links, NestHandle};
 
 /// Maximum number of bird lookups that may wait for the nest's core.
 const MAX_WAITING: usize = 16_384;
@@ -131,15 +137,13 @@ pub(crate) struct DataPlane {
     species: SpeciesTable,
     pub(crate) settings: Settings,
     pub(crate) nest: Arc<dyn NestHandle>,
-    view: ArcSwap<View>,
-    /// Whether every nest in the current membership view can read the extended payload format.
-    /// Cached here because every message needs it.
-    all_read_extended: AtomicBool,
-    me: AtomicU64,
-    hlc: AtomicU64,
-    /// The highest timestamp seen in incoming data frames since the last report to the nest's core.
-    heard: AtomicU64,
     wall: Clock,
+    pub(crate) members: Members,
+    pub(crate) stamps: Stamps,
+    pub(crate) shutdown: Shutdown,
+    pub(crate) side: SideThread,
+    pub(crate) losses: Losses,
+    forwarded: Forwarded,
     pub(crate) pulse: Pulse,
     pub(crate) memory: Arc<Budget>,
     pub(crate) table: BirdTable,
@@ -157,30 +161,11 @@ pub(crate) struct DataPlane {
     ageing: Ageing,
     /// Approximate number of bird lookups that wait for the nest's core.
     waiting: AtomicUsize,
-    /// Former ids of this nest. Calls made under these ids still get their answers.
-    former: Mutex<Vec<NestId>>,
-    forwarded: Mutex<Forwarded>,
     pub(crate) unproven: Unproven,
-    /// Links to peers that have left the flock, each with a deadline. Our calls over such a link
-    /// don't fail when it closes, because the peer may have forwarded them. The peer has until the
-    /// deadline to report where each call went. After that, the unreported calls fail.
-    parted: Mutex<Vec<(LinkId, Time)>>,
-    /// Runs user code outside of birds, such as the `drop` of messages, so that this code can't
-    /// block the control thread. Not set in the simulator, which uses the calling thread instead.
-    pub(crate) side_thread: OnceLock<Executor>,
-    /// Counts the side thread's unfinished jobs: each job holds a clone of this `Arc`.
-    side_jobs: Arc<()>,
-    closed: AtomicBool,
-    /// Set to `true` if this nest takes too long to leave the flock. Its birds then end without
-    /// finishing their calls.
-    cut_short: Watched<bool>,
     pub(crate) stats: stats::Stats,
     pub(crate) dropped_fields: dropped_fields::DroppedFields,
     failed_hatches: failed_hatches::FailedHatches,
     unmet_needs: missing_labels::UnmetNeeds,
-    bad_frames: AtomicU64,
-    lost_casts: AtomicU64,
-    lost_answers: AtomicU64,
     /// Error replies that couldn't be sent yet, each with the time at which retrying stops. Each
     /// reply tells a remote caller that the answer to its call was lost.
     lost_replies: Mutex<Vec<(Time, ReplyHead)>>,
@@ -204,12 +189,13 @@ impl DataPlane {
             memory: Budget::new(settings.memory_bytes),
             settings,
             nest,
-            me: AtomicU64::new(view.me().0),
-            all_read_extended: AtomicBool::new(older::all_read_extended(&view)),
-            view: ArcSwap::new(view),
-            hlc: AtomicU64::new(0),
-            heard: AtomicU64::new(0),
             wall,
+            members: Members::new(view),
+            stamps: Stamps::default(),
+            shutdown: Shutdown::default(),
+            side: SideThread::default(),
+            losses: Losses::default(),
+            forwarded: Forwarded::default(),
             pulse: Pulse::default(),
             table: BirdTable::new(),
             links: OnceLock::new(),
@@ -221,21 +207,11 @@ impl DataPlane {
             waiting_bytes: WaitingBytes::default(),
             ageing: Ageing::new(),
             waiting: AtomicUsize::new(0),
-            former: Mutex::default(),
-            forwarded: Mutex::default(),
             unproven: Unproven::default(),
-            parted: Mutex::default(),
-            side_thread: OnceLock::new(),
-            side_jobs: Arc::default(),
-            closed: AtomicBool::new(false),
-            cut_short: Watched::default(),
             stats: stats::Stats::default(),
             dropped_fields: Default::default(),
             failed_hatches: Default::default(),
             unmet_needs: Default::default(),
-            bad_frames: AtomicU64::new(0),
-            lost_casts: AtomicU64::new(0),
-            lost_answers: AtomicU64::new(0),
             lost_replies: Mutex::default(),
         })
     }
@@ -245,8 +221,30 @@ impl DataPlane {
     }
 
     #[inline]
+    pub(crate) fn me(&self) -> NestId {
+        self.members.me()
+    }
+
+    pub(crate) fn view(&self) -> Arc<View> {
+        self.members.view()
+    }
+
+    #[inline]
+    pub(crate) fn hlc(&self) -> Hlc {
+        self.stamps.own()
+    }
+
+    #[inline]
     pub(crate) fn is_closed(&self) -> bool {
-        self.closed.load(Ordering::Acquire)
+        self.shutdown.is_closed()
+    }
+
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.side.spawn(task);
+    }
+
+    pub(crate) const fn instances(self: &Arc<Self>) -> Instances<'_> {
+        Instances(self)
     }
 
     /// Returns what this nest knows about a species. `None` if it can't run the species.
@@ -270,95 +268,11 @@ impl DataPlane {
         entries.iter().find(|entry| entry.hash == hash).map(|entry| entry.name.clone())
     }
 
-    /// The id of this nest's current incarnation.
-    #[inline]
-    pub(crate) fn me(&self) -> NestId {
-        NestId(self.me.load(Ordering::Acquire))
-    }
-
-    /// Whether `id` is this nest's current id or one of its former ids.
-    ///
-    /// A former id doesn't count if it now belongs to another member. This can happen after an id
-    /// collision: this nest picks a new id, and the other nest keeps the old one.
-    #[inline]
-    pub(crate) fn is_me(&self, id: NestId) -> bool {
-        id == self.me() || self.was_me(id)
-    }
-
-    fn was_me(&self, id: NestId) -> bool {
-        // Checks the view first to avoid the lock: `id` nearly always belongs to another member.
-        let view = self.view.load();
-        (view.me() == id || view.member(id).is_none()) && lock(&self.former).contains(&id)
-    }
-
-    /// The latest payload format that every nest in the current membership view can read.
-    #[inline]
-    pub(crate) fn format(&self) -> Format {
-        match self.all_read_extended.load(Ordering::Relaxed) {
-            true => Format::Extended,
-            false => Format::Plain,
-        }
-    }
-
-    pub(crate) fn view(&self) -> Arc<View> {
-        self.view.load_full()
-    }
-
-    /// How many received frames couldn't be decoded since the nest started.
-    pub(crate) fn bad_frames(&self) -> u64 {
-        self.bad_frames.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn count_bad_frame(&self) {
-        self.bad_frames.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// How many casts (messages that need no answer) were dropped since the nest started. A cast is
-    /// dropped if there is no room for it or it can't be encoded.
-    pub(crate) fn lost_casts(&self) -> u64 {
-        self.lost_casts.load(Ordering::Relaxed)
-    }
-
-    /// Logs and counts a cast that can't be sent.
-    pub(crate) fn lose_cast(&self, bird: &BirdName, why: &CallError) {
-        tracing::debug!(%bird, "dropped a cast: {why}");
-        self.count_lost_cast();
-    }
-
-    pub(crate) fn count_lost_cast(&self) {
-        self.lost_casts.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// Drops a message because a queue is full. A call fails with `Overloaded`; a cast is counted
-    /// as lost.
-    pub(crate) fn lose(&self, envelope: Envelope) {
-        self.stats.overloaded.fetch_add(1, Ordering::Relaxed);
-        if !envelope.info().is_call {
-            self.count_lost_cast();
-        }
-        envelope.fail(CallError::Overloaded);
-    }
-
-    /// Resolves at `deadline`, or earlier if this nest takes too long to leave the flock. In that
-    /// case all birds must end at once.
-    pub(crate) async fn out_of_time(&self, deadline: tokio::time::Instant) {
-        tokio::select! {
-            biased;
-            () = self.cut_short() => {}
-            () = tokio::time::sleep_until(deadline) => {}
-        }
-    }
-
-    /// Resolves if this nest takes too long to leave the flock.
-    pub(crate) async fn cut_short(&self) {
-        self.cut_short.wait_for(|cut| *cut).await;
-    }
-
     /// Whether any call or cast is still queued on this nest, either in an inbox or awaiting a
     /// route.
     pub(crate) fn has_waiting_messages(&self) -> bool {
         let waits = |entry: &Arc<BirdEntry>| entry.with(|state| !state.inbox.is_empty());
-        Arc::strong_count(&self.side_jobs) > 1
+        self.side.is_busy()
             || !lock(&self.parked).is_empty()
             || self.table.entries().iter().any(waits)
     }
@@ -372,30 +286,6 @@ impl DataPlane {
     pub(crate) fn local_birds(&self) -> Vec<BirdName> {
         let running = |entry: &Arc<BirdEntry>| entry.phase() == BirdPhase::Running;
         self.table.entries().into_iter().filter(running).map(|entry| entry.name.clone()).collect()
-    }
-
-    /// Records the timestamp of a received frame. The greatest timestamp is reported to the nest's
-    /// core periodically.
-    fn observe(&self, stamp: Hlc) {
-        // Check before writing: few frames carry a newer timestamp, and writing every time would
-        // cause contention between threads.
-        if stamp.0 > self.heard.load(Ordering::Relaxed) {
-            self.heard.fetch_max(stamp.0, Ordering::Relaxed);
-        }
-    }
-
-    /// Runs a task on the side thread, or on the current runtime if there is none.
-    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        match self.side_thread.get() {
-            Some(thread) => _ = thread.spawn(task),
-            // There is no runtime while a simulated host is being dropped.
-            None => drop(tokio::runtime::Handle::try_current().map(|it| it.spawn(task))),
-        }
-    }
-
-    #[inline]
-    pub(crate) fn hlc(&self) -> Hlc {
-        Hlc(self.hlc.load(Ordering::Relaxed))
     }
 
     /// Returns the link to use for the peer `to`.

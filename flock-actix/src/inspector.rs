@@ -151,7 +151,7 @@ impl Inspector {
     /// Receives queries and answers from other nests on the data thread, until the thread ends.
     pub(crate) fn listen(self) {
         let (posts, mut received) = mpsc::channel(4096);
-        let Some(thread) = self.flock.plane().side_thread.get().cloned() else { return };
+        let Some(thread) = self.flock.plane().side.thread.get().cloned() else { return };
         let _ = self.flock.core().posts.set(posts);
         let queries = Arc::new(Semaphore::new(MAX_QUERIES));
         thread.spawn(async move {

@@ -627,7 +627,7 @@ impl Builder {
         start_supervisors(&flock, &self.launchers);
         executors.at(None).spawn(plane.sweep_forever());
         if !self.host.is_in_simulator() {
-            let _ = plane.side_thread.set(executors.at(None).clone());
+            let _ = plane.side.thread.set(executors.at(None).clone());
         }
         directory::start(&core, &links, executors, listener.is_some());
         executors.at(None).spawn(lost_store::watch(plane.clone(), core.clone()));

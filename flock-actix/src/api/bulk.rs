@@ -114,7 +114,7 @@ impl<B: Bird> StartMany<B> {
         flock: Flock,
         birds: impl IntoIterator<Item = (impl Into<String>, B::Args)>,
     ) -> Self {
-        let format = flock.plane().format();
+        let format = flock.plane().members.format();
         let birds = List::new(birds.into_iter().map(|(name, args)| {
             let args = codec::encode_versioned(B::SPECIES, format, &args);
             (name.into(), args.map_err(RequestError::NotEncodable))

@@ -87,7 +87,7 @@ impl Flock {
 
     fn start_one<B: Bird>(&self, name: &str, args: &B::Args, or_get: bool) -> StartOrGet<B> {
         let (flock, name) = (self.clone(), BirdName::new(name));
-        let args = codec::encode_versioned(B::SPECIES, self.plane().format(), args);
+        let args = codec::encode_versioned(B::SPECIES, self.plane().members.format(), args);
         Request::with_labels(move |within, labels| async move {
             let (name, args) =
                 (name?, labelled(args.map_err(RequestError::NotEncodable)?, &labels)?);

@@ -202,12 +202,12 @@ impl Flock {
             links.unwrap_or_default();
         let plane = self.plane();
         Counters {
-            bad_frames: bad + core.bad_frames + plane.bad_frames(),
+            bad_frames: bad + core.bad_frames + plane.losses.bad_frames(),
             unknown_frames: skipped + core.unknown_frames,
             refused,
             crowded,
-            lost_casts: plane.lost_casts(),
-            lost_answers: plane.lost_answers(),
+            lost_casts: plane.losses.lost_casts(),
+            lost_answers: plane.losses.lost_answers(),
             pending_calls: plane.pending_calls().len() as u64,
             hatches: core.hatches,
             idle_ends: core.idle_ends,

@@ -211,7 +211,7 @@ impl<R: Send + 'static> Call<R> {
                 _ => return Err(error),
             }
             let left = deadline.since(plane.now());
-            plane.pause(pause.min(left)).await;
+            plane.side.pause(pause.min(left)).await;
             if left <= pause {
                 return Err(if is_in_doubt { CallError::TimedOut } else { error });
             }

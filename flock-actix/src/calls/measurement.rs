@@ -67,7 +67,7 @@ pub(super) fn failed(
 #[cold]
 pub(super) fn rejected(to: &Target, kind: &CallKind) {
     if let Some(plane) = to.home() {
-        plane.stats.overloaded.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+        plane.losses.overloaded.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
     }
     failed(to, kind, CallId::default(), CallError::Overloaded.label(), None);
 }

@@ -129,8 +129,8 @@ impl<B> BirdRef<B> {
         };
         match sent {
             Sent::Accepted => {}
-            Sent::NoRoom(no_room) => plane.lose(no_room.envelope),
-            Sent::Failed(error) => plane.lose_cast(to.name(), &error),
+            Sent::NoRoom(no_room) => plane.losses.lose(no_room.envelope),
+            Sent::Failed(error) => plane.losses.lose_cast(to.name(), &error),
         }
     }
 }
@@ -365,7 +365,7 @@ fn as_sent<B: crate::Bird, T: serde::Serialize + serde::de::DeserializeOwned>(
     if !plane.settings.encodes_all {
         return Ok(value);
     }
-    plane.decode(&crate::codec::encode_for(B::SPECIES, plane.format(), &value)?.0)
+    plane.decode(&crate::codec::encode_for(B::SPECIES, plane.members.format(), &value)?.0)
 }
 
 /// A future for the answer to a call that has been sent. Dropping it cancels the call.
@@ -574,7 +574,7 @@ impl<R> fmt::Debug for Reply<R> {
 #[cold]
 fn wait_or_lose(plane: &Arc<DataPlane>, to: &Target, no_room: NoRoom, wait: bool) -> Option<Room> {
     if !wait {
-        plane.lose(no_room.envelope);
+        plane.losses.lose(no_room.envelope);
         return None;
     }
     Some(Box::pin(wait_for_room(plane.clone(), to.name().clone(), no_room)))

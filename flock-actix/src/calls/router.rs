@@ -53,7 +53,7 @@ impl<B: Hears<M>, M: Wire> Handler<Cast<B, M>> for Router {
     fn handle(&mut self, Cast { to, message, span }: Cast<B, M>, _: &mut Context<Self>) {
         let _entered = span.map(|span| span.entered());
         let Some(message) = message.take() else {
-            return to.to.home().into_iter().for_each(|plane| plane.count_lost_cast());
+            return to.to.home().into_iter().for_each(|plane| plane.losses.count_lost_cast());
         };
         if let Err(panic) = caught(|| to.do_send(message)) {
             tracing::error!("the code of a message for {} {panic}", to.name());

@@ -21,7 +21,7 @@ use crate::control::pending_requests::PendingRequests;
 use crate::control::status;
 use crate::delivery::DataPlane;
 use crate::delivery::commands::Command;
-use crate::delivery::effects::InstanceOrder;
+use crate::delivery::instances::InstanceOrder;
 use crate::delivery::orders::HatchOrder;
 use crate::durable::storage::Storage;
 use crate::durable::storage::trust::Contact;
@@ -162,7 +162,7 @@ impl NestActor {
     }
 
     fn carry_out_all(&mut self, ctx: &mut Context<Self>) {
-        self.plane.stamp(self.nest.last_stamp());
+        self.plane.stamps.set(self.nest.last_stamp());
         if !self.has_settled && status::is_settled(&self.nest) {
             self.has_settled = true;
             tracing::info!(nest = self.plane.name.as_str(), "this nest is up");
@@ -191,7 +191,7 @@ impl NestActor {
         }
         self.effects = effects;
         self.check_joined();
-        self.plane.start_instances(self.starting.drain(..));
+        self.plane.instances().start_instances(self.starting.drain(..));
         self.requests.send_answers();
         // Report the events as one batch: joining a flock with a million birds produces a million
         // events.
@@ -218,7 +218,7 @@ impl NestActor {
                 self.end_joining(Err(StartError::TooFewNests { up, missing }));
             }
             Effect::Renamed { id } => {
-                self.plane.renamed(id);
+                self.plane.members.renamed(id);
                 self.links.rename(id);
             }
             Effect::Hatch {
@@ -244,15 +244,15 @@ impl NestActor {
                     merges,
                     origin,
                 };
-                self.starting.extend(self.plane.add_instance(order));
+                self.starting.extend(self.plane.instances().add_instance(order));
                 if self.starting.len() >= MAX_STARTED_TOGETHER {
                     // Send a full batch now, so that the workers start these birds while this
                     // thread prepares the next batch.
-                    self.plane.start_instances(self.starting.drain(..));
+                    self.plane.instances().start_instances(self.starting.drain(..));
                     heap::make_room(MAX_STARTED_TOGETHER * BYTES_PER_BIRD);
                 }
             }
-            Effect::End { name, fence, why } => self.plane.end(&name, fence, why),
+            Effect::End { name, fence, why } => self.plane.instances().end(&name, fence, why),
             Effect::Depart { name, fence } => {
                 if spans::are_on()
                     && let Some(begun) = self.nest.move_of(&name)
@@ -263,15 +263,19 @@ impl NestActor {
                 self.depart(&name, fence);
             }
             Effect::Hurry { name, fence } => self.depart(&name, fence),
-            Effect::Rivalled { name, fence } => self.plane.rivalled(&name, fence),
+            Effect::Rivalled { name, fence } => self.plane.instances().rivalled(&name, fence),
             Effect::Merge { name, fence, state } => {
-                self.plane.send_command(&name, fence, Command::Merge(state));
+                self.plane.instances().send_command(&name, fence, Command::Merge(state));
             }
-            Effect::Checkpoint { name, fence } => self.plane.want_checkpoint(&name, fence),
+            Effect::Checkpoint { name, fence } => {
+                self.plane.instances().want_checkpoint(&name, fence)
+            }
             Effect::Checkpointed { name, fence, number, by } => {
-                self.plane.checkpointed(&name, fence, number, by);
+                self.plane.instances().checkpointed(&name, fence, number, by);
             }
-            Effect::SetFence { name, old, new } => self.plane.set_fence(&name, old, new),
+            Effect::SetFence { name, old, new } => {
+                self.plane.instances().set_fence(&name, old, new)
+            }
             Effect::Route { name, route } => self.plane.route(&name, route),
             Effect::Answer { req, answer } => self.requests.answer(req, answer),
             Effect::Posted { from, body } => {
@@ -292,7 +296,7 @@ impl NestActor {
     fn depart(&self, name: &BirdName, fence: Fence) {
         // Without a reason, the core has ended the bird since, and that effect follows.
         let why = self.nest.suspension_of(name).unwrap_or(Suspension::LastNest);
-        self.plane.send_command(name, fence, Command::Depart(why));
+        self.plane.instances().send_command(name, fence, Command::Depart(why));
     }
 
     fn remind(&self, fired: Box<ReminderEntry>) {
@@ -302,7 +306,7 @@ impl NestActor {
             None if self.nest.reminders_of(&fired.bird).contains(&fired) => {
                 self.plane.nest.submit(Input::Reminded { fired, outcome: Firing::Undelivered });
             }
-            firing => self.plane.remind(fired, firing),
+            firing => crate::reminders::in_memory::remind(&self.plane, fired, firing),
         }
     }
 
@@ -421,7 +425,7 @@ impl NestActor {
     fn log_lost(&mut self) {
         let (logged, at) = self.lost;
         let now = self.plane.now();
-        let lost = [self.plane.lost_casts(), self.plane.lost_answers()];
+        let lost = [self.plane.losses.lost_casts(), self.plane.losses.lost_answers()];
         if lost == logged || now < at {
             return;
         }

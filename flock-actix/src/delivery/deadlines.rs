@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use flock_proto::{BirdName, Hlc, Input, Time};
+use flock_proto::{BirdName, Input, Time};
 
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
@@ -48,13 +48,11 @@ impl DataPlane {
 
     fn sweep(self: &Arc<Self>) {
         let now = self.now();
-        let heard = Hlc(self.heard.swap(0, Ordering::Relaxed));
-        if heard > self.hlc() {
-            self.nest.submit(Input::Observed { stamp: heard });
+        if let Some(stamp) = self.stamps.take_news() {
+            self.nest.submit(Input::Observed { stamp });
         }
         self.pending.fail_expired(now);
-        let over: Vec<_> = lock(&self.parted).extract_if(.., |(_, by)| *by <= now).collect();
-        for (link, _) in over {
+        for link in self.forwarded.take_overdue(now) {
             self.pending.fail_sent_over(link, |_| false);
         }
         self.try_parked(now);
@@ -124,7 +122,7 @@ impl DataPlane {
     /// Returns `true` if the entry should keep waiting for the nest's core to locate its bird.
     /// While messages are queued, asks the core again every `ASK_EVERY`.
     fn waits_on(&self, entry: &Arc<BirdEntry>, asked: Time, now: Time) -> bool {
-        let view = self.view.load();
+        let view = self.members.load();
         if view.is_uniform() && view.owner(entry.hash).is_some_and(|owner| owner != view.me()) {
             return false;
         }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
-use tokio::sync::oneshot;
 
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
@@ -41,17 +40,7 @@ impl DataPlane {
         body: &[u8],
         within: Duration,
     ) -> Option<Envelope> {
-        let head = self.head(info, name, self.me(), self.view.load().fingerprint(), within);
+        let head = self.head(info, name, self.me(), self.members.load().fingerprint(), within);
         self.envelope(None, &head, body)
-    }
-
-    /// Waits before a call is repeated, on any runtime. Ends early if this nest shuts down.
-    pub(crate) async fn pause(&self, time: Duration) {
-        let (timer, elapsed) = oneshot::channel::<()>();
-        self.spawn(async move {
-            tokio::time::sleep(time).await;
-            drop(timer);
-        });
-        let _ = elapsed.await;
     }
 }

@@ -26,9 +26,9 @@ impl DataPlane {
             .and_then(|it| it.args_of_name)
             .filter(|_| made > NEVER_STARTS && message != WAKE);
         let args = args
-            .filter(|_| !older::may_include_0_1_0(&self.view.load()))
+            .filter(|_| !older::may_include_0_1_0(&self.members.load()))
             .ok_or(CallError::NoSuchBird)?;
-        let args = caught(|| args(name.as_str(), self.format()))
+        let args = caught(|| args(name.as_str(), self.members.format()))
             .map_err(|reason| CallError::NotHatched { reason })?;
         let args = args.ok_or(CallError::NoSuchBird)?.map_err(CallError::NotEncodable)?;
         Ok(FirstCall { name: name.clone(), species, args: args.into(), made })
@@ -53,7 +53,7 @@ impl DataPlane {
     /// Only in a uniform flock does the nest that guesses also run the bird, and so learn of a mistake.
     fn guess(&self, store: &dyn BirdStore, name: &BirdName, info: &CallInfo) -> Option<FirstCall> {
         let may_guess = !self.species(info.species)?.needs_look_ups.load(Ordering::Relaxed)
-            && self.view.load().is_uniform()
+            && self.members.load().is_uniform()
             && !store.has_problem();
         may_guess.then(|| self.first_call(name, info).ok())?
     }
@@ -84,7 +84,7 @@ impl DataPlane {
             let hint = if starts { Local::Unknown } else { Local::Moved(owner) };
             if let Err(no_room) = self.dispatch_by(entry.name.as_str(), entry.hash, hint, envelope)
             {
-                self.lose(no_room.envelope);
+                self.losses.lose(no_room.envelope);
             }
         }
     }

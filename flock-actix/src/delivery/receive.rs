@@ -14,11 +14,9 @@ use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::envelope::{EncodedCall, Envelope, Payload};
 use crate::delivery::inbox::Inbox;
-use crate::delivery::relay::REPORT_WITHIN;
 use crate::delivery::reply::ReplyTo;
 use crate::delivery::service::SERVICE;
 use crate::error::CallError;
-use crate::runtime::lock;
 use crate::spans::Parent;
 use crate::transport::interface::{DataLink, DataSink};
 
@@ -60,7 +58,7 @@ impl DataSink for Arc<DataPlane> {
         } else if let Ok(frame) = DataFrame::read(frame) {
             self.handle(Some(link), &frame);
         } else {
-            self.count_bad_frame();
+            self.losses.count_bad_frame();
         }
     }
 
@@ -83,13 +81,13 @@ impl DataSink for Arc<DataPlane> {
             _ => None,
         };
         let kept: Vec<(NestId, CallId)> = again.iter().filter_map(call).collect();
-        if lock(&self.parted).iter().any(|(parted, _)| *parted == link.id()) {
+        if self.forwarded.has_parted(link.id()) {
             // The peer has left the flock gracefully, so it has answered or forwarded every call
             // that it received. Don't fail the calls that were sent over this link.
-            lock(&self.forwarded).remove(&link.id());
+            self.forwarded.take(link.id());
         } else {
             self.pending.fail_sent_over(link.id(), |id| {
-                kept.iter().any(|&(origin, kept)| kept == id && self.is_me(origin))
+                kept.iter().any(|&(origin, kept)| kept == id && self.members.is_me(origin))
             });
             self.report_lost_calls(link.id(), &kept);
         }
@@ -104,10 +102,10 @@ impl DataSink for Arc<DataPlane> {
     }
 
     fn on_parted(&self, link: &Arc<dyn DataLink>) {
-        lock(&self.parted).push((link.id(), self.now() + REPORT_WITHIN));
+        self.forwarded.part(link.id(), self.now());
         // The nest at the other end has left the flock. It still answers or forwards all calls that
         // it received, so this nest needn't track them any longer.
-        lock(&self.forwarded).remove(&link.id());
+        self.forwarded.take(link.id());
     }
 }
 
@@ -132,8 +130,8 @@ impl DataPlane {
         body: &[u8],
         context: Option<&TraceContext>,
     ) {
-        self.observe(head.hlc);
-        if !self.is_me(head.dest) {
+        self.stamps.observe(head.hlc);
+        if !self.members.is_me(head.dest) {
             self.relay_call(link, head, body, context);
         } else if let CallKind::Retry { .. } = head.kind {
             self.on_undelivered(head, body);
@@ -154,7 +152,7 @@ impl DataPlane {
     pub(super) fn on_undelivered(self: &Arc<Self>, head: &CallHead<'_>, body: &[u8]) {
         if head.species == SERVICE {
             // Such a call is for one nest, and has no other route. Its caller repeats it.
-            if self.is_me(head.origin) {
+            if self.members.is_me(head.origin) {
                 self.settle(head.id, Err(CallError::Interrupted));
             }
             return;
@@ -162,7 +160,7 @@ impl DataPlane {
         let is_call = matches!(head.kind, CallKind::Call | CallKind::Retry { call: true });
         let mut head =
             CallHead { kind: if is_call { CallKind::Call } else { CallKind::Cast }, ..*head };
-        if self.is_me(head.origin) {
+        if self.members.is_me(head.origin) {
             if is_call && !self.pending.sent_over(head.id, None) {
                 return;
             }
@@ -171,14 +169,14 @@ impl DataPlane {
         if let Some(envelope) = self.envelope(None, &head, body)
             && let Err(no_room) = self.park(head.name, envelope)
         {
-            self.lose(no_room.envelope);
+            self.losses.lose(no_room.envelope);
         }
     }
 
     #[inline(always)]
     fn on_reply(self: &Arc<Self>, head: &ReplyHead, body: &[u8]) {
-        self.observe(head.hlc);
-        if !self.is_me(head.dest) {
+        self.stamps.observe(head.hlc);
+        if !self.members.is_me(head.dest) {
             let onward = ReplyHead { hop: head.hop.saturating_add(1), ..*head };
             return self.send_reply(None, 0, onward, body);
         }
@@ -192,8 +190,8 @@ impl DataPlane {
     /// Removes a cancelled call from its inbox. If the call went to another nest, forwards the
     /// cancel frame there.
     fn on_cancelled(&self, head: &CallHead<'_>) {
-        let (hash, view) = (hash64(head.name), self.view.load());
-        let step = if self.is_me(head.dest) {
+        let (hash, view) = (hash64(head.name), self.members.load());
+        let step = if self.members.is_me(head.dest) {
             let mut local = Local::Unknown;
             if let Some(entry) = self.table.find(head.name, hash) {
                 let take = |inbox: &mut Inbox| inbox.take_call(head.origin, head.id);
@@ -259,7 +257,7 @@ impl DataPlane {
             },
         });
         if !has_room {
-            self.lose(Envelope::Encoded(call));
+            self.losses.lose(Envelope::Encoded(call));
             return None;
         }
         // Box the call first and then copy the body in, to avoid moving the payload a second time.

@@ -2,33 +2,17 @@
 //! breaks, this nest tells the caller's nest that the outcome is unknown. The call then fails
 //! promptly instead of timing out.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::time::Duration;
 
 use flock_proto::wire::TraceContext;
-use flock_proto::{CallHead, CallId, CallKind, DataFrame, NestId, ReplyHead, Step, Time, pass_on};
+use flock_proto::{CallHead, CallId, CallKind, DataFrame, NestId, ReplyHead, Step, pass_on};
 
 use crate::delivery::DataPlane;
-use crate::runtime::lock;
 use crate::transport::interface::{DataLink, LinkError, LinkId};
-
-/// Maximum number of forwarded calls that are remembered per link. Beyond that, the oldest call is
-/// forgotten, because it has probably been answered.
-const KEPT: usize = 16_384;
-
-/// How long to wait for a departed nest to report where it forwarded our calls. That nest runs for
-/// one more second after leaving, and its reports may be relayed by other nests.
-pub(super) const REPORT_WITHIN: Duration = Duration::from_secs(5);
 
 /// A special destination in a forwarding report. A report with this destination says that a link
 /// broke, so the outcome of the forwarded call is unknown.
 const NOBODY: NestId = NestId(0);
-
-/// The calls that this nest forwarded, grouped by outgoing link. Each item holds a call's deadline
-/// and a report header. If the link breaks, the header is used to notify the caller's nest. Some of
-/// these calls may already be answered, because replies can bypass this nest.
-pub(super) type Forwarded = BTreeMap<LinkId, VecDeque<(Time, ReplyHead)>>;
 
 impl DataPlane {
     /// Forwards a call frame that is addressed to another nest.
@@ -39,7 +23,7 @@ impl DataPlane {
         body: &[u8],
         context: Option<&TraceContext>,
     ) {
-        if let Step::Forward { link: next, .. } = pass_on(&self.view.load(), head.dest, head.hop)
+        if let Step::Forward { link: next, .. } = pass_on(&self.members.load(), head.dest, head.hop)
             && let Some(next) = self.link(next, None)
         {
             let onward = CallHead { hop: head.hop + 1, ..*head };
@@ -51,15 +35,15 @@ impl DataPlane {
                 return;
             }
         }
-        if self.is_me(head.origin) {
+        if self.members.is_me(head.origin) {
             return self.on_undelivered(head, body);
         }
-        let mine = CallHead { fingerprint: self.view.load().fingerprint(), ..*head };
+        let mine = CallHead { fingerprint: self.members.load().fingerprint(), ..*head };
         if !matches!(head.kind, CallKind::Retry { .. })
             && self.send_back(link, &mine, body).is_err()
             && let Some(envelope) = self.envelope(link, head, &[])
         {
-            self.lose(envelope);
+            self.losses.lose(envelope);
         }
     }
 
@@ -97,13 +81,7 @@ impl DataPlane {
         let now = self.now();
         let (dest, id, code) = (head.origin, head.id, head.hop);
         let report = ReplyHead { redirected: false, hop: 0, code, hlc: self.hlc(), id, dest };
-        let mut links = lock(&self.forwarded);
-        let calls = links.entry(link).or_default();
-        while calls.front().is_some_and(|(deadline, _)| *deadline < now) || calls.len() >= KEPT {
-            calls.pop_front();
-        }
-        calls.push_back((now + head.remaining, report));
-        drop(links);
+        self.forwarded.add(link, report, now, now + head.remaining);
         // Best effort. If this report is lost, the caller's nest keeps watching its link to this
         // nest. An unanswered call then fails when that link closes or the deadline passes.
         let _ = self.notify(back, &DataFrame::Passed(report, head.dest));
@@ -112,7 +90,7 @@ impl DataPlane {
     /// Handles the report that a call was forwarded to the nest `to`. If another nest made the
     /// call, passes the report on to that nest.
     pub(super) fn on_passed(&self, head: &ReplyHead, to: NestId) {
-        if !self.is_me(head.dest) {
+        if !self.members.is_me(head.dest) {
             let onward = ReplyHead { hop: head.hop.saturating_add(1), ..*head };
             let _ = self.append_toward(None, 0, &DataFrame::Passed(onward, to));
         } else if to == NOBODY {
@@ -135,7 +113,7 @@ impl DataPlane {
             return;
         }
         let now = self.now();
-        let forwarded = lock(&self.forwarded).remove(&link).unwrap_or_default();
+        let forwarded = self.forwarded.take(link);
         for (deadline, report) in forwarded {
             if deadline >= now && !kept.contains(&(report.dest, report.id)) {
                 let _ = self.notify(None, &DataFrame::Passed(report, NOBODY));

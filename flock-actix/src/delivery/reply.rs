@@ -5,7 +5,6 @@
 //! most of these calls fail promptly instead of timing out.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -128,7 +127,7 @@ impl ReplyTo {
             Ok(answer) => answer,
             Err(error) => return self.put(Err(error)),
         };
-        match codec::encode_for(species, self.plane.format(), &answer) {
+        match codec::encode_for(species, self.plane.members.format(), &answer) {
             Ok(bytes) => self.put(Ok(&bytes.0)),
             Err(error) => self.put(Err(error)),
         }
@@ -144,7 +143,7 @@ impl ReplyTo {
         // Nearly every call comes directly from its origin, so test for that first. The test is
         // cheaper than `is_me`.
         let is_from_peer = self.link.as_ref().is_some_and(|link| link.peer() == self.origin);
-        if !is_from_peer && plane.is_me(self.origin) {
+        if !is_from_peer && plane.members.is_me(self.origin) {
             return plane.settle(self.id, outcome);
         }
         if plane.is_closed() {
@@ -171,11 +170,6 @@ impl Drop for ReplyTo {
 }
 
 impl DataPlane {
-    /// How many answers were lost since start, because a link was full or there was no route.
-    pub(crate) fn lost_answers(&self) -> u64 {
-        self.lost_answers.load(Ordering::Relaxed)
-    }
-
     /// Sends a reply to another nest. If that fails, counts the answer as lost, and sends the
     /// caller an error. An error that can't be sent is retried later.
     #[inline(always)]
@@ -193,7 +187,7 @@ impl DataPlane {
 
     #[cold]
     fn lose_answer(&self, back: Option<&Arc<dyn DataLink>>, head: ReplyHead, why: LinkError) {
-        self.lost_answers.fetch_add(1, Ordering::Relaxed);
+        self.losses.count_lost_answer();
         let error = match why {
             LinkError::Full => CallError::Overloaded,
             LinkError::Closed => CallError::OutcomeUnknown,
@@ -212,7 +206,7 @@ impl DataPlane {
         let mut lost = std::mem::take(&mut *lock(&self.lost_replies));
         lost.retain(|(until, head)| {
             *until > now
-                && self.view.load().member(head.dest).is_some()
+                && self.members.load().member(head.dest).is_some()
                 && self.notify(None, &DataFrame::Reply(*head, &[])).is_err()
         });
         lock(&self.lost_replies).append(&mut lost);
@@ -249,7 +243,7 @@ impl DataPlane {
     ) -> Result<(), LinkError> {
         let (dest, _) = destination(frame);
         if let Some(link) = back
-            && (link.peer() == dest || self.view.load().via(dest) == Via::Relay(link.peer()))
+            && (link.peer() == dest || self.members.load().via(dest) == Via::Relay(link.peer()))
         {
             let sent = frame.write(|head, body| link.append_one_of(among, head, body));
             if sent != Err(LinkError::Closed) {
@@ -265,7 +259,7 @@ impl DataPlane {
         // `pass_on` expects the number of completed hops, but `hop` also includes the hop that is
         // about to be made, so subtract 1. Saturate, because a frame created on this nest has `hop`
         // 0.
-        match pass_on(&self.view.load(), dest, hop.saturating_sub(1)) {
+        match pass_on(&self.members.load(), dest, hop.saturating_sub(1)) {
             Step::Forward { link, .. } => {
                 let link = self.link(link, None).ok_or(LinkError::Closed)?;
                 frame.write(|head, body| link.append_one_of(among, head, body))

@@ -177,7 +177,7 @@ impl DataPlane {
         if self.is_closed() {
             return None;
         }
-        let view = self.view.load();
+        let view = self.members.load();
         let callee = Callee { hash, species, received: false };
         let Step::Forward { dest, link } = route(&view, Local::Unknown, callee, 0) else {
             return None;
@@ -200,7 +200,7 @@ impl DataPlane {
         (species, message): (&str, &M),
     ) -> Option<Sent> {
         let Way::Link(route) = way else { return None };
-        match codec::encode_for(species, self.format(), message) {
+        match codec::encode_for(species, self.members.format(), message) {
             Ok(body) if self.append_call(route, name, info, remaining, &body.0) => {
                 Some(Sent::Accepted)
             }
@@ -260,7 +260,7 @@ impl DataPlane {
     #[inline(always)]
     pub(crate) fn dispatch_or_fail(self: &Arc<Self>, name: &str, envelope: Envelope) {
         if let Err(no_room) = self.dispatch(name, hash64(name), envelope) {
-            self.lose(no_room.envelope);
+            self.losses.lose(no_room.envelope);
         }
     }
 
@@ -297,7 +297,7 @@ impl DataPlane {
             if let Some(entry) = self.table.find(name, hash) {
                 let Err((back, phase)) = entry.push(envelope) else { return Ok(()) };
                 envelope = back;
-                let view = self.view.load();
+                let view = self.members.load();
                 match phase {
                     BirdPhase::Grounded(why) => {
                         envelope.fail(CallError::Grounded { reason: why.0 });
@@ -316,13 +316,13 @@ impl DataPlane {
             }
             // Validate the name only now: names found in the bird table are known to be valid.
             let Ok(name) = BirdName::new(name) else {
-                self.count_bad_frame();
+                self.losses.count_bad_frame();
                 envelope.fail(CallError::NoSuchBird);
                 return Ok(());
             };
             let &CallInfo { species, origin, hop, .. } = envelope.info();
             let callee = Callee { hash, species, received: origin != self.me() };
-            match route(&self.view.load(), local, callee, hop) {
+            match route(&self.members.load(), local, callee, hop) {
                 Step::Want if self.waiting.load(Ordering::Relaxed) >= MAX_WAITING => {
                     return Err(NoRoom { envelope, full: Full::Queues });
                 }
@@ -370,11 +370,11 @@ impl DataPlane {
             return self.park(name.as_str(), envelope);
         };
         let info = *envelope.info();
-        let own = self.is_me(info.origin);
+        let own = self.members.is_me(info.origin);
         if own && link.is_over_high_water() {
             return Err(NoRoom { envelope, full: Full::Link(link) });
         }
-        let fingerprint = self.view.load().fingerprint();
+        let fingerprint = self.members.load().fingerprint();
         let mut head = self.head(&info, name.as_str(), dest, fingerprint, self.remaining(&info));
         // Later calls may take a direct route and overtake this one, so mark it as possibly out of
         // order.
@@ -410,7 +410,7 @@ impl DataPlane {
             }
             Err(error) => {
                 if !info.is_call {
-                    self.lose_cast(name, &error);
+                    self.losses.lose_cast(name, &error);
                 }
                 envelope.fail(error);
             }
@@ -420,15 +420,15 @@ impl DataPlane {
 
     /// Returns the newest payload format that may be used to send this message to `dest`.
     ///
-    /// `self.format()` falls back to the old format, `Plain`, while any member's version is
+    /// `self.members.format()` falls back to the old format, `Plain`, while any member's version is
     /// unknown. But a message that is already encoded may stay in the `Extended` format if `dest`
     /// can read it.
     fn format_for(&self, envelope: &Envelope, dest: NestId) -> Format {
         match envelope {
-            Envelope::Encoded(_) if older::reads_extended(&self.view.load(), dest) => {
+            Envelope::Encoded(_) if older::reads_extended(&self.members.load(), dest) => {
                 Format::Extended
             }
-            _ => self.format(),
+            _ => self.members.format(),
         }
     }
 
@@ -443,10 +443,10 @@ impl DataPlane {
 
     /// Queues a message that can't be delivered yet. The message is routed again after `PARK_FOR`.
     pub(super) fn park(&self, name: &str, envelope: Envelope) -> Result<(), NoRoom> {
-        let view = self.view.load();
+        let view = self.members.load();
         // True if this nest is leaving and no other nest can take over the birds.
         let is_last = view.ring().is_empty() && view.my_state() == Some(NestState::Leaving);
-        if is_last && self.is_me(envelope.info().origin) {
+        if is_last && self.members.is_me(envelope.info().origin) {
             envelope.fail(CallError::Leaving);
             return Ok(());
         }
@@ -468,13 +468,13 @@ impl DataPlane {
     /// origin, queues the message for a retry.
     fn return_to_sender(&self, name: &str, mut envelope: Envelope) -> Result<(), NoRoom> {
         if let Envelope::Encoded(call) = &mut envelope
-            && self.is_me(call.info.origin)
+            && self.members.is_me(call.info.origin)
         {
             call.info.hop = 0;
             return self.park(name, envelope);
         }
         let info = envelope.info();
-        let fingerprint = self.view.load().fingerprint();
+        let fingerprint = self.members.load().fingerprint();
         let head = self.head(info, name, info.origin, fingerprint, self.remaining(info));
         let sent = envelope.with_body(self.format_for(&envelope, info.origin), &mut |body| {
             self.send_back(envelope.came_over(), &head, body)
@@ -492,7 +492,7 @@ impl DataPlane {
         if !self.pending.remove(id) {
             return;
         }
-        let view = self.view.load();
+        let view = self.members.load();
         let local = match self.table.find(name.as_str(), hash).map(|entry| entry.phase()) {
             Some(BirdPhase::Moved(moved)) => Local::Moved(moved.0),
             _ => Local::Unknown,

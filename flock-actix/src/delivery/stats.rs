@@ -25,8 +25,6 @@ pub(crate) enum CallRoute {
 #[derive(Debug, Default)]
 pub(crate) struct Stats {
     pub(crate) calls: CallTable,
-    /// Messages that were rejected because an inbox or a buffer was full.
-    pub(crate) overloaded: AtomicU64,
     /// How long tasks waited to be scheduled, for each kind of thread.
     pub(crate) thread_lag: Mutex<BTreeMap<&'static str, Histogram>>,
     /// For each blocked worker thread: what blocks it, and how long it has been blocked.

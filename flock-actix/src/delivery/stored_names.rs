@@ -33,7 +33,7 @@ impl DataPlane {
         self.store.get().map(Box::as_ref).filter(|_| {
             info.made > NEVER_STARTS
                 && self.species(info.species).is_some_and(|it| it.rules.durable)
-                && !older::may_include_0_1_0(&self.view.load())
+                && !older::may_include_0_1_0(&self.members.load())
         })
     }
 
@@ -79,7 +79,7 @@ impl DataPlane {
         refused
             .iter()
             .filter(|it| !it.info().is_call)
-            .for_each(|_| self.lose_cast(&entry.name, error));
+            .for_each(|_| self.losses.lose_cast(&entry.name, error));
         fail_all(refused, error);
         self.release(entry, others, None);
     }

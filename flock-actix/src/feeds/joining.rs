@@ -53,7 +53,7 @@ pub(crate) fn on_follow(
         early => early.ok(),
     };
     let FollowCall { join_id, replaces, presence, inherited, .. } = follow;
-    let nest = Some(info.origin).filter(|it| !plane.is_me(*it));
+    let nest = Some(info.origin).filter(|it| !plane.members.is_me(*it));
     let (joined, has_joined) = oneshot::channel();
     let join = Join { nest, join_id, replaces, presence, inherited, joined };
     publisher.take(Step::Join(Box::new(join)), || None);

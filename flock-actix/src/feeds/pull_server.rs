@@ -229,19 +229,19 @@ impl PullServers {
         match message {
             PULL if let Ok(Pull(session, number)) = codec::decode(body) => match server(session) {
                 Some(server) => server.on_pull(number, reply, plane.now()),
-                None if plane.is_me(session.0) => end_session(reply),
+                None if plane.members.is_me(session.0) => end_session(reply),
                 // An older nest that relayed the call has routed it by its name.
                 None => reply.fail(CallError::Interrupted),
             },
             UNFOLLOW if let Ok(Unfollow(session, followers)) = codec::decode(body) => {
-                if !plane.is_me(session.0) {
+                if !plane.members.is_me(session.0) {
                     return reply.fail(CallError::Interrupted);
                 }
                 Feeds::of(plane).publishers.leave(Some(origin), &followers);
                 reply.send(wire::encode(&()));
             }
             _ => {
-                plane.count_bad_frame();
+                plane.losses.count_bad_frame();
                 reply.fail(CallError::NotHeard);
             }
         }

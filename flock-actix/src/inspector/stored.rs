@@ -85,7 +85,7 @@ pub(super) async fn read(flock: &Flock, name: BirdName, with_state: bool) -> Opt
     let (plane, (done, result)) = (flock.plane().clone(), oneshot::channel());
     let storage = Storage::of(&plane)?.clone();
     // In a task of its own, because an operation of the store must run to its end.
-    flock.plane().side_thread.get()?.spawn(async move {
+    flock.plane().side.thread.get()?.spawn(async move {
         let lookup = async {
             let row = storage.reads.load(&name).await.map_err(|error| error.to_string())?;
             let Some(row) = row.filter(|row| row.status != Status::Deleted) else {

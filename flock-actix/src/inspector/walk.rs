@@ -52,7 +52,7 @@ impl Inspector {
     ) -> Result<T, Refusal> {
         let plane = self.flock.plane();
         let storage = Storage::of(plane).ok_or(RequestError::NoStore)?.clone();
-        let thread = plane.side_thread.get().ok_or(RequestError::Closed)?;
+        let thread = plane.side.thread.get().ok_or(RequestError::Closed)?;
         thread.spawn(work(plane.clone(), storage)).await.map_err(|_| RequestError::Closed)?
     }
 }

@@ -170,6 +170,6 @@ impl Flock {
         work: impl FnOnce(&Self) -> Option<T> + Send + 'static,
     ) -> Option<T> {
         let flock = self.without_keeper();
-        self.plane().side_thread.get()?.unblock(move || work(&flock)).await?
+        self.plane().side.thread.get()?.unblock(move || work(&flock)).await?
     }
 }

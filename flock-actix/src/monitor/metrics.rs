@@ -160,9 +160,9 @@ fn calls(out: &mut Writer<'_>, plane: &DataPlane) -> fmt::Result {
     let help = "Messages of all kinds that this nest's birds have taken.";
     out.counters("handled_messages", help, ["species", "message"], rows)?;
     out.gauge("pending_calls", "Calls that wait for an answer.", plane.pending_calls().len())?;
-    let overloaded = plane.stats.overloaded.load(Relaxed);
+    let overloaded = plane.losses.overloaded.load(Relaxed);
     out.counter("overloaded", "Messages rejected by a full queue.", overloaded)?;
-    let rows = [(["cast"], plane.lost_casts()), (["answer"], plane.lost_answers())];
+    let rows = [(["cast"], plane.losses.lost_casts()), (["answer"], plane.losses.lost_answers())];
     out.counters("lost_messages", "Dropped casts and answers.", ["kind"], rows)
 }
 
@@ -338,7 +338,7 @@ fn links(out: &mut Writer<'_>, links: &Links, plane: &DataPlane, core: &Counters
     let rows = rows.chain([(["too_many_handshakes"], crowded)]);
     out.counters("refused_peers", "Refused connections.", ["reason"], rows)?;
     let rows = [
-        (["invalid"], bad + core.bad_frames + plane.bad_frames()),
+        (["invalid"], bad + core.bad_frames + plane.losses.bad_frames()),
         (["unknown_kind"], skipped + core.unknown_frames),
         (["undeliverable"], core.undeliverable_frames),
     ];

@@ -17,69 +17,67 @@ use crate::reminders::reminder::Reminder;
 /// A reminder whose handler takes longer than this fires again.
 const HANDLE_WITHIN: Duration = Duration::from_secs(600);
 
-impl DataPlane {
-    /// Applies `Effect::Remind`. `firing` keeps the bird on this nest until the outcome is reported.
-    pub(crate) fn remind(
-        self: &Arc<Self>,
-        fired: Box<ReminderEntry>,
-        firing: Option<firings::Firing>,
-    ) {
-        let plane = self.clone();
-        self.spawn(async move {
-            #[cfg(feature = "testing")]
-            let _work = plane.settings.system_clock.begin_reminder(&fired.bird);
-            let failed = |why: &str| {
-                let (bird, reminder) = (fired.bird.clone(), fired.key.clone());
-                plane.nest.event(Event::ReminderFailed { bird, reminder, why: why.to_owned() });
-            };
-            let outcome = match plane.deliver(&fired).await {
-                Ok(Ok(())) => Firing::Handled,
-                Ok(Err(retry)) => {
-                    failed(retry.reason());
-                    Firing::Failed
-                }
-                Err(error @ CallError::NotDecodable(_)) => {
-                    failed(&error.to_string());
-                    Firing::Undelivered
-                }
-                Err(CallError::NotHeard) => {
-                    plane.nest.event(Event::ReminderNotHeard(fired.bird.clone()));
-                    Firing::Undelivered
-                }
-                // A crash or a failed hatch has its own event.
-                Err(_) => Firing::Undelivered,
-            };
-            plane.nest.submit(Input::Reminded { fired, outcome });
-            drop(firing);
-        });
-    }
-
-    /// Sends the reminder to its bird, as a `Due` if it has a value. Returns the handler's result.
-    async fn deliver(
-        self: &Arc<Self>,
-        entry: &ReminderEntry,
-    ) -> Result<Result<(), Retry>, CallError> {
-        let species = self.species(entry.species).ok_or(CallError::UnknownSpecies)?;
-        let reminder = Reminder::of(entry);
-        let Some(value) = &entry.value else {
-            let message = species.reminder.ok_or(CallError::NotHeard)?;
-            let body = codec::encode_for(species.name, self.format(), &reminder)?.0.to_vec();
-            return self.call_with_reminder(entry, message, &body).await.map(Ok);
+/// Applies `Effect::Remind`. `firing` keeps the bird on this nest until the outcome is reported.
+pub(crate) fn remind(
+    plane: &Arc<DataPlane>,
+    fired: Box<ReminderEntry>,
+    firing: Option<firings::Firing>,
+) {
+    let plane = plane.clone();
+    plane.clone().spawn(async move {
+        #[cfg(feature = "testing")]
+        let _work = plane.settings.system_clock.begin_reminder(&fired.bird);
+        let failed = |why: &str| {
+            let (bird, reminder) = (fired.bird.clone(), fired.key.clone());
+            plane.nest.event(Event::ReminderFailed { bird, reminder, why: why.to_owned() });
         };
-        let Reminder { name, due, every } = reminder;
-        let attempt = value.errors.saturating_add(1);
-        let due = EncodedDue { name, due, every, attempt, value: value.bytes.clone() };
-        let body = codec::encode_for(species.name, self.format(), &due)?.0.to_vec();
-        self.call_with_reminder(entry, MessageId::of(&value.message), &body).await
-    }
+        let outcome = match deliver(&plane, &fired).await {
+            Ok(Ok(())) => Firing::Handled,
+            Ok(Err(retry)) => {
+                failed(retry.reason());
+                Firing::Failed
+            }
+            Err(error @ CallError::NotDecodable(_)) => {
+                failed(&error.to_string());
+                Firing::Undelivered
+            }
+            Err(CallError::NotHeard) => {
+                plane.nest.event(Event::ReminderNotHeard(fired.bird.clone()));
+                Firing::Undelivered
+            }
+            // A crash or a failed hatch has its own event.
+            Err(_) => Firing::Undelivered,
+        };
+        plane.nest.submit(Input::Reminded { fired, outcome });
+        drop(firing);
+    });
+}
 
-    async fn call_with_reminder<R: DeserializeOwned + Send + 'static>(
-        self: &Arc<Self>,
-        entry: &ReminderEntry,
-        message: MessageId,
-        body: &[u8],
-    ) -> Result<R, CallError> {
-        let info = CallInfo::new(self.me(), entry.species, message);
-        self.call_encoded(entry.bird.as_str(), info, body, HANDLE_WITHIN).await
-    }
+/// Sends the reminder to its bird, as a `Due` if it has a value. Returns the handler's result.
+async fn deliver(
+    plane: &Arc<DataPlane>,
+    entry: &ReminderEntry,
+) -> Result<Result<(), Retry>, CallError> {
+    let species = plane.species(entry.species).ok_or(CallError::UnknownSpecies)?;
+    let reminder = Reminder::of(entry);
+    let Some(value) = &entry.value else {
+        let message = species.reminder.ok_or(CallError::NotHeard)?;
+        let body = codec::encode_for(species.name, plane.members.format(), &reminder)?.0.to_vec();
+        return call_with_reminder(plane, entry, message, &body).await.map(Ok);
+    };
+    let Reminder { name, due, every } = reminder;
+    let attempt = value.errors.saturating_add(1);
+    let due = EncodedDue { name, due, every, attempt, value: value.bytes.clone() };
+    let body = codec::encode_for(species.name, plane.members.format(), &due)?.0.to_vec();
+    call_with_reminder(plane, entry, MessageId::of(&value.message), &body).await
+}
+
+async fn call_with_reminder<R: DeserializeOwned + Send + 'static>(
+    plane: &Arc<DataPlane>,
+    entry: &ReminderEntry,
+    message: MessageId,
+    body: &[u8],
+) -> Result<R, CallError> {
+    let info = CallInfo::new(plane.me(), entry.species, message);
+    plane.call_encoded(entry.bird.as_str(), info, body, HANDLE_WITHIN).await
 }

@@ -80,7 +80,7 @@ async fn await_outbox(request: &EndRequest) -> Result<(), RequestError> {
             left if storage.clocks.now() + MARGIN >= *deadline => {
                 return Err(RequestError::MessagesLeft(left));
             }
-            _ => flock.plane().pause(LOOK_EVERY).await,
+            _ => flock.plane().side.pause(LOOK_EVERY).await,
         }
     }
 }

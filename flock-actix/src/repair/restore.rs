@@ -158,7 +158,7 @@ impl Restore {
             if self.plane.now() >= deadline {
                 return Err(RequestError::TimedOut);
             }
-            self.plane.pause(PATIENCE / 20).await;
+            self.plane.side.pause(PATIENCE / 20).await;
         }
     }
 

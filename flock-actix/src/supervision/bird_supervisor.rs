@@ -15,8 +15,8 @@ use actix::prelude::*;
 use flock_proto::{MessageId, SpeciesId, Why};
 
 use crate::bird::{Bird, MessageHandler, field_rules};
-use crate::delivery::effects::{InstanceOrder, StartInstances};
 use crate::delivery::handled::Handled;
+use crate::delivery::instances::{InstanceOrder, StartInstances};
 use crate::delivery::orders::InstanceEnd;
 use crate::delivery::save_limit::SaveLimit;
 use crate::delivery::species::{HatchLimit, Outage, Species};
@@ -134,7 +134,7 @@ impl BirdSupervisor {
                 Why::Start => InstanceEnd::NotHatched(reason),
                 _ => InstanceEnd::Crashed(reason),
             };
-            self.flock.plane().instance_ended(&entry, fence, end, Vec::new());
+            self.flock.plane().instances().instance_ended(&entry, fence, end, Vec::new());
         }
     }
 }

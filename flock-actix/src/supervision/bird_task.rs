@@ -17,7 +17,7 @@ use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::delivery::commands::{Command, Commands};
-use crate::delivery::effects::InstanceOrder;
+use crate::delivery::instances::InstanceOrder;
 use crate::delivery::orders::InstanceEnd;
 use crate::delivery::pulse::Thaw;
 use crate::delivery::species::{Permit, Species};

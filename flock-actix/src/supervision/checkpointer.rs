@@ -96,7 +96,7 @@ impl Checkpointer {
 }
 
 fn take(actor: &mut dyn AnyActor, plane: &DataPlane) -> Result<Bytes, CheckpointError> {
-    let state = actor.snapshot(plane.format()).ok_or(CheckpointError::Off)?;
+    let state = actor.snapshot(plane.members.format()).ok_or(CheckpointError::Off)?;
     let state = state.map_err(CheckpointError::NotTaken)?;
     if let Some(why) = state.flaw {
         return Err(CheckpointError::NotTaken(format!(

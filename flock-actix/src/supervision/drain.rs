@@ -97,7 +97,7 @@ impl<'a> Drain<'a> {
             tokio::select! {
                 biased;
                 () = poll_fn(|cx| entry.poll_firings(cx)) => {}
-                () = entry.home.out_of_time(until) => {}
+                () = entry.home.shutdown.out_of_time(until) => {}
             }
         }
         drained.map(|()| self.deadline)
@@ -178,7 +178,7 @@ impl<'a> Drain<'a> {
             _ = poll_fn(|cx| commands.poll_next_ending(cx)), if self.may_answer => Ok(Waited::Hurried),
             ended = run => Err(ended),
             () = poll_fn(finished) => Ok(Waited::Finished),
-            () = entry.home.out_of_time(until) => Ok(Waited::OutOfTime),
+            () = entry.home.shutdown.out_of_time(until) => Ok(Waited::OutOfTime),
         }
     }
 

@@ -72,7 +72,7 @@ impl Restarter {
         let now = self.plane().now();
         let log = self.rare.as_ref().and_then(|rare| rare.crashes.as_ref());
         let crashes = log.map(|log| log.ages(now)).unwrap_or_default();
-        self.plane().instance_ended(self.entry(), self.commands.fence(), end, crashes);
+        self.plane().instances().instance_ended(self.entry(), self.commands.fence(), end, crashes);
         true
     }
 

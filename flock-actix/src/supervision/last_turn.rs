@@ -113,7 +113,7 @@ impl LastTurn {
             biased;
             ended = instance.run() => return Some(ended),
             () = reached(Stage::Saving) => {}
-            () = self.entry.home.out_of_time(deadline) => {
+            () = self.entry.home.shutdown.out_of_time(deadline) => {
                 self.report("it was still busy with an `AtomicResponse` or `ctx.wait`".into());
                 return None;
             }
@@ -184,7 +184,7 @@ impl LastTurn {
         let begun = Instant::now();
         let deadline = latest.unwrap_or(begun + patience).min(begun + patience);
         let cut_short = async {
-            self.entry.home.cut_short().await;
+            self.entry.home.shutdown.cut_short().await;
             sleep(AFTER_CUT_SHORT).await;
         };
         tokio::select! {
@@ -199,7 +199,7 @@ impl LastTurn {
     }
 
     fn take_snapshot(&self, actor: &mut dyn AnyActor) {
-        let Some(state) = actor.snapshot(self.entry.home.format()) else { return };
+        let Some(state) = actor.snapshot(self.entry.home.members.format()) else { return };
         let state = state.map(|state| {
             if let Some(why) = state.flaw {
                 let bird = &self.entry.name;

@@ -9,10 +9,11 @@ impl Plane {
     /// Adds birds to the table, runs `before`, and then starts the birds.
     fn start_together(&self, birds: &[String], whim: Whim, before: impl FnOnce()) {
         let order = |name: &String| self.order::<Prompt>(name, &whim, 1);
-        let orders = birds.iter().filter_map(|name| self.plane.add_instance(order(name)));
+        let orders =
+            birds.iter().filter_map(|name| self.plane.instances().add_instance(order(name)));
         let orders: Vec<_> = orders.collect();
         before();
-        self.plane.start_instances(orders);
+        self.plane.instances().start_instances(orders);
     }
 
     /// What was reported to the nest's core about this bird, in order.
@@ -46,12 +47,12 @@ async fn hatches_are_reported_to_the_core_in_batches() {
 async fn a_slow_hatch_delays_no_other() {
     let nest = alone();
     let order = nest.order::<Probe>("sluggard", &plan(Fault::HatchForEver, 9), 1);
-    let slow = nest.plane.add_instance(order);
+    let slow = nest.plane.instances().add_instance(order);
     let prompt = ["early-riser", "another"].map(|name| {
         let order = nest.order::<Prompt>(name, &Whim::None, 1);
-        nest.plane.add_instance(order)
+        nest.plane.instances().add_instance(order)
     });
-    nest.plane.start_instances([slow].into_iter().chain(prompt).flatten());
+    nest.plane.instances().start_instances([slow].into_iter().chain(prompt).flatten());
     nest.hatched("early-riser", 1).await;
     nest.hatched("another", 1).await;
     assert_eq!(nest.bird::<Prompt>("another").send(Add(1)).await, Ok(1));
@@ -117,8 +118,8 @@ async fn a_bird_that_cannot_start_is_reported_and_affects_no_other() {
     let [first, mut broken, last] =
         ["first", "broken", "last"].map(|name| nest.order::<Prompt>(name, &Whim::None, 1));
     broken.species = SpeciesId::of(NEVER_BEGINS);
-    let orders = [first, broken, last].map(|order| nest.plane.add_instance(order));
-    nest.plane.start_instances(orders.into_iter().flatten());
+    let orders = [first, broken, last].map(|order| nest.plane.instances().add_instance(order));
+    nest.plane.instances().start_instances(orders.into_iter().flatten());
     nest.hatched("last", 1).await;
     assert_eq!(nest.reports_about("broken"), ["not hatched"]);
     nest.start::<Prompt>("later", Whim::None).await;
@@ -131,7 +132,8 @@ async fn a_bird_that_is_ended_before_it_starts_never_hatches() {
     let nest = alone();
     let birds = names("unwanted", 3);
     nest.start_together(&birds, Whim::None, || {
-        let end = |bird: &String| nest.plane.end(&name(bird), Fence(1), EndWhy::Stopped);
+        let end =
+            |bird: &String| nest.plane.instances().end(&name(bird), Fence(1), EndWhy::Stopped);
         birds.iter().for_each(end);
     });
     for bird in &birds {

@@ -50,7 +50,7 @@ async fn a_reference_reaches_the_bird_that_has_the_name_now() {
     nest.start::<Probe>("phoenix", Plan::default()).await;
     let kept = nest.bird::<Probe>("phoenix");
     assert_eq!(kept.send(Add(1)).await, Ok(1));
-    nest.plane.end(&name("phoenix"), Fence(1), EndWhy::Stopped);
+    nest.plane.instances().end(&name("phoenix"), Fence(1), EndWhy::Stopped);
     nest.ended("phoenix").await;
     assert_eq!(kept.send(Add(1)).await, Err(CallError::NoSuchBird));
     nest.start::<Probe>("phoenix", Plan::default()).await;
@@ -63,7 +63,7 @@ async fn calls_that_come_before_the_hatch_wait_for_it() {
     nest.answer_wanted(|_| None);
     let shy = nest.bird::<Shy>("early");
     let first = shy.send(Add(1)).at_once();
-    nest.plane.hatch(nest.order::<Shy>("early", &"early".into(), 1));
+    nest.plane.instances().hatch(nest.order::<Shy>("early", &"early".into(), 1));
     let second = shy.send(Add(2)).at_once();
     gate("early").notify_one();
     assert_eq!(first.await, Ok(1));
@@ -91,7 +91,7 @@ async fn a_full_inbox_rejects_calls_or_lets_them_wait() {
     let fitting: Vec<_> = (0..4).map(|_| wren.send(Add(1)).at_once()).collect();
     assert_eq!(wren.send(Add(1)).await, Err(CallError::Overloaded));
     wren.do_send(Add(100));
-    assert_eq!(nest.plane.lost_casts(), 1);
+    assert_eq!(nest.plane.losses.lost_casts(), 1);
     let patient = tokio::spawn(wren.send(Add(1)).wait_when_full().at_once());
     let hasty = wren.send(Add(1)).wait_when_full().deadline(Duration::from_millis(30)).await;
     assert_eq!(hasty, Err(CallError::TimedOut));

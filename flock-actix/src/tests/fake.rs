@@ -236,7 +236,7 @@ impl Plane {
 
     /// Hatches a bird with the fencing token 1, and waits until it runs.
     pub(super) async fn start<B: Bird>(&self, name: &str, args: B::Args) -> BirdRef<B> {
-        self.plane.hatch(self.order::<B>(name, &args, 1));
+        self.plane.instances().hatch(self.order::<B>(name, &args, 1));
         self.hatched(name, 1).await;
         self.bird(name)
     }

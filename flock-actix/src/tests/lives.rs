@@ -66,7 +66,7 @@ async fn a_failed_first_hatch_reports_the_reason_and_is_not_repeated() {
         ("first-started", Fault::StartedPanic, "started"),
     ] {
         let plan = plan(fault, 9);
-        nest.plane.hatch(nest.order::<Probe>(name, &plan, 1));
+        nest.plane.instances().hatch(nest.order::<Probe>(name, &plan, 1));
         let reason = nest
             .wait_for_input(|input| match input {
                 Input::HatchFailed { name: bird, reason, .. } if bird.as_str() == name => {
@@ -91,7 +91,7 @@ async fn a_later_hatch_that_fails_or_panics_is_repeated() {
     ] {
         let mut order = nest.order::<Probe>(name, &plan(fault, 1), 1);
         order.why = Why::NestLost;
-        nest.plane.hatch(order);
+        nest.plane.instances().hatch(order);
         nest.hatched(name, 1).await;
         assert_eq!(nest.bird::<Probe>(name).send(Add(1)).await, Ok(1));
         assert_eq!(diary(name), ["NestLost 1", "Crash 2"]);
@@ -105,7 +105,7 @@ async fn a_hatch_that_takes_too_long_fails() {
         ..settings()
     });
     let plan = plan(Fault::HatchForEver, 9);
-    nest.plane.hatch(nest.order::<Probe>("slow-egg", &plan, 1));
+    nest.plane.instances().hatch(nest.order::<Probe>("slow-egg", &plan, 1));
     nest.wait_for_input(|input| matches!(input, Input::HatchFailed { .. }).then_some(())).await;
 }
 
@@ -113,9 +113,9 @@ async fn a_hatch_that_takes_too_long_fails() {
 async fn an_end_cancels_a_hatch_in_progress() {
     let nest = alone();
     let plan = plan(Fault::HatchForEver, 9);
-    nest.plane.hatch(nest.order::<Probe>("egg", &plan, 4));
+    nest.plane.instances().hatch(nest.order::<Probe>("egg", &plan, 4));
     let call = nest.bird::<Probe>("egg").send(Add(1)).at_once();
-    nest.plane.end(&name("egg"), Fence(4), EndWhy::Stopped);
+    nest.plane.instances().end(&name("egg"), Fence(4), EndWhy::Stopped);
     nest.ended("egg").await;
     assert_eq!(call.await, Err(CallError::NoSuchBird));
 }
@@ -180,7 +180,7 @@ async fn a_grounded_bird_can_be_revived() {
     nest.wait_for_input(|input| matches!(input, Input::Grounded { .. }).then_some(())).await;
     let mut order = nest.order::<Probe>("phoenix", &Plan::default(), 2);
     order.why = Why::Revive;
-    nest.plane.hatch(order);
+    nest.plane.instances().hatch(order);
     nest.hatched("phoenix", 2).await;
     assert_eq!(crow.send(Add(1)).await, Ok(1));
     assert_eq!(diary("phoenix").last().map(String::as_str), Some("Revive 1"));
@@ -192,7 +192,7 @@ async fn crashes_on_another_nest_count_after_a_move() {
     let mut order = nest.order::<Probe>("marked", &Plan::default(), 1);
     order.why = Why::Move;
     order.crashes = vec![Duration::from_secs(3), Duration::from_secs(1)];
-    nest.plane.hatch(order);
+    nest.plane.instances().hatch(order);
     nest.hatched("marked", 1).await;
     let bird = nest.bird::<Probe>("marked");
     assert_eq!(bird.send(Boom::Handler).await, Err(CallError::Crashed));
@@ -235,7 +235,7 @@ async fn an_end_waits_for_unfinished_answers_up_to_the_drain_timeout() {
     let quick = wren.send(Later("patient-quick".into())).at_once();
     let stuck = wren.send(Later("patient-stuck".into())).at_once();
     until("both calls are being handled", || diary("patient").len() == 3).await;
-    nest.plane.end(&name("patient"), Fence(1), EndWhy::Stopped);
+    nest.plane.instances().end(&name("patient"), Fence(1), EndWhy::Stopped);
     gate("patient-quick").notify_one();
     assert_eq!(quick.await, Ok(0));
     assert_eq!(stuck.await, Err(CallError::Interrupted));
@@ -248,7 +248,7 @@ async fn an_end_stops_a_bird_that_refuses_to_stop() {
     let mule = nest.start::<Probe>("mule", plan(Fault::Stubborn, 9)).await;
     assert_eq!(mule.send(Stop).await, Ok(()));
     assert_eq!(mule.send(Add(3)).await, Ok(3), "the bird continues after `Running::Continue`");
-    nest.plane.end(&name("mule"), Fence(1), EndWhy::Stopped);
+    nest.plane.instances().end(&name("mule"), Fence(1), EndWhy::Stopped);
     nest.ended("mule").await;
     assert_eq!(mule.send(Add(3)).await, Err(CallError::NoSuchBird));
 }
@@ -256,10 +256,10 @@ async fn an_end_stops_a_bird_that_refuses_to_stop() {
 #[actix::test]
 async fn an_end_for_an_unknown_instance_is_reported_too() {
     let nest = alone();
-    nest.plane.end(&name("nobody"), Fence(7), EndWhy::Stopped);
+    nest.plane.instances().end(&name("nobody"), Fence(7), EndWhy::Stopped);
     nest.ended("nobody").await;
     let wren = nest.start::<Probe>("other-fence", Plan::default()).await;
-    nest.plane.end(&name("other-fence"), Fence(7), EndWhy::Stopped);
+    nest.plane.instances().end(&name("other-fence"), Fence(7), EndWhy::Stopped);
     nest.ended("other-fence").await;
     assert_eq!(wren.send(Add(1)).await, Ok(1));
 }
@@ -269,13 +269,13 @@ async fn a_second_instance_waits_for_the_end_of_the_first() {
     let nest = alone();
     let wren = nest.start::<Probe>("second", Plan::default()).await;
     assert_eq!(wren.send(Add(5)).await, Ok(5));
-    nest.plane.hatch(nest.order::<Probe>("second", &Plan::default(), 1));
+    nest.plane.instances().hatch(nest.order::<Probe>("second", &Plan::default(), 1));
     assert_eq!(
         wren.send(Add(5)).await,
         Ok(10),
         "hatching with the same fence again changes nothing"
     );
-    nest.plane.hatch(nest.order::<Probe>("second", &Plan::default(), 2));
+    nest.plane.instances().hatch(nest.order::<Probe>("second", &Plan::default(), 2));
     nest.hatched("second", 2).await;
     assert_eq!(wren.send(Add(5)).await, Ok(5));
     assert_eq!(diary("second"), ["Start 1", "stopped", "Start 1"]);
@@ -286,7 +286,7 @@ async fn an_unknown_species_fails_the_hatch() {
     let nest = alone();
     let mut order = nest.order::<Probe>("alien", &Plan::default(), 1);
     order.species = flock_proto::SpeciesId(7);
-    nest.plane.hatch(order);
+    nest.plane.instances().hatch(order);
     nest.wait_for_input(|input| matches!(input, Input::HatchFailed { .. }).then_some(())).await;
     nest.answer_wanted(|_| Some(Route::UnknownSpecies(flock_proto::SpeciesId(7))));
     let alien = nest.bird::<Probe>("alien");

@@ -24,7 +24,7 @@ async fn a_departing_bird_finishes_answers_and_keeps_unhandled_calls() {
     let slow = leaver.send(ActLater("leaver-slow".into())).at_once();
     let stuck = leaver.send(Later("leaver-stuck".into())).at_once();
     until("both calls are being handled", || diary(bird.as_str()).len() == 4).await;
-    nests[0].plane.send_command(&bird, Fence(1), Command::Depart(Suspension::Heal));
+    nests[0].plane.instances().send_command(&bird, Fence(1), Command::Depart(Suspension::Heal));
     let queued: Vec<_> = (0..3).map(|n| leaver.send(Add(n)).at_once()).collect();
     gate("leaver-slow").notify_one();
     assert_eq!(slow.await, Ok(1));
@@ -49,12 +49,16 @@ async fn a_departing_bird_finishes_answers_and_keeps_unhandled_calls() {
 async fn a_departed_bird_may_hatch_again_on_its_old_inbox() {
     let nest = alone();
     let bird = nest.start::<Probe>("returner", Plan::default()).await;
-    nest.plane.send_command(&name("returner"), Fence(1), Command::Depart(Suspension::Heal));
+    nest.plane.instances().send_command(
+        &name("returner"),
+        Fence(1),
+        Command::Depart(Suspension::Heal),
+    );
     departed(&nest, "returner").await;
     let waiting = bird.send(Add(2)).at_once();
     let mut order = nest.order::<Probe>("returner", &Plan::default(), 5);
     order.why = Why::Move;
-    nest.plane.hatch(order);
+    nest.plane.instances().hatch(order);
     assert_eq!(waiting.await, Ok(2));
 }
 
@@ -62,10 +66,14 @@ async fn a_departed_bird_may_hatch_again_on_its_old_inbox() {
 async fn an_end_after_a_departure_fails_the_waiting_calls() {
     let nest = alone();
     let bird = nest.start::<Probe>("ended-away", Plan::default()).await;
-    nest.plane.send_command(&name("ended-away"), Fence(1), Command::Depart(Suspension::Heal));
+    nest.plane.instances().send_command(
+        &name("ended-away"),
+        Fence(1),
+        Command::Depart(Suspension::Heal),
+    );
     departed(&nest, "ended-away").await;
     let waiting = bird.send(Add(2)).at_once();
-    nest.plane.end(&name("ended-away"), Fence(1), EndWhy::Stopped);
+    nest.plane.instances().end(&name("ended-away"), Fence(1), EndWhy::Stopped);
     assert_eq!(waiting.await, Err(CallError::NoSuchBird));
     nest.ended("ended-away").await;
 }
@@ -80,7 +88,7 @@ async fn calls_to_a_duplicate_that_ends_go_to_the_other_instance() {
     until("the call is being handled", || diary(bird.as_str()).contains(&"begun twin".into()))
         .await;
     let waiting = twin.send(Add(7)).at_once();
-    nests[0].plane.end(&bird, Fence(1), EndWhy::Duplicate);
+    nests[0].plane.instances().end(&bird, Fence(1), EndWhy::Duplicate);
     assert_eq!(holding.await, Err(CallError::Interrupted));
     assert_eq!(waiting.await, Ok(7));
 }
@@ -89,8 +97,8 @@ async fn calls_to_a_duplicate_that_ends_go_to_the_other_instance() {
 async fn the_fence_of_a_running_instance_can_be_raised() {
     let nest = alone();
     let bird = nest.start::<Probe>("fenced", Plan::default()).await;
-    nest.plane.set_fence(&name("fenced"), Fence(9), Fence(10));
-    nest.plane.set_fence(&name("fenced"), Fence(1), Fence(11));
+    nest.plane.instances().set_fence(&name("fenced"), Fence(9), Fence(10));
+    nest.plane.instances().set_fence(&name("fenced"), Fence(1), Fence(11));
     assert_eq!(bird.send(ReadFence).await, Ok(Some(11)), "the bird sees the new fence");
     assert_eq!(bird.send(Stop).await, Ok(()));
     let fence = nest
@@ -110,12 +118,20 @@ async fn a_bird_can_depart_during_its_backoff_and_its_hatch() {
     });
     let bird = nest.start::<Probe>("backing-off", Plan::default()).await;
     assert_eq!(bird.send(Boom::Handler).await, Err(CallError::Crashed));
-    nest.plane.send_command(&name("backing-off"), Fence(1), Command::Depart(Suspension::Heal));
+    nest.plane.instances().send_command(
+        &name("backing-off"),
+        Fence(1),
+        Command::Depart(Suspension::Heal),
+    );
     assert_eq!(departed(&nest, "backing-off").await, 1);
 
-    nest.plane.hatch(nest.order::<Probe>("hatching", &plan(Fault::HatchForEver, 9), 1));
+    nest.plane.instances().hatch(nest.order::<Probe>("hatching", &plan(Fault::HatchForEver, 9), 1));
     until("the bird is hatching", || diary("hatching").len() == 1).await;
-    nest.plane.send_command(&name("hatching"), Fence(1), Command::Depart(Suspension::Heal));
+    nest.plane.instances().send_command(
+        &name("hatching"),
+        Fence(1),
+        Command::Depart(Suspension::Heal),
+    );
     assert_eq!(departed(&nest, "hatching").await, 0);
 }
 
@@ -125,7 +141,11 @@ async fn a_crash_during_a_departure_is_reported_with_the_departure() {
     let bird = nest.start::<Probe>("crash-away", Plan::default()).await;
     let slow = bird.send(Later("crash-away".into())).at_once();
     until("the call is being handled", || diary("crash-away").len() == 2).await;
-    nest.plane.send_command(&name("crash-away"), Fence(1), Command::Depart(Suspension::Heal));
+    nest.plane.instances().send_command(
+        &name("crash-away"),
+        Fence(1),
+        Command::Depart(Suspension::Heal),
+    );
     assert_eq!(
         slow.await,
         Err(CallError::Interrupted),
@@ -134,7 +154,11 @@ async fn a_crash_during_a_departure_is_reported_with_the_departure() {
     assert_eq!(departed(&nest, "crash-away").await, 0);
     let faulty = nest.start::<Probe>("crash-stopping", plan(Fault::StoppingPanic, 9)).await;
     assert_eq!(faulty.send(Add(1)).await, Ok(1));
-    nest.plane.send_command(&name("crash-stopping"), Fence(1), Command::Depart(Suspension::Heal));
+    nest.plane.instances().send_command(
+        &name("crash-stopping"),
+        Fence(1),
+        Command::Depart(Suspension::Heal),
+    );
     assert_eq!(departed(&nest, "crash-stopping").await, 1);
 }
 

@@ -62,7 +62,7 @@ async fn after_a_freeze_the_first_call_is_answered_by_a_new_instance_before_the_
 async fn the_end_of_a_rival_replaces_the_instance_even_without_a_new_token() {
     let nest = alone();
     let cache = nest.start::<Cache>("rivalled", false).await;
-    nest.plane.rivalled(&name("rivalled"), Fence(1));
+    nest.plane.instances().rivalled(&name("rivalled"), Fence(1));
     nest.event(|event| matches!(event, flock_proto::Event::Superseded(_)).then_some(())).await;
     assert_eq!(cache.send(Origin).await.as_deref(), Ok("Superseded 2 1"));
 }
@@ -70,8 +70,8 @@ async fn the_end_of_a_rival_replaces_the_instance_even_without_a_new_token() {
 #[actix::test]
 async fn a_hatch_that_may_have_loaded_too_early_begins_anew() {
     let nest = alone();
-    nest.plane.hatch(nest.order::<Cache>("loading", &true, 1));
+    nest.plane.instances().hatch(nest.order::<Cache>("loading", &true, 1));
     gate("cache loads").notified().await;
-    nest.plane.set_fence(&name("loading"), Fence(1), Fence(5));
+    nest.plane.instances().set_fence(&name("loading"), Fence(1), Fence(5));
     assert_eq!(nest.bird::<Cache>("loading").send(Origin).await.as_deref(), Ok("Superseded 2 5"));
 }

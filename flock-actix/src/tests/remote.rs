@@ -153,7 +153,7 @@ async fn an_answer_whose_link_has_closed_takes_another_link() {
     let (nests, far) = pair("far-closed").await;
     nests[0].links.to(2).far_end().set(Mode::Closed);
     assert_eq!(far.send(Add(1)).await, Ok(1));
-    assert_eq!(nests[1].plane.lost_answers(), 0);
+    assert_eq!(nests[1].plane.losses.lost_answers(), 0);
 }
 
 #[actix::test]
@@ -167,10 +167,10 @@ async fn a_lost_answer_is_counted_and_its_caller_notified_once_a_link_works() {
         let ways = [nests[0].links.to(2).far_end(), nests[1].links.to(1)];
         ways.iter().for_each(|way| way.set(mode));
         let call = far.send(Add(1)).deadline(PATIENCE).at_once();
-        until("the answer is lost", || nests[1].plane.lost_answers() == 1).await;
+        until("the answer is lost", || nests[1].plane.losses.lost_answers() == 1).await;
         ways[1].set(Mode::Open);
         assert_eq!(call.await, Err(error));
-        assert_eq!(nests[1].plane.lost_answers(), 1);
+        assert_eq!(nests[1].plane.losses.lost_answers(), 1);
     }
 }
 
@@ -330,7 +330,7 @@ async fn invalid_frames_are_counted_and_dropped() {
     for noise in [&b""[..], b"\x01\x64", b"\x09\x64\0\0", &[1; 70]] {
         nests[0].plane.on_frame(&link, noise);
     }
-    assert_eq!(nests[0].plane.bad_frames(), 4);
+    assert_eq!(nests[0].plane.losses.bad_frames(), 4);
     assert_eq!(far.send(Add(1)).await, Ok(1));
 }
 
@@ -339,7 +339,7 @@ async fn a_call_survives_a_new_id_of_the_nest_that_made_it() {
     let (nests, far) = pair("far-renamed").await;
     let slow = far.send(Later("far-renamed".into())).at_once();
     until("the call is being handled", || diary(far.name().as_str()).len() == 2).await;
-    nests[0].plane.renamed(NestId(77));
+    nests[0].plane.members.renamed(NestId(77));
     gate("far-renamed").notify_one();
     assert_eq!(slow.await, Ok(0));
 }

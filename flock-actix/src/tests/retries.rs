@@ -21,7 +21,7 @@ fn backing_off(millis: u64) -> Plane {
 fn hatch(nest: &Plane, name: &str, plan: &Plan) -> BirdRef<Probe> {
     let mut order = nest.order::<Probe>(name, plan, 1);
     order.why = Why::NestLost;
-    nest.plane.hatch(order);
+    nest.plane.instances().hatch(order);
     nest.bird(name)
 }
 
@@ -96,9 +96,13 @@ async fn a_bird_that_cannot_hatch_can_be_stopped_and_can_move() {
         hatch(&nest, name.as_str(), &plan(Fault::HatchError, usize::MAX));
         until("the hatch has failed", || nest.plane.why_retrying(name).is_some()).await;
     }
-    nest.plane.end(&names[0], flock_proto::Fence(1), flock_proto::EndWhy::Stopped);
+    nest.plane.instances().end(&names[0], flock_proto::Fence(1), flock_proto::EndWhy::Stopped);
     nest.ended("away-stopped").await;
-    nest.plane.send_command(&names[1], flock_proto::Fence(1), Command::Depart(Suspension::Heal));
+    nest.plane.instances().send_command(
+        &names[1],
+        flock_proto::Fence(1),
+        Command::Depart(Suspension::Heal),
+    );
     nest.wait_for_input(|input| matches!(input, Input::Departed { .. }).then_some(())).await;
 }
 

@@ -97,7 +97,7 @@ async fn a_bird_that_was_told_to_end_handles_no_later_call() {
     let wren = nest.start::<Probe>("near-told", Plan::default()).await;
     let plane = nest.plane.clone();
     let made = nest.on_bird_thread(async move {
-        plane.end(&name("near-told"), Fence(1), EndWhy::Stopped);
+        plane.instances().end(&name("near-told"), Fence(1), EndWhy::Stopped);
         wren.send(Add(9)).await
     });
     assert_eq!(made.await, Err(CallError::NoSuchBird));

@@ -168,7 +168,7 @@ async fn a_bird_that_was_told_to_end_while_it_worked_handles_no_later_call() {
     let runner = nest.start::<Runner>("near-worked", "near-worked".into()).await;
     let plane = nest.plane.clone();
     let made = nest.on_bird_thread(async move {
-        hook(move |_| plane.end(&name("near-worked"), Fence(1), EndWhy::Stopped));
+        hook(move |_| plane.instances().end(&name("near-worked"), Fence(1), EndWhy::Stopped));
         runner.do_send(Hook);
         let last = runner.send(Peck).at_once();
         one_turn().await;

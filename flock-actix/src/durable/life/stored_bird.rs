@@ -386,7 +386,7 @@ impl StoredBird {
         tokio::select! {
             biased;
             () = last_commit => {}
-            () = plane.out_of_time(Instant::now() + plane.settings.drain_timeout) => {
+            () = plane.shutdown.out_of_time(Instant::now() + plane.settings.drain_timeout) => {
                 self.instance.iter().for_each(|it| it.turns.gate().abandon());
             }
         }
@@ -443,7 +443,7 @@ impl StoredBird {
         tokio::select! {
             biased;
             () = mark => {}
-            () = plane.cut_short() => {}
+            () = plane.shutdown.cut_short() => {}
         }
     }
 

@@ -42,6 +42,6 @@ async fn signal(
     info: CallInfo,
     within: Duration,
 ) -> Result<(), CallError> {
-    let body = codec::encode_for("", plane.format(), &())?.0.to_vec();
+    let body = codec::encode_for("", plane.members.format(), &())?.0.to_vec();
     plane.call_encoded(name.as_str(), info, &body, within).await
 }

@@ -1,0 +1,63 @@
+//! Counts the frames, messages and answers that this nest has dropped.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use flock_proto::BirdName;
+
+use crate::delivery::envelope::Envelope;
+use crate::error::CallError;
+
+#[derive(Default)]
+pub(crate) struct Losses {
+    /// Messages that were rejected because an inbox or a buffer was full.
+    pub(crate) overloaded: AtomicU64,
+    bad_frames: AtomicU64,
+    lost_casts: AtomicU64,
+    lost_answers: AtomicU64,
+}
+
+impl Losses {
+    /// How many received frames couldn't be decoded since the nest started.
+    pub(crate) fn bad_frames(&self) -> u64 {
+        self.bad_frames.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn count_bad_frame(&self) {
+        self.bad_frames.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// How many casts (messages that need no answer) were dropped since the nest started. A cast is
+    /// dropped if there is no room for it or it can't be encoded.
+    pub(crate) fn lost_casts(&self) -> u64 {
+        self.lost_casts.load(Ordering::Relaxed)
+    }
+
+    /// Logs and counts a cast that can't be sent.
+    pub(crate) fn lose_cast(&self, bird: &BirdName, why: &CallError) {
+        tracing::debug!(%bird, "dropped a cast: {why}");
+        self.count_lost_cast();
+    }
+
+    pub(crate) fn count_lost_cast(&self) {
+        self.lost_casts.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Drops a message because a queue is full. A call fails with `Overloaded`; a cast is counted
+    /// as lost.
+    pub(crate) fn lose(&self, envelope: Envelope) {
+        self.overloaded.fetch_add(1, Ordering::Relaxed);
+        if !envelope.info().is_call {
+            self.count_lost_cast();
+        }
+        envelope.fail(CallError::Overloaded);
+    }
+
+    /// How many answers were lost since start, because a link was full or there was no route.
+    pub(crate) fn lost_answers(&self) -> u64 {
+        self.lost_answers.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn count_lost_answer(&self) {
+        self.lost_answers.fetch_add(1, Ordering::Relaxed);
+    }
+}
