@@ -26,6 +26,7 @@ mod read;
 #[cfg(test)]
 mod tests;
 mod versions;
+mod walk;
 mod weight;
 mod write;
 

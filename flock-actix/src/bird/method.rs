@@ -1,6 +1,6 @@
 //! Methods: handlers whose turn is undone if they return an error.
 
-use actix::{Actor, ActorContext, Context, Message, MessageResult};
+use actix::{ActorContext, Context, Message, MessageResult};
 use flock_proto::Shown;
 
 use crate::bird::{Hears, Wire};

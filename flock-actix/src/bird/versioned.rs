@@ -203,3 +203,37 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned + 'static>(
     codec::refuse_inner_versions(&value).map_err(Unfit::Unreadable)?;
     Ok((value, loss))
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use crate::bird::versioned::*;
+
+    struct Wallet;
+    struct WalletId;
+
+    /// Rust doesn't promise the text of `type_name`, and stable Rust has no other way to list the
+    /// parameters of a type.
+    #[test]
+    fn the_names_of_types_still_show_their_parameters_and_elements() {
+        let wallet = StateType {
+            id: TypeId::of::<Wallet>(),
+            name: type_name::<Wallet>,
+            version: 2,
+            code: 0,
+            upgrade: |_| bail!("there is nothing to upgrade"),
+        };
+        let outer = [
+            type_name::<Option<Wallet>>(),
+            type_name::<BTreeMap<u8, Vec<Wallet>>>(),
+            type_name::<(Wallet, u8)>(),
+            type_name::<[Wallet; 2]>(),
+            type_name::<Box<[Wallet]>>(),
+        ];
+        for name in outer {
+            assert!(wallet.is_inside(name), "{name}");
+        }
+        assert!(!wallet.is_inside(type_name::<Vec<WalletId>>()));
+    }
+}

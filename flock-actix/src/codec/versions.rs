@@ -8,10 +8,11 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
-use serde::{Serialize, Serializer, ser};
+use serde::{Serialize, Serializer};
 
-use crate::codec::format::{ESCAPE, Error, Format, VERSION};
+use crate::codec::format::{ESCAPE, Format, VERSION};
 use crate::codec::kept::encode_args;
+use crate::codec::walk::{Visitor, Walk};
 use crate::runtime::panics::caught;
 
 /// A type that implements [`Versioned`](crate::Versioned).
@@ -74,17 +75,17 @@ pub(crate) fn refuse_inner_versions<T: Serialize + 'static>(value: &T) -> Result
 /// Whether this serializer is the search for versions. A `Serialize` that encodes its parts by itself
 /// must show them to it instead.
 pub(crate) fn is_search<S: Serializer>() -> bool {
-    type_name::<S>() == type_name::<&mut Search>()
+    type_name::<S>() == type_name::<&mut Walk<Search>>()
 }
 
 fn search<T: Serialize>(value: &T, allowed: Option<&'static str>) -> Result<(), String> {
     if NAMES.iter().all(|it| Some(*it) == allowed) {
         return Ok(());
     }
-    let mut search = Search { allowed, found: None };
+    let mut search = Walk(Search { allowed, found: None });
     // A value that can't be encoded fails elsewhere.
     let _ = caught(|| search.visit(value));
-    search.found.map_or(Ok(()), |name| {
+    search.0.found.map_or(Ok(()), |name| {
         Err(format!(
             "the version of `{name}` doesn't apply here, so it would never be upgraded; only a whole \
              state, a map's value or a bird's arguments can be `Versioned`. Move the impl to that \
@@ -100,13 +101,12 @@ struct Search {
     found: Option<&'static str>,
 }
 
-impl Search {
-    fn visit<T: Serialize + ?Sized>(&mut self, part: &T) -> Result<(), Error> {
+impl Visitor for Search {
+    fn on_type<T: ?Sized>(&mut self) {
         let name = without_pointers(type_name::<T>());
         if NAMES.contains(&name) && Some(name) != self.allowed {
             self.found = Some(name);
         }
-        part.serialize(self)
     }
 }
 
@@ -118,81 +118,17 @@ fn without_pointers(name: &str) -> &str {
     target.map_or(name, without_pointers)
 }
 
-type Name = &'static str;
+#[cfg(test)]
+mod tests {
+    use std::rc::Rc;
+    use std::sync::Arc;
 
-macro_rules! ignore {
-    ($result:ty = $value:expr; $($method:ident($($type:ty),*))*) => {$(
-        fn $method(self, $(_: $type),*) -> Result<$result, Error> {
-            Ok($value(self))
-        }
-    )*};
-}
+    use crate::codec::versions::*;
 
-macro_rules! visit {
-    ($($method:ident($($type:ty),*))*) => {$(
-        fn $method<T: Serialize + ?Sized>(self, $(_: $type,)* part: &T) -> Result<(), Error> {
-            self.visit(part)
-        }
-    )*};
-}
-
-impl Serializer for &mut Search {
-    type Ok = ();
-    type Error = Error;
-    type SerializeSeq = Self;
-    type SerializeTuple = Self;
-    type SerializeTupleStruct = Self;
-    type SerializeTupleVariant = Self;
-    type SerializeMap = Self;
-    type SerializeStruct = Self;
-    type SerializeStructVariant = Self;
-
-    fn is_human_readable(&self) -> bool {
-        false
+    /// Rust doesn't promise the text of `type_name`, and stable Rust has no other way to see through these.
+    #[test]
+    fn the_names_of_pointers_still_show_their_targets() {
+        let name = type_name::<&Box<Arc<Rc<Search>>>>();
+        assert_eq!(without_pointers(name), type_name::<Search>());
     }
-
-    ignore! {
-        () = |_| ();
-        serialize_i8(i8) serialize_i16(i16) serialize_i32(i32) serialize_i64(i64) serialize_i128(i128)
-        serialize_u8(u8) serialize_u16(u16) serialize_u32(u32) serialize_u64(u64) serialize_u128(u128)
-        serialize_f32(f32) serialize_f64(f64) serialize_bool(bool) serialize_char(char)
-        serialize_str(&str) serialize_bytes(&[u8]) serialize_none() serialize_unit()
-        serialize_unit_struct(Name) serialize_unit_variant(Name, u32, Name)
-    }
-
-    ignore! {
-        Self = std::convert::identity;
-        serialize_seq(Option<usize>) serialize_map(Option<usize>) serialize_tuple(usize)
-        serialize_tuple_struct(Name, usize) serialize_tuple_variant(Name, u32, Name, usize)
-        serialize_struct(Name, usize) serialize_struct_variant(Name, u32, Name, usize)
-    }
-
-    visit! { serialize_some() serialize_newtype_struct(Name) serialize_newtype_variant(Name, u32, Name) }
-}
-
-macro_rules! parts {
-    ($($trait:ident { $($method:ident($($key:ty)?)),* })*) => {$(
-        impl ser::$trait for &mut Search {
-            type Ok = ();
-            type Error = Error;
-
-            $(fn $method<T: Serialize + ?Sized>(&mut self, $(_: $key,)? part: &T) -> Result<(), Error> {
-                self.visit(part)
-            })*
-
-            fn end(self) -> Result<(), Error> {
-                Ok(())
-            }
-        }
-    )*};
-}
-
-parts! {
-    SerializeSeq { serialize_element() }
-    SerializeTuple { serialize_element() }
-    SerializeTupleStruct { serialize_field() }
-    SerializeTupleVariant { serialize_field() }
-    SerializeMap { serialize_key(), serialize_value() }
-    SerializeStruct { serialize_field(Name) }
-    SerializeStructVariant { serialize_field(Name) }
 }

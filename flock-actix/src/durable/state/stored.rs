@@ -16,7 +16,6 @@ use crate::codec::{self, Loss};
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::field_rules::Decoder;
 use crate::durable::format::record::State;
-use crate::durable::reminders::schedule::When;
 use crate::durable::turns::Turns;
 use crate::durable::turns::state::{Decode, Typed};
 use crate::error::CallError;

@@ -12,7 +12,7 @@ use crate::store::{Changes, Row, Status};
 pub(crate) struct Version {
     /// An instance numbers its versions from 1.
     pub(super) number: u64,
-    pub(super) status: Status,
+    pub(crate) status: Status,
     content: Content,
     /// What has changed beside the row since the last version that a commit has taken.
     pub(crate) changes: Changes,
@@ -87,7 +87,7 @@ impl Version {
     }
 
     /// Returns the row's `wake_at` and `record`.
-    pub(super) fn columns(&self, now: impl Fn() -> i64) -> (Option<i64>, Bytes) {
+    pub(crate) fn columns(&self, now: impl Fn() -> i64) -> (Option<i64>, Bytes) {
         match &self.content {
             Content::Record(record) => {
                 (record.wake_at(self.status, now).map(WakeAt::encode), record.encode())
