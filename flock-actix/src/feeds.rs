@@ -60,7 +60,7 @@ use crate::delivery::reply::ReplyTo;
 use crate::delivery::service::Service;
 use crate::feeds::follow_calls::FollowCalls;
 use crate::feeds::pending_joins::PendingJoins;
-use crate::feeds::publisher::Publishers;
+use crate::feeds::publisher::table::Publishers;
 use crate::feeds::pull_client::PullClients;
 use crate::feeds::pull_server::PullServers;
 use crate::feeds::row_checks::RowChecks;

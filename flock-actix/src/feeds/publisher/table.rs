@@ -1,0 +1,90 @@
+//! [`Publishers`], which finds the feeds of this nest's birds.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use flock_proto::{BirdName, NestId, SpeciesId, Time};
+
+use crate::feeds::presence::LeaveReason;
+use crate::feeds::publisher::{Publisher, Step};
+use crate::runtime::lock;
+
+/// How often changes of presence go out.
+const BATCH_EVERY: Duration = Duration::from_millis(50);
+
+/// The feeds of the birds on this nest.
+#[derive(Default)]
+pub(crate) struct Publishers {
+    pub(super) by_name: Mutex<BTreeMap<BirdName, Arc<Publisher>>>,
+    pub(super) by_subscription: Mutex<BTreeMap<u64, Arc<Publisher>>>,
+    /// Those with changes of presence to come, by their numbers.
+    pub(super) unsettled: Mutex<BTreeMap<u64, Arc<Publisher>>>,
+    next_batch: Mutex<Time>,
+}
+
+impl Publishers {
+    pub(crate) fn find(&self, bird: &BirdName) -> Option<Arc<Publisher>> {
+        lock(&self.by_name).get(bird).cloned()
+    }
+
+    /// Gives the followers of this bird a new snapshot, because its state has changed without events.
+    pub(crate) fn restart(&self, bird: &BirdName) {
+        self.find(bird).inspect(|publisher| publisher.take(Step::Restart, || None));
+    }
+
+    /// Closes the feed of an instance that has ended, if it has one.
+    pub(crate) fn end(&self, bird: &BirdName, is_stopped: bool) {
+        let publisher = lock(&self.by_name).remove(bird);
+        publisher.inspect(|publisher| publisher.take(Step::Close { is_stopped }, || None));
+    }
+
+    /// Removes followers of this nest (`None`) or another one, given as subscriptions and join ids.
+    pub(in crate::feeds) fn leave(&self, nest: Option<NestId>, followers: &[(u64, u64)]) {
+        for &(subscription, join_id) in followers {
+            self.of_subscription(subscription)
+                .inspect(|publisher| publisher.leave(nest, subscription, join_id));
+        }
+    }
+
+    /// Closes a subscription whose nest no longer pulls.
+    pub(in crate::feeds) fn close_subscription(&self, subscription: u64, reason: LeaveReason) {
+        if let Some(publisher) = self.of_subscription(subscription) {
+            publisher.close_subscriptions(&mut lock(&publisher.state), reason, |it| {
+                it.id == subscription
+            });
+        }
+    }
+
+    pub(in crate::feeds) fn followed_durable_birds(&self) -> Vec<(BirdName, SpeciesId)> {
+        let followed: Vec<_> = lock(&self.by_subscription).values().cloned().collect();
+        let durable = followed.iter().filter_map(|publisher| {
+            let species = publisher.entry.species().filter(|it| it.rules.durable)?;
+            Some((publisher.name().clone(), SpeciesId::of(species.name)))
+        });
+        durable.collect::<BTreeMap<_, _>>().into_iter().collect()
+    }
+
+    fn of_subscription(&self, subscription: u64) -> Option<Arc<Publisher>> {
+        lock(&self.by_subscription).get(&subscription).cloned()
+    }
+
+    pub(in crate::feeds) fn sweep(&self, now: Time) {
+        let mut next_batch = lock(&self.next_batch);
+        if *next_batch <= now {
+            *next_batch = now + BATCH_EVERY;
+            drop(next_batch);
+            let unsettled = std::mem::take(&mut *lock(&self.unsettled));
+            unsettled.values().for_each(|publisher| publisher.settle_presence(now));
+        }
+    }
+
+    pub(in crate::feeds) fn close(&self) {
+        let named = std::mem::take(&mut *lock(&self.by_name));
+        let followed = std::mem::take(&mut *lock(&self.by_subscription));
+        for publisher in named.values().chain(followed.values()) {
+            publisher.apply(&mut lock(&publisher.state), Step::Close { is_stopped: false });
+        }
+        lock(&self.unsettled).clear();
+    }
+}
