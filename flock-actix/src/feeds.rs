@@ -11,7 +11,7 @@
 //
 // - `publisher`: the feed of one instance. It has a *subscription* for each nest with followers.
 // - `presence`: who is present in a feed.
-// - `joining`: handles the call with which a follower begins.
+// - `joining`: handles the call with which a follower begins, and admits or refuses the follower.
 // - `pull_server`: queues the items that another nest pulls.
 // - `row_checks`: makes followed durable birds check their rows after a partition.
 //

@@ -16,7 +16,8 @@ use crate::delivery::DataPlane;
 use crate::durable::handle::{EngineHandle, EventTurns};
 use crate::error::{CallError, PublishError};
 use crate::feeds::Feeds;
-use crate::feeds::publisher::{Committed, Limits, Publisher, Step};
+use crate::feeds::publisher::held::Hold;
+use crate::feeds::publisher::{Limits, Publisher, Step};
 use crate::feeds::record::{Change, Content, Record};
 use crate::feeds::wire::{MAX_EVENT, encode_value};
 
@@ -56,6 +57,11 @@ pub trait Publishes: Bird {
 
     /// How many followers a bird may have on all nests together.
     const MAX_FOLLOWERS: usize = 1_000_000;
+
+    /// Whether an `Err` as the snapshot refuses every follower, also one without
+    /// [`while_ok`](crate::FollowRequest::while_ok) and one on a nest of an older version.
+    /// [`Feed::recheck_followers`] needs this.
+    const CHECKS_FOLLOWERS: bool = false;
 }
 
 /// The handle with which a bird publishes events. Get it from [`Hatching::feed`], and keep it in the
@@ -156,6 +162,7 @@ impl Hatching {
         let turns = turns.transpose()?;
         let limits = Limits {
             max_followers: B::MAX_FOLLOWERS,
+            checks_followers: B::CHECKS_FOLLOWERS,
             check_value: |plane, value| plane.decode::<B::Presence>(value).map(drop),
         };
         let publisher = Publisher::open(&self.entry, limits)
@@ -174,7 +181,7 @@ impl<B: Publishes> Feed<B> {
         if let Err(error) = self.try_publish(event) {
             let bird = self.publisher.name();
             tracing::warn!(%bird, "the followers get a new snapshot in place of an event: {error}");
-            self.publisher.take(Step::Restart, || self.committed());
+            self.publisher.take(Step::Restart, || self.end_of_turn());
         }
     }
 
@@ -191,12 +198,55 @@ impl<B: Publishes> Feed<B> {
         };
         let event = event.inspect_err(|_| _ = counts.refused.fetch_add(1, Ordering::Relaxed))?;
         counts.published.fetch_add(1, Ordering::Relaxed);
-        self.publisher.take(Step::Publish(Record::new(Content::Event(event))), || self.committed());
+        self.publisher
+            .take(Step::Publish(Record::new(Content::Event(event))), || self.end_of_turn());
         Ok(())
     }
 
-    fn committed(&self) -> Option<Committed> {
-        Some(Box::pin(self.turns.as_ref()?.committed()?))
+    /// Runs the snapshot method of each follower again. Call it when a permission is revoked.
+    ///
+    /// A follower whose snapshot is an `Err` ends with [`Refused`](crate::FollowError::Refused). It gets
+    /// no event of this turn or a later one, and leaves the presence list at once. The others get a new
+    /// [`Start`](crate::Follow::Start) in place of this turn's events.
+    ///
+    /// For a [durable](crate::Stored) bird, this happens once the turn is committed, and not if it is
+    /// undone.
+    ///
+    /// It compiles only if the species [checks its followers](Publishes::CHECKS_FOLLOWERS):
+    ///
+    /// ```compile_fail,E0080
+    /// # use flock_actix::prelude::*;
+    /// # #[derive(Hatch)] struct Room { feed: Feed<Self> }
+    /// impl Publishes for Room {
+    ///     type Event = String;
+    ///     type Presence = ();
+    /// }
+    /// #[species("room", id = u64)]
+    /// impl Room {
+    ///     fn lock(&self) {
+    ///         self.feed.recheck_followers();
+    ///     }
+    /// }
+    /// # fn main() { std::hint::black_box(Room::lock as fn(&Room)); }
+    /// ```
+    pub fn recheck_followers(&self) {
+        const {
+            assert!(
+                B::CHECKS_FOLLOWERS,
+                "to refuse followers, write `const CHECKS_FOLLOWERS: bool = true;` in `impl Publishes`"
+            );
+        }
+        self.publisher.take(Step::Recheck, || self.end_of_turn());
+    }
+
+    fn end_of_turn(&self) -> Option<Hold> {
+        let Some(turns) = &self.turns else {
+            // The events wait until the handler has returned, because it may yet ask for a recheck.
+            let hold = || Hold { turn: None, verdict: Box::pin(std::future::ready(Ok(true))) };
+            return B::CHECKS_FOLLOWERS.then(hold);
+        };
+        let (turn, committed) = turns.committed()?;
+        Some(Hold { turn: Some(turn), verdict: Box::pin(committed) })
     }
 
     /// Returns how many followers the bird has on all nests.

@@ -28,7 +28,8 @@ impl<B: Publishes> BirdRef<B> {
     ///
     /// Await the request for a stream, or [forward](FollowRequest::forward_to) the items to an
     /// actor. See [`Feed`](crate::Feed) for an example. A snapshot that is an `Err` refuses the
-    /// follower only with [`while_ok`](FollowRequest::while_ok).
+    /// follower only with [`while_ok`](FollowRequest::while_ok), or if the species
+    /// [checks its followers](Publishes::CHECKS_FOLLOWERS).
     ///
     /// # Errors
     /// A [`FollowError`] if the feed can't take the follower, or if the first call fails.
@@ -36,7 +37,7 @@ impl<B: Publishes> BirdRef<B> {
     where
         B: Hears<M>,
     {
-        FollowRequest { bird: self.clone(), message, presence: None }
+        FollowRequest { bird: self.clone(), message, presence: None, while_ok: false }
     }
 }
 
@@ -46,6 +47,7 @@ pub struct FollowRequest<B: Publishes, M> {
     bird: BirdRef<B>,
     message: M,
     presence: Option<(String, B::Presence)>,
+    while_ok: bool,
 }
 
 impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
@@ -59,11 +61,11 @@ impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
 
     /// Follows the bird for as long as its snapshot method returns `Ok`, so that this method can check
     /// permissions: `board.follow(Cards { user }).while_ok().await??`. Each snapshot is the value inside
-    /// the `Ok`. The follower gets no event after an `Err`.
+    /// the `Ok`. A follower whose snapshot is an `Err` gets no event, and doesn't become
+    /// [present](Self::present_as).
     ///
-    /// The method runs only when the follower needs a snapshot, so a revoked permission doesn't end the
-    /// stream at once. A refused follower may appear in the [presence list](Self::present_as) for about a
-    /// second.
+    /// The method runs whenever the follower needs a snapshot. A bird that revokes a permission calls
+    /// [`Feed::recheck_followers`](crate::Feed::recheck_followers).
     ///
     /// # Errors
     /// The outer `Result` has the errors of [`follow`](BirdRef::follow). The inner one has the method's
@@ -77,7 +79,8 @@ impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
         S: DeserializeOwned + 'static,
         X: DeserializeOwned + 'static,
     {
-        Ok(Following::new(self.begin()).started().await?.while_ok())
+        let reader = Self { while_ok: true, ..self }.begin()?;
+        Following::started_while_ok(reader).await
     }
 
     /// Begins to follow, and sends the items to an actor, which may be a bird. A refusal arrives as
@@ -127,6 +130,7 @@ impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
             message: B::ID,
             body: encode_value(B::SPECIES, &self.message)?,
             presence: presence.transpose().map_err(FollowError::BadPresence)?,
+            while_ok: self.while_ok,
         };
         Ok(Reader::new(plane, request))
     }

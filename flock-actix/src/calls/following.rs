@@ -64,26 +64,6 @@ pub struct Following<S, E, V = ()> {
 
 type DecodeSnapshot<S> = fn(&Arc<DataPlane>, &[u8]) -> Result<S, FollowError>;
 
-impl<S, X, E, V> Following<Result<S, X>, E, V>
-where
-    S: DeserializeOwned,
-    X: DeserializeOwned,
-{
-    /// Unwraps the snapshots of a follower that has just [started](Self::started).
-    pub(super) fn while_ok(self) -> Result<Following<S, E, V>, X> {
-        let Some(Follow::Start { snapshot, present }) = self.first.map(|it| *it) else {
-            unreachable!("a follower begins with a snapshot");
-        };
-        Ok(Following {
-            first: Some(Box::new(Follow::Start { snapshot: snapshot?, present })),
-            reader: self.reader,
-            decode_snapshot: |plane, bytes| {
-                plane.decode::<Result<S, X>>(bytes)?.map_err(|_| FollowError::Refused)
-            },
-        })
-    }
-}
-
 impl<S, E, V> Following<S, E, V>
 where
     S: DeserializeOwned,
@@ -103,6 +83,38 @@ where
         match self.next().await {
             Some(Follow::End(error)) => Err(error),
             first => Ok(Self { first: first.map(Box::new), ..self }),
+        }
+    }
+
+    /// Waits for the first snapshot of a follower whose snapshots are `Result`s, and unwraps each.
+    pub(super) async fn started_while_ok<X: DeserializeOwned>(
+        mut reader: Reader,
+    ) -> Result<Result<Self, X>, FollowError> {
+        let read = poll_fn(|cx| reader.poll::<E>(cx.waker())).await;
+        let plane = reader.plane();
+        if let Some(refusal) = reader.take_refusal().filter(|_| matches!(read, Read::End(_))) {
+            return plane
+                .decode::<Result<S, X>>(&refusal)?
+                .err()
+                .map(Err)
+                .ok_or(FollowError::Refused);
+        }
+        // A bird's nest of version 0.1.2 or 0.1.3 refuses nobody, so any snapshot can be an `Err`.
+        let first = Following::<Result<S, X>, E, V>::decode(plane, read, |plane, bytes| {
+            Ok(plane.decode(bytes)?)
+        });
+        match first? {
+            Follow::Start { snapshot, present } => Ok(snapshot.map(|snapshot| Self {
+                reader: Some(reader),
+                first: Some(Box::new(Follow::Start { snapshot, present })),
+                decode_snapshot: |plane, bytes| {
+                    plane.decode::<Result<S, X>>(bytes)?.map_err(|_| FollowError::Refused)
+                },
+            })),
+            Follow::End(error) => Err(error),
+            Follow::Event(_) | Follow::Presence(_) => {
+                unreachable!("a follower begins with a snapshot")
+            }
         }
     }
 

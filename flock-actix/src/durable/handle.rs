@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::durable::storage::gate::Gate;
 use crate::durable::turns::Turns;
@@ -27,19 +27,21 @@ impl EngineHandle {
 }
 
 impl EventTurns {
-    /// Resolves to `true` when the open turn is committed, and to `false` if it is undone while the
-    /// instance goes on. `None` during `hatch`, when the bird has no followers.
+    /// Returns a flag whose address tells the open turn from others, and a future. That resolves to `true`
+    /// when the turn is committed, and to `false` if it is undone while the instance goes on.
+    /// `None` during `hatch`, when the bird has no followers.
     pub(crate) fn committed(
         &self,
-    ) -> Option<impl Future<Output = Result<bool, CallError>> + Send + use<>> {
+    ) -> Option<(Arc<AtomicBool>, impl Future<Output = Result<bool, CallError>> + Send + use<>)>
+    {
         let turns = Some(&self.0).filter(|it| !it.machine().is_hatching())?;
         let is_undone = turns.change(|parts, _| parts.events.add());
         let committed = turns.committed();
-        Some(async move {
+        Some((is_undone.clone(), async move {
             match committed.await {
                 Err(_) if is_undone.load(Ordering::Acquire) => Ok(false),
                 outcome => outcome.map(|()| true),
             }
-        })
+        }))
     }
 }

@@ -37,8 +37,9 @@ pub enum FollowError {
     /// The name or the value in [`present_as`](crate::FollowRequest::present_as) is invalid.
     #[error("the presence is invalid: {}", Shown(.0))]
     BadPresence(String),
-    /// The snapshot method has returned an `Err` after the stream began. Only followers that use
-    /// [`while_ok`](crate::FollowRequest::while_ok) end this way.
+    /// The snapshot method has returned an `Err`, and the follower uses
+    /// [`while_ok`](crate::FollowRequest::while_ok), or the species
+    /// [checks its followers](crate::Publishes::CHECKS_FOLLOWERS).
     #[error("the bird has refused the follower")]
     Refused,
 }

@@ -277,7 +277,8 @@ async fn call(
     inherited: Option<Inherited>,
     crashes: &mut u32,
 ) -> Result<(Cursor, Start, Hlc), FollowError> {
-    let Request { bird, species, why_not_started, message, body, presence } = &follower.request;
+    let Request { bird, species, why_not_started, message, body, presence, while_ok } =
+        &follower.request;
     let (feeds, within) = (Feeds::of(plane), plane.settings.call_deadline);
     let mut join = feeds.joins.add(feeds.fresh_number(), follower);
     let (replaces, made) = follower.last_call();
@@ -290,6 +291,7 @@ async fn call(
         presence: presence.as_deref().cloned(),
         inherited,
         gives_up: replaces.is_some(),
+        while_ok: Some(*while_ok),
     })?;
     let info = CallInfo { made, ..CallInfo::new(plane.me(), *species, FOLLOW) };
     let answer = plane.call_encoded::<FollowAnswer>(bird.as_str(), info, &call, within).await;
@@ -300,7 +302,7 @@ async fn call(
         _ => 0,
     };
     let accepted = match answer {
-        Ok(answer) => answer.map_err(refused)?,
+        Ok(answer) => answer.map_err(|refusal| refused(follower, refusal))?,
         Err(CallError::NotHeard) => return Err(FollowError::OldNest),
         Err(CallError::NoSuchBird) if let Some(why) = why_not_started => {
             return Err(why(plane, bird.hash64(), *species).into());
@@ -321,8 +323,12 @@ async fn call(
     Ok((cursor, Start { snapshot: accepted.snapshot, present }, accepted.made))
 }
 
-fn refused(refusal: Refusal) -> FollowError {
+fn refused(follower: &Follower, refusal: Refusal) -> FollowError {
     match refusal {
+        Refusal::Refused(snapshot) => {
+            follower.keep_refusal(snapshot);
+            FollowError::Refused
+        }
         Refusal::NotHeard => CallError::NotHeard.into(),
         Refusal::Panicked => CallError::Crashed.into(),
         Refusal::NoFeed => FollowError::NoFeed,

@@ -29,6 +29,8 @@ pub(crate) struct Request {
     pub(crate) message: MessageId,
     pub(crate) body: Bytes,
     pub(crate) presence: Option<Box<Presence>>,
+    /// Whether an `Err` as the snapshot refuses the follower, whatever its species.
+    pub(crate) while_ok: bool,
 }
 
 /// Only the follower's [`Reader`] and a call in progress keep this alive.
@@ -49,6 +51,8 @@ struct State {
     /// What the reader gets when its cursor has no further record: first `start`, then `end`.
     start: Option<Box<(Cursor, Option<Unread>)>>,
     end: Option<Box<FollowError>>,
+    /// The snapshot with which the bird has refused the follower.
+    refusal: Option<Box<Bytes>>,
     /// Whether the reader has come to wait for `start`.
     is_awaited: bool,
     waker: Option<Waker>,
@@ -117,6 +121,10 @@ impl Follower {
         }
     }
 
+    pub(super) fn keep_refusal(&self, snapshot: Bytes) {
+        lock(&self.state).refusal = Some(Box::new(snapshot));
+    }
+
     pub(super) fn has_ended(&self) -> bool {
         lock(&self.state).end.is_some()
     }
@@ -181,6 +189,11 @@ impl Reader {
 
     pub(crate) fn bird(&self) -> &BirdName {
         &self.follower.request.bird
+    }
+
+    /// Returns the `Err` that has ended the follower with [`FollowError::Refused`].
+    pub(crate) fn take_refusal(&self) -> Option<Bytes> {
+        lock(&self.follower.state).refusal.take().map(|it| *it)
     }
 
     #[inline]

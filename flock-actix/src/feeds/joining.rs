@@ -1,5 +1,7 @@
 //! Handles the call with which a follower begins: runs the user's message, and makes the follower's
-//! events begin where its handler has returned.
+//! events begin where its handler has returned. `admission` answers the call.
+
+mod admission;
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -16,8 +18,9 @@ use crate::delivery::envelope::{EncodedCall, Envelope};
 use crate::delivery::reply::ReplyTo;
 use crate::error::CallError;
 use crate::feeds::Feeds;
-use crate::feeds::publisher::{Join, Publisher, Step};
-use crate::feeds::wire::{self, Accepted, FollowAnswer, FollowCall, MAX_SNAPSHOT, Refusal};
+use crate::feeds::joining::admission::Admission;
+use crate::feeds::publisher::Publisher;
+use crate::feeds::wire::{self, FollowAnswer, FollowCall, MAX_SNAPSHOT, Refusal};
 use crate::in_flight::LazyInFlight;
 use crate::in_flight::blame::Blame;
 
@@ -37,7 +40,7 @@ pub(crate) fn on_follow(
         Ok(follow) => follow,
         Err(error) => return reply.fail(error),
     };
-    let publisher = match admit(&plane, &follow, hears) {
+    let publisher = match find_feed(&plane, &follow, hears) {
         Ok(publisher) => publisher,
         Err(refusal) => return answer(reply, Ok(Err(refusal))),
     };
@@ -52,27 +55,14 @@ pub(crate) fn on_follow(
         Ok(Err(error)) => return reply.fail(error),
         early => early.ok(),
     };
-    let FollowCall { join_id, replaces, presence, inherited, .. } = follow;
     let nest = Some(info.origin).filter(|it| !plane.members.is_me(*it));
-    let (joined, has_joined) = oneshot::channel();
-    let join = Join { nest, join_id, replaces, presence, inherited, joined };
-    publisher.take(Step::Join(Box::new(join)), || None);
-    let made = plane.hlc();
+    let admission = Admission::begin(publisher, nest, follow);
     actix_rt::spawn(async move {
         let snapshot = match early {
             Some(snapshot) => snapshot,
             None => snapshot.await.unwrap_or(Err(CallError::Interrupted)),
         };
-        let outcome = match (snapshot.and_then(check_size), has_joined.await) {
-            (Ok(snapshot), Ok(joined)) => {
-                Ok(joined.map(|it| Accepted { session: it.session, made, snapshot }))
-            }
-            (Err(error), Ok(Ok(joined))) => {
-                publisher.leave(nest, joined.subscription, join_id);
-                Err(error)
-            }
-            (snapshot, _) => Err(snapshot.err().unwrap_or(CallError::Interrupted)),
-        };
+        let outcome = admission.finish(snapshot.and_then(check_size)).await;
         let outcome = match (outcome, blame.and_then(|it| it.has_panicked())) {
             (Err(CallError::Crashed), Some(true)) => Ok(Err(Refusal::Panicked)),
             (Err(CallError::Crashed), Some(false)) => Err(CallError::Interrupted),
@@ -86,7 +76,7 @@ pub(crate) fn on_follow(
     });
 }
 
-fn admit(
+fn find_feed(
     plane: &Arc<DataPlane>,
     follow: &FollowCall,
     hears: fn(MessageId) -> bool,

@@ -2,6 +2,10 @@
 //!
 //! The presence list knows each *connection*: a follower that is present. What it *shows* lags
 //! behind that, so that changes go out in batches, and a name that comes back soon never leaves.
+//!
+//! - `hidden`: the names whose followers are being checked again.
+
+mod hidden;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,6 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use flock_proto::Time;
 
+use crate::feeds::presence::hidden::Hidden;
 use crate::feeds::record::{Change, Record, entry_weight};
 
 /// The limit for the weight of all connections.
@@ -57,6 +62,7 @@ pub(super) struct PresenceList {
     /// The names for which `shown` may differ from `connections`.
     unsettled: BTreeMap<Arc<str>, Hold>,
     returns_until: Time,
+    hidden: Hidden,
 }
 
 impl PresenceList {
@@ -73,11 +79,12 @@ impl PresenceList {
         now: Time,
     ) {
         let is_first = self.newest(&connection.name).is_none();
+        let is_hidden = self.hidden.contains(&connection.name);
         let hold = self.unsettled.entry(connection.name.clone()).or_insert(NO_HOLD);
         // A name's connections return in any order, so it keeps its hold, and thereby its value.
         if !is_return {
             *hold = NO_HOLD;
-        } else if is_first && *hold == Hold::WhileOthersReturn {
+        } else if is_first && (is_hidden || *hold == Hold::WhileOthersReturn) {
             self.returns_until = now + RETURN_WITHIN;
         }
         self.connected_weight += entry_weight(&connection.name, &value);
@@ -100,6 +107,21 @@ impl PresenceList {
         }
     }
 
+    /// Shows no name until it joins again. No connection may be left.
+    pub(super) fn hide_all(&mut self, now: Time) {
+        self.hidden.add(std::mem::take(&mut self.shown), now);
+        self.shown_weight = 0;
+        self.unsettled.clear();
+        self.returns_until = now + RETURN_WITHIN;
+    }
+
+    /// Lets a name that waits for its followers to return leave with the next batch.
+    pub(super) fn give_up_on(&mut self, name: &str) {
+        if let Some(hold @ Hold::WhileOthersReturn) = self.unsettled.get_mut(name) {
+            *hold = NO_HOLD;
+        }
+    }
+
     /// Shows those who were present in an earlier feed of the bird, until they have had time to
     /// return. Skips the entries that aren't `valid`. Returns the change, unless it is empty.
     pub(super) fn inherit(
@@ -111,6 +133,7 @@ impl PresenceList {
         let mut change = Change::default();
         for (name, value) in list.joined() {
             let is_known = self.shown.contains_key(&**name) || self.unsettled.contains_key(&**name);
+            let is_known = is_known || self.hidden.contains(name);
             if !is_known && self.shown_weight < MAX_WEIGHT && valid(name, value) {
                 let name = Arc::from(&**name);
                 self.show(&name, Some(value.clone()), &mut change);
@@ -135,8 +158,14 @@ impl PresenceList {
         (!change.joined.is_empty() || !change.left.is_empty()).then_some(change)
     }
 
+    /// Returns what the bird is told after [`settle`](Self::settle) has returned `change`.
+    pub(super) fn news_for_bird(&mut self, change: Option<&Change>, now: Time) -> Option<Change> {
+        let news = self.hidden.news(change, self.returns_until <= now, now);
+        (!news.joined.is_empty() || !news.left.is_empty()).then_some(news)
+    }
+
     pub(super) fn is_settled(&self) -> bool {
-        self.unsettled.is_empty()
+        self.unsettled.is_empty() && self.hidden.is_empty()
     }
 
     /// Everybody who is shown.

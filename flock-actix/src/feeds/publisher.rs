@@ -1,12 +1,12 @@
 //! The feed of one instance of a bird: puts its events, its followers' beginnings and its changes of
 //! presence into one order, and passes them to a *subscription* for each nest that has followers.
 //!
-//! - `table`: all feeds of a nest.
+//! - `held`: the steps that wait for a commit. `table`: all feeds of a nest.
 
+pub(crate) mod held;
 pub(super) mod table;
 
-use std::collections::{BTreeMap, VecDeque};
-use std::pin::Pin;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -19,6 +19,7 @@ use crate::delivery::bird_entry::BirdEntry;
 use crate::error::CallError;
 use crate::feeds::Feeds;
 use crate::feeds::presence::{Connection, LeaveReason, PresenceList};
+use crate::feeds::publisher::held::{HeldSteps, Hold};
 use crate::feeds::pull_server::PullServer;
 use crate::feeds::record::{Change, Content, Record};
 use crate::feeds::replica::Replica;
@@ -30,15 +31,14 @@ use crate::runtime::lock;
 /// Names that a feed inherits at a greater age come from a rival instance, and are news to its bird.
 const SUCCEEDS_WITHIN: Duration = Duration::from_secs(10);
 
-/// Resolves when a turn of a durable bird is committed, or with `false` if it was undone in place.
-pub(crate) type Committed = Pin<Box<dyn Future<Output = Result<bool, CallError>> + Send>>;
-
 /// Tells the bird about a change of presence.
 pub(crate) type Listener = Arc<dyn Fn(&Change) + Send + Sync>;
 
 /// What a species allows its followers.
 pub(crate) struct Limits {
     pub(crate) max_followers: usize,
+    /// Whether an `Err` as the snapshot refuses every follower, and not only one that asks for that.
+    pub(crate) checks_followers: bool,
     /// Decodes the value of a presence.
     pub(crate) check_value: fn(&Arc<DataPlane>, &[u8]) -> Result<(), CallError>,
 }
@@ -56,8 +56,8 @@ pub(crate) struct Publisher {
 struct State {
     subscriptions: Vec<Subscription>,
     presence: PresenceList,
-    /// The steps that wait for a commit, or behind one that does. A task works them off.
-    held: VecDeque<(Option<Committed>, Step)>,
+    /// A task works them off.
+    held: HeldSteps,
     listener: Option<Listener>,
     /// Keeps the bird awake while it has followers.
     awake: Option<Arc<AtomicBool>>,
@@ -70,6 +70,8 @@ pub(crate) enum Step {
     Join(Box<Join>),
     /// Gives all followers a new snapshot.
     Restart,
+    /// Like `Restart`, but nobody is present until that snapshot has admitted them.
+    Recheck,
     /// Follows the end of the instance.
     Close {
         is_stopped: bool,
@@ -83,6 +85,9 @@ pub(crate) struct Join {
     pub(super) join_id: u64,
     pub(super) replaces: Option<u64>,
     pub(super) presence: Option<Presence>,
+    /// Whether the snapshot may still refuse the follower. It is then present only once it is
+    /// [admitted](Publisher::admit).
+    pub(super) is_on_trial: bool,
     pub(super) inherited: Option<Inherited>,
     pub(super) joined: oneshot::Sender<Result<Joined, Refusal>>,
 }
@@ -90,6 +95,17 @@ pub(crate) struct Join {
 pub(super) struct Joined {
     pub(super) subscription: u64,
     pub(super) session: Option<Session>,
+    /// Set if the follower is on trial, and is to be present.
+    arrival: Option<Arrival>,
+}
+
+/// A follower that has a subscription, and is about to become present.
+struct Arrival {
+    join_id: u64,
+    presence: Presence,
+    is_return: bool,
+    /// A follower that has lagged still has its old place, so the limits don't apply to it.
+    has_slot: bool,
 }
 
 struct Subscription {
@@ -156,6 +172,10 @@ impl Publisher {
         &self.entry.name
     }
 
+    pub(super) const fn checks_followers(&self) -> bool {
+        self.limits.checks_followers
+    }
+
     pub(crate) fn followers(&self) -> usize {
         lock(&self.state).followers()
     }
@@ -175,23 +195,20 @@ impl Publisher {
         lock(&self.state).listener = Some(listener);
     }
 
-    /// Takes a step after all earlier ones, and after the commit that `committed` returns, if any.
-    pub(crate) fn take(
-        self: &Arc<Self>,
-        step: Step,
-        committed: impl FnOnce() -> Option<Committed>,
-    ) {
+    /// Takes a step after all earlier ones, and after what `hold` returns, if anything.
+    pub(crate) fn take(self: &Arc<Self>, step: Step, hold: impl FnOnce() -> Option<Hold>) {
         let mut state = lock(&self.state);
         let is_unheard = matches!(step, Step::Publish(_)) && state.subscriptions.is_empty();
         let is_void = state.is_undone && !matches!(step, Step::Close { .. });
         if state.is_closed || is_void || (is_unheard && state.held.is_empty()) {
             return;
         }
-        let (committed, is_first) = (committed(), state.held.is_empty());
-        if committed.is_none() && is_first {
+        let hold = hold();
+        let is_first = state.held.is_empty();
+        if hold.is_none() && is_first {
             return self.apply(&mut state, step);
         }
-        state.held.push_back((committed, step));
+        state.held.push(step, hold);
         drop(state);
         if is_first && let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(self.clone().release_held());
@@ -200,13 +217,13 @@ impl Publisher {
 
     async fn release_held(self: Arc<Self>) {
         loop {
-            let committed = lock(&self.state).held.front_mut().and_then(|(it, _)| it.take());
-            let verdict = match committed {
-                Some(committed) => committed.await,
+            let verdict = lock(&self.state).held.take_first_verdict();
+            let verdict = match verdict {
+                Some(verdict) => verdict.await,
                 None => Ok(true),
             };
             let mut state = lock(&self.state);
-            let Some((_, step)) = state.held.pop_front() else { return };
+            let Some(step) = state.held.pop() else { return };
             // A turn that is lost ends the instance, and no later event may follow the gap.
             state.is_undone |= verdict.is_err();
             if (!state.is_undone && verdict == Ok(true)) || matches!(step, Step::Close { .. }) {
@@ -223,6 +240,11 @@ impl Publisher {
             Step::Publish(record) => self.broadcast(state, &record),
             Step::Join(join) => self.join(state, *join),
             Step::Restart => self.close_subscriptions(state, LeaveReason::Returns, |_| true),
+            Step::Recheck => {
+                self.close_subscriptions(state, LeaveReason::Returns, |_| true);
+                state.presence.hide_all(self.plane().now());
+                self.note_changes(state);
+            }
             Step::Close { is_stopped } => {
                 for subscription in &state.subscriptions {
                     lock(&Feeds::of(self.plane()).publishers.by_subscription)
@@ -251,7 +273,7 @@ impl Publisher {
     }
 
     fn join(self: &Arc<Self>, state: &mut State, join: Join) {
-        let Join { nest, join_id, replaces, presence, inherited, joined } = join;
+        let Join { nest, join_id, replaces, presence, is_on_trial, inherited, joined } = join;
         if joined.is_closed() {
             return;
         }
@@ -269,7 +291,6 @@ impl Publisher {
             }
         }
         let at = state.subscriptions.iter().position(|subscription| subscription.nest() == nest);
-        // A follower that has lagged still has its old place, so the limits don't apply to it.
         let has_slot = at
             .zip(replaces)
             .is_some_and(|(at, old)| state.subscriptions[at].followers.contains_key(&old));
@@ -286,21 +307,57 @@ impl Publisher {
         let outcome = refusal.map_or(Ok(()), Err).map(|()| {
             let at = at.unwrap_or_else(|| self.open_subscription(state, nest));
             let subscription = &mut state.subscriptions[at];
-            let connection = presence.map(|Presence { name, value, since }| {
-                let it =
-                    Connection { name: name.into(), since, follower: (subscription.id, join_id) };
-                state.presence.join(it.clone(), value, replaces.is_some(), now);
-                Box::new(it)
-            });
+            let is_return = replaces.is_some();
+            let mut arrival =
+                presence.map(|presence| Arrival { join_id, presence, is_return, has_slot });
+            let connection = arrival
+                .take_if(|_| !is_on_trial)
+                .map(|it| it.connect(subscription.id, &mut state.presence, now));
             subscription.followers.insert(join_id, connection);
             subscription.send(plane, Item::Joined(join_id));
             Joined {
                 subscription: subscription.id,
                 session: subscription.server().map(|server| server.session),
+                arrival,
             }
         });
         self.note_changes(state);
         let _ = joined.send(outcome);
+    }
+
+    /// Makes a follower present that has passed its trial, unless it has lost its subscription since.
+    pub(super) fn admit(self: &Arc<Self>, joined: &mut Joined) -> Result<(), Refusal> {
+        let Some(arrival) = joined.arrival.take() else { return Ok(()) };
+        let state = &mut *lock(&self.state);
+        let subscription = state.subscriptions.iter_mut().find(|it| it.id == joined.subscription);
+        let Some(slot) = subscription.and_then(|it| it.followers.get_mut(&arrival.join_id)) else {
+            return Ok(());
+        };
+        let Presence { name, value, .. } = &arrival.presence;
+        if !arrival.has_slot && !state.presence.has_room(name, value) {
+            return Err(Refusal::TooManyPresent);
+        }
+        *slot = Some(arrival.connect(joined.subscription, &mut state.presence, self.plane().now()));
+        self.note_changes(state);
+        Ok(())
+    }
+
+    /// Stops keeping a name for a returning follower that was refused.
+    pub(super) fn give_up_on(&self, name: &str) {
+        lock(&self.state).presence.give_up_on(name);
+    }
+
+    /// Gives a refused follower on another nest a subscription of its own, which ends where it begins.
+    /// So the follower gets its snapshot, and neither an event nor a name.
+    pub(super) fn turn_away(&self, nest: NestId, join_id: u64) -> Session {
+        let feeds = Feeds::of(self.plane());
+        let id = feeds.fresh_number();
+        let server = feeds.servers.open_subscription(self.plane(), nest, id);
+        let nobody = Record::list(BTreeMap::new());
+        for item in [Item::Opened(self.id, nobody), Item::Joined(join_id), Item::Stopped] {
+            server.push(id, item);
+        }
+        server.session
     }
 
     /// Returns the position of the new subscription.
@@ -371,11 +428,24 @@ impl Publisher {
 
     fn settle_presence(self: &Arc<Self>, now: Time) {
         let state = &mut *lock(&self.state);
-        if let Some(change) = state.presence.settle(now) {
-            state.listener.iter().for_each(|tell| tell(&change));
+        let change = state.presence.settle(now);
+        if let Some(news) = state.presence.news_for_bird(change.as_ref(), now) {
+            state.listener.iter().for_each(|tell| tell(&news));
+        }
+        if let Some(change) = change {
             self.broadcast(state, &Record::new(Content::Presence(change)));
         }
         self.note_changes(state);
+    }
+}
+
+impl Arrival {
+    fn connect(self, subscription: u64, list: &mut PresenceList, now: Time) -> Box<Connection> {
+        let Presence { name, value, since } = self.presence;
+        let follower = (subscription, self.join_id);
+        let connection = Connection { name: name.into(), since, follower };
+        list.join(connection.clone(), value, self.is_return, now);
+        Box::new(connection)
     }
 }
 

@@ -44,6 +44,10 @@ pub(super) struct FollowCall {
     /// Whether the follower ends if this call keeps failing with `Crashed`. In 0.1.2 it doesn't.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) gives_up: bool,
+    /// Whether an `Err` as the snapshot refuses the follower, whatever its species. `None` from versions
+    /// 0.1.2 and 0.1.3, which can't decode [`Refusal::Refused`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) while_ok: Option<bool>,
 }
 
 pub(super) type Inherited = (FeedId, Record);
@@ -90,6 +94,8 @@ pub(super) enum Refusal {
     BadPresence(String),
     /// The repeated message has panicked. Version 0.1.2 can't decode this, which ends its follower, too.
     Panicked,
+    /// Has the snapshot, which is an `Err`.
+    Refused(Bytes),
 }
 
 /// Identifies a pull server: the nest that has it, and its number there.
@@ -142,6 +148,11 @@ pub(crate) fn encode_value<T: Serialize + DeserializeOwned>(
     Ok(Bytes::copy_from_slice(&codec::encode_for(species, Format::Extended, value)?.0))
 }
 
+/// Whether a user's value, in either format, is the `Err` of a `Result`: a map whose only key is `Err`.
+pub(super) fn is_err(value: &[u8]) -> bool {
+    value.strip_prefix(b"\xc1\x02").unwrap_or(value).starts_with(b"\x81\xa3Err")
+}
+
 #[cfg(test)]
 mod tests {
     use crate::feeds::record::{Change, Content};
@@ -160,6 +171,7 @@ mod tests {
         let list = Record::list([("ada".into(), one.clone())].into());
         let follow = FollowCall {
             gives_up: false,
+            while_ok: None,
             bird: BirdName::new("room").unwrap(),
             message: 2,
             body: one.clone(),
@@ -190,5 +202,9 @@ mod tests {
             "[[7,8],[[1,4]]]",
         ];
         assert_eq!(messages, expected);
+        let checked = shown(&FollowCall { while_ok: Some(true), ..follow });
+        assert!(checked.ends_with(r#","while_ok":true}"#), "{checked}");
+        let refused = FollowAnswer::Err(Refusal::Refused(Bytes::from("\x01")));
+        assert_eq!(shown(&refused), r#"{"Err":{"refused":[1]}}"#);
     }
 }

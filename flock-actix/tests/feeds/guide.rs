@@ -6,4 +6,5 @@ mod board;
 mod events;
 mod followers;
 mod proxied;
+mod room;
 mod socket;

@@ -3,7 +3,7 @@
 //! - `birds`, `bench`: the birds of these tests, and the helpers that place and read them.
 //! - `order`: snapshots and events. `commits`: the events of durable birds.
 //! - `recovery`: crashes, moves, kills, partitions and stops. `panics`: messages that panic when repeated.
-//! - `limits`: slow followers, and refusals.
+//! - `limits`: slow followers, and too many. `refusals`: followers whose snapshot is an `Err`.
 //! - `presence`: who is there. `actors`: followers that are actors or birds. `topics`: `Topic`.
 //! - `browsers`: server-sent events, and errors as statuses. `other_builds`: callers that disagree with the bird.
 //! - `guide`: the code that the manual quotes, also behind nginx.
@@ -20,6 +20,7 @@ mod other_builds;
 mod panics;
 mod presence;
 mod recovery;
+mod refusals;
 mod topics;
 #[path = "../common/waiting.rs"]
 mod waiting;
