@@ -8,6 +8,8 @@ use flock_actix::{
 use humantime::{format_rfc3339, parse_rfc3339};
 
 use crate::bench::{Bench, HOUR};
+use crate::log::Log;
+use crate::own_process::is_own_process;
 
 /// The next times of a schedule in Berlin, in UTC and without the seconds.
 fn times<const N: usize>(expression: &str, from: &str) -> [String; N] {
@@ -36,6 +38,111 @@ fn a_time_that_occurs_twice_fires_once_and_an_hourly_schedule_goes_on() {
     assert_eq!(times("30 2 * * *", from), ["10-31T00:30", "11-01T01:30"]);
     assert_eq!(times("*/30 2 * * *", from), ["10-31T00:00", "10-31T00:30", "11-01T01:00"]);
     assert_eq!(times("@hourly", from), ["10-31T00:00", "10-31T01:00", "10-31T02:00"]);
+}
+
+#[test]
+fn every_hour_is_the_same_however_it_is_written() {
+    for hour in ["*/1", "0-23", "0/1", "0-11,12-23"] {
+        for from in ["2027-03-27T23:00", "2027-10-30T23:00"] {
+            let expected = times::<4>("30 * * * *", from);
+            assert_eq!(times(&format!("30 {hour} * * *"), from), expected, "{hour}");
+            assert_eq!(times(&format!("0 30 {hour} * * *"), from), expected, "{hour}");
+        }
+    }
+}
+
+#[test]
+fn a_step_of_one_leaves_the_day_or_the_weekday_open() {
+    let friday = "2027-01-01T12:00";
+    assert_eq!(times("0 12 */1 * MON", friday), ["01-04T11:00"]);
+    assert_eq!(times("0 12 20 * */1", friday), ["01-20T11:00"]);
+}
+
+#[test]
+fn an_expression_that_misleads_is_accepted_with_a_warning_that_says_when_it_fires() {
+    let warning = |expression| Cron::new(expression, "UTC").unwrap().warning();
+    for (expression, words) in [
+        ("*/90 * * * *", "doesn't fire every 90 minutes, but at minute 0 of each hour"),
+        ("0-59/90 * * * *", "at minute 0 of each hour"),
+        ("*/45 * * * *", "at minute 0,45 of each hour"),
+        ("*/90 * * * * *", "at second 0 of each minute"),
+        ("0 */36 * * *", "at hour 0 of each day"),
+        ("0 1/5 * * *", "at hour 1,6,11,16,21 of each day"),
+        ("0 0 */14 * *", "at day 1,15,29 of each month"),
+        ("0 0 1 */18 *", "at month 1 of each year"),
+        ("0 0 12 ? * 2", "the weekday 2 fires on TUE, not on MON"),
+        ("0 12 ? * 2-6", "2 fires on TUE, not on MON, and 6 fires on SAT, not on FRI"),
+        ("0 0 12 ? * 6#3", "the weekday 6 fires on SAT, not on FRI. Write"),
+        ("0 0 12 ? * 7L", "the weekday 7 fires on SUN, not on SAT"),
+    ] {
+        let warning = warning(expression);
+        assert!(warning.as_ref().is_some_and(|it| it.contains(words)), "{expression}: {warning:?}");
+    }
+    let plain = ["@daily", "*/15 */1 */1 */3 *", "*/60 */24 * * *", "5/20 9-17/5 * * *"];
+    let weekdays = ["0 12 * * 2", "0 0 12 ? * MON#2", "0 0 12 ? * 0-4", "0 0 12 2 * ?"];
+    for expression in plain.into_iter().chain(weekdays) {
+        assert_eq!(warning(expression), None, "{expression}");
+    }
+    assert_eq!(times("*/90 * * * *", "2027-01-01T12:00"), ["01-01T13:00", "01-01T14:00"]);
+    assert_eq!(times("0 0 12 ? * 2", "2027-01-01T12:00"), ["01-05T11:00"]);
+}
+
+#[test]
+#[ignore = "starts a process"]
+fn a_warning_is_logged_once_and_waits_for_the_subscriber() {
+    if !is_own_process(&[]) {
+        return;
+    }
+    let make = || Cron::new("*/90 * * * *", "UTC").unwrap();
+    make();
+    let log = Log::of(|line| *line.level() <= tracing::Level::WARN).installed();
+    assert_eq!(make(), make());
+    let lines = log.lines();
+    assert!(lines.len() == 1 && lines[0].contains("at minute 0 of each hour"), "{lines:?}");
+}
+
+/// Runs the test on a machine whose only zones are Berlin and Atlantis, both five hours ahead of UTC.
+fn on_machine_with(version_file: &str, version: &str, noon_in_berlin: &str) {
+    let folder = harness::TempDir::new().unwrap();
+    let mut zone = [&b"TZif"[..], &[0; 32], &1_u32.to_be_bytes(), &4_u32.to_be_bytes()].concat();
+    zone.extend([&18_000_u32.to_be_bytes()[..], b"\0\0+05\0"].concat());
+    std::fs::create_dir(folder.path().join("Europe")).unwrap();
+    for name in ["Europe/Berlin", "Atlantis"] {
+        std::fs::write(folder.path().join(name), &zone).unwrap();
+    }
+    std::fs::write(folder.path().join(version_file), version).unwrap();
+    if is_own_process(&[&format!("TZDIR={}", folder.path().display())]) {
+        let noon = |zone| {
+            let next = Cron::new("0 12 * * *", zone).unwrap().next_after(SystemTime::UNIX_EPOCH);
+            format_rfc3339(next.unwrap()).to_string()[11..16].to_owned()
+        };
+        let zones = ["Europe/Berlin", "Asia/Calcutta", "Atlantis"];
+        assert_eq!(zones.map(noon), [noon_in_berlin, "06:30", "07:00"]);
+    }
+}
+
+#[test]
+#[ignore = "starts a process"]
+fn older_zone_rules_of_the_machine_give_way_to_the_built_in_ones() {
+    on_machine_with("tzdata.zi", "# version 2022g\n# ddeps\n", "11:00");
+}
+
+#[test]
+#[ignore = "starts a process"]
+fn zone_rules_without_a_version_give_way_to_the_built_in_ones() {
+    on_machine_with("tzdata.zi", "# version unknown\n", "11:00");
+}
+
+#[test]
+#[ignore = "starts a process"]
+fn newer_zone_rules_of_the_machine_are_used_and_names_that_it_lacks_still_work() {
+    on_machine_with("tzdata.zi", "# version 2999a-dirty\n", "07:00");
+}
+
+#[test]
+#[ignore = "starts a process"]
+fn the_version_of_the_zone_rules_is_found_on_macos_too() {
+    on_machine_with("+VERSION", "2999a\n", "07:00");
 }
 
 #[test]

@@ -62,6 +62,8 @@ mod names;
 mod order;
 mod outages;
 mod outbox;
+#[path = "../common/own_process.rs"]
+mod own_process;
 mod reminders;
 mod replay;
 mod residents;
