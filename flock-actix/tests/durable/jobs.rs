@@ -7,6 +7,8 @@ use flock_actix::jobs::{FailureKind, JobFailure};
 
 use crate::bench::{Bench, Commits, HOUR, eventually, is_held, until_told};
 use crate::buyer::{Act, BuyerCalls, Kind, Op, Taken, job};
+use crate::log::Log;
+use crate::own_process::is_own_process;
 
 async fn bench() -> Bench {
     Bench::with_buyers(1, |nest| nest).await
@@ -103,6 +105,23 @@ async fn an_error_can_be_final_or_name_its_time() {
     bench.flock.advance(2 * HOUR).await;
     let [taken] = bench.taken(1).await;
     assert_eq!(failure(&taken), (FailureKind::Permanent, false, 2));
+}
+
+#[actix::test]
+#[ignore = "starts a process"]
+async fn a_unix_time_as_the_pause_is_logged() {
+    if !is_own_process(&[]) {
+        return;
+    }
+    let log = Log::of(|line| *line.level() <= tracing::Level::WARN).installed();
+    let bench = bench().await;
+    let pause = |label, time| job(Kind::Usual, label, [Act::RetryAfter(time)]);
+    bench.tell(1, [pause("monthly", 31 * 24 * HOUR)]).await;
+    eventually(async || bench.runs("monthly") == 1).await;
+    bench.tell(1, [pause("parked", Duration::from_secs(1_800_000_000))]).await;
+    log.wait_for("a pause of 20833 days").await;
+    let lines: Vec<_> = log.lines().into_iter().filter(|it| it.contains("a pause of")).collect();
+    assert!(lines.len() == 1 && lines[0].contains("job=parked"), "{lines:?}");
 }
 
 #[actix::test]

@@ -101,6 +101,8 @@ impl AttemptError {
     }
 
     /// An error that passes after this time, as a `Retry-After` header says. It counts as an attempt.
+    ///
+    /// The nest logs a warning if the pause is longer than a year, as when `time` is a Unix time.
     pub fn retry_after(time: Duration, why: impl Display) -> Self {
         Self::new(why, Next::Retry(Some(time.into())))
     }

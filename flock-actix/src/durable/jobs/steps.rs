@@ -17,6 +17,9 @@ use crate::durable::storage::Storage;
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LAST_PAUSE: Duration = Duration::from_secs(600);
 
+/// A pause beyond this is probably a Unix time that was taken for a duration.
+const LONGEST_LIKELY_PAUSE: Duration = Duration::from_hours(366 * 24);
+
 const INTERRUPTED: &str = "its attempt was interrupted";
 
 pub(super) enum Step {
@@ -81,7 +84,11 @@ impl Moment<'_> {
                 let kind = FailureKind::Permanent;
                 return Step::Offer(Err(JobFailure { kind, why, may_have_run }));
             }
-            Next::Retry(Some(time)) => time.first_time(self.now),
+            Next::Retry(Some(time)) => {
+                let until = time.first_time(self.now);
+                warn_of_long_pause(job, until.saturating_sub(self.now));
+                until
+            }
             Next::Retry(None) => {
                 let policy = self.policy.unwrap_or_default();
                 self.now.saturating_add(micros(policy.pause(job.attempts, self.storage.random())))
@@ -124,4 +131,16 @@ pub(super) fn not_taken(job: &StoredJob, result: JobResult, why: &str, now: i64)
 
 fn failed(job: &StoredJob, why: String, stage: Stage, now: i64) -> StoredJob {
     StoredJob { error: Some(shortened(why)), failed_at: now, stage, ..job.clone() }
+}
+
+/// `pause` is in microseconds.
+fn warn_of_long_pause(job: &StoredJob, pause: i64) {
+    if pause > micros(LONGEST_LIKELY_PAUSE) {
+        let days = pause / micros(Duration::from_hours(24));
+        tracing::warn!(
+            job = %job.name, r#type = %job.message,
+            "a job asks for a pause of {days} days. `retry_after` takes a duration; give a point in \
+             time to `retry_at`. `flockctl failing` lists the job, which you can retry now"
+        );
+    }
 }
