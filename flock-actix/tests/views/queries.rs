@@ -87,12 +87,29 @@ async fn no_cursor_leads_beyond_the_keys_of_its_query(site: &Site) {
 
     assert_eq!(nest.view::<Line>().after(first.clone()).count().await, Err(ViewError::BadCursor));
     let text = first.unwrap().to_string();
-    for bad in ["", "'; --", "é", &text[..text.len() - 4], &text.to_lowercase(), &"A".repeat(4000)]
+    for bad in
+        ["AA", "'; --", "é", &text[..text.len() - 4], &text.to_lowercase(), &"A".repeat(4000)]
     {
         assert_eq!(
             async { view().after(bad.parse::<Cursor>()?).count().await }.await,
             Err(ViewError::BadCursor)
         );
+    }
+}
+
+on!(memory: an_empty_cursor_in_a_url_is_the_first_page);
+async fn an_empty_cursor_in_a_url_is_the_first_page(site: &Site) {
+    #[derive(serde::Deserialize)]
+    struct Parameters {
+        after: Option<Cursor>,
+    }
+    let nest = site.nest(all_views).await;
+    place_all(&nest, 1..4).await;
+    let url = actix_web::web::Query::<Parameters>::from_query("after=").unwrap();
+    for query in [nest.view::<ByCustomer>(), nest.view::<ByCustomer>().rev()] {
+        let first = query.clone().page(2).await.unwrap();
+        assert_eq!(first.rows.len(), 2);
+        assert_eq!(query.after(url.after.clone()).page(2).await, Ok(first));
     }
 }
 

@@ -19,6 +19,8 @@ const CHECK_BYTES: usize = 4;
 /// Its text fits into a URL, and is safe to take from a browser: no cursor leads beyond the keys that
 /// the query selects. It contains the key of the page's last row, and no other field. It stays valid
 /// on all nests, until the view's key fields change.
+///
+/// The empty text is the place before the first page, so an empty `?after=` in a URL leads there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Cursor(Vec<u8>);
@@ -30,10 +32,15 @@ impl Cursor {
         Self([&check.to_be_bytes()[..CHECK_BYTES], position].concat())
     }
 
-    pub(super) fn position<V: View>(&self) -> Result<&[u8], ViewError> {
+    /// `None` before the first page.
+    pub(super) fn position<V: View>(&self) -> Result<Option<&[u8]>, ViewError> {
+        if self.0.is_empty() {
+            return Ok(None);
+        }
         self.0
             .get(CHECK_BYTES..)
             .filter(|it| Self::at::<V>(it) == *self)
+            .map(Some)
             .ok_or(ViewError::BadCursor)
     }
 }

@@ -267,7 +267,7 @@ impl<V: View, Keys> Query<V, Keys> {
         let Selection { plane, positions, descends, after, is_partial } = &self.selection;
         let Range { mut start, mut end } = positions.clone();
         // A cursor can only narrow the range.
-        match after.as_ref().map(Cursor::position::<V>).transpose()? {
+        match after.as_ref().map(Cursor::position::<V>).transpose()?.flatten() {
             Some(last) if *descends => end = end.min(last.to_vec()),
             Some(last) => start = start.max([last, &[0]].concat()),
             None => {}
