@@ -11,5 +11,6 @@ mod queries;
 mod shop;
 mod sql;
 mod turns;
+mod values;
 #[path = "../common/waiting.rs"]
 mod waiting;

@@ -1,4 +1,8 @@
 //! Finds the column for the type of a row's field, and writes its value as JSON.
+//!
+//! - `numbers`: the numbers that JSON would change or refuse.
+
+mod numbers;
 
 use std::marker::PhantomData;
 
@@ -6,6 +10,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::durable::views::cell::Cell;
+use crate::durable::views::field::numbers::{Exact, widened};
 use crate::durable::views::key::ViewKey;
 use crate::store::views::ColumnType;
 
@@ -34,7 +39,7 @@ impl<T: Serialize> Field<T> {
             Cell::Float(it) if it.is_nan() => "NaN".into(),
             Cell::Float(it) => it.into(),
             Cell::Text(it) => it.into(),
-            Cell::BySerde => serde_json::to_value(field)?,
+            Cell::BySerde => serde_json::to_value(Exact(field))?,
         }))
     }
 }
@@ -80,8 +85,8 @@ macro_rules! floats {
 }
 
 floats! {
-    f32 = |it| Cell::Float((*it).into());
+    f32 = |it| Cell::Float(widened(*it));
     f64 = |it| Cell::Float(*it);
-    Option<f32> = |it| it.map(f64::from).map_or(Cell::Null, Cell::Float);
+    Option<f32> = |it| it.map(widened).map_or(Cell::Null, Cell::Float);
     Option<f64> = |it| it.map_or(Cell::Null, Cell::Float);
 }

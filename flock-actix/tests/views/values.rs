@@ -1,0 +1,68 @@
+//! Values that JSON would change or refuse, and types that get no column of their own.
+
+use std::collections::BTreeMap;
+
+use flock_actix::views::{ViewRow, view};
+use serde::{Deserialize, Serialize};
+
+use crate::shop::*;
+use crate::site::{Site, filled};
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct Share(f32);
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+enum Part {
+    Named { id: u128, share: Option<Share> },
+    Pair(i128, f32),
+    Map(BTreeMap<u128, (u128, f32)>),
+}
+
+#[derive(Debug, PartialEq, ViewRow, Serialize, Deserialize)]
+struct Numbers {
+    #[key]
+    ids: Vec<u128>,
+    signed: [i128; 3],
+    tenth: f32,
+    maybe: Option<f32>,
+    endless: f32,
+    parts: Vec<Part>,
+}
+
+const HUGE: u128 = 1 << 64;
+
+#[view("numbers", of = Order)]
+fn numbers(_: u32, _: &OrderState) -> Numbers {
+    Numbers {
+        ids: vec![7, HUGE - 1, HUGE, u128::MAX],
+        signed: [-7, 7, i128::MIN],
+        tenth: 0.1,
+        maybe: Some(19.99),
+        endless: f32::INFINITY,
+        parts: vec![
+            Part::Named { id: HUGE, share: Some(Share(0.1)) },
+            Part::Pair(1 << 64, 0.2),
+            Part::Map([(HUGE, (HUGE, 0.3))].into()),
+        ],
+    }
+}
+
+on!(sqlite, sqlite3, postgres: numbers_keep_their_digits_in_sql);
+async fn numbers_keep_their_digits_in_sql(site: &Site) {
+    let nest = site.nest(|it| it.view::<Numbers>()).await;
+    place(&nest, 1, "ada", 0).await;
+    assert_eq!(filled::<Numbers>(&nest).await, [numbers(1, &OrderState::default())]);
+    let column =
+        |name| site.sql(&format!("SELECT {name} FROM shop_numbers")).unwrap().replace(' ', "");
+    assert_eq!(column("ids"), format!(r#"[7,{},"{HUGE}","{}"]"#, u64::MAX, u128::MAX));
+    assert_eq!(column("signed"), format!(r#"[-7,7,"{}"]"#, i128::MIN));
+    let parts = [
+        r#"{"Named":{"id":"H","share":0.1}}"#,
+        r#"{"Pair":["H",0.2]}"#,
+        r#"{"Map":{"H":["H",0.3]}}"#,
+    ];
+    assert_eq!(column("parts"), format!("[{}]", parts.join(",").replace('H', &HUGE.to_string())));
+    let found =
+        "SELECT bird FROM shop_numbers WHERE tenth = 0.1 AND maybe = 19.99 AND endless > 1e300";
+    assert_eq!(site.sql(found).unwrap(), "order-1");
+}
