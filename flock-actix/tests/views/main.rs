@@ -6,6 +6,8 @@ mod site;
 mod deploys;
 mod format_1;
 mod keys;
+#[path = "../common/log.rs"]
+mod log;
 mod postgres;
 mod queries;
 mod shop;
@@ -14,3 +16,5 @@ mod turns;
 mod values;
 #[path = "../common/waiting.rs"]
 mod waiting;
+
+use harness::PATIENCE;

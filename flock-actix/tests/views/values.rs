@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use flock_actix::views::{ViewRow, view};
 use serde::{Deserialize, Serialize};
 
+use crate::log::Log;
 use crate::shop::*;
 use crate::site::{Site, filled};
 
@@ -65,4 +66,39 @@ async fn numbers_keep_their_digits_in_sql(site: &Site) {
     let found =
         "SELECT bird FROM shop_numbers WHERE tenth = 0.1 AND maybe = 19.99 AND endless > 1e300";
     assert_eq!(site.sql(found).unwrap(), "order-1");
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Wrapped(jiff_0_2::Timestamp);
+
+#[derive(Default, ViewRow, Serialize, Deserialize)]
+struct Times {
+    old: jiff_0_2::Timestamp,
+    maybe: Option<jiff_0_2::civil::Date>,
+    naive: chrono::NaiveDateTime,
+    known: chrono::DateTime<chrono::Utc>,
+    list: Vec<jiff_0_2::Timestamp>,
+    wrapped: Wrapped,
+}
+
+#[view("times", of = Order)]
+fn times(_: u32, _: &OrderState) -> Times {
+    Times::default()
+}
+
+on!(sqlite: a_time_that_gets_no_column_stays_json_with_a_warning);
+async fn a_time_that_gets_no_column_stays_json_with_a_warning(site: &Site) {
+    let log = Log::of(|line| *line.level() <= tracing::Level::WARN).installed();
+    let nest = site.nest(|it| it.view::<Times>()).await;
+    let lines: Vec<_> =
+        log.lines().into_iter().filter(|it| it.contains("is JSON in SQL")).collect();
+    let fields: Vec<_> = lines.iter().filter_map(|it| it.split('`').nth(1)).collect();
+    assert_eq!(fields, ["old", "maybe", "naive"]);
+    assert!(lines[0].contains("the view times") && lines[0].contains("of jiff 1 (not 0.2)"));
+    place(&nest, 1, "ada", 0).await;
+    site.until_sql(
+        "SELECT old, wrapped FROM shop_times",
+        "1970-01-01T00:00:00Z|1970-01-01T00:00:00Z",
+    )
+    .await;
 }

@@ -45,6 +45,7 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
     let writes = keys().map(|Field { ident, ty, .. }| quote_spanned!(at(ty)=> <#ty as #view_key>::write_key(&row.#ident, #bytes);));
     let row = quote_spanned!(at(&ident)=> row);
     let (names, members) = (fields.iter().map(name), fields.iter().map(|it| &it.ident));
+    let types = fields.iter().map(|it| &it.ty);
     let all: Vec<_> = fields.iter().map(of).collect();
     let code = fields.iter().map(|Field { attrs, ident, ty, .. }| {
         let serde = named(attrs, "serde");
@@ -70,6 +71,10 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
 
                 fn cells(&self) -> ::std::vec::Vec<#private::Json> {
                     ::std::vec![#(#all.json(&self.#members)),*]
+                }
+
+                fn type_names() -> ::std::vec::Vec<&'static str> {
+                    ::std::vec![#(::core::any::type_name::<#types>()),*]
                 }
             }
         };

@@ -13,10 +13,11 @@ use crate::bird::{Durable, OldState, OnDemand, field_rules, versioned};
 use crate::codec;
 use crate::delivery::field_rules::{Decoder, FieldRules};
 use crate::durable::format::key_space::KeySpace;
+use crate::durable::views::field::times;
 use crate::durable::views::kept::{Function, KeptView, Source};
 use crate::durable::views::key::shape;
 use crate::durable::views::row::{Rows, ViewRow};
-use crate::store::views::{Column, Declaration, ViewId};
+use crate::store::views::{Column, ColumnType, Declaration, ViewId};
 
 /// The rows that a function with [`#[view]`](crate::views::view) returns. Their type stands for the view.
 #[diagnostic::on_unimplemented(
@@ -60,6 +61,7 @@ pub struct Definition {
     pub(crate) name: &'static str,
     pub(crate) species: &'static str,
     columns: &'static [Column],
+    type_names: fn() -> Vec<&'static str>,
     /// A hash of all that decides the rows, as far as Flock can see it.
     shape: u64,
     source: Result<Source, String>,
@@ -118,6 +120,7 @@ impl Definition {
             name: R::NAME,
             species: B::SPECIES,
             columns: R::COLUMNS,
+            type_names: R::type_names,
             shape: shape(R::NAME, &[shape(B::SPECIES, &[]), code, R::SHAPE]),
             source,
             function: Box::new(move || erase(rows)),
@@ -129,7 +132,22 @@ impl Definition {
         ViewId(shape(flock, &[self.shape]).cast_signed())
     }
 
+    fn warn_of_times_as_json(&self) {
+        let columns = self.columns.iter().zip((self.type_names)());
+        for (column, type_name) in columns.filter(|(it, _)| it.kind == ColumnType::Json) {
+            if let Some(advice) = times::advice(type_name) {
+                tracing::warn!(
+                    "the field `{}` of the view {} is JSON in SQL, because Flock has no column for \
+                     this `{type_name}`. {advice}",
+                    column.name,
+                    self.name
+                );
+            }
+        }
+    }
+
     pub(crate) fn in_flock(self, flock: &str) -> Result<OwnView, String> {
+        self.warn_of_times_as_json();
         let Self { name, species, columns, decoders, .. } = self;
         let declaration = Declaration { id: self.id(flock), name, species, columns };
         let kept = KeptView { declaration, source: self.source?, function: (self.function)() };

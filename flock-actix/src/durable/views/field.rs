@@ -1,8 +1,10 @@
 //! Finds the column for the type of a row's field, and writes its value as JSON.
 //!
 //! - `numbers`: the numbers that JSON would change or refuse.
+//! - `times`: the types that become JSON although they seem to have a column.
 
 mod numbers;
+pub(super) mod times;
 
 use std::marker::PhantomData;
 

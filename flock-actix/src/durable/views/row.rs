@@ -52,6 +52,12 @@ pub trait ViewRow: Serialize + DeserializeOwned + 'static {
     /// One value for each column.
     #[doc(hidden)]
     fn cells(&self) -> Vec<Json>;
+
+    /// The `type_name` of each column's field.
+    #[doc(hidden)]
+    fn type_names() -> Vec<&'static str> {
+        Vec::new()
+    }
 }
 
 /// What a view's function has returned for one source.

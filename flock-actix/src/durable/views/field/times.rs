@@ -1,0 +1,30 @@
+//! Recognizes the times and UUIDs that become JSON, because Flock can't name their types.
+//!
+//! Such a field can't be refused or converted: programs have it, and their SQL reads it as JSON.
+
+/// The crates, each with its types that have a column in some version, or seem to.
+const TYPES: [(&str, &[&str]); 4] = [
+    ("jiff", &["Timestamp", "Zoned", "ZonedDateTime", "DateTime", "Date"]),
+    ("chrono", &["DateTime", "NaiveDateTime", "NaiveDate"]),
+    ("time", &["OffsetDateTime", "UtcDateTime", "PrimitiveDateTime", "PlainDateTime", "Date"]),
+    ("uuid", &["Uuid"]),
+];
+
+/// Says how a field of JSON with this `type_name` gets a column of its own, if its author expects one.
+pub(in crate::durable::views) fn advice(type_name: &str) -> Option<String> {
+    let mut paths = type_name.split(['<', '>']);
+    let path = paths.find(|it| !it.ends_with("::Option") && !it.ends_with("::Reverse"))?;
+    let (krate, _) = path.split_once("::")?;
+    let (_, name) = path.rsplit_once("::")?;
+    TYPES.iter().find(|(it, names)| *it == krate && names.contains(&name))?;
+    let usable = match krate {
+        "jiff" => "a `SystemTime`, or a `Timestamp`, `ZonedDateTime` or `Date` of jiff 1 (not 0.2)",
+        "chrono" => "a `SystemTime`, or a `DateTime<Utc>` or `NaiveDate` of chrono 0.4",
+        "time" => "a `SystemTime`, or an `OffsetDateTime` or `Date` of time 0.3",
+        _ => "a `Uuid` of uuid 1",
+    };
+    Some(format!(
+        "For a column of its own type, use {usable} with the feature `{krate}` of flock-actix. To keep \
+         the JSON without this warning, wrap the value in a struct with one unnamed field"
+    ))
+}
