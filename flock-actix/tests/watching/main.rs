@@ -9,6 +9,7 @@ mod board;
 mod client;
 #[path = "../common/mod.rs"]
 mod common;
+mod directions;
 mod fixtures;
 mod health;
 mod metrics;

@@ -1,6 +1,6 @@
 // Requests to the nest that serves the page.
 
-import { byId, html, show } from "./dom.js";
+import { byId, html, show, visible } from "./dom.js";
 
 // Built from `origin`, because `fetch` rejects addresses that contain a user name.
 export const address = (path) => new URL(`api/${path}`, location.origin + location.pathname);
@@ -22,7 +22,7 @@ function outcome({ deleted_reminders: names, changed, done }) {
 export function actionButton(label, name, consequence, body = { name }, text = label) {
   const title = `${label} ${name}`.trim();
   async function onclick() {
-    if (!confirm(`${title}? ${consequence}`)) return;
+    if (!confirm(visible(`${title}? ${consequence}`))) return;
     show(byId("notice"), `${title}…`);
     const options = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
     const result = await request(label.toLowerCase().replace(" ", "-"), options).then(outcome, (error) => error.message);

@@ -1,6 +1,6 @@
 // Charts of the last five minutes, with one line per nest. Only the browser keeps the history.
 
-import { byId, html } from "./dom.js";
+import { byId, html, visible } from "./dom.js";
 import { colour, duration } from "./format.js";
 
 const SECONDS = 300;
@@ -30,9 +30,9 @@ const css = (name) => getComputedStyle(document.body).getPropertyValue(`--${name
 
 function plot({ format, least }, names, parent) {
   const axis = { stroke: css("muted"), font: "11px system-ui", grid: { stroke: css("line"), width: 1 }, ticks: { show: false } };
-  const line = (label, at) => ({
-    label,
-    stroke: css(colour(label)),
+  const line = (name, at) => ({
+    label: visible(name),
+    stroke: css(colour(name)),
     width: 2,
     dash: DASHES[at % DASHES.length],
     points: { show: false },

@@ -2,14 +2,27 @@
 
 export const byId = (id) => document.getElementById(id);
 
-const present = (children) => children.flat(2).filter((child) => child || child === 0);
+/** The marks that change the direction of text, and other controls, apart from tabs and ordinary line breaks. */
+const TREACHEROUS = /(?![\t\n\r])[\p{Cc}\p{Bidi_Control}\u2028\u2029\ufeff]/gu;
+
+/** Writes these as the nest's log does, so that a name can't pose as another, or turn the text after it around. */
+export const visible = (text) => String(text).replace(TREACHEROUS, (it) => `\\u{${it.charCodeAt(0).toString(16)}}`);
+
+/** The attributes that people read. The others must keep names as they are. */
+const LABELS = ["title", "aria-label"];
+
+const nodes = (children) =>
+  children
+    .flat(2)
+    .filter((child) => child || child === 0)
+    .map((child) => (child instanceof Node ? child : new Text(visible(child))));
 
 function fill(element, attributes, children) {
   for (const [name, value] of Object.entries(attributes)) {
     if (name === "onclick") element.onclick = value;
-    else element.setAttribute(name, value);
+    else element.setAttribute(name, LABELS.includes(name) ? visible(value) : value);
   }
-  element.append(...present(children));
+  element.append(...nodes(children));
   return element;
 }
 
@@ -20,7 +33,7 @@ export const svg = (tag, attributes, ...children) =>
 
 /** Sets the children of `parent`. Existing nodes are reused, so that focus and selection survive. */
 export function show(parent, ...children) {
-  const wanted = present(children).map((child) => (child instanceof Node ? child : new Text(child)));
+  const wanted = nodes(children);
   wanted.forEach((node, at) => {
     const old = parent.childNodes[at];
     if (!old) parent.append(node);

@@ -1,7 +1,7 @@
 // Receives the flock's events, and shows them with the newest first.
 
 import { address } from "./api.js";
-import { byId, html, show } from "./dom.js";
+import { byId, html, show, visible } from "./dom.js";
 import { birdLink, number } from "./format.js";
 
 const [KEPT, SHOWN, SHOWN_IN_OVERVIEW] = [5000, 200, 4];
@@ -37,7 +37,9 @@ function add(message, event) {
 const isRoutine = (event) => event.bird && event.level !== "warn";
 
 export function eventItem({ time_ms, nest, level, bird, text, more }) {
-  const words = bird && text.startsWith(bird) ? [birdLink(bird), text.slice(bird.length)] : text;
+  const name = bird && visible(bird);
+  const line = visible(text);
+  const words = name && line.startsWith(name) ? [birdLink(bird), line.slice(name.length)] : line;
   return html(
     "li",
     {},

@@ -3,7 +3,7 @@
 import { request } from "./api.js";
 import { birdView, searchView, showFilters } from "./birds.js";
 import { addSample, showCharts } from "./charts.js";
-import { byId, facts, html, show } from "./dom.js";
+import { byId, facts, html, show, visible } from "./dom.js";
 import { followEvents } from "./events.js";
 import { failingView } from "./failing.js";
 import { colour } from "./format.js";
@@ -70,7 +70,7 @@ async function load() {
   const [ring, config] = isSame ? [flock.ring, flock.config] : await Promise.all([request("ring"), request("config")]);
   flock = { cluster, nests, species, moves, ring, config, time: new Date() };
   nests.forEach((nest) => colour(nest.name));
-  document.title = `${cluster.problems.length ? "⚠ " : ""}${config.flock} · Flock`;
+  document.title = `${cluster.problems.length ? "⚠ " : ""}${visible(config.flock)} · Flock`;
   show(byId("flock"), config.flock);
   show(byId("source"), `seen from ${cluster.nest}${config.read_only ? " · read-only" : ""}`);
   showBanners(cluster.problems);

@@ -1,6 +1,6 @@
 // Draws each nest's share of the ring as a sector, with the nest's birds as dots in it.
 
-import { byId, show, svg } from "./dom.js";
+import { byId, show, svg, visible } from "./dom.js";
 import { colour, number, percent } from "./format.js";
 
 const MAX_DOTS = 1500;
@@ -29,7 +29,8 @@ function sector(nest, from, birdsPerDot, ring) {
     ring.nests[owner].name === nest.name ? arc(HASHES, at * slot, (at + 1) * slot) : "");
   const birds = dots(Math.ceil(nest.birds / birdsPerDot), from + 2 * gap, to - 2 * gap);
   const [x, y] = point((DOTS_FROM + DOTS_TO) / 2, (from + to) / 2);
-  const name = nest.name.length > 11 ? `…${nest.name.slice(-9)}` : nest.name;
+  const whole = visible(nest.name);
+  const name = whole.length > 11 ? `…${whole.slice(-9)}` : whole;
   const width = Math.max(name.length, 6) * 7.5 + 10;
   const label = [
     svg("rect", { x: x - width / 2, y: y - 19, width, height: 36, rx: 8 }),
