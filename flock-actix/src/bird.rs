@@ -9,13 +9,10 @@
 //!   hatches.
 //! - `message_handler`: decodes a message, calls the actor's `Handler`, and passes on the answer.
 //! - `method`: handlers whose error undoes their turn.
-//! - `gated_answers`: ends the turns of a durable bird's handlers, and holds their answers.
-//! - `repeats`: recognises a keyed call that another build has sent first.
-//! - `undelivered`: the message as which one from the outbox returns.
-//! - `stored`: the state of a durable bird. `stored_map`: the maps beside it.
+//! - `handlers`, `any_actor`: a species' messages and its actor, without their types.
+//! - `shared`: what the handlers of one instance share. `responses`: wraps their futures.
 //! - `old_state`: a state as the store has it. `field_rules`: refuses renamed fields in messages.
 //! - `stored_part`: reads a state or an entry without its bird.
-//! - `job`: work in the outside world that a durable bird starts.
 //! - `versioned`: the version and upgrade of a state's type.
 //! - `feed`: the events that a bird publishes to its followers.
 //! - `migrate`: birds whose state moves with them to another nest.

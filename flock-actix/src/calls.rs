@@ -7,8 +7,6 @@
 // - `bird_ref`: a reference to a bird.
 // - `request`: a call, from `BirdRef::send` to its outcome.
 // - `durable_call`: a call with a key, or one that reads fresh state.
-// - `outbox`: a message that a durable bird sends through its state.
-// - `ask`: a call that a durable bird makes as a job.
 // - `recipient`: a reference to a bird of any species that accepts a certain message.
 // - `follow`: begins to follow a bird. `following`: the stream of a follower.
 // - `measurement`: records calls for metrics and traces.

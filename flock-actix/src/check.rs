@@ -78,7 +78,7 @@ impl Check {
         version: u32,
         upgrade: impl Fn(OldState) -> anyhow::Result<T> + Send + Sync + 'static,
     ) -> Self {
-        let read = move |old, limit| stored_part::read_state(old, (version, &upgrade), limit);
+        let read = move |old, limit| stored_part::read_state(old, version, &upgrade, limit);
         self.declare::<B>(|it| {
             it.state = Some(Box::new(read));
             Ok(())

@@ -16,7 +16,7 @@
 //! - `versions`: the versions of stored values.
 //! - `digest`: tells whether two encoded messages are the same.
 //! - `loss`: finds the fields that a type drops.
-//! - `weight`: estimates the memory of a value.
+//! - `weight`: estimates the memory of a value. `walk`: visits its parts.
 
 mod digest;
 mod format;

@@ -1,7 +1,7 @@
 //! The data plane of a nest: delivers calls and casts to the inboxes of its birds, or sends them to
 //! other nests.
 //!
-//! Uses `transport::interface`, `codec`, `durable`, `runtime` and `error`. Higher layers call it through
+//! Uses `transport::interface`, `codec`, `runtime` and `error`. Higher layers call it through
 //! [`DataPlane`]: `calls` sends messages, `supervision` runs the birds, and `control` carries out
 //! what the core (the nest's state machine) decides.
 //!
@@ -12,45 +12,41 @@
 //! - `receive`: handles the frames that arrive over links.
 //! - `bird_table`: the bird names that this nest knows.
 //! - `bird_entry`: the state for one name. `inbox`: the messages that wait for its bird.
-//! - `envelope`: a message on its way, for example in an inbox. `boxed_call`: reuses its memory.
+//! - `envelope`: a message on its way. `call_info`: its metadata. `boxed_call`: reuses its memory.
 //! - `decode`: decodes messages and answers, and binds the `BirdRef`s in them to this nest.
 //! - `field_rules`: refuses values in which a field seems renamed, and tells which fields are dropped.
-//! - `unanswered_calls`: the calls that one instance of a bird is still handling.
-//! - `open_calls`: counts those calls, for an instance that ends.
 //! - `reply`: sends answers to their callers.
 //! - `encoded_calls`: calls from this nest whose message is already encoded.
 //! - `service`: calls to a nest itself, and the interface of the layer that answers them.
-//! - `for_durable`: the inbox, the replies and the calls as `durable` sees them.
 //!
 //! When something goes wrong:
 //!
 //! - `deadlines`: enforces deadlines, retries messages and expires entries.
 //! - `ageing`: the entries without an instance, which `deadlines` checks.
-//! - `relay`: forwards calls between other nests, and tracks them.
-//! - `store_probes`: asks another nest whether it can use the store.
+//! - `relay`: forwards calls between other nests. `forwarded`: tracks them.
 //! - `unproven`: sends back the calls of members that may have another store.
 //!
 //! Birds:
 //!
-//! - `effects`: starts and ends birds as the core decides, and tells the core when one has ended.
-//! - `commands`: the commands that wait for an instance.
+//! - `instances`: starts and ends birds as the core decides. `orders`: what it is told, and what it reports.
+//! - `effects`: the core's other decisions. `commands`: the commands that wait for an instance.
 //! - `first_calls`: which calls start a bird on demand.
-//! - `stored_names`: finds and wakes the birds that sleep in the store.
-//! - `handled`: counts the messages that birds take. `remedies`: retries or drops a bird's failing work.
-//! - `deletions`: tells a bird's nest to erase the row when the bird is stopped.
-//! - `rewrite`: writes the row of a bird from outside, and makes a busy one pause for that.
-//! - `reminders`: delivers reminders. `due`: the message of a reminder with a value.
+//! - `stored_names`: the interface of the store in which birds may sleep.
 //! - `firings`: the reminders that an instance must handle before it moves.
-//! - `reminders_in_progress`: whether a crash has interrupted the handler of a reminder.
-//! - `blame`: whether a follower's repeated message has caused a crash.
 //! - `species`: the species that this nest can run, and the limit on their hatches.
 //! - `ending`: why an instance ends. `save_limit`: how many birds may save their state at once.
-//! - `pulse`: notices that this process was frozen.
 //! - `checkpoint_requests`: a bird's pending checkpoint requests.
+//!
+//! The nest:
+//!
+//! - `settings`: what the `Builder` has set. `members`: the other nests, and this one's id.
+//! - `stamps`: the timestamps of frames. `shutdown`: whether the nest is closed.
+//! - `side_thread`: runs user code that belongs to no bird.
+//! - `pulse`: notices that this process was frozen.
 //!
 //! For operators:
 //!
-//! - `stats`: the counters for metrics.
+//! - `stats`, `handled`, `losses`: the counters for metrics.
 //! - `failed_hatches`: reports the failed hatches that aren't retried.
 //! - `dropped_fields`: the stored fields that this build drops.
 //! - `missing_labels`: finds the labels that birds need and no nest has.

@@ -1,4 +1,31 @@
-//! Durable birds: their state is committed to a store before their answers leave.
+//! The engine of durable birds: their state is committed to a store before their answers leave.
+//!
+//! Two types lead into it from `supervision` and `bird`:
+//!
+//! - `door::Engine` stands between actix and one instance. Read that file first.
+//! - `life::stored_bird::StoredBird` loads the row before each instance, and waits for its last commit.
+//!
+//! The way of a call, from the bird's inbox to the store:
+//!
+//! - `calls`: admits a message, recognises the repeat of a keyed call, and holds the answer.
+//! - `turns`: seals what one run of the bird's code has changed, or discards it. Only this folder's
+//!   siblings can reach a *participant* of turns.
+//! - `storage`: commits the changes of many birds together, and reads rows.
+//!
+//! Each feature has a folder with its API, its stored form, its participant and its runner:
+//!
+//! - `state`: the handles `Stored` and `StoredMap`. Their participants are in `turns`.
+//! - `jobs`, `reminders`, `outbox`, `views`.
+//!
+//! The rest:
+//!
+//! - `format`: the record, the receipts and the column `wake_at`.
+//! - `sleepers`: finds and wakes the birds that exist only in the store.
+//! - `signals`: Flock's own messages to a bird.
+//! - `handle`: what `Hatching` and feeds hold of an engine. `alarm`: the timer of reminders and jobs.
+//! - `failing`: the work in a row that fails, as operators see it. `retry`: what its kinds share.
+//! - `warnings`: risky patterns in a bird's code. `headroom`: birds that come near their limits.
+//! - `strays`: the stored birds that no call reaches.
 
 mod alarm;
 pub(crate) mod calls;

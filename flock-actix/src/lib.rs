@@ -81,27 +81,28 @@
 //! | `ctl` | the program `flockctl`, for `cargo install`; nothing for the library |
 //! | `turmoil` | nests on simulated hosts, for this project's own tests; it may change at any time |
 
-// For contributors: the modules from top to bottom. Each module uses only modules below it. A
-// module with a folder begins with a list of its files.
+// For contributors: the modules from top to bottom. A module mostly uses those below it, and no
+// files of different folders import each other in a circle. A module with a folder begins with a list of its files.
 //
-// - `prelude`, `birds`, `state`, `reminders`, `jobs`, `requests`, `nests`, `watching`, `in_memory`: the
+// - `prelude`, `birds`, `state`, `jobs`, `views`, `requests`, `nests`, `watching`, `in_memory`: the
 //   public names, by subject. These modules only re-export.
 // - `api`: what a program calls on `Flock`: build, start, stop, find, leave, rebalance.
 // - `check`: reads a store with this build, before it is deployed.
 // - `web`: errors and feeds as HTTP responses, for a program's own handlers.
-// - `views`: defines, fills and queries views.
 // - `http`: probes, the JSON API and the live page. `inspector`: the state of the whole flock.
+// - `repair`: what operators change in the store.
 // - `settings`: what can be set from outside a program.
 // - `monitor`: health and metrics.
-// - `sleepers`: wakes the durable birds that exist only in the store.
 // - `calls`: calls to birds, from `BirdRef::send` to the answer.
 // - `supervision`: starts, restarts and ends birds.
 // - `bird`: what the author of a bird implements.
+// - `durable`: the engine of durable birds, with jobs, reminders, the outbox and views.
+// - `reminders`: the messages and the handle of reminders.
 // - `flock`: the type `Flock`, which holds the parts of a nest. Most of its methods are in `api`.
 // - `control`: runs the nest's core, the state machine `flock_proto::Nest`.
 // - `feeds`: carries the events of birds to their followers.
+// - `in_flight`: the calls that an instance is still handling.
 // - `delivery`: the data plane, which carries a message to an inbox or a link.
-// - `durable`: commits the state of durable birds, and holds their answers until then.
 // - `codec`: encodes and decodes messages.
 // - `transport`: the connections between nests. `security`: keys, certificates and encryption.
 // - `directory`: the store's table of nests. `store`: the databases that keep durable birds.

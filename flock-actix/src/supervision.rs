@@ -1,12 +1,13 @@
 //! Starts, restarts and ends the birds of a nest.
 //!
 //! Uses `bird` (the actor's code) and `delivery` (the bird's inbox, and the orders to start and end
-//! birds).
+//! birds). Of a durable bird it knows only that it has a `StoredBird`, and each instance an `Engine`.
 //!
 //! - `bird_supervisor`: starts birds, one supervisor per thread.
 //! - `bird_task`: the task that runs all instances of one bird, and restarts the bird after a
 //!   crash.
 //! - `instance_ends`: winds an instance down, and decides whether the bird hatches again.
+//! - `blueprint`, `context`: hide the type of a species, so that all other files are compiled once.
 //! - `hatch`: creates the actor from its arguments or from a snapshot of its state.
 //! - `instance`: runs the actor, and catches its panics.
 //! - `pump`: passes messages from the inbox to the actor.
@@ -19,13 +20,6 @@
 //! - `last_turn`: runs the hooks of an ending instance, and takes its snapshot.
 //! - `saving`: runs the future of a hook that saves.
 //! - `watchdog`: warns if code blocks a worker thread.
-//!
-//! For durable birds:
-//!
-//! - `stored_bird`: loads the row before each instance, and waits for the last commit after it.
-//! - `alarm`: fires the bird's reminders.
-//! - `footprint`: counts the instance against the nest's budget of memory.
-//! - `jobs`: runs the bird's jobs, and passes their results to it.
 
 pub(crate) mod bird_supervisor;
 mod bird_task;

@@ -28,16 +28,6 @@
 //! # fn main() {}
 //! ```
 
-// For contributors. `durable/turns/views.rs` runs the views when a turn ends, and `store/views.rs` has
-// the rule by which a store knows whether one is complete.
-//
-// - `key`: keys whose bytes sort as their values do. `field`, `cell`: a field as SQL sees it.
-// - `row`: encodes rows, and checks their limits. `definition`: a view's function without its types.
-// - `query`, `cursor`: reading a view.
-// - `upkeep`: declares this nest's views, and decides which it fills and which SQL shows.
-// - `fill`: fills a view from stored birds. `recompute`: makes their rows.
-// - `sample`: finds a function that has changed without its version.
-
 /// Derives [`ViewKey`](trait@ViewKey) for an enum or a struct. Keys sort as by `#[derive(Ord)]`.
 pub use flock_actix_macros::ViewKey;
 /// Derives [`ViewRow`](trait@ViewRow) for a struct with named fields. Those with `#[key]` sort the rows.

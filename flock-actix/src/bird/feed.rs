@@ -256,7 +256,8 @@ impl<B: Publishes> Feed<B> {
 
     /// Returns who is present, as the followers see it. Decodes the whole list.
     pub fn present(&self) -> BTreeMap<String, B::Presence> {
-        let (list, plane) = (self.publisher.present(), self.publisher.plane());
+        let list = self.publisher.present();
+        let plane = self.publisher.plane();
         // Each value was decoded once before it was admitted.
         list.joined()
             .filter_map(|(name, it)| Some((name.clone(), plane.decode(it).ok()?)))

@@ -28,7 +28,7 @@ pub(crate) enum Read {
 
 /// Takes a key and a value, and also returns the version of this build.
 pub(crate) type ReadEntry =
-    fn(&Decoder, (&BirdName, &KeySpace), &[u8], &[u8]) -> Result<(u32, Loss), Unfit>;
+    fn(&Decoder, &BirdName, &KeySpace, &[u8], &[u8]) -> Result<(u32, Loss), Unfit>;
 
 pub(crate) type ReadMessage = fn(&Decoder, &[u8]) -> Result<Loss, String>;
 
@@ -36,7 +36,7 @@ impl StoredPart {
     pub(crate) const fn state<T: Serialize + DeserializeOwned + 'static>() -> Self {
         Self(Read::State(|old, limit| {
             let migrated = |old: OldState| old.decode_encodable::<T>();
-            read_state(old, (versioned::version_of::<T>()?, migrated), limit)
+            read_state(old, versioned::version_of::<T>()?, migrated, limit)
         }))
     }
 
@@ -45,8 +45,8 @@ impl StoredPart {
         K: Serialize + DeserializeOwned + 'static,
         V: Serialize + DeserializeOwned + 'static,
     {
-        Self(Read::Map(|decoder, map, key, value| {
-            let (_, loss) = stored_map::read_entry::<K, V>(decoder, map, key, value)?;
+        Self(Read::Map(|decoder, bird, map, key, value| {
+            let (_, loss) = stored_map::read_entry::<K, V>(decoder, bird, map, key, value)?;
             Ok((codec::own_version::<V>().unwrap_or(1), loss))
         }))
     }
@@ -55,7 +55,8 @@ impl StoredPart {
 /// Also fails if the upgraded state couldn't be committed.
 pub(crate) fn read_state<T: Serialize + DeserializeOwned + 'static>(
     old: OldState,
-    (version, upgrade): (u32, impl FnOnce(OldState) -> anyhow::Result<T>),
+    version: u32,
+    upgrade: impl FnOnce(OldState) -> anyhow::Result<T>,
     limit: usize,
 ) -> anyhow::Result<Option<State>> {
     versioned::check_version::<T>(version)?;

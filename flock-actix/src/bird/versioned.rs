@@ -130,7 +130,8 @@ pub(crate) fn code_of<T: 'static>() -> Option<u64> {
 
 /// Refuses a version that contradicts the type's own.
 pub(crate) fn check_version<T: 'static>(version: u32) -> anyhow::Result<()> {
-    let (own, name) = (StateType::find::<T>().map_or(version, |it| it.version), type_name::<T>());
+    let own = StateType::find::<T>().map_or(version, |it| it.version);
+    let name = type_name::<T>();
     ensure!(own == version, "`{name}` has version {own}, not {version}; pass its `VERSION`");
     Ok(())
 }
@@ -149,7 +150,8 @@ pub(crate) fn read<T: 'static>(
     state: OldState,
     decode: fn(&OldState) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
-    let (stored, own) = (state.version(), version_of::<T>()?);
+    let stored = state.version();
+    let own = version_of::<T>()?;
     ensure!(
         stored <= own,
         "it has version {stored}, but `{}` has version {own}; deploy the newer build, or move the \
@@ -164,8 +166,8 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned + 'static>(
     decoder: &Decoder,
     bytes: &[u8],
 ) -> Result<(T, Loss), Unfit> {
-    let ((version, bytes), own) =
-        (codec::split_version(bytes), codec::own_version::<T>().unwrap_or(1));
+    let (version, bytes) = codec::split_version(bytes);
+    let own = codec::own_version::<T>().unwrap_or(1);
     let unfit = |why: String| format!("it is stored with version {version}, and {why}");
     let (value, loss) = match version.cmp(&own) {
         Ordering::Equal => decoder.read(bytes).map_err(|unfit| match unfit {

@@ -85,7 +85,8 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
             return DurableCall(State::Ready(Err(CallError::Interrupted)));
         };
         let call = codec::encode_for(B::SPECIES, Format::Extended, &message).map(|payload| {
-            let (callee, payload) = (&const { Callee::of::<B, M>() }, payload.0.clone());
+            let callee = &const { Callee::of::<B, M>() };
+            let payload = payload.0.clone();
             let decode = decode_answer::<B, M::Result>;
             Box::new(Call {
                 to: to.to,
@@ -178,8 +179,11 @@ impl<R: Send + 'static> Call<R> {
     /// Repeats a keyed call until it has an outcome that another attempt wouldn't change.
     async fn insist(&self, plane: &Arc<DataPlane>, key: &[u8]) -> Result<R, CallError> {
         // All attempts count as made now, so that none starts a bird that is stopped meanwhile.
-        let (made, deadline) = (plane.hlc(), plane.now() + self.deadline.unwrap_or(KEYED_DEADLINE));
-        let (mut pause, mut crashes, mut is_in_doubt) = (FIRST_PAUSE, 0, false);
+        let made = plane.hlc();
+        let deadline = plane.now() + self.deadline.unwrap_or(KEYED_DEADLINE);
+        let mut pause = FIRST_PAUSE;
+        let mut crashes = 0;
+        let mut is_in_doubt = false;
         loop {
             let within = deadline.since(plane.now()).min(plane.settings.call_deadline);
             let terms = Terms::Once { key, has_crashed: crashes > 0 };
@@ -246,7 +250,8 @@ impl<R: Send + 'static> Call<R> {
         plane: &DataPlane,
         key: &[u8],
     ) -> Option<Result<bytes::Bytes, CallError>> {
-        let (storage, name) = (Storage::of(plane)?, self.to.name());
+        let storage = Storage::of(plane)?;
+        let name = self.to.name();
         let (Ok(row), Ok(receipt)) = (
             storage.reads.load(name).await,
             storage.reads.receipt(name, CallReceipt::key(key)).await,

@@ -120,7 +120,7 @@ impl<B> BirdRef<B> {
         let parent =
             spans::are_on().then(|| spans::cast(to.name(), B::SHOWN_AS, B::NAME)).flatten();
         let way = if parent.is_none() { to.way(plane, info.species) } else { Way::Unknown };
-        let sent = match plane.send_to(&way, to.name(), &info, within, (B::SPECIES, &message)) {
+        let sent = match plane.send_to(&way, to.name(), &info, within, B::SPECIES, &message) {
             Some(sent) => sent,
             None => {
                 info.deadline = plane.now() + within;
@@ -276,7 +276,7 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
             .filter(|_| TRACED)
             .and_then(|it| it.span.clone())
             .map(Parent::Local);
-        let sent = match plane.send_to(&way, to.name(), &info, within, (B::SPECIES, &message)) {
+        let sent = match plane.send_to(&way, to.name(), &info, within, B::SPECIES, &message) {
             Some(sent) => sent,
             None => {
                 let completion = Some(completion.clone());

@@ -70,7 +70,7 @@ impl<'a> Examination<'a> {
             return self.note(Verdict::Unchecked, &what, || why.into());
         };
         let read = guarded(|| {
-            read(&reader.decoder, (self.bird, &space), &key, value).map_err(|why| why.to_string())
+            read(&reader.decoder, self.bird, &space, &key, value).map_err(|why| why.to_string())
         });
         self.versioned(&what, codec::split_version(value).0, read);
     }

@@ -38,7 +38,8 @@ impl CallInfo {
     /// later, when it is added to the pending calls.
     #[inline]
     pub(crate) fn new(origin: NestId, species: SpeciesId, message: MessageId) -> Self {
-        let (id, deadline) = (CallId::default(), Time::NEVER);
+        let id = CallId::default();
+        let deadline = Time::NEVER;
         Self {
             id,
             deadline,

@@ -21,7 +21,8 @@ impl DataPlane {
     /// while an instance of the bird is on this nest.
     pub(crate) fn route(self: &Arc<Self>, name: &BirdName, route: Route) {
         let Some(entry) = self.table.find(name.as_str(), name.hash64()) else { return };
-        let (now, view) = (self.now(), self.members.load());
+        let now = self.now();
+        let view = self.members.load();
         let ring_owner = if let Route::AskRingOwner(id) = route { Some(id) } else { None };
         let stopped = match route {
             Route::NoSuchBird => Some(NEVER_STARTS),

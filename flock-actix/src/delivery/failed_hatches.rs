@@ -70,7 +70,8 @@ impl DataPlane {
             let entry = self.table.find(bird.as_str(), bird.hash64());
             entry.is_some_and(|entry| entry.phase() == BirdPhase::Running)
         };
-        let (mut all, now) = (lock(&self.failed_hatches.0), self.now());
+        let mut all = lock(&self.failed_hatches.0);
+        let now = self.now();
         let recent = all.iter_mut().filter_map(|(&species, failures)| {
             failures.forget_old(now);
             failures.recent.retain(|bird, _| !runs(bird));
@@ -102,7 +103,8 @@ mod tests {
 
     #[test]
     fn all_failures_are_counted_but_few_are_reported() {
-        let (mut failures, start) = (Failures::default(), Time::default());
+        let mut failures = Failures::default();
+        let start = Time::default();
         let mut add = |n: usize, at| failures.add(&BirdName::new(&n.to_string()).unwrap(), "", at);
         assert_eq!((0..1000).filter(|&n| add(n, start)).count(), MAX_BIRDS);
         assert!(!add(0, start + KEPT_FOR / 2));

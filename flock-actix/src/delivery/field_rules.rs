@@ -135,7 +135,7 @@ impl DataPlane {
         let watch = Watch::begin();
         let value = self.decode(bytes);
         if let (Some(doubts), Ok(value)) = (watch.end(), &value) {
-            self.refuse_rename(rules, (bytes, doubts), value)
+            self.refuse_rename(rules, bytes, doubts, value)
                 .map_err(|why| CallError::NotDecodable(format!("{refusal}: {why}")))?;
         }
         value
@@ -146,7 +146,8 @@ impl DataPlane {
     fn refuse_rename<T: Serialize + DeserializeOwned>(
         &self,
         rules: &FieldRules,
-        (bytes, doubts): (&[u8], Doubts),
+        bytes: &[u8],
+        doubts: Doubts,
         value: &T,
     ) -> Result<(), Unfit> {
         let rules = rules.allowing(&self.settings.allow_renames);

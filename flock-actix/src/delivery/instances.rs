@@ -147,7 +147,8 @@ impl Instances<'_> {
         match self.instance(name, fence).map(|instance| instance.checkpoints) {
             Some(Some(checkpoints)) => checkpoints.want(),
             Some(None) => {
-                let (name, snapshot) = (name.clone(), None);
+                let name = name.clone();
+                let snapshot = None;
                 self.0.nest.submit(Input::Checkpoint { name, fence, number: 0, snapshot });
             }
             None => {}

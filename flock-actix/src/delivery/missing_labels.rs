@@ -57,7 +57,8 @@ impl DataPlane {
     /// Reports the labels of this need that are missing, unless they were reported lately.
     #[cold]
     pub(crate) fn check_labels(&self, need: Need) {
-        let (missing, now) = (self.missing_from(&need), self.now());
+        let missing = self.missing_from(&need);
+        let now = self.now();
         if !missing.is_empty() && self.unmet_needs.insert(need, now) {
             for MissingLabel { species, label, similar } in missing {
                 self.nest.event(Event::MissingLabel { species, label, similar });
@@ -139,9 +140,12 @@ fn is_near_miss(one: &str, other: &str) -> bool {
     let plain = |label: &str| -> Vec<char> {
         label.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
     };
-    let (a, b) = (plain(one), plain(other));
+    let a = plain(one);
+    let b = plain(other);
     let head = a.iter().zip(&b).take_while(|(a, b)| a == b).count();
-    let (is_long, a, b) = (a.len().max(b.len()) > 3, &a[head..], &b[head..]);
+    let is_long = a.len().max(b.len()) > 3;
+    let a = &a[head..];
+    let b = &b[head..];
     let tail = a.iter().rev().zip(b.iter().rev()).take_while(|(a, b)| a == b).count();
     match (&a[..a.len() - tail], &b[..b.len() - tail]) {
         ([], []) => one != other,
@@ -169,7 +173,8 @@ mod tests {
 
     #[test]
     fn needs_are_limited_in_number_and_expire() {
-        let (needs, start) = (UnmetNeeds::default(), Time::default());
+        let needs = UnmetNeeds::default();
+        let start = Time::default();
         let need = |n: usize| Need::new("room", &[], &[n.to_string()]);
         assert_eq!((0..1000).filter(|&n| needs.insert(need(n), start)).count(), MAX_NEEDS);
         assert!(!needs.insert(need(0), start + KEPT_FOR / 2));

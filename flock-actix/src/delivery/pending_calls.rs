@@ -172,7 +172,8 @@ impl PendingCalls {
             if let Some(call) = table.call_mut(id)
                 && forwards > call.forwards
             {
-                (call.forwards, call.link) = (forwards, link);
+                call.forwards = forwards;
+                call.link = link;
             }
         });
     }
@@ -282,7 +283,8 @@ impl<R> Completion<R> {
     #[inline]
     pub(crate) fn new(waker: Option<&Waker>, decode: DecodeAnswer<R>) -> Arc<Self> {
         let state = Mutex::new(State { waker: waker.cloned(), outcome: None });
-        let (is_over, was_removed) = (AtomicBool::new(false), AtomicBool::new(false));
+        let is_over = AtomicBool::new(false);
+        let was_removed = AtomicBool::new(false);
         Arc::new(Self { is_over, was_removed, state, decode })
     }
 

@@ -190,7 +190,8 @@ impl DataPlane {
     /// Removes a cancelled call from its inbox. If the call went to another nest, forwards the
     /// cancel frame there.
     fn on_cancelled(&self, head: &CallHead<'_>) {
-        let (hash, view) = (hash64(head.name), self.members.load());
+        let hash = hash64(head.name);
+        let view = self.members.load();
         let step = if self.members.is_me(head.dest) {
             let mut local = Local::Unknown;
             if let Some(entry) = self.table.find(head.name, hash) {

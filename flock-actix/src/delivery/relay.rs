@@ -79,7 +79,9 @@ impl DataPlane {
         head: &CallHead<'_>,
     ) {
         let now = self.now();
-        let (dest, id, code) = (head.origin, head.id, head.hop);
+        let dest = head.origin;
+        let id = head.id;
+        let code = head.hop;
         let report = ReplyHead { redirected: false, hop: 0, code, hlc: self.hlc(), id, dest };
         self.forwarded.add(link, report, now, now + head.remaining);
         // Best effort. If this report is lost, the caller's nest keeps watching its link to this

@@ -155,7 +155,9 @@ impl ReplyTo {
             Ok(answer) => (0, *answer),
             Err(error) => (error.code(), error.text().as_bytes()),
         };
-        let (id, dest, redirected) = (self.id, self.origin, self.redirected);
+        let id = self.id;
+        let dest = self.origin;
+        let redirected = self.redirected;
         let head = ReplyHead { redirected, hop: 0, code, hlc: plane.hlc(), id, dest };
         plane.send_reply(self.link.as_ref(), self.alone.into(), head, body);
     }

@@ -197,7 +197,8 @@ impl DataPlane {
         name: &BirdName,
         info: &CallInfo,
         remaining: Duration,
-        (species, message): (&str, &M),
+        species: &str,
+        message: &M,
     ) -> Option<Sent> {
         let Way::Link(route) = way else { return None };
         match codec::encode_for(species, self.members.format(), message) {
@@ -502,8 +503,8 @@ impl DataPlane {
             && let Some(link) = self.link(link, (link == dest).then_some(hash))
             && !link.is_over_high_water()
         {
-            let (info, fingerprint) =
-                (CallInfo::new(self.me(), species, MessageId(0)), view.fingerprint());
+            let info = CallInfo::new(self.me(), species, MessageId(0));
+            let fingerprint = view.fingerprint();
             let info = CallInfo { id, is_call: true, ..info };
             let head = self.head(&info, name.as_str(), dest, fingerprint, Duration::ZERO);
             let _ = DataFrame::Cancelled(head).write(|head, body| link.append(head, body));

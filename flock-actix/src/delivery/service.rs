@@ -62,7 +62,8 @@ impl DataPlane {
     /// Waits until the peer has read all that was sent over this link, or the link has failed.
     #[cfg(feature = "testing")]
     pub(crate) async fn ping(&self, link: Arc<dyn DataLink>) {
-        let (dest, within) = (link.peer(), self.settings.call_deadline);
+        let dest = link.peer();
+        let within = self.settings.call_deadline;
         let _ = self.call_over::<()>(link, dest, PING, &[], within).await;
     }
 

@@ -197,7 +197,8 @@ mod tests {
 
     #[test]
     fn an_outage_is_new_once_for_all_birds_until_the_last_has_hatched() {
-        let (owl, now) = (Outage::default(), Time::from_micros(1 << 40));
+        let owl = Outage::default();
+        let now = Time::from_micros(1 << 40);
         assert!(owl.join(now));
         assert!(!owl.join(now + Duration::from_secs(50)));
         assert!(!owl.leave());
@@ -207,7 +208,8 @@ mod tests {
 
     #[test]
     fn a_bird_that_never_hatches_hides_no_later_outage() {
-        let (owl, now) = (Outage::default(), Time::from_micros(1 << 40));
+        let owl = Outage::default();
+        let now = Time::from_micros(1 << 40);
         assert!(owl.join(now));
         assert!(owl.join(now + Duration::from_secs(3600)));
         assert!(!owl.join(now + Duration::from_secs(3601)));

@@ -1,4 +1,9 @@
 //! The stored formats. `docs/internals/durable.md` specifies them.
+//!
+//! - `record`: all that a row keeps. Each feature defines its own part of it.
+//! - `wake_at`: the column by which sleeping birds are found. `time`: times as they are stored.
+//! - `receipts`: what has taken effect. `key_space`: the keys of maps. `copies`: kept copies.
+//! - `effects`: whether jobs or messages have begun or ended between two versions of a record.
 
 pub(crate) mod copies;
 pub(crate) mod effects;

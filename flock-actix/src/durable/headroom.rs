@@ -28,7 +28,8 @@ impl Limit {
     pub(crate) fn watch(self, gate: &Gate, used: usize, most: usize) {
         let bit = 1 << self as u16;
         if used >= most - most / 5 && gate.near_limits.fetch_or(bit, Ordering::Relaxed) & bit == 0 {
-            let (bird, what) = (gate.name().clone(), self.unit());
+            let bird = gate.name().clone();
+            let what = self.unit();
             gate.storage().report(Event::NearLimit { bird, what, used, most });
         }
     }

@@ -1,4 +1,25 @@
 //! Jobs: work in the outside world that a durable bird starts.
+//!
+//! The life of a job:
+//!
+//! 1. **It begins.** `Stored::run` (`job`) adds it to the open turn (`participant`). It commits as part of
+//!    the bird's record (`stored`), in the stage `Ready`.
+//! 2. **It runs.** After the bird's messages, the `runner` takes a slot (`slots`), and commits the stage
+//!    `Running`. Once that is confirmed, one attempt runs on a thread for jobs (`supervised`).
+//! 3. **It is retried.** `steps` decides what follows from the attempt's outcome, by the `policy`. After an
+//!    error that may pass, the job is `Pausing`, and then runs again. An attempt whose nest has died counts
+//!    as such an error.
+//! 4. **It ends.** The runner passes the result to the bird's method as `Done` (`done`), and removes the job
+//!    in the same turn. If the method fails, the job is `Ended`, and the result is offered again later.
+//!
+//! The other files:
+//!
+//! - `attempt`: what a job's code gets, and its errors. `ask`: the job that calls another bird.
+//! - `attempts`: the attempts of one bird, which outlive its instances and delay its move.
+//! - `search`: where a nest looks for sleeping birds with jobs.
+//! - `test_attempt` (feature `testing`): how an attempt follows the time of a test.
+//!
+//! The tests are in `tests/durable/jobs`.
 
 pub(crate) mod ask;
 pub(crate) mod attempt;

@@ -1,4 +1,8 @@
-//! What happens to a row before and after the instances of its bird.
+//! What happens to a bird's row before and after its instances.
+//!
+//! - `stored_bird`: loads the row before each instance, and waits for the last commit after it.
+//! - `loaded`: what an instance has found. `footprint`: how much memory it takes.
+//! - `row_end`: stops or erases a row from outside its instance.
 
 pub(crate) mod footprint;
 pub(crate) mod loaded;

@@ -1,4 +1,14 @@
-//! The outbox: messages that one durable bird sends to another.
+//! The outbox: messages that one durable bird sends to another, and that take effect once.
+//!
+//! - `send`: how a bird sends one. `undelivered`: the message as which one returns.
+//! - `stored`: their form in the record. `participant`: how turns add and remove them.
+//! - `dispatcher`: the tasks that deliver the outbox of a bird that is awake.
+//! - `sleeping`: delivers the outbox of a bird that can't wake.
+//! - `attempts`: one attempt at the messages to one receiver, and when to give up.
+//! - `backlog`: what waits on this nest, for operators.
+//! - `test_attempts`: when a message is tried again while a test moves the time.
+//!
+//! The receiver's side is in `calls/claims`. The tests are in `tests/durable/outbox`.
 
 pub(crate) mod attempts;
 pub(crate) mod backlog;

@@ -1,10 +1,7 @@
 //! The durable birds that are asleep. They exist only in the store, and cost the nests no memory.
 //!
-//! Uses `delivery` to wake a bird, and `control` to read the registry. A call wakes its bird by
-//! itself: see `delivery::stored_names`.
-//!
-//! - `reminders`: wakes the birds whose reminders or jobs are due. `search`: where it looks for them.
-//! - `outboxes`: delivers the messages of birds that can't wake.
+//! - `look_up`: reads the row of a bird that a call is waiting for.
+//! - `due`: wakes the birds whose rows are due. `search`: one part of the index in which it looks.
 //! - `failing`: finds the work that fails, for operators. `sample`: the rows that it reads.
 //! - `unwoken`: the birds whose wake-ups fail.
 //! - `residents`: starts the birds without an idle time again after all nests were down.

@@ -1,4 +1,5 @@
-//! The handles through which a bird reads and changes what it stores.
+//! The handles through which a bird reads and changes what it stores: `stored` for its state, and
+//! `stored_map` for its maps.
 
 pub(crate) mod stored;
 pub(crate) mod stored_map;

@@ -45,7 +45,8 @@ impl KnownStrays {
 
 impl fmt::Display for Strays {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (species, example) = (Shown(&self.species), Shown(self.example.as_str()));
+        let species = Shown(&self.species);
+        let example = Shown(self.example.as_str());
         match self.cause {
             Cause::UnknownSpecies => write!(
                 f,

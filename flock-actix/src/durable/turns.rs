@@ -3,11 +3,9 @@
 //! are discarded.
 //!
 //! - `machine`: the phases of an instance, and the one way to end a turn.
-//! - `participant`: the interface of all that a turn can change, and their list.
-//! - `state`, `maps`, `reminders`, `outbox`, `jobs`, `receipts`, `events`, `row`, `views`, `copies`: the
-//!   participants.
-//! - `entries`: one map with its types. `firing`: the reminder that is being handled. `at_risk`: the
-//!   handlers that nothing repeats.
+//! - `participant`: the interface of all that a turn can change. `parts`: their list.
+//! - `state`, `maps`, `receipts`, `events`, `row`, `copies`: the participants that have no folder of their
+//!   own. `entries`: one map with its types.
 //! - `discards`: which turns have seen changes that were discarded.
 //!
 //! [`Turns`] shares the machine among the handles on the bird's thread. It hands versions and answers
@@ -67,7 +65,8 @@ thread_local! {
 impl Turns {
     /// Begins with the turn of `hatch`, which lasts until the actor's `started` has returned.
     pub(crate) fn new(gate: Arc<Gate>, bird: Committed) -> Rc<Self> {
-        let (machine, stop) = (RefCell::new(Machine::new(bird)), Cell::new(Stop::EndsBird));
+        let machine = RefCell::new(Machine::new(bird));
+        let stop = Cell::new(Stop::EndsBird);
         Rc::new(Self { gate, machine, is_polled: Cell::new(false), stop })
     }
 

@@ -1,4 +1,15 @@
-//! Views: queries across durable birds.
+//! Views: queries across durable birds. `store/views.rs` has their tables, and the rule by which a store
+//! knows whether a view is complete.
+//!
+//! - `key`: keys whose bytes sort as their values do. `field`, `cell`: a field as SQL sees it.
+//! - `row`: encodes rows, and checks their limits. `definition`: a view's function without its types.
+//! - `kept`: the views of this nest. `participant`: runs them when a turn ends.
+//! - `query`, `cursor`: reading a view.
+//! - `upkeep`: declares this nest's views, and decides which it fills and which SQL shows.
+//! - `fill`: fills a view from sleeping birds. `recompute`: makes their rows. `progress`: counts them.
+//! - `sample`: finds a function that has changed without its version.
+//!
+//! The tests are in `tests/views`.
 
 pub(crate) mod cell;
 pub(crate) mod cursor;

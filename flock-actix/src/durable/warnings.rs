@@ -10,7 +10,8 @@ use crate::durable::storage::warned::Pattern;
 pub(super) fn of_handler(gate: &Gate, reminder: &StoredReminder) {
     let message = reminder.value.as_ref().map(|it| it.message.clone());
     if is_new(gate, Pattern::HandlerAtRisk(message)) {
-        let (bird, reminder) = (gate.name().clone(), reminder.name.clone());
+        let bird = gate.name().clone();
+        let reminder = reminder.name.clone();
         gate.storage().report(Event::HandlerAtRisk { bird, reminder });
     }
 }

@@ -32,7 +32,8 @@ pub(crate) struct GroupId(usize);
 
 impl OpenCalls {
     pub(crate) fn begin(&self, message: MessageId) -> GroupId {
-        let (round, mut groups) = (self.round.get(), self.groups.borrow_mut());
+        let round = self.round.get();
+        let mut groups = self.groups.borrow_mut();
         let at = groups.iter().position(|it| (it.message, it.round) == (message, round));
         let at = at.unwrap_or_else(|| {
             groups.push(Group { message, round, count: 0 });

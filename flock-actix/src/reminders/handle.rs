@@ -109,7 +109,8 @@ impl Reminders {
         &self,
         name: &str,
     ) -> impl Future<Output = Result<(), RequestError>> + use<> {
-        let (this, key) = (self.clone(), BirdName::new(name));
+        let this = self.clone();
+        let key = BirdName::new(name);
         async move { this.ask(ReminderAction::Cancel { key: key? }).await.map(drop) }
     }
 
@@ -166,7 +167,8 @@ impl Reminders {
     }
 
     async fn ask_core(&self, action: ReminderAction) -> Result<Vec<Reminder>, RequestError> {
-        let (name, fence) = (self.bird.clone(), self.fence.now());
+        let name = self.bird.clone();
+        let fence = self.fence.now();
         let input = move |req, deadline| {
             Input::Reminder(Box::new(ReminderRequest { req, name, fence, action, deadline }))
         };
@@ -208,7 +210,8 @@ impl IntoFuture for Remind {
             if value.is_none() && self.reminders.species()?.reminder.is_none() {
                 return Err(RequestError::NoReminderHandler);
             }
-            let (key, every) = (BirdName::new(&self.name)?, micros(self.every));
+            let key = BirdName::new(&self.name)?;
+            let every = micros(self.every);
             self.reminders.ask(ReminderAction::Set { key, due, every, value }).await.map(drop)
         })
     }

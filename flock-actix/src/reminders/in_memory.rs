@@ -28,7 +28,8 @@ pub(crate) fn remind(
         #[cfg(feature = "testing")]
         let _work = plane.settings.system_clock.begin_reminder(&fired.bird);
         let failed = |why: &str| {
-            let (bird, reminder) = (fired.bird.clone(), fired.key.clone());
+            let bird = fired.bird.clone();
+            let reminder = fired.key.clone();
             plane.nest.event(Event::ReminderFailed { bird, reminder, why: why.to_owned() });
         };
         let outcome = match deliver(&plane, &fired).await {

@@ -11,6 +11,7 @@ use flock_proto::{BirdName, SpeciesId, Time};
 
 use crate::durable::format::record::Record;
 use crate::durable::life::row_end::{Goal, RowEnd};
+use crate::durable::signals::deletions::Deletion;
 use crate::durable::signals::{deletions, wake};
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::PATIENCE;
@@ -28,7 +29,8 @@ pub(crate) struct EndRequest {
 impl EndRequest {
     /// A sleeping bird is woken, so that the registry orders the stop against calls and starts.
     pub(crate) async fn stop(self) -> Result<(), RequestError> {
-        let (plane, registered) = (self.flock.plane(), self.registered().await?);
+        let plane = self.flock.plane();
+        let registered = self.registered().await?;
         if registered.is_some_and(|species| !plane.view().is_durable(species)) {
             return self.stop_registered().await;
         }
@@ -61,17 +63,19 @@ impl EndRequest {
 
     /// Returns whether the registry had a bird to stop.
     async fn stop_and_write(&self, goal: Goal, end: &mut RowEnd<'_>) -> Result<bool, RequestError> {
-        let (mut was_running, mut patience) = (false, PATIENCE);
+        let mut was_running = false;
+        let mut patience = PATIENCE;
         loop {
             if let Goal::Erase(request) = goal
                 && let Some(species) = self.registered().await?
                 && self.flock.plane().view().is_durable(species)
             {
-                let (bird, within) = ((&self.name, species), patience.min(self.time_left()? / 2));
+                let within = patience.min(self.time_left()? / 2);
+                let deletion =
+                    Deletion { name: &self.name, species, request, deadline: self.deadline };
                 // This fails for a bird that is stuck, can't hatch or runs on an older nest.
-                let (nest, deletion) =
-                    ((self.flock.plane(), &*self.storage), (request, self.deadline));
-                let _ = deletions::announce(nest, bird, deletion, within).await;
+                let _ =
+                    deletions::announce(self.flock.plane(), &self.storage, deletion, within).await;
             }
             match self.stop_registered().await {
                 Ok(()) => was_running = true,

@@ -37,7 +37,8 @@ pub(crate) async fn erase(request: EndRequest) -> Result<(), RequestError> {
 async fn erase_answers(request: &EndRequest) -> Result<bool, RequestError> {
     let EndRequest { flock, storage, name, deadline } = request;
     let mut rewrite = Rewrite::new(flock.plane(), name, *deadline);
-    let (mut after, before) = (Bytes::from_static(CallReceipt::KEYS.0), CallReceipt::KEYS.1);
+    let mut after = Bytes::from_static(CallReceipt::KEYS.0);
+    let before = CallReceipt::KEYS.1;
     loop {
         // In this order, so that the store refuses the write if a receipt has changed.
         let row = storage.reads.load_patiently(name).await.map_err(RequestError::Store)?;

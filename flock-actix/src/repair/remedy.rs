@@ -79,14 +79,17 @@ impl Inspector {
         let species = selection.species.clone().map_or(birds.into_keys().collect(), |it| vec![it]);
         let unwoken =
             work.into_iter().filter(FailingWork::waits_for_its_bird).map(|it| it.bird).collect();
-        let (changed, (done, outcome)) = (watch::Sender::new(0), oneshot::channel());
-        let (count, began) = (changed.subscribe(), storage.clocks.system_time());
+        let changed = watch::Sender::new(0);
+        let (done, outcome) = oneshot::channel();
+        let count = changed.subscribe();
+        let began = storage.clocks.system_time();
         let treatment =
             Treatment { plane: plane.clone(), storage, remedy, selection, began, changed };
         plane.spawn(async move {
             let treatment = Arc::new(treatment);
             let Err(outcome) = done.send(treatment.run(species, unwoken).await) else { return };
-            let (count, outcome) = (*treatment.changed.borrow(), outcome.map_err(|it| it.to_string()));
+            let count = *treatment.changed.borrow();
+            let outcome = outcome.map_err(|it| it.to_string());
             let why = outcome.err().unwrap_or("it is complete".into());
             tracing::info!(target: "flock_actix::audit", "{remedy:?} has changed {count}: {}", Shown(&why));
         });
@@ -129,7 +132,8 @@ impl Treatment {
         if let Some(bird) = &self.selection.bird {
             return self.treat(bird).await;
         }
-        let (mut birds, mut outcome) = (JoinSet::new(), Ok(()));
+        let mut birds = JoinSet::new();
+        let mut outcome = Ok(());
         let stalled = self.began - micros(STALLED_AFTER) + 2 * WAKE_AFTER;
         for species in species {
             let mut scan = Scan::new(&self.storage, &species, 0..SLOTS);
@@ -192,7 +196,8 @@ impl Treatment {
         let failed = |why: String| FailedWakeUps { count: 1, last_at: self.began, why: why.into() };
         let due = self.selected(row, record, Some(&failed(String::new())));
         due.iter().find(|it| it.waits_for_its_bird())?;
-        let (plane, species) = (&self.plane, SpeciesId::of(&row.species));
+        let plane = &self.plane;
+        let species = SpeciesId::of(&row.species);
         match wake::wake(&plane, &row.name, species, plane.hlc(), plane.settings.call_deadline)
             .await
         {
@@ -242,7 +247,8 @@ impl Treatment {
         Order { remedy, jobs, reminders }: Order,
         cannot_wake: bool,
     ) -> Result<usize, RequestError> {
-        let (now, is_live) = (self.storage.clocks.system_time(), row.status == Status::Live);
+        let now = self.storage.clocks.system_time();
+        let is_live = row.status == Status::Live;
         let mend = |name: &&String| match remedy {
             Remedy::Drop if cannot_wake => record.reminders.drop_overdue(name, now),
             _ => record.reminders.mend(name, remedy, now),
@@ -262,7 +268,8 @@ impl Treatment {
     }
 
     async fn send(&self, row: &Row, order: &Order) -> Result<usize, CallError> {
-        let (plane, species) = (&self.plane, SpeciesId::of(&row.species));
+        let plane = &self.plane;
+        let species = SpeciesId::of(&row.species);
         let body =
             codec::encode_args("", Format::Extended, order).map_err(CallError::NotEncodable)?;
         let info = CallInfo { made: plane.hlc(), ..CallInfo::new(plane.me(), species, REMEDY) };
@@ -302,6 +309,9 @@ impl Treatment {
 }
 
 fn log_drop(bird: &BirdName, kind: WorkKind, name: &str, id: &str) {
-    let (bird, kind, name, id) = (Shown(bird.as_str()), kind.as_str(), Shown(name), Shown(id));
+    let bird = Shown(bird.as_str());
+    let kind = kind.as_str();
+    let name = Shown(name);
+    let id = Shown(id);
     tracing::warn!(target: "flock_actix::audit", "an operator drops the {kind} {name} ({id}) of {bird}");
 }

@@ -104,7 +104,8 @@ impl Restore {
             let (undo, copy) = self.copy_of(&plan).unzip();
             let Plan { now, target } = &plan;
             let version = target.version(now, copy.unwrap_or_default());
-            let (species, base) = (target.species.clone(), Base::of(now.row.as_ref()));
+            let species = target.species.clone();
+            let base = Base::of(now.row.as_ref());
             let id = SpeciesId::of(&species);
             let gate = Gate::new(self.storage.clone(), self.name.clone(), species, base);
             match rewrite.commit(gate, id, version).await {
@@ -133,8 +134,10 @@ impl Restore {
     /// A copy of all that the plan overwrites. A bird that didn't exist needs none.
     fn copy_of(&self, Plan { now, target }: &Plan) -> Option<(CopyId, Changes)> {
         self.keeps_copies().ok().filter(|()| now.exists())?;
-        let (id, life) = (CopyId::new(&self.storage), self.plane.settings.keep_copies_for);
-        let (made_at, mut changes) = (self.storage.clocks.system_time(), Changes::default());
+        let id = CopyId::new(&self.storage);
+        let life = self.plane.settings.keep_copies_for;
+        let made_at = self.storage.clocks.system_time();
+        let mut changes = Changes::default();
         let head = Head { made_at, reason: Reason::Restore, effects: now.effects() };
         id.write_head(&head, life, &mut changes);
         let parts = now.content.parts_unlike(&target.content).into_iter().chain(now.damage());

@@ -37,15 +37,16 @@ impl Flock {
         to: &str,
         number: u64,
     ) -> Result<usize, RequestError> {
-        let (from, to) = (BirdName::new(from)?, BirdName::new(to)?);
+        let from = BirdName::new(from)?;
+        let to = BirdName::new(to)?;
         let storage = self.storage()?;
-        let (plane, (done, result)) = (self.plane().clone(), oneshot::channel());
+        let plane = self.plane().clone();
+        let (done, result) = oneshot::channel();
         // In a task of the nest, because the caller's runtime may have no timers. Not `run_detached`,
         // which would go on to drop messages after the deadline.
         self.plane().spawn(async move {
             let within = plane.settings.call_deadline.saturating_add(WRITE_WITHIN);
-            let resumed =
-                tokio::time::timeout(within, resume(plane, &storage, (&from, &to), number));
+            let resumed = tokio::time::timeout(within, resume(plane, &storage, &from, &to, number));
             let _ = done.send(resumed.await.unwrap_or(Err(RequestError::TimedOut)));
         });
         result.await.unwrap_or(Err(RequestError::Closed))
@@ -55,7 +56,8 @@ impl Flock {
 async fn resume(
     plane: Arc<DataPlane>,
     storage: &Arc<Storage>,
-    (from, to): (&BirdName, &BirdName),
+    from: &BirdName,
+    to: &BirdName,
     number: u64,
 ) -> Result<usize, RequestError> {
     let row = storage.reads.load_patiently(from).await.map_err(RequestError::Store)?;
@@ -75,7 +77,8 @@ async fn resume(
     let settled = route.receipt().await.ok_or(RequestError::TimedOut)?.number;
     let is_handled = route.withdraw(named, last, true).await.ok_or(RequestError::TimedOut)?;
     let dropped = dropped.iter().filter(|it| it.number > settled && !is_handled).count();
-    let (from, to) = (Shown(from.as_str()), Shown(to.as_str()));
+    let from = Shown(from.as_str());
+    let to = Shown(to.as_str());
     tracing::warn!(
         "the outbox of {from} goes on with message {number} to {to}; dropped: {dropped}"
     );

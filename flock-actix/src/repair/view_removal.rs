@@ -56,7 +56,8 @@ struct Removal {
 impl Inspector {
     /// Returns whether the view is gone. If not, this nest goes on, and logs the end.
     pub(crate) async fn remove_view(&self, request: &Request) -> Result<bool, RemovalError> {
-        let (plane, name) = (self.flock.plane(), request.name.clone());
+        let plane = self.flock.plane();
+        let name = request.name.clone();
         let storage = Storage::of(plane).ok_or(RemovalError::NoStore)?;
         let list = storage.store.views().ok_or(RemovalError::NoStore)?.list(&storage.flock);
         let mut versions = within(STORE_DEADLINE, list).await.map_err(RemovalError::Unreadable)?;
@@ -97,7 +98,8 @@ impl Removal {
     /// Commits may wait for a step, so all removals of a nest together work for a third of the time.
     async fn step(&self, view: ViewId, has_begun: bool) -> Result<bool, RemovalError> {
         let views = self.storage.store.views().ok_or(RemovalError::NoStore)?;
-        let (_turn, mut attempt) = (self.state.removal_turn.lock().await, 1);
+        let _turn = self.state.removal_turn.lock().await;
+        let mut attempt = 1;
         loop {
             let begun = Instant::now();
             match within(QUERY_LIMIT, views.remove(&self.storage.flock, view, has_begun)).await {

@@ -55,7 +55,8 @@ struct BirdSupervisor {
 /// Starts a `BirdSupervisor` on each worker thread. Must be called once, before the first hatch.
 pub(crate) fn start_supervisors(flock: &Flock, launchers: &Launchers) {
     let supervisors = flock.parts().threads.workers.iter().map(|worker| {
-        let (flock, launchers) = (flock.without_keeper(), launchers.clone());
+        let flock = flock.without_keeper();
+        let launchers = launchers.clone();
         worker.start(move || BirdSupervisor { flock: Arc::new(flock), launchers }).recipient()
     });
     let _ = flock.plane().workers.set(supervisors.collect());
@@ -120,7 +121,8 @@ impl BirdSupervisor {
     /// Starts the task that runs the bird. A failure is reported to the nest's core, which would
     /// otherwise wait forever for the bird to hatch.
     fn start_bird(&self, order: InstanceOrder) {
-        let (entry, fence) = (order.commands.entry.clone(), order.commands.fence());
+        let entry = order.commands.entry.clone();
+        let fence = order.commands.fence();
         let why = order.order.why;
         let started = match self.launchers.0.get(&order.order.species) {
             Some(launch) => caught(|| launch(order, self.flock.clone())),

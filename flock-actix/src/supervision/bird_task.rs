@@ -163,7 +163,8 @@ impl Rare {
 impl Restarter {
     fn new(blueprint: &'static Blueprint, order: InstanceOrder, flock: Arc<Flock>) -> Self {
         let InstanceOrder { order, checkpoints, commands } = order;
-        let (args, why) = (order.args, order.why);
+        let args = order.args;
+        let why = order.why;
         let mut restarter = Self {
             blueprint,
             args,
@@ -177,7 +178,8 @@ impl Restarter {
         };
         if !order.crashes.is_empty() || order.snapshot.is_some() || !order.merges.is_empty() {
             let crashes = Some(restarter.crash_log(&order.crashes));
-            let (snapshot, merges) = (order.snapshot, order.merges);
+            let snapshot = order.snapshot;
+            let merges = order.merges;
             restarter.rare = Some(Box::new(Rare { crashes, snapshot, merges, ..Rare::default() }));
         }
         if let Some(origin) = order.origin {
@@ -203,7 +205,8 @@ impl Restarter {
 
     fn crash_log(&self, ages: &[Duration]) -> CrashLog {
         let plane = self.plane();
-        let (limit, window) = (plane.settings.restarts, plane.settings.restart_window);
+        let limit = plane.settings.restarts;
+        let window = plane.settings.restart_window;
         CrashLog::new(limit, window, plane.now(), ages, self.entry().hash)
     }
 
@@ -391,7 +394,8 @@ impl Restarter {
         let mut instance =
             Instance::new(bird, Pump::new(self.entry().clone(), handlers, checkpointer));
         if let Some(rare) = &mut self.rare {
-            (rare.failures, rare.is_superseded) = (None, false);
+            rare.failures = None;
+            rare.is_superseded = false;
             if self.blueprint.rehatches {
                 instance.shared.in_flight().thaw.set(rare.thaw);
             }
@@ -458,7 +462,8 @@ impl Restarter {
             return Poll::Ready(match command {
                 Some(Command::Merge(state)) => {
                     self.rare().merges.push(state);
-                    let (name, fence) = (self.name().clone(), self.commands.fence());
+                    let name = self.name().clone();
+                    let fence = self.commands.fence();
                     self.plane().nest.submit(Input::MergeReceived { name, fence });
                     continue;
                 }

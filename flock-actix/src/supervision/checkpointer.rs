@@ -57,7 +57,8 @@ impl Checkpointer {
         }
         let number = self.checkpoints.begin();
         in_flight.touched.set(false);
-        (self.last, self.pause) = (Some(Instant::now()), None);
+        self.last = Some(Instant::now());
+        self.pause = None;
         // `begin` cleared the request, so register the waker again. If a new request has already
         // arrived, have this task polled again at once.
         if self.checkpoints.is_wanted(task.waker()) {
@@ -70,14 +71,16 @@ impl Checkpointer {
             }
             Err(error) => {
                 if !std::mem::replace(&mut self.failed, true) {
-                    let (bird, why) = (entry.name.clone(), error.to_string());
+                    let bird = entry.name.clone();
+                    let why = error.to_string();
                     plane.nest.event(Event::NotCheckpointed { bird, why });
                 }
                 self.checkpoints.settle(number, &Err(error));
                 None
             }
         };
-        let (name, fence) = (entry.name.clone(), Fence(self.fence.load(Ordering::Acquire)));
+        let name = entry.name.clone();
+        let fence = Fence(self.fence.load(Ordering::Acquire));
         plane.nest.submit(Input::Checkpoint { name, fence, number, snapshot });
     }
 

@@ -63,7 +63,8 @@ impl<'a> Drain<'a> {
         commands: &'a Commands,
         suspension: Option<Suspension>,
     ) -> Self {
-        let (settings, now) = (&commands.entry.home.settings, Instant::now());
+        let settings = &commands.entry.home.settings;
+        let now = Instant::now();
         let patience = settings.drain_timeout;
         Self {
             in_flight: instance.shared.in_flight().clone(),
@@ -88,12 +89,14 @@ impl<'a> Drain<'a> {
         let drained = self.run_rounds().await;
         self.in_flight.admits.set(Admits::Nothing);
         if drained.is_ok() && self.in_flight.calls() > 0 && !self.entry().home.is_closed() {
-            let (bird, calls) = (self.entry().name.clone(), self.describe_calls());
+            let bird = self.entry().name.clone();
+            let calls = self.describe_calls();
             self.entry().home.nest.event(Event::CallsInterrupted { bird, calls });
         }
         self.in_flight.cut();
         if self.moves {
-            let (entry, until) = (self.entry(), Instant::now() + REPORTS_WITHIN);
+            let entry = self.entry();
+            let until = Instant::now() + REPORTS_WITHIN;
             tokio::select! {
                 biased;
                 () = poll_fn(|cx| entry.poll_firings(cx)) => {}
@@ -128,7 +131,8 @@ impl<'a> Drain<'a> {
 
     /// `last` says how the round before has ended.
     fn begin_round(&mut self, last: Waited) {
-        let (round, now) = (self.in_flight.open.next_round(), Instant::now());
+        let round = self.in_flight.open.next_round();
+        let now = Instant::now();
         let oldest = if last == Waited::Hurried { self.awaited.start } else { round - 1 };
         let patience = self.entry().home.settings.drain_timeout;
         self.deadline = (now + patience).min(self.limit.max(now + PAUSE));
@@ -155,9 +159,11 @@ impl<'a> Drain<'a> {
 
     /// Runs the instance until the awaited calls have finished.
     async fn wait(&mut self, until: Instant) -> Result<Waited, Ended> {
-        let (commands, entry, awaits_reminders) =
-            (self.commands, self.entry(), self.awaits_reminders());
-        let (in_flight, awaited) = (&self.in_flight, &self.awaited);
+        let commands = self.commands;
+        let entry = self.entry();
+        let awaits_reminders = self.awaits_reminders();
+        let in_flight = &self.in_flight;
+        let awaited = &self.awaited;
         let finished = |cx: &mut Context<'_>| {
             if in_flight.open.any_from(awaited) {
                 in_flight.on_answer.set(Some(cx.waker().clone()));

@@ -22,7 +22,8 @@ impl Failures {
         bird: BirdName,
         reason: String,
     ) -> Self {
-        let (species, now) = (SpeciesId::of(name), plane.now());
+        let species = SpeciesId::of(name);
+        let now = plane.now();
         if plane.species(species).is_some_and(|species| species.outage.join(now)) {
             plane.nest.event(Event::HatchesFail { species: name.to_owned(), bird, reason });
         }

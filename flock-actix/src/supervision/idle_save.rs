@@ -41,7 +41,8 @@ impl IdleSave {
         turn: SaveTurn,
     ) -> oneshot::Sender<()> {
         let (alive, instance) = oneshot::channel();
-        let (begun, flight) = (Instant::now(), in_flight.begin());
+        let begun = Instant::now();
+        let flight = in_flight.begin();
         let this = Self { entry, in_flight, begun, instance, _turn: turn, flight };
         let first = this.run(actor.before_idle_end());
         actor.run_alone(Script::after(async {
@@ -59,7 +60,8 @@ impl IdleSave {
 
     /// Runs one hook's future. Returns `None` if the bird stays awake.
     async fn run(mut self, save: ResponseFuture<anyhow::Result<()>>) -> Option<Self> {
-        let (begun, limit) = (self.begun, self.entry.home.settings.drain_timeout);
+        let begun = self.begun;
+        let limit = self.entry.home.settings.drain_timeout;
         let mut save = Box::pin(saved(save, async move {
             sleep_until(begun + limit).await;
             limit

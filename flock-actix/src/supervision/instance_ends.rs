@@ -122,7 +122,8 @@ impl Restarter {
     /// Returns how long to wait until the next hatch, or `None` if the bird has exceeded its restart
     /// limit.
     fn record_crash(&mut self, reason: String) -> Option<Duration> {
-        let (now, first) = (self.plane().now(), self.plane().settings.backoff);
+        let now = self.plane().now();
+        let first = self.plane().settings.backoff;
         self.plane().nest.event(Event::Crashed { bird: self.name().clone(), reason });
         self.crashes().record(now, first)
     }
@@ -134,7 +135,8 @@ impl Restarter {
     /// the restart limit. The hatch is retried for as long as the core wants the bird here.
     async fn after_failed_hatch(&mut self, mut reason: String) -> Result<(), InstanceEnd> {
         reason.truncate(reason.floor_char_boundary(MAX_REASON));
-        let (plane, bird) = (self.plane().clone(), self.name().clone());
+        let plane = self.plane().clone();
+        let bird = self.name().clone();
         let species = self.blueprint.handlers.species;
         let failures = self
             .rare()

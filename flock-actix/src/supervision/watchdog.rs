@@ -80,9 +80,11 @@ struct Watched {
 impl Watched {
     fn new(thread: ArbiterHandle) -> Self {
         let activity = Arc::<Activity>::default();
-        let (recorded, last_activity) = (activity.clone(), activity.snapshot());
+        let recorded = activity.clone();
+        let last_activity = activity.snapshot();
         thread.spawn_fn(move || recorded.record());
-        let (blocked, warn_at) = (Duration::ZERO, FIRST_WARNING);
+        let blocked = Duration::ZERO;
+        let warn_at = FIRST_WARNING;
         Self {
             thread,
             activity,
@@ -100,7 +102,9 @@ impl Watched {
         let now = self.activity.snapshot();
         let answers = self.activity.answered.load(Ordering::Relaxed) == self.pings;
         if answers || now != self.last_activity {
-            (self.last_activity, self.blocked, self.warn_at) = (now, Duration::ZERO, FIRST_WARNING);
+            self.last_activity = now;
+            self.blocked = Duration::ZERO;
+            self.warn_at = FIRST_WARNING;
             if answers {
                 self.ping(Arc::downgrade(plane));
             }
@@ -116,7 +120,8 @@ impl Watched {
 
     fn ping(&mut self, plane: Weak<DataPlane>) {
         self.pings += 1;
-        let (ping, activity) = (self.pings, self.activity.clone());
+        let ping = self.pings;
+        let activity = self.activity.clone();
         let sent = Instant::now();
         self.thread.spawn_fn(move || {
             activity.answered.store(ping, Ordering::Relaxed);

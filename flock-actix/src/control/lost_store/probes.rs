@@ -28,14 +28,16 @@ pub(crate) async fn ask(plane: &Arc<DataPlane>, peer: NestId, species: SpeciesId
 /// Version 0.1.2 doesn't know the question. But it reads the store before it says that a bird doesn't
 /// exist, so it is asked to wake one.
 async fn ask_older(plane: &Arc<DataPlane>, peer: NestId, species: SpeciesId) -> Option<bool> {
-    let (storage, view) = (Storage::of(plane)?, plane.view());
+    let storage = Storage::of(plane)?;
+    let view = plane.view();
     // That shows only that the peer can read. If this nest can, too, the store may refuse all writes, and
     // the peer's row tells.
     let listing = storage.directory.as_ref()?.listing();
     if listing.is_within(ANSWER_WITHIN) {
         return Some(listing.has_written(&view.member(peer)?.name, LATELY));
     }
-    let (random, needs) = (storage.random(), Needs::new(species, &[]));
+    let random = storage.random();
+    let needs = Needs::new(species, &[]);
     let name = (0..MAX_NAMES)
         .filter_map(|number| BirdName::new(&format!("flock.probe-{random:x}-{number}")).ok())
         .find(|name| view.runner(name.hash64(), needs) == Some(peer))?;

@@ -103,7 +103,9 @@ impl Admission {
             let goes_on = matches!(finding, Ok(Finding::OwnRow(..) | Finding::Receipts(..)));
             match finding {
                 Ok(Finding::OwnRow(epoch, messages)) => {
-                    (self.epoch, self.covered, self.is_fresh) = (epoch, messages, true);
+                    self.epoch = epoch;
+                    self.covered = messages;
+                    self.is_fresh = true;
                 }
                 Ok(Finding::OtherRow) => {}
                 Ok(Finding::Receipts(keys, values)) => {
@@ -261,7 +263,8 @@ impl Admission {
 
     fn check_row(&mut self, turns: Rc<Turns>, inbox: &BirdEntry) -> Check {
         let (messages, withdrawals) = inbox.with(|state| (state.inbox.len(), state.withdrawals()));
-        (self.covered, self.withdrawals) = (0, withdrawals);
+        self.covered = 0;
+        self.withdrawals = withdrawals;
         let storage = turns.gate().storage();
         let epoch = storage.client.trust.epoch(storage.clocks.now());
         Box::pin(async move {

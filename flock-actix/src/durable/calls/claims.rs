@@ -199,7 +199,8 @@ impl Claimed {
             self.claim.redeem(turns, outcome.clone());
             outcome = turns.end_call(End::KeepOrUndo).and(outcome);
         }
-        let (is_kept, reply) = (!has_failed && outcome.is_ok(), self.reply);
+        let is_kept = !has_failed && outcome.is_ok();
+        let reply = self.reply;
         turns.hold(self.since, Box::new(move |committed| reply.send(committed.and(outcome))));
         is_kept
     }

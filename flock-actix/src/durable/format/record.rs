@@ -94,8 +94,8 @@ impl Record {
 
     /// What a stopped bird keeps.
     pub(crate) fn stopped(self) -> Self {
-        let (reminders, jobs) =
-            (self.reminders.only_returns(), self.jobs.and_then(JobList::stopped));
+        let reminders = self.reminders.only_returns();
+        let jobs = self.jobs.and_then(JobList::stopped);
         Self { args: Bytes::new(), reminders, jobs, ..self }
     }
 
@@ -167,7 +167,8 @@ mod tests {
 
     fn record() -> Record {
         let state = Some(State { version: 3, value: Bytes::from_static(&[7]) });
-        let (args, labels) = (Bytes::from_static(&[0xc0]), vec!["gpu".into()]);
+        let args = Bytes::from_static(&[0xc0]);
+        let labels = vec!["gpu".into()];
         Record { state, ..Record::new(Birth::Start(9), args, labels) }
     }
 

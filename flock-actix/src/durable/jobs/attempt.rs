@@ -24,7 +24,8 @@ pub struct Attempt {
 impl Attempt {
     /// The next attempt at this job.
     pub(crate) fn new(job: &StoredJob, bird: BirdName, flock: Flock) -> Self {
-        let (key, number) = (job.key.clone(), job.attempts.saturating_add(1));
+        let key = job.key.clone();
+        let number = job.attempts.saturating_add(1);
         Self { key, number, started_at: job.started_at, bird, flock }
     }
 

@@ -31,7 +31,7 @@ pub(crate) struct Attempts {
 
 struct Entry {
     key: String,
-    claim: u64,
+    ticket: u64,
     task: JoinHandle<Outcome>,
     outcome: Option<Outcome>,
     /// The version of the current instance that has the outcome. Until that is committed, the next
@@ -66,18 +66,20 @@ impl Attempts {
             jobs.list.iter().any(|it| it.key == key && !matches!(it.stage, Stage::Ended { .. }))
         };
         self.entries.borrow_mut().retain_mut(|entry| {
-            (entry.recorded_in, entry.is_stopping) = (None, false);
+            entry.recorded_in = None;
+            entry.is_stopping = false;
             is_open(&entry.key)
         });
     }
 
     /// Starts an attempt, which waits for the commit of the open turn.
-    pub(super) fn begin(&self, (key, claim): (String, u64), attempt: Supervised, turns: &Turns) {
-        let (storage, stop) = (turns.gate().storage(), Arc::<Notify>::default());
+    pub(super) fn begin(&self, key: String, ticket: u64, attempt: Supervised, turns: &Turns) {
+        let storage = turns.gate().storage();
+        let stop = Arc::<Notify>::default();
         let at = range_of(&self.entries.borrow(), &key).end;
         let entry = Entry {
             key,
-            claim,
+            ticket,
             #[cfg(feature = "testing")]
             test: attempt.test.clone(),
             task: actix_rt::spawn(attempt.run(storage.clone(), turns.committed(), stop.clone())),
@@ -104,7 +106,7 @@ impl Attempts {
         let mut entries = self.entries.borrow_mut();
         let is_outdated = |it: &mut Entry| match (&it.outcome, &job.stage) {
             (None | Some(Outcome::Succeeded(_)), _) => false,
-            (_, Stage::Running { claim, .. }) if *claim == it.claim => false,
+            (_, Stage::Running { ticket, .. }) if *ticket == it.ticket => false,
             _ => it.recorded_in.is_none(),
         };
         let mut own = range_of(&entries, &job.key);
@@ -173,7 +175,8 @@ impl Attempts {
     ) -> Poll<Suspension> {
         let mut delayed = self.delayed_move.borrow_mut();
         let Some(waiting) = delayed.as_mut() else { return Poll::Pending };
-        let (cx, now) = (&mut Context::from_waker(task), Instant::now());
+        let cx = &mut Context::from_waker(task);
+        let now = Instant::now();
         waiting.task = Some(task.clone());
         while waiting.look.poll_tick(cx).is_ready() {}
         self.poll(cx);

@@ -1,8 +1,4 @@
 //! [`Job`], and how a durable bird starts, lists and cancels its jobs.
-//!
-//! - `policy`: how long, how often and how many at a time.
-//! - `attempt`: what a job gets, and how it fails.
-//! - `done`: the message with a job's result.
 
 use std::any::{TypeId, type_name};
 use std::pin::Pin;
@@ -163,7 +159,8 @@ impl<T> Stored<T> {
         name: &str,
         job: J,
     ) -> Result<String, JobError> {
-        let (name, storage) = (BirdName::new(name)?, self.turns.gate().storage());
+        let name = BirdName::new(name)?;
+        let storage = self.turns.gate().storage();
         let kinds = self.entry.species().map_or(&[][..], |it| storage.jobs.kinds_of(it.name));
         let kind = kinds.iter().find(|it| it.type_id == TypeId::of::<J>());
         let kind = kind.ok_or(JobError::NoMethod(type_name::<J>()))?;

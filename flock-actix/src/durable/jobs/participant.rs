@@ -1,4 +1,4 @@
-//! The bird's jobs as a participant of turns. `supervision/jobs` runs what is committed.
+//! The bird's jobs as a participant of turns. The `runner` runs what is committed.
 
 use crate::durable::format::record::Record;
 use crate::durable::headroom::Limit;
@@ -129,7 +129,8 @@ impl Participant for Jobs {
     }
 
     fn discard(&mut self) -> Result<(), String> {
-        (self.open, self.stops) = (None, false);
+        self.open = None;
+        self.stops = false;
         Ok(())
     }
 

@@ -64,7 +64,8 @@ impl JobPolicy {
     pub const fn backoff(mut self, first: Duration, longest: Duration) -> Self {
         let is_valid = !first.is_zero() && first.as_nanos() <= longest.as_nanos();
         assert!(is_valid, "the first pause must be above zero, and not above the longest");
-        (self.first_pause, self.longest_pause) = (first, longest);
+        self.first_pause = first;
+        self.longest_pause = longest;
         self
     }
 

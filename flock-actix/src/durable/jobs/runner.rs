@@ -1,13 +1,8 @@
-//! Runs the jobs of a durable bird that is awake. `sleepers` wakes the others.
+//! Runs the jobs of a durable bird that is awake.
 //!
 //! The bird's record says what must happen, and [`JobRunner`] takes one step after another until nothing
 //! is left. Each step is a turn. They share the commit of the turn before them, so a job that gets a slot
 //! and succeeds costs one commit: that of its result, which also begins the next job.
-//!
-//! - `steps`: what follows from a job's stage and from the outcome of its attempt.
-//! - `attempts`: the attempts of one bird, which outlive its instances. Also delays its move.
-//! - `supervised`: one attempt, from its commit to its outcome.
-//! - `test_attempt` (feature `testing`): how an attempt follows the time of a test.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -131,10 +126,13 @@ impl JobRunner {
         task: &mut Context<'_>,
     ) -> Option<(StoredJob, Step, Option<Slot>)> {
         let turns = self.turns.clone();
-        let (storage, parts) = (turns.gate().storage(), turns.parts());
-        let (jobs, now) = (parts.jobs.all(), storage.clocks.system_time());
+        let storage = turns.gate().storage();
+        let parts = turns.parts();
+        let jobs = parts.jobs.all();
+        let now = storage.clocks.system_time();
         let may_begin = !self.attempts.delays_move() && !storage.jobs.is_leaving();
-        let (mut lacking, mut next) = (Vec::<(&str, _)>::new(), i64::MAX);
+        let mut lacking = Vec::<(&str, _)>::new();
+        let mut next = i64::MAX;
         let first = jobs.list.len().min(*cursor);
         for at in (first..jobs.list.len()).chain(0..first) {
             *cursor = at;
@@ -192,7 +190,9 @@ impl JobRunner {
     fn update(&self, job: StoredJob) {
         let key = job.key.clone();
         if let (Stage::Pausing { .. } | Stage::Ended { .. }, Some(why)) = (&job.stage, &job.error) {
-            let (bird, job, why) = (self.entry.name.clone(), job.name.clone(), why.clone());
+            let bird = self.entry.name.clone();
+            let job = job.name.clone();
+            let why = why.clone();
             self.storage().report(Event::JobFailed { bird, job, why });
         }
         self.turns.change(|parts, _| parts.jobs.replace(job));
@@ -203,13 +203,15 @@ impl JobRunner {
     /// Notes the job's next attempt in the record. It begins when that is committed. A job that this
     /// build can't run waits for another, and loses no attempt.
     fn begin(&self, job: StoredJob, slot: Option<Slot>) {
-        let (storage, now) = (self.storage(), self.storage().clocks.system_time());
+        let storage = self.storage();
+        let now = self.storage().clocks.system_time();
         let (job_type, work, slot) = match self.prepare(&job, slot) {
             Ok(prepared) => prepared,
             Err(why) => return self.update(steps::not_runnable(&job, why, now)),
         };
-        let (claim, nest) = (storage.random(), self.entry.home.name.as_str().into());
-        let stage = Stage::Running { claim, nest, since: now };
+        let ticket = storage.random();
+        let nest = self.entry.home.name.as_str().into();
+        let stage = Stage::Running { ticket, nest, since: now };
         let job = StoredJob { attempts: job.attempts.saturating_add(1), stage, ..job };
         let span = spans::attempt(job.trace.as_ref(), &self.entry.name, slot.of.name, job.attempts);
         let attempt = Supervised {
@@ -226,7 +228,7 @@ impl JobRunner {
         };
         let key = job.key.clone();
         self.turns.change(|parts, _| parts.jobs.replace(job));
-        self.attempts.begin((key, claim), attempt, &self.turns);
+        self.attempts.begin(key, ticket, attempt, &self.turns);
         self.turns.end(End::Keep);
     }
 
@@ -317,7 +319,8 @@ impl JobRunner {
         if let Some((name, job_type)) = self.job_type(job) {
             self.storage().jobs.slots(job_type.kind(name)).given_up.fetch_add(1, Ordering::Relaxed);
         }
-        let (bird, why) = (self.entry.name.clone(), failure.to_string());
+        let bird = self.entry.name.clone();
+        let why = failure.to_string();
         self.storage().report(Event::JobGaveUp { bird, job: job.name.clone(), why });
     }
 

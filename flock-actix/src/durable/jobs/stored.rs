@@ -1,8 +1,5 @@
 //! The jobs that a bird has started, until it has handled their results. They are part of its record,
-//! so they commit with the turn that starts them. `supervision/jobs` runs them.
-//!
-//! - `queue`: where the rows wait whose jobs have failed or lack a slot.
-//! - `slots`: how many jobs of each type run on this nest.
+//! so they commit with the turn that starts them.
 
 use std::fmt;
 
@@ -63,9 +60,14 @@ pub(crate) struct StoredJob {
 pub(crate) enum Stage {
     /// The job waits for a slot.
     Ready { since: i64 },
-    /// An attempt begins once this is committed. `claim` is a random number that tells it from all
+    /// An attempt begins once this is committed. `ticket` is a random number that tells it from all
     /// others, also from one with the same number that a rival instance has begun.
-    Running { claim: u64, nest: String, since: i64 },
+    Running {
+        #[serde(rename = "claim")]
+        ticket: u64,
+        nest: String,
+        since: i64,
+    },
     /// The job waits after an error.
     Pausing { until: i64 },
     /// The bird's method has failed this often to take the result, and gets it again at `until`.
@@ -121,8 +123,11 @@ pub(crate) fn type_name(message: &str) -> &str {
 impl StoredJob {
     /// Makes a key in the form of a UUID of version 4, which most providers ask for.
     pub(crate) fn new_key(high: u64, low: u64) -> String {
-        let (time, variant) = (high >> 32, 0x8000 | low >> 50);
-        let (middle, version, node) = (high >> 16 & 0xffff, high & 0xfff, low & 0xffff_ffff_ffff);
+        let time = high >> 32;
+        let variant = 0x8000 | low >> 50;
+        let middle = high >> 16 & 0xffff;
+        let version = high & 0xfff;
+        let node = low & 0xffff_ffff_ffff;
         format!("{time:08x}-{middle:04x}-4{version:03x}-{variant:04x}-{node:012x}")
     }
 
@@ -217,7 +222,8 @@ impl JobList {
     /// The events that report the jobs of a bird that was stopped or deleted.
     pub(crate) fn left(&self, bird: &BirdName, is_erased: bool) -> impl Iterator<Item = Event> {
         self.wanted().map(move |job| {
-            let (bird, key) = (bird.clone(), job.key.clone());
+            let bird = bird.clone();
+            let key = job.key.clone();
             Event::JobLeft { bird, job: job.name.clone(), key, is_erased }
         })
     }

@@ -59,7 +59,8 @@ impl Supervised {
         if !is_committed || storage.jobs.is_leaving() {
             return Outcome::NotBegun;
         }
-        let (slots, rests) = (slot.of.clone(), !storage.clocks.is_time_simulated());
+        let slots = slot.of.clone();
+        let rests = !storage.clocks.is_time_simulated();
         // The slot stays with the job's code, which may outlast its time-out.
         let task = async move {
             let result = catching_panics(work).await;

@@ -9,7 +9,7 @@ use crate::memory::{Budget, Charge, Usage};
 /// the registry. The bench `memory` measures it.
 const BIRD: usize = 5600;
 
-/// The same for a reminder, without its value.
+/// The bytes that a reminder takes in memory, without its value.
 const REMINDER: usize = 256;
 
 pub(crate) struct Footprint {

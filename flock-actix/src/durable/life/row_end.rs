@@ -60,7 +60,8 @@ impl<'a> RowEnd<'a> {
                 let left = jobs.left(self.name, matches!(self.goal, Goal::Erase(_)));
                 left.for_each(|event| self.storage.report(event));
             }
-            (self.has_effect, self.replaced) = (true, Some(row.species));
+            self.has_effect = true;
+            self.replaced = Some(row.species);
         }
         match committed {
             Ok(()) => Ok(true),

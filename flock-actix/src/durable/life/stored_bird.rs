@@ -102,7 +102,8 @@ impl StoredBird {
         &self,
         is_first_hatch: bool,
     ) -> impl Future<Output = Result<Found, InstanceEnd>> + use<> {
-        let (entry, storage) = (self.entry.clone(), self.storage.clone());
+        let entry = self.entry.clone();
+        let storage = self.storage.clone();
         let request = self.origin.request;
         async move {
             loop {
@@ -138,7 +139,8 @@ impl StoredBird {
         let plane = self.entry.home.clone();
         let unknown = || InstanceEnd::NotHatched("this nest doesn't know the species".into());
         let species = plane.species(self.handlers.id).ok_or_else(unknown)?;
-        let (stamp, base) = (row.as_ref().map(|row| row.stamp), Base::of(row.as_ref()));
+        let stamp = row.as_ref().map(|row| row.stamp);
+        let base = Base::of(row.as_ref());
         if let Some(previous) = self.previous.take() {
             self.storage.history.compare(&previous, stamp);
         }
@@ -180,7 +182,8 @@ impl StoredBird {
         self.birth = Some(record.birth);
         let gate =
             Gate::new(self.storage.clone(), self.entry.name.clone(), species.name.into(), base);
-        let (args, is_on_demand) = (record.args.clone(), matches!(record.birth, Birth::Call(_)));
+        let args = record.args.clone();
+        let is_on_demand = matches!(record.birth, Birth::Call(_));
         let views = self.storage.views.of(species.name);
         if record.jobs.is_some() || !self.storage.jobs.kinds_of(species.name).is_empty() {
             self.attempts.get_or_insert_default();
@@ -381,7 +384,8 @@ impl StoredBird {
     }
 
     async fn drain(&self) {
-        let (plane, last_commit) = (&self.entry.home, self.last_commit());
+        let plane = &self.entry.home;
+        let last_commit = self.last_commit();
         self.give_up_if_store_is_lost();
         tokio::select! {
             biased;
@@ -493,7 +497,8 @@ async fn find(
     request: Option<u64>,
     is_first_hatch: bool,
 ) -> Result<Option<Found>, StoreError> {
-    let (name, era) = (&entry.name, storage.client.era());
+    let name = &entry.name;
+    let era = storage.client.era();
     // A rollback that is noticed later would supersede this instance, too.
     storage.history.verify().await?;
     let epoch = storage.client.trust.epoch(storage.clocks.now());

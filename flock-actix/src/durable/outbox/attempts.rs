@@ -139,7 +139,8 @@ impl Route<'_> {
     ) -> Result<Round, CallError> {
         // The first message names the one delivered before it. If the store has lost that delivery, the
         // receiver refuses this message, whose receipt would otherwise hide the loss.
-        let (history, rollbacks) = (&self.storage.history, self.storage.history.rollbacks());
+        let history = &self.storage.history;
+        let rollbacks = self.storage.history.rollbacks();
         let before = history.last_delivered(self.outbox, self.to);
         let answer = self.send(first, before.unwrap_or(0));
         let messages = || [first].into_iter().chain(others);
@@ -148,7 +149,8 @@ impl Route<'_> {
             .zip(messages())
             .map(|(it, before)| (it.number, self.send(it, before.number)))
             .collect();
-        let (mut answer, mut attempts) = (answer.await, 1);
+        let mut answer = answer.await;
+        let mut attempts = 1;
         if let Some(before) = before
             && answer.as_ref().is_err_and(Refusal::may_be_out_of_order)
         {
@@ -166,7 +168,8 @@ impl Route<'_> {
             && attempts < ATTEMPTS_THAT_CRASH
             && !first.never_gives_up
         {
-            (answer, attempts) = (self.send(first, 0).await, attempts + 1);
+            answer = self.send(first, 0).await;
+            attempts = attempts + 1;
         }
         let failure = |why: String| Failure { why, may_have_arrived: false };
         match answer {
@@ -202,7 +205,9 @@ impl Route<'_> {
 
     /// Notes that the message with this number has arrived, and returns the number.
     fn delivered(&self, number: u64) -> u64 {
-        let (to, outbox, at) = (self.to.clone(), self.outbox, self.storage.clocks.now());
+        let to = self.to.clone();
+        let outbox = self.outbox;
+        let at = self.storage.clocks.now();
         self.storage.history.note_delivery(Delivery { to, outbox, number, at });
         self.storage.client.counters.delivered_messages.fetch_add(1, Ordering::Relaxed);
         number
@@ -218,8 +223,9 @@ impl Route<'_> {
     /// Reports a message whose return, or loss, is committed.
     pub(crate) fn report(&self, message: &OutboxMessage, failure: Failure) {
         self.storage.client.counters.undelivered_messages.fetch_add(1, Ordering::Relaxed);
-        let (bird, to, is_returned) =
-            (self.from.clone(), self.to.clone(), message.returns_as.is_some());
+        let bird = self.from.clone();
+        let to = self.to.clone();
+        let is_returned = message.returns_as.is_some();
         self.storage.report(Event::Undelivered { bird, to, why: failure.why, is_returned });
     }
 
@@ -247,7 +253,8 @@ impl Route<'_> {
     }
 
     fn is_hopeless(&self, message: &OutboxMessage, error: &CallError) -> bool {
-        let (patience, opened) = (self.plane.settings.deliver_within, self.storage.clocks.opened);
+        let patience = self.plane.settings.deliver_within;
+        let opened = self.storage.clocks.opened;
         match error {
             _ if message.never_gives_up => false,
             CallError::NoSuchBird

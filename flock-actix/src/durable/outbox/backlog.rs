@@ -58,7 +58,8 @@ impl Stall {
         why: Obstacle,
         noted: Time,
     ) -> Self {
-        let (number, sent_at) = (batch.first.number, batch.first.sent_at);
+        let number = batch.first.number;
+        let sent_at = batch.first.sent_at;
         Self {
             from: from.clone(),
             to: to.clone(),
@@ -100,13 +101,15 @@ impl Backlog {
 
     /// Warns of the first stall, and of each message that becomes parked.
     pub(super) fn note_stall(&self, stall: Stall) {
-        let (mut all, key) = (lock(&self.stalls), (stall.from.clone(), stall.to.clone()));
+        let mut all = lock(&self.stalls);
+        let key = (stall.from.clone(), stall.to.clone());
         if all.len() >= MAX_STALLS && !all.contains_key(&key) {
             return;
         }
         if all.is_empty() || (stall.is_parked() && !all.get(&key).is_some_and(Stall::is_parked)) {
-            let (from, to, why) =
-                (Shown(key.0.as_str()), Shown(key.1.as_str()), stall.why.to_string());
+            let from = Shown(key.0.as_str());
+            let to = Shown(key.1.as_str());
+            let why = stall.why.to_string();
             tracing::warn!("message {} from {from} to {to} waits: {}", stall.number, Shown(&why));
         }
         all.insert(key, stall);

@@ -1,5 +1,4 @@
-//! Delivers the outbox of a durable bird that is awake, with one task for each receiver. `sleepers`
-//! looks after the outboxes of other birds.
+//! Delivers the outbox of a durable bird that is awake, with one task for each receiver.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -42,7 +41,8 @@ struct Dispatcher {
 /// the one in which it has read its row.
 pub(crate) fn start(turns: &Rc<Turns>, plane: &Arc<DataPlane>, era: u64) {
     let shared = Rc::new(Shared { checked: Cell::new(era), will_tidy: Cell::new(false) });
-    let (weak, plane) = (Rc::downgrade(turns), Arc::downgrade(plane));
+    let weak = Rc::downgrade(turns);
+    let plane = Arc::downgrade(plane);
     let start = Box::new(move |to| {
         if let Some((turns, plane)) = weak.upgrade().zip(plane.upgrade()) {
             let task = Dispatcher { turns, plane, shared: shared.clone(), to };
@@ -62,8 +62,11 @@ impl Dispatcher {
     /// Runs until the receiver has no message left. After the instance has ended, it stops at the first
     /// failure.
     async fn deliver(&self) {
-        let (Self { turns, plane, shared, to }, gate) = (self, self.turns.gate());
-        let (storage, mut window, mut pause) = (gate.storage(), WINDOW, FIRST_PAUSE);
+        let Self { turns, plane, shared, to } = self;
+        let gate = self.turns.gate();
+        let storage = gate.storage();
+        let mut window = WINDOW;
+        let mut pause = FIRST_PAUSE;
         while let Some(batch) = self.next_batch(window).await {
             // After an interruption, the store may no longer have these messages.
             let era = storage.client.era();
@@ -80,7 +83,8 @@ impl Dispatcher {
             match route.deliver(&batch).await {
                 Round::Delivered(number) => {
                     turns.parts().outbox.on_delivered(gate, to, number);
-                    (window, pause) = (WINDOW, FIRST_PAUSE);
+                    window = WINDOW;
+                    pause = FIRST_PAUSE;
                 }
                 Round::GivenUp(failure) => {
                     if !self.give_up(&batch.first, &failure).await {
@@ -101,7 +105,8 @@ impl Dispatcher {
 
     /// Returns the oldest messages once they are committed. After `None`, the task must end.
     async fn next_batch(&self, most: usize) -> Option<Batch> {
-        let (Self { turns, to, .. }, gate) = (self, self.turns.gate());
+        let Self { turns, to, .. } = self;
+        let gate = self.turns.gate();
         loop {
             let batch = turns.parts().outbox.sealed().and_then(|it| it.batch(to, most));
             let committed = gate.last_committed();

@@ -1,4 +1,4 @@
-//! The bird's outbox as a participant of turns. `durable/outbox` delivers what is committed.
+//! The bird's outbox as a participant of turns. The `dispatcher` delivers what is committed.
 
 use std::collections::HashSet;
 use std::mem::take;
@@ -49,7 +49,8 @@ impl OutboxPart {
         &mut self,
         turn: Turn<'_>,
         reminders: &ReminderList,
-        (to, message): (&BirdName, OutboxMessage),
+        to: &BirdName,
+        message: OutboxMessage,
     ) -> Result<(), OutboxError> {
         let sealed = self.sealed.iter().flat_map(|it| it.messages_to(to)).map(|it| &it.body);
         let open = self.open.sent.iter().filter(|it| it.0 == *to).map(|it| &it.1.body);
@@ -152,8 +153,8 @@ impl Participant for OutboxPart {
         if !self.has_changes() && !is_first_version {
             return;
         }
-        let (OpenTurn { sent, given_up, .. }, storage) =
-            (take(&mut self.open), turn.gate.storage());
+        let OpenTurn { sent, given_up, .. } = take(&mut self.open);
+        let storage = turn.gate.storage();
         for (to, number) in given_up {
             self.sealed.iter_mut().for_each(|outbox| _ = outbox.remove_through(&to, number));
         }

@@ -119,7 +119,7 @@ impl<T> Stored<T> {
             version: 0,
         };
         self.turns.change(|parts, turn| {
-            parts.outbox.send(turn, parts.reminders.list(), (to.name(), message))
+            parts.outbox.send(turn, parts.reminders.list(), to.name(), message)
         })
     }
 

@@ -54,11 +54,14 @@ pub(crate) async fn deliver(
     let rollbacks = storage.history.rollbacks();
     let mut outbox = outbox_of(&storage.reads.load(name).await.ok()??)?;
     let mut attempts = JoinSet::new();
-    let (id, mut next) = (outbox.id, outbox.receivers().cloned().collect::<Vec<_>>());
+    let id = outbox.id;
+    let mut next = outbox.receivers().cloned().collect::<Vec<_>>();
     loop {
         for to in next.drain(..) {
             let Some(batch) = outbox.batch(&to, WINDOW) else { continue };
-            let (plane, storage, from) = (plane.clone(), storage.clone(), name.clone());
+            let plane = plane.clone();
+            let storage = storage.clone();
+            let from = name.clone();
             attempts.spawn(async move {
                 let route =
                     Route { plane: &plane, storage: &storage, from: &from, outbox: id, to: &to };
@@ -72,7 +75,7 @@ pub(crate) async fn deliver(
         if ended.is_empty() {
             continue;
         }
-        outbox = commit(plane, storage, (name, id), &ended, rollbacks).await?;
+        outbox = commit(plane, storage, name, id, &ended, rollbacks).await?;
         for Attempt { to, sent, round } in ended {
             if let Round::GivenUp(failure) = round {
                 Route { plane, storage, from: name, outbox: id, to: &to }.report(&sent, failure);
@@ -93,7 +96,8 @@ fn outbox_of(row: &Row) -> Option<Box<Outbox>> {
 async fn commit(
     plane: &Arc<DataPlane>,
     storage: &Arc<Storage>,
-    (name, id): (&BirdName, u64),
+    name: &BirdName,
+    id: u64,
     attempts: &[Attempt],
     rollbacks: u64,
 ) -> Option<Box<Outbox>> {
@@ -135,7 +139,8 @@ async fn commit(
 /// The row without the messages whose fate is known. `None` if it has none of them any more.
 fn settle(row: &Row, id: u64, attempts: &[Attempt], now: i64) -> Option<Version> {
     let mut record = Record::decode(&row.record).ok()?;
-    let (outbox, mut has_changed) = (record.outbox.as_mut().filter(|it| it.id == id)?, false);
+    let outbox = record.outbox.as_mut().filter(|it| it.id == id)?;
+    let mut has_changed = false;
     for Attempt { to, sent, round } in attempts {
         // The row's own message counts, because its sender may have been deleted meanwhile.
         let first = outbox.messages_to(to).next().cloned();

@@ -1,10 +1,5 @@
 //! The messages that a bird has sent through its state, until their fate is known. They
 //! are part of its record, so they commit with the turn that sends them.
-//!
-//! - `dispatcher`: the tasks that deliver the outbox of a bird that is awake.
-//! - `attempts`: one attempt at the messages to one receiver, and when to give up.
-//! - `backlog`: what waits on this nest, for operators.
-//! - `test_attempts`: when a message is tried again while a test moves the time.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -33,13 +28,13 @@ pub(crate) struct Outbox {
     last: u64,
     /// The messages for each receiver, oldest first. No list is empty.
     #[serde(rename = "letters")]
-    messages: BTreeMap<BirdName, Queue>,
+    messages: BTreeMap<BirdName, Line>,
 }
 
 /// Each version of the record is a clone, so the messages are shared.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(from = "Vec<OutboxMessage>")]
-struct Queue(VecDeque<Arc<OutboxMessage>>);
+struct Line(VecDeque<Arc<OutboxMessage>>);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(Default))]
@@ -115,7 +110,7 @@ impl Outbox {
 
     /// Returns up to `most` messages, or `None` if the receiver has none.
     pub(crate) fn batch(&self, to: &BirdName, most: usize) -> Option<Batch> {
-        let Queue(all) = self.messages.get(to)?;
+        let Line(all) = self.messages.get(to)?;
         Some(Batch {
             outbox: self.id,
             first: all.front()?.clone(),
@@ -151,7 +146,7 @@ impl Outbox {
 
     /// Removes the messages to one receiver up to this number. Returns whether there were any.
     pub(crate) fn remove_through(&mut self, to: &BirdName, number: u64) -> bool {
-        let Some(Queue(messages)) = self.messages.get_mut(to) else { return false };
+        let Some(Line(messages)) = self.messages.get_mut(to) else { return false };
         let count = messages.partition_point(|it| it.number <= number);
         messages.drain(..count);
         if messages.is_empty() {
@@ -180,13 +175,13 @@ impl Outbox {
     }
 }
 
-impl From<Vec<OutboxMessage>> for Queue {
+impl From<Vec<OutboxMessage>> for Line {
     fn from(messages: Vec<OutboxMessage>) -> Self {
         Self(messages.into_iter().map(Arc::new).collect())
     }
 }
 
-impl Serialize for Queue {
+impl Serialize for Line {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_seq(self.0.iter().map(|message| &**message))
     }

@@ -40,8 +40,9 @@ impl<M: Serialize + DeserializeOwned> Serialize for Undelivered<M> {
             return serializer.serialize_some(&self.message);
         }
         let message = codec::encode_args("Undelivered", Format::Extended, &self.message);
-        let (to, why, message) =
-            (self.to.clone(), self.why.clone(), message.map_err(S::Error::custom)?);
+        let to = self.to.clone();
+        let why = self.why.clone();
+        let message = message.map_err(S::Error::custom)?;
         EncodedUndelivered { to, message, may_have_arrived: self.may_have_arrived, why }
             .serialize(serializer)
     }

@@ -51,7 +51,8 @@ impl Handler {
     }
 
     fn report(self, gate: &Gate) {
-        let (bird, reminder) = (gate.name().clone(), self.reminder);
+        let bird = gate.name().clone();
+        let reminder = self.reminder;
         gate.storage().report(Event::ReminderCutOff { bird, reminder });
     }
 }

@@ -77,7 +77,8 @@ impl Reminders {
         let mut old =
             old.filter(|it| if turn.is_first { it.setting.version == 0 } else { spares(it) });
         if let Some(firing) = self.firing.as_mut().filter(|it| it.reminder.name == *name) {
-            (firing.overruled, old) = (firing.overruled.max(Overruled::InOpenTurn), None);
+            firing.overruled = firing.overruled.max(Overruled::InOpenTurn);
+            old = None;
         }
         let now = turn.gate.storage().clocks.system_time();
         let new = match (old, new) {
@@ -172,8 +173,10 @@ impl Reminders {
 
     /// Records the result of the firing's handler in the open turn.
     fn finish(&mut self, gate: &Gate, firing: Firing, outcome: Result<(), NotHandled>) {
-        let (storage, name) = (gate.storage(), firing.reminder.name.clone());
-        let (now, is_overruled) = (storage.clocks.system_time(), firing.overruled != Overruled::No);
+        let storage = gate.storage();
+        let name = firing.reminder.name.clone();
+        let now = storage.clocks.system_time();
+        let is_overruled = firing.overruled != Overruled::No;
         if matches!(outcome, Err(NotHandled::Unfinished(_))) {
             self.at_risk.give_up(gate);
         }

@@ -61,7 +61,8 @@ impl<T> Stored<T> {
         when: Times,
         value: Option<Value>,
     ) -> Result<(), RequestError> {
-        let (name, storage) = (BirdName::new(name)?, self.turns.gate().storage());
+        let name = BirdName::new(name)?;
+        let storage = self.turns.gate().storage();
         let now = storage.clocks.system_time();
         let reminder = match when {
             Times::Schedule(when) => StoredReminder::new(name.clone(), when, value, now),

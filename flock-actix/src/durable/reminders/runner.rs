@@ -1,4 +1,4 @@
-//! Fires the reminders of a durable bird that is awake. `sleepers` wakes the others.
+//! Fires the reminders of a durable bird that is awake.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -120,7 +120,8 @@ fn encode(reminder: &StoredReminder, species: &str) -> Result<Vec<u8>, CallError
         return Ok(value.bytes.to_vec());
     }
     let Reminder { name, due, every } = plain;
-    let (attempt, value) = (reminder.failures().saturating_add(1), value.bytes.clone());
+    let attempt = reminder.failures().saturating_add(1);
+    let value = value.bytes.clone();
     let due = EncodedDue { name, due, every, attempt, value };
     Ok(codec::encode_for(species, Format::Extended, &due)?.0.to_vec())
 }

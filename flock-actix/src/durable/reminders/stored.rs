@@ -93,7 +93,9 @@ impl StoredReminder {
         let due = when.first_time(now);
         let setting = Setting { version: 0, is_relative: matches!(when.first, First::After(_)) };
         let every = when.every.map(micros);
-        let (retry, cron, error) = (None, None, None);
+        let retry = None;
+        let cron = None;
+        let error = None;
         Self { name, due, every, value, retry, is_return: false, cron, error, setting }
     }
 
@@ -220,7 +222,8 @@ impl ReminderList {
     pub(crate) fn mend(&mut self, name: &str, remedy: Remedy, now: i64) -> bool {
         let is_meant = |it: &&StoredReminder| it.name.as_str() == name && it.retry.is_some();
         let Some(old) = self.0.iter().find(is_meant).cloned() else { return false };
-        let (name, successor) = (old.name.clone(), self.successor_of(&old));
+        let name = old.name.clone();
+        let successor = self.successor_of(&old);
         let retry = old.retry.map(|it| Backoff { at: it.at.min(now), ..it });
         match remedy {
             Remedy::Retry => {

@@ -24,11 +24,20 @@ type Body = (u64, u32, i64);
 /// The answer `()`, encoded.
 pub(super) const NOTED: &[u8] = &[0xc0];
 
+/// A request to delete a bird.
+pub(crate) struct Deletion<'a> {
+    pub(crate) name: &'a BirdName,
+    pub(crate) species: SpeciesId,
+    /// The random id of the request.
+    pub(crate) request: u64,
+    pub(crate) deadline: Time,
+}
+
 /// Announces a deletion, and waits at most `within` for the bird. Wakes and starts no bird.
 pub(crate) async fn announce(
-    (plane, storage): (&Arc<DataPlane>, &Storage),
-    (name, species): (&BirdName, SpeciesId),
-    (request, deadline): (u64, Time),
+    plane: &Arc<DataPlane>,
+    storage: &Storage,
+    Deletion { name, species, request, deadline }: Deletion<'_>,
     within: Duration,
 ) -> Result<(), CallError> {
     let longer = deadline.since(plane.now() + within).as_millis();

@@ -32,7 +32,8 @@ pub(crate) fn apply(call: BoxedCall, turns: &Turns, handlers: &Handlers) {
         let job_type = handlers.named(&job.message).and_then(|it| it.job);
         job_type.is_some_and(|it| (it.can_read)(&job.input))
     };
-    let (since, now) = (turns.version(), turns.gate().storage().clocks.system_time());
+    let since = turns.version();
+    let now = turns.gate().storage().clocks.system_time();
     let answer =
         call.reply.plane.decode(&call.body).and_then(|Order { remedy, jobs, reminders }| {
             let changed = turns.change(|parts, _| {

@@ -69,8 +69,8 @@ impl<'a> Rewrite<'a> {
         {
             let info = CallInfo::new(plane.me(), species, PAUSE);
             let _ = plane.call_encoded::<()>(name.as_str(), info, &body, within).await;
-            (self.paused_until, self.next_pause) =
-                (plane.now() + pause, LONGEST_PAUSE.min(2 * pause));
+            self.paused_until = plane.now() + pause;
+            self.next_pause = LONGEST_PAUSE.min(2 * pause);
         }
         Ok(())
     }

@@ -53,7 +53,8 @@ pub(super) async fn wake_when_due(pace: Arc<Pace>) {
         [due].into_iter().chain(jobs::search::all_of(species.name, &pace.storage.jobs))
     });
     let mut idle: Vec<_> = searches.map(|search| (search, Woken::default())).collect();
-    let (mut passes, mut polls) = (JoinSet::new(), 0);
+    let mut passes = JoinSet::new();
+    let mut polls = 0;
     while !pace.plane.is_closed() && idle.len() + passes.len() > 0 {
         idle.extend(std::iter::from_fn(|| passes.try_join_next()).flatten());
         polls += 1;
@@ -86,7 +87,8 @@ pub(super) async fn wake_when_due(pace: Arc<Pace>) {
 /// Wakes the birds that a search finds, page by page. A search for jobs that lack a slot ends early, once
 /// enough birds wait in memory. Returns `None` if the store fails.
 async fn pass(pace: &Pace, search: &Search, woken: &mut Woken) -> Option<()> {
-    let (Pace { plane, storage, .. }, id) = (pace, SpeciesId::of(search.species));
+    let Pace { plane, storage, .. } = pace;
+    let id = SpeciesId::of(search.species);
     let mut query = search.first_page(pace);
     loop {
         query.slots = search.slots(pace);
@@ -143,7 +145,8 @@ mod tests {
 
     #[test]
     fn a_bird_that_stays_due_is_woken_less_and_less_often_until_its_reminder_changes() {
-        let (mut woken, name) = (Woken::default(), BirdName::new("robin").expect("a name"));
+        let mut woken = Woken::default();
+        let name = BirdName::new("robin").expect("a name");
         let mut wakes = |at, second: u64| {
             let due = WakeUp { at, name: name.clone() };
             let wakes = woken.may_wake(&due, Time::from_micros(second * 1_000_000));

@@ -75,7 +75,8 @@ pub(super) async fn keep_searching(pace: Arc<Pace>) {
         if pace.plane.is_closed() {
             return;
         }
-        let (begun, mut has_failed) = (Instant::now(), false);
+        let begun = Instant::now();
+        let mut has_failed = false;
         for species in durable() {
             // While the store fails, the last findings stand.
             match search(&pace, species).await {
@@ -89,7 +90,8 @@ pub(super) async fn keep_searching(pace: Arc<Pace>) {
 }
 
 async fn search(pace: &Pace, species: &Species) -> Result<Found, StoreError> {
-    let (Pace { plane, storage, .. }, id) = (pace, SpeciesId::of(species.name));
+    let Pace { plane, storage, .. } = pace;
+    let id = SpeciesId::of(species.name);
     let mut scan = Scan::new(storage, species.name, share::slots(&plane.view(), id));
     let unwoken = pace.unwoken.of(id, storage.clocks.now());
     // A sample for each sign of failure, so that a million failing jobs hide no failing reminder.
@@ -123,13 +125,15 @@ async fn examine(
     sample: &Sample,
     unwoken: &BTreeMap<BirdName, FailedWakeUps>,
 ) -> Result<Found, StoreError> {
-    let (mut found, mut read) = (Found::default(), 0);
+    let mut found = Found::default();
+    let mut read = 0;
     for names in sample.names().chunks(READ_AT_ONCE) {
         let begin =
             |&name: &&BirdName| work_of(storage.clone(), name.clone(), unwoken.get(name).cloned());
         let mut reads: JoinSet<_> = names.iter().map(begin).collect();
         while let Some(Ok(work)) = reads.join_next().await {
-            let (work, now) = (work?, storage.clocks.system_time());
+            let work = work?;
+            let now = storage.clocks.system_time();
             found.birds += usize::from(!work.is_empty());
             found.lasting += usize::from(work.iter().any(|it| it.is_lasting(now)));
             found.work.extend(work);

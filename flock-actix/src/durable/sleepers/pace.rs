@@ -78,8 +78,10 @@ impl Pace {
         };
         // Under lasting load the reminders must still fire.
         let _ = timeout(YIELD_FOR, room).await;
-        let (permit, plane) = (self.window.clone().acquire_owned().await, self.plane.clone());
-        let (storage, outboxes) = (self.storage.clone(), self.outboxes.clone());
+        let permit = self.window.clone().acquire_owned().await;
+        let plane = self.plane.clone();
+        let storage = self.storage.clone();
+        let outboxes = self.outboxes.clone();
         let unwoken = self.unwoken.clone();
         self.plane.spawn(async move {
             let woken = wake::wake(&plane, &name, species, seen, WAKE_WITHIN).await;

@@ -24,11 +24,14 @@ const PAGE: usize = 1024;
 
 pub(super) async fn keep_running(pace: Arc<Pace>, core: Arc<Core>, species: &'static str) {
     let plane = &pace.plane;
-    let (mut view, mut next, mut pause) = (plane.view().fingerprint(), plane.now(), FIRST_PAUSE);
+    let mut view = plane.view().fingerprint();
+    let mut next = plane.now();
+    let mut pause = FIRST_PAUSE;
     while !plane.is_closed() {
         let current = plane.view().fingerprint();
         if std::mem::replace(&mut view, current) != current {
-            (next, pause) = (plane.now(), FIRST_PAUSE);
+            next = plane.now();
+            pause = FIRST_PAUSE;
         }
         if next <= plane.now()
             && let Some(missing) = pass(&pace, &core, species).await
@@ -43,9 +46,11 @@ pub(super) async fn keep_running(pace: Arc<Pace>, core: Arc<Core>, species: &'st
 /// Wakes the stored birds that the registry lacks, and returns their number. Returns `None` if the
 /// store fails or the nest is shut down.
 async fn pass(pace: &Pace, core: &Core, species: &'static str) -> Option<usize> {
-    let (Pace { plane, storage, .. }, id) = (pace, SpeciesId::of(species));
+    let Pace { plane, storage, .. } = pace;
+    let id = SpeciesId::of(species);
     let slots = share::slots(&plane.view(), id);
-    let (mut after, mut missing) = (None::<BirdName>, 0);
+    let mut after = None::<BirdName>;
+    let mut missing = 0;
     while !slots.is_empty() {
         let seen = plane.hlc();
         let list = storage

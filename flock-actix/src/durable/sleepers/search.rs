@@ -55,7 +55,8 @@ impl Search {
 
     /// This nest's part of the rows.
     pub(super) fn slots(&self, pace: &Pace) -> Range<u16> {
-        let (view, species) = (pace.plane.view(), SpeciesId::of(self.species));
+        let view = pace.plane.view();
+        let species = SpeciesId::of(self.species);
         match self.wanted {
             // No bird waits on a drained nest, so it would want more until all are awake on the others.
             Wanted::ForSlots(..) => share::slots_unless_drained(&view, species),

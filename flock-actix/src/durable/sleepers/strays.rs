@@ -62,7 +62,8 @@ impl Look<'_> {
         let Self { plane, storage } = *self;
         let own = || plane.all_species().filter(|it| it.rules.durable);
         let listed = storage.store.species(&storage.flock).await?;
-        let (mut found, mut is_settled) = (Vec::new(), true);
+        let mut found = Vec::new();
+        let mut is_settled = true;
         for species in own() {
             for name in species.also_stored_as {
                 if listed.as_ref().is_none_or(|all| all.iter().any(|it| it == name)) {
@@ -89,7 +90,8 @@ impl Look<'_> {
         // Only deleted birds are left, whose messages need no species to be delivered.
         let mut deliveries = JoinSet::new();
         for name in self.with_wake_ups(&species).await? {
-            let (plane, storage) = (self.plane.clone(), self.storage.clone());
+            let plane = self.plane.clone();
+            let storage = self.storage.clone();
             deliveries.spawn(async move { sleeping::deliver(&plane, &storage, &name).await });
         }
         deliveries.join_all().await;

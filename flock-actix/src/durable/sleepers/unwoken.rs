@@ -34,7 +34,8 @@ impl Unwoken {
         let mut all = lock(&self.0);
         let count = all.remove(bird).map_or(1, |it| it.wake_ups.count.saturating_add(1));
         if all.len() < MAX_BIRDS {
-            let (last_at, why) = (storage.clocks.system_time(), shortened(why.into()).into());
+            let last_at = storage.clocks.system_time();
+            let why = shortened(why.into()).into();
             let wake_ups = FailedWakeUps { count, last_at, why };
             all.insert(bird.clone(), Entry { species, noted: storage.clocks.now(), wake_ups });
         }

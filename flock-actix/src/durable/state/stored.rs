@@ -123,7 +123,8 @@ impl Hatching {
             }
             Some(stored) => {
                 let old = OldState::new(stored, self.decoder()?);
-                let (loss, life) = (old.loss(), self.entry.home.settings.keep_copies_for);
+                let loss = old.loss();
+                let life = self.entry.home.settings.keep_copies_for;
                 let value = if old.version() == version {
                     old.decode_encodable()?
                 } else {

@@ -82,11 +82,13 @@ impl Hatching {
         K: Ord + Clone + Serialize + DeserializeOwned + 'static,
         V: Serialize + DeserializeOwned + 'static,
     {
-        let (turns, plane) = (self.turns()?, &self.entry.home);
+        let turns = self.turns()?;
+        let plane = &self.entry.home;
         let stored = turns.parts().maps.loaded(&space).map_err(Error::msg)?;
-        let (decoder, version) = (self.decoder()?, codec::own_version::<V>().unwrap_or(1));
+        let decoder = self.decoder()?;
+        let version = codec::own_version::<V>().unwrap_or(1);
         let entries = stored.iter().map(|(key, value)| {
-            let (entry, loss) = read_entry::<K, V>(&decoder, (self.name(), &space), key, value)?;
+            let (entry, loss) = read_entry::<K, V>(&decoder, self.name(), &space, key, value)?;
             self.report_drops(&loss);
             if loss.drops_a_field() || codec::split_version(value).0 != version {
                 let life = plane.settings.keep_copies_for;
@@ -105,7 +107,8 @@ impl Hatching {
 /// Decodes one stored entry. The error names the entry, and says what to do.
 pub(crate) fn read_entry<K, V>(
     decoder: &Decoder,
-    (bird, space): (&BirdName, &KeySpace),
+    bird: &BirdName,
+    space: &KeySpace,
     key: &[u8],
     value: &[u8],
 ) -> Result<((K, V), Loss), Unfit>

@@ -95,7 +95,8 @@ impl Committer {
         while let Some(batch) = self.next_batch(lane, is_failing).await {
             match self.commit(lane, &batch).await {
                 Ok(accepted) => {
-                    (pause, is_failing) = (FIRST_PAUSE, false);
+                    pause = FIRST_PAUSE;
+                    is_failing = false;
                     self.successes.fetch_add((!accepted.is_empty()).into(), Ordering::Relaxed);
                     lock(&self.queues).widen(lane);
                     batch.finish(&self.history, &accepted);
@@ -136,7 +137,8 @@ impl Committer {
 
     /// Makes a batch of these gates, and queues those again that don't fit.
     fn fill(&self, lane: Lane, gates: Vec<Arc<Gate>>) -> Batch {
-        let (mut batch, mut later) = (Batch::default(), Vec::new());
+        let mut batch = Batch::default();
+        let mut later = Vec::new();
         let mut names = HashSet::with_capacity(gates.len());
         for gate in gates {
             // A name has two gates if a request stops a bird while an instance still writes.
@@ -201,7 +203,8 @@ impl Committer {
                 _ => gate.requeue(Some(error), Place::Last(lane)),
             });
         }
-        let (named, rows) = (error.culprits().unwrap_or_default(), gates.len());
+        let named = error.culprits().unwrap_or_default();
+        let rows = gates.len();
         let (culprits, others): (Vec<_>, Vec<_>) =
             gates.iter().partition(|gate| rows == 1 || named.contains(gate.name()));
         if culprits.is_empty() || (rows == 1 && error.culprits().is_none()) {

@@ -143,7 +143,8 @@ impl Gate {
     /// make changes that such an instance can overwrite without harm.
     pub(crate) fn in_place(storage: Arc<Storage>, row: &Row) -> Arc<Self> {
         let base = Base { stamp: Some(row.stamp), may_vanish: false };
-        let (name, species) = (row.name.clone(), row.species.clone());
+        let name = row.name.clone();
+        let species = row.species.clone();
         Self::with_stamps(row.stamp.wrapping_sub(1), storage, name, species, base)
     }
 
@@ -218,9 +219,12 @@ impl Gate {
 
     /// What the store has confirmed of this instance, if anything.
     pub(crate) fn lineage(&self) -> Option<Lineage> {
-        let (state, &Self { stamps, rollbacks, .. }) = (lock(&self.state), self);
+        let state = lock(&self.state);
+        let &Self { stamps, rollbacks, .. } = self;
         let (at, status) = state.accepted?;
-        let (name, base, committed) = (self.name.clone(), self.base.stamp, self.last_committed());
+        let name = self.name.clone();
+        let base = self.base.stamp;
+        let committed = self.last_committed();
         let is_deleted = status == Status::Deleted;
         Some(Lineage { name, base, stamps, committed, is_deleted, at, rollbacks })
     }
@@ -245,7 +249,8 @@ impl Gate {
         newest: impl Fn() -> u64,
         is_needed: impl Fn() -> bool,
     ) -> Result<Option<Bytes>, StoreError> {
-        let (storage, oldest) = (&self.storage, self.last_committed());
+        let storage = &self.storage;
+        let oldest = self.last_committed();
         storage.client.patiently(|| storage.history.verify()).await?;
         let row = match storage.client.patiently(|| storage.reads.preview(&self.name)).await? {
             Some(it) if it.omitted > 0 && is_needed() => {
@@ -366,7 +371,8 @@ impl Gate {
     /// Accepts no further change, because the instance has ended.
     pub(crate) fn forget_task(&self) {
         let mut state = lock(&self.state);
-        (state.task, state.pending) = (None, Vec::new());
+        state.task = None;
+        state.pending = Vec::new();
     }
 
     /// Returns the write that the committer must make next, and counts it as under way.
@@ -382,12 +388,15 @@ impl Gate {
             let (version, since) = state.next.take()?;
             let (wake_at, record) = version.columns(|| self.storage.clocks.earliest_time());
             let number = version.number;
-            let (name, species, stamp) =
-                (self.name.clone(), state.species.clone(), self.stamp_of(number)?);
+            let name = self.name.clone();
+            let species = state.species.clone();
+            let stamp = self.stamp_of(number)?;
             let row = Row::new(name, species, stamp, version.status, wake_at, record);
             let seen = self.stamp_of(self.last_committed());
             let write = Write { seen, row, changes: version.into_changes() };
-            let (may_have_landed, is_in_doubt, failed_alone) = (false, false, None);
+            let may_have_landed = false;
+            let is_in_doubt = false;
+            let failed_alone = None;
             state.flight =
                 Some(Flight { number, write, since, may_have_landed, is_in_doubt, failed_alone });
         }
@@ -480,7 +489,8 @@ impl Gate {
     /// Does what a change of `state` calls for: queues the next commit, releases or fails answers,
     /// and wakes the bird.
     fn advance_to(self: &Arc<Self>, mut state: MutexGuard<'_, State>, place: Place) {
-        let (committed, is_closed) = (self.last_committed(), state.closed.is_some());
+        let committed = self.last_committed();
+        let is_closed = state.closed.is_some();
         let ready = match is_closed {
             true => state.held.len(),
             false => state.held.partition_point(|held| held.needs <= committed),

@@ -53,8 +53,10 @@ impl HeldUp {
         let bird = birds.entry(gate.clone()).or_insert_with(new);
         bird.cause = cause;
         if !bird.is_logged && bird.is_late(now) && *logged < MAX_LOGGED {
-            (bird.is_logged, *logged) = (true, *logged + 1);
-            let (name, why) = (Shown(gate.0.as_str()), bird.why());
+            bird.is_logged = true;
+            *logged = *logged + 1;
+            let name = Shown(gate.0.as_str());
+            let why = bird.why();
             tracing::warn!(
                 "the commit of {name} fails, so its calls wait or fail: {}",
                 Shown(&why)
@@ -68,7 +70,8 @@ impl HeldUp {
         let Some(bird) = birds.remove(gate) else { return };
         *logged -= usize::from(bird.is_logged);
         if bird.is_logged || (bird.is_late(now) && matches!(bird.cause, Cause::Size(_))) {
-            let (name, seconds) = (Shown(gate.0.as_str()), now.since(bird.since).as_secs());
+            let name = Shown(gate.0.as_str());
+            let seconds = now.since(bird.since).as_secs();
             tracing::info!(
                 "the commit of {name} has ended after {seconds} s: {}",
                 Shown(&bird.why())

@@ -272,7 +272,8 @@ mod tests {
 
     #[test]
     fn only_an_earlier_stamp_or_a_row_that_cannot_have_expired_proves_a_loss() {
-        let (name, at) = (BirdName::new("robin").expect("a name"), Time::default());
+        let name = BirdName::new("robin").expect("a name");
+        let at = Time::default();
         let lineage = Lineage {
             name,
             base: Some(7),

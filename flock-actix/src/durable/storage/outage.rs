@@ -17,10 +17,10 @@ pub(crate) enum Operation {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Outage([Lane; 2]);
+pub(super) struct Outage([Condition; 2]);
 
 #[derive(Debug, Default)]
-struct Lane {
+struct Condition {
     /// The last error, and when the first of the errors in a row occurred.
     error: Option<(StoreError, Time)>,
     /// How many operations have no result yet.
@@ -31,16 +31,17 @@ struct Lane {
 
 impl Outage {
     pub(super) fn begin(&mut self, operation: Operation, now: Time) {
-        let lane = &mut self.0[operation as usize];
-        if lane.running == 0 {
-            lane.progress = now;
+        let condition = &mut self.0[operation as usize];
+        if condition.running == 0 {
+            condition.progress = now;
         }
-        lane.running += 1;
+        condition.running += 1;
     }
 
     pub(super) fn end(&mut self, operation: Operation, now: Time) {
-        let lane = &mut self.0[operation as usize];
-        (lane.running, lane.progress) = (lane.running.saturating_sub(1), now);
+        let condition = &mut self.0[operation as usize];
+        condition.running = condition.running.saturating_sub(1);
+        condition.progress = now;
     }
 
     /// Records how an operation ended. Returns an event if the outage begins or ends with it.
@@ -51,9 +52,9 @@ impl Outage {
         error: Option<&StoreError>,
     ) -> Option<Event> {
         let failed_before = self.error().is_some();
-        let lane = &mut self.0[operation as usize];
-        let since = lane.error.as_ref().map_or(now, |(_, since)| *since);
-        lane.error = error.map(|error| (error.clone(), since));
+        let condition = &mut self.0[operation as usize];
+        let since = condition.error.as_ref().map_or(now, |(_, since)| *since);
+        condition.error = error.map(|error| (error.clone(), since));
         match (failed_before, self.error()) {
             (false, Some((error, _))) => Some(Event::StoreFails { why: error.to_string() }),
             (true, None) => Some(Event::StoreWorks),
@@ -67,7 +68,10 @@ impl Outage {
 
     /// The last error if the store fails, and when it began to fail.
     fn error(&self) -> Option<&(StoreError, Time)> {
-        self.0.iter().filter_map(|lane| lane.error.as_ref()).min_by_key(|(_, since)| *since)
+        self.0
+            .iter()
+            .filter_map(|condition| condition.error.as_ref())
+            .min_by_key(|(_, since)| *since)
     }
 
     /// What is wrong with the store, if anything.
@@ -75,8 +79,8 @@ impl Outage {
         if let Some((error, _)) = self.error() {
             return Some(error.to_string());
         }
-        let running = self.0.iter().filter(|lane| lane.running > 0);
-        let waited = running.map(|lane| now.since(lane.progress)).max()?;
+        let running = self.0.iter().filter(|condition| condition.running > 0);
+        let waited = running.map(|condition| now.since(condition.progress)).max()?;
         (waited >= SLOW_AFTER).then(|| format!("it hasn't answered for {} s", waited.as_secs()))
     }
 }

@@ -182,7 +182,8 @@ impl Reads {
 
     /// Reads all entries of the name, whatever its row says.
     pub(crate) async fn pages(&self, name: &BirdName) -> Result<Entries, StoreError> {
-        let (mut entries, mut halvings) = (Entries::new(), 0);
+        let mut entries = Entries::new();
+        let mut halvings = 0;
         loop {
             let (permits, page, effort, after) = match entries.last() {
                 None => (&self.first_pages, FIRST_PAGE, Effort::Small(0), Bytes::new()),

@@ -75,7 +75,8 @@ impl Copies {
     pub(super) fn seal_last(
         &mut self,
         turn: Turn<'_>,
-        (state, changes_jobs): (Option<&State>, bool),
+        state: Option<&State>,
+        changes_jobs: bool,
         changes: &mut Changes,
     ) {
         if changes_jobs || changes.receipts.keys().any(|key| is_from_bird(key)) {
@@ -89,7 +90,8 @@ impl Copies {
     #[cold]
     fn keep_overwritten(&mut self, turn: Turn<'_>, state: Option<&State>, changes: &mut Changes) {
         let Some(watched) = &mut self.watched else { return };
-        let (storage, (reason, parts)) = (turn.gate.storage(), watched.overwritten(state, changes));
+        let storage = turn.gate.storage();
+        let (reason, parts) = watched.overwritten(state, changes);
         match storage.store.capabilities().require(Capabilities::COPIES) {
             _ if parts.is_empty() => {}
             Err(why) => crate::durable::warnings::of_no_copies(turn.gate, &why),
@@ -127,7 +129,8 @@ impl Watched {
     }
 
     fn write(&mut self, turn: Turn<'_>, reason: Reason, parts: Vec<Part>, changes: &mut Changes) {
-        let (storage, now) = (turn.gate.storage(), turn.gate.storage().clocks.now());
+        let storage = turn.gate.storage();
+        let now = turn.gate.storage().clocks.now();
         let growing = self.growing.filter(|(_, until)| now < *until);
         let (id, until) = growing.unwrap_or_else(|| {
             let may_grow = reason == Reason::ChangedType && !self.is_done();

@@ -107,7 +107,9 @@ impl<K: Ord + Clone, V> Entries<K, V> {
         if let Some(undo) = &mut self.undo {
             undo.cleared.get_or_insert(all);
         }
-        (self.is_cleared, self.removed, self.changed) = (true, Vec::new(), BTreeSet::new());
+        self.is_cleared = true;
+        self.removed = Vec::new();
+        self.changed = BTreeSet::new();
     }
 
     fn note(&mut self, key: &K) {

@@ -204,12 +204,14 @@ impl Machine {
     }
 
     fn seal(&mut self, gate: &Gate) -> Outcome {
-        let (turn, mut changes) = (self.turn(gate), Changes::default());
+        let turn = self.turn(gate);
+        let mut changes = Changes::default();
         let changes_jobs = self.parts.jobs.has_changes();
         self.parts.each().for_each(|part| part.seal(turn, &mut changes));
-        self.parts.copies.seal_last(turn, (self.parts.state.sealed(), changes_jobs), &mut changes);
+        self.parts.copies.seal_last(turn, self.parts.state.sealed(), changes_jobs, &mut changes);
         self.version += u64::from(turn.has_changes);
-        let (needs, out) = (self.version, self.unpublished.get_or_insert_default());
+        let needs = self.version;
+        let out = self.unpublished.get_or_insert_default();
         out.has_version |= turn.has_changes;
         out.weight += changes.weight();
         out.changes.absorb(changes);

@@ -140,7 +140,8 @@ impl Maps {
 
 impl Participant for Maps {
     fn load(bird: &mut Committed) -> Self {
-        let (mut loaded, mut usage) = (BTreeMap::<_, Vec<_>>::new(), Usage::default());
+        let mut loaded = BTreeMap::<_, Vec<_>>::new();
+        let mut usage = Usage::default();
         for (key, value) in std::mem::take(&mut bird.entries) {
             let (space, key) = KeySpace::split(&key);
             usage.add(key.len() + value.len());
@@ -167,7 +168,8 @@ impl Participant for Maps {
             return Ok(());
         }
         self.check_format(turn.gate).map_err(unstorable)?;
-        let (mut usage, mut written) = (self.usage, Usage::default());
+        let mut usage = self.usage;
+        let mut written = Usage::default();
         for map in self.open.iter_mut().filter(|it| it.is_changed) {
             let changes = map.entries.changes(turn.gate)?;
             map.count(&changes, &mut usage, &mut written);
@@ -181,7 +183,8 @@ impl Participant for Maps {
         if !std::mem::take(&mut self.is_changed) || turn.deletes {
             return;
         }
-        (self.usage, self.has_named) = (self.prepared_usage, self.will_have_named());
+        self.usage = self.prepared_usage;
+        self.has_named = self.will_have_named();
         // A build without maps may have deleted an earlier bird, and left its entries behind.
         changes.clears_entries |= !std::mem::replace(&mut self.has_map, true);
         for map in &mut self.open {
@@ -195,13 +198,15 @@ impl Participant for Maps {
     fn discard(&mut self) -> Result<(), String> {
         self.is_changed = false;
         self.open.iter_mut().filter(|it| it.is_changed).try_for_each(|map| {
-            (map.is_changed, map.prepared) = (false, None);
+            map.is_changed = false;
+            map.prepared = None;
             if planted(Bug::KeptEntries) { Ok(()) } else { map.entries.restore() }
         })
     }
 
     fn record(&self, record: &mut Record) {
-        (record.has_map, record.has_named_maps) = (self.has_map, self.has_named);
+        record.has_map = self.has_map;
+        record.has_named_maps = self.has_named;
     }
 
     fn close(&mut self, _: &Gate) {

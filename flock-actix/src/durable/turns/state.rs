@@ -125,7 +125,8 @@ impl Participant for StatePart {
 
     fn seal(&mut self, _: Turn<'_>, _: &mut Changes) {
         self.sealed = self.prepared.take().or(self.sealed.take());
-        (self.is_written, self.initial) = (false, None);
+        self.is_written = false;
+        self.initial = None;
     }
 
     fn discard(&mut self) -> Result<(), String> {
@@ -148,7 +149,8 @@ impl Participant for StatePart {
 
 impl<T: Serialize + DeserializeOwned + 'static> Value for Typed<T> {
     fn encode(&self, gate: &Gate) -> Result<State, Unsealed> {
-        let (state, limit) = (self.value.try_borrow().or(Err(Unsealed::Guarded))?, self.max_bytes);
+        let state = self.value.try_borrow().or(Err(Unsealed::Guarded))?;
+        let limit = self.max_bytes;
         let kept = codec::refuse_inner_versions(&*state)
             .and_then(|()| codec::keep(Format::Extended, &*state));
         Err(Unsealed::Unstorable(match kept {

@@ -194,7 +194,7 @@ impl<'a> Instance<'a> {
             }),
             2 => machine.change(gate, |parts, turn| {
                 let message = OutboxMessage { body: unique.clone(), ..OutboxMessage::default() };
-                parts.outbox.send(turn, parts.reminders.list(), (gate.name(), message)).unwrap();
+                parts.outbox.send(turn, parts.reminders.list(), gate.name(), message).unwrap();
                 open.outbox.push(unique);
             }),
             3 => machine.change(gate, |parts, _| {

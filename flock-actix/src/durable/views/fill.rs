@@ -41,12 +41,13 @@ const FAILURES_TO_REPORT: u32 = 10;
 
 /// Lets all fills of a nest together work for a third of the time.
 #[derive(Default)]
-pub(super) struct Pace(Mutex<()>);
+pub(super) struct Throttle(Mutex<()>);
 
-impl Pace {
+impl Throttle {
     pub(super) async fn step<T>(&self, work: impl Future<Output = T>) -> T {
         let _turn = self.0.lock().await;
-        let (begun, result) = (Instant::now(), work.await);
+        let begun = Instant::now();
+        let result = work.await;
         sleep((2 * begun.elapsed()).min(Duration::from_secs(2))).await;
         result
     }
@@ -54,7 +55,7 @@ impl Pace {
 
 pub(super) struct Fill {
     source: Arc<Recompute>,
-    pace: Arc<Pace>,
+    throttle: Arc<Throttle>,
     nest: i64,
     /// Set by the upkeep, which lists the views anyway.
     has_scan: Arc<AtomicBool>,
@@ -70,13 +71,13 @@ pub(super) struct Fill {
 impl Fill {
     pub(super) fn new(
         source: Recompute,
-        pace: Arc<Pace>,
+        throttle: Arc<Throttle>,
         nest: i64,
         has_scan: Arc<AtomicBool>,
     ) -> Self {
         Self {
             source: Arc::new(source),
-            pace,
+            throttle,
             nest,
             has_scan,
             counted: None,
@@ -113,7 +114,7 @@ impl Fill {
             self.report_failing_birds().await?;
         }
         if !has_gaps && !self.is_sampled {
-            let verdict = sample::compare(&self.source, &self.pace).await?;
+            let verdict = sample::compare(&self.source, &self.throttle).await?;
             self.is_sampled = verdict.is_some();
             self.report(Trouble::RowsDiffer, verdict.and_then(Result::err));
         }
@@ -137,14 +138,15 @@ impl Fill {
         };
         loop {
             self.counted = Some((from.clone(), left));
-            let (step, has_errors) = self.pace.step(self.scan_step(from, left)).await?;
+            let (step, has_errors) = self.throttle.step(self.scan_step(from, left)).await?;
             self.failures = 0;
             if has_errors && !self.has_failing_birds {
                 self.report_failing_birds().await?;
             }
             let Some(step) = step else { return Ok(false) };
             let Some(to) = step.to else { return Ok(true) };
-            (from, left) = (to, step.left);
+            from = to;
+            left = step.left;
         }
     }
 
@@ -165,7 +167,7 @@ impl Fill {
     async fn count_after(&self, mut after: String) -> Result<u64, StoreError> {
         let mut count = 0;
         loop {
-            let names = self.pace.step(self.names_after(&after, COUNTED_AT_ONCE)).await?;
+            let names = self.throttle.step(self.names_after(&after, COUNTED_AT_ONCE)).await?;
             count += names.len() as u64;
             let Some(last) = names.get(COUNTED_AT_ONCE - 1) else { return Ok(count) };
             after = last.as_str().into();
@@ -173,7 +175,8 @@ impl Fill {
     }
 
     async fn names_after(&self, after: &str, limit: usize) -> Result<Vec<BirdName>, StoreError> {
-        let (after, species) = (BirdName::new(after).ok(), self.source.declaration().species);
+        let after = BirdName::new(after).ok();
+        let species = self.source.declaration().species;
         let birds =
             self.source.storage.store.browse(self.flock(), species, after.as_ref(), limit).await?;
         Ok(birds.into_iter().map(|it| it.name).collect())
@@ -182,18 +185,19 @@ impl Fill {
     /// Goes through all gaps once, and returns whether there were any. A bird that the store refuses
     /// doesn't stop the others.
     async fn close_gaps(&mut self) -> Result<bool, StoreError> {
-        let (mut after, mut outcome, retries) =
-            (String::new(), Ok(()), Instant::now() >= self.retry_at);
+        let mut after = String::new();
+        let mut outcome = Ok(());
+        let retries = Instant::now() >= self.retry_at;
         loop {
             let page = self.source.views()?.gaps(self.flock(), self.id(), &after, BIRDS_AT_ONCE);
-            let gaps = self.pace.step(page).await?;
+            let gaps = self.throttle.step(page).await?;
             let Some(last) = gaps.last() else { break };
             after = last.name.as_str().into();
             let mut names: Vec<_> =
                 gaps.into_iter().filter(|it| retries || !it.has_error).map(|it| it.name).collect();
             while !names.is_empty() {
                 let batch = async { self.write(&self.read(names.clone()).await?, None).await };
-                let Filled { accepted, .. } = self.pace.step(batch).await?;
+                let Filled { accepted, .. } = self.throttle.step(batch).await?;
                 for (name, _) in names.drain(..accepted.len()).zip(accepted).filter(|(_, it)| !it) {
                     let filled = self.fill_alone(&name).await;
                     outcome = outcome.and(
@@ -221,7 +225,9 @@ impl Fill {
         };
         let make = move |source: &Recompute| {
             let found: BTreeMap<_, _> = found.iter().map(|it| (&it.row.name, it)).collect();
-            let (mut names, mut birds, mut weight) = (names.into_iter(), Vec::new(), 0);
+            let mut names = names.into_iter();
+            let mut birds = Vec::new();
+            let mut weight = 0;
             while weight < WEIGHT_AT_ONCE
                 && let Some(name) = names.next()
             {
@@ -257,8 +263,9 @@ impl Fill {
     }
 
     async fn fill_alone(&self, name: &BirdName) -> Result<(), StoreError> {
-        let (storage, claim) = (&self.source.storage, self.source.storage.random().cast_signed());
-        let needs_entries = self.pace.step(async {
+        let storage = &self.source.storage;
+        let claim = self.source.storage.random().cast_signed();
+        let needs_entries = self.throttle.step(async {
             if !self.source.views()?.claim(self.flock(), self.id(), name, claim).await? {
                 return Ok(false);
             }
@@ -271,7 +278,7 @@ impl Fill {
         let first = self.source.map().map(|it| (claim, it.stored_key(&[])));
         let mut next = needs_entries.await?.then_some(first).flatten();
         while let Some((claim, after)) = next {
-            next = self.pace.step(self.fill_entries(name, claim, after)).await?;
+            next = self.throttle.step(self.fill_entries(name, claim, after)).await?;
         }
         Ok(())
     }
@@ -290,15 +297,18 @@ impl Fill {
             .store
             .entries_within(self.flock(), name, &after, ENTRIES_AT_ONCE)
             .await?;
-        let (last, entries) = (AFTER_ALL_SOURCES.into(), Vec::new());
+        let last = AFTER_ALL_SOURCES.into();
+        let entries = Vec::new();
         let mut part =
             EntriesFill { name: name.clone(), claim, next_claim: None, after, last, entries };
         let make = move |source: &Recompute| {
-            let (mut page, mut weight) = (page.into_iter(), 0);
+            let mut page = page.into_iter();
+            let mut weight = 0;
             while weight < WEIGHT_AT_ONCE
                 && let Some((key, value)) = page.next()
             {
-                (part.last, part.next_claim) = (key.clone(), Some(claim.wrapping_add(1)));
+                part.last = key.clone();
+                part.next_claim = Some(claim.wrapping_add(1));
                 if let Some(rows) = source.entry(&part.name, &key, &value).transpose()? {
                     weight += StoredRow::weigh(&rows);
                     part.entries.push(EntryFill { key, value, rows });
@@ -328,7 +338,7 @@ impl Fill {
 
     async fn report_failing_birds(&mut self) -> Result<(), StoreError> {
         let progress = self
-            .pace
+            .throttle
             .step(self.source.views()?.progress(self.flock(), self.id()))
             .await?
             .unwrap_or_default();

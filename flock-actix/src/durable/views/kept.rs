@@ -1,4 +1,4 @@
-//! The views of this nest, as the turns of its birds need them. The module `views` has the rest.
+//! The views of this nest, as the turns of its birds need them.
 
 use std::any::Any;
 use std::collections::BTreeMap;

@@ -102,7 +102,8 @@ struct Integer {
 impl Integer {
     /// The number of bytes comes first, so that small numbers are short.
     fn write_key(self, bytes: &mut Vec<u8>) {
-        let (all, zeros) = (self.size.to_be_bytes(), (self.size.leading_zeros() / 8) as u8);
+        let all = self.size.to_be_bytes();
+        let zeros = (self.size.leading_zeros() / 8) as u8;
         let flip = if self.is_negative { 0xff } else { 0 };
         bytes.push((0x90 - zeros) ^ flip);
         bytes.extend(all[zeros.into()..].iter().map(|byte| byte ^ flip));

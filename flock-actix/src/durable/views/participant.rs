@@ -63,7 +63,8 @@ impl Views {
             open.prepared.erased = open.species.maps().map(|it| maps.sealed_len(it)).sum();
             return Ok(());
         }
-        let (mut weight, mut erased) = (0, 0);
+        let mut weight = 0;
+        let mut erased = 0;
         for (view, digests) in open.species.views.iter().zip(&mut open.digests) {
             let run = Run { turn, view, weight: &mut weight };
             let rows = match &view.source {
@@ -110,7 +111,8 @@ impl Run<'_> {
     fn of_entries(mut self, maps: &Maps, space: &KeySpace) -> Result<Option<RowChanges>, String> {
         let mut changes = RowChanges::default();
         changes.is_whole = maps.visit_prepared(space, &mut |key, entry| {
-            let (name, source) = (self.turn.gate.name(), space.stored_key(key));
+            let name = self.turn.gate.name();
+            let source = space.stored_key(key);
             let rows = entry
                 .map(|(key, value)| self.view.rows(Input { name, source: &source, key, value }));
             let rows = rows.transpose()?.unwrap_or_default();

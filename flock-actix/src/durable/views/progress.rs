@@ -11,7 +11,8 @@ use crate::store::views::QUERY_LIMIT;
 
 /// Begins a count for `storage.views.progress`, if one is due.
 pub(crate) fn renew(plane: &DataPlane, storage: &Arc<Storage>) {
-    let (store, flock) = (storage.store.clone(), storage.flock.clone());
+    let store = storage.store.clone();
+    let flock = storage.flock.clone();
     let count = async move {
         let mut all = BTreeMap::new();
         let Some(views) = store.views() else { return Ok(all) };

@@ -118,7 +118,8 @@ impl Flock {
     /// Begins a query of a [view](crate::views), which selects all its rows in the order of their keys.
     /// It reads the store, and wakes no bird. This nest needs neither the species nor the view.
     pub fn view<V: View>(&self) -> Query<V> {
-        let (plane, positions) = (self.plane().clone(), beginning_with(vec![FIRST_BYTE]));
+        let plane = self.plane().clone();
+        let positions = beginning_with(vec![FIRST_BYTE]);
         let selection =
             Selection { plane, positions, descends: false, after: None, is_partial: false };
         Query { selection, types: PhantomData }
@@ -229,14 +230,16 @@ impl<V: View, Keys> Query<V, Keys> {
     /// [`Incomplete`](ViewError::Incomplete) once the number of missing birds has stayed the same for
     /// about 30 s, for example because the function fails for a bird, or no nest fills the view.
     pub async fn filled(self) -> Result<(), ViewError> {
-        let (plane, view) = (&self.selection.plane, self.id()?);
+        let plane = &self.selection.plane;
+        let view = self.id()?;
         // A `Read` may stop counting gaps, and so wouldn't show that a large backlog shrinks.
         let look = |pause| async move {
             let progress =
                 ask(plane, pause, view, |views, flock, view| views.progress(flock, *view));
             progress.await?.map(|it| it.missing).ok_or(ViewError::Unknown(V::NAME))
         };
-        let (mut last, mut unchanged) = (look(Duration::ZERO).await?, Duration::ZERO);
+        let mut last = look(Duration::ZERO).await?;
+        let mut unchanged = Duration::ZERO;
         while last > 0 {
             let pause = if last < MANY { LOOK_EVERY } else { LOOK_AT_MANY_EVERY };
             let missing = look(pause).await?;

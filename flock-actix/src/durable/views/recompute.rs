@@ -58,8 +58,8 @@ impl Recompute {
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> T + Send + 'static,
     ) -> Result<T, StoreError> {
-        let (this, failed) =
-            (self.clone(), |why| StoreError::new(StoreErrorKind::Unavailable, why));
+        let this = self.clone();
+        let failed = |why| StoreError::new(StoreErrorKind::Unavailable, why);
         let mut task = job_threads::spawn(self.storage.clocks.host(), async move { work(&this) })
             .map_err(failed)?;
         task.join_next()
@@ -100,12 +100,13 @@ impl Recompute {
         source: &Bytes,
         value: &[u8],
     ) -> Option<Result<Vec<StoredRow>, String>> {
-        let ((space, key), decode) = (KeySpace::split(source), self.view.decoders);
+        let (space, key) = KeySpace::split(source);
+        let decode = self.view.decoders;
         (self.map() == Some(&space)).then(|| {
             guarded(|| {
                 let decoder = self.decoder();
-                let (key, value) =
-                    ((decode.key)(&decoder, &key)?, (decode.value)(&decoder, value)?);
+                let key = (decode.key)(&decoder, &key)?;
+                let value = (decode.value)(&decoder, value)?;
                 self.view.kept.rows(Input { name, source, key: &*key, value: &*value })
             })
         })

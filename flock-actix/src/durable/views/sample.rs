@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use flock_proto::BirdName;
 
-use crate::durable::views::fill::Pace;
+use crate::durable::views::fill::Throttle;
 use crate::durable::views::query::beginning_with;
 use crate::durable::views::recompute::Recompute;
 use crate::durable::views::row::FIRST_BYTE;
@@ -20,8 +20,12 @@ const OF_EACH: usize = 16;
 /// The error says what to do. `None` if the view has been incomplete meanwhile.
 type Verdict = Option<Result<(), String>>;
 
-pub(super) async fn compare(source: &Arc<Recompute>, pace: &Pace) -> Result<Verdict, StoreError> {
-    let (storage, species) = (&source.storage, source.declaration().species);
+pub(super) async fn compare(
+    source: &Arc<Recompute>,
+    throttle: &Throttle,
+) -> Result<Verdict, StoreError> {
+    let storage = &source.storage;
+    let species = source.declaration().species;
     let first = storage.store.list(&storage.flock, species, None, OF_EACH).await?;
     let mut birds: BTreeMap<_, _> = first.into_iter().map(|it| (it.name, Vec::new())).collect();
     for take in [Take::First(OF_EACH), Take::Last(OF_EACH)] {
@@ -29,7 +33,7 @@ pub(super) async fn compare(source: &Arc<Recompute>, pace: &Pace) -> Result<Verd
         found.rows.into_iter().for_each(|it| birds.entry(it.name).or_default().push(it.position));
     }
     for (name, positions) in birds {
-        if pace.step(differs(source, &name, positions)).await? {
+        if throttle.step(differs(source, &name, positions)).await? {
             return Ok(Some(Err(format!(
                 "the stored rows of {name} aren't those that its function returns now; raise `version` \
                  in `#[view]`, and let the function depend on nothing but its arguments"

@@ -15,7 +15,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
 use crate::durable::views::definition::OwnView;
-use crate::durable::views::fill::{Fill, Pace};
+use crate::durable::views::fill::{Fill, Throttle};
 use crate::durable::views::kept::Trouble;
 use crate::durable::views::recompute::{Recompute, views_of};
 use crate::store::views::{Declaration, LEASE, ListedView, ViewId, ViewStore};
@@ -45,7 +45,7 @@ struct Upkeep {
     plane: Arc<DataPlane>,
     storage: Arc<Storage>,
     nest: i64,
-    pace: Arc<Pace>,
+    throttle: Arc<Throttle>,
     duties: BTreeMap<ViewId, Duty>,
     /// The end of the pause after a failed attempt to add each view.
     add_at: BTreeMap<ViewId, Instant>,
@@ -91,8 +91,9 @@ impl OwnViews {
         storage: Arc<Storage>,
     ) -> Option<impl Future<Output = ()>> {
         storage.views.set(self.views.iter().map(|it| it.kept.clone()));
-        let (pace, duties, add_at, removal) = Default::default();
-        let mut upkeep = Upkeep { plane, storage, nest: self.nest, pace, duties, add_at, removal };
+        let (throttle, duties, add_at, removal) = Default::default();
+        let mut upkeep =
+            Upkeep { plane, storage, nest: self.nest, throttle, duties, add_at, removal };
         (!self.views.is_empty()).then_some(async move {
             loop {
                 // Queries and fills report a store that fails.
@@ -108,7 +109,8 @@ impl OwnViews {
 impl Upkeep {
     async fn look(&mut self, own: &[OwnView]) -> Result<(), StoreError> {
         let storage = self.storage.clone();
-        let (views, flock) = (views_of(&*storage.store)?, &storage.flock);
+        let views = views_of(&*storage.store)?;
+        let flock = &storage.flock;
         let all = views.list(flock).await?;
         for view in own {
             let declaration @ Declaration { id, name, .. } = &view.kept.declaration;
@@ -158,8 +160,9 @@ impl Upkeep {
 
     async fn serve(&mut self, view: &OwnView, all: &[ListedView]) -> Result<(), StoreError> {
         let Self { plane, storage, .. } = &*self;
-        let (plane, storage, declaration) =
-            (plane.clone(), storage.clone(), &view.kept.declaration);
+        let plane = plane.clone();
+        let storage = storage.clone();
+        let declaration = &view.kept.declaration;
         let new = || Duty {
             fill: JoinSet::new(),
             has_scan: Arc::default(),
@@ -174,17 +177,19 @@ impl Upkeep {
         if duty.fill.is_empty() {
             let source = Recompute { view: view.clone(), plane, storage: storage.clone() };
             duty.fill.spawn(
-                Fill::new(source, self.pace.clone(), self.nest, duty.has_scan.clone()).run(),
+                Fill::new(source, self.throttle.clone(), self.nest, duty.has_scan.clone()).run(),
             );
         }
-        let (views, flock) = (views_of(&*storage.store)?, &storage.flock);
+        let views = views_of(&*storage.store)?;
+        let flock = &storage.flock;
         let is_done = duty.has_shown && all.iter().any(|it| it.id == declaration.id && it.is_shown);
         if !is_done
             && Instant::now() >= duty.show_at
             && should_show(views, flock, declaration, all).await?
         {
             let error = views.show(flock, declaration).await.err();
-            (duty.has_shown, duty.show_at) = (error.is_none(), Instant::now() + SHOW_AGAIN_AFTER);
+            duty.has_shown = error.is_none();
+            duty.show_at = Instant::now() + SHOW_AGAIN_AFTER;
             let why = error.map(|it| format!("SQL doesn't have it yet: {it}"));
             storage.views.report(declaration.name, Trouble::NotInSql, why);
         }
@@ -195,10 +200,12 @@ impl Upkeep {
     fn remove(&mut self, view: &ListedView) {
         self.removal.try_join_next();
         if self.removal.is_empty() {
-            let (storage, pace) = (self.storage.clone(), self.pace.clone());
-            let (id, mut has_begun) = (view.id, !view.is_active);
+            let storage = self.storage.clone();
+            let throttle = self.throttle.clone();
+            let id = view.id;
+            let mut has_begun = !view.is_active;
             self.removal.spawn(async move {
-                while !pace
+                while !throttle
                     .step(views_of(&*storage.store)?.remove(&storage.flock, id, has_begun))
                     .await?
                 {

@@ -71,7 +71,8 @@ impl Differences {
             }
             [Some(Value::Array(now)), Some(Value::Array(restored))] => {
                 let length = now.len().max(restored.len());
-                let (mut now, mut restored) = (now.into_iter(), restored.into_iter());
+                let mut now = now.into_iter();
+                let mut restored = restored.into_iter();
                 for at in 0..length {
                     self.compare(&format!("{place}[{at}]"), [now.next(), restored.next()]);
                 }

@@ -175,7 +175,9 @@ impl Source {
             }
         };
         let status = now.own_row().map_or(status, |row| row.status);
-        let (species, record, content) = (species.clone(), Ok(record), content.clone());
+        let species = species.clone();
+        let record = Ok(record);
+        let content = content.clone();
         Ok(Target { species, status, record, content, effects, notes })
     }
 }
@@ -196,8 +198,9 @@ impl Target {
         let row = now.own_row().ok_or(Refusal::NoSuchCopy)?;
         let why = "the bird's record is damaged, and a copy has only a part of it; restore it from an export";
         let own = now.record.as_ref().ok_or_else(|| Refusal::Impossible(why.into()))?;
-        let (mut record, mut content, mut notes) =
-            (Ok(own.clone()), now.content.clone(), Vec::new());
+        let mut record = Ok(own.clone());
+        let mut content = now.content.clone();
+        let mut notes = Vec::new();
         for part in parts.iter().cloned() {
             match part {
                 Part::State(state) => content.state = state,
@@ -213,7 +216,8 @@ impl Target {
         if matches!(head.reason, Reason::Upgrade { left, .. } if left != now.content.digest()) {
             notes.push(CHANGED_SINCE);
         }
-        let (species, effects) = (row.species.clone(), now.effects_since(head.effects));
+        let species = row.species.clone();
+        let effects = now.effects_since(head.effects);
         Ok(Self { species, status: row.status, record, content, effects, notes })
     }
 
@@ -241,7 +245,8 @@ impl Target {
     }
 
     fn with_content(&self, record: Record) -> Record {
-        let (state, has_map) = (self.content.state.clone(), !self.content.entries.is_empty());
+        let state = self.content.state.clone();
+        let has_map = !self.content.entries.is_empty();
         Record { state, has_map, has_named_maps: self.has_named_maps(), ..record }
     }
 

@@ -102,7 +102,8 @@ impl Inspector {
 
 impl Undo {
     async fn page(self) -> Result<Page, Refusal> {
-        let (storage, Request { species, after, .. }) = (&self.storage, &self.request);
+        let storage = &self.storage;
+        let Request { species, after, .. } = &self.request;
         storage
             .store
             .capabilities()
@@ -130,7 +131,8 @@ impl Undo {
         let source = self.source(&name, &mut bird).await;
         self.note_other_maps(&bird);
         let Some((source, expects)) = source? else { return Ok(false) };
-        let (plane, storage) = (self.plane.clone(), self.storage.clone());
+        let plane = self.plane.clone();
+        let storage = self.storage.clone();
         let restore =
             Restore { plane, storage, name, source, expects, is_forced: self.request.force };
         match self.request.apply {
@@ -178,9 +180,12 @@ impl Undo {
         if !has_new_state && !OldEntries::is_needed(bird, maps) {
             return Ok(None);
         }
-        let (copies, digest) = (Copies { storage: &self.storage, name }, bird.digest());
+        let copies = Copies { storage: &self.storage, name };
+        let digest = bird.digest();
         let listed = copies.list().await?;
-        let (mut heads, mut parts, mut expects) = (Vec::new(), Vec::new(), None);
+        let mut heads = Vec::new();
+        let mut parts = Vec::new();
+        let mut expects = None;
         if has_new_state {
             let newest = listed.iter().find_map(|copy| match copy.head.reason {
                 Reason::Upgrade { to, left, .. } if Some(to) == *version => Some((copy, left)),
