@@ -10,7 +10,7 @@
 //! - `names`: starts, stops and deletions. `evolution`: states of other builds.
 //! - `reminders`: reminders that commit with the state. `deploy`: a species that becomes durable.
 //! - `clerk`: a bird with an outbox and a map. `outbox`, `map`: their tests.
-//! - `order`: a bird with methods. `undo`, `named_maps`, `deliver`: their tests.
+//! - `order`: a bird with methods. `undo`, `named_maps`: their tests.
 //! - `long_polls`: hand-written handlers beside methods.
 //! - `methods`: what the macros write. `method_deploys`: methods beside other builds.
 //! - `keys`: calls with an idempotency key. `fresh`: reads that the store confirms.
@@ -19,22 +19,18 @@
 //!   its commit. `limits`: birds that outgrow their limits.
 //! - `failover`: a store that loses commits.
 //! - `budget`: birds that sleep early, because memory has a budget.
-//! - `buyer`: a bird with jobs. `jobs`: their results and policies. `job_moves`: jobs through moves,
-//!   ends and other builds. `job_slots`: jobs that wait. `asks`: calls as jobs.
+//! - `buyer`: a bird with jobs. `jobs`: their tests.
 //! - `failing_work`: what health says about work that a build can't do.
-//! - `cron`: reminders that follow the calendar. `guide`: the test that the manual quotes.
+//! - `guide`: the test that the manual quotes.
 //! - `timers`: birds that note the time. `time`: `TestFlock::advance`. `residents`: the birds that it
-//!   must wake first. `hanging`: time that passes while attempts hang.
+//!   must wake first.
 
-mod asks;
 mod bench;
 mod birds;
 mod budget;
 mod buyer;
 mod clerk;
-mod cron;
 mod deletions;
-mod deliver;
 mod deploy;
 mod effects;
 mod ends;
@@ -44,9 +40,6 @@ mod failover;
 mod fresh;
 mod gate;
 mod guide;
-mod hanging;
-mod job_moves;
-mod job_slots;
 mod jobs;
 mod keys;
 mod limits;

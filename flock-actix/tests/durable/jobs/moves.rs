@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::bench::{Bench, HOUR, SOON, eventually, is_held, until_told};
 use crate::buyer::{Act, Buyer, BuyerCalls, Kind, Op, job};
-use crate::cron::{Nightly, NightlyCalls};
-use crate::jobs::failure;
+use crate::jobs::results::failure;
+use crate::reminders::cron::{Nightly, NightlyCalls};
 
 async fn buyers_on<const N: usize>(bench: &Bench, nest: &str) -> [u64; N] {
     bench.flock.agree().await;
