@@ -77,6 +77,9 @@ pub type StoreFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, StoreError>>
 /// Flock polls the futures on a tokio runtime, several at a time, and may drop them. They must not
 /// block the thread. Every operation sees all commits that returned before it began, whichever
 /// nest made them.
+///
+/// A store that wraps another one must pass on every method, also those with a default.
+/// `conformance::check_wrapper` names the ones that it forgets.
 pub trait Store: Debug + Send + Sync + 'static {
     /// Connects, and creates the tables unless they exist. Each nest calls this before anything
     /// else, and again if it fails with [`StoreErrorKind::Unavailable`]. Several nests may call it

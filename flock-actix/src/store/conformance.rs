@@ -10,6 +10,8 @@
 //! conformance::check(|| store.clone()).await.unwrap();
 //! # }
 //! ```
+//!
+//! A store that wraps another one must also pass [`check_wrapper`].
 
 // For contributors:
 //
@@ -18,12 +20,14 @@
 // - `changes`: the entries and receipts beside a row.
 // - `queries`: due birds, lists, nests and expiry.
 // - `views`: their rows, gaps and fills.
+// - `wrappers`: whether a store passes all methods on to the one that it wraps.
 
 mod changes;
 mod commits;
 mod queries;
 mod trial;
 mod views;
+mod wrappers;
 
 use std::fmt;
 use std::pin::Pin;
@@ -36,6 +40,7 @@ use tokio::time::timeout;
 use crate::store::Store;
 use crate::store::StoreSource;
 use crate::store::conformance::trial::{Trial, Verdict};
+pub use crate::store::conformance::wrappers::{WatchedStore, check_wrapper};
 
 /// How many nests the checks imitate.
 const RIVALS: usize = 4;
@@ -130,7 +135,7 @@ pub async fn check<S: Into<StoreSource>>(mut connect: impl FnMut() -> S) -> Resu
 pub struct Failures(Vec<(&'static str, String)>);
 
 impl Failures {
-    /// Returns the names of the failed checks.
+    /// Returns the names of the failed checks. For [`check_wrapper`], they are the names of methods.
     pub fn checks(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(|(name, _)| *name)
     }

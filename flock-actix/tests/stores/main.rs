@@ -18,5 +18,6 @@ mod sqlite_sharing;
 mod urls;
 #[path = "../common/waiting.rs"]
 mod waiting;
+mod wrappers;
 
 use harness::PATIENCE;

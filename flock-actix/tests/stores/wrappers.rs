@@ -1,0 +1,108 @@
+//! The conformance suite names each method that a wrapper forgets to pass on.
+
+use std::time::Duration;
+
+use flock_actix::store::conformance::{WatchedStore, check, check_wrapper};
+use flock_actix::store::views::ViewStore;
+use flock_actix::store::{
+    Bounds, Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview, Receipt, Row,
+    Store, StoreFuture, WakeUp, Write,
+};
+use flock_proto::BirdName;
+
+/// Implements these methods by those of the first field.
+macro_rules! pass_on {
+    ($(fn $method:ident$(<$life:lifetime>)?($($name:ident: $kind:ty),*) -> $result:ty;)*) => {$(
+        fn $method$(<$life>)?(&$($life)? self, $($name: $kind),*) -> $result {
+            self.0.$method($($name),*)
+        }
+    )*};
+}
+
+macro_rules! pass_on_the_required {
+    () => {
+        pass_on! {
+            fn open() -> StoreFuture<'_, ()>;
+            fn load<'a>(flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>>;
+            fn commit<'a>(flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>>;
+            fn entries<'a>(flock: &'a str, name: &'a BirdName, after: &'a [u8], limit: usize)
+                -> StoreFuture<'a, Vec<(Bytes, Bytes)>>;
+            fn receipts<'a>(flock: &'a str, wanted: &'a [(BirdName, Bytes)]) -> StoreFuture<'a, Vec<Option<Bytes>>>;
+            fn due<'a>(flock: &'a str, query: &'a DueQuery) -> StoreFuture<'a, Vec<WakeUp>>;
+            fn list<'a>(flock: &'a str, species: &'a str, after: Option<&'a BirdName>, limit: usize)
+                -> StoreFuture<'a, Vec<ListedBird>>;
+            fn announce<'a>(flock: &'a str, nest: &'a NestRow) -> StoreFuture<'a, ()>;
+            fn withdraw<'a>(flock: &'a str, id: u64) -> StoreFuture<'a, ()>;
+            fn nests<'a>(flock: &'a str) -> StoreFuture<'a, Vec<ListedNest>>;
+            fn expire<'a>(flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()>;
+        }
+    };
+}
+
+/// Passes on only what the compiler demands, so all else has its default.
+#[derive(Debug)]
+struct Bare(WatchedStore);
+
+impl Store for Bare {
+    pass_on_the_required!();
+}
+
+/// Behaves as if it lacked the method with this name.
+#[derive(Debug)]
+struct Forgetful(WatchedStore, Bare, &'static str);
+
+macro_rules! forgetful {
+    ($(fn $method:ident$(<$life:lifetime>)?($($name:ident: $kind:ty),*) -> $result:ty;)*) => {
+        const WITH_DEFAULTS: &[&str] = &[$(stringify!($method)),*];
+
+        #[warn(clippy::missing_trait_methods)]
+        impl Store for Forgetful {
+            pass_on_the_required!();
+            $(fn $method$(<$life>)?(&$($life)? self, $($name: $kind),*) -> $result {
+                let store: &dyn Store = if self.2 == stringify!($method) { &self.1 } else { &self.0 };
+                store.$method($($name),*)
+            })*
+        }
+    };
+}
+
+forgetful! {
+    fn open_for_reading() -> StoreFuture<'_, ()>;
+    fn preview<'a>(flock: &'a str, names: &'a [BirdName], bounds: Bounds) -> StoreFuture<'a, Vec<Preview>>;
+    fn entries_within<'a>(flock: &'a str, name: &'a BirdName, after: &'a [u8], bounds: Bounds)
+        -> StoreFuture<'a, Vec<(Bytes, Bytes)>>;
+    fn receipts_within<'a>(flock: &'a str, wanted: &'a [(BirdName, Bytes)], bytes: usize)
+        -> StoreFuture<'a, Vec<Option<Bytes>>>;
+    fn list_receipts<'a>(flock: &'a str, name: &'a BirdName, keys: (&'a [u8], &'a [u8]), bounds: Bounds)
+        -> StoreFuture<'a, Vec<(Bytes, Receipt)>>;
+    fn any_due<'a>(flock: &'a str, queries: &'a [DueQuery]) -> StoreFuture<'a, Vec<bool>>;
+    fn browse<'a>(flock: &'a str, species: &'a str, after: Option<&'a BirdName>, limit: usize)
+        -> StoreFuture<'a, Vec<ListedBird>>;
+    fn species<'a>(flock: &'a str) -> StoreFuture<'a, Option<Vec<String>>>;
+    fn capabilities() -> Capabilities;
+    fn views() -> Option<&dyn ViewStore>;
+    fn warning() -> Option<String>;
+    fn reconnects() -> u64;
+}
+
+fn forgetting(method: &'static str) -> impl Fn(WatchedStore) -> Forgetful {
+    move |inner| Forgetful(inner.clone(), Bare(inner), method)
+}
+
+#[simulated::test]
+async fn a_wrapper_that_forgets_one_method_fails_with_its_name() {
+    check_wrapper(forgetting("nothing")).await.unwrap();
+    for &method in WITH_DEFAULTS {
+        let failures = check_wrapper(forgetting(method)).await.expect_err(method);
+        assert_eq!(failures.checks().collect::<Vec<_>>(), [method]);
+        assert!(failures.to_string().contains(&format!("- {method}: the wrapper")), "{failures}");
+    }
+}
+
+#[simulated::test]
+async fn a_store_that_relies_on_all_defaults_conforms_but_is_no_whole_wrapper() {
+    let inner = WatchedStore::default();
+    check(|| Bare(inner.clone())).await.unwrap();
+    let failures = check_wrapper(Bare).await.unwrap_err();
+    assert_eq!(failures.checks().collect::<Vec<_>>(), WITH_DEFAULTS);
+}
