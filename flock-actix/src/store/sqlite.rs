@@ -5,6 +5,7 @@
 //! - `database`: opens a connection, and runs transactions. `schema`: finds and creates the tables.
 //! - `queries`: the SQL of each operation. `changes`: the SQL for entries and receipts.
 //! - `views`: the tables and queries of views.
+//! - `triggers`: turns them off for a nest's own writes.
 //! - `transfer`: one long transaction that reads or fills the whole file.
 //! - `failure`: says what an error of SQLite means.
 
@@ -16,6 +17,7 @@ mod queries;
 mod schema;
 #[cfg(feature = "ctl")]
 pub(super) mod transfer;
+mod triggers;
 mod views;
 mod worker;
 

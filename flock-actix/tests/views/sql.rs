@@ -190,6 +190,28 @@ async fn a_trigger_of_the_application_keeps_running(site: &Site) {
     );
 }
 
+on!(sqlite: commits_run_none_of_flocks_own_triggers_and_still_remove_copies);
+async fn commits_run_none_of_flocks_own_triggers_and_still_remove_copies(site: &Site) {
+    let nest = site.nest(all_views).await;
+    place_all(&nest, 1..3).await;
+    site.sql(
+        "CREATE TABLE runs (name); DROP TRIGGER flock_view_update;
+         CREATE TRIGGER flock_view_update AFTER UPDATE ON flock_birds BEGIN INSERT INTO runs VALUES (NEW.name); END;
+         INSERT INTO flock_receipts SELECT flock, name, CAST('copy' AS BLOB), 1 << 62, x'' FROM flock_birds",
+    )
+    .unwrap();
+    place(&nest, 1, "bob", 5).await;
+    order(&nest, 2).cancel().await.unwrap();
+    assert_eq!(site.sql("SELECT count(*) FROM runs").unwrap(), "0");
+    let copies = "SELECT name FROM flock_receipts WHERE key = CAST('copy' AS BLOB)";
+    assert_eq!(site.sql(copies).unwrap(), "order-1");
+
+    // A new trigger of the application runs without waiting for the next commit of a bird.
+    site.sql("CREATE TRIGGER log AFTER DELETE ON flock_nests BEGIN INSERT INTO runs VALUES ('left'); END").unwrap();
+    nest.leave().await.unwrap();
+    assert_eq!(site.sql("SELECT * FROM runs").unwrap(), "left");
+}
+
 on!(sqlite, sqlite3, postgres: a_bird_that_is_deleted_by_hand_leaves_no_rows);
 async fn a_bird_that_is_deleted_by_hand_leaves_no_rows(site: &Site) {
     let nest = site.nest(all_views).await;

@@ -45,6 +45,13 @@ pub(super) fn apply(
     Ok(())
 }
 
+/// Does the work of the trigger `flock_remove_copies`, which may be turned off.
+pub(super) fn remove_copies(db: &Connection, flock: &str, name: &str) -> Result<(), Failure> {
+    let sql = "DELETE FROM flock_receipts WHERE flock = ?1 AND name = ?2 AND key >= x'63' AND key < x'64'";
+    db.prepare_cached(sql)?.execute((flock, name))?;
+    Ok(())
+}
+
 pub(super) fn entries(
     db: &Connection,
     (flock, name): (&str, &str),

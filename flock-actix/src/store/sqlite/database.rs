@@ -10,6 +10,7 @@ use crate::store::sql::log_opening;
 use crate::store::sqlite::failure::Failure;
 use crate::store::sqlite::location::{Identity, Location};
 use crate::store::sqlite::schema::{self, Content};
+use crate::store::sqlite::triggers;
 
 /// The first version with `STRICT` tables.
 const OLDEST_SQLITE: i32 = 3_037_000;
@@ -94,6 +95,10 @@ impl Database {
             Role::Writer => ("BEGIN IMMEDIATE", Failure::in_commit),
         };
         let begun = self.set_syncs(syncs).and_then(|()| self.execute(begin));
+        let begun = begun.and_then(|()| match self.role {
+            Role::Reader => Ok(()),
+            Role::Writer => triggers::switch(&self.connection),
+        });
         let result = (begun.and_then(|()| query(&self.connection)))
             .map_err(Failure::before_commit)
             .and_then(|value| self.execute("COMMIT").map(|()| value).map_err(failed_commit));

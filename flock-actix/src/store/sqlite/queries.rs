@@ -14,7 +14,7 @@ use crate::store::sql::{
 use crate::store::sqlite::changes;
 use crate::store::sqlite::failure::Failure;
 use crate::store::{
-    Bounds, DueQuery, ListedBird, ListedNest, NestRow, Preview, Row, WakeUp, Write,
+    Bounds, DueQuery, ListedBird, ListedNest, NestRow, Preview, Row, Status, WakeUp, Write,
 };
 
 /// The usual write. SQLite rewrites the index entries of every column that an `UPDATE` sets, even
@@ -50,6 +50,9 @@ pub(super) fn commit(db: &Connection, flock: &str, writes: &[Write]) -> Result<V
             || update_record.execute(values(*seen))? == 1
             || update_row.execute(values(*seen))? == 1;
         if is_accepted {
+            if row.status == Status::Deleted {
+                changes::remove_copies(db, flock, name)?;
+            }
             changes::apply(db, (flock, name), changes, now)?;
         }
         Ok(is_accepted)

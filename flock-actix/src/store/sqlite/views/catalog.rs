@@ -51,7 +51,7 @@ pub(in crate::store::sqlite) fn has_tables(db: &Connection) -> Result<bool, Fail
     }
 }
 
-pub(super) fn format(db: &Connection) -> Result<Option<i32>, Failure> {
+pub(in crate::store::sqlite) fn format(db: &Connection) -> Result<Option<i32>, Failure> {
     if !db
         .prepare_cached("SELECT 1 FROM sqlite_schema WHERE name = 'flock_view_format'")?
         .exists([])?

@@ -1,9 +1,9 @@
 //! What a commit of birds does to views.
 
 use rusqlite::Connection;
-use rusqlite::config::DbConfig;
 
 use crate::store::sqlite::failure::Failure;
+use crate::store::sqlite::triggers;
 use crate::store::sqlite::views::catalog;
 use crate::store::sqlite::views::rows::Writer;
 use crate::store::views::Sources;
@@ -17,16 +17,10 @@ pub(in crate::store::sqlite) fn with_views(
     writes: &[Write],
     commit: impl FnOnce() -> Result<Vec<bool>, Failure>,
 ) -> Result<Vec<bool>, Failure> {
-    // A trigger slows each write even if it does nothing. But only all can be turned off, and the
-    // application's must run.
-    let foreign = "SELECT 1 FROM sqlite_schema WHERE type = 'trigger' AND tbl_name LIKE 'flock%'
-                   AND name NOT IN ('flock_view_insert', 'flock_view_update', 'flock_view_delete')";
-    let keeps_views = catalog::format(db)? == Some(FORMAT);
-    let has_triggers = !keeps_views || db.prepare_cached(foreign)?.exists([])?;
-    db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_TRIGGER, has_triggers)?;
-    if !keeps_views {
+    if catalog::format(db)? != Some(FORMAT) {
         return commit();
     }
+    let has_triggers = triggers::are_on(db)?;
     let set_keeping = |is_keeping: bool| match has_triggers {
         true => {
             db.prepare_cached("UPDATE flock_view_format SET is_keeping = ?1")?.execute([is_keeping])
