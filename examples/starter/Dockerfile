@@ -16,7 +16,7 @@ RUN --mount=type=bind,from=flock,target=/src/flock \
     cargo install --locked --features ctl --path /src/flock/flock-actix --target-dir /tmp/ctl --root /ctl
 
 FROM debian:bookworm-slim
-# The authorities are for `sslrootcert=system`, and curl is for the health check.
+# The authorities are for `sslmode=verify-full`, and curl is for the health check.
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends ca-certificates curl \
     && rm -rf /var/lib/apt/lists/*

@@ -1,6 +1,7 @@
 # Three nests and PostgreSQL on one machine. README.md shows how to make the secrets in .env.
 
 x-environment: &environment
+  # This server is on the containers' own network, and has no certificate. For any other, add `?sslmode=verify-full`.
   FLOCK_STORE: postgres://starter:${POSTGRES_PASSWORD:?set it in .env}@postgres/starter
   FLOCK_KEY: ${FLOCK_KEY:?set it in .env}
   FLOCK_TOKEN: ${FLOCK_TOKEN:?set it in .env}

@@ -99,7 +99,7 @@ impl<'a> Database<'a> {
         let url = unwrapped(url);
         if url.is_empty() {
             return refuse(
-                "is empty. Write `sqlite:PATH` or `postgres://USER:PASSWORD@HOST/DATABASE`",
+                "is empty. Write `sqlite:PATH` or `postgres://USER:PASSWORD@HOST/DATABASE?sslmode=verify-full`",
             );
         }
         if url.contains(char::is_control) {

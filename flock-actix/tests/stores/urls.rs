@@ -1,5 +1,8 @@
 //! URLs are read as people paste them, or refused with the cause and without the password.
 
+use std::fs;
+use std::path::PathBuf;
+
 use flock_actix::store::{StoreErrorKind, StoreSource};
 use harness::TempDir;
 
@@ -122,4 +125,24 @@ async fn what_a_file_of_settings_leaves_in_a_path_makes_no_new_store() {
         std::fs::write(path, include_bytes!("fixtures/format-2.sqlite")).unwrap();
         open(&url).await;
     }
+}
+
+/// Without that mode, libpq and sqlx accept any certificate.
+#[test]
+fn each_url_with_a_host_in_the_manual_has_the_certificate_checked() {
+    let mut paths = vec![PathBuf::from("../docs"), "../examples".into(), "../README.md".into()];
+    let mut urls = Vec::new();
+    while let Some(path) = paths.pop() {
+        if path.is_dir() && !path.ends_with("target") {
+            paths.extend(fs::read_dir(&path).unwrap().map(|it| it.unwrap().path()));
+        } else if path.extension().is_some_and(|it| it == "md") {
+            let page = fs::read_to_string(&path).unwrap();
+            let words = page.split([' ', '\n', '`']);
+            let found = words.filter(|it| it.contains("postgres://") && it.contains('@'));
+            urls.extend(found.map(String::from));
+        }
+    }
+    assert!(urls.len() > 5, "{urls:?}");
+    urls.retain(|it| !it.contains("sslmode=verify-full"));
+    assert_eq!(urls, [""; 0]);
 }

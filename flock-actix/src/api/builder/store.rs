@@ -32,7 +32,7 @@ impl Builder {
     /// | URL | feature | for |
     /// |---|---|---|
     /// | `sqlite:hotel.db` | `sqlite` | the nests of one machine |
-    /// | `postgres://user:password@host/database` | `postgres` | nests on several machines |
+    /// | `postgres://user:password@host/database?sslmode=verify-full` | `postgres` | nests on several machines |
     ///
     /// The first nest creates the tables. If the store is away, [`join`](Self::join) tries for
     /// 10 s, and then fails with [`StartError::Store`]. For a database that takes longer to wake,

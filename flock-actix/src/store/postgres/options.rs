@@ -183,6 +183,10 @@ impl Options {
         settings.filter_map(|(key, (_, value))| Some((name(&key)?, value))).collect()
     }
 
+    pub(super) fn warn(&mut self, warning: &str) {
+        self.warnings.push(warning.into());
+    }
+
     /// Refuses the options that nobody has taken, and returns the warnings.
     pub(super) fn finish(mut self) -> Result<Vec<String>, Mistake> {
         let ignored = self.given.extract_if(.., |key, _| WITHOUT_EFFECT.contains(&key.as_str()));

@@ -64,7 +64,7 @@ impl Settings {
         url::read(url).and_then(Self::of).map_err(|mistake| {
             StoreError::misconfigured(format!(
                 "the PostgreSQL URL {mistake}. Its form is \
-                 `postgres://USER:PASSWORD@HOST:PORT/DATABASE?OPTION=VALUE&OPTION=VALUE`"
+                 `postgres://USER:PASSWORD@HOST:PORT/DATABASE?sslmode=verify-full&OPTION=VALUE`"
             ))
         })
     }

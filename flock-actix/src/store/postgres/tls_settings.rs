@@ -73,6 +73,12 @@ impl TlsSettings {
             roots = Some(default_roots(options));
         }
         let is_public = roots == Some(Roots::System);
+        if is_public && mode.is_none() {
+            options.warn(
+                "the URL has `sslrootcert=system` without `sslmode`. Flock checks the server's \
+                 certificate, but sqlx accepts any with this URL. Write `sslmode=verify-full` instead",
+            );
+        }
         let mode = mode.unwrap_or(if is_public { Mode::VerifyFull } else { Mode::Prefer });
         if is_public && mode != Mode::VerifyFull {
             return Err("needs `sslmode=verify-full` or `sslrootcert=FILE`, because anybody can \
