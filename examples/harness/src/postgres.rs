@@ -175,7 +175,8 @@ impl Postgres {
         Ok(command)
     }
 
-    fn postgres_command(&self, program: &str) -> Result<Command> {
+    /// Like [`command`](Self::command), for one of PostgreSQL's programs, such as `pg_dump`.
+    pub fn postgres_command(&self, program: &str) -> Result<Command> {
         let programs = programs::find().context("PostgreSQL is missing: apt install postgresql")?;
         self.command(programs.join(program))
     }

@@ -37,7 +37,9 @@ async fn postgres_conforms_without_a_deadlock() {
 async fn postgres_conforms_with_another_collation_and_isolation() {
     let Some(server) = postgres("default_transaction_isolation = serializable") else { return };
     let create = "CREATE DATABASE english TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'en'";
-    server.query(create).unwrap();
+    // Before version 15, a database can't have a collation of ICU.
+    let has_icu = server.query("SELECT current_setting('server_version_num')::integer >= 150000");
+    server.query(if has_icu.unwrap() == "t" { create } else { "CREATE DATABASE english" }).unwrap();
     check(|| format!("{}?dbname=english", server.url())).await.unwrap();
 }
 
