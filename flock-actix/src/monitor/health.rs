@@ -184,7 +184,7 @@ pub enum Problem {
     /// While one of them is up, birds can't move.
     UnprovenStore(Vec<NestName>),
     /// The store has a trouble that fails no call yet: expired rows can't be removed, this nest's
-    /// row can't be renewed, or SQLite's log keeps growing.
+    /// row can't be renewed, SQLite's log keeps growing, or an old snapshot slows PostgreSQL.
     #[non_exhaustive]
     StoreNeedsAttention {
         /// What is wrong, and what to do.

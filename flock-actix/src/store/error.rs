@@ -63,6 +63,12 @@ impl StoreError {
         Self { text: format!("{store}: {self}"), ..self }
     }
 
+    /// Adds a sentence to the text.
+    #[cfg(feature = "postgres")]
+    pub(super) fn and(self, sentence: impl std::fmt::Display) -> Self {
+        Self { text: format!("{}. {sentence}", self.text), ..self }
+    }
+
     /// Returns what is true after this error.
     pub const fn kind(&self) -> StoreErrorKind {
         self.kind

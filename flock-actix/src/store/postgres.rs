@@ -11,7 +11,8 @@
 //! - `schema`: creates the tables, and checks their format.
 //! - `place`, `access`: check that a session has the right tables, and may use all their rows.
 //! - `queries`: calls the function of each operation, which is in one of the `.sql` files.
-//! - `bounded`: the reads that are bounded in bytes. `locks`: whose lock has failed a commit.
+//! - `bounded`: the reads that are bounded in bytes. `locks`: which birds' locks have failed a commit.
+//! - `holders`: names the sessions that hold a lock. `snapshots`: notices one that slows the birds.
 //! - `changes`: the arguments for the entries and receipts of a commit.
 //! - `views`: the tables and queries of views.
 //! - `transfer`: one long transaction that reads or fills all tables. Nests don't use it.
@@ -24,6 +25,7 @@ mod changes;
 mod channel_binding;
 mod connection;
 mod failure;
+mod holders;
 mod locks;
 mod login;
 mod options;
@@ -32,6 +34,7 @@ mod pool;
 mod queries;
 mod schema;
 mod settings;
+mod snapshots;
 mod supply;
 mod tls;
 mod tls_settings;
@@ -54,6 +57,7 @@ use crate::store::credentials::Credentials;
 use crate::store::postgres::connection::Dialer;
 use crate::store::postgres::pool::{Lane, Pool};
 use crate::store::postgres::schema::Functions;
+use crate::store::postgres::snapshots::Snapshots;
 use crate::store::{
     Bounds, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview, Receipt, Row, Store,
     StoreError, StoreFuture, WakeUp, Write, sql,
@@ -69,6 +73,7 @@ pub(super) struct PostgresStore {
     functions: Mutex<Functions>,
     /// Whether this nest has found the tables for views. If not, their trigger notes its commits.
     has_views: AtomicBool,
+    snapshots: Snapshots,
 }
 
 impl PostgresStore {
@@ -80,6 +85,7 @@ impl PostgresStore {
             warnings: Once::new(),
             functions: Mutex::default(),
             has_views: AtomicBool::new(false),
+            snapshots: Snapshots::default(),
         })
     }
 
@@ -167,6 +173,7 @@ impl Store for PostgresStore {
     }
 
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
+        self.snapshots.on_commit(flock, writes);
         let is_huge = writes.iter().any(|write| write.weight() > Write::HUGE);
         let lane = if is_huge { Lane::HugeWrite } else { Lane::Write };
         self.pool.run_longer(lane, sql::time_for(writes), move |db| async move {
@@ -289,6 +296,14 @@ impl Store for PostgresStore {
     fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()> {
         let expire =
             move |db: connection::Db| async move { queries::expire(&db, flock, older_than).await };
-        Box::pin(sql::remove_expired(move || self.pool.run(Lane::Write, expire)))
+        let look = move |db: connection::Db| async move { self.snapshots.look(&db).await };
+        Box::pin(async move {
+            self.pool.run(Lane::Read, look).await?;
+            sql::remove_expired(move || self.pool.run(Lane::Write, expire)).await
+        })
+    }
+
+    fn warning(&self) -> Option<String> {
+        self.snapshots.warning()
     }
 }

@@ -2,6 +2,7 @@
 //! the program `stores`.
 
 mod access;
+mod administrators;
 #[path = "../common/authority.rs"]
 mod authority;
 mod bulk;

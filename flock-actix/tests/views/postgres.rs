@@ -11,17 +11,23 @@ use crate::shop::*;
 use crate::site::{Site, filled, missing, until_reported};
 use crate::waiting::eventually;
 
-fn url(site: &Site) -> String {
+pub(crate) fn url(site: &Site) -> String {
     let Site::Postgres(server) = site else { unreachable!() };
     server.url()
 }
 
 /// Begins a transaction with these statements. It lasts until the client is dropped.
-async fn hold(site: &Site, sql: &str) -> Client {
+pub(crate) async fn hold(site: &Site, sql: &str) -> Client {
     let (client, connection) = tokio_postgres::connect(&url(site), NoTls).await.unwrap();
     tokio::spawn(connection);
     client.batch_execute(&format!("BEGIN; {sql}")).await.unwrap();
     client
+}
+
+/// What Flock calls this client's session.
+pub(crate) async fn session(client: &Client) -> String {
+    let pid: i32 = client.query_one("SELECT pg_backend_pid()", &[]).await.unwrap().get(0);
+    format!("the session {pid} (")
 }
 
 on!(postgres: a_read_only_role_keeps_its_grant_when_the_columns_change);
@@ -115,6 +121,24 @@ async fn a_commit_that_is_under_way_when_a_view_is_declared_is_not_missed(site: 
     };
     let (nest, ()) = tokio::join!(site.nest(all_views), commit);
     assert_eq!(filled::<ByCustomer>(&nest).await.len(), 2);
+}
+
+on!(postgres: a_start_with_a_new_view_names_the_session_that_it_waits_for);
+async fn a_start_with_a_new_view_names_the_session_that_it_waits_for(site: &Site) {
+    let assert_refused_for = async |sql| {
+        let holder = hold(site, sql).await;
+        let refusal = all_views(site.builder()).local().await.unwrap_err();
+        let refusal = format!("{:#}", anyhow::Error::from(refusal));
+        assert!(refusal.contains(&session(&holder).await), "{refusal}");
+        holder.batch_execute("ROLLBACK").await.unwrap();
+    };
+    site.nest(no_views).await.leave().await.unwrap();
+    // The lock of a `VACUUM` is in the way of the first view, and a writer in that of a later one.
+    assert_refused_for("LOCK flock_birds IN SHARE UPDATE EXCLUSIVE MODE").await;
+    let nest = site.nest(|it| it.view::<Tag>()).await;
+    place(&nest, 1, "ada", 5).await;
+    nest.leave().await.unwrap();
+    assert_refused_for("UPDATE flock_birds SET stamp = stamp").await;
 }
 
 on!(postgres: a_locked_or_refused_row_keeps_no_other_bird_out_of_a_view);

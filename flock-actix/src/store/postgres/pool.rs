@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::store::postgres::access;
 use crate::store::postgres::connection::{Db, Dialer};
 use crate::store::postgres::failure::Failure;
+use crate::store::postgres::holders::{self, Obstacle};
 use crate::store::postgres::supply::Supply;
 use crate::store::sql::OPERATION_LIMIT;
 use crate::store::views::sql::QUERIES_AT_ONCE;
@@ -117,10 +118,19 @@ impl Pool {
         let is_for_views = matches!(lane, Lane::Query | Lane::Upkeep);
         let is_usable =
             is_for_views && (failure.is_rolled_back() || matches!(failure, Failure::Store(_)));
+        let obstacles: &[Obstacle<'_>] = match lane {
+            _ if !failure.is_lock_timeout() => &[],
+            Lane::Read | Lane::Query => &[Obstacle::TableLock],
+            _ => &[Obstacle::TableLock, Obstacle::Writers],
+        };
         let error = match timeout_at(deadline, access::explain(&db, &failure)).await {
             Ok(Some(error)) => error,
             _ if lane == Lane::Read || is_for_views => failure.without_effect(),
             _ => failure.in_write(),
+        };
+        let error = match timeout_at(deadline, holders::find(&db, obstacles)).await {
+            Ok(Some(holders)) => error.and(holders),
+            _ => error,
         };
         match is_usable || error.culprits().is_some() {
             true => self.supply.give_back(connection),

@@ -8,6 +8,7 @@ use tokio_postgres::{Client, SimpleQueryMessage};
 
 use crate::store::postgres::changes::Columns;
 use crate::store::postgres::failure::Failure;
+use crate::store::postgres::holders::{self, Obstacle};
 use crate::store::postgres::schema::Functions;
 use crate::store::postgres::views::arguments::Commit;
 use crate::store::postgres::{access, locks};
@@ -36,11 +37,14 @@ pub(super) async fn commit(
     let prefix = if functions >= Functions::ForBatches { "flock_try" } else { "flock" };
     match write(db, (prefix, has_views), flock, writes).await {
         Err(failure) if failure.is_lock_timeout() => {
-            let text = format!("{}. End the transaction that holds the lock", failure.text());
-            match locks::locked_birds((db, has_views), flock, writes).await {
-                Ok(birds) => Err(StoreError::unavailable(text).due_to(birds).into()),
-                Err(_) => Err(failure),
-            }
+            let Ok(birds) = locks::locked_birds((db, has_views), flock, writes).await else {
+                return Err(failure);
+            };
+            let obstacle = Obstacle::RowLocks { flock, birds: &birds };
+            let holders =
+                if birds.is_empty() { None } else { holders::find(db, &[obstacle]).await };
+            let advice = holders.unwrap_or_else(|| obstacle.advice().into());
+            Err(StoreError::unavailable(failure.text()).and(advice).due_to(birds).into())
         }
         result => result,
     }
@@ -208,13 +212,7 @@ pub(super) async fn species(db: &Client, flock: &str) -> Result<Vec<String>, Fai
          SET LOCAL enable_sort = off; SET LOCAL jit = off; {}",
         select_species(&locks::literal(flock), |_| String::new())
     );
-    let mut species = Vec::new();
-    for message in db.simple_query(&sql).await? {
-        if let SimpleQueryMessage::Row(row) = message {
-            species.extend(row.try_get(0)?.map(String::from));
-        }
-    }
-    Ok(species)
+    texts(db, &sql).await
 }
 
 pub(super) async fn announce(db: &Client, flock: &str, nest: &NestRow) -> Result<(), Failure> {
@@ -270,4 +268,15 @@ pub(super) async fn select<T>(
     read: impl Fn(&tokio_postgres::Row) -> Result<T, Failure>,
 ) -> Result<Vec<T>, Failure> {
     db.query_typed(sql, values).await?.iter().map(read).collect()
+}
+
+/// Sends several statements as one message, and returns the first column of their rows, without `NULL`s.
+pub(super) async fn texts(db: &Client, sql: &str) -> Result<Vec<String>, Failure> {
+    let mut texts = Vec::new();
+    for message in db.simple_query(sql).await? {
+        if let SimpleQueryMessage::Row(row) = message {
+            texts.extend(row.try_get(0)?.map(String::from));
+        }
+    }
+    Ok(texts)
 }

@@ -1,6 +1,8 @@
 -- What kept copies and erasure need. Copies are receipts, so nests that lack this can share the store. `schema.sql`
 -- explains the functions and their settings.
 
+SET LOCAL lock_timeout = 3000;
+
 -- First, so that of several nests that start together, all but one fail here and change nothing.
 CREATE FUNCTION flock_list_receipts(in_flock text, in_name text, after_key bytea, before_key bytea, most bigint)
 RETURNS TABLE (receipt_key bytea, receipt_value bytea, micros_left bigint) LANGUAGE plpgsql
@@ -21,8 +23,10 @@ AS $$ BEGIN
     RETURN NULL;
 END $$;
 
--- A trigger, because older nests delete birds, too. Last, because commits wait from here on. Autovacuum gives way
--- after a second.
+-- A `VACUUM` or a new index may take hours. While this waits for them, commits go on. Autovacuum gives way after a second.
 SET LOCAL lock_timeout = 1500;
+LOCK flock_birds IN SHARE UPDATE EXCLUSIVE MODE;
+
+-- A trigger, because older nests delete birds, too. Last, because commits wait from here on.
 CREATE TRIGGER flock_remove_copies AFTER UPDATE ON flock_birds FOR EACH ROW
     WHEN (NEW.status = 'deleted') EXECUTE FUNCTION flock_remove_copies();

@@ -3,6 +3,8 @@
 --
 -- The lock on a bird's row covers its view rows and its gaps.
 
+SET LOCAL lock_timeout = 3000;
+
 -- First, so that of several nests that start together, all but one fail here and change nothing.
 CREATE TABLE flock_view_format (version integer PRIMARY KEY);
 INSERT INTO flock_view_format VALUES (1);
@@ -359,9 +361,11 @@ BEGIN
     END LOOP;
 END $$;
 
--- Last, because commits wait from here on. Autovacuum gives way after a second. A statement that calls
--- `flock_view_commit` turns the trigger off for itself.
+-- A `VACUUM` or a new index may take hours. While this waits for them, commits go on. Autovacuum gives way after a second.
 SET LOCAL lock_timeout = 1500;
+LOCK flock_birds IN SHARE UPDATE EXCLUSIVE MODE;
+
+-- Last, because commits wait from here on. A statement that calls `flock_view_commit` turns the trigger off for itself.
 CREATE TRIGGER flock_view_notice AFTER INSERT OR UPDATE ON flock_birds FOR EACH ROW
     WHEN (current_setting('flock.keeps_views', true) IS DISTINCT FROM NEW.flock) EXECUTE FUNCTION flock_view_notice();
 CREATE TRIGGER flock_view_delete AFTER DELETE ON flock_birds FOR EACH ROW

@@ -6,6 +6,7 @@ use tokio_postgres::types::Type;
 
 use crate::store::StoreError;
 use crate::store::postgres::failure::Failure;
+use crate::store::postgres::holders::{self, Obstacle};
 use crate::store::postgres::place::Place;
 use crate::store::postgres::settings::Settings;
 use crate::store::sql::{check_format, damaged, log_opening, no_store};
@@ -166,7 +167,9 @@ where
     // The statements of one message are one transaction, which needs nothing more from us.
     match db.batch_execute(&sql.concat()).await {
         // If it has failed, another nest may have been faster.
-        Err(error) if !exists().await? => Err(error.into()),
+        Err(error) if !exists().await? => {
+            Err(holders::explain(db, error.into(), Obstacle::Maintenance).await)
+        }
         result => Ok(result.is_ok()),
     }
 }
