@@ -58,6 +58,7 @@ use crate::store::postgres::connection::Dialer;
 use crate::store::postgres::pool::{Lane, Pool};
 use crate::store::postgres::schema::Functions;
 use crate::store::postgres::snapshots::Snapshots;
+use crate::store::postgres::views::witnesses::Witnesses;
 use crate::store::{
     Bounds, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview, Receipt, Row, Store,
     StoreError, StoreFuture, WakeUp, Write, sql,
@@ -73,6 +74,7 @@ pub(super) struct PostgresStore {
     functions: Mutex<Functions>,
     /// Whether this nest has found the tables for views. If not, their trigger notes its commits.
     has_views: AtomicBool,
+    witnesses: Witnesses,
     snapshots: Snapshots,
 }
 
@@ -85,6 +87,7 @@ impl PostgresStore {
             warnings: Once::new(),
             functions: Mutex::default(),
             has_views: AtomicBool::new(false),
+            witnesses: Witnesses::default(),
             snapshots: Snapshots::default(),
         })
     }

@@ -257,7 +257,7 @@ async fn sql_follows_a_changed_view_and_its_rollback(site: &Site) {
     site.sql(&format!("UPDATE flock_views SET declared_at = {long_ago}")).unwrap();
     site.until_sql("SELECT * FROM shop_orders", "order-1|ada|800|1").await;
     site.until_sql(
-        "SELECT count(*), (SELECT count(*) FROM flock_views) FROM flock_view_rows",
+        "SELECT count(*), (SELECT count(*) FROM flock_views) FROM flock_view_rows WHERE name <> ''",
         "1|1",
     )
     .await;

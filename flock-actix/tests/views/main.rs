@@ -3,7 +3,9 @@
 #[macro_use]
 mod site;
 
+mod database_views;
 mod deploys;
+mod dumps;
 mod format_1;
 mod keys;
 #[path = "../common/log.rs"]

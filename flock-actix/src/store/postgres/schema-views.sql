@@ -45,7 +45,7 @@ CREATE TABLE flock_view_gaps (
     PRIMARY KEY (view_id, name)
 ) WITH (vacuum_truncate = off);
 
--- `at_least` stops counting, so that a query fails quickly.
+-- `at_least` stops counting, so that a query fails quickly. `schema-witnesses.sql` replaces this definition.
 CREATE VIEW flock_view_missing AS
     SELECT id, flock, name, is_shown, CASE WHEN scanned_to IS NULL THEN 0 ELSE greatest(unscanned, 1) END + (
         SELECT count(*) FROM flock_view_gaps AS g WHERE g.view_id = v.id AND (g.name <= v.scanned_to) IS NOT FALSE
@@ -197,6 +197,8 @@ RETURNS void LANGUAGE plpgsql AS $$ BEGIN
         WHERE id = in_view AND (filler = nest OR abs(extract(epoch FROM now() - declared_at)) > lease);
 END $$;
 
+-- Only version 0.1.3 calls this; later ones run `views/show.sql`.
+--
 -- Creates or replaces a database view, unless another object has its name. `mark` is the comment that tells it from those.
 CREATE FUNCTION flock_view_show(view_name text, mark text, query text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE

@@ -15,6 +15,7 @@ use crate::store::postgres::connection::{Connection, Dialer};
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::queries::{Values, column, select};
 use crate::store::postgres::schema;
+use crate::store::postgres::transfer::views::Views;
 use crate::store::postgres::views::catalog;
 use crate::store::sql::{parse_name, parse_status, status_text};
 use crate::store::{Row, StoreError};
@@ -66,12 +67,16 @@ impl Transaction {
             }
             let begin = if writes { BEGIN_WRITING } else { BEGIN_READING };
             db.batch_execute(&format!("{begin}; {WAIT_FOR_PIPES}")).await?;
-            if writes { Ok(with_views.then_some(true)) } else { views::are_readable(&db).await }
+            if writes {
+                Ok(if with_views { Views::Included } else { Views::Absent })
+            } else {
+                views::inspect(&db).await
+            }
         };
         match this.run(begin).await? {
-            Some(true) => this.has_views = true,
-            Some(false) => this.warnings.push(views::LEFT_OUT.into()),
-            None => {}
+            Views::Included => this.has_views = true,
+            Views::LeftOut { why } => this.warnings.push(why.into()),
+            Views::Absent => {}
         }
         Ok(this)
     }

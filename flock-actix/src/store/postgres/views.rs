@@ -1,12 +1,16 @@
 //! Views in PostgreSQL. The functions are in `schema-views.sql`.
 //!
-//! - `catalog`: creates the tables and the database views, and reads the list of views.
+//! - `catalog`: creates the tables, and reads the list of views.
+//! - `database_views`: shows a view in SQL.
+//! - `witnesses`: notices that a dump has left out the rows.
 //! - `counts`: the queries whose work grows with a view.
 //! - `arguments`: view rows as the arguments of a function.
 
 pub(super) mod arguments;
 pub(super) mod catalog;
 mod counts;
+mod database_views;
+pub(super) mod witnesses;
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -78,7 +82,7 @@ impl ViewStore for PostgresStore {
                 (&LEASE.as_secs_f64(), Type::FLOAT8),
             ];
             db.execute_typed("SELECT flock_view_declare($1, $2, $3, $4, $5, $6)", values).await?;
-            Ok(())
+            self.witnesses.look_if_due(&db).await
         })
     }
 
@@ -87,7 +91,9 @@ impl ViewStore for PostgresStore {
     }
 
     fn show<'a>(&'a self, flock: &'a str, view: &'a Declaration) -> StoreFuture<'a, ()> {
-        self.pool.run(Lane::Upkeep, move |db| async move { catalog::show(&db, flock, view).await })
+        self.pool.run(Lane::Upkeep, move |db| async move {
+            database_views::show(&db, flock, view).await
+        })
     }
 
     fn remove<'a>(

@@ -3,7 +3,7 @@
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::store::StoreError;
-use crate::store::views::{ColumnType, Declaration};
+use crate::store::views::{Column, ColumnType, Declaration};
 
 /// The number in the table `flock_view_format`.
 pub(in crate::store) const FORMAT: i32 = 1;
@@ -32,6 +32,12 @@ pub(in crate::store) struct DatabaseView {
     /// Tells this view, in any version, from other objects of its name.
     pub(in crate::store) mark: String,
     pub(in crate::store) query: String,
+    /// The part of the query that follows its columns.
+    #[cfg_attr(
+        not(feature = "postgres"),
+        expect(dead_code, reason = "SQLite replaces a view whole")
+    )]
+    pub(in crate::store) source: String,
 }
 
 impl Dialect {
@@ -48,15 +54,10 @@ impl Dialect {
             let text = format!("{partial} has more than {MAX_NAME} bytes. Shorten the view's name");
             return Err(StoreError::misconfigured(text));
         }
-        // The names are Rust's identifiers, and so have no quotes.
-        let columns = view.columns.iter();
-        let columns: String = columns
-            .map(|it| format!(", {} AS \"{}\"", (self.column)(it.kind, &it.key()), it.name))
-            .collect();
-        // The subquery keeps PostgreSQL from writing through the view.
-        let rows = format!(
-            "SELECT r.name AS bird{columns} FROM (SELECT * FROM flock_view_rows) AS r WHERE r.view_id = {id}"
-        );
+        let columns: String =
+            view.columns.iter().flat_map(|it| [", ".into(), self.select_item(it)]).collect();
+        // The subquery keeps PostgreSQL from writing through the view. `show.sql` knows a view by this form.
+        let rows = format!("FROM (SELECT * FROM flock_view_rows) AS r WHERE r.view_id = {id}");
         let check = (self.check)(&format!(
             "(SELECT CASE WHEN count(*) = 0 THEN 'the view {whole} was removed' WHEN max(m.missing) > 0 THEN \
              'the view {whole} is incomplete; missing birds: ' || max(m.missing) || '; wait, or read {partial}' END \
@@ -66,10 +67,18 @@ impl Dialect {
             "Made by Flock: {:016x} ",
             xxh3_64(format!("{flock}\0{}", view.name).as_bytes())
         );
-        Ok([
-            DatabaseView { name: whole, mark: mark.clone(), query: format!("{rows} {check}") },
-            DatabaseView { name: partial, mark, query: rows },
-        ])
+        let database_view = |name, source| DatabaseView {
+            name,
+            mark: mark.clone(),
+            query: format!("SELECT r.name AS bird{columns} {source}"),
+            source,
+        };
+        Ok([database_view(whole, format!("{rows} {check}")), database_view(partial, rows)])
+    }
+
+    /// The column's expression, with its name. That is an identifier of Rust, and so has no quotes.
+    pub(in crate::store) fn select_item(&self, column: &Column) -> String {
+        format!("{} AS \"{}\"", (self.column)(column.kind, &column.key()), column.name)
     }
 }
 

@@ -7,15 +7,26 @@ use tokio_postgres::types::Type;
 use crate::store::items::{AGE_OF_VIEWS, Item, PAGE, Piece, Table, ViewGap, ViewRow, ViewVersion};
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::queries::{Values, column, select};
+use crate::store::postgres::views::catalog;
+use crate::store::postgres::views::witnesses::{self, Finding};
 use crate::store::sql::parse_name;
-use crate::store::views::sql::{FORMAT, unknown_format};
 
-pub(super) const LEFT_OUT: &str = "views are left out, and nests will fill them anew. To export them, grant \
+const FORBIDDEN: &str = "views are left out, and nests will fill them anew. To export them, grant \
     SELECT on flock_views, flock_view_format, flock_view_rows and flock_view_gaps, without row-level security";
+
+const LOST: &str =
+    "views are left out, because the store has lost their rows. Nests will fill them anew";
 
 /// Only a filter, so that each page goes on in the primary key where the last has ended.
 const OF_FLOCK: &str =
     "(view_id IN (SELECT id FROM flock_views WHERE flock = $1 AND is_active)) IS TRUE";
+
+/// What a transfer does about views.
+pub(super) enum Views {
+    Absent,
+    Included,
+    LeftOut { why: &'static str },
+}
 
 pub(super) async fn read(
     db: &Client,
@@ -77,20 +88,19 @@ pub(super) async fn read(
     }
 }
 
-/// `None` if the store has no tables for views. Unlike a nest, an export needs only `SELECT`.
-pub(super) async fn are_readable(db: &Client) -> Result<Option<bool>, Failure> {
+/// Unlike a nest, an export needs only `SELECT`.
+pub(super) async fn inspect(db: &Client) -> Result<Views, Failure> {
     let sql = "
         SELECT bool_and(has_table_privilege(to_regclass(name), 'SELECT') AND NOT row_security_active(to_regclass(name)))
         FROM unnest('{flock_views,flock_view_format,flock_view_rows,flock_view_gaps}'::text[]) AS name
         WHERE to_regclass('flock_view_format') IS NOT NULL";
-    let are_readable: Option<bool> = db.query_typed_one(sql, &[]).await?.try_get(0)?;
-    if are_readable == Some(true) {
-        let format = db.query_typed_one("SELECT max(version) FROM flock_view_format", &[]).await?;
-        if format.try_get::<_, Option<i32>>(0)? != Some(FORMAT) {
-            return Err(unknown_format().into());
-        }
+    match db.query_typed_one(sql, &[]).await?.try_get(0)? {
+        None => return Ok(Views::Absent),
+        Some(false) => return Ok(Views::LeftOut { why: FORBIDDEN }),
+        Some(true) => catalog::check_format(db).await?,
     }
-    Ok(are_readable)
+    let are_lost = witnesses::find(db).await? == Finding::Lost;
+    Ok(if are_lost { Views::LeftOut { why: LOST } } else { Views::Included })
 }
 
 /// Saves the trigger's time for each bird if the flock has no view. The lock keeps it so.

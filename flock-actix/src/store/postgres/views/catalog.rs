@@ -1,4 +1,4 @@
-//! Creates the tables for views and the database views, and reads the list of views.
+//! Creates the tables for views, and reads the list of views.
 
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
@@ -6,11 +6,12 @@ use tokio_postgres::types::Type;
 
 use crate::store::StoreError;
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::queries::{Values, column, select};
+use crate::store::postgres::queries::select;
 use crate::store::postgres::schema::{BESIDE_THE_FIRST, create};
+use crate::store::postgres::views::witnesses;
 use crate::store::sql::age;
-use crate::store::views::sql::{Dialect, FORMAT, unknown_format};
-use crate::store::views::{ColumnType, Declaration, ListedView, ViewId};
+use crate::store::views::sql::{FORMAT, unknown_format};
+use crate::store::views::{ListedView, ViewId};
 
 /// Whether the tables exist, and what the user lacks to work with them.
 const ACCESS: &str = "
@@ -27,24 +28,6 @@ const ACCESS: &str = "
             AND NOT has_function_privilege(oid, 'EXECUTE')
     ) AS lacks (lack)";
 
-const DIALECT: Dialect = Dialect {
-    column: |kind, key| {
-        let text = format!("(r.columns ->> '{key}')");
-        match kind {
-            ColumnType::Bool => format!("{text}::boolean"),
-            ColumnType::Integer => format!("{text}::bigint"),
-            ColumnType::Numeric => format!("{text}::numeric"),
-            ColumnType::Float => format!("{text}::float8"),
-            ColumnType::Text => text,
-            ColumnType::Uuid => format!("{text}::uuid"),
-            ColumnType::Time => format!("flock_view_time({text}::bigint)"),
-            ColumnType::Date => format!("date 'epoch' + {text}::integer"),
-            ColumnType::Json => format!("nullif(r.columns -> '{key}', 'null')"),
-        }
-    },
-    check: |complaint| format!("AND flock_view_check({complaint})"),
-};
-
 /// Fails with [`Failure::Store`] if the tables exist, but this user or this build can't use them.
 pub(in crate::store::postgres) async fn has_tables(db: &Client) -> Result<bool, Failure> {
     let row = db.query_typed_one(ACCESS, &[]).await?;
@@ -55,16 +38,25 @@ pub(in crate::store::postgres) async fn has_tables(db: &Client) -> Result<bool, 
         let text = format!("the user can't use views. Grant, without row-level security: {lacks}");
         return Err(StoreError::views_forbidden(text).into());
     }
+    check_format(db).await.map(|()| true)
+}
+
+pub(in crate::store::postgres) async fn check_format(db: &Client) -> Result<(), Failure> {
     let format = db.query_typed_one("SELECT max(version) FROM flock_view_format", &[]).await?;
-    if format.try_get::<_, Option<i32>>(0)? == Some(FORMAT) {
-        Ok(true)
-    } else {
-        Err(unknown_format().into())
+    match format.try_get::<_, Option<i32>>(0)? {
+        Some(FORMAT) => Ok(()),
+        Some(_) => Err(unknown_format().into()),
+        None => Err(StoreError::misconfigured(format!(
+            "the table flock_view_format is empty. If a dump has left out its row, run \
+             `INSERT INTO flock_view_format VALUES ({FORMAT})`"
+        ))
+        .into()),
     }
 }
 
 pub(in crate::store::postgres) async fn create_tables(db: &Client) -> Result<(), Failure> {
-    match create(db, [BESIDE_THE_FIRST, include_str!("../schema-views.sql")], || has_tables(db)).await {
+    let sql = [include_str!("../schema-views.sql"), &witnesses::ADD.concat()].concat();
+    match create(db, [BESIDE_THE_FIRST, &sql], || has_tables(db)).await {
         Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
             Err(StoreError::views_forbidden(format!(
                 "{}. The first nest with a view needs CREATE on the schema, and TRIGGER on flock_birds",
@@ -94,21 +86,4 @@ pub(super) async fn list(db: &Client, flock: &str) -> Result<Vec<ListedView>, Fa
         })
     })
     .await
-}
-
-pub(super) async fn show(db: &Client, flock: &str, view: &Declaration) -> Result<(), Failure> {
-    let sql = "
-        WITH shown AS (UPDATE flock_views SET is_shown = id = $2 AND is_active WHERE flock = $1 AND name = $3)
-        SELECT flock_view_show(name, mark, query) FROM unnest($4, $5, $6) AS u (name, mark, query)";
-    let views = DIALECT.views(flock, view)?;
-    let values: &Values<'_> = &[
-        (&flock, Type::TEXT),
-        (&view.id.0, Type::INT8),
-        (&view.name, Type::TEXT),
-        (&column(&views, |it| &it.name), Type::TEXT_ARRAY),
-        (&column(&views, |it| &it.mark), Type::TEXT_ARRAY),
-        (&column(&views, |it| &it.query), Type::TEXT_ARRAY),
-    ];
-    db.execute_typed(sql, values).await?;
-    Ok(())
 }

@@ -156,7 +156,7 @@ pub(super) fn progress(
 }
 
 pub(super) fn show(db: &Connection, flock: &str, view: &Declaration) -> Result<(), Failure> {
-    for DatabaseView { name, mark, query } in DIALECT.views(flock, view)? {
+    for DatabaseView { name, mark, query, .. } in DIALECT.views(flock, view)? {
         let wanted = format!("CREATE VIEW \"{name}\" /* {mark}*/ AS {query}");
         let sql = "SELECT sql FROM sqlite_schema WHERE lower(name) = ?1";
         match db.query_row(sql, [&name], |row| row.get::<_, String>(0)).optional()? {
@@ -166,13 +166,21 @@ pub(super) fn show(db: &Connection, flock: &str, view: &Declaration) -> Result<(
                     format!("{name} is the name of another table or view. Rename one of the two");
                 return Err(StoreError::misconfigured(text).into());
             }
-            _ => db.execute_batch(&format!("DROP VIEW IF EXISTS \"{name}\"; {wanted}"))?,
+            _ => replace(db, &name, &wanted)?,
         }
     }
     let sql =
         "UPDATE flock_views SET is_shown = id = ?2 AND is_active WHERE flock = ?1 AND name = ?3";
     db.execute(sql, (flock, view.id.0, view.name))?;
     Ok(())
+}
+
+/// The application's triggers on the view would go with it.
+fn replace(db: &Connection, name: &str, definition: &str) -> Result<(), Failure> {
+    let sql = "SELECT sql FROM sqlite_schema WHERE type = 'trigger' AND lower(tbl_name) = ?1";
+    let triggers = select(db, sql, [name], |row| Ok(row.get::<_, String>(0)?))?;
+    db.execute_batch(&format!("DROP VIEW IF EXISTS \"{name}\"; {definition}"))?;
+    triggers.iter().try_for_each(|trigger| Ok(db.execute_batch(trigger)?))
 }
 
 pub(super) fn remove(
