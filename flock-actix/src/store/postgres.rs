@@ -54,7 +54,7 @@ use tokio::time::timeout;
 
 use crate::runtime::lock;
 use crate::store::credentials::Credentials;
-use crate::store::postgres::connection::Dialer;
+use crate::store::postgres::connection::{Dialer, Purpose};
 use crate::store::postgres::pool::{Lane, Pool};
 use crate::store::postgres::schema::Functions;
 use crate::store::postgres::snapshots::Snapshots;
@@ -81,7 +81,7 @@ pub(super) struct PostgresStore {
 impl PostgresStore {
     /// Doesn't connect.
     pub(super) fn new(url: &str, credentials: Credentials) -> Result<Self, StoreError> {
-        let pool = Pool::new(Dialer::new(url, credentials)?)?;
+        let pool = Pool::new(Dialer::new(url, credentials, Purpose::Writing)?)?;
         Ok(Self {
             pool,
             warnings: Once::new(),

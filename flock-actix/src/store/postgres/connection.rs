@@ -1,4 +1,4 @@
-//! Finds a server that accepts writes, and keeps one connection to it.
+//! Finds a server that is fit for its purpose, and keeps one connection to it.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -26,9 +26,20 @@ const CLOSE_LIMIT: Duration = Duration::from_secs(1);
 
 pub(super) type Db = Arc<Client>;
 
+/// Decides which servers will do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// The server must accept writes. Only then do its reads see all commits.
+    Writing,
+    /// A standby or a read-only database will do, too.
+    #[cfg(feature = "ctl")]
+    Copying,
+}
+
 #[derive(Debug)]
 pub(super) struct Dialer {
     settings: Settings,
+    purpose: Purpose,
     /// The index of the server to try first.
     first: AtomicUsize,
     logins: Logins,
@@ -39,7 +50,11 @@ pub(super) struct Dialer {
 }
 
 impl Dialer {
-    pub(super) fn new(url: &str, credentials: Credentials) -> Result<Self, StoreError> {
+    pub(super) fn new(
+        url: &str,
+        credentials: Credentials,
+        purpose: Purpose,
+    ) -> Result<Self, StoreError> {
         let settings = Settings::parse(url)?;
         let is_random = settings.config.get_load_balance_hosts() == LoadBalanceHosts::Random;
         let first = if is_random { RandomState::new().hash_one(0) as usize } else { 0 };
@@ -49,6 +64,7 @@ impl Dialer {
             opened: OnceLock::new(),
             count: Arc::default(),
             settings,
+            purpose,
         })
     }
 
@@ -129,7 +145,7 @@ impl Dialer {
 
     /// Checks each new connection, because the address may lead to another server than before.
     async fn check(&self, db: &Client) -> Result<(), Failure> {
-        schema::check_server(db).await?;
+        schema::check_server(db, self.purpose == Purpose::Writing).await?;
         let place = Place::find(db).await?;
         if let Some(schema) = &self.settings.schema {
             place.check_schema(schema)?;

@@ -67,16 +67,16 @@ pub(super) enum Functions {
     ForCopies,
 }
 
-pub(super) async fn check_server(db: &Client) -> Result<(), Failure> {
+pub(super) async fn check_server(db: &Client, must_write: bool) -> Result<(), Failure> {
     let sql = "SELECT pg_is_in_recovery(), current_setting('transaction_read_only')::boolean,
                       current_setting('server_version_num')::integer,
                       current_setting('server_encoding')";
     let row = db.query_typed_one(sql, &[]).await?;
     let encoding: &str = row.try_get(3)?;
-    // A failover can end the first two conditions. A standby isn't even read, as it may lag.
-    let error = if row.try_get(0)? {
+    // A failover can end the first two conditions. A nest doesn't even read a standby, as it may lag.
+    let error = if must_write && row.try_get(0)? {
         StoreError::unavailable("the server is a read-only standby. Name the primary in the URL")
-    } else if row.try_get(1)? {
+    } else if must_write && row.try_get(1)? {
         StoreError::unavailable("the database is read-only. See `default_transaction_read_only`")
     } else if row.try_get::<_, i32>(2)? < OLDEST_SERVER {
         StoreError::misconfigured("the server is too old. Flock needs version 12 or later")

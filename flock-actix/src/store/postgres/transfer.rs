@@ -11,7 +11,7 @@ use tokio_postgres::types::Type;
 
 use crate::store::credentials::Credentials;
 use crate::store::items::{Item, PAGE, PAGE_BYTES, Piece, RUNNING_FOR, Table};
-use crate::store::postgres::connection::{Connection, Dialer};
+use crate::store::postgres::connection::{Connection, Dialer, Purpose};
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::queries::{Values, column, select};
 use crate::store::postgres::schema;
@@ -38,6 +38,12 @@ const WAIT_FOR_PIPES: &str = "
     SELECT set_config(name, '0', true) FROM pg_settings
     WHERE name IN ('idle_in_transaction_session_timeout', 'transaction_timeout')";
 
+const ON_STANDBY: &str =
+    "the server is a standby: the export lacks the commits that it has yet to replay";
+
+const CANCELLED_BY_STANDBY: &str = "A standby ends a long read that is in the way of its replay. Turn \
+    `hot_standby_feedback` on there, or raise `max_standby_streaming_delay`";
+
 #[derive(Debug)]
 pub(in crate::store) struct Transaction {
     connection: Connection,
@@ -45,6 +51,7 @@ pub(in crate::store) struct Transaction {
     warnings: Vec<String>,
     /// Whether the transfer includes the tables of views.
     has_views: bool,
+    is_on_standby: bool,
 }
 
 impl Transaction {
@@ -53,10 +60,8 @@ impl Transaction {
         writes: bool,
         with_views: bool,
     ) -> Result<Self, StoreError> {
-        let dialer = Dialer::new(url, Credentials::default())?;
-        let connection = dialer.connect().await.map_err(|error| error.of(dialer.settings()))?;
-        let (db, warnings) = (connection.client(), dialer.settings().warnings.clone());
-        let mut this = Self { connection, dialer, warnings, has_views: false };
+        let mut this = Self::connect(url, writes).await?;
+        let db = this.connection.client();
         let begin = async {
             if writes {
                 schema::open(&db, this.dialer.settings()).await?;
@@ -78,6 +83,26 @@ impl Transaction {
             Views::LeftOut { why } => this.warnings.push(why.into()),
             Views::Absent => {}
         }
+        Ok(this)
+    }
+
+    /// Of several servers, an export prefers the one that accepts writes, because the others may lag.
+    async fn connect(url: &str, writes: bool) -> Result<Self, StoreError> {
+        let mut dialer = Dialer::new(url, Credentials::default(), Purpose::Writing)?;
+        let mut connected = dialer.connect().await;
+        if !writes && connected.as_ref().is_err_and(StoreError::may_pass) {
+            dialer = Dialer::new(url, Credentials::default(), Purpose::Copying)?;
+            connected = dialer.connect().await;
+        }
+        let connection = connected.map_err(|error| error.of(dialer.settings()))?;
+        let db = connection.client();
+        let warnings = dialer.settings().warnings.clone();
+        let mut this =
+            Self { connection, dialer, warnings, has_views: false, is_on_standby: false };
+        let ask =
+            async { Ok(db.query_typed_one("SELECT pg_is_in_recovery()", &[]).await?.try_get(0)?) };
+        this.is_on_standby = this.run(ask).await?;
+        this.warnings.extend(this.is_on_standby.then(|| ON_STANDBY.into()));
         Ok(this)
     }
 
@@ -244,7 +269,15 @@ impl Transaction {
         &self,
         step: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, StoreError> {
-        in_time(step).await.map_err(|failure| failure.without_effect().of(self.dialer.settings()))
+        in_time(step).await.map_err(|failure| {
+            let error = failure.without_effect().of(self.dialer.settings());
+            // If the standby ends an idle session, only a closed connection tells of that.
+            if self.is_on_standby && error.may_pass() {
+                error.and(CANCELLED_BY_STANDBY)
+            } else {
+                error
+            }
+        })
     }
 }
 

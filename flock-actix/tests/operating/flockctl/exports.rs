@@ -92,6 +92,45 @@ async fn an_export_waits_for_a_slow_pipe_although_the_server_ends_idle_transacti
 }
 
 #[test]
+fn a_standby_is_exported_with_a_warning_unless_the_url_has_the_primary_too() {
+    let Some(mut primary) = postgres() else { return };
+    let folder = TempDir::new().unwrap();
+    on(&primary.url()).ok(&import(&folder, &fixture(2)));
+    let whole = on(&primary.url()).ok("store export -");
+    let mut standby = primary.start_standby().unwrap();
+    let export = on(&standby.url()).run("store export -");
+    assert!(export.out == whole && export.err.contains("is a standby"), "{}", export.err);
+    on(&standby.url()).fails(&import(&folder, &fixture(2)), 4, "read-only standby");
+
+    let ports = [standby.listen().unwrap(), primary.listen().unwrap()];
+    let both = format!("postgres://postgres@127.0.0.1:{},127.0.0.1:{}", ports[0], ports[1]);
+    let export = on(&both).run("store export -");
+    assert!(export.out == whole && !export.err.contains("standby"), "{}", export.err);
+
+    primary.query("ALTER ROLE postgres SET default_transaction_read_only = on").unwrap();
+    assert!(on(&primary.url()).ok("store export -") == whole);
+}
+
+#[tokio::test]
+async fn an_export_that_a_standby_ends_says_how_to_avoid_that() {
+    let Some(primary) = postgres() else { return };
+    place(&shop(primary.url(), no_views).await, 0, "ada", 1).await;
+    copy_order(primary.url(), 1..5000).await;
+    primary.configure("max_standby_streaming_delay = 0").unwrap();
+    let standby = primary.start_standby().unwrap();
+    let mut export = on(&standby.url()).command("store export -");
+    let export = export.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let waiting = "SELECT count(*) FROM pg_stat_activity
+                   WHERE state = 'idle in transaction' AND state_change < now() - interval '1 s'";
+    poll(|| standby.query(waiting).unwrap(), |it| it == "1");
+    primary.query("TRUNCATE flock_birds").unwrap();
+    poll(|| standby.query(waiting).unwrap(), |it| it == "0");
+    let export = export.wait_with_output().unwrap();
+    let error = String::from_utf8_lossy(&export.stderr);
+    assert!(!export.status.success() && error.contains("hot_standby_feedback"), "{error}");
+}
+
+#[test]
 fn a_user_who_may_not_read_views_exports_the_rest() {
     let (Some(server), folder) = (postgres(), TempDir::new().unwrap()) else { return };
     on(&server.url()).ok(&import(&folder, &fixture(2)));
