@@ -61,6 +61,8 @@ impl Postgres {
         // With `mmap`, a killed server leaves nothing in /dev/shm.
         server
             .configure("fsync = off\nlisten_addresses = ''\ndynamic_shared_memory_type = mmap")?;
+        // The default from version 14 on.
+        server.configure("password_encryption = scram-sha-256")?;
         server.configure(settings)?;
         server.restart()?;
         Ok(server)

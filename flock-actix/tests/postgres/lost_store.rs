@@ -95,7 +95,8 @@ async fn three_nests(server: &Postgres, rings: &Rings) -> TestFlock {
 fn shut_out(server: &Postgres, nest: usize) {
     server.query(&format!("ALTER ROLE nest_{nest} NOLOGIN")).unwrap();
     let sessions = format!("pg_stat_activity WHERE usename = 'nest_{nest}'");
-    server.query(&format!("SELECT pg_terminate_backend(pid, 5000) FROM {sessions}")).unwrap();
+    let end = format!("SELECT count(pg_terminate_backend(pid)) FROM {sessions}");
+    flock_browser::poll(|| server.query(&end).unwrap(), |left| left == "0");
 }
 
 fn let_in(server: &Postgres, nest: usize) {

@@ -78,7 +78,7 @@ async fn slow_queries_and_a_new_index_delay_no_commit_and_no_wake(site: &Site) {
     let nest = site.nest(all_views).await;
     // Each query now waits for a lock that the test has.
     site.sql(
-        "CREATE FUNCTION slow() RETURNS bigint LANGUAGE sql SET lock_timeout = 0 AS 'SELECT pg_advisory_xact_lock(7); SELECT 0';
+        "CREATE FUNCTION slow() RETURNS bigint LANGUAGE sql SET lock_timeout = 0 AS 'SELECT pg_advisory_xact_lock(7); SELECT 0::bigint';
          CREATE OR REPLACE VIEW flock_view_missing AS SELECT id, flock, name, is_shown, slow() AS missing, slow() AS at_least FROM flock_views",
     )
     .unwrap();
@@ -229,7 +229,7 @@ on!(postgres: the_server_ends_a_count_that_takes_too_long);
 async fn the_server_ends_a_count_that_takes_too_long(site: &Site) {
     site.nest(all_views).await.leave().await.unwrap();
     site.sql(
-        "CREATE FUNCTION slow() RETURNS bigint LANGUAGE sql AS 'SELECT pg_sleep(600); SELECT 0';
+        "CREATE FUNCTION slow() RETURNS bigint LANGUAGE sql AS 'SELECT pg_sleep(600); SELECT 0::bigint';
          CREATE OR REPLACE VIEW flock_view_missing AS SELECT id, flock, name, is_shown, slow() AS missing, slow() AS at_least FROM flock_views;
          CREATE ROLE hasty LOGIN SUPERUSER; ALTER ROLE hasty SET statement_timeout = '5s'",
     )
