@@ -151,6 +151,9 @@ async fn sql_fails_while_birds_are_missing_unless_it_accepts_a_part(site: &Site)
         site.sql("SELECT count(*) FROM shop_lines"),
         site.sql("SELECT * FROM shop_orders WHERE cents = 77"),
         site.sql("SELECT * FROM people LEFT JOIN shop_tags ON name = tag"),
+        site.sql(
+            "SELECT * FROM people WHERE NOT EXISTS (SELECT 1 FROM shop_tags WHERE tag = name)",
+        ),
     ] {
         assert!(
             failed.as_ref().is_err_and(|it| it.contains("is incomplete; missing birds: 2")),

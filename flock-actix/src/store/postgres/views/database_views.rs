@@ -44,10 +44,11 @@ pub(super) async fn show(db: &Client, flock: &str, view: &Declaration) -> Result
         .collect();
     // One message is one transaction, but can have no parameters.
     let mut sql = BEGIN.to_owned();
-    for it in &database_views {
+    for (it, is_checked) in database_views.iter().zip([true, false]) {
         let wanted = json!({
             "flock": flock, "view": view.name, "id": id, "columns": columns,
             "name": it.name, "mark": it.mark, "query": it.query, "source": it.source,
+            "is_checked": is_checked,
         });
         let wanted = literal(&wanted.to_string());
         let _ = write!(sql, "SELECT FROM set_config('flock.database_view', {wanted}, true);");

@@ -6,6 +6,12 @@ DECLARE
     home regnamespace := (SELECT relnamespace FROM pg_class WHERE oid = 'flock_views'::regclass);
     target text := format('%s.%I', home, wanted ->> 'name');
     names text[] := 'bird'::text || ARRAY(SELECT it ->> 'name' FROM jsonb_array_elements(wanted -> 'columns') AS it);
+    -- From version 16 on, PostgreSQL makes the check for missing birds a condition of an outer join, where it runs only
+    -- for a matching row. It doesn't if the view has a second source.
+    is_checked boolean := (wanted ->> 'is_checked')::boolean;
+    source text := CASE WHEN is_checked
+        THEN regexp_replace(wanted ->> 'source', '^FROM ', 'FROM (SELECT OFFSET 0) AS once, ') ELSE wanted ->> 'source' END;
+    query text := replace(wanted ->> 'query', wanted ->> 'source', source);
     -- Version 0.1.3 knows a view only by this comment, so it is kept up until somebody replaces it.
     signature text := (wanted ->> 'mark') || md5(wanted ->> 'query');
     any_signature text := '^' || (wanted ->> 'mark') || '[0-9a-f]{32}$';
@@ -26,7 +32,9 @@ DECLARE
                 UNION ALL SELECT attname::text, attacl FROM pg_attribute WHERE attrelid = c.oid AND attname = ANY ($2)
             ) AS rights (field, acl), aclexplode(acl) WITH ORDINALITY
             WHERE c.oid = $1::regclass ORDER BY field NULLS FIRST, ordinality)$list$;
-    definition text;
+    definition text := (SELECT pg_get_viewdef(oid) FROM pg_class WHERE oid = to_regclass(target) AND relkind = 'v');
+    may_skip_check boolean := is_checked AND current_setting('server_version_num')::integer >= 160000
+        AND strpos(definition, 'OFFSET 0) once') = 0;
     shown_id bigint;
     shown flock_views;
     previous pg_class;
@@ -41,22 +49,21 @@ DECLARE
     step text;
     dependents text;
 BEGIN
-    IF remark = signature THEN
+    IF remark = signature AND NOT may_skip_check THEN
         RETURN;
     ELSIF to_regclass(target) IS NULL THEN
-        EXECUTE format('CREATE VIEW %s AS %s; COMMENT ON VIEW %1$s IS %3$L', target, wanted ->> 'query', signature);
+        EXECUTE format('CREATE VIEW %s AS %s; COMMENT ON VIEW %1$s IS %3$L', target, query, signature);
         RETURN;
     END IF;
 
     -- Without Flock's comment, the definition tells whose view this is, and which version it shows.
-    definition := (SELECT pg_get_viewdef(oid) FROM pg_class WHERE oid = to_regclass(target) AND relkind = 'v');
     shown_id := substring(definition FROM $pattern$flock_view_rows\) r\s+WHERE \(+(?:r\.)?view_id = '?(-?\d+)$pattern$);
     SELECT * INTO shown FROM flock_views WHERE id = shown_id;
     IF starts_with(remark, wanted ->> 'mark') IS NOT TRUE AND (
         shown_id IS NULL OR remark ~ '^Made by Flock: ' OR shown.flock <> wanted ->> 'flock' OR shown.name <> wanted ->> 'view'
     ) THEN
         RAISE '% is the name of another table or view. Rename one of the two', target;
-    ELSIF (remark ~ any_signature) IS NOT TRUE AND shown_id = (wanted ->> 'id')::bigint AND NOT EXISTS (
+    ELSIF (remark ~ any_signature) IS NOT TRUE AND shown_id = (wanted ->> 'id')::bigint AND NOT may_skip_check AND NOT EXISTS (
         SELECT FROM jsonb_array_elements(wanted -> 'columns') AS it WHERE strpos(definition, quote_literal(it ->> 'key')) = 0
     ) THEN
         RETURN;
@@ -89,7 +96,7 @@ BEGIN
     IF fits IS NOT FALSE THEN
         BEGIN
             EXECUTE format('CREATE OR REPLACE VIEW %s %s AS SELECT %s %s; COMMENT ON VIEW %1$s IS %5$L',
-                target, options, concat_ws(', ', 'r.name AS bird', select_list), wanted ->> 'source', remark);
+                target, options, concat_ws(', ', 'r.name AS bird', select_list), source, remark);
             RETURN;
         EXCEPTION WHEN invalid_table_definition THEN
             -- A column has another type.
@@ -117,7 +124,7 @@ BEGIN
                 FROM pg_rewrite WHERE ev_class = previous.oid AND rulename <> '_RETURN'
         ) AS statements (stage, statement) ORDER BY stage);
     EXECUTE list_grants INTO grants USING target, names;
-    EXECUTE format('DROP VIEW %s; CREATE VIEW %1$s %s AS %s', target, options, wanted ->> 'query');
+    EXECUTE format('DROP VIEW %s; CREATE VIEW %1$s %s AS %s', target, options, query);
     FOREACH step IN ARRAY additions LOOP
         EXECUTE step;
     END LOOP;
