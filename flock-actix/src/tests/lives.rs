@@ -298,6 +298,8 @@ async fn a_thousand_panics_lose_no_other_call_and_affect_no_other_bird() {
     let nest = with_settings(crate::delivery::settings::Settings {
         restarts: u32::MAX,
         backoff: Duration::from_micros(1),
+        // All calls wait at once, and a thousand backtraces take long on an overloaded machine.
+        call_deadline: Duration::from_secs(3600),
         ..settings()
     });
     let mut mad = Vec::new();
