@@ -25,7 +25,7 @@
 //!    writes a new one. The field survives that only if `FirstCall` (`wire/requests.rs`) carries
 //!    it. For a durable bird, so must `Origin` (`interface/demand.rs`, built in
 //!    `nest/demand/first_call.rs`) and the store's row, in a new format. In `flock-actix`, see
-//!    `durable/record.rs`, `supervision/stored_bird.rs`, `delivery/first_calls.rs` and
+//!    `durable/format/record.rs`, `durable/life/stored_bird.rs`, `delivery/first_calls.rs` and
 //!    `delivery/stored_names.rs`.
 //! 5. To show the field to users, add it to `BirdInfo` and `BirdSummary` in `nest/inspect.rs`. In
 //!    `api/info.rs` of `flock-actix`, add it to `Whereabouts`, which describes one bird, and to

@@ -215,6 +215,41 @@ fn no_files_of_different_folders_import_each_other_in_a_circle() {
     assert!(circles.is_empty(), "circles of imports:\n{}", circles.join("\n"));
 }
 
+/// The files in `durable` from which those in `folder` import.
+fn engine_files_used_by(folder: &str) -> BTreeSet<String> {
+    let files = source_of("flock-actix");
+    let own = files.modules.keys().filter(|module| module.first().is_some_and(|it| it == folder));
+    let used = own.flat_map(|module| files.used_by(module));
+    used.map(|module| module.join("/")).filter(|it| it.starts_with("durable")).collect()
+}
+
+/// The compiler keeps all other files from the participants, because `durable::turns` is private.
+#[test]
+fn delivery_knows_nothing_of_the_engine_and_supervision_only_its_door() {
+    assert_eq!(engine_files_used_by("delivery"), BTreeSet::new());
+    let door = ["durable/door", "durable/life/stored_bird"].map(String::from);
+    assert_eq!(engine_files_used_by("supervision"), door.into());
+}
+
+#[test]
+fn no_circle_of_imports_on_the_durable_side_has_more_than_three_files() {
+    let files = source_of("flock-actix");
+    // A type in a folder's own file, such as `Storage`, can close a circle, too.
+    let imported = |module: &Module| -> BTreeSet<Module> {
+        let private = imports(&files.modules[module]).into_iter().filter(|it| !it.0);
+        let paths = private.flat_map(|(_, tree)| expand(&tree));
+        let homes = paths.filter_map(|path| files.home(&files.absolute(module, &path)?, 6));
+        homes.filter(|home| home.first().is_some_and(|it| it == "durable")).collect()
+    };
+    let uses: BTreeMap<_, _> = files.modules.keys().map(|it| (it.clone(), imported(it))).collect();
+    assert!(uses.values().filter(|it| !it.is_empty()).count() > 50, "few imports were found");
+    for module in uses.keys() {
+        let leads_back = |other: &Module| reached(&uses, other).contains(module);
+        let circle: Vec<_> = reached(&uses, module).into_iter().filter(leads_back).collect();
+        assert!(circle.len() <= 3, "{circle:?}");
+    }
+}
+
 fn source_of(name: &str) -> Crate {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the repository");
     Crate::read(&root.join(name).join("src"))
