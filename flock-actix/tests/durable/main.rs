@@ -65,6 +65,7 @@ mod rivals;
 mod till;
 mod time;
 mod timers;
+mod unborn;
 mod undo;
 #[path = "../common/waiting.rs"]
 mod waiting;

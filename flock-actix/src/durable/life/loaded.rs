@@ -27,6 +27,6 @@ pub(crate) struct Loaded {
 
 impl Loaded {
     pub(crate) fn may_have_row(&self) -> bool {
-        self.has_row || self.turns.version() > 0
+        self.turns.parts().row.exists()
     }
 }

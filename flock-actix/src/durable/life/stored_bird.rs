@@ -150,6 +150,7 @@ impl StoredBird {
             .map(|row| Record::decode(&row.record))
             .transpose()
             .map_err(InstanceEnd::NotHatched)?;
+        let remains = row.as_ref().filter(|row| row.status != Status::Live).cloned();
         let row = row.filter(|row| row.status != Status::Deleted);
         let has_row = row.as_ref().is_some_and(|row| row.status == Status::Live);
         if let Some(row) = row.as_ref().filter(|row| row.species != species.name) {
@@ -188,9 +189,12 @@ impl StoredBird {
         if record.jobs.is_some() || !self.storage.jobs.kinds_of(species.name).is_empty() {
             self.attempts.get_or_insert_default();
         }
-        let turns = Turns::new(gate, Committed { record, entries, has_row, views });
+        // Nothing wakes a stopped row, so the bird that takes over its work needs a live one.
+        let inherits_work =
+            !has_row && (record.jobs.is_some() || record.reminders.due_at().is_some());
+        let turns = Turns::new(gate, Committed { record, entries, has_row, remains, views });
         let creates_bird = !has_row && self.origin.request.is_some();
-        if creates_bird {
+        if creates_bird || inherits_work {
             turns.change(|parts, turn| parts.state.write(turn));
         }
         if let Some(reminder) = &self.interrupted {

@@ -149,11 +149,11 @@ impl Participant for OutboxPart {
 
     fn seal(&mut self, turn: Turn<'_>, _: &mut Changes) {
         self.is_untidy &= !turn.has_changes;
-        let is_first_version = turn.has_changes && turn.version == 1;
-        if !self.has_changes() && !is_first_version {
+        let creates_bird = turn.has_changes && turn.is_unborn;
+        if !self.has_changes() && !creates_bird {
             return;
         }
-        let OpenTurn { sent, given_up, .. } = take(&mut self.open);
+        let OpenTurn { sent, given_up, marks, .. } = take(&mut self.open);
         let storage = turn.gate.storage();
         for (to, number) in given_up {
             self.sealed.iter_mut().for_each(|outbox| _ = outbox.remove_through(&to, number));

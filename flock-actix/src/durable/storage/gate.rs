@@ -45,6 +45,8 @@ pub(crate) struct Gate {
     /// How many rollbacks of the store the nest had seen when this gate was made.
     rollbacks: u64,
     committed: AtomicU64,
+    /// How many versions, from 0 on, are no row or a deletion marker, which may expire at any time.
+    vanishing: AtomicU64,
     /// Whether the gate was closed or has got a change of reminders. Saves the bird's thread a lock.
     has_news: AtomicBool,
     /// The limits that the instance has reported, with one bit for each.
@@ -87,7 +89,7 @@ struct State {
     task: Option<Waker>,
     /// Whether the bird waits for a commit before it takes the next message.
     is_stalled: bool,
-    /// While the bird has no row: when it looked up the receipt that it has written first.
+    /// While the bird has no row: when it looked up the oldest receipt that isn't committed.
     first_look_up: Option<Time>,
     /// No attempt begins after this time.
     deadline: Option<Time>,
@@ -162,6 +164,7 @@ impl Gate {
             name,
             base,
             committed: AtomicU64::new(0),
+            vanishing: AtomicU64::new(base.may_vanish.into()),
             has_news: AtomicBool::new(false),
             near_limits: AtomicU16::new(0),
             state: Mutex::new(State { species, ..State::default() }),
@@ -213,8 +216,8 @@ impl Gate {
         }
     }
 
-    const fn may_have_no_row(&self, committed: u64) -> bool {
-        committed == 0 && self.base.may_vanish
+    fn may_have_no_row(&self, committed: u64) -> bool {
+        committed < self.vanishing.load(Ordering::Acquire)
     }
 
     /// What the store has confirmed of this instance, if anything.
@@ -429,6 +432,15 @@ impl Gate {
             }
         } else if let Some(flight) = state.flight.take() {
             state.accepted = Some((flight.since, flight.write.row.status));
+            // A bird that has written only receipts still has no row of its own.
+            if flight.write.row.status == Status::Deleted
+                && self.may_have_no_row(self.last_committed())
+            {
+                self.vanishing.store(flight.number + 1, Ordering::Release);
+            }
+            if state.next.is_none() {
+                state.first_look_up = None;
+            }
             self.committed.store(flight.number, Ordering::Release);
         }
         self.advance(state);

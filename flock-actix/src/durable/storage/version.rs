@@ -53,9 +53,15 @@ impl Version {
             Some(row) => (row.status, Content::Columns(row.wake_at, row.record.clone())),
             None => (Status::Deleted, Content::MARKER),
         };
-        let changes =
-            if row.is_none() { RequestReceipt::Marker.changes() } else { Changes::default() };
+        let changes = match status {
+            Status::Deleted => RequestReceipt::Marker.changes(),
+            _ => Changes::default(),
+        };
         Self { number: 1, status, content, changes, weight: 0 }.keeping(Kept::All)
+    }
+
+    pub(crate) fn numbered(self, number: u64) -> Self {
+        Self { number, ..self }
     }
 
     /// Says which views the version keeps up. Whoever changes the state or a map must call this.

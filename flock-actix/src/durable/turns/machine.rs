@@ -147,7 +147,8 @@ impl Machine {
         Turn {
             gate,
             version: self.version + 1,
-            has_changes: self.parts.has_changes(),
+            has_changes: self.parts.change_bird(),
+            is_unborn: !self.parts.row.exists(),
             is_first: self.discards.turn() <= 1,
             is_method: false,
             deletes: self.parts.row.deletes(),
@@ -206,13 +207,14 @@ impl Machine {
     fn seal(&mut self, gate: &Gate) -> Outcome {
         let turn = self.turn(gate);
         let mut changes = Changes::default();
+        let makes_version = turn.has_changes || self.parts.receipts.has_changes();
         let changes_jobs = self.parts.jobs.has_changes();
         self.parts.each().for_each(|part| part.seal(turn, &mut changes));
         self.parts.copies.seal_last(turn, self.parts.state.sealed(), changes_jobs, &mut changes);
-        self.version += u64::from(turn.has_changes);
+        self.version += u64::from(makes_version);
         let needs = self.version;
         let out = self.unpublished.get_or_insert_default();
-        out.has_version |= turn.has_changes;
+        out.has_version |= makes_version;
         out.weight += changes.weight();
         out.changes.absorb(changes);
         out.held.extend(take(&mut self.waiters).into_iter().map(|it| HeldAnswer { needs, ..it }));
@@ -303,6 +305,9 @@ impl Machine {
     }
 
     fn newest_version(&mut self, changes: Changes) -> Version {
+        if let Some(version) = self.parts.row.version_without_bird(self.version) {
+            return version.after(changes);
+        }
         let mut record = self.record.clone();
         self.parts.each().for_each(|part| part.record(&mut record));
         Version::new(self.version, self.parts.row.status, record)

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::durable::format::record::Record;
 use crate::durable::storage::gate::Gate;
 use crate::durable::views::kept::SpeciesViews;
-use crate::store::Changes;
+use crate::store::{Changes, Row};
 
 /// One part of a bird. It keeps the changes of the open turn apart from what is sealed.
 ///
@@ -47,6 +47,8 @@ pub(crate) struct Committed {
     pub(crate) entries: Vec<(Bytes, Bytes)>,
     /// Whether the bird exists in the store.
     pub(crate) has_row: bool,
+    /// The stopped row or the deletion marker of an earlier bird of this name.
+    pub(crate) remains: Option<Row>,
     pub(crate) views: Option<Arc<SpeciesViews>>,
 }
 
@@ -56,8 +58,10 @@ pub(crate) struct Turn<'a> {
     pub(crate) gate: &'a Gate,
     /// The number that the bird's next version gets. A turn without changes makes no version.
     pub(crate) version: u64,
-    /// Whether any participant has changes.
+    /// Whether any participant has changes. Receipts don't count while the bird `is_unborn`.
     pub(crate) has_changes: bool,
+    /// Whether no earlier turn has given the bird a row.
+    pub(crate) is_unborn: bool,
     /// Whether this is the turn of `hatch` and `started`.
     pub(crate) is_first: bool,
     /// Whether the turn is ending as that of a method, and so may yet be undone.

@@ -17,6 +17,11 @@ macro_rules! participants {
                 $(self.$name.has_changes())||*
             }
 
+            /// How many participants have changes.
+            fn changed(&self) -> usize {
+                0 $(+ usize::from(self.$name.has_changes()))*
+            }
+
             pub(super) fn each(&mut self) -> impl Iterator<Item = &mut dyn Participant> {
                 [$(&mut self.$name as &mut dyn Participant),*].into_iter()
             }
@@ -36,4 +41,14 @@ participants! {
     events: super::events::Events,
     row: super::row::RowPart,
     views: crate::durable::views::participant::Views,
+}
+
+impl Participants {
+    /// Whether the open turn changes the bird. A receipt alone doesn't create one.
+    pub(super) fn change_bird(&self) -> bool {
+        match self.row.exists() {
+            true => self.has_changes(),
+            false => self.changed() > usize::from(self.receipts.has_changes()),
+        }
+    }
 }

@@ -1,21 +1,33 @@
-//! The bird's existence as a participant of turns: its first commit creates it, and a turn can delete it.
+//! The bird's existence as a participant of turns: its first change creates it, and a turn can delete it.
 
 use crate::durable::format::receipts::RequestReceipt;
 use crate::durable::format::record::Birth;
+use crate::durable::storage::version::Version;
 use crate::durable::turns::participant::{Committed, Participant, Turn};
-use crate::store::{Changes, Status};
+use crate::store::{Changes, Row, Status};
 
 pub(crate) struct RowPart {
     pub(crate) status: Status,
     /// Set until a turn creates the row.
-    unborn: Option<Birth>,
+    unborn: Option<Box<Unborn>>,
     deletes: bool,
+}
+
+struct Unborn {
+    birth: Birth,
+    remains: Option<Row>,
 }
 
 impl RowPart {
     /// Whether the bird is in the store, or will be with its next commit.
     pub(crate) const fn exists(&self) -> bool {
         self.unborn.is_none()
+    }
+
+    /// The version of a bird that has written only receipts. The name's row stays as it is, but gets a new
+    /// stamp, so that no rival can handle the same key. `None` if the bird exists.
+    pub(super) fn version_without_bird(&self, number: u64) -> Option<Version> {
+        Some(Version::unchanged(self.unborn.as_ref()?.remains.as_ref()).numbered(number))
     }
 
     pub(crate) const fn delete(&mut self) {
@@ -29,7 +41,8 @@ impl RowPart {
 
 impl Participant for RowPart {
     fn load(bird: &mut Committed) -> Self {
-        let unborn = (!bird.has_row).then_some(bird.record.birth);
+        let birth = bird.record.birth;
+        let unborn = (!bird.has_row).then(|| Unborn { birth, remains: bird.remains.take() }.into());
         Self { status: Status::Live, unborn, deletes: false }
     }
 
@@ -38,7 +51,9 @@ impl Participant for RowPart {
     }
 
     fn seal(&mut self, turn: Turn<'_>, changes: &mut Changes) {
-        if let Some(Birth::Start(key)) = self.unborn.take_if(|_| turn.has_changes) {
+        if let Some(Birth::Start(key)) =
+            self.unborn.take_if(|_| turn.has_changes).map(|it| it.birth)
+        {
             changes.absorb(RequestReceipt::Start(key).changes());
         }
         if std::mem::take(&mut self.deletes) {

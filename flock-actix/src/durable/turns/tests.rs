@@ -126,6 +126,7 @@ impl<'a> Instance<'a> {
             record: record.unwrap_or(Record::new(Birth::Call(1), Bytes::new(), Vec::new())),
             entries: world.entries.clone().into_iter().collect(),
             has_row: status == Some(Status::Live),
+            remains: None,
             views: None,
         });
         let decode = || Some(Box::new(|bytes: &[u8]| codec::decode::<String>(bytes)) as _);
