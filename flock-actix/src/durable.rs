@@ -24,11 +24,13 @@
 //! - `signals`: Flock's own messages to a bird.
 //! - `handle`: what `Hatching` and feeds hold of an engine. `alarm`: the timer of reminders and jobs.
 //! - `failing`: the work in a row that fails, as operators see it. `retry`: what its kinds share.
+//! - `deaths`: pauses work that kills its process.
 //! - `warnings`: risky patterns in a bird's code. `headroom`: birds that come near their limits.
 //! - `strays`: the stored birds that no call reaches.
 
 mod alarm;
 pub(crate) mod calls;
+pub(crate) mod deaths;
 pub(crate) mod door;
 pub(crate) mod failing;
 pub(crate) mod format;

@@ -34,6 +34,15 @@ pub(crate) const KEYED_DEADLINE: Duration = Duration::from_secs(30);
 const FIRST_PAUSE: Duration = Duration::from_millis(5);
 const LAST_PAUSE: Duration = Duration::from_millis(500);
 
+tokio::task_local! {
+    static IS_REPEAT: bool;
+}
+
+/// Runs an attempt at a job. If that `is_repeat`, its keyed calls may repeat one that has crashed its bird.
+pub(crate) fn as_repeat<F: Future>(is_repeat: bool, attempt: F) -> impl Future<Output = F::Output> {
+    IS_REPEAT.scope(is_repeat, attempt)
+}
+
 impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
     /// Gives the call an idempotency key, so that it takes effect once. Flock repeats the call through
     /// crashes, moves and partitions until its deadline, which is 30 s by default.
@@ -184,9 +193,11 @@ impl<R: Send + 'static> Call<R> {
         let mut pause = FIRST_PAUSE;
         let mut crashes = 0;
         let mut is_in_doubt = false;
+        let mut is_repeat = IS_REPEAT.try_with(|it| *it).unwrap_or(false);
         loop {
             let within = deadline.since(plane.now()).min(plane.settings.call_deadline);
-            let terms = Terms::Once { key, has_crashed: crashes > 0 };
+            let terms = Terms::Once { key, is_repeat };
+            is_repeat = true;
             let error = match self.attempt(plane, terms, made, within).await {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,

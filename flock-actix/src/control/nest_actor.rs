@@ -179,6 +179,10 @@ impl NestActor {
                     if matches!(event, Event::Merged(_) | Event::Conflict { .. }) {
                         self.renew_trust(|_| Contact::Split);
                     }
+                    if let (Event::NestDown(_), Some(storage)) = (&event, Storage::of(&self.plane))
+                    {
+                        storage.deaths.note();
+                    }
                     if let Event::Moved { bird, to } = &event
                         && let Some(span) = self.moves.remove(bird)
                     {

@@ -187,6 +187,8 @@ impl Engine {
             if turns.version() != self.first_version.get() && work.reminders.is_due(turns, task) {
                 task.waker().wake_by_ref();
             }
+        } else if let Some(jobs) = &mut work.jobs {
+            jobs.hold_back(task);
         }
         Driven {
             has_held_messages_back: !is_open,

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::codec;
 use crate::durable::format::record::Record;
 use crate::durable::jobs::stored::{FailureKind, Stage, StoredJob, type_name};
+use crate::durable::jobs::waits::LongWaits;
 use crate::durable::outbox::stored::EncodedUndelivered;
 use crate::durable::reminders::stored::StoredReminder;
 use crate::durable::retry::compact;
@@ -75,6 +76,7 @@ pub(crate) struct Found {
     pub(crate) lasting: usize,
     /// Some of that work, with what is lasting first.
     pub(crate) work: Vec<FailingWork>,
+    pub(crate) long_waits: Option<LongWaits>,
 }
 
 impl FailingWork {
@@ -96,12 +98,14 @@ impl FailingWork {
                 // Only its bird has yet to learn of that.
                 Some(_) if job.ends_as == Some(FailureKind::Dropped) => None,
                 Some(wake_ups) => Some(Self::of_job(row, job).held_up_by(wake_ups)),
-                None => (!is_live || job.error.is_some()).then(|| Self::of_job(row, job)),
+                None => (!is_live || job.fails()).then(|| Self::of_job(row, job)),
             }
         });
         let reminders = record.reminders.all().iter().filter(|_| is_live);
         let reminders = reminders.filter_map(|it| match missed(it.fires_at()) {
             Some(wake_ups) => Some(Self::of_reminder(row, it).held_up_by(wake_ups)),
+            // Each reminder that was due at a restart gets a first mark.
+            None if it.is_marked() && it.failures() == 1 => None,
             None => it.retry.map(|_| Self::of_reminder(row, it)),
         });
         jobs.chain(reminders).collect()

@@ -38,6 +38,7 @@ use flock_proto::{Event, NestName};
 
 use crate::delivery::DataPlane;
 use crate::directory::Directory;
+use crate::durable::deaths::Deaths;
 use crate::durable::failing::Findings;
 use crate::durable::jobs::slots::NestJobs;
 use crate::durable::outbox::backlog::Backlog;
@@ -69,6 +70,7 @@ pub(crate) struct Storage {
     pub(crate) outboxes: Backlog,
     pub(crate) jobs: NestJobs,
     pub(crate) views: NestViews,
+    pub(crate) deaths: Deaths,
     pub(crate) failing: Findings,
     pub(crate) strays: KnownStrays,
     pub(crate) deletions: AnnouncedDeletions,
@@ -86,6 +88,7 @@ impl Storage {
             clocks: client.clocks.clone(),
             reads: Reads::new(client.clone()),
             committer: Committer::new(client.clone(), history.clone()),
+            deaths: Deaths::new(client.clocks.clone()),
             history,
             client,
             outboxes: Backlog::default(),

@@ -151,6 +151,9 @@ async fn ready(state: State) -> HttpResponse {
         crate::Problem::WorkFails { species, .. } => {
             format!("work of the species {species} keeps failing; see `flockctl failing`\n")
         }
+        crate::Problem::JobsWait { species, .. } => {
+            format!("jobs of the species {species} wait long to begin; see `flockctl status`\n")
+        }
         crate::Problem::UnknownStoredSpecies { species, .. }
         | crate::Problem::BirdsWithoutId { species, .. } => {
             let species = flock_proto::Shown(species);

@@ -139,6 +139,17 @@ pub enum Problem {
         /// Describes the oldest such work that this nest has read, with its last error.
         example: String,
     },
+    /// Jobs have waited for 30 s to begin, for a slot or for their bird's move. Each nest reports a share
+    /// of the birds, whether they are awake or asleep.
+    #[non_exhaustive]
+    JobsWait {
+        /// The name of the birds' species.
+        species: &'static str,
+        /// About how many birds have such a job.
+        birds: usize,
+        /// Describes the longest wait that this nest has read, with its reason.
+        example: String,
+    },
     /// The store has birds of a species that is durable on no nest, for example because it was renamed.
     /// They stay as they are, and their reminders, jobs and messages wait.
     #[non_exhaustive]
@@ -293,12 +304,13 @@ impl Flock {
         problems.extend(
             Storage::of(plane).and_then(|it| stalled(&it.outboxes.stalls(it.clocks.now()))),
         );
-        problems.extend(
-            Storage::of(plane)
-                .into_iter()
-                .flat_map(|it| it.failing.each(|name, it| fails(shown(plane, name), it)))
-                .flatten(),
-        );
+        if let Some(storage) = Storage::of(plane) {
+            let found = storage.failing.each(|name, found| {
+                let species = shown(plane, name);
+                [fails(species, found), waits(species, found)]
+            });
+            problems.extend(found.into_iter().flatten().flatten());
+        }
         problems.extend(strays(plane));
         let views = Storage::of(plane).into_iter().flat_map(|it| it.views.troubles());
         problems.extend(views.map(|(view, why)| Problem::ViewNeedsAttention { view, why }));
@@ -343,6 +355,11 @@ fn fails(species: &'static str, found: &Found) -> Option<Problem> {
         _ => format!("the {} {name} of {bird}: {error}", kind.as_str()),
     };
     Some(Problem::WorkFails { species, birds: found.lasting, example })
+}
+
+fn waits(species: &'static str, found: &Found) -> Option<Problem> {
+    let waits = found.long_waits.as_ref()?;
+    Some(Problem::JobsWait { species, birds: waits.birds, example: waits.example.text.clone() })
 }
 
 impl fmt::Display for Problem {
@@ -445,6 +462,11 @@ impl fmt::Display for Problem {
             Self::WorkFails { species, birds, example } => write!(
                 f,
                 "birds of species {species} with work that keeps failing: {birds}; for example {}",
+                Shown(example)
+            ),
+            Self::JobsWait { species, birds, example } => write!(
+                f,
+                "birds of species {species} with jobs that wait long to begin: {birds}; for example {}",
                 Shown(example)
             ),
             Self::UnknownStoredSpecies { species, example } => {

@@ -67,6 +67,8 @@ pub(crate) struct Valve {
     /// How long a commit takes to reach the store.
     distance: Duration,
     lacks_capabilities: bool,
+    /// The bird whose row another transaction has locked.
+    pub(crate) locked: Arc<Mutex<Option<&'static str>>>,
     /// The name of each row that was asked for.
     pub(crate) loaded: Arc<Mutex<Vec<BirdName>>>,
     /// The writes of the last commit.
@@ -85,7 +87,7 @@ impl Valve {
         self.is_set.notify_waiters();
     }
 
-    fn commits(&self) -> Commits {
+    pub(crate) fn commits(&self) -> Commits {
         *self.commits.lock().unwrap()
     }
 
@@ -140,6 +142,11 @@ impl Store for Valve {
             self.wait_while(Commits::Wait).await;
             if self.commits() == Commits::Fail {
                 return Err(StoreError::new(StoreErrorKind::Unavailable, "the disk is full"));
+            }
+            let locked = *self.locked.lock().unwrap();
+            if let Some(write) = writes.iter().find(|it| Some(it.row.name.as_str()) == locked) {
+                let error = StoreError::new(StoreErrorKind::Unavailable, "its row is locked");
+                return Err(error.due_to([write.row.name.clone()]));
             }
             *self.last.lock().unwrap() = writes.to_vec();
             for key in writes.iter().flat_map(|write| write.changes.receipts.keys()) {
@@ -268,6 +275,12 @@ impl Bench {
 
     pub(crate) fn clerk(&self, nest: usize, id: u64) -> BirdRef<Clerk> {
         self.nest(nest).by_id::<Clerk>(id).unwrap()
+    }
+
+    /// The problems of all nests, as operators read them.
+    pub(crate) fn problems(&self) -> String {
+        let problems = self.flock.nests().flat_map(|nest| nest.health().problems);
+        problems.map(|it| it.to_string() + "\n").collect()
     }
 
     /// The sum of a metric over all nests.

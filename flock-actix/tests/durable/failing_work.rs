@@ -4,12 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use flock_actix::store::{Bytes, Status};
 use flock_actix::{
     Builder, Flock, Hatch, Hatching, MethodError, Problem, Reminder, Stored, Undelivered, species,
 };
 
 use crate::bench::{Bench, HOUR, eventually};
 use crate::buyer::{Act, Buyer, Kind, Op, job};
+use crate::clerk::{self, tell};
 
 /// A nest that runs the next of these builds after each restart.
 async fn with_builds<const N: usize>(builds: [fn(Builder) -> Builder; N]) -> Bench {
@@ -118,4 +120,32 @@ async fn a_return_without_a_handler_names_its_receiver_and_a_wire_name_that_mend
     bench.flock.restart_all().await;
     bench.flock.advance(HOUR).await;
     assert_eq!(bench.nest(0).by_id::<MendedPayer>(1).unwrap().is_refunded().await, Ok(true));
+}
+
+#[simulated::test]
+async fn a_message_is_not_shown_as_stalled_once_it_has_left_its_outbox() {
+    let bench = Bench::new(1).await;
+    bench.diary.note("2 is ill");
+    let sender = bench.clerk(0, 1);
+    tell(&sender, [clerk::Op::Send(2, vec![clerk::Op::Push(1)]), clerk::Op::Stop]).await;
+    eventually(async || bench.problems().contains("stalled messages")).await;
+    // As if another nest had delivered it.
+    let mut row = bench.store.row("clerk-1").await.unwrap();
+    row.status = Status::Deleted;
+    row.record = Bytes::new();
+    row.wake_at = None;
+    bench.store.overwrite(row).await;
+    tokio::time::sleep(Duration::from_secs(15)).await;
+    assert!(!bench.problems().contains("stalled messages"), "{}", bench.problems());
+}
+
+#[simulated::test]
+async fn a_job_that_ends_without_a_further_attempt_does_not_fail() {
+    let bench = Bench::with_buyers(1, |nest| nest).await;
+    bench.tell(1, [job(Kind::Usual, "a", [Act::Fail])]).await;
+    example(&bench, 1).await;
+    // The bird takes the job's result only when it has dozed.
+    bench.tell(1, [Op::Cancel("a".into()), Op::Doze]).await;
+    eventually(async || !bench.problems().contains("keeps failing")).await;
+    assert_eq!(bench.diary.lines("offer"), [""; 0]);
 }

@@ -20,6 +20,7 @@
 //! - `failover`: a store that loses commits.
 //! - `budget`: birds that sleep early, because memory has a budget.
 //! - `buyer`: a bird with jobs. `jobs`: their tests.
+//! - `deaths`: work that kills its process. `unborn`: calls that change nothing create no bird.
 //! - `failing_work`: what health says about work that a build can't do.
 //! - `guide`: the test that the manual quotes.
 //! - `timers`: birds that note the time. `time`: `TestFlock::advance`. `residents`: the birds that it
@@ -30,6 +31,7 @@ mod birds;
 mod budget;
 mod buyer;
 mod clerk;
+mod deaths;
 mod deletions;
 mod deploy;
 mod effects;

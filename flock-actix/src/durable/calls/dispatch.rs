@@ -9,6 +9,7 @@ use crate::delivery::envelope::Envelope;
 use crate::durable::calls::answers::Answers;
 use crate::durable::calls::claims::{self, KeyRules, Ruling};
 use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
+use crate::durable::format::receipts::ASK_PREFIX;
 use crate::durable::signals::deletions::{self, DELETING};
 use crate::durable::signals::remedies::{self, REMEDY};
 use crate::durable::signals::wake::{CHECK, CHIRP};
@@ -59,8 +60,12 @@ impl Dispatch<'_> {
             Err(error) => return call.into_reply().fail(error),
         };
         // Flock's own repeats must not count towards the restart limit, or they would ground the bird.
-        let is_excused =
-            matches!(wrapped.terms, Terms::Outbox { .. } | Terms::Once { has_crashed: true, .. });
+        let is_excused = match wrapped.terms {
+            Terms::Outbox { .. } => true,
+            // A nest of version 0.1.3 doesn't flag each repeat of an ask.
+            Terms::Once { key, is_repeat } => is_repeat || key.starts_with(ASK_PREFIX.as_bytes()),
+            Terms::Fresh | Terms::Withdrawal { .. } => false,
+        };
         let _excuse = is_excused.then(|| in_flight.excuses.begin());
         let head = call.body.len() - wrapped.payload.len();
         call.info.message = wrapped.message;

@@ -21,9 +21,9 @@ const MAX_REASON: usize = 1000;
 pub(crate) enum Terms<'a> {
     /// The bird checks its row first.
     Fresh,
-    /// The bird handles the message unless it has seen this key. If an earlier attempt `has_crashed`,
-    /// a further panic doesn't count towards the bird's restart limit.
-    Once { key: &'a [u8], has_crashed: bool },
+    /// The bird handles the message unless it has seen this key. If Flock repeats the call, a
+    /// panic doesn't count towards the bird's restart limit.
+    Once { key: &'a [u8], is_repeat: bool },
     /// The bird handles an outbox message, if it has handled the outbox message `after` or if that is 0. The answer
     /// is `false` if the outbox message was withdrawn.
     Outbox { outbox: u64, number: u64, after: u64 },
@@ -53,7 +53,7 @@ impl<'a> Wrapped<'a> {
         let mut body = Vec::with_capacity(self.payload.len() + 64);
         let (kind, numbers): (u8, &[u64]) = match self.terms {
             Terms::Fresh => (0, &[]),
-            Terms::Once { has_crashed, .. } => (1 + u8::from(has_crashed), &[]),
+            Terms::Once { is_repeat, .. } => (1 + u8::from(is_repeat), &[]),
             Terms::Outbox { outbox, number, after } => (3, &[outbox, number, after]),
             Terms::Withdrawal { outbox, number } => (4, &[outbox, number]),
         };
@@ -77,7 +77,7 @@ impl<'a> Wrapped<'a> {
             0 => Terms::Fresh,
             1 | 2 => {
                 let length = usize::from(*rest.split_off_first()?);
-                Terms::Once { key: rest.split_off(..length)?, has_crashed: kind == 2 }
+                Terms::Once { key: rest.split_off(..length)?, is_repeat: kind == 2 }
             }
             3 => Terms::Outbox { outbox: next()?, number: next()?, after: next()? },
             4 => Terms::Withdrawal { outbox: next()?, number: next()? },
@@ -150,8 +150,8 @@ mod tests {
         let number = |n: u64| n.to_le_bytes().to_vec();
         for (terms, kind, fields) in [
             (Terms::Fresh, 0, vec![]),
-            (Terms::Once { key: b"ab", has_crashed: false }, 1, b"\x02ab".to_vec()),
-            (Terms::Once { key: b"ab", has_crashed: true }, 2, b"\x02ab".to_vec()),
+            (Terms::Once { key: b"ab", is_repeat: false }, 1, b"\x02ab".to_vec()),
+            (Terms::Once { key: b"ab", is_repeat: true }, 2, b"\x02ab".to_vec()),
             (Terms::Outbox { outbox: 1, number: 3, after: 2 }, 3, [1, 3, 2].map(number).concat()),
             (Terms::Withdrawal { outbox: 1, number: 3 }, 4, [1, 3].map(number).concat()),
         ] {

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::durable::deaths::Suspicion;
 use crate::durable::format::wake_at::WakeAt;
 use crate::durable::jobs::stored::JobList;
 use crate::durable::outbox::stored::Outbox;
@@ -49,6 +50,9 @@ pub(crate) struct Record {
     /// outbox. Older builds drop it, which only makes a restore more careful.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) effects: Option<u64>,
+    /// Set before a wake-up that may have killed a nest. The first commit of the instance removes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) suspicion: Option<Suspicion>,
 }
 
 /// Tells a bird from earlier and later birds of the same name.
@@ -89,6 +93,7 @@ impl Record {
             has_named_maps: false,
             jobs: None,
             effects: None,
+            suspicion: None,
         }
     }
 

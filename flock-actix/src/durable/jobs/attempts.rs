@@ -11,14 +11,13 @@ use std::time::Duration;
 use flock_proto::Suspension;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, Interval, interval};
+use tokio::time::Instant;
 
+use crate::durable::format::receipts::ASK_PREFIX;
+use crate::durable::jobs::delayed_move::{Begun, DelayedMove};
 use crate::durable::jobs::stored::{JobList, Stage, StoredJob};
 use crate::durable::jobs::supervised::{Outcome, Supervised};
 use crate::durable::turns::Turns;
-
-/// How often a bird whose move is delayed looks at the reasons to go that don't wake it.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 #[derive(Default)]
 pub(crate) struct Attempts {
@@ -32,6 +31,9 @@ pub(crate) struct Attempts {
 struct Entry {
     key: String,
     ticket: u64,
+    begun: Begun,
+    /// How many rollbacks of the store the nest had seen when the attempt began.
+    rollbacks: u64,
     task: JoinHandle<Outcome>,
     outcome: Option<Outcome>,
     /// The version of the current instance that has the outcome. Until that is committed, the next
@@ -45,14 +47,6 @@ struct Entry {
     test: Option<super::test_attempt::TestAttempt>,
 }
 
-struct DelayedMove {
-    why: Suspension,
-    look: Interval,
-    /// When the last attempt has finished.
-    finished_at: Option<Instant>,
-    task: Option<Waker>,
-}
-
 /// What this nest knows about an attempt at a job.
 pub(super) enum Own {
     Running { may_stop: bool },
@@ -60,15 +54,18 @@ pub(super) enum Own {
 }
 
 impl Attempts {
-    /// Call this for each new instance, with the jobs that it has loaded.
-    pub(super) fn on_hatch(&self, jobs: &JobList) {
+    /// Call this for each new instance, with the jobs that it has loaded, and the number of the store's
+    /// rollbacks that the nest has seen.
+    pub(super) fn on_hatch(&self, jobs: &JobList, rollbacks: u64) {
         let is_open = |key: &str| {
             jobs.list.iter().any(|it| it.key == key && !matches!(it.stage, Stage::Ended { .. }))
         };
         self.entries.borrow_mut().retain_mut(|entry| {
             entry.recorded_in = None;
             entry.is_stopping = false;
-            is_open(&entry.key)
+            // The effect of an ask is in the store, so it may be gone although its answer has arrived.
+            let may_be_undone = entry.key.starts_with(ASK_PREFIX) && entry.rollbacks != rollbacks;
+            is_open(&entry.key) && !may_be_undone
         });
     }
 
@@ -80,6 +77,8 @@ impl Attempts {
         let entry = Entry {
             key,
             ticket,
+            begun: Begun { at: Instant::now(), type_name: attempt.slot.of.name },
+            rollbacks: storage.history.rollbacks(),
             #[cfg(feature = "testing")]
             test: attempt.test.clone(),
             task: actix_rt::spawn(attempt.run(storage.clone(), turns.committed(), stop.clone())),
@@ -133,7 +132,7 @@ impl Attempts {
             #[cfg(feature = "testing")]
             drop(entry.test.take());
         }
-        self.delayed_move.borrow().iter().flat_map(|it| &it.task).for_each(Waker::wake_by_ref);
+        self.delayed_move.borrow().iter().for_each(DelayedMove::wake);
     }
 
     pub(super) fn forget_committed(&self, committed: u64) {
@@ -154,15 +153,21 @@ impl Attempts {
     pub(crate) fn delay_move(&self, why: Suspension) -> Option<usize> {
         let count = self.entries.borrow().iter().filter(|it| it.recorded_in.is_none()).count();
         let waits = count > 0 && matches!(why, Suspension::Move | Suspension::LastNest);
-        let delay =
-            || DelayedMove { why, look: interval(LOOK_EVERY), finished_at: None, task: None };
-        self.delayed_move.replace(waits.then(delay));
+        let earlier = self.delayed_move.take().filter(|it| it.why == why);
+        self.delayed_move.replace(waits.then(|| earlier.unwrap_or_else(|| DelayedMove::new(why))));
         waits.then_some(count)
     }
 
     #[inline]
     pub(crate) fn delays_move(&self) -> bool {
         self.delayed_move.borrow().is_some()
+    }
+
+    /// Whether a delayed move lets a job of this type begin.
+    pub(super) fn may_begin(&self, type_name: &str) -> bool {
+        let entries = self.entries.borrow();
+        let running = entries.iter().filter(|it| it.outcome.is_none()).map(|it| it.begun);
+        self.delayed_move.borrow_mut().as_mut().is_none_or(|it| it.admits(type_name, running))
     }
 
     /// Ready when a move that was delayed may go on. A bird that can't record the outcomes within
@@ -177,8 +182,7 @@ impl Attempts {
         let Some(waiting) = delayed.as_mut() else { return Poll::Pending };
         let cx = &mut Context::from_waker(task);
         let now = Instant::now();
-        waiting.task = Some(task.clone());
-        while waiting.look.poll_tick(cx).is_ready() {}
+        waiting.watch(cx);
         self.poll(cx);
         let entries = self.entries.borrow();
         let have_finished = entries.iter().all(|it| it.outcome.is_some());

@@ -12,6 +12,7 @@ use crate::codec::{self, Format};
 use crate::delivery::field_rules::FieldRules;
 use crate::durable::format::record::WITH_JOBS;
 use crate::durable::jobs::attempt::{Attempt, AttemptError};
+use crate::durable::jobs::cuts::Cuts;
 use crate::durable::jobs::policy::JobPolicy;
 use crate::durable::jobs::slots::JobKind;
 use crate::durable::jobs::stored::{MAX_VALUE, Stage, StoredJob};
@@ -181,6 +182,8 @@ impl<T> Stored<T> {
             failed_at: 0,
             ends_as: None,
             stage: Stage::Ready { since: now },
+            cuts: Cuts::default(),
+            waits_for_move: false,
         };
         self.turns.change(|parts, turn| parts.jobs.start(turn, job)).map(|()| key)
     }

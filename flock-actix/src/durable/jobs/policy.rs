@@ -45,8 +45,10 @@ impl JobPolicy {
         self
     }
 
-    /// Sets how many attempts are made at most. An attempt that its nest's end interrupts counts, too,
-    /// so a job with one attempt never runs twice. Default: 25.
+    /// Sets how many attempts are made at most. Default: 25.
+    ///
+    /// An attempt that the end of its nest interrupts doesn't count, unless the job seems to kill its
+    /// process. A job with one attempt has no such excuse, and so never runs twice.
     ///
     /// # Panics
     /// If `count` is 0.

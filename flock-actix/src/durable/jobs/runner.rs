@@ -7,7 +7,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::task::{Context, Poll};
+use std::task::Context;
 
 use flock_proto::Event;
 
@@ -17,13 +17,14 @@ use crate::codec::{self, Format};
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::durable::alarm::Alarm;
 use crate::durable::calls::methods::end_notice;
+use crate::durable::deaths::marked::Marked;
 use crate::durable::jobs::attempt::Attempt;
 use crate::durable::jobs::attempts::Attempts;
 use crate::durable::jobs::done::EncodedDone;
 use crate::durable::jobs::job::{JobType, Work};
-use crate::durable::jobs::slots::{Slot, Slots, Waiter};
+use crate::durable::jobs::slots::{Slot, Waiters};
 use crate::durable::jobs::steps::{self, Moment, Step};
-use crate::durable::jobs::stored::{FailureKind, JobResult, Stage, StoredJob};
+use crate::durable::jobs::stored::{FailureKind, JobResult, Stage, StoredJob, type_name};
 use crate::durable::jobs::supervised::Supervised;
 use crate::durable::life::loaded::Loaded;
 use crate::durable::retry::unreadable;
@@ -47,8 +48,9 @@ pub(crate) struct JobRunner {
     entry: Arc<BirdEntry>,
     handlers: &'static Handlers,
     flock: Arc<Flock>,
-    /// One for each type of which a job waits for a slot.
-    waiters: Vec<Waiter>,
+    waiters: Waiters,
+    /// The jobs whose results are offered once their marks are committed.
+    marked: Vec<Marked<StoredJob>>,
     alarm: Alarm,
 }
 
@@ -61,14 +63,16 @@ impl JobRunner {
         flock: &Arc<Flock>,
     ) -> Option<Box<Self>> {
         let attempts = loaded.attempts.clone()?;
-        attempts.on_hatch(loaded.turns.parts().jobs.all());
+        let rollbacks = loaded.turns.gate().storage().history.rollbacks();
+        attempts.on_hatch(loaded.turns.parts().jobs.all(), rollbacks);
         Some(Box::new(Self {
             turns: loaded.turns.clone(),
             attempts,
             entry: entry.clone(),
             handlers,
             flock: flock.clone(),
-            waiters: Vec::new(),
+            waiters: Waiters::default(),
+            marked: Vec::new(),
             alarm: Alarm::default(),
         }))
     }
@@ -81,6 +85,10 @@ impl JobRunner {
         task: &mut Context<'_>,
     ) {
         self.attempts.forget_committed(self.turns.gate().last_committed());
+        self.waiters.go_on();
+        // An operator may have dropped a job since it was marked.
+        let has = |key: &str| self.turns.parts().jobs.all().list.iter().any(|it| it.key == key);
+        self.marked.retain(|it| has(&it.original.key));
         if self.turns.parts().jobs.all().list.is_empty() || self.entry.phase() != BirdPhase::Running
         {
             return self.waiters.clear();
@@ -93,6 +101,11 @@ impl JobRunner {
         if actor.is_waiting() {
             self.waiters.clear();
         }
+    }
+
+    /// Call this in place of [`Self::poll`] while the bird waits for its store.
+    pub(crate) fn hold_back(&mut self, task: &mut Context<'_>) {
+        self.waiters.hold_back(task);
     }
 
     fn take_steps(
@@ -130,7 +143,6 @@ impl JobRunner {
         let parts = turns.parts();
         let jobs = parts.jobs.all();
         let now = storage.clocks.system_time();
-        let may_begin = !self.attempts.delays_move() && !storage.jobs.is_leaving();
         let mut lacking = Vec::<(&str, _)>::new();
         let mut next = i64::MAX;
         let first = jobs.list.len().min(*cursor);
@@ -140,26 +152,35 @@ impl JobRunner {
             let own = self.attempts.of(job);
             let job_type = self.job_type(job);
             let policy = job_type.map(|(_, it)| it.policy);
-            match (Moment { now, policy, storage }).step(job, own) {
+            let moment = Moment { now, policy, storage };
+            let marked = self.marked.iter().find(|it| it.original.key == job.key);
+            let step = match (marked, &job.stage) {
+                (Some(marked), _) if !marked.is_committed(turns.gate()) => Err(i64::MAX),
+                (Some(_), Stage::Ended { result, .. }) => Ok(Step::Offer(result.clone())),
+                _ => moment.step(job, own),
+            };
+            let step = match step {
+                Ok(Step::Begin) if !self.may_begin(job) => moment.behind_move(job),
+                step => step,
+            };
+            match step {
                 Err(until) => next = next.min(until),
-                Ok(Step::Begin) if !may_begin => {}
                 Ok(Step::Begin) if let Some((name, job_type)) = job_type => {
                     if !lacking.iter().any(|(lacks, _)| *lacks == name) {
                         let slots = storage.jobs.slots(job_type.kind(name));
-                        if let Some(slot) = self.take_slot(&slots, task) {
+                        if let Some(slot) = self.waiters.take(&slots, task) {
                             return Some((job.clone(), Step::Begin, Some(slot)));
                         }
                         lacking.push((name, slots));
                     }
-                    if !matches!(job.stage, Stage::Ready { .. }) {
-                        let ready = StoredJob { stage: Stage::Ready { since: now }, ..job.clone() };
+                    if let Some(ready) = steps::lacking_slot(job, now) {
                         return Some((job.clone(), Step::Update(ready.into()), None));
                     }
                 }
                 Ok(step) => return Some((job.clone(), step, None)),
             }
         }
-        self.waiters.retain(|waiter| lacking.iter().any(|(_, it)| Arc::ptr_eq(it, &waiter.of)));
+        self.waiters.retain(|slots| lacking.iter().any(|(_, it)| Arc::ptr_eq(it, slots)));
         let must_look_again = jobs.waits_in_several_queues() && jobs.look_again <= now;
         drop(parts);
         if must_look_again {
@@ -172,28 +193,15 @@ impl JobRunner {
         None
     }
 
-    fn take_slot(&mut self, slots: &Arc<Slots>, task: &mut Context<'_>) -> Option<Slot> {
-        let at = match self.waiters.iter().position(|it| Arc::ptr_eq(&it.of, slots)) {
-            Some(at) => at,
-            None if let Some(slot) = slots.try_take() => return Some(slot),
-            None => {
-                self.waiters.push(slots.wait());
-                self.waiters.len() - 1
-            }
-        };
-        let Poll::Ready(slot) = self.waiters[at].poll(task) else { return None };
-        self.waiters.swap_remove(at);
-        Some(slot)
+    fn may_begin(&self, job: &StoredJob) -> bool {
+        !self.storage().jobs.is_leaving() && self.attempts.may_begin(type_name(&job.message))
     }
 
     /// Stores a job's next stage, and with it the outcome of its attempt.
     fn update(&self, job: StoredJob) {
         let key = job.key.clone();
-        if let (Stage::Pausing { .. } | Stage::Ended { .. }, Some(why)) = (&job.stage, &job.error) {
-            let bird = self.entry.name.clone();
-            let job = job.name.clone();
-            let why = why.clone();
-            self.storage().report(Event::JobFailed { bird, job, why });
+        if matches!(job.stage, Stage::Pausing { .. } | Stage::Ended { .. }) {
+            self.report_error(&job);
         }
         self.turns.change(|parts, _| parts.jobs.replace(job));
         self.turns.end(End::Keep);
@@ -212,13 +220,15 @@ impl JobRunner {
         let ticket = storage.random();
         let nest = self.entry.home.name.as_str().into();
         let stage = Stage::Running { ticket, nest, since: now };
-        let job = StoredJob { attempts: job.attempts.saturating_add(1), stage, ..job };
+        let attempts = job.attempts.saturating_add(1);
+        let job = StoredJob { attempts, stage, waits_for_move: false, ..job };
         let span = spans::attempt(job.trace.as_ref(), &self.entry.name, slot.of.name, job.attempts);
         let attempt = Supervised {
             work,
             slot,
             span,
             policy: job_type.policy,
+            is_repeat: attempts > 1,
             #[cfg(feature = "testing")]
             test: super::test_attempt::TestAttempt::begin(
                 self.turns.gate(),
@@ -256,12 +266,18 @@ impl JobRunner {
     /// Passes a result to the bird's method, in a turn that also removes the job. If that turn is
     /// undone, stores the result instead.
     fn offer(
-        &self,
+        &mut self,
         actor: &mut dyn AnyActor,
         in_flight: &InFlight,
         job: StoredJob,
         result: JobResult,
     ) {
+        let marked = self.marked.extract_if(.., |it| it.original.key == job.key).next();
+        if marked.is_none() && self.mark(&job, &result) {
+            return;
+        }
+        let is_reported = matches!(job.stage, Stage::Ended { .. });
+        let job = marked.as_ref().map_or(job, |it| it.original.clone());
         let error = if self.attempts.begin_offer(&job.key) {
             // A panic here must not ground the bird, because Flock itself repeats the message.
             let _excuse = in_flight.excuses.begin();
@@ -278,7 +294,7 @@ impl JobRunner {
             Some("the bird has crashed in it".into())
         };
         self.attempts.end_offer();
-        if !matches!(job.stage, Stage::Ended { .. }) {
+        if !is_reported {
             self.report_result(&job, &result);
         }
         match error {
@@ -287,6 +303,31 @@ impl JobRunner {
                 let now = self.storage().clocks.system_time();
                 self.update(steps::not_taken(&job, result, &why, now));
             }
+        }
+    }
+
+    /// Stores the result with a mark, if its method may have killed a nest. Returns whether it has.
+    fn mark(&mut self, job: &StoredJob, result: &JobResult) -> bool {
+        let storage = self.turns.gate().storage();
+        let moment = Moment { now: storage.clocks.system_time(), policy: None, storage };
+        let Some(mark) = moment.marked(job, result) else { return false };
+        if job.is_marked() {
+            self.report_error(job);
+        } else if !matches!(job.stage, Stage::Ended { .. }) {
+            self.report_result(job, result);
+        }
+        self.marked.push(self.turns.change(|parts, turn| {
+            parts.jobs.replace(mark);
+            Marked::new(job.clone(), turn)
+        }));
+        self.turns.end(End::Keep);
+        true
+    }
+
+    fn report_error(&self, job: &StoredJob) {
+        if let Some(why) = job.error.clone() {
+            let bird = self.entry.name.clone();
+            self.storage().report(Event::JobFailed { bird, job: job.name.clone(), why });
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::any::TypeId;
 use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -9,7 +10,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
-use tokio::time::Instant;
+use tokio::time::{Instant, Sleep, sleep};
 
 use crate::durable::jobs::stored::type_name;
 use crate::runtime::lock;
@@ -19,6 +20,10 @@ use crate::runtime::watched::Watched;
 /// that is down often fails at once, and a backlog would then use all of the nest's time.
 const FAILURES_BEFORE_REST: u32 = 32;
 const REST: Duration = Duration::from_secs(1);
+
+/// How long a slot waits for a bird that waits for its store. A locked row would otherwise keep the slots
+/// of its bird from all others.
+pub(super) const SLOT_WAITS_FOR: Duration = Duration::from_millis(500);
 
 /// A type of job that a species can start.
 #[derive(Clone, Copy, Debug)]
@@ -63,9 +68,17 @@ pub(crate) struct Slot {
 }
 
 /// A bird's place among those that wait for a slot.
-pub(crate) struct Waiter {
-    pub(crate) of: Arc<Slots>,
+struct Waiter {
+    of: Arc<Slots>,
     permit: Pin<Box<dyn Future<Output = Result<OwnedSemaphorePermit, AcquireError>>>>,
+}
+
+/// One bird's places: one for each type of which a job waits for a slot.
+#[derive(Default)]
+pub(super) struct Waiters {
+    all: Vec<Waiter>,
+    /// Set while the bird can't use a slot. It gives its places up when this time is over.
+    held_back: Option<Pin<Box<Sleep>>>,
 }
 
 impl NestJobs {
@@ -129,7 +142,12 @@ impl Slots {
         self.free.clone().try_acquire_owned().ok().map(|permit| self.slot(permit))
     }
 
-    pub(crate) fn wait(self: &Arc<Self>) -> Waiter {
+    pub(super) async fn take(self: &Arc<Self>) -> Slot {
+        let mut waiter = self.wait();
+        poll_fn(|task| waiter.poll(task)).await
+    }
+
+    fn wait(self: &Arc<Self>) -> Waiter {
         self.waiting.fetch_add(1, Relaxed);
         Waiter { of: self.clone(), permit: Box::pin(self.free.clone().acquire_owned()) }
     }
@@ -155,7 +173,7 @@ impl Slot {
         } else if failures.fetch_add(1, Relaxed) >= FAILURES_BEFORE_REST {
             let permit = self.permit.take();
             tokio::spawn(async move {
-                tokio::time::sleep(REST).await;
+                sleep(REST).await;
                 drop(permit);
             });
         }
@@ -168,9 +186,48 @@ impl Drop for Slot {
     }
 }
 
+impl Waiters {
+    /// Returns a slot, or else keeps a place. The task is then woken when the slot is there.
+    pub(super) fn take(&mut self, slots: &Arc<Slots>, task: &mut Context<'_>) -> Option<Slot> {
+        let at = match self.all.iter().position(|it| Arc::ptr_eq(&it.of, slots)) {
+            Some(at) => at,
+            None if let Some(slot) = slots.try_take() => return Some(slot),
+            None => {
+                self.all.push(slots.wait());
+                self.all.len() - 1
+            }
+        };
+        let Poll::Ready(slot) = self.all[at].poll(task) else { return None };
+        self.all.swap_remove(at);
+        Some(slot)
+    }
+
+    pub(super) fn retain(&mut self, is_needed: impl Fn(&Arc<Slots>) -> bool) {
+        self.all.retain(|it| is_needed(&it.of));
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.all.clear();
+    }
+
+    /// Call this in each poll in which the bird can't use a slot, and [`Self::go_on`] in the others.
+    pub(super) fn hold_back(&mut self, task: &mut Context<'_>) {
+        if !self.all.is_empty() {
+            let time = self.held_back.get_or_insert_with(|| Box::pin(sleep(SLOT_WAITS_FOR)));
+            if time.as_mut().poll(task).is_ready() {
+                self.all.clear();
+            }
+        }
+    }
+
+    pub(super) fn go_on(&mut self) {
+        self.held_back = None;
+    }
+}
+
 impl Waiter {
     /// Don't poll again after `Ready`.
-    pub(crate) fn poll(&mut self, task: &mut Context<'_>) -> Poll<Slot> {
+    fn poll(&mut self, task: &mut Context<'_>) -> Poll<Slot> {
         match self.permit.as_mut().poll(task) {
             Poll::Ready(Ok(permit)) => Poll::Ready(self.of.slot(permit)),
             // The semaphore is never closed.

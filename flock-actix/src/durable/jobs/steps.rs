@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use flock_proto::reminder_backoff;
 
+use crate::durable::deaths::{DIED, PROBATION};
 use crate::durable::format::time::micros;
 use crate::durable::jobs::attempt::{AttemptError, Next};
 use crate::durable::jobs::attempts::Own;
@@ -20,6 +21,10 @@ const LAST_PAUSE: Duration = Duration::from_secs(600);
 /// A pause beyond this is probably a Unix time that was taken for a duration.
 const LONGEST_LIKELY_PAUSE: Duration = Duration::from_hours(366 * 24);
 
+/// After this many microseconds, a job that waits for its bird's move says so in the record.
+const NOTE_MOVE_AFTER: i64 = 5_000_000;
+
+const NOT_TAKEN: &str = "the method that takes its result has failed";
 const INTERRUPTED: &str = "its attempt was interrupted";
 
 pub(super) enum Step {
@@ -50,12 +55,17 @@ impl Moment<'_> {
             (_, Some(Own::Running { may_stop: true })) if job.ends_as.is_some() => {
                 Ok(Step::Interrupt)
             }
-            (_, Some(Own::Running { .. })) => Err(i64::MAX),
-            (_, Some(Own::Finished(outcome))) => Ok(self.after_attempt(job, outcome)),
-            (Stage::Running { nest, .. }, None) => {
-                let why = format!("{INTERRUPTED} on the nest {nest}");
-                Ok(self.after_error(job, AttemptError::passing(why)))
+            (Stage::Running { since, .. }, Some(Own::Running { .. })) if job.cuts.on_probation => {
+                match since.saturating_add(PROBATION) {
+                    end if end > self.now => Err(end),
+                    _ => Ok(Step::Update(off_probation(job).into())),
+                }
             }
+            (_, Some(Own::Running { .. })) => Err(i64::MAX),
+            (_, Some(Own::Finished(outcome))) => {
+                Ok(self.after_attempt(&off_probation(job), outcome))
+            }
+            (Stage::Running { nest, .. }, None) => Ok(self.after_death(job, nest)),
             _ if let Some(failure) = self.reason_to_end(job) => Ok(Step::Offer(Err(failure))),
             (Stage::Pausing { until }, None) if *until > self.now => Err(*until),
             (Stage::Pausing { .. } | Stage::Ready { .. }, None) => Ok(Step::Begin),
@@ -71,11 +81,57 @@ impl Moment<'_> {
                 StoredJob { attempts: job.attempts.saturating_sub(1), ..ready() }.into(),
             ),
             Outcome::Interrupted => {
-                let cut = StoredJob { error: Some(INTERRUPTED.into()), ..job.clone() };
+                let again = StoredJob { cuts: job.cuts.after_leave(), ..ready() };
+                let cut = StoredJob { error: Some(INTERRUPTED.into()), ..again.clone() };
                 self.reason_to_end(&cut)
-                    .map_or(Step::Update(ready().into()), |it| Step::Offer(Err(it)))
+                    .map_or(Step::Update(again.into()), |it| Step::Offer(Err(it)))
             }
         }
+    }
+
+    /// The record names an attempt that this nest doesn't know.
+    fn after_death(&self, job: &StoredJob, nest: &str) -> Step {
+        let why = format!("{INTERRUPTED} on the nest {nest}");
+        let mut job =
+            StoredJob { cuts: job.cuts.after_death(), error: Some(why.clone()), ..job.clone() };
+        if let Some(failure) = self.reason_to_end(&job) {
+            return Step::Offer(Err(failure));
+        }
+        let earliest = self.end_of_pause(&job);
+        let until = job.cuts.plan(earliest, self.now, &self.storage.deaths);
+        Step::Update(failed(&job, why, Stage::Pausing { until }, self.now).into())
+    }
+
+    /// When the pause ends that the policy makes after the job's last attempt.
+    fn end_of_pause(&self, job: &StoredJob) -> i64 {
+        let policy = self.policy.unwrap_or_default();
+        let pause = policy.pause(job.cuts.counted(job.attempts, &policy), self.storage.random());
+        self.now.saturating_add(micros(pause))
+    }
+
+    /// The next step of a job that could begin, if its bird weren't about to move.
+    pub(super) fn behind_move(&self, job: &StoredJob) -> Result<Step, i64> {
+        let Stage::Ready { since } = job.stage else { return Err(i64::MAX) };
+        match since.saturating_add(NOTE_MOVE_AFTER) {
+            _ if job.waits_for_move => Err(i64::MAX),
+            time if time > self.now => Err(time),
+            _ => Ok(Step::Update(StoredJob { waits_for_move: true, ..job.clone() }.into())),
+        }
+    }
+
+    /// The job with its result and a mark, if the method for that result may have killed a nest.
+    pub(super) fn marked(&self, job: &StoredJob, result: &JobResult) -> Option<StoredJob> {
+        let deaths = &self.storage.deaths;
+        let due = match job.stage {
+            Stage::Ended { until, .. } => until,
+            _ => job.started_at,
+        };
+        (job.is_marked() || deaths.suspects(due)).then(|| {
+            let failures = failed_offers(job).saturating_add(1);
+            let until = self.now.saturating_add(deaths.pause(failures));
+            let stage = Stage::Ended { result: result.clone(), failures, until };
+            failed(job, format!("{NOT_TAKEN}: {DIED}"), stage, self.now)
+        })
     }
 
     fn after_error(&self, job: &StoredJob, AttemptError { why, next }: AttemptError) -> Step {
@@ -89,10 +145,7 @@ impl Moment<'_> {
                 warn_of_long_pause(job, until.saturating_sub(self.now));
                 until
             }
-            Next::Retry(None) => {
-                let policy = self.policy.unwrap_or_default();
-                self.now.saturating_add(micros(policy.pause(job.attempts, self.storage.random())))
-            }
+            Next::Retry(None) => self.end_of_pause(job),
         };
         let job = failed(job, why, Stage::Pausing { until }, self.now);
         self.reason_to_end(&job).map_or(Step::Update(job.into()), |it| Step::Offer(Err(it)))
@@ -100,7 +153,8 @@ impl Moment<'_> {
 
     /// Why a job without a running attempt gets no further one, if that is so.
     fn reason_to_end(&self, job: &StoredJob) -> Option<JobFailure> {
-        let is_spent = self.policy.is_some_and(|policy| job.attempts >= policy.attempts);
+        let is_spent =
+            self.policy.is_some_and(|it| job.cuts.counted(job.attempts, &it) >= it.attempts);
         let kind = job.ends_as.or(is_spent.then_some(FailureKind::OutOfAttempts))?;
         let why = match kind {
             FailureKind::Cancelled => "the bird has cancelled it",
@@ -109,6 +163,16 @@ impl Moment<'_> {
         };
         Some(JobFailure { kind, why: why.into(), may_have_run: job.attempts > 0 })
     }
+}
+
+/// The job as it waits for a slot. `None` if the record says so already.
+pub(super) fn lacking_slot(job: &StoredJob, now: i64) -> Option<StoredJob> {
+    let since = match job.stage {
+        Stage::Ready { .. } if !job.waits_for_move => return None,
+        Stage::Ready { since } => since,
+        _ => now,
+    };
+    Some(StoredJob { stage: Stage::Ready { since }, waits_for_move: false, ..job.clone() })
 }
 
 /// The job, after this build has failed to read it. It pauses for as long as it has existed.
@@ -120,13 +184,23 @@ pub(super) fn not_runnable(job: &StoredJob, why: String, now: i64) -> StoredJob 
 
 /// The job, after the bird's method has failed to take its result.
 pub(super) fn not_taken(job: &StoredJob, result: JobResult, why: &str, now: i64) -> StoredJob {
-    let failures = match job.stage {
-        Stage::Ended { failures, .. } => failures.saturating_add(1),
-        _ => 1,
-    };
+    let failures = failed_offers(job).saturating_add(1);
     let until = now.saturating_add(micros(reminder_backoff(failures)));
-    let why = format!("the method that takes its result has failed: {why}");
+    let why = format!("{NOT_TAKEN}: {why}");
     failed(job, why, Stage::Ended { result, failures, until }, now)
+}
+
+const fn failed_offers(job: &StoredJob) -> u32 {
+    match job.stage {
+        Stage::Ended { failures, .. } => failures,
+        _ => 0,
+    }
+}
+
+fn off_probation(job: &StoredJob) -> StoredJob {
+    let mut job = job.clone();
+    job.cuts.on_probation = false;
+    job
 }
 
 fn failed(job: &StoredJob, why: String, stage: Stage, now: i64) -> StoredJob {

@@ -7,7 +7,9 @@ use bytes::Bytes;
 use flock_proto::{BirdName, Event, Shown};
 use serde::{Deserialize, Serialize};
 
+use crate::durable::deaths::DIED;
 use crate::durable::format::wake_at::{Queue, WakeAt};
+use crate::durable::jobs::cuts::Cuts;
 use crate::durable::retry::Remedy;
 use crate::store::Status;
 
@@ -53,6 +55,12 @@ pub(crate) struct StoredJob {
     /// Set once the job must end without a further attempt.
     pub(crate) ends_as: Option<FailureKind>,
     pub(crate) stage: Stage,
+    #[serde(default, skip_serializing_if = "Cuts::is_empty")]
+    pub(crate) cuts: Cuts,
+    /// Set if the job is `Ready`, and waits for its bird's move instead of a slot. An older build drops
+    /// this, and only health reads it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) waits_for_move: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -131,6 +139,22 @@ impl StoredJob {
         format!("{time:08x}-{middle:04x}-4{version:03x}-{variant:04x}-{node:012x}")
     }
 
+    /// Whether the job's result is stored with the mark of [`Deaths`](crate::durable::deaths::Deaths).
+    pub(crate) fn is_marked(&self) -> bool {
+        matches!(self.stage, Stage::Ended { .. })
+            && self.error.as_ref().is_some_and(|it| it.ends_with(DIED))
+    }
+
+    /// Whether operators should see the job as failing.
+    pub(crate) fn fails(&self) -> bool {
+        match self.stage {
+            // Each result of a job from before a restart gets a first mark.
+            Stage::Ended { failures, .. } => failures > 1 || !self.is_marked(),
+            // A job that was dropped or cancelled gets no further attempt.
+            _ => self.error.is_some() && self.ends_as.is_none(),
+        }
+    }
+
     /// When a nest must wake the bird for this job. `None` if the job waits for a slot, not for a time.
     fn due_at(&self, now: i64) -> Option<i64> {
         match self.stage {
@@ -146,7 +170,7 @@ impl StoredJob {
 
 impl JobList {
     /// The jobs that wait for a slot, each with the time since which it does.
-    fn ready(&self) -> impl Iterator<Item = (&StoredJob, i64)> {
+    pub(crate) fn ready(&self) -> impl Iterator<Item = (&StoredJob, i64)> {
         self.list.iter().filter_map(|job| match job.stage {
             Stage::Ready { since } => Some((job, since)),
             _ => None,

@@ -1,19 +1,21 @@
 //! One attempt at a job, from its commit to its outcome.
 
 use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::Poll;
 
 use bytes::Bytes;
 use tokio::sync::Notify;
-use tokio::time::{sleep, sleep_until};
+use tokio::time::{sleep, sleep_until, timeout};
 use tracing::{Instrument, Span};
 
+use crate::calls::durable_call::as_repeat;
 use crate::durable::jobs::attempt::{AttemptError, Next};
 use crate::durable::jobs::job::Work;
 use crate::durable::jobs::policy::JobPolicy;
-use crate::durable::jobs::slots::Slot;
+use crate::durable::jobs::slots::{SLOT_WAITS_FOR, Slot};
 use crate::durable::storage::Storage;
 use crate::error::CallError;
 use crate::runtime::bugs::{Bug, planted};
@@ -27,6 +29,7 @@ pub(super) struct Supervised {
     pub(super) slot: Slot,
     pub(super) span: Span,
     pub(super) policy: JobPolicy,
+    pub(super) is_repeat: bool,
     #[cfg(feature = "testing")]
     pub(super) test: Option<super::test_attempt::TestAttempt>,
 }
@@ -49,21 +52,22 @@ impl Supervised {
         committed: impl Future<Output = Result<(), CallError>>,
         stop: Arc<Notify>,
     ) -> Outcome {
-        let Self { work, slot, span, policy, .. } = self;
+        let Self { work, slot, span, policy, is_repeat, .. } = self;
         #[cfg(feature = "testing")]
         let work = match &self.test {
             Some(test) => test.watch(work),
             None => work,
         };
-        let is_committed = planted(Bug::EarlyAttempts) || committed.await.is_ok();
-        if !is_committed || storage.jobs.is_leaving() {
+        let is_committed = async { planted(Bug::EarlyAttempts) || committed.await.is_ok() };
+        let slot = slot_after_commit(slot, is_committed, &storage, &stop).await;
+        let Some(slot) = slot.filter(|_| !storage.jobs.is_leaving()) else {
             return Outcome::NotBegun;
-        }
+        };
         let slots = slot.of.clone();
         let rests = !storage.clocks.is_time_simulated();
         // The slot stays with the job's code, which may outlast its time-out.
         let task = async move {
-            let result = catching_panics(work).await;
+            let result = as_repeat(is_repeat, catching_panics(work)).await;
             slot.free(rests && matches!(result, Err(AttemptError { next: Next::Retry(_), .. })));
             result
         };
@@ -103,6 +107,30 @@ impl Supervised {
         counter.fetch_add(1, Ordering::Relaxed);
         spans::finish(&span, failure);
         outcome
+    }
+}
+
+/// Returns a slot once the attempt is committed. If that takes long, others get the slot meanwhile.
+async fn slot_after_commit(
+    slot: Slot,
+    is_committed: impl Future<Output = bool>,
+    storage: &Storage,
+    stop: &Notify,
+) -> Option<Slot> {
+    let mut is_committed = pin!(is_committed);
+    if let Ok(is_committed) = timeout(SLOT_WAITS_FOR, &mut is_committed).await {
+        return is_committed.then_some(slot);
+    }
+    let slots = slot.of.clone();
+    drop(slot);
+    if !is_committed.await {
+        return None;
+    }
+    tokio::select! {
+        biased;
+        () = stop.notified() => None,
+        _ = storage.jobs.leave() => None,
+        slot = slots.take() => Some(slot),
     }
 }
 

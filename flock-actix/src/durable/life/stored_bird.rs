@@ -20,12 +20,14 @@ use crate::delivery::envelope::fail_all;
 use crate::delivery::orders::InstanceEnd;
 use crate::delivery::species::Species;
 use crate::durable::calls::admission::{Need, fail_calls};
+use crate::durable::deaths::DIED;
 use crate::durable::door::Engine;
 use crate::durable::format::receipts::RequestReceipt;
 use crate::durable::format::record::{Birth, Record, State};
 use crate::durable::jobs::attempts::Attempts;
 use crate::durable::life::loaded::Loaded;
 use crate::durable::life::row_end::{Goal, RowEnd};
+use crate::durable::life::wake_ups;
 use crate::durable::reminders::stored::StoredReminder;
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::READ_AGAIN_AFTER;
@@ -112,7 +114,16 @@ impl StoredBird {
                     .patiently(|| find(&storage, &entry, request, is_first_hatch))
                     .await
                 {
-                    Ok(Some(found)) => return Ok(found),
+                    Ok(Some(found)) => {
+                        if let Some(row) = found.row.as_ref().filter(|_| is_first_hatch)
+                            && !wake_ups::may_hatch(&storage, &entry, row).await
+                        {
+                            return Err(InstanceEnd::NotHatched(format!(
+                                "its hatch pauses: {DIED}"
+                            )));
+                        }
+                        return Ok(found);
+                    }
                     Ok(None) => sleep(READ_AGAIN_AFTER).await,
                     Err(error) => {
                         fail_calls(&entry, Need::Row, &error);
@@ -180,6 +191,7 @@ impl StoredBird {
         } else if let Some(value) = self.snapshot.clone() {
             record.state = Some(State { version: State::MIGRATED, value });
         }
+        record.suspicion = None;
         self.birth = Some(record.birth);
         let gate =
             Gate::new(self.storage.clone(), self.entry.name.clone(), species.name.into(), base);

@@ -15,10 +15,11 @@ use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::species::Species;
 use crate::durable::calls::terms::{Refusal, TERMS, Terms, Wrapped};
+use crate::durable::deaths::{DIED, Verdict};
 use crate::durable::format::receipts::{OUTBOX_RECEIPT_LIFE, OutboxReceipt};
 use crate::durable::format::time::micros;
 use crate::durable::outbox::backlog::{Obstacle, STALLED_AFTER, Stall};
-use crate::durable::outbox::stored::{Batch, Failure, OutboxMessage};
+use crate::durable::outbox::stored::{Batch, Failure, Mark, OutboxMessage};
 #[cfg(feature = "testing")]
 use crate::durable::outbox::test_attempts::TestAttempt;
 use crate::durable::retry::{compact, unreadable};
@@ -62,6 +63,8 @@ pub(crate) enum Round {
     GivenUp(Failure),
     /// The first message must be tried again.
     Failed(Obstacle),
+    /// Nothing was sent, because the messages may have killed a nest. Commit this mark first.
+    Suspected(Mark),
 }
 
 impl Route<'_> {
@@ -69,9 +72,21 @@ impl Route<'_> {
     pub(crate) async fn deliver(&self, batch: &Batch) -> Round {
         #[cfg(feature = "testing")]
         let test = TestAttempt::begin(self);
-        let round = match self.check_age(batch).await {
+        let Batch { first, others, .. } = batch;
+        // After a second death, each message goes alone, so that only the deadly one pauses.
+        let goes_alone = first.suspicion.is_some_and(|it| it.deaths > 1);
+        let others = if goes_alone { &[] } else { &others[..] };
+        let early = match self.storage.deaths.judge(first.sent_at, first.suspicion) {
+            Verdict::Mark(suspicion) => {
+                let last = others.last().filter(|_| suspicion.deaths == 1).unwrap_or(first);
+                return Round::Suspected(Mark { through: last.number, suspicion });
+            }
+            Verdict::Pause => Some(Round::Failed(Obstacle::Error(DIED.into()))),
+            Verdict::Run => self.check_age(batch).await,
+        };
+        let round = match early {
             Some(round) => round,
-            None => self.attempt(&batch.first, &batch.others).await.unwrap_or_else(|error| {
+            None => self.attempt(first, others).await.unwrap_or_else(|error| {
                 #[cfg(feature = "testing")]
                 test.on_error(&batch.first, &error);
                 Round::Failed(Obstacle::Error(explain(&batch.first, &error)))
@@ -169,7 +184,7 @@ impl Route<'_> {
             && !first.never_gives_up
         {
             answer = self.send(first, 0).await;
-            attempts = attempts + 1;
+            attempts += 1;
         }
         let failure = |why: String| Failure { why, may_have_arrived: false };
         match answer {

@@ -115,7 +115,7 @@ impl Backlog {
         all.insert(key, stall);
     }
 
-    pub(super) fn forget_stall(&self, from: &BirdName, to: &BirdName) {
+    pub(crate) fn forget_stall(&self, from: &BirdName, to: &BirdName) {
         lock(&self.stalls).remove(&(from.clone(), to.clone()));
     }
 

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use crate::delivery::DataPlane;
 use crate::durable::outbox::attempts::{Round, Route, WINDOW};
-use crate::durable::outbox::stored::{Batch, Failure, OutboxMessage};
+use crate::durable::outbox::stored::{Batch, Failure, Mark, OutboxMessage};
 use crate::durable::storage::Storage;
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
@@ -79,7 +79,7 @@ impl Dispatcher {
             }
             let route = Route { plane, storage, from: gate.name(), outbox: batch.outbox, to };
             // After a failure, the messages behind the first would most likely be sent in vain.
-            window = 1;
+            let tried = std::mem::replace(&mut window, 1);
             match route.deliver(&batch).await {
                 Round::Delivered(number) => {
                     turns.parts().outbox.on_delivered(gate, to, number);
@@ -91,6 +91,12 @@ impl Dispatcher {
                         return;
                     }
                     route.report(&batch.first, failure);
+                }
+                Round::Suspected(mark) => {
+                    if !self.mark(mark).await {
+                        return;
+                    }
+                    window = tried;
                 }
                 Round::Failed(_) => {
                     wait_for_attempt(&route, pause).await;
@@ -136,6 +142,20 @@ impl Dispatcher {
             parts.outbox.give_up(to, message.number);
             back.into_iter().for_each(|back| parts.reminders.add_return(turn, back));
         });
+        self.commit().await
+    }
+
+    /// Marks messages in a turn of its own. Returns whether that was committed.
+    async fn mark(&self, mark: Mark) -> bool {
+        if self.turns.is_halted() {
+            return false;
+        }
+        self.turns.change(|parts, _| parts.outbox.mark(&self.to, mark));
+        self.commit().await
+    }
+
+    async fn commit(&self) -> bool {
+        let turns = &self.turns;
         let committed = turns.committed();
         turns.end(End::Keep);
         turns.publish();

@@ -8,7 +8,7 @@ use flock_proto::BirdName;
 
 use crate::durable::format::record::Record;
 use crate::durable::headroom::Limit;
-use crate::durable::outbox::stored::{Outbox, OutboxMessage};
+use crate::durable::outbox::stored::{Mark, Outbox, OutboxMessage};
 use crate::durable::reminders::stored::ReminderList;
 use crate::durable::storage::gate::Gate;
 use crate::durable::turns::participant::{Committed, Participant, Turn};
@@ -36,6 +36,7 @@ pub(crate) struct OutboxPart {
 struct OpenTurn {
     sent: Vec<(BirdName, OutboxMessage)>,
     given_up: Vec<(BirdName, u64)>,
+    marks: Vec<(BirdName, Mark)>,
     tidies: bool,
 }
 
@@ -73,6 +74,11 @@ impl OutboxPart {
     /// Removes a message in the open turn.
     pub(crate) fn give_up(&mut self, to: &BirdName, number: u64) {
         self.open.given_up.push((to.clone(), number));
+    }
+
+    /// Marks messages in the open turn.
+    pub(crate) fn mark(&mut self, to: &BirdName, mark: Mark) {
+        self.open.marks.push((to.clone(), mark));
     }
 
     /// Removes the messages to a receiver up to this number. That needs no commit of its own, because
@@ -144,7 +150,10 @@ impl Participant for OutboxPart {
     }
 
     fn has_changes(&self) -> bool {
-        self.open.tidies || !self.open.sent.is_empty() || !self.open.given_up.is_empty()
+        !self.open.marks.is_empty()
+            || self.open.tidies
+            || !self.open.sent.is_empty()
+            || !self.open.given_up.is_empty()
     }
 
     fn seal(&mut self, turn: Turn<'_>, _: &mut Changes) {
@@ -157,6 +166,9 @@ impl Participant for OutboxPart {
         let storage = turn.gate.storage();
         for (to, number) in given_up {
             self.sealed.iter_mut().for_each(|outbox| _ = outbox.remove_through(&to, number));
+        }
+        for (to, mark) in marks {
+            self.sealed.iter_mut().for_each(|outbox| _ = outbox.mark(&to, mark));
         }
         for (to, message) in sent {
             let outbox = self.sealed.get_or_insert_with(|| Outbox::new(storage.random()));

@@ -153,6 +153,7 @@ fn settle(row: &Row, id: u64, attempts: &[Attempt], now: i64) -> Option<Version>
                 }
                 outbox.remove_through(to, message.number)
             }
+            (Round::Suspected(mark), Some(_)) => outbox.mark(to, *mark),
             _ => false,
         };
     }

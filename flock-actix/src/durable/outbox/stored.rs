@@ -10,6 +10,7 @@ use flock_proto::BirdName;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::codec::{self, Format};
+use crate::durable::deaths::Suspicion;
 use crate::durable::format::wake_at::WakeAt;
 use crate::durable::reminders::schedule::Schedule;
 use crate::durable::reminders::stored::{StoredReminder, Value};
@@ -52,6 +53,9 @@ pub(crate) struct OutboxMessage {
     /// Whether the message waits until it arrives, and so never returns.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) never_gives_up: bool,
+    /// Set if the message has waited while a nest died.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) suspicion: Option<Suspicion>,
     /// The instance's version that commits the message. 0 if it was loaded.
     #[serde(skip)]
     pub(crate) version: u64,
@@ -65,6 +69,13 @@ pub(crate) struct Batch {
     /// How many messages wait for this receiver, also beyond the batch, and whether any never gives up.
     pub(super) waiting: usize,
     pub(super) any_never_gives_up: bool,
+}
+
+/// The mark for the messages to one receiver, up to the one with the number `through`.
+#[derive(Clone, Copy)]
+pub(crate) struct Mark {
+    pub(super) through: u64,
+    pub(super) suspicion: Suspicion,
 }
 
 /// Why a message is given up.
@@ -153,6 +164,16 @@ impl Outbox {
             self.messages.remove(to);
         }
         count > 0
+    }
+
+    /// Marks the messages to one receiver up to this number. Returns whether any has changed.
+    pub(super) fn mark(&mut self, to: &BirdName, Mark { through, suspicion }: Mark) -> bool {
+        let messages = self.messages.get_mut(to).into_iter().flat_map(|it| &mut it.0);
+        let mut has_changed = false;
+        for message in messages.take_while(|it| it.number <= through) {
+            has_changed |= Arc::make_mut(message).suspicion.replace(suspicion) != Some(suspicion);
+        }
+        has_changed
     }
 
     /// When the oldest message was sent.

@@ -6,6 +6,8 @@ use std::task::{Poll, Waker};
 use flock_proto::{BirdName, Event, MAX_REMINDERS};
 
 use crate::bird::any_actor::{NotHandled, PollResult};
+use crate::durable::deaths::DIED;
+use crate::durable::deaths::marked::Marked;
 use crate::durable::format::record::Record;
 use crate::durable::headroom::Limit;
 use crate::durable::reminders::at_risk::AtRisk;
@@ -26,6 +28,8 @@ pub(crate) struct Reminders {
     /// Set if the open turn has changed the list.
     open: Option<ReminderList>,
     firing: Option<Box<Firing>>,
+    /// Set from the mark of a firing until its handler has finished.
+    marked: Option<Box<Marked<StoredReminder>>>,
     at_risk: AtRisk,
     interrupted: Option<Box<StoredReminder>>,
 }
@@ -53,7 +57,7 @@ impl Reminders {
         name: &BirdName,
         new: Option<StoredReminder>,
     ) -> Result<(), RequestError> {
-        self.replace(turn, name, new, |old| old.retry.is_none())
+        self.replace(turn, name, new, |old| old.retry.is_none() || old.is_marked())
     }
 
     /// `hatch` and `started` run at each wake-up, and so must neither drop nor keep postponing what an
@@ -108,7 +112,7 @@ impl Reminders {
 
     /// Postpones a reminder that an earlier instance didn't finish, unless it has changed since.
     pub(crate) fn back_off(&mut self, turn: Turn<'_>, reminder: &StoredReminder) {
-        if self.list().all().contains(reminder) {
+        if self.list().all().iter().any(|it| it.stands_for(reminder)) {
             let mut again = reminder.again(turn.gate.storage().clocks.system_time(), INTERRUPTED);
             // This instance has loaded the reminder, and has versions of its own.
             again.setting.version = 0;
@@ -130,18 +134,58 @@ impl Reminders {
     /// When the bird must next look at its reminders, in microseconds since 1970.
     #[inline]
     pub(crate) fn due_at(&self) -> Option<i64> {
-        self.firing.as_ref().map(|it| it.deadline).or_else(|| self.sealed.due_at())
+        match (&self.firing, &self.marked) {
+            (Some(firing), _) => Some(firing.deadline),
+            (None, Some(_)) => Some(0),
+            (None, None) => self.sealed.due_at(),
+        }
     }
 
     pub(crate) const fn is_firing(&self) -> bool {
         self.firing.is_some()
     }
 
-    /// Begins to fire the earliest reminder, if it is due and no other is being handled. Pending until
-    /// the turn that has set it is committed.
+    /// The earliest reminder, if it is due and no other is being handled.
+    fn next_due(&self, now: i64) -> Option<&StoredReminder> {
+        self.list().all().first().filter(|it| it.fires_at() <= now && !self.is_firing())
+    }
+
+    /// The reminder that fires next, if it may have killed a nest and so needs a mark first.
+    pub(crate) fn suspect(&mut self, gate: &Gate) -> Option<StoredReminder> {
+        let list = self.open.as_ref().unwrap_or(&self.sealed);
+        // The bird has replaced or cancelled the reminder since.
+        self.marked.take_if(|marked| !list.all().iter().any(|it| it.stands_for(&marked.original)));
+        let storage = gate.storage();
+        let due = self.next_due(storage.clocks.system_time()).filter(|_| self.marked.is_none())?;
+        // What this instance has set can't have run on another nest.
+        let was_loaded = due.setting.version == 0;
+        (due.is_marked() || (was_loaded && storage.deaths.suspects(due.fires_at())))
+            .then(|| due.clone())
+    }
+
+    /// Marks the [`Self::suspect`] in the open turn.
+    pub(crate) fn mark(&mut self, turn: Turn<'_>, suspect: StoredReminder) {
+        let storage = turn.gate.storage();
+        if suspect.is_marked() {
+            let bird = turn.gate.name().clone();
+            let reminder = suspect.name.clone();
+            storage.report(Event::ReminderFailed { bird, reminder, why: DIED.into() });
+        }
+        let mark = suspect.marked(storage.clocks.system_time(), &storage.deaths);
+        self.set(&suspect.name, self.list().successor_of(&suspect).into_iter().chain([mark]));
+        self.marked = Some(Marked::new(suspect, turn).into());
+    }
+
+    /// Begins to fire the next reminder, if one is due. Pending until the turn that has set or marked it
+    /// is committed.
     pub(crate) fn begin_firing(&mut self, gate: &Gate) -> Poll<Option<StoredReminder>> {
         let now = gate.storage().clocks.system_time();
-        let due = self.list().all().first().filter(|it| it.fires_at() <= now && !self.is_firing());
+        let due = match &self.marked {
+            _ if self.is_firing() => None,
+            Some(marked) if !marked.is_committed(gate) => return Poll::Pending,
+            Some(marked) => Some(&marked.original),
+            None => self.next_due(now),
+        };
         let Some(due) = due.cloned() else { return Poll::Ready(None) };
         if gate.stalls_for(due.setting.version) {
             return Poll::Pending;
@@ -177,6 +221,7 @@ impl Reminders {
         let name = firing.reminder.name.clone();
         let now = storage.clocks.system_time();
         let is_overruled = firing.overruled != Overruled::No;
+        self.marked = None;
         if matches!(outcome, Err(NotHandled::Unfinished(_))) {
             self.at_risk.give_up(gate);
         }
@@ -270,6 +315,7 @@ impl Participant for Reminders {
     }
 
     fn close(&mut self, _: &Gate) {
+        self.marked = None;
         self.interrupted = self.firing.take().map(|firing| firing.reminder.into());
     }
 }

@@ -46,6 +46,11 @@ impl ReminderRunner {
         in_flight: &Rc<InFlight>,
         task: &Waker,
     ) -> Poll<()> {
+        let suspect = turns.parts().reminders.suspect(turns.gate());
+        if let Some(suspect) = suspect {
+            turns.change(|parts, turn| parts.reminders.mark(turn, suspect));
+            turns.end(End::Keep);
+        }
         let Some(due) = ready!(turns.parts().reminders.begin_firing(turns.gate())) else {
             return Poll::Ready(());
         };

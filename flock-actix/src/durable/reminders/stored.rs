@@ -9,6 +9,7 @@ use flock_proto::{BirdName, MAX_REMINDERS, reminder_backoff};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
+use crate::durable::deaths::{DIED, Deaths};
 use crate::durable::format::time::{micros, span, system_time};
 use crate::durable::reminders::cron::Cron;
 use crate::durable::reminders::schedule::{First, MIN_PERIOD, Schedule};
@@ -178,6 +179,22 @@ impl StoredReminder {
         let at = now.saturating_add(micros(reminder_backoff(failures)));
         let error = Some(shortened(why.into()).into());
         Self { retry: Some(Backoff { failures, at }), error, ..self.clone() }
+    }
+
+    /// What stands in the record while this reminder fires as a suspect of [`Deaths`].
+    pub(super) fn marked(&self, now: i64, deaths: &Deaths) -> Self {
+        let failures = self.failures().saturating_add(1);
+        let at = now.saturating_add(deaths.pause(failures));
+        Self { retry: Some(Backoff { failures, at }), error: Some(DIED.into()), ..self.clone() }
+    }
+
+    pub(crate) fn is_marked(&self) -> bool {
+        self.error.as_deref() == Some(DIED)
+    }
+
+    /// Whether this is the other reminder, or its mark.
+    pub(super) fn stands_for(&self, other: &Self) -> bool {
+        self == other || (self.is_marked() && self.name == other.name && self.due == other.due)
     }
 }
 

@@ -15,12 +15,13 @@ use crate::durable::failing::{FailedWakeUps, FailingWork, Found};
 use crate::durable::format::record::Record;
 use crate::durable::format::time::micros;
 use crate::durable::format::wake_at::{Queue, Rows, WakeAt};
+use crate::durable::jobs::waits::{LongWait, LongWaits};
 use crate::durable::sleepers::pace::Pace;
 use crate::durable::sleepers::sample::Sample;
 use crate::durable::sleepers::share;
 use crate::durable::storage::Storage;
 use crate::durable::storage::outage::Operation;
-use crate::store::{DueQuery, StoreError, WakeUp};
+use crate::store::{DueQuery, Row, Status, StoreError, WakeUp};
 
 /// The pause between two searches. It is longer if a search would otherwise take more than a
 /// [`SHARE_OF_TIME`]th of the time.
@@ -84,6 +85,7 @@ pub(super) async fn keep_searching(pace: Arc<Pace>) {
                 Err(_) => has_failed = true,
             }
         }
+        has_failed |= forget_ended_stalls(&pace.storage).await.is_err();
         let took = if has_failed { Duration::ZERO } else { begun.elapsed() };
         pause = (took * SHARE_OF_TIME).clamp(SEARCH_EVERY, SEARCH_EVERY * 24);
     }
@@ -96,19 +98,24 @@ async fn search(pace: &Pace, species: &Species) -> Result<Found, StoreError> {
     let unwoken = pace.unwoken.of(id, storage.clocks.now());
     // A sample for each sign of failure, so that a million failing jobs hide no failing reminder.
     let [mut stuck, mut queued, mut marked] = <[Sample; 3]>::default();
+    let mut waiting = Sample::default();
     unwoken.keys().for_each(|name| stuck.add(name.clone()));
     while let Some(page) = scan.next_page().await? {
         for row in page.into_iter().filter(|it| !unwoken.contains_key(&it.name)) {
-            match WakeAt::decode(row.at) {
+            let wake_at = WakeAt::decode(row.at);
+            if wake_at.queue.is_some_and(|it| it != Queue::FAILING) {
+                waiting.add(row.name.clone());
+            }
+            match wake_at {
                 WakeAt { may_fail: false, .. } => {}
                 WakeAt { queue: Some(_), .. } => queued.add(row.name),
                 WakeAt { queue: None, .. } => marked.add(row.name),
             }
         }
     }
-    let mut all = Found::default();
+    let mut all = Found { long_waits: long_waits(storage, &waiting).await?, ..Found::default() };
     for sample in [stuck, queued, marked] {
-        let Found { birds, lasting, work } = examine(storage, &sample, &unwoken).await?;
+        let Found { birds, lasting, work, .. } = examine(storage, &sample, &unwoken).await?;
         all.birds += birds;
         all.lasting += lasting;
         all.work.extend(work);
@@ -128,11 +135,10 @@ async fn examine(
     let mut found = Found::default();
     let mut read = 0;
     for names in sample.names().chunks(READ_AT_ONCE) {
-        let begin =
-            |&name: &&BirdName| work_of(storage.clone(), name.clone(), unwoken.get(name).cloned());
-        let mut reads: JoinSet<_> = names.iter().map(begin).collect();
-        while let Some(Ok(work)) = reads.join_next().await {
-            let work = work?;
+        for (name, row) in read_all(storage, names.iter().copied().cloned()).await? {
+            // A row that can't be read is reported when its bird is due.
+            let Ok(record) = Record::decode(&row.record) else { continue };
+            let work = FailingWork::in_row(&row, &record, unwoken.get(&name));
             let now = storage.clocks.system_time();
             found.birds += usize::from(!work.is_empty());
             found.lasting += usize::from(work.iter().any(|it| it.is_lasting(now)));
@@ -147,13 +153,51 @@ async fn examine(
     Ok(Found { birds, lasting, ..found })
 }
 
-async fn work_of(
-    storage: Arc<Storage>,
-    name: BirdName,
-    wake_ups: Option<FailedWakeUps>,
-) -> Result<Vec<FailingWork>, StoreError> {
-    let Some(row) = storage.reads.load(&name).await? else { return Ok(Vec::new()) };
-    // A row that can't be read is reported when its bird is due.
-    let Ok(record) = Record::decode(&row.record) else { return Ok(Vec::new()) };
-    Ok(FailingWork::in_row(&row, &record, wake_ups.as_ref()))
+/// Reads some rows of a sample of the birds whose jobs wait to begin.
+async fn long_waits(
+    storage: &Arc<Storage>,
+    sample: &Sample,
+) -> Result<Option<LongWaits>, StoreError> {
+    let names: Vec<_> = sample.names().into_iter().take(READ_AT_ONCE).cloned().collect();
+    let read = names.len();
+    let now = storage.clocks.system_time();
+    let rows = read_all(storage, names).await?;
+    let waits =
+        rows.iter().filter(|(_, it)| it.status == Status::Live).filter_map(|(name, row)| {
+            LongWait::of(name, Record::decode(&row.record).ok()?.jobs.as_deref()?, now)
+        });
+    let waits: Vec<_> = waits.collect();
+    let birds = sample.estimate(waits.len(), read);
+    Ok(waits.into_iter().min_by_key(|it| it.since).map(|example| LongWaits { birds, example }))
+}
+
+/// Forgets the stalled messages that have left their outboxes, because another nest has delivered them.
+async fn forget_ended_stalls(storage: &Arc<Storage>) -> Result<(), StoreError> {
+    let mut stalls = storage.outboxes.stalls(storage.clocks.now());
+    stalls.truncate(MAX_LISTED);
+    let rows = read_all(storage, stalls.iter().map(|it| it.from.clone())).await?;
+    for stall in stalls {
+        let record = rows.get(&stall.from).and_then(|row| Record::decode(&row.record).ok());
+        let outbox = record.and_then(|it| it.outbox);
+        if !outbox.is_some_and(|it| it.messages_to(&stall.to).any(|it| it.number == stall.number)) {
+            storage.outboxes.forget_stall(&stall.from, &stall.to);
+        }
+    }
+    Ok(())
+}
+
+async fn read_all(
+    storage: &Arc<Storage>,
+    names: impl IntoIterator<Item = BirdName>,
+) -> Result<BTreeMap<BirdName, Row>, StoreError> {
+    let begin = |name| {
+        let storage = storage.clone();
+        async move { storage.reads.load(&name).await }
+    };
+    let mut reads: JoinSet<_> = names.into_iter().map(begin).collect();
+    let mut rows = BTreeMap::new();
+    while let Some(Ok(row)) = reads.join_next().await {
+        rows.extend(row?.map(|row| (row.name.clone(), row)));
+    }
+    Ok(rows)
 }

@@ -1,10 +1,16 @@
 //! Calls to other birds as jobs.
 
-use flock_actix::jobs::{Ask, Done, FailureKind, JobFailure};
+use std::time::Duration;
+
+use flock_actix::jobs::{
+    Ask, Attempt, AttemptError, Done, FailureKind, Job, JobFailure, JobPolicy,
+};
+use flock_actix::store::{Store, Write};
 use flock_actix::testing::TestFlock;
 use flock_actix::{BirdRef, Builder, Flock, Hatch, MethodError, Stored, species};
+use serde::{Deserialize, Serialize};
 
-use crate::bench::{Diary, HOUR, eventually};
+use crate::bench::{Bench, Commits, Diary, HOUR, SOON, eventually};
 
 #[derive(Hatch)]
 struct Show {
@@ -17,13 +23,35 @@ struct Show {
 impl Show {
     #[message(type = Hold)]
     fn hold(&mut self, seats: u32) -> Result<u32, String> {
+        self.diary.note(format!("hold {seats}"));
+        assert!(seats != 13, "a bug for one message");
         assert!(self.diary.lines("broken").is_empty(), "a bug in the show");
         *self.seats.write() += seats;
         Some(*self.seats.read()).filter(|it| *it <= 10).ok_or("sold out".into())
     }
+
+    fn seats(&self) -> u32 {
+        *self.seats.read()
+    }
 }
 
 type Answer = Result<Result<u32, String>, JobFailure>;
+
+/// A job that makes a keyed call of its own.
+#[derive(Serialize, Deserialize)]
+struct Book(u32);
+
+impl Job for Book {
+    type Output = ();
+
+    const POLICY: JobPolicy = JobPolicy::new().backoff(SOON, SOON);
+
+    async fn run(self, attempt: Attempt) -> Result<(), AttemptError> {
+        let show = attempt.flock().bird::<Show>("hamlet")?;
+        show.hold(self.0).once(attempt.key()).await?.map_err(AttemptError::permanent)?;
+        Ok(())
+    }
+}
 
 #[derive(Hatch)]
 struct Fan {
@@ -42,6 +70,13 @@ impl Fan {
         self.answers.write().push(done.result);
     }
 
+    fn book_by_job(&mut self, seats: u32) -> Result<(), MethodError> {
+        self.answers.run("book", Book(seats))?;
+        Ok(())
+    }
+
+    fn booked(&mut self, _: Done<Book>) {}
+
     fn answers(&self) -> Vec<Answer> {
         self.answers.read().clone()
     }
@@ -58,7 +93,7 @@ async fn theatre(more: fn(Builder) -> Builder) -> (TestFlock, Diary) {
 }
 
 async fn answer(fan: &BirdRef<Fan>, number: usize) -> Answer {
-    eventually(async || fan.answers().await.unwrap().len() > number).await;
+    eventually(async || fan.answers().await.is_ok_and(|it| it.len() > number)).await;
     fan.answers().await.unwrap().swap_remove(number)
 }
 
@@ -86,4 +121,42 @@ async fn an_ask_whose_key_may_have_expired_is_not_repeated() {
     flock.advance(HOUR).await;
     let failure = answer(&fan, 0).await.unwrap_err();
     assert!(failure.may_have_run && failure.why.contains("may have forgotten"), "{failure}");
+}
+
+#[simulated::test]
+async fn the_repeats_of_an_ask_or_of_a_job_do_not_ground_a_bird_that_panics_for_them() {
+    let (flock, diary) = theatre(|nest| nest).await;
+    let fan = flock.nest(1).by_id::<Fan>(1).unwrap();
+    let show = flock.nest(0).bird::<Show>("hamlet").unwrap();
+    fan.book("hamlet".into(), 13).await.unwrap().unwrap();
+    diary.has("hold 13", 20).await;
+    assert_eq!(show.hold(1).once("a").await, Ok(Ok(1)));
+    fan.book_by_job(13).await.unwrap().unwrap();
+    diary.has("hold 13", 50).await;
+    assert_eq!(show.hold(1).once("b").await, Ok(Ok(2)));
+}
+
+#[simulated::test]
+async fn an_ask_is_repeated_if_the_store_has_lost_its_effect_before_its_answer_was_committed() {
+    let describe = |nest: Builder| nest.species::<Show>().species::<Fan>();
+    let bench = Bench::with(1, describe).await;
+    let show = bench.nest(0).start::<Show>("hamlet", ()).await.unwrap();
+    let fan = bench.nest(0).by_id::<Fan>(1).unwrap();
+    let older = bench.store.row("hamlet").await.unwrap();
+    *bench.store.locked.lock().unwrap() = Some("hamlet");
+    fan.book("hamlet".into(), 4).await.unwrap().unwrap();
+    bench.diary.has("hold 4", 1).await;
+    *bench.store.locked.lock().unwrap() = Some("fan-1");
+    eventually(async || bench.problems().contains("fan-1 has waited longest")).await;
+
+    bench.store.set(Commits::Fail);
+    let mut undo = Write::new(bench.store.row("hamlet").await.map(|it| it.stamp), older);
+    undo.changes = bench.store.last.lock().unwrap()[0].changes.clone();
+    undo.changes.receipts.values_mut().for_each(|receipt| receipt.life = Duration::ZERO);
+    assert_eq!(bench.store.memory.commit("test", &[undo]).await, Ok(vec![true]));
+    eventually(async || bench.problems().contains("the store has lost commits")).await;
+    bench.store.set(Commits::Pass);
+    *bench.store.locked.lock().unwrap() = None;
+    assert_eq!(answer(&fan, 0).await, Ok(Ok(4)));
+    assert_eq!(show.seats().await, Ok(4));
 }

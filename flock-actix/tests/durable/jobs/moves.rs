@@ -47,6 +47,75 @@ async fn a_long_job_outlasts_a_join_while_its_bird_answers_and_the_next_job_runs
     assert_eq!(bench.runs(""), 32);
 }
 
+/// A buyer whose move to the second nest waits for its job `long`.
+async fn behind_a_long_job() -> (Bench, u64) {
+    let mut bench = Bench::with_buyers(1, |nest| nest).await;
+    for id in 0..16 {
+        bench.tell(id, [job(Kind::Usual, "long", [Act::Wait])]).await;
+    }
+    bench.diary.has("run long", 16).await;
+    bench.flock.start_nest("nest-1").await;
+    let [moving] = buyers_on(&bench, "nest-1").await;
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    (bench, moving)
+}
+
+#[simulated::test]
+async fn short_jobs_go_on_while_a_move_waits_for_a_long_one_also_after_the_new_nest_has_died() {
+    let (mut bench, moving) = behind_a_long_job().await;
+    bench.tell(moving, [job(Kind::Once, "mail", [Act::Succeed])]).await;
+    bench.diary.has("offer mail", 1).await;
+    bench.flock.kill(1).await;
+    bench.flock.agree().await;
+    bench.tell(moving, [job(Kind::Once, "mail", [Act::Succeed])]).await;
+    bench.diary.has("offer mail", 2).await;
+    assert_eq!(bench.diary.lines("end long"), [""; 0]);
+}
+
+#[simulated::test]
+async fn a_chain_of_long_jobs_does_not_delay_a_move_for_ever_and_its_wait_is_shown() {
+    let (bench, moving) = behind_a_long_job().await;
+    bench.tell(moving, [job(Kind::Usual, "second", [Act::Wait])]).await;
+    bench.diary.has("run second", 1).await;
+    bench.diary.note("go long");
+    bench.diary.has("offer long", 16).await;
+    bench.tell(moving, [job(Kind::Usual, "third", [Act::Wait])]).await;
+    bench.tell(moving, [job(Kind::Once, "mail", [Act::Succeed])]).await;
+    bench.diary.has("offer mail", 1).await;
+    let words = format!("the job third of buyer-{moving} has waited");
+    eventually(async || bench.problems().contains(&words)).await;
+    assert!(bench.problems().contains("for its bird to move"), "{}", bench.problems());
+    bench.diary.note("go second");
+    bench.diary.has("run third", 1).await;
+    assert_eq!(bench.buyer(moving).home().await.unwrap(), "nest-1");
+}
+
+#[simulated::test]
+async fn orderly_restarts_use_up_no_attempts() {
+    let mut bench = Bench::with_buyers(1, |nest| nest.leave_timeout(Duration::from_secs(2))).await;
+    bench.tell(1, [job(Kind::Usual, "long", [Act::Wait])]).await;
+    for restarts in 1..=6 {
+        bench.diary.has("run long", restarts).await;
+        bench.nest(0).leave().await.unwrap();
+        bench.flock.restart_all().await;
+    }
+    bench.diary.note("go long");
+    let [long] = bench.taken(1).await;
+    assert_eq!((long.result, long.attempts), (Ok("long".into()), 7));
+}
+
+#[simulated::test]
+async fn the_next_bird_runs_the_job_of_a_stopped_one_even_if_it_only_reads_and_falls_asleep() {
+    let bench = Bench::with_buyers(1, |nest| nest.idle_after::<Buyer>(SOON)).await;
+    let later = Act::RetryAfter(Duration::from_secs(10));
+    bench.tell(1, [job(Kind::Usual, "a", [later, Act::Succeed])]).await;
+    eventually(async || bench.buyer(1).errors().await.unwrap()[0].is_some()).await;
+    bench.nest(0).stop("buyer-1").await.unwrap();
+    bench.all_asleep().await;
+    assert_eq!(bench.buyer(1).results().await.unwrap(), []);
+    bench.diary.has("offer a", 1).await;
+}
+
 #[simulated::test]
 async fn a_leave_gives_jobs_its_time_and_the_rest_begin_again_at_once() {
     let bench = Bench::with_buyers(2, |nest| nest.leave_timeout(Duration::from_secs(6))).await;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use flock_actix::testing::TestClock;
 
-use crate::bench::{Bench, HOUR, SOON, eventually};
-use crate::buyer::{Act, Buyer, Kind, Op, job};
+use crate::bench::{Bench, HOUR, SOON, eventually, is_held};
+use crate::buyer::{Act, Buyer, BuyerCalls, Kind, Op, job};
 
 /// A nest on which two jobs of the kind `Narrow` run, and two wait with their birds awake.
 async fn crowded(clock: &TestClock) -> Bench {
@@ -104,4 +104,36 @@ async fn a_bird_with_a_full_list_runs_each_job_once() {
     bench.tell::<64>(1, std::array::from_fn(|n| step(n).then(step(n + 1)))).await;
     bench.diary.has("offer a", 128).await;
     assert!(bench.taken::<128>(1).await.iter().all(|it| it.result.is_ok() && it.attempts == 1));
+}
+
+#[simulated::test]
+async fn a_bird_whose_row_is_locked_keeps_no_slot_from_other_birds() {
+    let bench = Bench::with_buyers(1, |nest| nest).await;
+    *bench.store.locked.lock().unwrap() = Some("buyer-1");
+    let many = vec![job(Kind::Narrow, "locked", [Act::Succeed]); 8];
+    let stuck = tokio::spawn(bench.buyer(1).apply(many).deadline(HOUR).into_future());
+    eventually(async || bench.problems().contains("its row is locked")).await;
+    bench.tell(2, [0, 1].map(|_| job(Kind::Narrow, "free", [Act::Wait]))).await;
+    bench.diary.has("run free", 2).await;
+    *bench.store.locked.lock().unwrap() = None;
+    stuck.await.unwrap().unwrap().unwrap();
+    assert!(is_held(&mut Box::pin(bench.diary.has("run locked", 1))).await);
+    bench.diary.note("go free");
+    assert!(bench.taken::<8>(1).await.iter().all(|it| it.attempts == 1 && it.result.is_ok()));
+}
+
+#[simulated::test]
+async fn a_job_that_waits_long_for_a_slot_is_shown_also_while_its_bird_sleeps() {
+    let bench = Bench::with_buyers(1, |nest| nest.idle_after::<Buyer>(SOON)).await;
+    for id in 1..=5 {
+        bench.tell(id, [job(Kind::Single, "single", [Act::Wait])]).await;
+    }
+    tokio::time::sleep(Duration::from_secs(25)).await;
+    assert_eq!(bench.problems(), "");
+    eventually(async || bench.problems().contains("wait long to begin: 4;")).await;
+    let problems = bench.problems();
+    assert!(problems.contains("the job single of buyer-2 has waited 3"), "{problems}");
+    assert!(problems.contains("for a slot"), "{problems}");
+    bench.diary.note("go single");
+    eventually(async || bench.problems().is_empty()).await;
 }

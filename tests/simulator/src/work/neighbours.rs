@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use flock_actix::jobs::{Attempt, AttemptError, Done, Job};
+use flock_actix::jobs::{Attempt, AttemptError, Done, Job, JobPolicy};
 use flock_actix::{Due, Flock, Hatch, Hatching, MethodError, Stored, species};
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +14,7 @@ use crate::panics::WANTED;
 /// The trouble of the bird whose id is the variant's number. Birds with higher ids are healthy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Trouble {
-    /// Another transaction has locked its row.
+    /// Another transaction has locked its row, and it has more errands than there are slots.
     Locked,
     /// It can't hatch, and all other birds have messages for it.
     Unhatchable,
@@ -37,13 +37,14 @@ pub(super) enum Step {
     Answer,
     Reminder,
     JobResult,
+    ErrandResult,
     /// The next bird has got its message.
     Message,
 }
 
 impl Step {
-    pub(super) const ALL: [Self; 4] =
-        [Self::Answer, Self::Reminder, Self::JobResult, Self::Message];
+    pub(super) const ALL: [Self; 5] =
+        [Self::Answer, Self::Reminder, Self::JobResult, Self::ErrandResult, Self::Message];
 }
 
 /// What the scenario and the birds share.
@@ -93,6 +94,22 @@ impl Job for Chore {
     }
 }
 
+/// A job with few slots.
+#[derive(Serialize, Deserialize)]
+struct Errand {
+    visit: u64,
+}
+
+impl Job for Errand {
+    type Output = ();
+
+    const POLICY: JobPolicy = JobPolicy::new().at_once(2);
+
+    async fn run(self, _: Attempt) -> Result<(), AttemptError> {
+        Ok(())
+    }
+}
+
 #[derive(Hatch)]
 pub(super) struct Neighbour {
     turns: Stored<u64>,
@@ -118,6 +135,9 @@ impl Neighbour {
         *self.turns.write() += 1;
         self.turns.remind_with(&visit.to_string(), Duration::from_millis(50), &visit)?;
         self.turns.run("chore", Chore { bird: self.id, visit })?;
+        for _ in 0..if self.street.has(self.id, Trouble::Locked) { 3 } else { 1 } {
+            self.turns.run("errand", Errand { visit })?;
+        }
         for to in [Trouble::Locked, Trouble::Unhatchable, Trouble::Fails] {
             self.turns.deliver(&self.flock.by_id::<Self>(to as u64)?, Greet { visit: None })?;
         }
@@ -130,6 +150,10 @@ impl Neighbour {
 
     fn finish(&mut self, done: Done<Chore>) -> Result<(), MethodError> {
         self.take(Some(done.job.visit), Step::JobResult)
+    }
+
+    fn return_from(&mut self, done: Done<Errand>) -> Result<(), MethodError> {
+        self.take(Some(done.job.visit), Step::ErrandResult)
     }
 
     #[message(type = Greet)]

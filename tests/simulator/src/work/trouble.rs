@@ -22,6 +22,9 @@ const WITHIN: u64 = 1_000;
 /// With a tight budget of memory, each of the two hatches may wait for room for a second.
 const FOR_ROOM: u64 = 2_000;
 
+/// The locked bird gives up each slot after half a second, and takes none after the first second.
+const FOR_SLOT: u64 = 1_500;
+
 pub(super) fn play(
     world: &mut ScenarioRunner<'_>,
     builds: &Builds,
@@ -47,12 +50,13 @@ pub(super) fn play(
     }
     let over = ledger::now();
     let within = WITHIN + if builds.is_tight { FOR_ROOM } else { 0 };
-    world.run(within);
+    world.run(within + FOR_SLOT);
     unless_broken()?;
 
     for (visit, called) in visits {
         for step in Step::ALL {
             let taken = street.board().steps.get(&(visit, step)).map(|at| at - called);
+            let within = within + if step == Step::ErrandResult { FOR_SLOT } else { 0 };
             if taken.is_none_or(|after| after > within) {
                 return fail(
                     "L12",

@@ -1,0 +1,116 @@
+//! Keeps work that kills its process, as by running out of memory, from doing so again and again.
+//!
+//! A process can't record its own death. So work that was already due when a nest died is a *suspect*. A
+//! nest commits a *mark* on a suspect before it runs it. The mark says that the work has failed, and when
+//! to try again. If the work succeeds, its commit removes the mark. If the process dies, the mark stays,
+//! and the next mark has a longer pause. Other work costs no additional commit.
+//!
+//! - A reminder or a job's result is marked as failed. `marked` keeps the original until it has run.
+//! - An outbox message or a wake-up gets a [`Suspicion`].
+//! - An attempt at a job is committed in any case. `jobs/cuts` counts its deaths.
+
+pub(crate) mod marked;
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+
+use flock_proto::{Time, reminder_backoff};
+use serde::{Deserialize, Serialize};
+
+use crate::durable::format::time::micros;
+use crate::durable::storage::clocks::Clocks;
+use crate::runtime::lock;
+
+/// The error of marked work. Builds also recognise a mark by this text, so it must not change.
+pub(crate) const DIED: &str = "its nest has died while it ran; it may end its process, for example by \
+                               running out of memory";
+
+/// How long a job's probation lasts, in microseconds.
+pub(crate) const PROBATION: i64 = 1_000_000;
+
+/// How many other probations a job waits for at most.
+const LONGEST_QUEUE: i64 = 60;
+
+/// What one nest knows about the deaths of nests.
+pub(crate) struct Deaths {
+    clocks: Arc<Clocks>,
+    /// When it last learnt of one, by its own clock. Its start counts, because it may follow a death.
+    last: AtomicU64,
+    /// The reserved probations, numbered since 1970.
+    probations: Mutex<BTreeSet<i64>>,
+}
+
+/// The stored mark of a message or a wake-up. An older build drops it, which only restarts the count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Suspicion {
+    /// How many deaths and starts of nests the work has outlasted.
+    pub(crate) deaths: u32,
+    /// From when on the work may run, in microseconds since 1970.
+    pub(crate) runs_at: i64,
+}
+
+/// Whether a message may be sent, or a bird be woken.
+pub(crate) enum Verdict {
+    Run,
+    /// Commit this mark, and ask again.
+    Mark(Suspicion),
+    Pause,
+}
+
+impl Deaths {
+    pub(crate) fn new(clocks: Arc<Clocks>) -> Self {
+        let last = AtomicU64::new(clocks.opened.as_micros());
+        Self { clocks, last, probations: Mutex::default() }
+    }
+
+    /// Call this when another nest is declared dead.
+    pub(crate) fn note(&self) {
+        self.last.store(self.clocks.now().as_micros(), Ordering::Relaxed);
+    }
+
+    /// Whether work that has been due since this time may have caused the last death.
+    pub(crate) fn suspects(&self, due: i64) -> bool {
+        let last = Time::from_micros(self.last.load(Ordering::Relaxed));
+        let age = micros(self.clocks.now_after(last).since(last));
+        due < self.clocks.system_time().saturating_sub(age)
+    }
+
+    /// The pause after this many deaths, in microseconds. A random part separates the work that was
+    /// marked together, so that only the deadly work goes on failing.
+    pub(crate) fn pause(&self, deaths: u32) -> i64 {
+        let least = micros(reminder_backoff(deaths));
+        let random = self.clocks.host().seed("deaths") % 1024;
+        least + least / 2048 * random.cast_signed()
+    }
+
+    /// Judges work that has been due since this time, and may have a mark.
+    pub(crate) fn judge(&self, due: i64, mark: Option<Suspicion>) -> Verdict {
+        let now = self.clocks.system_time();
+        // A mark beyond the longest pause comes from a clock that was wrong.
+        let latest = now.saturating_add(2 * micros(reminder_backoff(u32::MAX)));
+        match mark {
+            None if self.suspects(due) => Verdict::Mark(Suspicion { deaths: 1, runs_at: now }),
+            // The pause counts from the last mark, so work that merely waits through restarts has none.
+            Some(Suspicion { deaths, runs_at }) if self.suspects(runs_at) => {
+                let runs_at = now.max(runs_at.saturating_add(self.pause(deaths)));
+                Verdict::Mark(Suspicion { deaths: deaths.saturating_add(1), runs_at })
+            }
+            Some(mark) if now < mark.runs_at && mark.runs_at < latest => {
+                if self.clocks.is_time_simulated() { Verdict::Run } else { Verdict::Pause }
+            }
+            _ => Verdict::Run,
+        }
+    }
+
+    /// Reserves a probation that begins no sooner than this, and returns its start. `None` if too many
+    /// jobs wait for one.
+    pub(crate) fn reserve_probation(&self, earliest: i64) -> Option<i64> {
+        let mut reserved = lock(&self.probations);
+        let current = self.clocks.system_time() / PROBATION;
+        *reserved = reserved.split_off(&current);
+        let first = earliest / PROBATION + 1;
+        let free = (first..first + LONGEST_QUEUE).find(|it| reserved.insert(*it))?;
+        Some(free.saturating_mul(PROBATION))
+    }
+}

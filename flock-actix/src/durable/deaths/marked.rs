@@ -1,0 +1,32 @@
+//! Work that waits for the commit of its mark.
+
+use crate::durable::storage::gate::Gate;
+use crate::durable::turns::participant::Turn;
+
+/// A reminder or a job as it was before the bird's record got its mark.
+pub(crate) struct Marked<T> {
+    pub(crate) original: T,
+    version: u64,
+    /// A test's time stands still until the work has run.
+    #[cfg(feature = "testing")]
+    _work: Option<crate::runtime::test_time::Work>,
+}
+
+impl<T> Marked<T> {
+    /// `turn` is the one that writes the mark.
+    pub(crate) fn new(original: T, turn: Turn<'_>) -> Self {
+        #[cfg(feature = "testing")]
+        let time = turn.gate.storage().clocks.test_time();
+        Self {
+            original,
+            version: turn.version,
+            #[cfg(feature = "testing")]
+            _work: time.map(|it| it.begin("work from before a restart", turn.gate.name())),
+        }
+    }
+
+    /// Whether the work may run. If not, the bird's task is woken after its next commit.
+    pub(crate) fn is_committed(&self, gate: &Gate) -> bool {
+        !gate.stalls_for(self.version)
+    }
+}

@@ -1,0 +1,57 @@
+//! The attempts at a job that were cut off by the end of their nest or instance.
+//!
+//! A death cuts all attempts on a nest, but at most one has caused it. So a cut attempt is *excused*: it
+//! doesn't count towards the policy's limit. A job that is cut again goes *on probation*: its next attempt
+//! begins in a second of its own on the nest. A death within that second isn't excused.
+
+use serde::{Deserialize, Serialize};
+
+use crate::durable::deaths::Deaths;
+use crate::durable::jobs::policy::JobPolicy;
+
+/// No later death is excused. This ends a job that kills its process only after its probation.
+const EXCUSED_DEATHS: u32 = 8;
+
+/// An older build drops all this, and counts each attempt.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Cuts {
+    deaths: u32,
+    /// Also counts the attempts that a leave has interrupted.
+    excused: u32,
+    /// Set until the next attempt has outlasted its probation.
+    pub(super) on_probation: bool,
+}
+
+impl Cuts {
+    pub(super) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// How many of the job's attempts count towards the policy's limit. A job with one attempt must never
+    /// run twice, so it has no excuse.
+    pub(super) const fn counted(self, attempts: u32, policy: &JobPolicy) -> u32 {
+        if policy.attempts == 1 { attempts } else { attempts.saturating_sub(self.excused) }
+    }
+
+    pub(super) const fn after_leave(self) -> Self {
+        Self { excused: self.excused.saturating_add(1), on_probation: false, ..self }
+    }
+
+    pub(super) fn after_death(self) -> Self {
+        let is_excused = !self.on_probation && self.deaths < EXCUSED_DEATHS;
+        let excused = self.excused.saturating_add(is_excused.into());
+        Self { deaths: self.deaths.saturating_add(1), excused, on_probation: false }
+    }
+
+    /// When the next attempt begins after a death, if the policy allows it at `earliest`.
+    pub(super) fn plan(&mut self, earliest: i64, now: i64, deaths: &Deaths) -> i64 {
+        if self.deaths < 2 {
+            return earliest;
+        }
+        let earliest = earliest.max(now.saturating_add(deaths.pause(self.deaths - 1)));
+        let probation = deaths.reserve_probation(earliest);
+        self.on_probation = probation.is_some();
+        probation.unwrap_or(earliest)
+    }
+}

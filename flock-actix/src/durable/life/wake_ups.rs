@@ -1,0 +1,46 @@
+//! Pauses the wake-ups of a bird whose hatch kills its process. `deaths` explains the marks.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::delivery::bird_entry::BirdEntry;
+use crate::delivery::call_info::WAKE;
+use crate::durable::deaths::Verdict;
+use crate::durable::format::record::Record;
+use crate::durable::format::wake_at::WakeAt;
+use crate::durable::storage::Storage;
+use crate::durable::storage::gate::Gate;
+use crate::durable::storage::version::Version;
+use crate::store::{Row, Status};
+
+/// A bird hatches without its mark if the store takes longer than this, because callers may wait by then.
+const MARK_WITHIN: Duration = Duration::from_secs(1);
+
+/// Whether the bird with this row may hatch now. It always may for a call, because only its caller
+/// repeats that.
+pub(super) async fn may_hatch(storage: &Arc<Storage>, entry: &BirdEntry, row: &Row) -> bool {
+    let is_only_woken = || {
+        entry.with(|it| !it.inbox.is_empty() && it.inbox.iter().all(|it| it.info().message == WAKE))
+    };
+    let Some(wake_at) = row.wake_at.filter(|_| row.status == Status::Live && is_only_woken())
+    else {
+        return true;
+    };
+    let Ok(mut record) = Record::decode(&row.record) else { return true };
+    let ready = record.jobs.iter().flat_map(|it| it.ready()).map(|(_, since)| since);
+    let due = ready.fold(WakeAt::decode(wake_at).time, i64::min);
+    loop {
+        match storage.deaths.judge(due, record.suspicion) {
+            Verdict::Run => return true,
+            Verdict::Pause => return !is_only_woken(),
+            Verdict::Mark(mark) => record.suspicion = Some(mark),
+        }
+        // The row keeps its stamp, so the instance can build on the row as it was read.
+        let gate = Gate::in_place(storage.clone(), row);
+        gate.set_deadline(storage.clocks.now() + MARK_WITHIN);
+        let commit = gate.commit_alone(Version::new(1, row.status, record.clone()));
+        if tokio::time::timeout(MARK_WITHIN, commit).await != Ok(Ok(())) {
+            return true;
+        }
+    }
+}

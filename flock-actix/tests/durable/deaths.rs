@@ -1,0 +1,216 @@
+//! Work that kills its process pauses ever longer, is listed, and takes no other work with it.
+
+use std::time::Duration;
+
+use flock_actix::jobs::{Attempt, AttemptError, Done, FailureKind, Job, JobPolicy};
+use flock_actix::testing::TestFlock;
+use flock_actix::{Due, Flock, Hatch, Hatching, MethodError, Stored, species};
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
+
+use crate::bench::{Bench, Commits, Diary, Valve, eventually};
+
+/// The place in which a mine goes off.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+enum Place {
+    Nowhere,
+    Job,
+    Result,
+    Reminder,
+    Message,
+    Hatch,
+}
+
+#[derive(Clone)]
+struct Fuse {
+    store: Valve,
+    diary: Diary,
+}
+
+impl Fuse {
+    /// Nothing more is committed, and [`Site::supervise`] restarts the nest.
+    fn die_if(&self, is_deadly: bool) {
+        if is_deadly && self.diary.lines("mended").is_empty() {
+            self.store.set(Commits::Fail);
+            self.diary.note("died");
+        }
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Import(Place);
+
+impl Job for Import {
+    type Output = ();
+
+    const POLICY: JobPolicy = JobPolicy::new().attempts(3);
+
+    async fn run(self, attempt: Attempt) -> Result<(), AttemptError> {
+        sleep(Duration::from_millis(if self.0 == Place::Nowhere { 3000 } else { 300 })).await;
+        attempt.data::<Fuse>()?.die_if(self.0 == Place::Job);
+        Ok(())
+    }
+}
+
+type Outcome = Result<(), (FailureKind, bool)>;
+
+#[derive(Hatch)]
+struct Mine {
+    outcomes: Stored<Vec<Outcome>>,
+    #[hatch(data)]
+    fuse: Fuse,
+    flock: Flock,
+}
+
+#[species("mine", id = u64)]
+impl Mine {
+    async fn hatch(id: u64, bird: &Hatching) -> anyhow::Result<Self> {
+        let fuse = bird.data::<Fuse>()?;
+        fuse.die_if(id == 0 && !fuse.diary.lines("hatch is deadly").is_empty());
+        Self::fill(id, bird)
+    }
+
+    fn lay(&mut self, place: Place) -> Result<(), MethodError> {
+        match place {
+            Place::Nowhere | Place::Job | Place::Result => {
+                self.outcomes.run("import", Import(place))?;
+            }
+            Place::Reminder | Place::Hatch => {
+                self.outcomes.remind_with("tidy", Duration::from_millis(300), &place)?;
+            }
+            Place::Message => {
+                let other = self.flock.by_id::<Self>(100)?;
+                for is_deadly in [false, false, true] {
+                    self.outcomes.deliver(&other, Parcel { is_deadly })?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn tidy(&mut self, due: Due<Place>) {
+        self.take(Ok(()), due.value == Place::Reminder);
+    }
+
+    fn imported(&mut self, done: Done<Import>) {
+        let outcome = done.result.map_err(|it| (it.kind, it.may_have_run));
+        self.take(outcome, done.job.0 == Place::Result);
+    }
+
+    #[message(type = Parcel)]
+    fn unpack(&mut self, is_deadly: bool) {
+        self.take(Ok(()), is_deadly);
+    }
+}
+
+impl Mine {
+    fn take(&mut self, outcome: Outcome, is_deadly: bool) {
+        self.fuse.die_if(is_deadly);
+        self.outcomes.write().push(outcome);
+    }
+}
+
+/// One nest under a supervisor. Mine 0 is deadly, and the next ten have healthy jobs.
+struct Site {
+    bench: Bench,
+    /// The number of the nest that runs.
+    nest: usize,
+}
+
+impl Site {
+    async fn new(place: Place) -> Self {
+        let store = Valve::default();
+        let diary = Diary::default();
+        let fuse = Fuse { store: store.clone(), diary: diary.clone() };
+        let flock = TestFlock::with(1, move |nest| {
+            nest.store(fuse.store.clone()).data(fuse.clone()).species::<Mine>()
+        });
+        let mut bench = Bench { flock: flock.await, store, diary };
+        for id in (0..=10).rev() {
+            let mine = bench.nest(0).by_id::<Mine>(id).unwrap();
+            mine.lay(if id == 0 { place } else { Place::Nowhere }).await.unwrap().unwrap();
+        }
+        if place == Place::Hatch {
+            bench.diary.note("hatch is deadly");
+            bench.flock.restart_all().await;
+        }
+        Self { bench, nest: 0 }
+    }
+
+    /// Restarts the nest a second after each death, for this long. Returns the number of deaths.
+    async fn supervise(&mut self, seconds: u64) -> usize {
+        let Self { bench, nest } = self;
+        let end = Instant::now() + Duration::from_secs(seconds);
+        let mut deaths = 0;
+        while Instant::now() < end {
+            if bench.store.commits() == Commits::Fail {
+                deaths += 1;
+                bench.flock.kill(*nest).await;
+                sleep(Duration::from_secs(1)).await;
+                bench.store.set(Commits::Pass);
+                *nest = bench.flock.start_nest("nest-0").await;
+            }
+            sleep(Duration::from_millis(20)).await;
+        }
+        deaths
+    }
+
+    async fn outcomes(&self, id: u64) -> Vec<Outcome> {
+        let nest = self.bench.nest(self.nest);
+        nest.stored_state(&nest.by_id::<Mine>(id).unwrap()).await.unwrap().unwrap_or_default()
+    }
+
+    async fn assert_healthy_jobs_have_finished(&self) {
+        for id in 1..=10 {
+            assert_eq!(self.outcomes(id).await, [Ok(())], "mine {id}");
+        }
+    }
+}
+
+#[simulated::test]
+async fn a_deadly_job_gives_up_and_the_jobs_beside_it_finish() {
+    let mut site = Site::new(Place::Job).await;
+    // Two deaths are excused, and three use up its attempts.
+    assert_eq!(site.supervise(90).await, 5);
+    assert_eq!(site.outcomes(0).await, [Err((FailureKind::OutOfAttempts, true))]);
+    site.assert_healthy_jobs_have_finished().await;
+}
+
+/// The work is listed with these words. Once it is mended, the mine `taker` has this many outcomes.
+async fn pauses_until_mended(place: Place, words: &str, taker: u64, count: usize) {
+    let mut site = Site::new(place).await;
+    let deaths = site.supervise(60).await;
+    assert!((3..=8).contains(&deaths), "{deaths} deaths in the first minute");
+    let deaths = site.supervise(60).await;
+    assert!(deaths <= 2, "{deaths} deaths in the second minute");
+    site.assert_healthy_jobs_have_finished().await;
+    while !site.bench.problems().contains("its nest has died") {
+        assert!(site.bench.diary.lines("died").len() < 20, "it is never listed");
+        site.supervise(1).await;
+    }
+    assert!(site.bench.problems().contains(words), "{}", site.bench.problems());
+    site.bench.diary.note("mended");
+    site.supervise(400).await;
+    assert_eq!(site.outcomes(taker).await, vec![Ok(()); count]);
+    eventually(async || !site.bench.problems().contains("its nest has died")).await;
+}
+
+#[simulated::test]
+async fn a_deadly_reminder_pauses_until_it_is_mended() {
+    pauses_until_mended(Place::Reminder, "the reminder tidy of mine-0", 0, 1).await;
+}
+
+#[simulated::test]
+async fn a_deadly_method_for_a_result_pauses_until_it_is_mended() {
+    pauses_until_mended(Place::Result, "the job import of mine-0", 0, 1).await;
+}
+
+#[simulated::test]
+async fn a_deadly_message_pauses_until_it_is_mended() {
+    pauses_until_mended(Place::Message, "from mine-0 to mine-100", 100, 3).await;
+}
+
+#[simulated::test]
+async fn a_bird_with_a_deadly_hatch_is_woken_ever_less_often_until_it_is_mended() {
+    pauses_until_mended(Place::Hatch, "mine-0", 0, 1).await;
+}
