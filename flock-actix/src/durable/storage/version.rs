@@ -53,10 +53,8 @@ impl Version {
             Some(row) => (row.status, Content::Columns(row.wake_at, row.record.clone())),
             None => (Status::Deleted, Content::MARKER),
         };
-        let changes = match status {
-            Status::Deleted => RequestReceipt::Marker.changes(),
-            _ => Changes::default(),
-        };
+        let changes =
+            if row.is_none() { RequestReceipt::Marker.changes() } else { Changes::default() };
         Self { number: 1, status, content, changes, weight: 0 }.keeping(Kept::All)
     }
 
