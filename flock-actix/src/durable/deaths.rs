@@ -7,38 +7,32 @@
 //!
 //! - A reminder or a job's result is marked as failed. `marked` keeps the original until it has run.
 //! - An outbox message or a wake-up gets a [`Suspicion`].
-//! - An attempt at a job is committed in any case. `jobs/cuts` counts its deaths.
+//! - An attempt at a job is committed in any case. `jobs/cuts` counts its deaths, with the help of
+//!   `probations`.
 
 pub(crate) mod marked;
+pub(crate) mod probations;
 
-use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 
 use flock_proto::{Time, reminder_backoff};
 use serde::{Deserialize, Serialize};
 
+use crate::durable::deaths::probations::Probations;
 use crate::durable::format::time::micros;
 use crate::durable::storage::clocks::Clocks;
-use crate::runtime::lock;
 
 /// The error of marked work. Builds also recognise a mark by this text, so it must not change.
 pub(crate) const DIED: &str = "its nest has died while it ran; it may end its process, for example by \
                                running out of memory";
-
-/// How long a job's probation lasts, in microseconds.
-pub(crate) const PROBATION: i64 = 1_000_000;
-
-/// How many other probations a job waits for at most.
-const LONGEST_QUEUE: i64 = 60;
 
 /// What one nest knows about the deaths of nests.
 pub(crate) struct Deaths {
     clocks: Arc<Clocks>,
     /// When it last learnt of one, by its own clock. Its start counts, because it may follow a death.
     last: AtomicU64,
-    /// The reserved probations, numbered since 1970.
-    probations: Mutex<BTreeSet<i64>>,
+    pub(crate) probations: Probations,
 }
 
 /// The stored mark of a message or a wake-up. An older build drops it, which only restarts the count.
@@ -61,7 +55,7 @@ pub(crate) enum Verdict {
 impl Deaths {
     pub(crate) fn new(clocks: Arc<Clocks>) -> Self {
         let last = AtomicU64::new(clocks.opened.as_micros());
-        Self { clocks, last, probations: Mutex::default() }
+        Self { clocks, last, probations: Probations::default() }
     }
 
     /// Call this when another nest is declared dead.
@@ -96,21 +90,12 @@ impl Deaths {
                 let runs_at = now.max(runs_at.saturating_add(self.pause(deaths)));
                 Verdict::Mark(Suspicion { deaths: deaths.saturating_add(1), runs_at })
             }
-            Some(mark) if now < mark.runs_at && mark.runs_at < latest => {
-                if self.clocks.is_time_simulated() { Verdict::Run } else { Verdict::Pause }
+            _ if self.clocks.is_time_simulated() => Verdict::Run,
+            Some(mark) if now < mark.runs_at && mark.runs_at < latest => Verdict::Pause,
+            Some(mark) if mark.deaths > 1 && self.probations.admit_other(now).is_err() => {
+                Verdict::Pause
             }
             _ => Verdict::Run,
         }
-    }
-
-    /// Reserves a probation that begins no sooner than this, and returns its start. `None` if too many
-    /// jobs wait for one.
-    pub(crate) fn reserve_probation(&self, earliest: i64) -> Option<i64> {
-        let mut reserved = lock(&self.probations);
-        let current = self.clocks.system_time() / PROBATION;
-        *reserved = reserved.split_off(&current);
-        let first = earliest / PROBATION + 1;
-        let free = (first..first + LONGEST_QUEUE).find(|it| reserved.insert(*it))?;
-        Some(free.saturating_mul(PROBATION))
     }
 }

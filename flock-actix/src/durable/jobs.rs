@@ -2,15 +2,16 @@
 //!
 //! The life of a job:
 //!
-//! 1. **It begins.** `Stored::run` (`job`) adds it to the open turn (`participant`). It commits as part of
-//!    the bird's record (`stored`), in the stage `Ready`.
-//! 2. **It runs.** After the bird's messages, the `runner` takes a slot (`slots`), and commits the stage
-//!    `Running`. Once that is confirmed, one attempt runs on a thread for jobs (`supervised`).
-//! 3. **It is retried.** `steps` decides what follows from the attempt's outcome, by the `policy`. After an
-//!    error that may pass, the job is `Pausing`, and then runs again. So it does after the death of its
-//!    nest, but that attempt is usually excused (`cuts`).
-//! 4. **It ends.** The runner passes the result to the bird's method as `Done` (`done`), and removes the job
-//!    in the same turn. If the method fails, the job is `Ended`, and the result is offered again later.
+//! 1. **It is started.** `Stored::run`, in `job.rs`, adds it to the open turn (`participant.rs`). It commits
+//!    in the bird's record, in the stage `Ready`. `stored.rs` has the stages.
+//! 2. **An attempt begins.** After the bird's messages, `runner.rs` takes a slot (`slots.rs`), and commits
+//!    the stage `Running`. Once that is confirmed, `supervised.rs` runs the job's code on a thread for jobs.
+//! 3. **It is retried.** `steps.rs` decides what follows from the attempt's outcome, by `policy.rs`. After
+//!    an error that may pass, or the death of its nest, the job is `Pausing`, and then runs again. An attempt
+//!    that a death has cut off usually doesn't count towards the policy's limit (`cuts.rs`).
+//! 4. **It ends.** The runner passes the result to the bird's method as `Done` (`done.rs`), and removes the
+//!    job in the same turn. Only a result that the method hasn't taken is stored, in the stage `Ended`. It
+//!    is offered again later.
 //!
 //! The other files:
 //!

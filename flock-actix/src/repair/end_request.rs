@@ -43,7 +43,7 @@ impl EndRequest {
             // If the bird doesn't wake, this request marks its row.
             let within = PATIENCE.min(self.time_left()? / 2);
             let _ =
-                wake::wake(&plane, &self.name, SpeciesId::of(&species), plane.hlc(), within).await;
+                wake::wake(plane, &self.name, SpeciesId::of(&species), plane.hlc(), within).await;
         }
         self.reach(Goal::Stop(Record::decode(&record).ok().map(|record| record.birth))).await
     }

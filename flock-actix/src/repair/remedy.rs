@@ -198,8 +198,7 @@ impl Treatment {
         due.iter().find(|it| it.waits_for_its_bird())?;
         let plane = &self.plane;
         let species = SpeciesId::of(&row.species);
-        match wake::wake(&plane, &row.name, species, plane.hlc(), plane.settings.call_deadline)
-            .await
+        match wake::wake(plane, &row.name, species, plane.hlc(), plane.settings.call_deadline).await
         {
             Err(
                 error @ (CallError::NotHatched { .. }

@@ -67,7 +67,14 @@ impl Mine {
     async fn hatch(id: u64, bird: &Hatching) -> anyhow::Result<Self> {
         let fuse = bird.data::<Fuse>()?;
         fuse.die_if(id == 0 && !fuse.diary.lines("hatch is deadly").is_empty());
-        Self::fill(id, bird)
+        let mut mine = Self::fill(id, bird)?;
+        if id == 0
+            && !fuse.diary.lines("hatch reminds").is_empty()
+            && mine.outcomes.read().is_empty()
+        {
+            mine.outcomes.remind_with("tidy", Duration::ZERO, &Place::Reminder)?;
+        }
+        Ok(mine)
     }
 
     fn lay(&mut self, place: Place) -> Result<(), MethodError> {
@@ -115,6 +122,8 @@ struct Site {
     bench: Bench,
     /// The number of the nest that runs.
     nest: usize,
+    /// How long the supervisor waits after a death.
+    outage: Duration,
 }
 
 impl Site {
@@ -134,19 +143,19 @@ impl Site {
             bench.diary.note("hatch is deadly");
             bench.flock.restart_all().await;
         }
-        Self { bench, nest: 0 }
+        Self { bench, nest: 0, outage: Duration::from_secs(1) }
     }
 
-    /// Restarts the nest a second after each death, for this long. Returns the number of deaths.
+    /// Restarts the nest after each death, for this long. Returns the number of deaths.
     async fn supervise(&mut self, seconds: u64) -> usize {
-        let Self { bench, nest } = self;
+        let Self { bench, nest, outage } = self;
         let end = Instant::now() + Duration::from_secs(seconds);
         let mut deaths = 0;
         while Instant::now() < end {
             if bench.store.commits() == Commits::Fail {
                 deaths += 1;
                 bench.flock.kill(*nest).await;
-                sleep(Duration::from_secs(1)).await;
+                sleep(*outage).await;
                 bench.store.set(Commits::Pass);
                 *nest = bench.flock.start_nest("nest-0").await;
             }
@@ -176,6 +185,18 @@ async fn a_deadly_job_gives_up_and_the_jobs_beside_it_finish() {
     site.assert_healthy_jobs_have_finished().await;
 }
 
+#[simulated::test]
+async fn jobs_that_have_missed_their_probations_in_a_long_outage_do_not_share_one() {
+    let mut site = Site::new(Place::Job).await;
+    site.outage = Duration::from_secs(25);
+    for id in 11..=13 {
+        let mine = site.bench.nest(0).by_id::<Mine>(id).unwrap();
+        mine.lay(Place::Job).await.unwrap().unwrap();
+    }
+    site.supervise(540).await;
+    site.assert_healthy_jobs_have_finished().await;
+}
+
 /// The work is listed with these words. Once it is mended, the mine `taker` has this many outcomes.
 async fn pauses_until_mended(place: Place, words: &str, taker: u64, count: usize) {
     let mut site = Site::new(place).await;
@@ -193,6 +214,14 @@ async fn pauses_until_mended(place: Place, words: &str, taker: u64, count: usize
     site.supervise(400).await;
     assert_eq!(site.outcomes(taker).await, vec![Ok(()); count]);
     eventually(async || !site.bench.problems().contains("its nest has died")).await;
+}
+
+#[simulated::test]
+async fn a_deadly_reminder_pauses_also_if_each_hatch_sets_it_anew() {
+    let mut site = Site::new(Place::Reminder).await;
+    site.bench.diary.note("hatch reminds");
+    let deaths = site.supervise(60).await;
+    assert!((3..=8).contains(&deaths), "{deaths} deaths in the first minute");
 }
 
 #[simulated::test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use flock_actix::store::{Status, Store};
 use flock_actix::{BirdRef, CallError};
 
-use crate::bench::{Bench, PATIENCE, push};
+use crate::bench::{Bench, PATIENCE, eventually, push};
 use crate::birds::{Do, List, Step};
 use crate::buyer::{Buyer, BuyerCalls, Op};
 use crate::clerk::{self, Clerk, settled, tell};
@@ -78,4 +78,19 @@ async fn two_instances_without_a_row_do_not_both_handle_one_key() {
     assert_eq!(keyed_read(&bench.list(0, 1), "a").await, Ok(vec![]));
     let change = bench.list(1, 1).send(Do(vec![Step::Push(1)])).once("a").deadline(PATIENCE);
     assert_eq!(change.await, Err(CallError::KeyReused));
+}
+
+#[simulated::test]
+async fn a_key_does_not_bring_back_the_delivered_messages_of_a_stopped_bird() {
+    let bench = Bench::new(1).await;
+    let sender = bench.clerk(0, 1);
+    bench.diary.note("2 is ill");
+    tell(&sender, [clerk::Op::Send(2, vec![clerk::Op::Push(1)]), clerk::Op::Stop]).await;
+    eventually(async || sender.send(clerk::Run(Vec::new())).once("a").await.is_ok()).await;
+    bench.diary.note("2 is ill no more");
+    eventually(async || bench.store.row("clerk-1").await.unwrap().wake_at.is_none()).await;
+    settled(&sender).await;
+    sender.send(clerk::Run(Vec::new())).once("b").await.unwrap().unwrap();
+    let row = bench.store.row("clerk-1").await.unwrap();
+    assert_eq!((row.status, row.wake_at), (Status::Stopped, None));
 }

@@ -41,7 +41,7 @@ async fn ask_older(plane: &Arc<DataPlane>, peer: NestId, species: SpeciesId) -> 
     let name = (0..MAX_NAMES)
         .filter_map(|number| BirdName::new(&format!("flock.probe-{random:x}-{number}")).ok())
         .find(|name| view.runner(name.hash64(), needs) == Some(peer))?;
-    match wake::wake(&plane, &name, species, plane.hlc(), ANSWER_WITHIN).await {
+    match wake::wake(plane, &name, species, plane.hlc(), ANSWER_WITHIN).await {
         Err(CallError::NoSuchBird) => Some(true),
         Err(CallError::NotStored { .. }) => Some(false),
         _ => None,

@@ -274,6 +274,8 @@ impl Admission {
             };
             if inherits() {
                 turns.parts().outbox.follow_inherited(&record);
+                let now = turns.gate().storage().clocks.earliest_time();
+                turns.parts().row.follow_remains(record, now);
             }
             Ok(Finding::OwnRow(epoch, messages))
         })

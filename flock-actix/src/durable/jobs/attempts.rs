@@ -81,7 +81,11 @@ impl Attempts {
             rollbacks: storage.history.rollbacks(),
             #[cfg(feature = "testing")]
             test: attempt.test.clone(),
-            task: actix_rt::spawn(attempt.run(storage.clone(), turns.committed(), stop.clone())),
+            task: actix_rt::spawn(attempt.run(
+                turns.gate().clone(),
+                turns.committed(),
+                stop.clone(),
+            )),
             outcome: None,
             recorded_in: None,
             stop,

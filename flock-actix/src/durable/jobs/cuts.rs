@@ -1,15 +1,17 @@
 //! The attempts at a job that were cut off by the end of their nest or instance.
 //!
 //! A death cuts all attempts on a nest, but at most one has caused it. So a cut attempt is *excused*: it
-//! doesn't count towards the policy's limit. A job that is cut again goes *on probation*: its next attempt
-//! begins in a second of its own on the nest. A death within that second isn't excused.
+//! doesn't count towards the policy's limit. A job that is cut again goes *on probation*: for the first
+//! second of its next attempt, no other suspect begins on the nest. A death in that time isn't excused. Each
+//! further death doubles the probation.
 
 use serde::{Deserialize, Serialize};
 
 use crate::durable::deaths::Deaths;
+use crate::durable::deaths::probations::{LONGEST, SHORTEST};
 use crate::durable::jobs::policy::JobPolicy;
 
-/// No later death is excused. This ends a job that kills its process only after its probation.
+/// No later death is excused. This ends a job that kills its process only after the longest probation.
 const EXCUSED_DEATHS: u32 = 8;
 
 /// An older build drops all this, and counts each attempt.
@@ -44,13 +46,22 @@ impl Cuts {
         Self { deaths: self.deaths.saturating_add(1), excused, on_probation: false }
     }
 
+    /// How long the job's probation lasts, in microseconds.
+    pub(super) fn probation(self) -> i64 {
+        SHORTEST.saturating_mul(2_i64.saturating_pow(self.deaths.saturating_sub(2))).min(LONGEST)
+    }
+
     /// When the next attempt begins after a death, if the policy allows it at `earliest`.
     pub(super) fn plan(&mut self, earliest: i64, now: i64, deaths: &Deaths) -> i64 {
         if self.deaths < 2 {
             return earliest;
         }
-        let earliest = earliest.max(now.saturating_add(deaths.pause(self.deaths - 1)));
-        let probation = deaths.reserve_probation(earliest);
+        self.reserve(earliest.max(now.saturating_add(deaths.pause(self.deaths - 1))), now, deaths)
+    }
+
+    /// Returns when the job's probation begins. If too many jobs wait for one, it runs without.
+    pub(super) fn reserve(&mut self, earliest: i64, now: i64, deaths: &Deaths) -> i64 {
+        let probation = deaths.probations.reserve(earliest, now);
         self.on_probation = probation.is_some();
         probation.unwrap_or(earliest)
     }

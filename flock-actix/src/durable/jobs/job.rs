@@ -69,7 +69,7 @@ pub trait Job: Serialize + DeserializeOwned + Send + 'static {
     /// had its effect, so give [`Attempt::key`] to the service that it calls.
     ///
     /// # Errors
-    /// `?` makes an error that may pass, after which the job is tried again. So is a job that panics.
+    /// `?` makes an error that may pass, after which the job is tried again. A panic counts as such an error.
     fn run(
         self,
         attempt: Attempt,

@@ -213,6 +213,11 @@ impl JobRunner {
     fn begin(&self, job: StoredJob, slot: Option<Slot>) {
         let storage = self.storage();
         let now = self.storage().clocks.system_time();
+        if let Some(later) = steps::behind_probation(&job, now, &storage.deaths) {
+            self.turns.change(|parts, _| parts.jobs.replace(later));
+            self.turns.end(End::Keep);
+            return;
+        }
         let (job_type, work, slot) = match self.prepare(&job, slot) {
             Ok(prepared) => prepared,
             Err(why) => return self.update(steps::not_runnable(&job, why, now)),
@@ -277,7 +282,8 @@ impl JobRunner {
             return;
         }
         let is_reported = matches!(job.stage, Stage::Ended { .. });
-        let job = marked.as_ref().map_or(job, |it| it.original.clone());
+        let stage = marked.as_ref().map_or(&job.stage, |it| &it.original.stage).clone();
+        let job = StoredJob { stage, ..job };
         let error = if self.attempts.begin_offer(&job.key) {
             // A panic here must not ground the bird, because Flock itself repeats the message.
             let _excuse = in_flight.excuses.begin();
@@ -321,6 +327,7 @@ impl JobRunner {
             Marked::new(job.clone(), turn)
         }));
         self.turns.end(End::Keep);
+        self.attempts.on_recorded(&job.key, self.turns.version());
         true
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flock_proto::reminder_backoff;
 
-use crate::durable::deaths::{DIED, PROBATION};
+use crate::durable::deaths::{DIED, Deaths};
 use crate::durable::format::time::micros;
 use crate::durable::jobs::attempt::{AttemptError, Next};
 use crate::durable::jobs::attempts::Own;
@@ -47,22 +47,33 @@ pub(super) struct Moment<'a> {
 }
 
 impl Moment<'_> {
-    /// Returns the job's next step, or else the time until which it has none.
+    /// Returns the job's next step, or else the time until which it has none. `own` is this nest's attempt
+    /// at the job, if it has one.
     pub(super) fn step(&self, job: &StoredJob, own: Option<Own>) -> Result<Step, i64> {
         match (&job.stage, own) {
             (Stage::Ended { until, .. }, _) if *until > self.now => Err(*until),
+            (Stage::Ended { result, failures, .. }, _)
+                if job.is_marked()
+                    && let Err(until) = self.storage.deaths.probations.admit_other(self.now) =>
+            {
+                let stage = Stage::Ended { result: result.clone(), failures: *failures, until };
+                Ok(Step::Update(StoredJob { stage, ..job.clone() }.into()))
+            }
             (Stage::Ended { result, .. }, _) => Ok(Step::Offer(result.clone())),
             (_, Some(Own::Running { may_stop: true })) if job.ends_as.is_some() => {
                 Ok(Step::Interrupt)
             }
             (Stage::Running { since, .. }, Some(Own::Running { .. })) if job.cuts.on_probation => {
-                match since.saturating_add(PROBATION) {
+                match since.saturating_add(job.cuts.probation()) {
                     end if end > self.now => Err(end),
                     _ => Ok(Step::Update(off_probation(job).into())),
                 }
             }
             (_, Some(Own::Running { .. })) => Err(i64::MAX),
             (_, Some(Own::Finished(outcome))) => {
+                if job.cuts.on_probation {
+                    self.storage.deaths.probations.end_early(self.now);
+                }
                 Ok(self.after_attempt(&off_probation(job), outcome))
             }
             (Stage::Running { nest, .. }, None) => Ok(self.after_death(job, nest)),
@@ -111,7 +122,10 @@ impl Moment<'_> {
 
     /// The next step of a job that could begin, if its bird weren't about to move.
     pub(super) fn behind_move(&self, job: &StoredJob) -> Result<Step, i64> {
-        let Stage::Ready { since } = job.stage else { return Err(i64::MAX) };
+        let Stage::Ready { since } = job.stage else {
+            let ready = StoredJob { stage: Stage::Ready { since: self.now }, ..job.clone() };
+            return Ok(Step::Update(ready.into()));
+        };
         match since.saturating_add(NOTE_MOVE_AFTER) {
             _ if job.waits_for_move => Err(i64::MAX),
             time if time > self.now => Err(time),
@@ -163,6 +177,15 @@ impl Moment<'_> {
         };
         Some(JobFailure { kind, why: why.into(), may_have_run: job.attempts > 0 })
     }
+}
+
+/// The job as it waits for a later probation, if another suspect runs. Otherwise its own begins.
+pub(super) fn behind_probation(job: &StoredJob, now: i64, deaths: &Deaths) -> Option<StoredJob> {
+    let begin = || deaths.probations.begin(job.cuts.probation(), now);
+    let free_at = job.cuts.on_probation.then(begin)?.err()?;
+    let mut job = job.clone();
+    job.stage = Stage::Pausing { until: job.cuts.reserve(free_at, now, deaths) };
+    Some(job)
 }
 
 /// The job as it waits for a slot. `None` if the record says so already.

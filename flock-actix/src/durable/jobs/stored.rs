@@ -43,6 +43,7 @@ pub(crate) struct StoredJob {
     /// The wire name of the `Done<J>` that takes the result. It also tells the job's type.
     pub(crate) message: String,
     pub(crate) input: Bytes,
+    /// When the bird has called `run`.
     pub(crate) started_at: i64,
     /// The span that has started the job, as `spans::current` has encoded it.
     pub(crate) trace: Option<Bytes>,
@@ -57,8 +58,8 @@ pub(crate) struct StoredJob {
     pub(crate) stage: Stage,
     #[serde(default, skip_serializing_if = "Cuts::is_empty")]
     pub(crate) cuts: Cuts,
-    /// Set if the job is `Ready`, and waits for its bird's move instead of a slot. An older build drops
-    /// this, and only health reads it.
+    /// Set if the job is `Ready`, and waits for its bird's move instead of a slot. Health shows
+    /// that. An older build drops it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) waits_for_move: bool,
 }
@@ -100,6 +101,7 @@ pub struct JobFailure {
 }
 
 /// What has ended a job without an output.
+// This is stored, so a new variant needs a new format of the record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]

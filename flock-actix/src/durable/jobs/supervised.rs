@@ -16,7 +16,7 @@ use crate::durable::jobs::attempt::{AttemptError, Next};
 use crate::durable::jobs::job::Work;
 use crate::durable::jobs::policy::JobPolicy;
 use crate::durable::jobs::slots::{SLOT_WAITS_FOR, Slot};
-use crate::durable::storage::Storage;
+use crate::durable::storage::gate::Gate;
 use crate::error::CallError;
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::job_threads;
@@ -45,13 +45,15 @@ pub(super) enum Outcome {
 }
 
 impl Supervised {
-    /// Runs on the bird's thread, so that the time-out also holds for a job that blocks its own.
+    /// Starts the job's code on a thread for jobs, and watches it from the bird's thread. So the time-out
+    /// also holds for a job that blocks.
     pub(super) async fn run(
         self,
-        storage: Arc<Storage>,
+        gate: Arc<Gate>,
         committed: impl Future<Output = Result<(), CallError>>,
         stop: Arc<Notify>,
     ) -> Outcome {
+        let storage = gate.storage();
         let Self { work, slot, span, policy, is_repeat, .. } = self;
         #[cfg(feature = "testing")]
         let work = match &self.test {
@@ -59,7 +61,7 @@ impl Supervised {
             None => work,
         };
         let is_committed = async { planted(Bug::EarlyAttempts) || committed.await.is_ok() };
-        let slot = slot_after_commit(slot, is_committed, &storage, &stop).await;
+        let slot = slot_after_commit(slot, is_committed, &gate, &stop).await;
         let Some(slot) = slot.filter(|_| !storage.jobs.is_leaving()) else {
             return Outcome::NotBegun;
         };
@@ -110,16 +112,21 @@ impl Supervised {
     }
 }
 
-/// Returns a slot once the attempt is committed. If that takes long, others get the slot meanwhile.
+/// Returns a slot once the attempt is committed. If only this bird's commit is held up, others get the
+/// slot meanwhile. A store that is slow for all would only fill up with attempts that have none.
 async fn slot_after_commit(
     slot: Slot,
     is_committed: impl Future<Output = bool>,
-    storage: &Storage,
+    gate: &Gate,
     stop: &Notify,
 ) -> Option<Slot> {
     let mut is_committed = pin!(is_committed);
-    if let Ok(is_committed) = timeout(SLOT_WAITS_FOR, &mut is_committed).await {
-        return is_committed.then_some(slot);
+    loop {
+        match timeout(SLOT_WAITS_FOR, &mut is_committed).await {
+            Ok(is_committed) => return is_committed.then_some(slot),
+            Err(_) if gate.is_held_up() => break,
+            Err(_) => {}
+        }
     }
     let slots = slot.of.clone();
     drop(slot);
@@ -129,7 +136,7 @@ async fn slot_after_commit(
     tokio::select! {
         biased;
         () = stop.notified() => None,
-        _ = storage.jobs.leave() => None,
+        _ = gate.storage().jobs.leave() => None,
         slot = slots.take() => Some(slot),
     }
 }

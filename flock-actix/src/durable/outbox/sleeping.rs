@@ -131,7 +131,7 @@ async fn commit(
         }
         if row.status != Status::Live {
             // If this fails, the next bird only learns of the change later.
-            let _ = wake::check_row(&plane, name, SpeciesId::of(&row.species), PATIENCE).await;
+            let _ = wake::check_row(plane, name, SpeciesId::of(&row.species), PATIENCE).await;
         }
     }
 }

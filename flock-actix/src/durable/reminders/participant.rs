@@ -12,7 +12,7 @@ use crate::durable::format::record::Record;
 use crate::durable::headroom::Limit;
 use crate::durable::reminders::at_risk::AtRisk;
 use crate::durable::reminders::firing::{Firing, Overruled};
-use crate::durable::reminders::stored::{ReminderList, StoredReminder};
+use crate::durable::reminders::stored::{Backoff, ReminderList, StoredReminder};
 use crate::durable::retry::Remedy;
 use crate::durable::storage::gate::Gate;
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
@@ -85,12 +85,17 @@ impl Reminders {
             old = None;
         }
         let now = turn.gate.storage().clocks.system_time();
+        let deaths = &turn.gate.storage().deaths;
+        let is_suspect = |old: &StoredReminder| old.is_marked() || deaths.suspects(old.fires_at());
         let new = match (old, new) {
             (Some(old), Some(new)) if turn.is_first && new.only_postpones(&old, now) => [
                 None,
                 Some(StoredReminder { due: old.due, retry: old.retry, error: old.error, ..new }),
             ],
             (Some(old), Some(new)) if (old.due..new.due).contains(&now) => [Some(old), Some(new)],
+            (Some(old), Some(new)) if turn.is_first && new.due <= now && is_suspect(&old) => {
+                [None, Some(new.suspected_as(&old))]
+            }
             (_, new) => [None, new],
         };
         if self.list().named(name).ne(new.iter().flatten()) {
@@ -141,6 +146,10 @@ impl Reminders {
         }
     }
 
+    pub(crate) const fn has_mark(&self) -> bool {
+        self.marked.is_some()
+    }
+
     pub(crate) const fn is_firing(&self) -> bool {
         self.firing.is_some()
     }
@@ -163,16 +172,23 @@ impl Reminders {
             .then(|| due.clone())
     }
 
-    /// Marks the [`Self::suspect`] in the open turn.
+    /// Marks the [`Self::suspect`] in the open turn, or lets it wait for the end of a job's probation.
     pub(crate) fn mark(&mut self, turn: Turn<'_>, suspect: StoredReminder) {
         let storage = turn.gate.storage();
-        if suspect.is_marked() {
+        let now = storage.clocks.system_time();
+        let successor = self.list().successor_of(&suspect).into_iter();
+        if let Some(retry) = suspect.retry.filter(|_| suspect.is_marked()) {
+            if let Err(at) = storage.deaths.probations.admit_other(now) {
+                let later = StoredReminder { retry: Some(Backoff { at, ..retry }), ..suspect };
+                turn.gate.wake_task();
+                return self.set(&later.name.clone(), successor.chain([later]));
+            }
             let bird = turn.gate.name().clone();
             let reminder = suspect.name.clone();
             storage.report(Event::ReminderFailed { bird, reminder, why: DIED.into() });
         }
-        let mark = suspect.marked(storage.clocks.system_time(), &storage.deaths);
-        self.set(&suspect.name, self.list().successor_of(&suspect).into_iter().chain([mark]));
+        let mark = suspect.marked(now, &storage.deaths);
+        self.set(&suspect.name, successor.chain([mark]));
         self.marked = Some(Marked::new(suspect, turn).into());
     }
 

@@ -50,6 +50,10 @@ impl ReminderRunner {
         if let Some(suspect) = suspect {
             turns.change(|parts, turn| parts.reminders.mark(turn, suspect));
             turns.end(End::Keep);
+            // Another suspect may be next.
+            if !turns.parts().reminders.has_mark() {
+                return Poll::Ready(());
+            }
         }
         let Some(due) = ready!(turns.parts().reminders.begin_firing(turns.gate())) else {
             return Poll::Ready(());

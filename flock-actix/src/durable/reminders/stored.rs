@@ -188,6 +188,12 @@ impl StoredReminder {
         Self { retry: Some(Backoff { failures, at }), error: Some(DIED.into()), ..self.clone() }
     }
 
+    /// This reminder as the heir of a suspect that `hatch` has replaced, with its deaths and its pause.
+    pub(super) fn suspected_as(self, old: &Self) -> Self {
+        let retry = old.retry.filter(|_| old.is_marked());
+        Self { retry, error: Some(DIED.into()), ..self }
+    }
+
     pub(crate) fn is_marked(&self) -> bool {
         self.error.as_deref() == Some(DIED)
     }

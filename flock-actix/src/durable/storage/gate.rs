@@ -466,6 +466,11 @@ impl Gate {
         self.requeue(cause.error(), Place::Last(Lane::Apart));
     }
 
+    /// Whether the commit waits [apart](Self::set_apart) from those of other birds.
+    pub(crate) fn is_held_up(&self) -> bool {
+        lock(&self.state).is_held_up
+    }
+
     /// Notes that the write has failed in a batch of its own. Returns whether it has done so before,
     /// at another number of the nest's successful commits.
     pub(super) fn fails_alone(&self, successes: u32) -> bool {

@@ -54,7 +54,7 @@ impl HeldUp {
         bird.cause = cause;
         if !bird.is_logged && bird.is_late(now) && *logged < MAX_LOGGED {
             bird.is_logged = true;
-            *logged = *logged + 1;
+            *logged += 1;
             let name = Shown(gate.0.as_str());
             let why = bird.why();
             tracing::warn!(

@@ -1,7 +1,10 @@
 //! The bird's existence as a participant of turns: its first change creates it, and a turn can delete it.
 
+use bytes::Bytes;
+
 use crate::durable::format::receipts::RequestReceipt;
-use crate::durable::format::record::Birth;
+use crate::durable::format::record::{Birth, Record};
+use crate::durable::format::wake_at::WakeAt;
 use crate::durable::storage::version::Version;
 use crate::durable::turns::participant::{Committed, Participant, Turn};
 use crate::store::{Changes, Row, Status};
@@ -28,6 +31,17 @@ impl RowPart {
     /// stamp, so that no rival can handle the same key. `None` if the bird exists.
     pub(super) fn version_without_bird(&self, number: u64) -> Option<Version> {
         Some(Version::unchanged(self.unborn.as_ref()?.remains.as_ref()).numbered(number))
+    }
+
+    /// Takes the record that the earlier bird's row has now. `sleepers` removes its delivered messages.
+    pub(crate) fn follow_remains(&mut self, record: Bytes, now: i64) {
+        let remains = self.unborn.as_mut().and_then(|it| it.remains.as_mut());
+        if let Some(row) = remains.filter(|it| it.record != record) {
+            let wake_at =
+                Record::decode(&record).ok().and_then(|it| it.wake_at(row.status, || now));
+            row.wake_at = wake_at.map(WakeAt::encode);
+            row.record = record;
+        }
     }
 
     pub(crate) const fn delete(&mut self) {

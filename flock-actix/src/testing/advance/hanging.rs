@@ -55,7 +55,7 @@ impl OnNest<'_> {
     }
 
     fn lacks_slot(&self, row: &Row, job: &StoredJob) -> bool {
-        let kinds = Storage::of(&self.plane).map_or(&[][..], |it| it.jobs.kinds_of(&row.species));
+        let kinds = Storage::of(self.plane).map_or(&[][..], |it| it.jobs.kinds_of(&row.species));
         let kind = kinds.iter().find(|kind| kind.message == job.message);
         kind.is_some_and(|kind| {
             self.attempts.iter().filter(|(_, it)| it.job_type == kind.type_id).count()

@@ -137,3 +137,21 @@ async fn a_job_that_waits_long_for_a_slot_is_shown_also_while_its_bird_sleeps() 
     bench.diary.note("go single");
     eventually(async || bench.problems().is_empty()).await;
 }
+
+#[simulated::test]
+async fn a_store_that_is_slow_for_all_birds_lets_no_more_attempts_begin_than_there_are_slots() {
+    let mut bench = Bench::with_buyers(1, |nest| nest).await;
+    bench.store.memory.set_delay(Duration::from_millis(700));
+    let tell = |id| bench.tell(id, [job(Kind::Single, "single", [Act::Wait])]);
+    futures_util::future::join_all((1..=4).map(tell)).await;
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    bench.store.memory.set_delay(Duration::ZERO);
+    bench.flock.restart_all().await;
+    bench.diary.note("go single");
+    let mut attempts = 0;
+    for id in 1..=4 {
+        attempts += bench.taken::<1>(id).await[0].attempts;
+    }
+    // The death has cut one attempt off.
+    assert_eq!(attempts, 5);
+}
