@@ -23,7 +23,7 @@ use crate::durable::turns::entries::Entries;
 use crate::durable::turns::machine::{End, Halt, Machine, Outcome};
 use crate::durable::turns::maps::MapId;
 use crate::durable::turns::state::Typed;
-use crate::store::{Receipt, Status};
+use crate::store::{Receipt, Row, Status};
 
 /// The limit for the state and for each value.
 const MAX_BYTES: usize = 40;
@@ -121,12 +121,17 @@ impl<'a> Instance<'a> {
     fn hatch(world: &'a mut World) -> Self {
         let storage = Storage::in_memory();
         let gate = Gate::new(storage, name(0), "owl".into(), Base::of(None));
-        let ((status, record), bird) = (world.row.clone().unzip(), world.stored());
+        let (status, record) = world.row.clone().unzip();
+        let bird = world.stored();
+        let remains = world.row.as_ref().filter(|(status, _)| *status != Status::Live);
+        let remains = remains.map(|(status, record)| {
+            Row::new(name(0), "owl".into(), 1, *status, None, record.encode())
+        });
         let mut machine = Machine::new(Committed {
             record: record.unwrap_or(Record::new(Birth::Call(1), Bytes::new(), Vec::new())),
             entries: world.entries.clone().into_iter().collect(),
             has_row: status == Some(Status::Live),
-            remains: None,
+            remains,
             views: None,
         });
         let decode = || Some(Box::new(|bytes: &[u8]| codec::decode::<String>(bytes)) as _);
