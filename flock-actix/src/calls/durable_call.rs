@@ -19,7 +19,7 @@ use crate::delivery::call_info::CallInfo;
 use crate::delivery::pending_calls::DecodeAnswer;
 use crate::delivery::send::Target;
 use crate::durable::calls::claims;
-use crate::durable::calls::terms::{MAX_KEY, TERMS, Terms, Wrapped};
+use crate::durable::calls::terms::{MAX_KEY, TERMS, Terms, Wrapped, is_in_repeated_job};
 use crate::durable::format::receipts::CallReceipt;
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
 use crate::durable::storage::Storage;
@@ -33,15 +33,6 @@ pub(crate) const KEYED_DEADLINE: Duration = Duration::from_secs(30);
 /// The pause before a keyed call is repeated. It doubles each time, up to [`LAST_PAUSE`].
 const FIRST_PAUSE: Duration = Duration::from_millis(5);
 const LAST_PAUSE: Duration = Duration::from_millis(500);
-
-tokio::task_local! {
-    static IS_REPEAT: bool;
-}
-
-/// Runs an attempt at a job. If that `is_repeat`, its keyed calls may repeat one that has crashed its bird.
-pub(crate) fn as_repeat<F: Future>(is_repeat: bool, attempt: F) -> impl Future<Output = F::Output> {
-    IS_REPEAT.scope(is_repeat, attempt)
-}
 
 impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
     /// Gives the call an idempotency key, so that it takes effect once. Flock repeats the call through
@@ -193,7 +184,7 @@ impl<R: Send + 'static> Call<R> {
         let mut pause = FIRST_PAUSE;
         let mut crashes = 0;
         let mut is_in_doubt = false;
-        let mut is_repeat = IS_REPEAT.try_with(|it| *it).unwrap_or(false);
+        let mut is_repeat = is_in_repeated_job();
         loop {
             let within = deadline.since(plane.now()).min(plane.settings.call_deadline);
             let terms = Terms::Once { key, is_repeat };

@@ -1,7 +1,7 @@
 //! Recognises the repeat of a keyed call that another build has sent or handled first.
 
 use crate::bird::handlers::Handlers;
-use crate::codec::{self};
+use crate::codec;
 use crate::durable::calls::terms::Wrapped;
 
 /// Whether a message with the `stored` digest was this one: under any of its wire names, before it had

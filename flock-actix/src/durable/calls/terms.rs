@@ -31,6 +31,19 @@ pub(crate) enum Terms<'a> {
     Withdrawal { outbox: u64, number: u64 },
 }
 
+tokio::task_local! {
+    static IS_REPEAT: bool;
+}
+
+/// Runs an attempt at a job. If that `is_repeat`, its keyed calls may repeat one that has crashed its bird.
+pub(crate) fn as_repeat<F: Future>(is_repeat: bool, attempt: F) -> impl Future<Output = F::Output> {
+    IS_REPEAT.scope(is_repeat, attempt)
+}
+
+pub(crate) fn is_in_repeated_job() -> bool {
+    IS_REPEAT.try_with(|it| *it).unwrap_or(false)
+}
+
 /// The body of a message `flock.terms`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Wrapped<'a> {

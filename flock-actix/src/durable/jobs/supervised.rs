@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, sleep_until, timeout};
 use tracing::{Instrument, Span};
 
-use crate::calls::durable_call::as_repeat;
+use crate::durable::calls::terms::as_repeat;
 use crate::durable::jobs::attempt::{AttemptError, Next};
 use crate::durable::jobs::job::Work;
 use crate::durable::jobs::policy::JobPolicy;
