@@ -361,7 +361,7 @@ pub enum Never {}
 /// `bird!(Counter as "counter" { Add, Take as "take.v2" });`
 ///
 /// `bird!(Counter as "counter", durable { Add });` keeps the bird and its state in the nest's store:
-/// see [`Stored`].
+/// see [`Stored`](crate::Stored).
 ///
 /// `bird!(Counter as "counter", migrates { Add });` instead keeps the state in memory, and takes it
 /// along when the bird moves to another nest: see [`Migrate`]. A species can't be both:
