@@ -8,6 +8,7 @@ pub use crate::durable::jobs::ask::Ask;
 pub use crate::durable::jobs::attempt::{Attempt, AttemptError};
 pub use crate::durable::jobs::done::Done;
 pub use crate::durable::jobs::job::{Job, JobInfo};
+pub use crate::durable::jobs::leave::CutOffAttempt;
 pub use crate::durable::jobs::policy::JobPolicy;
 pub use crate::durable::jobs::stored::{FailureKind, JobFailure};
 pub use crate::error::JobError;

@@ -18,6 +18,7 @@
 //! - `attempt`: what a job's code gets, and its errors. `ask`: the job that calls another bird.
 //! - `attempts`: the attempts of one bird, which outlive its instances. `delayed_move`: how a move waits
 //!   for them.
+//! - `leave`: what attempts know of their nest's leave, and which it has cut off.
 //! - `waits`: the jobs that wait long for a slot or a move.
 //! - `search`: where a nest looks for sleeping birds with jobs.
 //! - `test_attempt` (feature `testing`): how an attempt follows the time of a test.
@@ -31,6 +32,7 @@ pub(crate) mod cuts;
 mod delayed_move;
 pub(crate) mod done;
 pub(crate) mod job;
+pub(crate) mod leave;
 pub(crate) mod participant;
 pub(crate) mod policy;
 pub(crate) mod runner;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use flock_proto::{Answer, BirdName, Input};
 use tokio::sync::watch;
 
+use crate::durable::jobs::leave::CutOffAttempt;
 use crate::durable::storage::Storage;
 use crate::error::RequestError;
 use crate::flock::parts::NestParts;
@@ -30,6 +31,9 @@ pub struct Departure {
     /// Birds that couldn't be handed over, because the deadline passed or no other nest could take
     /// them. If the flock has other nests, these birds hatch there, as if this nest had died.
     pub left_behind: Vec<BirdName>,
+    /// The attempts at jobs that the leave has ended before they had a result. Attempts get two thirds of
+    /// [`leave_timeout`](crate::Builder::leave_timeout).
+    pub cut_off: Vec<CutOffAttempt>,
 }
 
 /// The outcome of leaving the flock. The cell is empty until the nest begins to leave.
@@ -88,7 +92,7 @@ impl NestParts {
         tracing::info!("this nest is leaving the flock");
         if let Some(storage) = Storage::of(&self.plane) {
             // The rest of the time is for the birds' calls, their last commits and their moves.
-            storage.jobs.begin_leave(self.plane.settings.leave_timeout / 3 * 2);
+            storage.jobs.leave.begin(self.plane.settings.leave_timeout / 3 * 2);
         }
         let answer = self.core.ask(ANSWER_DEADLINE, |req, _| Input::Leave { req }).await?;
         let left_behind = match answer {
@@ -101,11 +105,15 @@ impl NestParts {
         }
         self.close();
         self.withdraw().await;
+        let cut_off =
+            Storage::of(&self.plane).map(|it| it.jobs.leave.cut_off()).unwrap_or_default();
         tracing::info!(
             left_behind = left_behind.len(),
-            "this nest has left the flock (left_behind counts the birds that no nest took over)"
+            cut_off = cut_off.len(),
+            "this nest has left the flock (left_behind counts the birds that no nest took over, and \
+             cut_off the unfinished attempts at jobs)"
         );
-        Ok(Departure { left_behind })
+        Ok(Departure { left_behind, cut_off })
     }
 
     /// Resolves if the nest shuts down without leaving the flock first. Never resolves if the nest

@@ -1,14 +1,17 @@
 //! What a job gets for one attempt, and the error with which the attempt fails.
 
 use std::fmt::{self, Display};
+use std::future::pending;
 use std::time::{Duration, SystemTime};
 
 use flock_proto::BirdName;
+use tokio::time::Instant;
 
 use crate::durable::format::time::system_time;
 use crate::durable::jobs::stored::StoredJob;
 use crate::durable::reminders::schedule::Schedule;
 use crate::durable::retry::shortened;
+use crate::durable::storage::Storage;
 use crate::flock::Flock;
 
 /// One attempt at a [job](crate::jobs::Job).
@@ -54,6 +57,16 @@ impl Attempt {
     /// Returns a handle to the flock, which doesn't keep the nest running.
     pub const fn flock(&self) -> &Flock {
         &self.flock
+    }
+
+    /// Resolves when this nest begins to [leave](Flock::leave), as in a deploy. Returns the time that the
+    /// attempt has left before its future is dropped.
+    ///
+    /// An attempt that can't finish in that time should tidy up, and return an error that may pass. It then
+    /// doesn't count towards the policy's `attempts`, and the next one begins on another nest.
+    pub async fn leaving(&self) -> Duration {
+        let Some(storage) = Storage::of(self.flock.plane()) else { return pending().await };
+        storage.jobs.leave.begun().await.saturating_duration_since(Instant::now())
     }
 
     /// Returns the value of this type that was passed to [`Builder::data`](crate::Builder::data), such

@@ -98,7 +98,7 @@ impl Attempts {
     pub(super) fn poll(&self, task: &mut Context<'_>) {
         for entry in self.entries.borrow_mut().iter_mut().filter(|it| it.outcome.is_none()) {
             if let Poll::Ready(outcome) = Pin::new(&mut entry.task).poll(task) {
-                entry.outcome = Some(outcome.unwrap_or(Outcome::Interrupted));
+                entry.outcome = Some(outcome.unwrap_or(Outcome::Interrupted(None)));
             }
         }
     }

@@ -23,6 +23,8 @@ pub(crate) struct Cuts {
     excused: u32,
     /// Set until the next attempt has outlasted its probation.
     pub(super) on_probation: bool,
+    /// Set from a cut until the next attempt begins, whose nest counts it for the metrics.
+    pub(super) is_uncounted: bool,
 }
 
 impl Cuts {
@@ -37,13 +39,23 @@ impl Cuts {
     }
 
     pub(super) const fn after_leave(self) -> Self {
-        Self { excused: self.excused.saturating_add(1), on_probation: false, ..self }
+        Self {
+            excused: self.excused.saturating_add(1),
+            on_probation: false,
+            is_uncounted: true,
+            ..self
+        }
     }
 
     pub(super) fn after_death(self) -> Self {
         let is_excused = !self.on_probation && self.deaths < EXCUSED_DEATHS;
         let excused = self.excused.saturating_add(is_excused.into());
-        Self { deaths: self.deaths.saturating_add(1), excused, on_probation: false }
+        Self {
+            deaths: self.deaths.saturating_add(1),
+            excused,
+            on_probation: false,
+            is_uncounted: true,
+        }
     }
 
     /// How long the job's probation lasts, in microseconds.

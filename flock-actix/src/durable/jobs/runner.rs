@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::Context;
+use std::time::Duration;
 
 use flock_proto::Event;
 
@@ -22,6 +23,7 @@ use crate::durable::jobs::attempt::Attempt;
 use crate::durable::jobs::attempts::Attempts;
 use crate::durable::jobs::done::EncodedDone;
 use crate::durable::jobs::job::{JobType, Work};
+use crate::durable::jobs::leave::CutOffAttempt;
 use crate::durable::jobs::slots::{Slot, Waiters};
 use crate::durable::jobs::steps::{self, Moment, Step};
 use crate::durable::jobs::stored::{FailureKind, JobResult, Stage, StoredJob, type_name};
@@ -194,7 +196,7 @@ impl JobRunner {
     }
 
     fn may_begin(&self, job: &StoredJob) -> bool {
-        !self.storage().jobs.is_leaving() && self.attempts.may_begin(type_name(&job.message))
+        !self.storage().jobs.leave.has_begun() && self.attempts.may_begin(type_name(&job.message))
     }
 
     /// Stores a job's next stage, and with it the outcome of its attempt.
@@ -226,14 +228,22 @@ impl JobRunner {
         let nest = self.entry.home.name.as_str().into();
         let stage = Stage::Running { ticket, nest, since: now };
         let attempts = job.attempts.saturating_add(1);
-        let job = StoredJob { attempts, stage, waits_for_move: false, ..job };
+        let mut job = StoredJob { attempts, stage, waits_for_move: false, ..job };
+        let was_cut_off = std::mem::take(&mut job.cuts.is_uncounted);
+        slot.of.cut_off.fetch_add(was_cut_off.into(), Ordering::Relaxed);
         let span = spans::attempt(job.trace.as_ref(), &self.entry.name, slot.of.name, job.attempts);
         let attempt = Supervised {
             work,
             slot,
             span,
             policy: job_type.policy,
-            is_repeat: attempts > 1,
+            identity: CutOffAttempt {
+                bird: self.entry.name.clone(),
+                job: job.name.as_str().into(),
+                key: job.key.clone(),
+                number: attempts,
+                ran_for: Duration::ZERO,
+            },
             #[cfg(feature = "testing")]
             test: super::test_attempt::TestAttempt::begin(
                 self.turns.gate(),

@@ -10,11 +10,11 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, Sleep, sleep};
+use tokio::time::{Sleep, sleep};
 
+use crate::durable::jobs::leave::Leave;
 use crate::durable::jobs::stored::type_name;
 use crate::runtime::lock;
-use crate::runtime::watched::Watched;
 
 /// After this many failed attempts in a row, each further one keeps its slot for [`REST`]. A provider
 /// that is down often fails at once, and a backlog would then use all of the nest's time.
@@ -42,8 +42,7 @@ pub(crate) type JobKinds = BTreeMap<&'static str, Vec<JobKind>>;
 pub(crate) struct NestJobs {
     kinds: OnceLock<JobKinds>,
     types: Mutex<Vec<Arc<Slots>>>,
-    /// Set once the nest leaves: when the attempts that still run are interrupted.
-    leaves_at: Watched<Option<Instant>>,
+    pub(crate) leave: Leave,
 }
 
 /// The slots of one type of job, which all species share.
@@ -58,6 +57,8 @@ pub(crate) struct Slots {
     pub(crate) succeeded: AtomicU64,
     pub(crate) failed: AtomicU64,
     pub(crate) given_up: AtomicU64,
+    /// Counted where the job goes on, because nobody reads the metrics of a nest that has ended.
+    pub(crate) cut_off: AtomicU64,
     failures_in_a_row: AtomicU32,
 }
 
@@ -105,21 +106,6 @@ impl NestJobs {
     pub(crate) fn types(&self) -> Vec<Arc<Slots>> {
         lock(&self.types).clone()
     }
-
-    /// From now on no attempt begins, and those that run have this much time.
-    pub(crate) fn begin_leave(&self, within: Duration) {
-        self.leaves_at.set(Some(Instant::now() + within.min(Duration::from_secs(1 << 30))));
-    }
-
-    pub(crate) fn is_leaving(&self) -> bool {
-        self.leaves_at.borrow().is_some()
-    }
-
-    /// Resolves when the nest has begun to leave, with the time until which attempts may run.
-    pub(crate) async fn leave(&self) -> Instant {
-        self.leaves_at.wait_for(Option::is_some).await;
-        self.leaves_at.borrow().unwrap_or_else(Instant::now)
-    }
 }
 
 impl Slots {
@@ -133,6 +119,7 @@ impl Slots {
             succeeded: AtomicU64::new(0),
             failed: AtomicU64::new(0),
             given_up: AtomicU64::new(0),
+            cut_off: AtomicU64::new(0),
             failures_in_a_row: AtomicU32::new(0),
         }
     }

@@ -91,8 +91,11 @@ impl Moment<'_> {
             Outcome::NotBegun => Step::Update(
                 StoredJob { attempts: job.attempts.saturating_sub(1), ..ready() }.into(),
             ),
-            Outcome::Interrupted => {
-                let again = StoredJob { cuts: job.cuts.after_leave(), ..ready() };
+            Outcome::Interrupted(at) => {
+                let stage = at.map_or(Stage::Ready { since: self.now }, |it| Stage::Pausing {
+                    until: it.first_time(self.now),
+                });
+                let again = StoredJob { cuts: job.cuts.after_leave(), stage, ..job.clone() };
                 let cut = StoredJob { error: Some(INTERRUPTED.into()), ..again.clone() };
                 self.reason_to_end(&cut)
                     .map_or(Step::Update(again.into()), |it| Step::Offer(Err(it)))

@@ -14,8 +14,10 @@ use tracing::{Instrument, Span};
 use crate::durable::calls::terms::as_repeat;
 use crate::durable::jobs::attempt::{AttemptError, Next};
 use crate::durable::jobs::job::Work;
+use crate::durable::jobs::leave::CutOffAttempt;
 use crate::durable::jobs::policy::JobPolicy;
-use crate::durable::jobs::slots::{SLOT_WAITS_FOR, Slot};
+use crate::durable::jobs::slots::{SLOT_WAITS_FOR, Slot, Slots};
+use crate::durable::reminders::schedule::Schedule;
 use crate::durable::storage::gate::Gate;
 use crate::error::CallError;
 use crate::runtime::bugs::{Bug, planted};
@@ -29,7 +31,8 @@ pub(super) struct Supervised {
     pub(super) slot: Slot,
     pub(super) span: Span,
     pub(super) policy: JobPolicy,
-    pub(super) is_repeat: bool,
+    /// What the nest reports if its leave cuts the attempt off.
+    pub(super) identity: CutOffAttempt,
     #[cfg(feature = "testing")]
     pub(super) test: Option<super::test_attempt::TestAttempt>,
 }
@@ -38,8 +41,8 @@ pub(super) struct Supervised {
 pub(super) enum Outcome {
     Succeeded(Bytes),
     Failed(AttemptError),
-    /// The job was cancelled, or the nest leaves.
-    Interrupted,
+    /// The job was cancelled, or the nest leaves. The attempt may have asked for a time for the next.
+    Interrupted(Option<Schedule>),
     /// The commit wasn't confirmed, so none of the job's code has run.
     NotBegun,
 }
@@ -54,7 +57,8 @@ impl Supervised {
         stop: Arc<Notify>,
     ) -> Outcome {
         let storage = gate.storage();
-        let Self { work, slot, span, policy, is_repeat, .. } = self;
+        let Self { work, slot, span, policy, identity, .. } = self;
+        let is_repeat = identity.number > 1;
         #[cfg(feature = "testing")]
         let work = match &self.test {
             Some(test) => test.watch(work),
@@ -62,9 +66,10 @@ impl Supervised {
         };
         let is_committed = async { planted(Bug::EarlyAttempts) || committed.await.is_ok() };
         let slot = slot_after_commit(slot, is_committed, &gate, &stop).await;
-        let Some(slot) = slot.filter(|_| !storage.jobs.is_leaving()) else {
+        let Some(slot) = slot.filter(|_| !storage.jobs.leave.has_begun()) else {
             return Outcome::NotBegun;
         };
+        let running = storage.jobs.leave.watch(identity, policy.delays_leave);
         let slots = slot.of.clone();
         let rests = !storage.clocks.is_time_simulated();
         // The slot stays with the job's code, which may outlast its time-out.
@@ -79,7 +84,7 @@ impl Supervised {
             ended.and_then(Result::ok).unwrap_or_else(|| Err(AttemptError::passing("it panicked")))
         };
         let leave = async {
-            let at = storage.jobs.leave().await;
+            let at = storage.jobs.leave.begun().await;
             if policy.delays_leave {
                 sleep_until(at).await;
             }
@@ -94,22 +99,40 @@ impl Supervised {
         let outcome = tokio::select! {
             biased;
             result = result => result.map_or_else(Outcome::Failed, Outcome::Succeeded),
-            () = stop.notified() => Outcome::Interrupted,
-            () = leave => Outcome::Interrupted,
+            () = stop.notified() => {
+                running.end();
+                return finish(Outcome::Interrupted(None), &slots, &span);
+            }
+            () = leave => Outcome::Interrupted(None),
             () = time_out => {
                 let why = format!("it took longer than {:?}", policy.timeout);
                 Outcome::Failed(AttemptError::passing(why))
             }
         };
-        let (counter, failure) = match &outcome {
-            Outcome::Succeeded(_) => (&slots.succeeded, None),
-            Outcome::Failed(error) => (&slots.failed, Some(error.why.as_str())),
-            Outcome::Interrupted | Outcome::NotBegun => (&slots.failed, Some("interrupted")),
+        // The leave may have caused the error, so it must not make the job give up.
+        let is_excused = storage.jobs.leave.has_begun() && policy.attempts > 1;
+        let outcome = match outcome {
+            Outcome::Failed(AttemptError { next: Next::Retry(at), .. }) if is_excused => {
+                Outcome::Interrupted(at)
+            }
+            outcome => outcome,
         };
-        counter.fetch_add(1, Ordering::Relaxed);
-        spans::finish(&span, failure);
-        outcome
+        if !matches!(outcome, Outcome::Interrupted(_)) {
+            running.end();
+        }
+        finish(outcome, &slots, &span)
     }
+}
+
+fn finish(outcome: Outcome, slots: &Slots, span: &Span) -> Outcome {
+    let (counter, failure) = match &outcome {
+        Outcome::Succeeded(_) => (&slots.succeeded, None),
+        Outcome::Failed(error) => (&slots.failed, Some(error.why.as_str())),
+        Outcome::Interrupted(_) | Outcome::NotBegun => (&slots.failed, Some("interrupted")),
+    };
+    counter.fetch_add(1, Ordering::Relaxed);
+    spans::finish(span, failure);
+    outcome
 }
 
 /// Returns a slot once the attempt is committed. If only this bird's commit is held up, others get the
@@ -136,7 +159,7 @@ async fn slot_after_commit(
     tokio::select! {
         biased;
         () = stop.notified() => None,
-        _ = gate.storage().jobs.leave() => None,
+        _ = gate.storage().jobs.leave.begun() => None,
         slot = slots.take() => Some(slot),
     }
 }

@@ -44,7 +44,9 @@ impl Search {
     /// Whether the nest has a use for more of these rows now.
     pub(super) fn wants_more(&self, pace: &Pace) -> bool {
         match &self.wanted {
-            Wanted::ForSlots(_, slots) => slots.wants_more() && !pace.storage.jobs.is_leaving(),
+            Wanted::ForSlots(_, slots) => {
+                slots.wants_more() && !pace.storage.jobs.leave.has_begun()
+            }
             _ => true,
         }
     }
