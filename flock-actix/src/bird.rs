@@ -13,7 +13,8 @@
 //! - `shared`: what the handlers of one instance share. `responses`: wraps their futures.
 //! - `old_state`: a state as the store has it. `field_rules`: refuses renamed fields in messages.
 //! - `stored_part`: reads a state or an entry without its bird.
-//! - `versioned`: the version and upgrade of a state's type.
+//! - `versioned`: the version and upgrade of a state's type. `way_back`: stores values in the previous version.
+//! - `schedule`: what `#[schedule]` says about a method.
 //! - `feed`: the events that a bird publishes to its followers.
 //! - `migrate`: birds whose state moves with them to another nest.
 //! - `checkpoint`: copies of a bird's state on another nest.
@@ -41,9 +42,11 @@ mod migrate;
 pub(crate) mod old_state;
 mod on_demand;
 mod responses;
+pub(crate) mod schedule;
 pub(crate) mod shared;
 pub(crate) mod stored_part;
 pub(crate) mod versioned;
+pub(crate) mod way_back;
 mod wire_name;
 
 use std::future::Future;

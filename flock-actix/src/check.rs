@@ -5,14 +5,15 @@
 // - `scan`: reads the store page by page.
 // - `examination`: judges what one bird has stored.
 // - `reader`: the types of one species.
+// - `views`: what becomes of each view.
 // - `report`: what was found.
 
 mod examination;
 pub(crate) mod reader;
 mod report;
 mod scan;
+mod views;
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::pin::Pin;
 
@@ -24,12 +25,14 @@ use crate::bird::{Durable, OldState};
 use crate::check::reader::{Build, Reader};
 pub use crate::check::report::{Finding, Report, SpeciesReport, Verdict};
 use crate::check::scan::Scan;
+pub use crate::check::views::{ViewReport, ViewVerdict};
 use crate::store::{StoreError, StoreErrorKind, StoreSource};
 
 /// A check that hasn't begun. Await it on a tokio runtime.
 ///
 /// It decodes each stored state, entry, argument, reminder, job and outbox message, and runs their
-/// [upgrades](crate::Versioned) in memory. It hatches no bird, so it learns the types of states and maps
+/// [upgrades](crate::Versioned) in memory, there and back. It compares each changed view with its stored
+/// rows. It hatches no bird, so it learns the types of states and maps
 /// from `#[derive(Hatch)]`. For a species without that, name them with [`state`](Self::state) and
 /// [`map`](Self::map).
 ///
@@ -57,13 +60,20 @@ pub struct Progress<'a> {
 }
 
 impl Check {
+    /// An error in place of the build fails the check when it runs.
     pub(crate) fn new(
-        (flock, store): (String, Option<StoreSource>),
-        readers: Vec<Reader>,
-        max_state_bytes: usize,
+        flock: String,
+        store: Option<StoreSource>,
+        build: Result<Build, String>,
     ) -> Self {
-        let build = Build { readers, skipped: BTreeSet::new(), max_state_bytes };
-        Self { flock, store, build, on_progress: Box::new(|_| ()), mistake: None }
+        let mistake = build.as_ref().err().cloned();
+        Self {
+            flock,
+            store,
+            build: build.unwrap_or_default(),
+            on_progress: Box::new(|_| ()),
+            mistake,
+        }
     }
 
     /// Says that the `hatch` of `B` calls [`state::<T>`](crate::Hatching::state).

@@ -26,13 +26,14 @@
 //! - `failing`: the work in a row that fails, as operators see it. `retry`: what its kinds share.
 //! - `deaths`: pauses work that kills its process.
 //! - `warnings`: risky patterns in a bird's code. `headroom`: birds that come near their limits.
-//! - `strays`: the stored birds that no call reaches.
+//! - `strays`: the stored birds that no call reaches. `flags`: birds that operators must look at.
 
 mod alarm;
 pub(crate) mod calls;
 pub(crate) mod deaths;
 pub(crate) mod door;
 pub(crate) mod failing;
+pub(crate) mod flags;
 pub(crate) mod format;
 pub(crate) mod handle;
 pub(crate) mod headroom;

@@ -167,6 +167,15 @@ pub enum StartError {
         /// What to change.
         why: String,
     },
+    /// A `#[schedule]` can't be followed.
+    #[error("a schedule of the species {species} can't be followed: {why}")]
+    #[non_exhaustive]
+    BadSchedule {
+        /// The name of the species.
+        species: &'static str,
+        /// What to change.
+        why: String,
+    },
     /// The store can't be opened. The source says why.
     #[error("can't open the store")]
     Store(#[source] StoreError),
@@ -480,6 +489,14 @@ pub enum CallError {
     /// instead.
     #[error("a call with this key was handled before, and its answer was erased with the bird")]
     Erased,
+    /// The bird has handled a call with this [key](crate::Outgoing::once), and an operator has since put
+    /// back values from before that call. So its effect may be gone. This call wasn't handled.
+    ///
+    /// Flock 0.1.3 returns [`Erased`](Self::Erased) instead.
+    #[error(
+        "a call with this key was handled before, but a restore of the bird may have undone it"
+    )]
+    Discarded,
     /// The [key](crate::Outgoing::once) is empty or has more than 255 bytes. Nothing was sent.
     #[error("a key has 1 to 255 bytes")]
     BadKey,
@@ -520,6 +537,7 @@ impl CallError {
             Self::Unfinished => "unfinished",
             Self::BadKey => "bad_key",
             Self::Erased => "erased",
+            Self::Discarded => "discarded",
         }
     }
 }

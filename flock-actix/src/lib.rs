@@ -228,6 +228,7 @@ pub mod __private {
     pub use crate::bird::expansion::*;
     pub use crate::bird::fields::Part;
     pub use crate::bird::method::{Method, Returned, handle_with};
+    pub use crate::bird::schedule::{DeclaredSchedule, HAS_CRON};
     pub use crate::bird::stored_part::{StoredField, StoredPart};
     pub use crate::bird::versioned::{Registered, StateType};
     pub use crate::bird::{
@@ -241,6 +242,7 @@ pub mod __private {
 
     pub mod views {
         pub use crate::durable::views::cell::Cell;
+        pub use crate::durable::views::continuation::Continuation;
         pub use crate::durable::views::definition::{Definition, id_of};
         pub use crate::durable::views::field::{AsJson, Field, FieldOf, Json};
         pub use crate::durable::views::key::shape;

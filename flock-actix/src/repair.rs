@@ -4,6 +4,7 @@
 //! - `resume`: drops or releases the messages that wait in an outbox.
 //! - `remedy`: retries or drops failing work.
 //! - `restore`: restores a bird from a copy, and takes back an upgrade.
+//! - `unflag`: lists and lowers the flags of birds.
 //! - `view_removal`: removes a view.
 
 pub(crate) mod end_request;
@@ -13,5 +14,7 @@ pub(crate) mod remedy;
 #[cfg(feature = "http")]
 pub(crate) mod restore;
 mod resume;
+#[cfg(feature = "http")]
+pub(crate) mod unflag;
 #[cfg(feature = "http")]
 pub(crate) mod view_removal;

@@ -43,6 +43,7 @@ pub use flock_actix_macros::ViewRow;
 /// | `of = Species` | whose birds have the rows |
 /// | `map = "name"` | the [named map](crate::Hatching::named_map) whose entries the function takes |
 /// | `version = 2` | raise it if the rows change although the function's own code doesn't |
+/// | `continues = "…"` | keeps the rows of an earlier version through a deploy; [`Builder::check`](crate::Builder::check) prints the text |
 pub use flock_actix_macros::view;
 
 pub use crate::durable::views::cursor::Cursor;

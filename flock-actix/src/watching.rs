@@ -7,4 +7,5 @@ pub use prometheus_client;
 
 pub use crate::api::info::Counters;
 pub use crate::control::events::Events;
+pub use crate::durable::flags::Flag;
 pub use crate::monitor::health::{Health, Problem};

@@ -4,6 +4,7 @@
 //! - `hooks`: moves hooks into `impl Actor` and `impl Bird`.
 //! - `method`: reads and checks a method.
 //! - `message`: writes a method's message type. `handler`: its `Hears` and `Handler`.
+//! - `schedule`: reads and writes a method's `#[schedule]`.
 //! - `calls`: writes the traits that give `BirdRef` the methods.
 
 mod calls;
@@ -12,6 +13,7 @@ mod hooks;
 mod message;
 mod method;
 mod options;
+mod schedule;
 
 use std::collections::BTreeSet;
 
@@ -48,7 +50,8 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
     let messages = methods.iter().map(|it| message::define(it, &species));
     let handlers = methods.iter().map(|it| handler::implement(it, &species));
     let (declaration, calls) = (species.declare(&methods), calls::define(&methods, &species));
-    Ok(quote!(#mistakes #block #hooks #(#messages)* #(#handlers)* #declaration #calls))
+    let on_demand = schedule::start_on_demand(&methods, &species);
+    Ok(quote!(#mistakes #block #hooks #(#messages)* #(#handlers)* #on_demand #declaration #calls))
 }
 
 fn read_block(item: TokenStream) -> Result<(ItemImpl, Ident)> {

@@ -2,7 +2,7 @@
 
 use proc_macro2::{Span, TokenStream};
 use quote::quote;
-use syn::{Error, ItemImpl, Result};
+use syn::{Error, ImplItem, ItemImpl, Result};
 
 use crate::mistakes::Mistakes;
 use crate::views::spelled;
@@ -16,7 +16,22 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
         mistakes.add(options, "`#[versioned]` has no options; set `const VERSION` in the `impl`");
     }
     let (generics, _, bounds) = block.generics.split_for_impl();
-    let items = &block.items;
+    // Views depend on this hash, and adding or removing the way back must change none.
+    let is_downgrade =
+        |item: &&ImplItem| matches!(item, ImplItem::Fn(it) if it.sig.ident == "downgrade");
+    let (downgrade, items): (Vec<_>, Vec<_>) = block.items.iter().partition(is_downgrade);
+    let (constructor, first_version) = match downgrade[..] {
+        [] => (quote!(of), None),
+        _ => (
+            quote!(with_downgrade),
+            Some(quote! {
+                const _: () = ::core::assert!(
+                    <#state as ::flock_actix::Versioned>::VERSION != 1,
+                    "version 1 has no previous version; raise `VERSION`, or remove `downgrade`"
+                );
+            }),
+        ),
+    };
     let code = spelled(&quote!(#(#items)*));
     let code = quote!(::flock_actix::__private::views::shape(#code, &[]));
     let registration = block.generics.params.is_empty().then(|| {
@@ -25,8 +40,9 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
                 <#state as ::flock_actix::Versioned>::VERSION > 0,
                 "versions begin at 1, which a state also has without `Versioned`; raise `VERSION`"
             );
+            #first_version
             ::flock_actix::__private::inventory::submit! {
-                ::flock_actix::__private::StateType::of::<#state>(#code)
+                ::flock_actix::__private::StateType::#constructor::<#state>(#code)
             }
             ::flock_actix::__private::inventory::submit! {
                 ::flock_actix::__private::TypeVersion::of::<#state>(
@@ -41,6 +57,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
     }
     Ok(quote! {
         #mistakes
+        #[allow(refining_impl_trait)]
         #block
         impl #generics ::flock_actix::__private::Registered for #state #bounds {}
         #registration

@@ -588,7 +588,8 @@ impl Builder {
             let clocks = Clocks::new(clock, system_clock.clone());
             let nest = plane.nest.clone();
             let client = Client::new(self.flock.clone(), store, clocks, move |it| nest.event(it));
-            let storage = Storage::new(client, self.directory.clone());
+            let storage =
+                Storage::new(client, self.directory.clone(), plane.settings.keep_copies_for);
             storage.jobs.set_kinds(self.job_kinds);
             store::start(storage, &plane, &core, executors, opened.views);
         }

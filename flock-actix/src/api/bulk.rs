@@ -20,8 +20,8 @@ use crate::api::bulk::window::{End, ask_all};
 use crate::api::placement::labelled;
 use crate::api::request::{DEADLINE, Pending, Request, ReviveAll, StopMany};
 use crate::bird::Bird;
+use crate::bird::way_back;
 use crate::calls::bird_ref::BirdRef;
-use crate::codec;
 use crate::error::RequestError;
 use crate::flock::Flock;
 
@@ -116,7 +116,7 @@ impl<B: Bird> StartMany<B> {
     ) -> Self {
         let format = flock.plane().members.format();
         let birds = List::new(birds.into_iter().map(|(name, args)| {
-            let args = codec::encode_versioned(B::SPECIES, format, &args);
+            let args = way_back::encode(B::SPECIES, format, &args);
             (name.into(), args.map_err(RequestError::NotEncodable))
         }));
         Self {

@@ -12,8 +12,8 @@ use crate::api::placement::labelled;
 use crate::api::request::{Request, Start, StartOrGet};
 use crate::bird::Bird;
 use crate::bird::by_id::{AsId, ById, name_of};
+use crate::bird::way_back;
 use crate::calls::bird_ref::BirdRef;
-use crate::codec;
 use crate::control::events::Events;
 use crate::error::RequestError;
 use crate::flock::Flock;
@@ -87,7 +87,7 @@ impl Flock {
 
     fn start_one<B: Bird>(&self, name: &str, args: &B::Args, or_get: bool) -> StartOrGet<B> {
         let (flock, name) = (self.clone(), BirdName::new(name));
-        let args = codec::encode_versioned(B::SPECIES, self.plane().members.format(), args);
+        let args = way_back::encode(B::SPECIES, self.plane().members.format(), args);
         Request::with_labels(move |within, labels| async move {
             let (name, args) =
                 (name?, labelled(args.map_err(RequestError::NotEncodable)?, &labels)?);

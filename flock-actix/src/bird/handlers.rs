@@ -4,6 +4,7 @@ use std::any::TypeId;
 
 use flock_proto::{MessageId, SpeciesId};
 
+use crate::bird::schedule::DeclaredSchedule;
 use crate::bird::stored_part::ReadMessage;
 use crate::delivery::DataPlane;
 use crate::delivery::field_rules::FieldRules;
@@ -18,6 +19,7 @@ pub(crate) struct Accepted {
     pub(crate) is_method: bool,
     /// Set if the message is the result of a job.
     pub(crate) job: Option<JobType>,
+    pub(crate) schedule: Option<&'static DeclaredSchedule>,
     /// Decodes a stored message without handling it.
     pub(crate) read: ReadMessage,
     /// Encodes a message again, with the fields that it has in this build.

@@ -51,6 +51,7 @@
 /// | `#[message(type = Name)]` | a method | the name of the message's type |
 /// | `#[message(derive(…))]` | a method | further derives for that type |
 /// | `#[message(transparent)]` | a method | the only argument is sent without its name |
+/// | `#[schedule("0 3 * * *", zone = "UTC")]` | a method | Flock calls it at these times, once for the whole flock. Needs the feature `cron`, and a species without an id. |
 /// | `#[serde(…)]` | an argument | as on a field, such as `default`, `rename` or `alias` |
 /// | `#[message]` | the only argument | it is an existing message, and keeps its name and bytes |
 ///

@@ -15,6 +15,7 @@ use crate::bird::any_actor::{Fired, NotHandled};
 use crate::bird::field_rules::decode_message;
 use crate::bird::handlers::{Accepted, Handlers};
 use crate::bird::method::{Returned, warn_of_unheard_error};
+use crate::bird::schedule::DeclaredSchedule;
 use crate::bird::shared::Shared;
 use crate::bird::stored_part::{self, StoredField};
 use crate::bird::{Bird, Hears, Migration, Wire, field_rules, responses};
@@ -99,6 +100,7 @@ impl<B: Actor<Context = Context<B>>> MessageHandler<B> {
             message_type: TypeId::of::<M>(),
             is_method: B::METHOD.is_some(),
             job: B::JOB,
+            schedule: None,
             read: if B::DURABLE {
                 stored_part::read_message::<M>
             } else {
@@ -113,6 +115,11 @@ impl<B: Actor<Context = Context<B>>> MessageHandler<B> {
     /// Returns the same handler under another wire name.
     pub const fn named(self, name: &'static str) -> Self {
         Self { accepted: Accepted { name, id: MessageId::of(name), ..self.accepted }, ..self }
+    }
+
+    /// Returns the same handler, which Flock also calls by this schedule.
+    pub const fn scheduled(self, schedule: &'static DeclaredSchedule) -> Self {
+        Self { accepted: Accepted { schedule: Some(schedule), ..self.accepted }, ..self }
     }
 
     /// The wire name of the message.

@@ -49,6 +49,10 @@ impl OldState {
         self.settle(self.decoder.read(&self.value))
     }
 
+    pub(crate) const fn bytes(&self) -> &Bytes {
+        &self.value
+    }
+
     pub(crate) fn loss(&self) -> StateLoss {
         self.loss.clone()
     }

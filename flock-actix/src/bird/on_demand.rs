@@ -2,8 +2,8 @@
 
 use std::marker::PhantomData;
 
+use crate::bird::{Bird, way_back};
 use crate::delivery::species::ArgsOfName;
-use crate::{Bird, codec};
 
 /// Starts a bird automatically on the first call or cast to its name, without an explicit
 /// [start](crate::Flock::start).
@@ -59,7 +59,7 @@ pub struct Demand(pub(crate) ArgsOfName);
 impl<B: OnDemand> DemandProbe<B> {
     /// Takes precedence over the constant of [`NotOnDemand`], because it is inherent.
     pub const DEMAND: Option<Demand> = Some(Demand(|name, format| {
-        <B as OnDemand>::args(name).map(|args| codec::encode_versioned(B::SPECIES, format, &args))
+        <B as OnDemand>::args(name).map(|args| way_back::encode(B::SPECIES, format, &args))
     }));
 }
 

@@ -5,6 +5,7 @@ use flock_proto::BirdName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::bird::way_back::{RoundTrip, WayBack};
 use crate::bird::{OldState, versioned};
 use crate::codec::{self, Format, Loss};
 use crate::delivery::field_rules::{Decoder, Unfit};
@@ -21,14 +22,60 @@ pub struct StoredPart(pub(crate) Read);
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Read {
-    /// Takes the size limit, and returns the upgraded state, if it is of an older version.
-    State(fn(OldState, usize) -> anyhow::Result<Option<State>>),
+    /// Takes the size limit. Also returns the upgraded state, if it is of an older version.
+    State(ReadState),
     Map(ReadEntry),
 }
 
-/// Takes a key and a value, and also returns the version of this build.
+type ReadState = fn(OldState, usize) -> anyhow::Result<(Rollback, Option<State>)>;
+
+/// Takes a key and a value.
 pub(crate) type ReadEntry =
-    fn(&Decoder, &BirdName, &KeySpace, &[u8], &[u8]) -> Result<(u32, Loss), Unfit>;
+    fn(&Decoder, &BirdName, &KeySpace, &[u8], &[u8]) -> Result<Reading, Unfit>;
+
+/// What this build makes of a map's value or of a bird's arguments.
+pub(crate) struct Reading {
+    /// The version of this build.
+    pub(crate) version: u32,
+    pub(crate) loss: Loss,
+    pub(crate) rollback: Rollback,
+}
+
+/// What a stored value means for a rollback to the previous build.
+#[derive(Clone, Copy)]
+pub(crate) enum Rollback {
+    Harmless,
+    /// The value is stored in this version, although its type has a way back.
+    Stranded,
+    /// The value will be upgraded, and its type has no way back.
+    OneWay,
+    /// The way back gives another value, or none.
+    Faulty(RoundTrip),
+}
+
+impl Reading {
+    pub(crate) fn of<T: Serialize + 'static>(value: &T, stored: &[u8], loss: Loss) -> Self {
+        let version = codec::own_version::<T>().unwrap_or(1);
+        Self { version, loss, rollback: Rollback::of(value, codec::split_version(stored), version) }
+    }
+}
+
+impl Rollback {
+    /// `value` was read from `stored` by a build with this `version`.
+    fn of<T: Serialize + 'static>(value: &T, stored: (u32, &[u8]), version: u32) -> Self {
+        let Some(way_back) = WayBack::of::<T>() else {
+            return if stored.0 < version { Self::OneWay } else { Self::Harmless };
+        };
+        match way_back.round_trip(value, stored) {
+            None if way_back.strands(stored.0) => Self::Stranded,
+            None if way_back.encode(value, Format::Extended).is_none() => {
+                Self::Faulty(RoundTrip::NoWayBack)
+            }
+            None | Some(RoundTrip::Same) => Self::Harmless,
+            Some(fault) => Self::Faulty(fault),
+        }
+    }
+}
 
 pub(crate) type ReadMessage = fn(&Decoder, &[u8]) -> Result<Loss, String>;
 
@@ -46,8 +93,8 @@ impl StoredPart {
         V: Serialize + DeserializeOwned + 'static,
     {
         Self(Read::Map(|decoder, bird, map, key, value| {
-            let (_, loss) = stored_map::read_entry::<K, V>(decoder, bird, map, key, value)?;
-            Ok((codec::own_version::<V>().unwrap_or(1), loss))
+            let (entry, loss) = stored_map::read_entry::<K, V>(decoder, bird, map, key, value)?;
+            Ok(Reading::of(&entry.1, value, loss))
         }))
     }
 }
@@ -58,8 +105,9 @@ pub(crate) fn read_state<T: Serialize + DeserializeOwned + 'static>(
     version: u32,
     upgrade: impl FnOnce(OldState) -> anyhow::Result<T>,
     limit: usize,
-) -> anyhow::Result<Option<State>> {
+) -> anyhow::Result<(Rollback, Option<State>)> {
     versioned::check_version::<T>(version)?;
+    let bytes = old.bytes().clone();
     let stored = old.version();
     ensure!(
         stored <= version,
@@ -67,8 +115,9 @@ pub(crate) fn read_state<T: Serialize + DeserializeOwned + 'static>(
          build, or undo the upgrade"
     );
     if stored == version {
-        codec::refuse_inner_versions(&old.decode_encodable::<T>()?).map_err(Error::msg)?;
-        return Ok(None);
+        let state = old.decode_encodable::<T>()?;
+        codec::refuse_inner_versions(&state).map_err(Error::msg)?;
+        return Ok((Rollback::of(&state, (stored, &bytes), version), None));
     }
     let state = versioned::upgrade(old, upgrade)?;
     let encoded = codec::encode_versioned("the upgraded state", Format::Extended, &state);
@@ -79,7 +128,7 @@ pub(crate) fn read_state<T: Serialize + DeserializeOwned + 'static>(
         size <= limit,
         "the upgraded state has {size} bytes, more than the limit of {limit}; raise `snapshot_bytes`"
     );
-    Ok(Some(State { version, value }))
+    Ok((Rollback::of(&state, (stored, &bytes), version), Some(State { version, value })))
 }
 
 pub(super) fn read_message<M: Serialize + DeserializeOwned>(

@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::bird::OldState;
-use crate::codec::{self, Loss};
+use crate::codec::{self, Format, Loss};
 use crate::delivery::field_rules::{Decoder, Unfit};
 use crate::durable::format::record::State;
 use crate::runtime::panics::caught;
@@ -24,10 +24,10 @@ use crate::runtime::panics::caught;
 /// use flock_actix::{OldState, Versioned, versioned};
 /// # use serde::{Deserialize, Serialize};
 ///
-/// #[derive(Deserialize)]
+/// #[derive(Serialize, Deserialize)]
 /// struct ProfileV1 { name: String }
 ///
-/// #[derive(Default, Serialize, Deserialize)]
+/// #[derive(Serialize, Deserialize)]
 /// struct Profile { names: Vec<String> }
 ///
 /// #[versioned]
@@ -36,6 +36,11 @@ use crate::runtime::panics::caught;
 ///
 ///     fn upgrade(old: OldState) -> anyhow::Result<Self> {
 ///         Ok(Profile { names: vec![old.decode::<ProfileV1>()?.name] })
+///     }
+///
+///     fn downgrade(&self) -> Option<ProfileV1> {
+///         let [name] = &self.names[..] else { return None };
+///         Some(ProfileV1 { name: name.clone() })
 ///     }
 /// }
 /// # fn main() {}
@@ -53,13 +58,23 @@ pub trait Versioned: Registered + Sized + 'static {
     /// Makes the state from one of any lower [version](OldState::version). Version 0 is the
     /// [snapshot](crate::Migrate) of a bird whose species has become durable.
     ///
-    /// A hatching bird commits the result at once. `Flock::stored_state` doesn't, so this may run
-    /// several times for one state. A map's value is upgraded at each hatch until the bird changes it,
-    /// and arguments always are.
+    /// This may run many times for one value, and should give the same result each time.
     ///
     /// # Errors
     /// After an error, the stored state stays untouched, and the bird doesn't hatch.
     fn upgrade(old: OldState) -> anyhow::Result<Self>;
+
+    /// The way back: returns the value as the type of the previous version, or `None` if it doesn't fit.
+    ///
+    /// While a type has this function, each value that fits is stored in the previous version. So the
+    /// previous build can run the bird, and a rollback is an ordinary deploy. A value *fits* if
+    /// [`upgrade`](Self::upgrade) makes the same value of the result again. Any other value is stored in
+    /// this version, and its bird is [flagged](crate::watching::Flag::Stranded).
+    ///
+    /// Remove the function in a later release, when you no longer need the rollback.
+    fn downgrade(&self) -> Option<impl Serialize + DeserializeOwned> {
+        None::<()>
+    }
 }
 
 /// Implemented by `#[versioned]`, so that nobody can forget the attribute.
@@ -73,11 +88,20 @@ pub trait Registered {}
 #[derive(Debug)]
 pub struct StateType {
     id: TypeId,
-    name: fn() -> &'static str,
-    version: u32,
-    /// A hash of the impl.
+    pub(super) name: fn() -> &'static str,
+    pub(super) version: u32,
+    /// A hash of the impl, without `downgrade`.
     code: u64,
-    upgrade: fn(OldState) -> anyhow::Result<Box<dyn Any>>,
+    pub(super) upgrade: fn(OldState) -> anyhow::Result<Box<dyn Any>>,
+    pub(super) downgrade: Option<Downgrade>,
+}
+
+/// [`Versioned::downgrade`] with the types erased.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Downgrade {
+    pub(super) encode: fn(&dyn Any, Format) -> Option<Bytes>,
+    /// Whether the result equals the value in these bytes.
+    pub(super) gives: fn(&dyn Any, &[u8]) -> bool,
 }
 
 inventory::collect!(StateType);
@@ -91,10 +115,29 @@ impl StateType {
             version: T::VERSION,
             code,
             upgrade: |old| Ok(Box::new(T::upgrade(old)?)),
+            downgrade: None,
         }
     }
 
-    fn find<T: 'static>() -> Option<&'static Self> {
+    /// Erases a type whose impl has `downgrade`.
+    pub const fn with_downgrade<T: Versioned>(code: u64) -> Self {
+        // Both sides are compared as that type, so that a field with a default makes no difference.
+        fn equals<Old: Serialize + DeserializeOwned>(old: &Old, bytes: &[u8]) -> bool {
+            let stored = codec::decode::<Old>(bytes).ok().and_then(|it| codec::fingerprint(&it));
+            stored.is_some() && stored == codec::fingerprint(old)
+        }
+        let downgrade = Downgrade {
+            encode: |new, latest| {
+                codec::encode_args("", latest, &new.downcast_ref::<T>()?.downgrade()?).ok()
+            },
+            gives: |new, bytes| {
+                new.downcast_ref().and_then(T::downgrade).is_some_and(|old| equals(&old, bytes))
+            },
+        };
+        Self { downgrade: Some(downgrade), ..Self::of::<T>(code) }
+    }
+
+    pub(super) fn find<T: 'static>() -> Option<&'static Self> {
         inventory::iter::<Self>().find(|it| it.id == TypeId::of::<T>())
     }
 
@@ -225,6 +268,7 @@ mod tests {
             version: 2,
             code: 0,
             upgrade: |_| bail!("there is nothing to upgrade"),
+            downgrade: None,
         };
         let outer = [
             type_name::<Option<Wallet>>(),

@@ -6,6 +6,8 @@ use bytes::Bytes;
 use flock_proto::BirdName;
 
 use crate::bird::OldState;
+use crate::bird::stored_part::{Reading, Rollback};
+use crate::bird::way_back::RoundTrip;
 use crate::check::reader::{Build, Reader};
 use crate::check::report::{SpeciesReport, Verdict};
 use crate::codec::{self, Loss};
@@ -85,13 +87,14 @@ impl<'a> Examination<'a> {
         let loss = old.loss();
         let read =
             guarded(|| read(old, self.build.max_state_bytes).map_err(|why| format!("{why:#}")));
-        if let Ok(Some(new)) = &read {
+        if let Ok((_, Some(new))) = &read {
             let what = format!("the state, from version {} to {}", state.version, new.version);
             let show = |it: &State| reader.decoder.show(&it.value, SAMPLE_BYTES);
             self.note(Verdict::Upgraded, &what, || {
                 format!("{} becomes {}", show(&state), show(new))
             });
         }
+        read.iter().for_each(|(it, _)| self.rollback("the state", *it));
         self.settle("the state", read.map(|_| loss.take()));
     }
 
@@ -107,12 +110,13 @@ impl<'a> Examination<'a> {
         // A bird with an id takes unreadable arguments from its name.
         if read.is_ok() || has_id.is_none() {
             let stored = codec::split_version(&record.args).0;
-            self.versioned("the arguments", stored, read.map(|loss| (reader.args_version, loss)));
+            self.versioned("the arguments", stored, read);
         }
     }
 
     fn work(&mut self, reader: &Reader, record: &Record) {
-        for reminder in record.reminders.all() {
+        // A build removes the declared schedules that it lacks.
+        for reminder in record.reminders.all().iter().filter(|it| it.declared_by().is_none()) {
             let message = reminder.value.as_ref().map_or("Reminder", |it| &it.message);
             let read = guarded(|| (reader.reminder)(&reader.decoder, reminder));
             self.settle(&format!("a reminder with {message}"), read);
@@ -132,12 +136,43 @@ impl<'a> Examination<'a> {
         }
     }
 
-    fn versioned(&mut self, what: &str, stored: u32, read: Result<(u32, Loss), String>) {
-        if let Some((own, _)) = read.as_ref().ok().filter(|(own, _)| *own != stored) {
-            let what = format!("{what}, from version {stored} to {own}");
-            self.note(Verdict::Upgraded, &what, String::new);
+    fn versioned(&mut self, what: &str, stored: u32, read: Result<Reading, String>) {
+        if let Ok(Reading { version, rollback, .. }) = &read {
+            if *version != stored {
+                let what = format!("{what}, from version {stored} to {version}");
+                self.note(Verdict::Upgraded, &what, String::new);
+            }
+            self.rollback(what, *rollback);
         }
-        self.settle(what, read.map(|(_, loss)| loss));
+        self.settle(what, read.map(|it| it.loss));
+    }
+
+    fn rollback(&mut self, what: &str, rollback: Rollback) {
+        let (verdict, detail, why) = match rollback {
+            Rollback::Harmless => return,
+            Rollback::Stranded => (
+                Verdict::Stranded,
+                "doesn't fit the previous version",
+                "the previous build can't run these birds; change their values, or roll forward",
+            ),
+            Rollback::OneWay => (
+                Verdict::Stranded,
+                "has no `downgrade`",
+                "a build with the older version can't run a bird that has stored the new one; write \
+                 `downgrade`, unless you no longer need that rollback",
+            ),
+            Rollback::Faulty(RoundTrip::NoWayBack) => (
+                Verdict::Irreversible,
+                "has no way back",
+                "`downgrade` must return a value of which `upgrade` makes the same again",
+            ),
+            Rollback::Faulty(_) => (
+                Verdict::Irreversible,
+                "comes back changed",
+                "`downgrade` doesn't give back what was stored, so it or `upgrade` loses something",
+            ),
+        };
+        self.note(verdict, &format!("{what}, which {detail}"), || why.into());
     }
 
     fn settle(&mut self, what: &str, read: Result<Loss, String>) {

@@ -4,26 +4,30 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flock_proto::BirdName;
 
-use crate::bird::stored_part::{Read, ReadEntry, StoredPart};
+use crate::bird::stored_part::{Read, ReadEntry, Reading, Rollback, StoredPart};
 use crate::bird::{Bird, OldState, field_rules, message_handler, versioned};
-use crate::codec::{self, Format, Loss};
+use crate::codec::{Format, Loss};
 use crate::delivery::field_rules::Decoder;
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::State;
 use crate::durable::jobs::stored::{FailureKind, JobFailure, Stage, StoredJob};
 use crate::durable::outbox::stored::OutboxMessage;
 use crate::durable::reminders::stored::StoredReminder;
+use crate::durable::views::definition::OwnView;
 use crate::durable::{jobs, reminders};
 use crate::runtime::panics::caught;
 
-pub(super) struct Build {
-    pub(super) readers: Vec<Reader>,
-    pub(super) skipped: BTreeSet<String>,
-    pub(super) max_state_bytes: usize,
+#[derive(Default)]
+pub(crate) struct Build {
+    pub(crate) readers: Vec<Reader>,
+    pub(crate) views: Vec<OwnView>,
+    pub(crate) skipped: BTreeSet<String>,
+    pub(crate) max_state_bytes: usize,
 }
 
 /// See [`Read::State`].
-type ReadState = Box<dyn Fn(OldState, usize) -> anyhow::Result<Option<State>> + Send + Sync>;
+type ReadState =
+    Box<dyn Fn(OldState, usize) -> anyhow::Result<(Rollback, Option<State>)> + Send + Sync>;
 
 type ReadWork<T> = fn(&Decoder, &T) -> Result<Loss, String>;
 
@@ -37,8 +41,7 @@ pub(crate) struct Reader {
     pub(super) maps: BTreeMap<KeySpace, ReadEntry>,
     /// Whether a call can start a bird of this name. `None` if the species isn't on demand.
     pub(super) accepts_name: fn(&BirdName) -> Option<bool>,
-    pub(super) args_version: u32,
-    pub(super) args: ReadWork<[u8]>,
+    pub(super) args: fn(&Decoder, &[u8]) -> Result<Reading, String>,
     pub(super) reminder: ReadWork<StoredReminder>,
     pub(super) job: ReadWork<StoredJob>,
     pub(super) message: ReadWork<OutboxMessage>,
@@ -68,10 +71,10 @@ impl Reader {
                 let args = B::DEMAND?.0;
                 Some(matches!(caught(|| args(name.as_str(), Format::Extended)), Ok(Some(Ok(_)))))
             },
-            args_version: codec::own_version::<B::Args>().unwrap_or(1),
             args: |decoder, bytes| {
                 let read = versioned::decode::<B::Args>(decoder, bytes);
-                read.map(|(_, loss)| loss).map_err(|why| why.to_string())
+                read.map(|(args, loss)| Reading::of(&args, bytes, loss))
+                    .map_err(|why| why.to_string())
             },
             reminder: |decoder, reminder| {
                 let (handler, body) =

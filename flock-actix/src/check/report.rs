@@ -6,19 +6,26 @@ use std::process::ExitCode;
 
 use flock_proto::{BirdName, Shown};
 
+use crate::check::views::{ViewReport, ViewVerdict};
+
 /// The most findings of one species and verdict. One more counts all others.
 const MAX_FINDINGS: usize = 32;
 const OTHERS: &str = "other values";
 
+/// How many birds a finding names.
+const MAX_NAMED: usize = 20;
+
 /// The result of a [check](super::Check). Its `Display` is a text for people.
 ///
-/// No check covers keyed calls and their stored answers, the functions of views, what `hatch` does besides
+/// No check covers keyed calls and their stored answers, what `hatch` does besides
 /// reading, or the calls between this build and another.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Report {
     /// Ordered by name. Skipped species are left out.
     pub species: Vec<SpeciesReport>,
+    /// What becomes of the build's views.
+    pub views: Vec<ViewReport>,
     /// What couldn't be checked of the store as a whole.
     pub gaps: Vec<String>,
 }
@@ -48,12 +55,14 @@ pub struct Finding {
     pub count: u64,
     /// The first bird that has one.
     pub bird: BirdName,
-    /// That bird's error, the remedy, or its state before and after the upgrade.
+    /// The first 20 birds that have one.
+    pub birds: Vec<BirdName>,
+    /// The first bird's error, the remedy, or its state before and after the upgrade.
     /// It may quote stored data, and may be empty.
     pub why: String,
 }
 
-/// What a build would do with a stored value, the worst first.
+/// What a build would do with a stored value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Verdict {
@@ -67,6 +76,10 @@ pub enum Verdict {
     DroppedAsDeclared,
     /// It would upgrade the value.
     Upgraded,
+    /// After an upgrade, [`downgrade`](crate::Versioned::downgrade) gives another value back, or none.
+    Irreversible,
+    /// The previous build can't read the value, or won't once this build has stored it.
+    Stranded,
 }
 
 impl Report {
@@ -75,18 +88,29 @@ impl Report {
         self.species.iter().map(|it| it.birds_with(verdict)).sum()
     }
 
-    /// Returns 2 if a value is [unreadable](Verdict::Unreadable) or [dropped](Verdict::Dropped), else 3 if
-    /// one is [unchecked](Verdict::Unchecked) or the report has [gaps](Self::gaps), and else 0.
+    /// Returns 2 if a value is [unreadable](Verdict::Unreadable), [dropped](Verdict::Dropped) or
+    /// [irreversible](Verdict::Irreversible), or a view is [refused](ViewVerdict::Refused). Else returns 3
+    /// if a value or a view is unchecked or the report has [gaps](Self::gaps), and else 0.
     pub fn exit_code(&self) -> ExitCode {
         self.outcome().0.into()
     }
 
     fn outcome(&self) -> (u8, &'static str) {
         let has = |verdict| self.birds_with(verdict) > 0;
+        let has_view = |verdict| self.views.iter().any(|it| it.verdict == verdict);
         if has(Verdict::Unreadable) || has(Verdict::Dropped) {
             (2, "FAILED: this build would drop stored values, or can't read them.")
-        } else if has(Verdict::Unchecked) || !self.gaps.is_empty() {
+        } else if has(Verdict::Irreversible) {
+            (2, "FAILED: an upgrade and its way back don't agree.")
+        } else if has_view(ViewVerdict::Refused) {
+            (2, "FAILED: a view can't continue its stored version.")
+        } else if has(Verdict::Unchecked)
+            || has_view(ViewVerdict::Unchecked)
+            || !self.gaps.is_empty()
+        {
             (3, "INCOMPLETE: no fault was found, but not everything could be checked.")
+        } else if has(Verdict::Stranded) {
+            (0, "PASSED: this build reads all these values, but a rollback would strand birds.")
         } else {
             (0, "PASSED: this build reads all these values.")
         }
@@ -119,10 +143,18 @@ impl SpeciesReport {
         let alike = &mut self.findings[start..end];
         let is_full = alike.len() >= MAX_FINDINGS;
         match alike.iter_mut().find(|it| it.what == what || it.what == OTHERS) {
-            Some(finding) => finding.count += 1,
+            Some(finding) => {
+                finding.count += 1;
+                if finding.birds.len() < MAX_NAMED && finding.birds.last() != Some(bird) {
+                    finding.birds.push(bird.clone());
+                }
+            }
             None => {
-                let (what, bird) = (if is_full { OTHERS } else { what }.to_owned(), bird.clone());
-                self.findings.insert(end, Finding { verdict, what, count: 1, bird, why: why() });
+                let what = if is_full { OTHERS } else { what }.to_owned();
+                let birds = vec![bird.clone()];
+                let bird = bird.clone();
+                self.findings
+                    .insert(end, Finding { verdict, what, count: 1, bird, birds, why: why() });
             }
         }
     }
@@ -131,11 +163,9 @@ impl SpeciesReport {
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.species.iter().try_for_each(|it| it.fmt(f))?;
+        self.views.iter().try_for_each(|it| it.fmt(f))?;
         self.gaps.iter().try_for_each(|it| writeln!(f, "unchecked: {}", Shown(it)))?;
-        writeln!(
-            f,
-            "Never checked: keyed calls and their answers, views, and the code of `hatch`."
-        )?;
+        writeln!(f, "Never checked: keyed calls and their answers, and the code of `hatch`.")?;
         f.write_str(self.outcome().1)
     }
 }
@@ -148,9 +178,14 @@ impl fmt::Display for SpeciesReport {
             write!(f, ", {birds} {verdict}")?;
         }
         writeln!(f)?;
-        for Finding { verdict, what, count, bird, why } in &self.findings {
+        for Finding { verdict, what, count, bird, birds, why } in &self.findings {
             let (what, bird) = (Shown(what), Shown(bird.as_str()));
             writeln!(f, "  {verdict}: {what} ({count}, first in {bird})")?;
+            if *verdict == Verdict::Stranded && birds.len() > 1 {
+                let names = birds.iter().map(BirdName::as_str).collect::<Vec<_>>().join(", ");
+                let more = if birds.len() == MAX_NAMED { ", …" } else { "" };
+                writeln!(f, "    {}{more}", Shown(&names))?;
+            }
             if !why.is_empty() {
                 writeln!(f, "    {}", Shown(why))?;
             }
@@ -167,6 +202,8 @@ impl fmt::Display for Verdict {
             Self::Unchecked => "unchecked",
             Self::DroppedAsDeclared => "dropped as declared",
             Self::Upgraded => "upgraded",
+            Self::Irreversible => "irreversible",
+            Self::Stranded => "stranded by a rollback",
         })
     }
 }

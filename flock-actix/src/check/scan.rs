@@ -11,6 +11,7 @@ use crate::check::Progress;
 use crate::check::examination::Examination;
 use crate::check::reader::Build;
 use crate::check::report::{Report, SpeciesReport};
+use crate::check::views::ViewCheck;
 use crate::durable::format::wake_at::Rows;
 use crate::store::{Bounds, Preview, SLOTS, Status, Store, StoreError, StoreFuture};
 
@@ -33,6 +34,7 @@ pub(super) struct Scan<'a> {
     flock: &'a str,
     build: &'a Build,
     on_progress: OnProgress<'a>,
+    views: Vec<ViewCheck<'a>>,
     birds: u64,
     entries: u64,
     logged_at: Instant,
@@ -45,7 +47,16 @@ impl<'a> Scan<'a> {
         build: &'a Build,
         on_progress: OnProgress<'a>,
     ) -> Self {
-        Self { store, flock, build, on_progress, birds: 0, entries: 0, logged_at: Instant::now() }
+        Self {
+            store,
+            flock,
+            build,
+            on_progress,
+            views: Vec::new(),
+            birds: 0,
+            entries: 0,
+            logged_at: Instant::now(),
+        }
     }
 
     pub(super) async fn run(mut self) -> Result<Report, StoreError> {
@@ -60,6 +71,9 @@ impl<'a> Scan<'a> {
             names.extend(reader.stored_as.iter().map(ToString::to_string));
         }
         names.retain(|it| !build.skips(it));
+        if let Some(views) = store.views().filter(|_| !build.views.is_empty()) {
+            self.views = ViewCheck::all(build, &patiently(|| views.list(flock)).await);
+        }
         let mut reports = BTreeMap::new();
         for name in &names {
             let shown = build.reader(name).map_or(name.as_str(), |it| it.shown_as);
@@ -72,7 +86,11 @@ impl<'a> Scan<'a> {
                 "no bird of the flock {flock:?} was found; is this the right store?"
             ));
         }
-        Ok(Report { species: reports.into_values().collect(), gaps })
+        let mut views = Vec::new();
+        for view in self.views {
+            views.push(view.finish(store, flock).await);
+        }
+        Ok(Report { species: reports.into_values().collect(), views, gaps })
     }
 
     async fn listed(
@@ -148,6 +166,7 @@ impl<'a> Scan<'a> {
         let (store, flock, Preview { row, mut entries, .. }) = (self.store, self.flock, bird);
         let mut examination = Examination::new(self.build, &row, report);
         self.birds += 1;
+        self.views.iter_mut().for_each(|it| it.row(&row));
         if !examination.row(&row) {
             return Ok(());
         }
@@ -164,6 +183,7 @@ impl<'a> Scan<'a> {
             };
             for (key, value) in page {
                 examination.entry(&key, &value);
+                self.views.iter_mut().for_each(|it| it.entry(&row, &key, &value));
                 self.entries += 1;
                 after = key;
             }

@@ -48,10 +48,14 @@ pub(crate) fn encode_versioned<T: Serialize + DeserializeOwned + 'static>(
 ) -> Result<Bytes, String> {
     refuse_inner_versions(value)?;
     let bytes = encode_args(what, latest, value)?;
-    Ok(match own_version::<T>() {
-        None | Some(1) => bytes,
-        Some(version) => [&[ESCAPE, VERSION][..], &version.to_be_bytes(), &bytes].concat().into(),
-    })
+    Ok(with_version(own_version::<T>().unwrap_or(1), bytes))
+}
+
+pub(crate) fn with_version(version: u32, value: Bytes) -> Bytes {
+    match version {
+        1 => value,
+        _ => [&[ESCAPE, VERSION][..], &version.to_be_bytes(), &value].concat().into(),
+    }
 }
 
 /// Returns the version of what [`encode_versioned`] has written, and the value.

@@ -11,6 +11,7 @@ use std::fmt::Debug;
 use serde::de::DeserializeOwned;
 use serde::{Serialize, Serializer, ser};
 
+use crate::codec::digest::digest;
 use crate::codec::format::{
     Depth, ESCAPE, EXT, EXTENDED, Error, Format, I128, NIL, SOME, U128, VARIANT, of_type,
 };
@@ -153,8 +154,7 @@ pub(super) fn write<T: Serialize>(
     if format == Format::Extended {
         out.extend_from_slice(&[ESCAPE, EXTENDED]);
     }
-    let bytes = std::mem::take(out);
-    let mut output = Output { bytes, format, notes: Notes::default(), added_byte: false };
+    let mut output = Output::new(std::mem::take(out), format);
     let written = value.serialize(Writer::new(&mut output, Depth::default()));
     *out = output.bytes;
     written.map(|()| output.notes)
@@ -166,6 +166,34 @@ struct Output {
     notes: Notes,
     /// Whether the element just added to a byte list was a `u8`, and so was written as a raw byte.
     added_byte: bool,
+    /// Set for a [`fingerprint`].
+    hashes_sets: bool,
+}
+
+impl Output {
+    #[inline]
+    fn new(bytes: Vec<u8>, format: Format) -> Self {
+        Self { bytes, format, notes: Notes::default(), added_byte: false, hashes_sets: false }
+    }
+}
+
+/// A hash that equal values of one type share, also if their maps and `HashSet`s list their items in
+/// different orders. It isn't stored. `None` if the value can't be encoded.
+pub(crate) fn fingerprint<T: Serialize>(value: &T) -> Option<u64> {
+    fingerprint_at(value, Depth::default()).ok()
+}
+
+fn fingerprint_at<T: Serialize>(value: &T, depth: Depth) -> Result<u64, Error> {
+    let output = Output::new(vec![ESCAPE, EXTENDED], Format::Extended);
+    let mut output = Output { hashes_sets: true, ..output };
+    value.serialize(Writer::new(&mut output, depth))?;
+    Ok(digest(&output.bytes))
+}
+
+/// serde passes a set as a list, so only the name of its type tells that its order means nothing.
+fn is_unordered(type_name: &str) -> bool {
+    let outer = type_name.split('<').next().unwrap_or_default();
+    outer.ends_with("::HashSet") || outer.ends_with("::BinaryHeap")
 }
 
 /// Encodes one value.
@@ -399,6 +427,21 @@ impl<'w> Serializer for Writer<'w> {
     #[inline]
     fn serialize_seq(self, len: Option<usize>) -> Result<Parts<'w>, Error> {
         self.begin(Kind::List, len.unwrap_or(0))
+    }
+
+    #[inline]
+    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result<(), Error> {
+        let mut items = items.into_iter();
+        if self.output.hashes_sets && is_unordered(std::any::type_name::<I>()) {
+            let depth = self.output.enter(self.depth)?;
+            let add =
+                |sum: u64, item| Ok::<_, Error>(sum.wrapping_add(fingerprint_at(&item, depth)?));
+            return Writer::new(self.output, depth).serialize_u64(items.try_fold(0, add)?);
+        }
+        let (least, most) = items.size_hint();
+        let mut list = self.serialize_seq(most.filter(|most| *most == least))?;
+        items.try_for_each(|item| ser::SerializeSeq::serialize_element(&mut list, &item))?;
+        ser::SerializeSeq::end(list)
     }
 
     #[inline]

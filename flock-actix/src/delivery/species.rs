@@ -9,6 +9,7 @@ use std::time::Duration;
 use flock_proto::{MessageId, SpeciesId, Time};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use crate::bird::schedule::DeclaredSchedule;
 use crate::delivery::DataPlane;
 use crate::delivery::field_rules::FieldRules;
 use crate::delivery::handled::Handled;
@@ -42,6 +43,8 @@ pub(crate) struct Species {
     pub(crate) fields: FieldRules,
     /// Whether a method handles any of its messages, so that turns can be undone in place.
     pub(crate) has_methods: bool,
+    /// If it has any, the bird that is named after the species always runs, and follows them.
+    pub(crate) schedules: Vec<&'static DeclaredSchedule>,
     pub(crate) needs: crate::store::Capabilities,
     pub(crate) args_of_name: Option<ArgsOfName>,
     /// The message id of `Reminder`, if the species handles reminders.

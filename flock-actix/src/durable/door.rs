@@ -23,6 +23,7 @@ use crate::durable::calls::answers::{Answer, Answers, Later, Undone};
 use crate::durable::calls::dispatch::Dispatch;
 use crate::durable::calls::methods;
 use crate::durable::calls::terms::Wrapped;
+use crate::durable::flags::own::OwnFlags;
 use crate::durable::handle::EngineHandle;
 use crate::durable::jobs::runner::JobRunner;
 use crate::durable::life::footprint::Footprint;
@@ -57,6 +58,7 @@ pub(crate) struct Engine {
 struct OwnWork {
     reminders: ReminderRunner,
     jobs: Option<Box<JobRunner>>,
+    flags: OwnFlags,
     footprint: Footprint,
 }
 
@@ -109,9 +111,14 @@ impl Engine {
         let jobs = JobRunner::new(loaded, entry, handlers, flock);
         turns.on_hatched();
         dispatcher::start(turns, &entry.home, loaded.era);
-        let reminders = ReminderRunner::new(handlers);
+        let reminders = ReminderRunner::new(handlers, entry, turns);
         let footprint = Footprint::new(&entry.home.memory, actor_bytes + loaded.args.len());
-        self.own_work.replace(Some(OwnWork { reminders, jobs, footprint }));
+        self.own_work.replace(Some(OwnWork {
+            reminders,
+            jobs,
+            flags: OwnFlags::default(),
+            footprint,
+        }));
     }
 
     /// Runs one poll of the actor, and hands what it has changed to the committer. After an error, drop
@@ -190,6 +197,7 @@ impl Engine {
         } else if let Some(jobs) = &mut work.jobs {
             jobs.hold_back(task);
         }
+        work.flags.update(turns);
         Driven {
             has_held_messages_back: !is_open,
             new_size: work.footprint.update(turns),

@@ -1,6 +1,7 @@
 //! The reminders of durable birds. The module `crate::reminders` has their messages.
 //!
 //! - `remind`: how a bird sets and cancels them. `schedule`, `cron`: when they fire.
+//! - `declared`: the schedules that methods declare.
 //! - `stored`: their form in the record.
 //! - `participant`: how turns change and fire them. `firing`: the reminder that is being handled.
 //! - `at_risk`: the handlers that nothing repeats.
@@ -11,6 +12,7 @@
 
 mod at_risk;
 pub(crate) mod cron;
+pub(crate) mod declared;
 pub(crate) mod firing;
 pub(crate) mod participant;
 mod remind;

@@ -5,6 +5,7 @@
 //! - `failing`: finds the work that fails, for operators. `sample`: the rows that it reads.
 //! - `unwoken`: the birds whose wake-ups fail.
 //! - `residents`: starts the birds without an idle time again after all nests were down.
+//! - `scheduled`: starts the birds that follow declared schedules.
 //! - `strays`: finds the stored birds that no nest runs, and takes over those of a former name.
 //! - `share`: which nest looks after which birds.
 //! - `pace`: limits the wake-ups, so that callers go first.
@@ -15,6 +16,7 @@ mod look_up;
 mod pace;
 mod residents;
 mod sample;
+mod scheduled;
 pub(crate) mod search;
 mod share;
 mod strays;
@@ -40,6 +42,9 @@ pub(crate) fn start(
     thread.spawn(failing::keep_searching(pace.clone()));
     thread.spawn(strays::keep_looking(plane.clone(), core.clone(), storage.clone()));
     for species in plane.all_species().filter(|species| species.rules.durable) {
+        if !species.schedules.is_empty() {
+            thread.spawn(scheduled::keep_running(plane.clone(), species.name));
+        }
         if species.rules.idle_after.is_none() {
             thread.spawn(residents::keep_running(pace.clone(), core.clone(), species.name));
         }

@@ -33,6 +33,7 @@ pub(super) mod warned;
 use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use flock_proto::{Event, NestName};
 
@@ -40,6 +41,7 @@ use crate::delivery::DataPlane;
 use crate::directory::Directory;
 use crate::durable::deaths::Deaths;
 use crate::durable::failing::Findings;
+use crate::durable::flags::Flags;
 use crate::durable::jobs::slots::NestJobs;
 use crate::durable::outbox::backlog::Backlog;
 use crate::durable::signals::announced::AnnouncedDeletions;
@@ -65,6 +67,7 @@ pub(crate) struct Storage {
     pub(crate) reads: Arc<Reads>,
     pub(crate) history: Arc<History>,
     pub(crate) committer: Arc<Committer>,
+    pub(crate) keep_copies_for: Duration,
 
     // What each feature keeps for the whole nest.
     pub(crate) outboxes: Backlog,
@@ -73,12 +76,17 @@ pub(crate) struct Storage {
     pub(crate) deaths: Deaths,
     pub(crate) failing: Findings,
     pub(crate) strays: KnownStrays,
+    pub(crate) flags: Flags,
     pub(crate) deletions: AnnouncedDeletions,
     pub(super) warned: Warned,
 }
 
 impl Storage {
-    pub(crate) fn new(client: Client, directory: Option<Arc<Directory>>) -> Arc<Self> {
+    pub(crate) fn new(
+        client: Client,
+        directory: Option<Arc<Directory>>,
+        keep_copies_for: Duration,
+    ) -> Arc<Self> {
         let client = Arc::new(client);
         let history = History::new(client.clone());
         Arc::new(Self {
@@ -89,6 +97,7 @@ impl Storage {
             reads: Reads::new(client.clone()),
             committer: Committer::new(client.clone(), history.clone()),
             deaths: Deaths::new(client.clocks.clone()),
+            keep_copies_for,
             history,
             client,
             outboxes: Backlog::default(),
@@ -96,6 +105,7 @@ impl Storage {
             views: NestViews::default(),
             failing: Findings::default(),
             strays: KnownStrays::default(),
+            flags: Flags::default(),
             deletions: AnnouncedDeletions::default(),
             warned: Warned::default(),
         })
@@ -137,7 +147,7 @@ impl Storage {
         let system = crate::runtime::clock::SystemClock::default();
         let clocks = Clocks::new(crate::runtime::clock::Clock::start(&system), system);
         let store = Arc::new(crate::store::memory::MemoryStore::new());
-        Self::new(Client::new("test".into(), store, clocks, drop), None)
+        Self::new(Client::new("test".into(), store, clocks, drop), None, Duration::from_secs(3600))
     }
 }
 

@@ -5,7 +5,7 @@
 //! - `machine`: the phases of an instance, and the one way to end a turn.
 //! - `participant`: the interface of all that a turn can change. `parts`: their list.
 //! - `state`, `maps`, `receipts`, `events`, `row`, `copies`: the participants that have no folder of their
-//!   own. `entries`: one map with its types.
+//!   own. `entries`: one map with its types. `stranded_entries`: those that the previous build can't read.
 //! - `discards`: which turns have seen changes that were discarded.
 //!
 //! [`Turns`] shares the machine among the handles on the bird's thread. It hands versions and answers
@@ -22,6 +22,7 @@ mod parts;
 pub(crate) mod receipts;
 mod row;
 pub(crate) mod state;
+mod stranded_entries;
 #[cfg(all(test, feature = "testing"))]
 mod tests;
 

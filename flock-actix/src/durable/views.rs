@@ -8,16 +8,21 @@
 //! - `upkeep`: declares this nest's views, and decides which it fills and which SQL shows.
 //! - `fill`: fills a view from sleeping birds. `recompute`: makes their rows. `progress`: counts them.
 //! - `sample`: finds a function that has changed without its version.
+//! - `continuation`: a view that keeps the rows of an earlier version. `comparison`: whether it may.
+//! - `left_out`: the birds that only a withdrawn build can read.
 //!
 //! The tests are in `tests/views`.
 
 pub(crate) mod cell;
+pub(crate) mod comparison;
+pub(crate) mod continuation;
 pub(crate) mod cursor;
 pub(crate) mod definition;
 pub(crate) mod field;
 mod fill;
 pub(crate) mod kept;
 pub(crate) mod key;
+mod left_out;
 pub(crate) mod participant;
 #[cfg(feature = "metrics")]
 pub(crate) mod progress;

@@ -112,6 +112,9 @@ impl ForClient for CallError {
             Self::Erased => {
                 HttpError::fixed(410, "the request was handled, and its answer is erased")
             }
+            Self::Discarded => {
+                HttpError::fixed(410, "the request was handled, but a restore may have undone it")
+            }
             Self::KeyReused => HttpError::fixed(422, "the key was used for another request"),
             Self::Crashed
             | Self::Unfinished

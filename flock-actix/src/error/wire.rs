@@ -3,6 +3,10 @@
 use crate::CallError;
 use crate::older;
 
+/// Tells `Discarded` from `Erased`. They share a code, because older nests would repeat a call after an
+/// unknown one.
+const DISCARDED: &str = "discarded";
+
 impl CallError {
     /// The error's code on the wire. 0 means that there is no error.
     pub(crate) const fn code(&self) -> u8 {
@@ -27,7 +31,7 @@ impl CallError {
             Self::KeyReused => 18,
             Self::Unfinished => 19,
             Self::BadKey => 20,
-            Self::Erased => 21,
+            Self::Erased | Self::Discarded => 21,
             Self::NotHatched { .. } => older::NOT_HATCHED,
             Self::OldNests => older::OLD_NESTS,
         }
@@ -41,6 +45,7 @@ impl CallError {
             | Self::NotHatched { reason }
             | Self::NotStored { reason } => reason,
             Self::NotDecodable(text) | Self::NotEncodable(text) => text,
+            Self::Discarded => DISCARDED,
             _ => "",
         }
     }
@@ -70,6 +75,7 @@ impl CallError {
             18 => Self::KeyReused,
             19 => Self::Unfinished,
             20 => Self::BadKey,
+            21 if text == DISCARDED => Self::Discarded,
             21 => Self::Erased,
             _ => Self::OutcomeUnknown,
         }

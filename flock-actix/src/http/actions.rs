@@ -15,7 +15,7 @@ use crate::repair::remedy::Selection;
 use crate::repair::view_removal;
 use crate::repair::view_removal::RemovalError;
 
-pub(super) const NAMES: [&str; 14] = [
+pub(super) const NAMES: [&str; 15] = [
     "stop",
     "revive",
     "delete",
@@ -30,6 +30,7 @@ pub(super) const NAMES: [&str; 14] = [
     "erase",
     "restore",
     "undo-upgrade",
+    "unflag",
 ];
 
 #[derive(Deserialize)]

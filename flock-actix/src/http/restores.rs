@@ -1,4 +1,5 @@
-//! Handles the HTTP requests that list a bird's kept copies, restore it, and take back an upgrade.
+//! Handles the HTTP requests that list a bird's kept copies, restore it, take back an upgrade, and deal
+//! with flags.
 
 use actix_web::http::StatusCode;
 use actix_web::web::{Data, Payload, Query};
@@ -9,6 +10,7 @@ use crate::http::{Context, actions, error};
 use crate::inspector::copies;
 use crate::repair::restore::request::{Refusal, Request};
 use crate::repair::restore::undo;
+use crate::repair::unflag;
 
 /// Has room for the largest bird of an export, in base64.
 const MAX_BODY: usize = 128 << 20;
@@ -75,6 +77,32 @@ pub(super) async fn undo_upgrade(
             actions::log(&context.inspector, &http, &asked, &result);
         }
         actions::answer(outcome)
+    })
+    .await
+}
+
+pub(super) async fn flagged(context: Data<Context>) -> HttpResponse {
+    actions::answer(context.inspector.flagged().await.map_err(refused))
+}
+
+pub(super) async fn unflag(
+    context: Data<Context>,
+    http: HttpRequest,
+    body: Payload,
+) -> HttpResponse {
+    let request: unflag::Request = match read(&context, &http, body).await {
+        Ok(request) => request,
+        Err(response) => return response,
+    };
+    let asked = format!("unflag {request}");
+    actions::to_the_end(async move {
+        let outcome = context.inspector.unflag(request).await.map_err(refused);
+        let result = match &outcome {
+            Ok(lowered) => format!("lowered: {lowered}"),
+            Err((_, why)) => why.clone(),
+        };
+        actions::log(&context.inspector, &http, &asked, &result);
+        actions::answer(outcome.map(|it| serde_json::json!({ "done": true, "lowered": it })))
     })
     .await
 }

@@ -45,9 +45,9 @@ const FILES: &[(&str, &str, &str)] = files! {
     "/uplot/LICENSE" "text/plain",
 };
 
-const DOCUMENTS: [&str; 13] = [
+const DOCUMENTS: [&str; 14] = [
     "cluster", "nests", "species", "ring", "birds", "bird", "copies", "moves", "failing", "stored",
-    "views", "config", "events",
+    "views", "flagged", "config", "events",
 ];
 
 /// The name under which a scope at the root captures its own paths.
@@ -96,10 +96,12 @@ pub(super) fn add(scope: Scope, context: Context) -> Scope {
         .route("/birds", read().to(birds))
         .route("/bird", read().to(bird))
         .route("/copies", read().to(restores::copies))
+        .route("/flagged", read().to(restores::flagged))
         .route("/events", web::get().to(event_stream::respond))
         .route("/{document:.*}", read().to(document))
         .route("/restore", web::post().to(restores::restore))
         .route("/undo-upgrade", web::post().to(restores::undo_upgrade))
+        .route("/unflag", web::post().to(restores::unflag))
         .route("/{action}", web::post().to(actions::respond));
     let mut files = web::scope("")
         .route("", read().to(page))
@@ -161,6 +163,13 @@ async fn ready(state: State) -> HttpResponse {
         }
         crate::Problem::ViewNeedsAttention { view, .. } => {
             format!("the view {view} needs attention; see `flockctl status`\n")
+        }
+        crate::Problem::BirdsFlagged { flag, species, .. } => {
+            let species = flock_proto::Shown(species);
+            format!(
+                "birds of species {species} are flagged as {}; see `flockctl flagged`\n",
+                flag.as_str()
+            )
         }
         problem => format!("{problem}\n"),
     });

@@ -11,6 +11,8 @@ use crate::delivery::failed_hatches::RecentFailures;
 use crate::delivery::missing_labels::MissingLabel;
 use crate::delivery::species::shown;
 use crate::durable::failing::{FailingWork, Found, WorkKind};
+use crate::durable::flags::Flag;
+use crate::durable::flags::summary::{self, Group};
 use crate::durable::outbox::backlog::Stall;
 use crate::durable::storage::Storage;
 use crate::durable::strays::{Cause, Strays};
@@ -240,6 +242,21 @@ pub enum Problem {
         /// The last such bird.
         last: BirdName,
     },
+    /// Birds need attention after a release or a restore. All nests with the store report them, also after
+    /// a restart. `flockctl flagged` lists them.
+    #[non_exhaustive]
+    BirdsFlagged {
+        /// What is wrong with them.
+        flag: Flag,
+        /// The name of their species.
+        species: String,
+        /// The type, the view or the reminder that the flag is about. Empty for a restore.
+        subject: String,
+        /// How many birds have the flag. A nest counts about 1,000 of each kind.
+        birds: usize,
+        /// The first three.
+        examples: Vec<BirdName>,
+    },
 }
 
 impl Flock {
@@ -312,6 +329,7 @@ impl Flock {
             problems.extend(found.into_iter().flatten().flatten());
         }
         problems.extend(strays(plane));
+        problems.extend(flagged(plane));
         let views = Storage::of(plane).into_iter().flat_map(|it| it.views.troubles());
         problems.extend(views.map(|(view, why)| Problem::ViewNeedsAttention { view, why }));
         let troubles = directory.map(|it| lock(&it.upkeep).troubles()).unwrap_or_default();
@@ -337,6 +355,17 @@ fn strays(plane: &DataPlane) -> impl Iterator<Item = Problem> {
         Cause::UnknownSpecies if plane.view().is_durable(SpeciesId::of(&species)) => None,
         Cause::UnknownSpecies => Some(Problem::UnknownStoredSpecies { species, example }),
         Cause::NoId => Some(Problem::BirdsWithoutId { species, example }),
+    })
+}
+
+fn flagged(plane: &DataPlane) -> impl Iterator<Item = Problem> {
+    let groups = Storage::of(plane).into_iter().flat_map(|it| summary::groups(plane, it));
+    groups.map(|Group { flag, species, subject, birds, examples }| Problem::BirdsFlagged {
+        flag,
+        species,
+        subject,
+        birds,
+        examples,
     })
 }
 
@@ -477,6 +506,14 @@ impl fmt::Display for Problem {
                 let (species, example) = (species.clone(), example.clone());
                 Strays { species, example, cause: Cause::NoId }.fmt(f)
             }
+            Self::BirdsFlagged { flag, species, subject, birds, examples } => Group {
+                flag: *flag,
+                species: species.clone(),
+                subject: subject.clone(),
+                birds: *birds,
+                examples: examples.clone(),
+            }
+            .fmt(f),
             Self::ViewNeedsAttention { view, why } => {
                 write!(f, "the view {view} needs attention: {}", Shown(why))
             }

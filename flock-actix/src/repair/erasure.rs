@@ -1,10 +1,12 @@
-//! Erases a bird: deletes it, replaces the answers of its keyed calls, and waits for its outbox.
+//! Erases a bird: deletes it, replaces the answers of its keyed calls, lowers its flags, and waits for its
+//! outbox.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use flock_proto::SpeciesId;
 
+use crate::durable::flags;
 use crate::durable::format::receipts::CallReceipt;
 use crate::durable::format::record::Record;
 use crate::durable::signals::rewrite::Rewrite;
@@ -28,6 +30,8 @@ pub(crate) async fn erase(request: EndRequest) -> Result<(), RequestError> {
         deleted => deleted.map(|()| true)?,
     };
     let had_traces = erase_answers(&request).await?;
+    let lowered = flags::stored::lower(&request.storage, |it, _| it.bird == request.name).await;
+    lowered.map_err(RequestError::Store)?;
     await_outbox(&request).await?;
     (was_deleted || had_traces).then_some(()).ok_or(RequestError::NoSuchBird)
 }

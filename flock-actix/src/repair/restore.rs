@@ -1,13 +1,15 @@
 //! Puts a bird's state and maps back, from a kept copy or from an export, while the flock runs.
 //!
-//! A restore is a new commit. It rewinds neither keys, outbox, jobs nor reminders, and keeps a copy of what
-//! it overwrites.
+//! A restore is a new commit. It rewinds neither outbox, jobs nor reminders, and keeps a copy of what
+//! it overwrites. If the bird loses changes, it is flagged.
 //!
 //! - `request`: what the API takes and answers.
 //! - `target`: what the bird is, and what it shall become. `differences`: shows that.
+//! - `discarded_keys`: the keyed calls whose effects it discards.
 //! - `undo`: takes back the upgrades of a species. `old_entries`: finds the old values of upgraded entries.
 
 mod differences;
+mod discarded_keys;
 mod old_entries;
 pub(crate) mod request;
 mod target;
@@ -19,6 +21,7 @@ use std::time::Duration;
 use flock_proto::{BirdName, SpeciesId, Time};
 
 use crate::delivery::DataPlane;
+use crate::durable::flags::{self, Flag, Flagged};
 use crate::durable::format::copies::{CopyId, Head, Reason};
 use crate::durable::format::effects::Since;
 use crate::durable::signals::rewrite::Rewrite;
@@ -26,15 +29,19 @@ use crate::durable::signals::wake;
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::PATIENCE;
 use crate::durable::storage::gate::{Base, Gate};
+use crate::durable::storage::version::Version;
 use crate::error::{CallError, RequestError};
 use crate::inspector::{Inspector, stored};
 use crate::repair::restore::differences::Differences;
 use crate::repair::restore::request::{Refusal, Report, Request};
 use crate::repair::restore::target::{Bird, Source, Target};
-use crate::store::{Capabilities, Changes};
+use crate::store::{Capabilities, Changes, StoreError};
 
 /// No write of a restore begins later.
 const WITHIN: Duration = Duration::from_secs(15);
+
+const KEYS_STAY: &str =
+    "This store can't list keys, so the repeat of a discarded call still gets its answer.";
 
 /// The restore of one bird.
 struct Restore {
@@ -101,21 +108,53 @@ impl Restore {
                 return Ok((plan, None));
             }
             self.check(&plan)?;
-            let (undo, copy) = self.copy_of(&plan).unzip();
+            // Before the commit, so that no crash leaves a loss without its flag.
+            self.flag_loss(&plan).await?;
+            let mut changes = self.discarded_keys(&plan).await?;
             let Plan { now, target } = &plan;
-            let version = target.version(now, copy.unwrap_or_default());
-            let species = target.species.clone();
+            let id = SpeciesId::of(&target.species);
             let base = Base::of(now.row.as_ref());
-            let id = SpeciesId::of(&species);
-            let gate = Gate::new(self.storage.clone(), self.name.clone(), species, base);
-            match rewrite.commit(gate, id, version).await {
+            let gate =
+                Gate::new(self.storage.clone(), self.name.clone(), target.species.clone(), base);
+            if changes.receipts.len() >= discarded_keys::AT_ONCE {
+                rewrite
+                    .commit(gate, id, Version::unchanged(now.row.as_ref()).after(changes))
+                    .await?;
+                continue;
+            }
+            let (undo, copy) = self.copy_of(&plan).unzip();
+            changes.absorb(copy.unwrap_or_default());
+            match rewrite.commit(gate, id, target.version(now, changes)).await {
                 Ok(false) => {}
                 committed => {
+                    // The bird's next instance raises this again if it still holds.
+                    self.storage.flags.set(Flag::Stranded, &self.name, &target.species, &[]);
                     let rehatched = self.end_old_instance(id, deadline).await;
-                    return Ok(committed.and(rehatched).map(|()| (plan, undo))?);
+                    committed.and(rehatched)?;
+                    if !now.exists() {
+                        // The flag of a name without a bird doesn't last.
+                        self.flag_loss(&plan).await?;
+                    }
+                    return Ok((plan, undo));
                 }
             }
         }
+    }
+
+    async fn flag_loss(&self, Plan { target, .. }: &Plan) -> Result<(), StoreError> {
+        if !target.loses_changes {
+            return Ok(());
+        }
+        let flagged = Flagged::new(Flag::LostChanges, &self.name, "");
+        flags::stored::raise(&self.storage, flagged, &target.species).await
+    }
+
+    async fn discarded_keys(&self, plan: &Plan) -> Result<Changes, StoreError> {
+        if !plan.target.loses_changes || self.keeps_copies().is_err() {
+            return Ok(Changes::default());
+        }
+        let life = self.plane.settings.keep_keys_for;
+        discarded_keys::find(&self.storage, &self.name, &self.source.standing_calls(), life).await
     }
 
     fn keeps_copies(&self) -> Result<(), String> {
@@ -135,7 +174,7 @@ impl Restore {
     fn copy_of(&self, Plan { now, target }: &Plan) -> Option<(CopyId, Changes)> {
         self.keeps_copies().ok().filter(|()| now.exists())?;
         let id = CopyId::new(&self.storage);
-        let life = self.plane.settings.keep_copies_for;
+        let life = self.storage.keep_copies_for;
         let made_at = self.storage.clocks.system_time();
         let mut changes = Changes::default();
         let head = Head { made_at, reason: Reason::Restore, effects: now.effects() };
@@ -171,8 +210,14 @@ impl Restore {
         Report {
             done,
             changes: !plan.changes_nothing(),
+            loses_changes: plan.loses_changes(),
             differences: Differences::between(&now.content, &target.content, withheld),
-            notes: target.notes.clone(),
+            notes: target
+                .notes
+                .iter()
+                .copied()
+                .chain(self.keeps_copies().err().map(|_| KEYS_STAY))
+                .collect(),
             effects: target.effects,
             digest: format!("{:x}", now.content.digest()),
             undo: undo.map(|it| it.to_string()),
@@ -181,6 +226,10 @@ impl Restore {
 }
 
 impl Plan {
+    fn loses_changes(&self) -> bool {
+        self.target.loses_changes && !self.changes_nothing()
+    }
+
     fn changes_nothing(&self) -> bool {
         self.now.record.is_some()
             && self.target.record.is_ok()

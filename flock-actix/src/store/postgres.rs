@@ -152,6 +152,9 @@ impl Store for PostgresStore {
             let find = |db: connection::Db| async move { schema::find_for_reading(&db).await };
             let functions = self.pool.run(Lane::Read, find).await?;
             *lock(&self.functions) = functions;
+            // A check only reads views, so it skips the test for the rights that a nest needs.
+            let find = |db: connection::Db| async move { views::catalog::are_readable(&db).await };
+            self.has_views.fetch_or(self.pool.run(Lane::Read, find).await?, Ordering::Relaxed);
             Ok(())
         })
     }

@@ -78,6 +78,13 @@ pub trait ViewStore: Send + Sync {
     /// However long it takes, no operation of the [`Store`](super::Store) may wait for it.
     fn read<'a>(&'a self, flock: &'a str, read: &'a Read) -> StoreFuture<'a, Option<Found>>;
 
+    /// Returns the [`columns`](StoredRow::columns) of any one row of the view. A
+    /// [check](crate::Builder::check) learns the types of the columns from it. The default returns `None`, as
+    /// for a view without rows, which is right for a store without SQL.
+    fn columns<'a>(&'a self, _flock: &'a str, _view: ViewId) -> StoreFuture<'a, Option<String>> {
+        Box::pin(std::future::ready(Ok(None)))
+    }
+
     /// Returns up to `limit` gaps whose names come after `after`, in the order of the names' bytes.
     fn gaps<'a>(
         &'a self,

@@ -90,6 +90,7 @@ pub(crate) fn species<B: Bird>() -> Species {
         },
         has_checkpoints: B::MIGRATION.is_some_and(|migration| migration.standby.is_on()),
         has_methods: B::HANDLERS.iter().any(|it| it.accepted.is_method),
+        schedules: B::HANDLERS.iter().filter_map(|it| it.accepted.schedule).collect(),
         needs: B::NEEDS,
         message: message::<B>,
         args_of_name: B::DEMAND.map(|demand| demand.0),

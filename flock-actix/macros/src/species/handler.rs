@@ -3,8 +3,8 @@
 use proc_macro2::TokenStream;
 use quote::{quote, quote_spanned};
 
-use crate::species::Species;
 use crate::species::method::{Argument, Kind, Method};
+use crate::species::{Species, schedule};
 use crate::syntax::at;
 
 /// Implements `Hears` and `Handler`.
@@ -107,5 +107,6 @@ pub(super) fn entries(method: &Method) -> TokenStream {
         #(#cfgs)* ::flock_actix::__private::MessageHandler::new::<#message>()
     };
     let aliases = &options.aliases;
-    quote!(#entry, #(#entry.named(#aliases),)*)
+    let schedule = schedule::declare(method);
+    quote!(#entry #schedule, #(#entry.named(#aliases),)*)
 }

@@ -11,6 +11,7 @@ use syn::{
 use crate::mistakes::refuse;
 use crate::species::Species;
 use crate::species::options::MessageOptions;
+use crate::species::schedule::{self, Schedule};
 use crate::syntax::{self, at, last_segment, named, take, without_self};
 
 /// The methods of `BirdRef`, and those that it has from the traits of the prelude. A call would reach
@@ -28,6 +29,7 @@ pub(super) struct Method {
     pub(super) docs: Vec<Attribute>,
     pub(super) cfgs: Vec<Attribute>,
     pub(super) options: MessageOptions,
+    pub(super) schedule: Option<Schedule>,
     pub(super) kind: Kind,
     /// The message's type and wire name.
     pub(super) message: TokenStream,
@@ -59,9 +61,11 @@ impl Method {
     /// Also removes the attributes that only this macro knows. `None` for a function without `self`.
     pub(super) fn read(function: &mut ImplItemFn, species: &Species) -> Result<Option<Self>> {
         let (options, mut parameters) = take_attributes(function);
+        let schedule = take(&mut function.attrs, "schedule");
         let ImplItemFn { attrs, vis, sig, .. } = &*function;
         if sig.receiver().is_none() {
-            let needs_self = !options.is_empty() || parameters.iter().any(is_marked);
+            let needs_self =
+                !options.is_empty() || !schedule.is_empty() || parameters.iter().any(is_marked);
             return if needs_self { refuse(&sig.ident, "add `&mut self`") } else { Ok(None) };
         }
         check_signature(sig)?;
@@ -87,7 +91,8 @@ impl Method {
                 (options.ty.as_ref().unwrap_or(&ty).to_token_stream(), name)
             }
         };
-        Ok(Some(Self {
+        let method = Self {
+            schedule: Schedule::read(&schedule)?,
             name: options.name.clone().unwrap_or_else(|| LitStr::new(&name, ident.span())),
             output: read_output(sig, kind, species)?,
             vis: vis.clone(),
@@ -99,7 +104,9 @@ impl Method {
             message,
             arguments,
             context,
-        }))
+        };
+        schedule::check(&method, species)?;
+        Ok(Some(method))
     }
 }
 

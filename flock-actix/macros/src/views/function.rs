@@ -23,11 +23,12 @@ struct Options {
     species: Type,
     map: Option<LitStr>,
     version: u64,
+    continues: Vec<TokenStream>,
 }
 
 pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStream> {
     let function: ItemFn = syn::parse2(item).map_err(|_| Error::new(Span::call_site(), USAGE))?;
-    let Options { name, species, map, version } = syn::parse2(options)?;
+    let Options { name, species, map, version, continues } = syn::parse2(options)?;
     let ItemFn { sig: signature @ Signature { ident, inputs, .. }, block, .. } = &function;
     let private = quote!(::flock_actix::__private::views);
     let (id, stored) = parameters(signature)?;
@@ -68,6 +69,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
                 #private::Definition::#constructor(#options, |name, _key, value| {
                     ::core::result::Result::Ok(#private::Rows::of(#rows))
                 })
+                .continuing(&[#(#continues),*])
             }
         }
     })
@@ -132,12 +134,30 @@ fn argument(segment: &PathSegment) -> Option<&Type> {
     }
 }
 
+fn continuation(text: &LitStr) -> Result<TokenStream> {
+    let read = |text: &str| {
+        let (id, rest) =
+            text.split_once('-').filter(|(id, rest)| (id.len(), rest.len()) == (16, 17))?;
+        let (flock, code) = rest.split_once('-')?;
+        let id = u64::from_str_radix(id, 16).ok()?;
+        let flock = u32::from_str_radix(flock, 16).ok()?;
+        let code = u32::from_str_radix(code, 16).ok()?;
+        Some(
+            quote!(::flock_actix::__private::views::Continuation { id: #id, flock: #flock, code: #code }),
+        )
+    };
+    let remedy =
+        "this text comes from `Builder::check`; remove it, run the check, and copy what it prints";
+    read(&text.value()).map_or_else(|| refuse(text, remedy), Ok)
+}
+
 impl Parse for Options {
     fn parse(input: ParseStream<'_>) -> Result<Self> {
         let usage = || Error::new(Span::call_site(), USAGE);
         let name: LitStr = input.parse().map_err(|_| usage())?;
         input.parse::<Token![,]>().map_err(|_| usage())?;
         let (mut species, mut map, mut version) = (None, None, None);
+        let mut continues = Vec::new();
         let read = syn::meta::parser(|option| {
             let word = option.path.require_ident()?;
             match word.to_string().as_str() {
@@ -146,9 +166,10 @@ impl Parse for Options {
                 "version" => {
                     set_once(&mut version, option.value()?.parse::<LitInt>()?.base10_parse()?, word)
                 }
+                "continues" => continuation(&option.value()?.parse()?).map(|it| continues.push(it)),
                 _ => refuse(
                     word,
-                    "unknown option; use `of = Species`, `map = \"…\"` or `version = 2`",
+                    "unknown option; use `of = Species`, `map = \"…\"`, `version = 2` or `continues = \"…\"`",
                 ),
             }
         });
@@ -162,6 +183,12 @@ impl Parse for Options {
                 ),
             );
         }
-        Ok(Self { name, species: species.ok_or_else(usage)?, map, version: version.unwrap_or(1) })
+        Ok(Self {
+            name,
+            species: species.ok_or_else(usage)?,
+            map,
+            version: version.unwrap_or(1),
+            continues,
+        })
     }
 }

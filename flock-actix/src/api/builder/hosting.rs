@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use flock_proto::{NestName, SpeciesId};
 
+use crate::durable::reminders::declared;
 use crate::{Bird, Builder, StartError};
 
 /// The default idle time of durable birds on demand. Waking one costs two reads, so it can be short.
@@ -66,7 +67,24 @@ impl Builder {
             let time = Some(time).filter(|time| *time < Duration::MAX || !species.rules.durable);
             species.rules.idle_after = time;
         }
+        self.check_schedules()?;
+        for species in self.species.values_mut().filter(|it| !it.schedules.is_empty()) {
+            species.rules.idle_after = None;
+        }
         self.hosting.species = self.species.iter().map(|(id, it)| (*id, it.rules)).collect();
         Ok(())
+    }
+
+    pub(super) fn check_schedules(&self) -> Result<(), StartError> {
+        self.species.values().filter(|it| !it.schedules.is_empty()).try_for_each(|species| {
+            let checked = match self.idle_times.iter().any(|(name, _)| *name == species.name) {
+                true => {
+                    Err("its bird must stay awake to follow each deploy; remove `idle_after`"
+                        .into())
+                }
+                false => declared::check(&species.schedules),
+            };
+            checked.map_err(|why| StartError::BadSchedule { species: species.shown_as, why })
+        })
     }
 }

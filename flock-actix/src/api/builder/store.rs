@@ -6,14 +6,15 @@ use std::time::Duration;
 use flock_proto::NestName;
 
 use crate::check::Check;
+use crate::check::reader::Build;
 use crate::control::core_handle::Core;
 use crate::delivery::DataPlane;
 use crate::delivery::species::Species;
 use crate::directory::{Directory, row_id};
 use crate::durable::format::record;
-use crate::durable::sleepers;
 use crate::durable::storage::Storage;
 use crate::durable::views::upkeep::OwnViews;
+use crate::durable::{flags, sleepers};
 use crate::runtime::threads::Executors;
 use crate::store::{NestRow, Store, StoreError, StoreSource};
 use crate::{Builder, StartError};
@@ -84,7 +85,11 @@ impl Builder {
     pub fn check(mut self) -> Check {
         self.apply_settings();
         let readers = self.readers.iter().map(|of| of(&self.settings.allow_renames)).collect();
-        Check::new((self.flock, self.chosen.store), readers, self.settings.snapshot_bytes)
+        let max_state_bytes = self.settings.snapshot_bytes;
+        let views = self.check_schedules().and_then(|()| self.check_views());
+        let build =
+            views.map(|views| Build { readers, views, max_state_bytes, ..Build::default() });
+        Check::new(self.flock, self.chosen.store, build.map_err(|why| why.to_string()))
     }
 
     /// Sets the store if the nest needs one and has none.
@@ -172,6 +177,7 @@ pub(super) fn start(
     if let Some(upkeep) = views.start(plane.clone(), storage.clone()) {
         threads.at(None).spawn(core.clone().until_closed(upkeep));
     }
+    threads.at(None).spawn(flags::upkeep::run(plane.clone(), storage.clone()));
     sleepers::start(plane, core, &storage, threads.at(None));
     let _ = plane.store.set(Box::new(storage));
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use flock_proto::NestName;
 
 use crate::api::builder::store::with_patience;
+use crate::durable::views::continuation::{Continues, OUTDATED};
 use crate::durable::views::definition::{OwnView, View};
 use crate::durable::views::upkeep::OwnViews;
 use crate::runtime::threads::Executors;
@@ -28,7 +29,14 @@ impl Builder {
         executors: &Executors,
         nest: &NestName,
     ) -> Result<OwnViews, StartError> {
-        let own = OwnViews::new(self.check_views()?, nest);
+        let own = self.check_views()?;
+        if let Some(it) = own.iter().find(|it| it.continues == Continues::Outdated) {
+            return Err(StartError::BadView {
+                view: it.kept.declaration.name,
+                why: OUTDATED.into(),
+            });
+        }
+        let own = OwnViews::new(own, nest);
         if let Some(first) = self.views.first() {
             let store = store.ok_or_else(|| StartError::NoStore(first().species))?;
             let (views, flock) = (own.clone(), self.flock.clone());
@@ -38,7 +46,7 @@ impl Builder {
         Ok(own)
     }
 
-    fn check_views(&self) -> Result<Vec<OwnView>, StartError> {
+    pub(super) fn check_views(&self) -> Result<Vec<OwnView>, StartError> {
         let mut all = Vec::<OwnView>::new();
         for definition in self.views.iter().map(|define| define()) {
             let (view, species) = (definition.name, definition.species);

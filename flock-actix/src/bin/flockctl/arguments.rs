@@ -61,6 +61,10 @@ pub(crate) enum Command {
     Restore(Restore),
     /// Put back the birds of a species that a release has upgraded
     UndoUpgrade(UndoUpgrade),
+    /// List the birds that need attention after a release or a restore
+    Flagged,
+    /// Lower the flags of birds that you have dealt with
+    Unflag(Unflag),
     /// List the views with their progress, or remove one
     Views {
         #[command(subcommand)]
@@ -237,6 +241,16 @@ pub(crate) struct UndoUpgrade {
     /// Don't ask for confirmation
     #[arg(long, short)]
     pub(crate) yes: bool,
+}
+
+#[derive(Args)]
+#[group(required = true)]
+pub(crate) struct Unflag {
+    /// The bird's name
+    pub(crate) name: Option<String>,
+    /// All birds of this species
+    #[arg(long, conflicts_with = "name")]
+    pub(crate) species: Option<String>,
 }
 
 #[derive(Args)]

@@ -5,6 +5,7 @@
 //! - `actions`: the commands that change a bird or a nest with one request.
 //! - `failing`: lists, retries and drops the work that fails.
 //! - `copies`: shows kept copies. `restore`: restores a bird. `undo_upgrade`: does so for a species.
+//! - `flags`: lists and lowers the flags of birds.
 //! - `views`: lists and removes views.
 //! - `drain`: drains a nest, and waits for that.
 //! - `store`: exports and imports a store.
@@ -15,6 +16,7 @@ mod copies;
 mod drain;
 mod events;
 mod failing;
+mod flags;
 mod nests;
 mod restore;
 mod sleepers;
@@ -41,6 +43,12 @@ const NO_SUCH_COPY: &str = "`flockctl copies NAME` lists a bird's copies";
 
 const NO_SUCH_NEST: &str = "`flockctl nests` lists their names";
 
+const BEFORE_A_LOSS: &str = "warning: going back to old values is the last resort. Jobs, messages and \
+                             reminders don't go back with them. A mended release loses nothing";
+
+const AFTER_A_LOSS: &str = "make up for the lost changes, which `flockctl copies NAME` has. Health names \
+                            each such bird until you run `flockctl unflag NAME`";
+
 pub(crate) fn run(arguments: Arguments, output: &Output) -> Result {
     let Arguments { command, url, token_file, .. } = arguments;
     let client = || -> Result<_> {
@@ -59,6 +67,8 @@ pub(crate) fn run(arguments: Arguments, output: &Output) -> Result {
         Command::Copies(wanted) => copies::run(&client()?, output, &wanted),
         Command::Restore(wanted) => restore::run(&client()?, output, &wanted),
         Command::UndoUpgrade(wanted) => undo_upgrade::run(&client()?, output, &wanted),
+        Command::Flagged => flags::list(&client()?, output),
+        Command::Unflag(birds) => flags::lower(&client()?, output, &birds),
         Command::Views { action: None } => views::list(&client()?, output),
         Command::Views { action: Some(Views::Remove(view)) } => {
             views::remove(&client()?, output, &view)

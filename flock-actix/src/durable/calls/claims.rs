@@ -116,7 +116,10 @@ pub(crate) fn digest(wrapped: &Wrapped<'_>, handlers: &Handlers, receipt: Option
 pub(crate) fn first_outcome(receipt: &Bytes, digest: u64) -> Option<Result<Bytes, CallError>> {
     match CallReceipt::decode(receipt) {
         Ok(receipt) if receipt.digest == digest => receipt.outcome,
-        Ok(CallReceipt { outcome: erased @ Some(Err(CallError::Erased)), .. }) => erased,
+        Ok(CallReceipt {
+            outcome: gone @ Some(Err(CallError::Erased | CallError::Discarded)),
+            ..
+        }) => gone,
         Ok(_) => Some(Err(CallError::KeyReused)),
         Err(error) => Some(Err(error)),
     }

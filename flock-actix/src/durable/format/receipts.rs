@@ -93,6 +93,10 @@ impl CallReceipt {
     /// message. So older builds answer a repeat with `KeyReused`.
     pub(crate) const ERASED: Self = Self { digest: 0, outcome: Some(Err(CallError::Erased)) };
 
+    /// What is left after a restore has gone back to before the call.
+    #[cfg(feature = "http")]
+    pub(crate) const DISCARDED: Self = Self { digest: 0, outcome: Some(Err(CallError::Discarded)) };
+
     /// The keys of all such receipts lie between these two.
     pub(crate) const KEYS: (&[u8], &[u8]) = (b"k", b"l");
 

@@ -82,6 +82,7 @@ impl<B: Hears<M> + Durable, M: Wire> Job for Ask<B, M> {
             CallError::Unfinished
             | CallError::KeyReused
             | CallError::Erased
+            | CallError::Discarded
             | CallError::NotEncodable(_) => AttemptError::in_doubt(error),
             error => error.into(),
         })

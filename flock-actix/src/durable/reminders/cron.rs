@@ -30,6 +30,14 @@ pub struct Cron {
     zone: String,
 }
 
+impl Cron {
+    /// Like `new`, but an error shows only in [`Self::after`].
+    pub(crate) fn unchecked(expression: &str, zone: &str) -> Self {
+        let expression = expression.split_whitespace().collect::<Vec<_>>().join(" ");
+        Self { expression, zone: zone.trim().into() }
+    }
+}
+
 #[cfg(not(feature = "cron"))]
 impl Cron {
     pub(crate) fn after(&self, _: i64) -> Result<i64, String> {

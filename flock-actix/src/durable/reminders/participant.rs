@@ -32,6 +32,8 @@ pub(crate) struct Reminders {
     marked: Option<Box<Marked<StoredReminder>>>,
     at_risk: AtRisk,
     interrupted: Option<Box<StoredReminder>>,
+    /// The reminders that an earlier `hatch` has set, and this one hasn't.
+    not_set_again: Vec<BirdName>,
 }
 
 impl Reminders {
@@ -69,9 +71,12 @@ impl Reminders {
         mut new: Option<StoredReminder>,
         spares: fn(&StoredReminder) -> bool,
     ) -> Result<(), RequestError> {
+        if turn.is_first {
+            self.not_set_again.retain(|it| it != name);
+        }
         if let Some(new) = &mut new {
-            let is_same = |old: &StoredReminder| (&old.cron, &old.value) == (&new.cron, &new.value);
-            if new.cron.is_some() && self.list().named(name).last().is_some_and(is_same) {
+            new.from_hatch = turn.is_first && (new.cron.is_some() || new.every.is_some());
+            if self.keeps_times(new) {
                 return Ok(());
             }
             self.list().check_room(name)?;
@@ -105,7 +110,34 @@ impl Reminders {
         Ok(())
     }
 
-    fn set(&mut self, name: &BirdName, new: impl IntoIterator<Item = StoredReminder>) {
+    /// Returns whether the bird has this cron schedule already. It then keeps its next time.
+    fn keeps_times(&mut self, new: &StoredReminder) -> bool {
+        let mut named: Vec<_> = self.list().named(&new.name).cloned().collect();
+        let Some(old) = named.last_mut().filter(|it| it.cron.is_some() && it.cron == new.cron)
+        else {
+            return false;
+        };
+        // After a rollback, `hatch` takes back a schedule that the newer build had declared.
+        if old.value != new.value && old.declared_by().is_none() {
+            return false;
+        }
+        // A method may repeat what this `hatch` has set.
+        let from_hatch =
+            new.from_hatch || (old.from_hatch && !self.not_set_again.contains(&new.name));
+        if (&old.value, old.from_hatch) != (&new.value, from_hatch) {
+            old.value.clone_from(&new.value);
+            old.from_hatch = from_hatch;
+            self.set(&new.name, named);
+        }
+        true
+    }
+
+    /// The repeating reminders that `hatch` once set, and no longer sets.
+    pub(crate) fn leftovers(&self) -> impl Iterator<Item = &BirdName> {
+        self.not_set_again.iter().filter(|name| self.sealed.named(name).any(|it| it.from_hatch))
+    }
+
+    pub(super) fn set(&mut self, name: &BirdName, new: impl IntoIterator<Item = StoredReminder>) {
         self.open.get_or_insert_with(|| self.sealed.clone()).put(name, new);
     }
 
@@ -294,7 +326,10 @@ impl Reminders {
 
 impl Participant for Reminders {
     fn load(bird: &mut Committed) -> Self {
-        Self { sealed: std::mem::take(&mut bird.record.reminders), ..Self::default() }
+        let sealed = std::mem::take(&mut bird.record.reminders);
+        let from_hatch = sealed.own().filter(|it| it.from_hatch);
+        let not_set_again = from_hatch.map(|it| it.name.clone()).collect();
+        Self { sealed, not_set_again, ..Self::default() }
     }
 
     fn has_changes(&self) -> bool {

@@ -61,6 +61,11 @@ impl<T> Stored<T> {
         when: Times,
         value: Option<Value>,
     ) -> Result<(), RequestError> {
+        if self.entry.species().is_some_and(|it| it.schedules.iter().any(|it| it.method == name)) {
+            let why =
+                format!("the `#[schedule]` of the method `{name}` has this name; choose another");
+            return Err(RequestError::BadReminderValue(why));
+        }
         let name = BirdName::new(name)?;
         let storage = self.turns.gate().storage();
         let now = storage.clocks.system_time();

@@ -8,8 +8,10 @@ use crate::bird::any_actor::{AnyActor, Fired, NotHandled, PollResult};
 use crate::bird::handlers::{Accepted, Handlers};
 use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
+use crate::delivery::bird_entry::BirdEntry;
 use crate::durable::alarm::Alarm;
 use crate::durable::calls::methods::end_notice;
+use crate::durable::reminders::declared::{self, Schedules};
 use crate::durable::reminders::stored::StoredReminder;
 use crate::durable::retry::{compact, unreadable};
 use crate::durable::turns::Turns;
@@ -21,17 +23,22 @@ use crate::reminders::reminder::Reminder;
 
 pub(crate) struct ReminderRunner {
     handlers: &'static Handlers,
+    schedules: Option<Box<Schedules>>,
     alarm: Alarm,
 }
 
 impl ReminderRunner {
-    pub(crate) fn new(handlers: &'static Handlers) -> Self {
-        Self { handlers, alarm: Alarm::default() }
+    pub(crate) fn new(handlers: &'static Handlers, entry: &BirdEntry, turns: &Turns) -> Self {
+        let schedules = Schedules::of(entry, turns.parts().reminders.list());
+        Self { handlers, schedules, alarm: Alarm::default() }
     }
 
     /// Whether the bird must look at its reminders now. If not, its task is woken when it must.
     #[inline]
     pub(crate) fn is_due(&mut self, turns: &Turns, task: &mut Context<'_>) -> bool {
+        if let Some(schedules) = &self.schedules {
+            schedules.apply(turns);
+        }
         let due_at = turns.parts().reminders.due_at();
         due_at.is_some_and(|at| self.alarm.poll(at, turns, task))
     }
@@ -103,6 +110,9 @@ pub(crate) fn message_of(
     handlers: &Handlers,
     reminder: &StoredReminder,
 ) -> Result<(&'static Accepted, Vec<u8>), String> {
+    if let Some(wire_name) = reminder.declared_by() {
+        return declared::message_of(handlers, wire_name, reminder.due_time());
+    }
     let handler = handlers.all().find(|handler| match &reminder.value {
         Some(value) => handler.name == value.message,
         None => handler.message_type == std::any::TypeId::of::<Reminder>(),

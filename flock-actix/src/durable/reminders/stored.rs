@@ -20,6 +20,10 @@ use crate::reminders::reminder::Reminder;
 /// How far a bird's reading of the clock may be from Flock's, in microseconds.
 const ABOUT_NOW: u64 = 1_000_000;
 
+/// In the [`Value`] of a declared schedule, this precedes its method's wire name. No handler has such a
+/// name, so a build without that method passes the reminder to no other.
+pub(super) const DECLARED: &str = "flock.schedule.";
+
 /// One reminder. Times are in microseconds since 1970, by the system's clock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredReminder {
@@ -41,6 +45,12 @@ pub(crate) struct StoredReminder {
     /// The error that has set `retry`. It needs no format of its own, because an older build may drop it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) error: Option<Box<str>>,
+    /// Set if `hatch` or `started` has set this repeating reminder. An older build may drop this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) from_hatch: bool,
+    /// When a declared schedule has last fired. An older build may drop this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) fired_at: Option<i64>,
     #[serde(skip)]
     pub(crate) setting: Setting,
 }
@@ -93,11 +103,34 @@ impl StoredReminder {
     pub(crate) fn new(name: BirdName, when: Schedule, value: Option<Value>, now: i64) -> Self {
         let due = when.first_time(now);
         let setting = Setting { version: 0, is_relative: matches!(when.first, First::After(_)) };
-        let every = when.every.map(micros);
-        let retry = None;
-        let cron = None;
-        let error = None;
-        Self { name, due, every, value, retry, is_return: false, cron, error, setting }
+        Self { setting, ..Self::plain(name, due, when.every.map(micros), value) }
+    }
+
+    fn plain(name: BirdName, due: i64, every: Option<i64>, value: Option<Value>) -> Self {
+        Self {
+            name,
+            due,
+            every,
+            value,
+            retry: None,
+            is_return: false,
+            cron: None,
+            error: None,
+            from_hatch: false,
+            fired_at: None,
+            setting: Setting::default(),
+        }
+    }
+
+    /// Notes the version that commits this reminder, before which it doesn't fire.
+    pub(super) const fn set_in(mut self, version: u64) -> Self {
+        self.setting.version = version;
+        self
+    }
+
+    /// The wire name of the method that has declared this schedule, if one has.
+    pub(crate) fn declared_by(&self) -> Option<&str> {
+        self.value.as_ref()?.message.strip_prefix(DECLARED)
     }
 
     /// The error says why this nest can't follow the schedule.
@@ -120,17 +153,7 @@ impl StoredReminder {
     ) -> Self {
         let [due, every] = [due, every].map(|it| micros(Duration::from_micros(it)));
         let value = value.map(|it| Value { message: it.message, bytes: it.bytes });
-        Self {
-            name,
-            due,
-            every: Some(every).filter(|every| *every > 0),
-            value,
-            retry: None,
-            is_return: false,
-            cron: None,
-            error: None,
-            setting: Setting::default(),
-        }
+        Self::plain(name, due, Some(every).filter(|every| *every > 0), value)
     }
 
     /// Whether this periodic reminder differs from `old` only in that it counts from now.
@@ -170,7 +193,8 @@ impl StoredReminder {
                 self.due.saturating_add(periods.saturating_mul(every))
             }
         };
-        Some(Self { due, retry: None, error: None, ..self.clone() })
+        let fired_at = self.declared_by().map(|_| now.max(self.due));
+        Some(Self { due, retry: None, error: None, fired_at, ..self.clone() })
     }
 
     /// What follows this reminder if its handler fails.

@@ -36,6 +36,17 @@ pub(crate) async fn check_row(
     signal(plane, name, CallInfo::new(plane.me(), species, CHECK), within).await
 }
 
+/// Starts the bird that follows the declared schedules of a species, unless it runs.
+pub(crate) async fn start_scheduled(
+    plane: &Arc<DataPlane>,
+    species: &str,
+    within: Duration,
+) -> Result<(), CallError> {
+    let name = BirdName::new(species).or(Err(CallError::NoSuchBird))?;
+    let info = CallInfo::new(plane.me(), SpeciesId::of(species), CHIRP);
+    signal(plane, &name, CallInfo { made: plane.hlc(), ..info }, within).await
+}
+
 async fn signal(
     plane: &Arc<DataPlane>,
     name: &BirdName,

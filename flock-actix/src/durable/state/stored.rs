@@ -12,10 +12,13 @@ use serde::de::DeserializeOwned;
 use crate::bird::hatching::Hatching;
 use crate::bird::old_state::OldState;
 use crate::bird::versioned;
+use crate::bird::way_back::{RoundTrip, WayBack};
 use crate::codec::{self, Loss};
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::field_rules::Decoder;
+use crate::durable::flags::{Flag, Flagged};
 use crate::durable::format::record::State;
+use crate::durable::storage::Storage;
 use crate::durable::turns::Turns;
 use crate::durable::turns::state::{Decode, Typed};
 use crate::error::CallError;
@@ -91,8 +94,9 @@ impl Hatching {
     /// If `T` is [`Versioned`](crate::Versioned), `version` must be its version. The type then upgrades
     /// itself, and `make` is called only for a new bird.
     ///
-    /// An upgraded state is committed at once. The state of a new bird on demand is committed only
-    /// with its first change, so `make(None)` should depend only on the bird's arguments. It may
+    /// An upgraded state is committed at once, unless it has a [way back](crate::Versioned::downgrade).
+    /// The state of a new bird on demand is committed only with its first change,
+    /// so `make(None)` should depend only on the bird's arguments. It may
     /// return [`Gone`](crate::Gone) to refuse the name.
     ///
     /// # Errors
@@ -110,6 +114,7 @@ impl Hatching {
         let turns = self.turns()?;
         let twice = |()| anyhow!("a bird has one state; put everything into one struct");
         let limit = self.entry.home.settings.snapshot_bytes;
+        let way_back = WayBack::of::<T>();
         let loaded = turns.parts().state.loaded().map_err(twice)?;
         let value = match loaded {
             None => make(None)?,
@@ -122,32 +127,38 @@ impl Hatching {
                 )
             }
             Some(stored) => {
-                let old = OldState::new(stored, self.decoder()?);
+                let old = OldState::new(stored.clone(), self.decoder()?);
                 let loss = old.loss();
-                let life = self.entry.home.settings.keep_copies_for;
-                let value = if old.version() == version {
-                    old.decode_encodable()?
-                } else {
-                    turns.parts().copies.before_upgrade(life);
-                    versioned::upgrade(old, |old| make(Some(old)))
-                        .inspect(|_| turns.change(|parts, turn| parts.state.write(turn)))?
+                let value = match stored.version == version {
+                    true => old.decode_encodable()?,
+                    false => versioned::upgrade(old, |old| make(Some(old)))?,
                 };
+                match self.round_trip(way_back, &value, (stored.version, &stored.value)) {
+                    _ if stored.version == version => {}
+                    Some(RoundTrip::Same) => {}
+                    Some(RoundTrip::Changed) => turns.parts().copies.watch_state(),
+                    Some(RoundTrip::NoWayBack) | None => turns.change(|parts, turn| {
+                        parts.copies.before_upgrade();
+                        parts.state.write(turn);
+                    }),
+                }
                 let loss = loss.take();
                 self.report_drops(&loss);
                 if loss.drops_a_field() {
-                    turns.parts().copies.watch_state(life);
+                    turns.parts().copies.watch_state();
                 }
                 value
             }
         };
         codec::refuse_inner_versions(&value).map_err(anyhow::Error::msg)?;
         let value = Rc::new(RefCell::new(value));
-        let decode = self.decoder_for_undoing();
+        let decode = self.decoder_for_undoing(false);
         turns.parts().state.attach(Typed {
             value: value.clone(),
             version,
             max_bytes: limit,
             decode,
+            way_back,
         });
         Ok(Stored { value, turns, entry: self.entry.clone() })
     }
@@ -165,8 +176,29 @@ impl Hatching {
         }
     }
 
-    pub(super) fn decoder_for_undoing<T: DeserializeOwned + 'static>(&self) -> Option<Decode<T>> {
-        let plane = self.entry.species()?.has_methods.then(|| self.entry.home.clone())?;
+    /// Tries the way back for a value that was just read from `stored`. Flags the bird if that changes it.
+    pub(super) fn round_trip<T: Serialize + 'static>(
+        &self,
+        way_back: Option<WayBack>,
+        value: &T,
+        stored: (u32, &[u8]),
+    ) -> Option<RoundTrip> {
+        let way_back = way_back?;
+        let round_trip = way_back.round_trip(value, stored)?;
+        if round_trip == RoundTrip::Changed {
+            let flagged = Flagged::new(Flag::LossyUpgrade, self.name(), way_back.subject());
+            Storage::of(&self.entry.home)?.flags.raise(flagged, self.entry.species()?.name);
+        }
+        Some(round_trip)
+    }
+
+    /// `None` if the species has no methods, unless it `is_needed` anyway.
+    pub(super) fn decoder_for_undoing<T: DeserializeOwned + 'static>(
+        &self,
+        is_needed: bool,
+    ) -> Option<Decode<T>> {
+        let is_needed = is_needed || self.entry.species()?.has_methods;
+        let plane = is_needed.then(|| self.entry.home.clone())?;
         Some(Box::new(move |bytes| plane.decode(bytes)))
     }
 

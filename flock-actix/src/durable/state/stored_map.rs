@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 
 use crate::bird::hatching::Hatching;
 use crate::bird::versioned;
+use crate::bird::way_back::{RoundTrip, WayBack};
 use crate::codec::{self, Loss};
 use crate::delivery::field_rules::{Decoder, Unfit};
 use crate::durable::format::key_space::KeySpace;
@@ -87,19 +88,24 @@ impl Hatching {
         let stored = turns.parts().maps.loaded(&space).map_err(Error::msg)?;
         let decoder = self.decoder()?;
         let version = codec::own_version::<V>().unwrap_or(1);
+        let way_back = WayBack::of::<V>();
         let entries = stored.iter().map(|(key, value)| {
             let (entry, loss) = read_entry::<K, V>(&decoder, self.name(), &space, key, value)?;
             self.report_drops(&loss);
-            if loss.drops_a_field() || codec::split_version(value).0 != version {
-                let life = plane.settings.keep_copies_for;
-                turns.parts().copies.watch_entry(space.stored_key(key), life);
+            let stored = codec::split_version(value);
+            let is_kept = stored.0 == version
+                || self.round_trip(way_back, &entry.1, stored) == Some(RoundTrip::Same);
+            if loss.drops_a_field() || !is_kept {
+                turns.parts().copies.watch_entry(space.stored_key(key));
             }
             Ok(entry)
         });
         let entries = entries.collect::<Result<_, Unfit>>()?;
-        let map = Entries::new(entries, plane.settings.snapshot_bytes, self.decoder_for_undoing());
+        // The copy of an entry that stops fitting the way back comes from the log for undoing.
+        let decode = self.decoder_for_undoing(way_back.is_some());
+        let map = Entries::new(entries, plane.settings.snapshot_bytes, decode);
         let map = Rc::new(RefCell::new(map));
-        let id = turns.parts().maps.attach(space, map.clone());
+        let id = turns.parts().maps.attach(space, map.clone(), way_back);
         Ok(StoredMap { map, id, turns })
     }
 }

@@ -136,7 +136,7 @@ impl Reads {
         self.rows.load(Small(name.clone())).await
     }
 
-    /// Repermits the whole row. It may be newer than the preview.
+    /// Returns the whole row. It may be newer than the preview.
     async fn complete(&self, preview: Preview) -> Result<Option<Row>, StoreError> {
         match preview.omitted {
             0 => Ok(Some(preview.row)),
@@ -161,7 +161,7 @@ impl Reads {
         })
     }
 
-    /// Repermits the map that belongs to this row, or `None` if the row has changed meanwhile. `known`
+    /// Returns the map that belongs to this row, or `None` if the row has changed meanwhile. `known`
     /// is what has come with the row.
     pub(crate) async fn map(
         &self,

@@ -1,5 +1,6 @@
 //! The bird's kept copies as a participant of turns. `hatch` names the stored values that this build can't
-//! write back as they are, and the turn that overwrites one keeps it in the same commit.
+//! write back as they are, and the turn that overwrites one keeps it in the same commit. So does the turn
+//! with which a value stops fitting its way back.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -33,34 +34,53 @@ struct Watched {
     is_upgrading: bool,
     /// The values that lose a field, or are upgraded, when they are written.
     lossy: Content,
-    life: Duration,
     /// The copy that may still grow, and until when.
     growing: Option<(CopyId, Time)>,
 }
 
 impl Copies {
     /// Keeps the state, and all entries that the turn of `hatch` changes along with it.
-    pub(crate) fn before_upgrade(&mut self, life: Duration) {
-        self.watch(life, |it| it.is_upgrading = true);
+    pub(crate) fn before_upgrade(&mut self) {
+        self.watch(|it| it.is_upgrading = true);
     }
 
     /// Keeps the stored state when a turn first writes it.
-    pub(crate) fn watch_state(&mut self, life: Duration) {
-        self.watch(life, |it| it.lossy.state.clone_from(&it.loaded.state));
+    pub(crate) fn watch_state(&mut self) {
+        self.watch(|it| it.lossy.state.clone_from(&it.loaded.state));
     }
 
     /// Keeps the entry with this key of the store when a turn first changes or removes it.
-    pub(crate) fn watch_entry(&mut self, key: Bytes, life: Duration) {
-        self.watch(life, |it| {
-            it.lossy.set_entry(key.clone(), it.loaded.entries.get(&key).cloned())
-        });
+    pub(crate) fn watch_entry(&mut self, key: Bytes) {
+        self.watch(|it| it.lossy.set_entry(key.clone(), it.loaded.entries.get(&key).cloned()));
     }
 
-    fn watch(&mut self, life: Duration, note: impl FnOnce(&mut Watched)) {
-        if let Some(watched) = &mut self.watched {
-            watched.life = life;
-            note(watched);
-        }
+    fn watch(&mut self, note: impl FnOnce(&mut Watched)) {
+        self.watched.as_deref_mut().map(note);
+    }
+
+    /// Whether the open turn keeps all that it overwrites anyway.
+    pub(super) fn is_upgrading(&self) -> bool {
+        self.watched.as_ref().is_some_and(|it| it.is_upgrading)
+    }
+
+    /// Keeps the last values that fit their way back. `effects` are those of the bird before this turn.
+    #[cold]
+    pub(super) fn keep_left_behind(
+        &mut self,
+        turn: Turn<'_>,
+        parts: Vec<Part>,
+        effects: Effects,
+        changes: &mut Changes,
+    ) {
+        let upgrade = parts.iter().find_map(|part| match part {
+            // The turn itself is a change since the copy, so the bird must never have the digest `left`.
+            Part::State(Some(old)) => {
+                Some(Reason::Upgrade { from: old.version, to: old.version + 1, left: 0 })
+            }
+            _ => None,
+        });
+        let mut copy = Watched::new(effects, Content::default());
+        copy.keep(turn, &mut self.mark, (upgrade.unwrap_or(Reason::ChangedType), parts), changes);
     }
 
     pub(super) fn on_hatched(&mut self) {
@@ -90,23 +110,38 @@ impl Copies {
     #[cold]
     fn keep_overwritten(&mut self, turn: Turn<'_>, state: Option<&State>, changes: &mut Changes) {
         let Some(watched) = &mut self.watched else { return };
-        let storage = turn.gate.storage();
-        let (reason, parts) = watched.overwritten(state, changes);
-        match storage.store.capabilities().require(Capabilities::COPIES) {
-            _ if parts.is_empty() => {}
-            Err(why) => crate::durable::warnings::of_no_copies(turn.gate, &why),
-            Ok(()) => {
-                // With a mark, the copy shows later whether an older build has written the record.
-                let mark = *watched.effects.mark.get_or_insert(turn.gate.id().cast_unsigned());
-                self.mark.get_or_insert(mark);
-                watched.write(turn, reason, parts, changes);
-            }
-        }
+        let overwritten = watched.overwritten(state, changes);
+        watched.keep(turn, &mut self.mark, overwritten, changes);
         self.watched.take_if(|it| it.is_done());
     }
 }
 
 impl Watched {
+    fn new(effects: Effects, loaded: Content) -> Self {
+        Self { effects, loaded, is_upgrading: false, lossy: Content::default(), growing: None }
+    }
+
+    /// Writes a copy, if the store can keep one. `mark` is that of the bird's record.
+    fn keep(
+        &mut self,
+        turn: Turn<'_>,
+        mark: &mut Option<u64>,
+        (reason, parts): (Reason, Vec<Part>),
+        changes: &mut Changes,
+    ) {
+        match turn.gate.storage().store.capabilities().require(Capabilities::COPIES) {
+            _ if parts.is_empty() => {}
+            Err(why) => crate::durable::warnings::of_no_copies(turn.gate, &why),
+            Ok(()) => {
+                // With a mark, the copy shows later whether an older build has written the record.
+                mark.get_or_insert(
+                    *self.effects.mark.get_or_insert(turn.gate.id().cast_unsigned()),
+                );
+                self.write(turn, reason, parts, changes);
+            }
+        }
+    }
+
     fn is_done(&self) -> bool {
         !self.is_upgrading && self.lossy.state.is_none() && self.lossy.entries.is_empty()
     }
@@ -134,15 +169,16 @@ impl Watched {
         let growing = self.growing.filter(|(_, until)| now < *until);
         let (id, until) = growing.unwrap_or_else(|| {
             let may_grow = reason == Reason::ChangedType && !self.is_done();
-            let time = if may_grow { GROWS_FOR.min(self.life) } else { Duration::ZERO };
+            let time =
+                if may_grow { GROWS_FOR.min(storage.keep_copies_for) } else { Duration::ZERO };
             let head =
                 Head { made_at: storage.clocks.system_time(), reason, effects: Some(self.effects) };
             let id = CopyId::new(storage);
-            id.write_head(&head, self.life + time, changes);
+            id.write_head(&head, storage.keep_copies_for + time, changes);
             (id, now + time)
         });
         self.growing = Some((id, until));
-        let life = self.life + until.since(now);
+        let life = storage.keep_copies_for + until.since(now);
         parts.into_iter().for_each(|part| id.write_part(part, life, changes));
     }
 }
@@ -163,16 +199,9 @@ fn take_touched(entries: &mut BTreeMap<Bytes, Bytes>, changes: &Changes) -> Vec<
 impl Participant for Copies {
     fn load(bird: &mut Committed) -> Self {
         let Committed { record, entries, .. } = bird;
-        let watched = (record.state.is_some() || !entries.is_empty()).then(|| Watched {
-            effects: Effects::of(record),
-            loaded: Content {
-                state: record.state.clone(),
-                entries: entries.iter().cloned().collect(),
-            },
-            is_upgrading: false,
-            lossy: Content::default(),
-            life: Duration::ZERO,
-            growing: None,
+        let watched = (record.state.is_some() || !entries.is_empty()).then(|| {
+            let entries = entries.iter().cloned().collect();
+            Watched::new(Effects::of(record), Content { state: record.state.clone(), entries })
         });
         Self { mark: record.effects, watched: watched.map(Box::new) }
     }

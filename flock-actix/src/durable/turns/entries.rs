@@ -9,6 +9,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::bird::way_back;
 use crate::codec::{self, Format};
 use crate::durable::headroom::Limit;
 use crate::durable::storage::gate::Gate;
@@ -26,7 +27,7 @@ pub(crate) struct Entries<K, V> {
     is_cleared: bool,
     removed: Vec<K>,
     changed: BTreeSet<K>,
-    /// `None` if the species has no methods.
+    /// `None` if the species has no methods, and the values have no way back.
     undo: Option<UndoLog<K, V>>,
 }
 
@@ -53,6 +54,9 @@ pub(crate) trait AnyEntries {
     fn keep(&self);
     /// Visits the entries that the open turn has written. Follows a successful call of `changes`.
     fn visit_written(&self, visit: &mut Visit<'_>) -> Result<(), String>;
+    /// The entries with these keys before the open turn, encoded as for the store. Follows a successful
+    /// call of `changes`.
+    fn before_turn(&self, keys: &BTreeSet<&Bytes>) -> Vec<(Bytes, Bytes)>;
     fn restore(&self) -> Result<(), String>;
 }
 
@@ -154,7 +158,7 @@ where
         // A key that can't be stored was added in this turn.
         changes.entries.extend(map.removed.iter().flat_map(encode_key).map(|key| (key, None)));
         for (key, value) in map.changed.iter().filter_map(|key| map.all.get_key_value(key)) {
-            let value = codec::encode_versioned("a value", Format::Extended, value);
+            let value = way_back::encode("a value", Format::Extended, value);
             let value =
                 value.and_then(|it| within(map.max_value, it, "a value")).map_err(unstorable)?;
             Limit::ValueBytes.watch(gate, value.len(), map.max_value);
@@ -167,6 +171,17 @@ where
         let map = RefCell::borrow(self);
         let mut written = map.changed.iter().filter_map(|key| map.all.get_key_value(key));
         written.try_for_each(|(key, value)| visit(&encode_key(key)?, Some((key, value))))
+    }
+
+    fn before_turn(&self, keys: &BTreeSet<&Bytes>) -> Vec<(Bytes, Bytes)> {
+        let map = RefCell::borrow(self);
+        let Some(undo) = &map.undo else { return Vec::new() };
+        let before = undo.before.iter().filter_map(|(key, value)| {
+            let key = encode_key(key).ok().filter(|it| keys.contains(it))?;
+            let value = (undo.decode)(value.as_ref()?.as_ref().ok()?).ok()?;
+            Some((key, way_back::encode("a value", Format::Extended, &value).ok()?))
+        });
+        before.collect()
     }
 
     fn keep(&self) {

@@ -3,6 +3,7 @@
 
 use std::mem::take;
 
+use crate::durable::format::effects::Effects;
 use crate::durable::format::record::Record;
 use crate::durable::storage::gate::{Gate, HeldAnswer, MAX_WEIGHT};
 use crate::durable::storage::version::Version;
@@ -209,6 +210,11 @@ impl Machine {
         let mut changes = Changes::default();
         let makes_version = turn.has_changes || self.parts.receipts.has_changes();
         let changes_jobs = self.parts.jobs.has_changes();
+        let left_behind = self.parts.left_behind();
+        if !left_behind.is_empty() {
+            let effects = Effects::of(&self.sealed_record());
+            self.parts.copies.keep_left_behind(turn, left_behind, effects, &mut changes);
+        }
         self.parts.each().for_each(|part| part.seal(turn, &mut changes));
         self.parts.copies.seal_last(turn, self.parts.state.sealed(), changes_jobs, &mut changes);
         self.version += u64::from(makes_version);
@@ -308,11 +314,15 @@ impl Machine {
         if let Some(version) = self.parts.row.version_without_bird(self.version) {
             return version.after(changes);
         }
-        let mut record = self.record.clone();
-        self.parts.each().for_each(|part| part.record(&mut record));
-        Version::new(self.version, self.parts.row.status, record)
+        Version::new(self.version, self.parts.row.status, self.sealed_record())
             .after(changes)
             .keeping(self.parts.views.kept())
+    }
+
+    fn sealed_record(&mut self) -> Record {
+        let mut record = self.record.clone();
+        self.parts.each().for_each(|part| part.record(&mut record));
+        record
     }
 
     pub(super) fn blame_call(&mut self) -> Option<String> {

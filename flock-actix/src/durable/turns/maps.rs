@@ -6,12 +6,15 @@ use std::rc::Rc;
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::bird::way_back::WayBack;
+use crate::durable::format::copies::Part;
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::{Record, WITH_NAMED_MAPS};
 use crate::durable::headroom::Limit;
 use crate::durable::storage::gate::Gate;
 use crate::durable::turns::entries::{AnyEntries, Visit, unstorable};
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
+use crate::durable::turns::stranded_entries::StrandedEntries;
 use crate::durable::warnings;
 use crate::runtime::bugs::{Bug, planted};
 use crate::store::{Capabilities, Changes};
@@ -49,6 +52,8 @@ struct Map {
     sizes: HashMap<u64, usize>,
     is_changed: bool,
     prepared: Option<Changes>,
+    /// Set if the values have a way back.
+    stranded: Option<Box<StrandedEntries>>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -69,12 +74,18 @@ impl Maps {
         Ok(self.loaded.get(space).cloned().unwrap_or_default())
     }
 
-    pub(crate) fn attach(&mut self, space: KeySpace, entries: Rc<dyn AnyEntries>) -> MapId {
+    pub(crate) fn attach(
+        &mut self,
+        space: KeySpace,
+        entries: Rc<dyn AnyEntries>,
+        way_back: Option<WayBack>,
+    ) -> MapId {
         let loaded = self.loaded.remove(&space).unwrap_or_default();
         let sizes = loaded.iter().map(|(key, it)| (xxh3_64(key), key.len() + it.len())).collect();
+        let stranded = way_back.map(|it| StrandedEntries::new(it, &loaded));
         // Most birds have one map, and a nest has many birds.
         self.open.reserve_exact(1);
-        self.open.push(Map { space, entries, sizes, is_changed: false, prepared: None });
+        self.open.push(Map { space, entries, sizes, is_changed: false, prepared: None, stranded });
         MapId(self.open.len() - 1)
     }
 
@@ -111,6 +122,22 @@ impl Maps {
         removed.try_for_each(|(key, _)| visit(key, None))?;
         map.entries.visit_written(visit)?;
         Ok(clears_all || changes.clears_entries)
+    }
+
+    /// The ways back that sealed entries don't fit.
+    pub(crate) fn stranded(&self) -> impl Iterator<Item = WayBack> {
+        self.open.iter().filter_map(|it| it.stranded.as_ref()?.any())
+    }
+
+    /// Adds the last values of the entries that stop fitting their way back with the prepared changes.
+    pub(super) fn add_left_behind(&self, parts: &mut Vec<Part>) {
+        for map in &self.open {
+            let (Some(stranded), Some(changes)) = (&map.stranded, &map.prepared) else { continue };
+            let before = map.entries.before_turn(&stranded.added_by(changes)).into_iter();
+            let fitting = before.filter(|(_, value)| !stranded.strands(value));
+            parts
+                .extend(fitting.map(|(key, it)| Part::Entry(map.space.stored_key(&key), Some(it))));
+        }
     }
 
     /// The number of entries in this map before the open turn.
@@ -232,6 +259,7 @@ impl Map {
     fn keep(&mut self, changes: &Changes) {
         self.is_changed = false;
         self.entries.keep();
+        self.stranded.iter_mut().for_each(|it| it.keep(changes));
         if changes.clears_entries {
             self.sizes = HashMap::new();
         }

@@ -1,5 +1,6 @@
 //! The list of all participants.
 
+use crate::durable::format::copies::Part;
 use crate::durable::turns::participant::{Committed, Participant};
 
 macro_rules! participants {
@@ -44,6 +45,16 @@ participants! {
 }
 
 impl Participants {
+    /// The last values of all that stops fitting its way back with the prepared turn.
+    pub(super) fn left_behind(&self) -> Vec<Part> {
+        let mut parts = Vec::new();
+        if !self.copies.is_upgrading() {
+            parts.extend(self.state.left_behind().map(|it| Part::State(Some(it.clone()))));
+            self.maps.add_left_behind(&mut parts);
+        }
+        parts
+    }
+
     /// Whether the open turn changes the bird. A receipt alone doesn't create one.
     pub(super) fn change_bird(&self) -> bool {
         match self.row.exists() {

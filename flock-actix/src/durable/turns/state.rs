@@ -1,5 +1,6 @@
 //! The bird's state as a participant of turns. A turn that writes encodes all of it, and undoing
-//! decodes the last sealed bytes.
+//! decodes the last sealed bytes. Those are in the previous version if the state has a way back, and
+//! each turn then encodes the state before its change, too.
 
 use std::any::Any;
 use std::cell::{Ref, RefCell};
@@ -9,6 +10,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::bird::way_back::WayBack;
 use crate::codec::{self, Format, Kept};
 use crate::durable::format::record::{Record, State};
 use crate::durable::headroom::Limit;
@@ -29,7 +31,7 @@ pub(crate) struct StatePart {
     value: Option<Box<dyn Value>>,
     is_written: bool,
     prepared: Option<State>,
-    /// What undoing goes back to while a new bird has no sealed state.
+    /// What undoing goes back to while no state is sealed in the value's own version.
     initial: Option<Bytes>,
     /// The length of the sealed state when the value was last weighed, and that weight.
     weighed: (usize, usize),
@@ -41,10 +43,15 @@ pub(crate) struct Typed<T> {
     pub(crate) version: u32,
     pub(crate) max_bytes: usize,
     pub(crate) decode: Option<Decode<T>>,
+    pub(crate) way_back: Option<WayBack>,
 }
 
 trait Value {
     fn encode(&self, gate: &Gate) -> Result<State, Unsealed>;
+    /// Follows a successful call of `encode`. Returns the state in its previous version, if it fits.
+    fn downgraded(&self) -> Option<State>;
+    fn version(&self) -> u32;
+    fn way_back(&self) -> Option<WayBack>;
     fn can_restore(&self) -> bool;
     /// Follows a successful call of `encode`.
     fn any(&self) -> Ref<'_, dyn Any>;
@@ -66,11 +73,30 @@ impl StatePart {
     /// The value and its version, if the open turn has prepared them.
     pub(crate) fn prepared(&self) -> Result<Option<Prepared<'_>>, &'static str> {
         let value = self.value.as_ref().ok_or("it takes a state, but the bird has none")?;
-        Ok(self.prepared.as_ref().map(|it| (value.any(), it.version)))
+        Ok(self.prepared.as_ref().map(|_| (value.any(), value.version())))
     }
 
     pub(super) const fn sealed(&self) -> Option<&State> {
         self.sealed.as_ref()
+    }
+
+    /// The way back, if the sealed state doesn't fit it.
+    pub(crate) fn stranded(&self) -> Option<WayBack> {
+        let stored = self.sealed.as_ref()?.version;
+        self.value.as_ref()?.way_back().filter(|it| it.strands(stored))
+    }
+
+    /// The sealed state, if the prepared one is the first that doesn't fit the way back.
+    pub(super) fn left_behind(&self) -> Option<&State> {
+        let next = self.prepared.as_ref()?.version;
+        let last = self.sealed.as_ref().filter(|it| it.version < next)?;
+        self.value.as_ref()?.way_back().filter(|it| it.strands(next)).map(|_| last)
+    }
+
+    /// The sealed bytes, if they have the value's own version.
+    fn restorable(&self) -> Option<&Bytes> {
+        let version = self.value.as_ref()?.version();
+        self.sealed.as_ref().filter(|it| it.version == version).map(|it| &it.value)
     }
 
     /// The length of the sealed bytes.
@@ -92,7 +118,7 @@ impl StatePart {
 
     /// Makes the open turn write the state. Call this before the value changes.
     pub(crate) fn write(&mut self, turn: Turn<'_>) {
-        if !std::mem::replace(&mut self.is_written, true) && self.sealed.is_none() {
+        if !std::mem::replace(&mut self.is_written, true) && self.restorable().is_none() {
             let value = self.value.as_ref().filter(|it| it.can_restore());
             self.initial = value.and_then(|it| Some(it.encode(turn.gate).ok()?.value));
         }
@@ -119,7 +145,8 @@ impl Participant for StatePart {
     fn prepare(&mut self, turn: Turn<'_>) -> Result<(), Unsealed> {
         let is_needed = self.is_written || (self.sealed.is_none() && turn.has_changes);
         let value = self.value.as_ref().filter(|_| is_needed && !turn.deletes);
-        self.prepared = value.map(|it| it.encode(turn.gate)).transpose()?;
+        let own = value.map(|it| it.encode(turn.gate)).transpose()?;
+        self.prepared = value.and_then(|it| it.downgraded()).or(own);
         Ok(())
     }
 
@@ -130,7 +157,7 @@ impl Participant for StatePart {
     }
 
     fn discard(&mut self) -> Result<(), String> {
-        let before = self.initial.take().or_else(|| Some(self.sealed.as_ref()?.value.clone()));
+        let before = self.initial.take().or_else(|| self.restorable().cloned());
         self.prepared = None;
         match (std::mem::take(&mut self.is_written), &self.value) {
             (true, Some(value)) => value.restore(&before.ok_or("the first state can't be stored")?),
@@ -167,6 +194,21 @@ impl<T: Serialize + DeserializeOwned + 'static> Value for Typed<T> {
                 format!("the bird's state can't be stored, and the change is undone: {why}")
             }
         }))
+    }
+
+    fn downgraded(&self) -> Option<State> {
+        let way_back = self.way_back?;
+        let value = way_back.encode(&*self.value.borrow(), Format::Extended)?;
+        let version = way_back.previous_version();
+        (value.len() <= self.max_bytes).then_some(State { version, value })
+    }
+
+    fn version(&self) -> u32 {
+        self.version
+    }
+
+    fn way_back(&self) -> Option<WayBack> {
+        self.way_back
     }
 
     fn any(&self) -> Ref<'_, dyn Any> {

@@ -141,12 +141,13 @@ impl<'a> Instance<'a> {
             version: 1,
             max_bytes: MAX_BYTES,
             decode: decode(),
+            way_back: None,
         });
         let maps = [0, 1, 2].map(|n| {
             let space = MAPS[n].map(|name| KeySpace::named(name).unwrap()).unwrap_or_default();
             let map =
                 Rc::new(RefCell::new(Entries::new(bird.maps[n].clone(), MAX_BYTES, decode())));
-            (machine.parts.maps.attach(space, map.clone()), map)
+            (machine.parts.maps.attach(space, map.clone(), None), map)
         });
         machine.on_hatched(&gate);
         let (deletes, event, waiting, fates) = Default::default();

@@ -13,6 +13,7 @@ use crate::bird::{Durable, OldState, OnDemand, field_rules, versioned};
 use crate::codec;
 use crate::delivery::field_rules::{Decoder, FieldRules};
 use crate::durable::format::key_space::KeySpace;
+use crate::durable::views::continuation::{Continuation, Continues};
 use crate::durable::views::field::times;
 use crate::durable::views::kept::{Function, KeptView, Source};
 use crate::durable::views::key::shape;
@@ -51,6 +52,8 @@ pub(super) type Decoded = Result<Box<dyn Any>, String>;
 #[derive(Clone, Copy)]
 pub(super) struct Decoders {
     pub(super) rules: FieldRules,
+    /// The version of the state, or of the map's values.
+    pub(super) version: u32,
     pub(super) state: fn(OldState) -> Decoded,
     pub(super) key: fn(&Decoder, &[u8]) -> Decoded,
     pub(super) value: fn(&Decoder, &[u8]) -> Decoded,
@@ -64,6 +67,7 @@ pub struct Definition {
     type_names: fn() -> Vec<&'static str>,
     /// A hash of all that decides the rows, as far as Flock can see it.
     shape: u64,
+    continues: &'static [Continuation],
     source: Result<Source, String>,
     function: Box<dyn FnOnce() -> Box<Function> + Send + Sync>,
     decoders: Decoders,
@@ -74,6 +78,9 @@ pub struct Definition {
 pub(crate) struct OwnView {
     pub(crate) kept: Arc<KeptView>,
     pub(super) decoders: Decoders,
+    /// See [`Definition::shape`].
+    pub(crate) shape: u64,
+    pub(crate) continues: Continues,
 }
 
 impl Definition {
@@ -114,6 +121,7 @@ impl Definition {
             Ok(Box::new(state.map_err(|why| format!("{why:#}"))?) as _)
         };
         let rules = field_rules::of::<B>();
+        let version = codec::own_version::<V>().unwrap_or(1);
         // A fill upgrades in memory, so the rows of a faulty upgrade must not outlive its repair.
         let code = versioned::code_of::<V>().map_or(code, |it| shape("upgrade", &[code, it]));
         Self {
@@ -122,14 +130,25 @@ impl Definition {
             columns: R::COLUMNS,
             type_names: R::type_names,
             shape: shape(R::NAME, &[shape(B::SPECIES, &[]), code, R::SHAPE]),
+            continues: &[],
             source,
             function: Box::new(move || erase(rows)),
-            decoders: Decoders { rules, state, key: decode::<K>, value: decode::<V> },
+            decoders: Decoders { rules, version, state, key: decode::<K>, value: decode::<V> },
         }
     }
 
-    pub(super) const fn id(&self, flock: &str) -> ViewId {
-        ViewId(shape(flock, &[self.shape]).cast_signed())
+    /// Adds the texts of `continues`, at most one for each flock.
+    #[must_use]
+    pub const fn continuing(mut self, continues: &'static [Continuation]) -> Self {
+        self.continues = continues;
+        self
+    }
+
+    pub(super) fn id(&self, flock: &str) -> ViewId {
+        match Continues::of(self.continues, flock, self.shape) {
+            Continues::Version(id) => id,
+            _ => ViewId(shape(flock, &[self.shape]).cast_signed()),
+        }
     }
 
     fn warn_of_times_as_json(&self) {
@@ -148,10 +167,11 @@ impl Definition {
 
     pub(crate) fn in_flock(self, flock: &str) -> Result<OwnView, String> {
         self.warn_of_times_as_json();
-        let Self { name, species, columns, decoders, .. } = self;
+        let Self { name, species, columns, decoders, shape, .. } = self;
+        let continues = Continues::of(self.continues, flock, shape);
         let declaration = Declaration { id: self.id(flock), name, species, columns };
         let kept = KeptView { declaration, source: self.source?, function: (self.function)() };
-        Ok(OwnView { kept: Arc::new(kept), decoders })
+        Ok(OwnView { kept: Arc::new(kept), decoders, shape, continues })
     }
 }
 

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,7 +14,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::durable::views::kept::Trouble;
 use crate::durable::views::recompute::Recompute;
-use crate::durable::views::sample;
+use crate::durable::views::{left_out, sample};
+use crate::runtime::watched::Watched;
 use crate::store::views::{
     AFTER_ALL_SOURCES, Basis, BirdFill, EntriesFill, EntryFill, Filled, ScanStep, Sources,
     StoredRow, ViewId,
@@ -53,12 +53,23 @@ impl Throttle {
     }
 }
 
+/// What the store's list says about a view.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Situation {
+    pub(super) has_scan: bool,
+    /// Whether a running nest has another version.
+    pub(super) has_rival: bool,
+    /// Whether a version was added after this one.
+    pub(super) has_later_version: bool,
+}
+
 pub(super) struct Fill {
     source: Arc<Recompute>,
     throttle: Arc<Throttle>,
     nest: i64,
     /// Set by the upkeep, which lists the views anyway.
-    has_scan: Arc<AtomicBool>,
+    situation: Arc<Watched<Situation>>,
+    had_rival: bool,
     /// Where this nest has left the scan, and how many birds came after that.
     counted: Option<(String, u64)>,
     retry_at: Instant,
@@ -73,13 +84,14 @@ impl Fill {
         source: Recompute,
         throttle: Arc<Throttle>,
         nest: i64,
-        has_scan: Arc<AtomicBool>,
+        situation: Arc<Watched<Situation>>,
     ) -> Self {
         Self {
             source: Arc::new(source),
             throttle,
             nest,
-            has_scan,
+            situation,
+            had_rival: false,
             counted: None,
             retry_at: Instant::now(),
             retry_pause: FIRST_RETRY,
@@ -123,7 +135,7 @@ impl Fill {
 
     /// Where the scan is, unless it is over.
     async fn scanned_to(&self) -> Result<Option<String>, StoreError> {
-        if !self.has_scan.load(Ordering::Relaxed) {
+        if !self.situation.borrow().has_scan {
             return Ok(None);
         }
         let listed = self.source.views()?.list(self.flock()).await?;
@@ -187,14 +199,31 @@ impl Fill {
     async fn close_gaps(&mut self) -> Result<bool, StoreError> {
         let mut after = String::new();
         let mut outcome = Ok(());
-        let retries = Instant::now() >= self.retry_at;
+        let Situation { has_rival, has_later_version, .. } = *self.situation.borrow();
+        let has_lost_rival = std::mem::replace(&mut self.had_rival, has_rival) && !has_rival;
+        let retries = Instant::now() >= self.retry_at || has_lost_rival;
+        let left_out = if retries { left_out::flagged(&self.source) } else { Vec::new() };
+        let has_left_out = !left_out.is_empty();
+        for flagged in left_out {
+            outcome =
+                outcome.and(self.throttle.step(left_out::take_in(&self.source, flagged)).await);
+        }
         loop {
             let page = self.source.views()?.gaps(self.flock(), self.id(), &after, BIRDS_AT_ONCE);
             let gaps = self.throttle.step(page).await?;
             let Some(last) = gaps.last() else { break };
             after = last.name.as_str().into();
-            let mut names: Vec<_> =
-                gaps.into_iter().filter(|it| retries || !it.has_error).map(|it| it.name).collect();
+            let mut names = Vec::new();
+            for gap in gaps.into_iter().filter(|it| retries || !it.has_error) {
+                // After an error, the usual fill reports the cause.
+                let is_left_out = gap.has_error && !has_rival && {
+                    let leave_out = left_out::leave_out(&self.source, &gap.name, has_later_version);
+                    self.throttle.step(leave_out).await == Ok(true)
+                };
+                if !is_left_out {
+                    names.push(gap.name);
+                }
+            }
             while !names.is_empty() {
                 let batch = async { self.write(&self.read(names.clone()).await?, None).await };
                 let Filled { accepted, .. } = self.throttle.step(batch).await?;
@@ -207,7 +236,7 @@ impl Fill {
             }
         }
         if retries {
-            self.retry_pause = if self.has_failing_birds {
+            self.retry_pause = if self.has_failing_birds || has_left_out {
                 LAST_RETRY.min(self.retry_pause * 2)
             } else {
                 FIRST_RETRY

@@ -121,7 +121,6 @@ impl NestViews {
         self.species.get()?.get(species).cloned()
     }
 
-    #[cfg(feature = "metrics")]
     pub(crate) fn declarations(&self) -> impl Iterator<Item = &Declaration> {
         let species = self.species.get().into_iter().flat_map(BTreeMap::values);
         species.flat_map(|it| &it.views).map(|it| &it.declaration)

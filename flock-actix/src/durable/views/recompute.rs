@@ -9,7 +9,7 @@ use crate::bird::OldState;
 use crate::delivery::DataPlane;
 use crate::delivery::field_rules::Decoder;
 use crate::durable::format::key_space::KeySpace;
-use crate::durable::format::record::Record;
+use crate::durable::format::record::{Record, State};
 use crate::durable::storage::Storage;
 use crate::durable::views::definition::OwnView;
 use crate::durable::views::kept::{Input, Source};
@@ -37,15 +37,12 @@ impl Recompute {
         views_of(&*self.storage.store)
     }
 
-    fn decoder(&self) -> Decoder {
+    pub(super) fn decoder(&self) -> Decoder {
         self.plane.decoder(self.view.decoders.rules)
     }
 
     pub(super) fn map(&self) -> Option<&KeySpace> {
-        match &self.view.kept.source {
-            Source::Entries(space) => Some(space),
-            Source::State { .. } => None,
-        }
+        self.view.map()
     }
 
     pub(super) async fn previews(&self, names: &[BirdName]) -> Result<Vec<Preview>, StoreError> {
@@ -79,10 +76,10 @@ impl Recompute {
             Err(why) => return Some(Err(Shown(&why).to_string())),
         };
         Some(match (self.map(), record.state) {
-            (None, Some(state)) => guarded(|| {
-                let state = (self.view.decoders.state)(OldState::new(state, self.decoder()))?;
-                Ok([(Bytes::new(), self.view.kept.rows(Input::of_state(name, &*state))?)].into())
-            }),
+            (None, Some(state)) => {
+                let rows = self.view.rows_of_state(self.decoder(), name, state);
+                rows.map(|it| [(Bytes::new(), it)].into())
+            }
             (Some(_), _) if record.has_map => {
                 let rows = |(key, value): &(Bytes, Bytes)| {
                     Some(self.entry(name, key, value)?.map(|it| (key.clone(), it)))
@@ -100,14 +97,44 @@ impl Recompute {
         source: &Bytes,
         value: &[u8],
     ) -> Option<Result<Vec<StoredRow>, String>> {
+        self.view.rows_of_entry(&self.decoder(), name, source, value)
+    }
+}
+
+impl OwnView {
+    pub(super) fn map(&self) -> Option<&KeySpace> {
+        match &self.kept.source {
+            Source::Entries(space) => Some(space),
+            Source::State { .. } => None,
+        }
+    }
+
+    pub(super) fn rows_of_state(
+        &self,
+        decoder: Decoder,
+        name: &BirdName,
+        state: State,
+    ) -> Result<Vec<StoredRow>, String> {
+        guarded(|| {
+            let state = (self.decoders.state)(OldState::new(state, decoder))?;
+            self.kept.rows(Input::of_state(name, &*state))
+        })
+    }
+
+    /// `None` if the entry belongs to another map.
+    pub(super) fn rows_of_entry(
+        &self,
+        decoder: &Decoder,
+        name: &BirdName,
+        source: &Bytes,
+        value: &[u8],
+    ) -> Option<Result<Vec<StoredRow>, String>> {
         let (space, key) = KeySpace::split(source);
-        let decode = self.view.decoders;
         (self.map() == Some(&space)).then(|| {
             guarded(|| {
-                let decoder = self.decoder();
-                let key = (decode.key)(&decoder, &key)?;
-                let value = (decode.value)(&decoder, value)?;
-                self.view.kept.rows(Input { name, source, key: &*key, value: &*value })
+                let key = (self.decoders.key)(decoder, &key)?;
+                let value = (self.decoders.value)(decoder, value)?;
+                self.kept.rows(Input { name, source, key: &*key, value: &*value })
             })
         })
     }

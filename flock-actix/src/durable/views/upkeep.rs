@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use flock_proto::NestName;
@@ -15,9 +14,10 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
 use crate::durable::views::definition::OwnView;
-use crate::durable::views::fill::{Fill, Throttle};
+use crate::durable::views::fill::{Fill, Situation, Throttle};
 use crate::durable::views::kept::Trouble;
 use crate::durable::views::recompute::{Recompute, views_of};
+use crate::runtime::watched::Watched;
 use crate::store::views::{Declaration, LEASE, ListedView, ViewId, ViewStore};
 use crate::store::{Store, StoreError};
 
@@ -56,8 +56,8 @@ struct Upkeep {
 struct Duty {
     /// Dropping this ends the fill.
     fill: JoinSet<()>,
-    /// Whether the view's scan was under way at the last look.
-    has_scan: Arc<AtomicBool>,
+    /// As of the last look.
+    situation: Arc<Watched<Situation>>,
     has_shown: bool,
     show_at: Instant,
 }
@@ -165,19 +165,18 @@ impl Upkeep {
         let declaration = &view.kept.declaration;
         let new = || Duty {
             fill: JoinSet::new(),
-            has_scan: Arc::default(),
+            situation: Arc::default(),
             has_shown: false,
             show_at: Instant::now(),
         };
         let duty = self.duties.entry(declaration.id).or_insert_with(new);
-        let has_scan = all.iter().any(|it| it.id == declaration.id && it.scanned_to.is_some());
-        duty.has_scan.store(has_scan, Ordering::Relaxed);
+        duty.situation.set(situation_of(declaration, all));
         // A fill ends only if a store of the user's panics.
         duty.fill.try_join_next();
         if duty.fill.is_empty() {
             let source = Recompute { view: view.clone(), plane, storage: storage.clone() };
             duty.fill.spawn(
-                Fill::new(source, self.throttle.clone(), self.nest, duty.has_scan.clone()).run(),
+                Fill::new(source, self.throttle.clone(), self.nest, duty.situation.clone()).run(),
             );
         }
         let views = views_of(&*storage.store)?;
@@ -214,6 +213,15 @@ impl Upkeep {
                 Ok(())
             });
         }
+    }
+}
+
+fn situation_of(own: &Declaration, all: &[ListedView]) -> Situation {
+    let versions = || all.iter().filter(|it| it.name == own.name);
+    Situation {
+        has_scan: versions().any(|it| it.id == own.id && it.scanned_to.is_some()),
+        has_rival: versions().any(|it| it.id != own.id && it.is_in_use()),
+        has_later_version: versions().next_back().is_some_and(|it| it.id != own.id),
     }
 }
 

@@ -34,6 +34,9 @@ pub(super) struct Exported {
     pub(super) is_stopped: bool,
     pub(super) record: Base64,
     pub(super) entries: Vec<(Base64, Base64)>,
+    /// The keys of the bird's receipts. Each other keyed call counts as discarded.
+    #[serde(default)]
+    pub(super) receipts: Vec<Base64>,
 }
 
 pub(super) struct Base64(pub(super) Bytes);
@@ -43,6 +46,8 @@ pub(crate) struct Report {
     pub(crate) done: bool,
     /// Whether the bird differs from the source.
     pub(crate) changes: bool,
+    /// Whether it may lose changes whose calls were answered.
+    pub(super) loses_changes: bool,
     #[serde(flatten)]
     pub(super) differences: Differences,
     pub(super) notes: Vec<&'static str>,

@@ -1,5 +1,7 @@
 //! What a bird is, and what a restore makes of it.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use flock_proto::{BirdName, SpeciesId};
 
@@ -13,6 +15,7 @@ use crate::durable::signals::rewrite::Rewrite;
 use crate::durable::storage::Storage;
 use crate::durable::storage::version::Version;
 use crate::error::RequestError;
+use crate::repair::restore::discarded_keys::Standing;
 use crate::repair::restore::request::{Exported, Refusal};
 use crate::store::views::Kept;
 use crate::store::{Capabilities, Changes, Row, Status};
@@ -38,7 +41,13 @@ pub(super) struct Bird {
 
 pub(super) enum Source {
     Copy(Head, Vec<Part>),
-    Export { species: String, status: Status, record: Box<Record>, content: Content },
+    Export {
+        species: String,
+        status: Status,
+        record: Box<Record>,
+        content: Content,
+        receipts: BTreeSet<Bytes>,
+    },
 }
 
 pub(super) struct Target {
@@ -48,6 +57,8 @@ pub(super) struct Target {
     pub(super) record: Result<Record, Bytes>,
     pub(super) content: Content,
     pub(super) effects: Since,
+    /// False only if the bird hasn't changed since the upgrade that the restore takes back.
+    pub(super) loses_changes: bool,
     pub(super) notes: Vec<&'static str>,
 }
 
@@ -122,7 +133,7 @@ impl Source {
     }
 
     fn of_export(
-        Exported { species, is_stopped, record, entries }: Exported,
+        Exported { species, is_stopped, record, entries, receipts }: Exported,
     ) -> Result<Self, Refusal> {
         let unreadable = |why| Refusal::Impossible(format!("the bird in the export: {why}"));
         let record = Box::new(Record::decode(&record.0).map_err(unreadable)?);
@@ -135,7 +146,15 @@ impl Source {
         let entries = entries.into_iter().filter(|_| record.has_map).map(|(key, it)| (key.0, it.0));
         let content = Content { state: record.state.clone(), entries: entries.collect() };
         let status = if is_stopped { Status::Stopped } else { Status::Live };
-        Ok(Self::Export { species, status, record, content })
+        let receipts = receipts.into_iter().map(|it| it.0).collect();
+        Ok(Self::Export { species, status, record, content, receipts })
+    }
+
+    pub(super) const fn standing_calls(&self) -> Standing<'_> {
+        match self {
+            Self::Copy(head, _) => Standing::Before(head.made_at),
+            Self::Export { receipts, .. } => Standing::Listed(receipts),
+        }
     }
 
     pub(super) async fn target(
@@ -146,7 +165,7 @@ impl Source {
     ) -> Result<Target, Refusal> {
         let (species, status, record, content) = match self {
             Self::Copy(head, parts) => return Target::of_copy(head, parts, now),
-            Self::Export { species, status, record, content } => {
+            Self::Export { species, status, record, content, .. } => {
                 (species, *status, record, content)
             }
         };
@@ -178,7 +197,7 @@ impl Source {
         let species = species.clone();
         let record = Ok(record);
         let content = content.clone();
-        Ok(Target { species, status, record, content, effects, notes })
+        Ok(Target { species, status, record, content, effects, loses_changes: true, notes })
     }
 }
 
@@ -213,12 +232,17 @@ impl Target {
             return Err(Refusal::Impossible(why.into()));
         }
         notes.extend(record.is_err().then_some(DAMAGED_AGAIN));
-        if matches!(head.reason, Reason::Upgrade { left, .. } if left != now.content.digest()) {
-            notes.push(CHANGED_SINCE);
-        }
+        let loses_changes = match head.reason {
+            Reason::Upgrade { left, .. } if left == now.content.digest() => false,
+            Reason::Upgrade { .. } => {
+                notes.push(CHANGED_SINCE);
+                true
+            }
+            Reason::ChangedType | Reason::Restore => true,
+        };
         let species = row.species.clone();
         let effects = now.effects_since(head.effects);
-        Ok(Self { species, status: row.status, record, content, effects, notes })
+        Ok(Self { species, status: row.status, record, content, effects, loses_changes, notes })
     }
 
     fn has_named_maps(&self) -> bool {

@@ -50,6 +50,8 @@ pub(crate) struct Page {
     read: usize,
     /// How many were put back, or would be.
     pub(crate) undone: usize,
+    /// Those of them that lose changes whose calls were answered.
+    losing: Vec<BirdName>,
     /// The birds that stay at the version.
     pub(crate) left: Vec<Left>,
     /// The maps with versioned values that the request doesn't name. The release may have upgraded them, too.
@@ -118,27 +120,32 @@ impl Undo {
         };
         for (name, outcome) in birds {
             match outcome {
-                Ok(is_undone) => page.undone += usize::from(is_undone),
+                Ok(None) => {}
+                Ok(Some(loses_changes)) => {
+                    page.undone += 1;
+                    page.losing.extend(loses_changes.then_some(name));
+                }
                 Err(refusal) => page.left.push(Left::new(name, refusal)),
             }
         }
         Ok(page)
     }
 
-    /// Returns `false` for a bird that has none of the versions.
-    async fn undo(&self, name: BirdName) -> Result<bool, Refusal> {
+    /// Returns whether the bird loses changes, or `None` if it has none of the versions.
+    async fn undo(&self, name: BirdName) -> Result<Option<bool>, Refusal> {
         let mut bird = self.read(&name).await?;
         let source = self.source(&name, &mut bird).await;
         self.note_other_maps(&bird);
-        let Some((source, expects)) = source? else { return Ok(false) };
+        let Some((source, expects)) = source? else { return Ok(None) };
         let plane = self.plane.clone();
         let storage = self.storage.clone();
         let restore =
             Restore { plane, storage, name, source, expects, is_forced: self.request.force };
-        match self.request.apply {
-            true => restore.apply().await.map(|_| true),
-            false => restore.check(&restore.plan().await?).map(|()| true),
-        }
+        let plan = match self.request.apply {
+            true => restore.apply().await?.0,
+            false => restore.plan().await.and_then(|plan| restore.check(&plan).map(|()| plan))?,
+        };
+        Ok(Some(plan.loses_changes()))
     }
 
     /// Reads a bird's state and entries without pausing it, so the entries may be newer than the state.
@@ -186,6 +193,7 @@ impl Undo {
         let mut heads = Vec::new();
         let mut parts = Vec::new();
         let mut expects = None;
+        let mut removes_entries = false;
         if has_new_state {
             let newest = listed.iter().find_map(|copy| match copy.head.reason {
                 Reason::Upgrade { to, left, .. } if Some(to) == *version => Some((copy, left)),
@@ -210,13 +218,18 @@ impl Undo {
             if !old.without_copy.is_empty() && !force {
                 return Err(Refusal::EntriesWithoutCopy(old.without_copy.len()));
             }
+            removes_entries = !old.without_copy.is_empty();
             parts.extend(old.parts);
             parts.extend(old.without_copy.into_iter().map(|key| Part::Entry(key, None)));
             heads.extend(old.head);
             expects = Some(digest);
         }
         let unknown = Head { made_at: 0, reason: Reason::ChangedType, effects: None };
-        let oldest = heads.into_iter().min_by_key(|it| it.made_at).unwrap_or(unknown);
+        let mut oldest = heads.into_iter().min_by_key(|it| it.made_at).unwrap_or(unknown);
+        if removes_entries {
+            // Nothing tells when they were added, so any keyed call may have added one.
+            oldest.made_at = 0;
+        }
         Ok(Some((Source::Copy(oldest, parts), expects)))
     }
 }

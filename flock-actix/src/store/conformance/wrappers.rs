@@ -24,7 +24,7 @@ const FLOCK: &str = "check";
 /// several times, and must return the wrapper around the given store.
 ///
 /// A wrapper that leaves out a method with a default compiles, and may pass [`check`](super::check).
-/// But it hides what the inner store does in that method. [`ViewStore`] has no such methods.
+/// But it hides what the inner store does in that method. The methods of [`ViewStore`] aren't tried.
 ///
 /// # Errors
 /// Names each method with a default whose call didn't reach the same method of the inner store.

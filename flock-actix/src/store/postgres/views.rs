@@ -125,6 +125,13 @@ impl ViewStore for PostgresStore {
         self.on_views(Lane::Query, move |db| async move { read(&db, flock, wanted).await })
     }
 
+    fn columns<'a>(&'a self, _: &'a str, view: ViewId) -> StoreFuture<'a, Option<String>> {
+        self.on_views(Lane::Query, move |db| async move {
+            let sql = "SELECT columns::text FROM flock_view_rows WHERE view_id = $1 LIMIT 1";
+            Ok(select(&db, sql, &[(&view.0, Type::INT8)], |row| Ok(row.try_get(0)?)).await?.pop())
+        })
+    }
+
     fn gaps<'a>(
         &'a self,
         _: &'a str,

@@ -10,7 +10,7 @@ mod rows;
 use std::sync::{Arc, Mutex};
 
 use flock_proto::BirdName;
-use rusqlite::Connection;
+use rusqlite::{Connection, OptionalExtension as _};
 use tokio::sync::Semaphore;
 
 use crate::runtime::lock;
@@ -126,6 +126,13 @@ impl ViewStore for SqliteStore {
     fn read<'a>(&'a self, flock: &'a str, read: &'a Read) -> StoreFuture<'a, Option<Found>> {
         let read = read.clone();
         self.query(flock, move |db, flock| rows::read(db, flock, &read))
+    }
+
+    fn columns<'a>(&'a self, flock: &'a str, view: ViewId) -> StoreFuture<'a, Option<String>> {
+        self.query(flock, move |db, _| {
+            let sql = "SELECT columns FROM flock_view_rows WHERE view_id = ?1 LIMIT 1";
+            Ok(db.query_row(sql, [view.0], |row| row.get(0)).optional()?)
+        })
     }
 
     fn gaps<'a>(

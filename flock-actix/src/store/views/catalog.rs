@@ -25,6 +25,13 @@ pub struct Declaration {
     pub columns: &'static [Column],
 }
 
+impl Declaration {
+    /// Names this version for operators. Flags store this text.
+    pub(crate) fn title(&self) -> String {
+        format!("the view {} ({:016x})", self.name, self.id.0)
+    }
+}
+
 /// A column of a view in SQL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Column {

@@ -20,12 +20,22 @@ const PAGE: usize = 256;
 pub(super) struct Residents {
     /// The birds that have hatched, or can't. None is woken twice.
     woken: BTreeSet<BirdName>,
+    /// The species with declared schedules whose bird has started, or can't.
+    started: BTreeSet<&'static str>,
 }
 
 impl Residents {
     /// The error says what to wait for.
     pub(super) async fn wake(&mut self, nests: &Nests<'_>) -> Result<(), String> {
         for host in nests.durable_species().filter(|it| it.species.rules.idle_after.is_none()) {
+            if !host.species.schedules.is_empty() && self.started.insert(host.species.name) {
+                let within = host.plane.settings.call_deadline;
+                let result = wake::start_scheduled(host.plane, host.species.name, within).await;
+                if result.as_ref().is_err_and(holds_time_up) {
+                    self.started.remove(host.species.name);
+                    return Err(format!("the hatch of {}", host.species.name));
+                }
+            }
             let mut after = None;
             loop {
                 let storage = host.storage;

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::arguments::Restore;
 use crate::client::Client;
-use crate::commands::{NO_SUCH_COPY, store};
+use crate::commands::{AFTER_A_LOSS, BEFORE_A_LOSS, NO_SUCH_COPY, store};
 use crate::failure::{Code, Result};
 use crate::output::{Field, Output, count, json_line};
 
@@ -15,6 +15,8 @@ const IF_FORCED: &str = "a restore undoes no effect, so the restored state may c
 #[derive(Deserialize)]
 struct Report {
     changes: bool,
+    /// `None` from version 0.1.3.
+    loses_changes: Option<bool>,
     differences: Vec<Value>,
     more_differences: u64,
     withheld: Option<String>,
@@ -27,9 +29,12 @@ struct Report {
 pub(super) fn run(client: &Client, output: &Output, wanted: &Restore) -> Result {
     let Restore { name, copy, export, force, yes } = wanted;
     let mut body = json!({ "name": name, "copy": copy, "force": force });
+    let mut receipts = None;
     if let Some(file) = export {
         let flock: String = client.read(&client.get("config", &[])?["flock"])?;
-        body["export"] = store::bird_in_export(output, file, &flock, name)?;
+        let (bird, keys) = store::bird_in_export(output, file, &flock, name)?;
+        body["export"] = bird;
+        receipts = Some(keys);
     }
     let post = |body: &Value| {
         let answer = client.post_json("restore", body);
@@ -44,12 +49,19 @@ pub(super) fn run(client: &Client, output: &Output, wanted: &Restore) -> Result 
         return if output.is_json { output.json(&plan).and(Err(refusal)) } else { Err(refusal) };
     }
     body["apply"] = true.into();
+    // Version 0.1.3 would refuse the field.
+    if let Some(receipts) = receipts.filter(|_| report.loses_changes.is_some()) {
+        body["export"]["receipts"] = receipts.into();
+    }
     if !yes {
         body["expect"] = report.digest.into();
     }
     let hint = "run the command again to see the bird as it is now; --yes also restores one that keeps changing";
     let done = post(&body).map_err(|it| it.hint_for(Code::Refused, hint))?;
-    let undo = client.read::<Report>(&done)?.undo;
+    let Report { undo, loses_changes, .. } = client.read(&done)?;
+    if loses_changes == Some(true) && !output.is_json {
+        output.note(AFTER_A_LOSS);
+    }
     let undo = undo.map(|id| format!("; to undo that: flockctl restore {name} --copy {id}"));
     output.result(&done, format!("restored {name}{}", undo.unwrap_or_default()))
 }
@@ -58,6 +70,10 @@ pub(super) fn run(client: &Client, output: &Output, wanted: &Restore) -> Result 
 fn agree(output: &Output, Restore { name, force, yes, .. }: &Restore, report: &Report) -> Result {
     if !output.is_json {
         report.show(output)?;
+        if report.loses_changes == Some(true) {
+            output.line(format!("{name} loses the answered changes since these values."))?;
+            output.note(BEFORE_A_LOSS);
+        }
     }
     let effects = match report.effects.as_str() {
         "none" => None,

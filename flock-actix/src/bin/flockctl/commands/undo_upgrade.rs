@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::arguments::UndoUpgrade;
 use crate::client::Client;
-use crate::commands::no_bird_of;
+use crate::commands::{AFTER_A_LOSS, BEFORE_A_LOSS, no_bird_of};
 use crate::failure::{Code, Result};
 use crate::output::{Field, Output, count};
 
@@ -27,6 +27,8 @@ const HINTS: [(&str, &str); 5] = [
 struct Page {
     read: u64,
     undone: u64,
+    #[serde(default)]
+    losing: Vec<String>,
     left: Vec<Left>,
     #[serde(default)]
     other_maps: BTreeMap<String, u32>,
@@ -47,7 +49,12 @@ pub(super) fn run(client: &Client, output: &Output, wanted: &UndoUpgrade) -> Res
         return Err(no_bird_of(species));
     }
     if !yes && all.undone > 0 {
-        let losing = if *changed { " The upgraded values lose all changes since." } else { "" };
+        let losing = match all.losing.len() {
+            // Version 0.1.3 doesn't name them.
+            0 if *changed => " Those that have changed since lose these changes.".into(),
+            0 => String::new(),
+            losing => format!(" Answered changes are lost in {losing} of them."),
+        };
         let birds = count(all.undone, "bird");
         let question = format!("Put {birds} back to before the upgrade?{losing}");
         report(output, wanted, &all, false)?;
@@ -94,6 +101,7 @@ fn pass(
         (all.read, all.undone, all.next) =
             (all.read + page.read, all.undone + page.undone, page.next);
         all.left.extend(page.left);
+        all.losing.extend(page.losing);
         for (map, version) in page.other_maps {
             let highest = all.other_maps.entry(map).or_default();
             *highest = version.max(*highest);
@@ -107,7 +115,12 @@ fn pass(
 }
 
 fn report(output: &Output, wanted: &UndoUpgrade, all: &Page, done: bool) -> Result {
-    let Page { read, undone, left, other_maps, .. } = all;
+    let Page { read, undone, losing, left, other_maps, .. } = all;
+    if !output.is_json && !losing.is_empty() {
+        let head = if done { "HAS LOST ANSWERED CHANGES" } else { "LOSES ANSWERED CHANGES" };
+        output.table(&[head], losing.iter().map(|it| vec![Field::text(it)]).collect())?;
+        output.note(if done { AFTER_A_LOSS } else { BEFORE_A_LOSS });
+    }
     if !output.is_json && !left.is_empty() {
         let rows = left.iter().map(|it| [&it.name, &it.why].map(Field::text).into());
         output.table(&["LEFT ALONE", "WHY"], rows.collect())?;
@@ -122,7 +135,7 @@ fn report(output: &Output, wanted: &UndoUpgrade, all: &Page, done: bool) -> Resu
     let sentence =
         format!("{verb}: {undone} of {} of the species {}", count(*read, "bird"), wanted.species);
     let document = json!({
-        "done": done, "read": read, "undone": undone, "left": left, "other_maps": other_maps,
+        "done": done, "read": read, "undone": undone, "losing": losing, "left": left, "other_maps": other_maps,
     });
     output.result(&document, sentence)
 }

@@ -27,8 +27,7 @@ impl Cron {
     /// # Errors
     /// The expression is wrong or matches no day, or the zone is unknown.
     pub fn new(expression: &str, zone: &str) -> Result<Self, CronError> {
-        let expression = expression.split_whitespace().collect::<Vec<_>>().join(" ");
-        let cron = Self { expression, zone: zone.trim().into() };
+        let cron = Self::unchecked(expression, zone);
         cron.find(0).map(|_| cron)
     }
 

@@ -41,6 +41,12 @@ pub(in crate::store::postgres) async fn has_tables(db: &Client) -> Result<bool, 
     check_format(db).await.map(|()| true)
 }
 
+/// Whether the tables exist in this build's format, and this user may read them.
+pub(in crate::store::postgres) async fn are_readable(db: &Client) -> Result<bool, Failure> {
+    let sql = "SELECT has_table_privilege(to_regclass('flock_view_format'), 'SELECT') IS TRUE";
+    Ok(db.query_typed_one(sql, &[]).await?.try_get(0)? && check_format(db).await.is_ok())
+}
+
 pub(in crate::store::postgres) async fn check_format(db: &Client) -> Result<(), Failure> {
     let format = db.query_typed_one("SELECT max(version) FROM flock_view_format", &[]).await?;
     match format.try_get::<_, Option<i32>>(0)? {

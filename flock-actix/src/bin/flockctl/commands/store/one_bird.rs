@@ -16,13 +16,14 @@ use crate::output::Output;
 /// No bird has more bytes in its maps.
 const MAX_BYTES: usize = 96 << 20;
 
-/// Returns the bird as the API takes it. Reads the whole file, since a part of it may lack entries.
+/// Returns the bird as the API takes it, and the keys of its receipts. Reads the whole file, since a part
+/// of it may lack entries.
 pub(in crate::commands) fn bird_in_export(
     output: &Output,
     file: &Path,
     flock: &str,
     name: &str,
-) -> Result<Value> {
+) -> Result<(Value, Vec<String>)> {
     let mut input = Input::open(named(file))?;
     let header = input.header()?;
     if !header.flocks.contains_key(flock) {
@@ -31,6 +32,7 @@ pub(in crate::commands) fn bird_in_export(
     }
     let (bar, mut tally) = (output.progress("reading", header.total()), Tally::default());
     let (mut bird, mut entries, mut bytes) = (None, Vec::new(), 0);
+    let mut receipts = Vec::new();
     while let Some(line) = input.row()? {
         tally.add(&header, &line).map_err(|why| input.fault(why))?;
         bar.inc(1);
@@ -46,14 +48,18 @@ pub(in crate::commands) fn bird_in_export(
                 }
                 entries.push([key, value].map(|it| BASE64.encode(&it)));
             }
+            Item::Receipt(Piece { name: owner, key, .. }, _) if owner.as_str() == name => {
+                receipts.push(BASE64.encode(&key));
+            }
             _ => {}
         }
     }
     tally.check_end(&header).map_err(|why| input.fault(why).hint("the file is incomplete"))?;
     let row =
         bird.ok_or_else(|| Code::NotFound.because(format!("the export has no bird {name}")))?;
-    Ok(json!({
+    let bird = json!({
         "species": row.species, "is_stopped": row.status == Status::Stopped,
         "record": BASE64.encode(&row.record), "entries": entries,
-    }))
+    });
+    Ok((bird, receipts))
 }

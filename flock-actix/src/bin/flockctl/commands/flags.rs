@@ -1,0 +1,54 @@
+//! `flagged` and `unflag`: the birds that need attention after a release or a restore.
+
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::arguments::Unflag;
+use crate::client::Client;
+use crate::failure::{Code, Result};
+use crate::output::{Field, Output, count};
+
+const TOO_OLD: &str = "the nest is older than this command";
+
+#[derive(Deserialize)]
+struct List {
+    birds: Vec<Flagged>,
+    more: bool,
+}
+
+#[derive(Deserialize)]
+struct Flagged {
+    name: String,
+    species: String,
+    flag: String,
+    subject: String,
+}
+
+pub(super) fn list(client: &Client, output: &Output) -> Result {
+    let document = client.get("flagged", &[]).map_err(|it| it.hint_for(Code::NotFound, TOO_OLD))?;
+    let List { birds, more } = client.read(&document)?;
+    if output.is_json || birds.is_empty() {
+        return output.result(&document, "no bird is flagged");
+    }
+    let row = |it: Flagged| [it.name, it.species, it.flag.replace('_', " "), it.subject];
+    let rows = birds.into_iter().map(|it| row(it).map(Field::text).into());
+    output.table(&["BIRD", "SPECIES", "FLAG", "ABOUT"], rows.collect())?;
+    if more {
+        output.note("there may be more; they appear as these are lowered");
+    }
+    output.note("`flockctl status` says what to do");
+    Ok(())
+}
+
+pub(super) fn lower(client: &Client, output: &Output, Unflag { name, species }: &Unflag) -> Result {
+    let body =
+        name.as_ref().map_or_else(|| json!({ "species": species }), |it| json!({ "name": it }));
+    let done =
+        client.post_json("unflag", &body).map_err(|it| it.hint_for(Code::NotFound, TOO_OLD))?;
+    match client.read(&done["lowered"])? {
+        0 => Err(Code::NotFound
+            .because("there is no such flag to lower")
+            .hint("`flockctl flagged` lists them. The flag of a view goes when the view has the bird again")),
+        lowered => output.result(&done, format!("lowered {}", count(lowered, "flag"))),
+    }
+}

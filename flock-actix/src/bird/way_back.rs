@@ -1,0 +1,110 @@
+//! Stores values in their type's previous version, so that the previous build can read them.
+//! [`Versioned::downgrade`](crate::Versioned::downgrade) has the rules.
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::bird::old_state::OldState;
+use crate::bird::versioned::{Downgrade, StateType};
+use crate::codec::{self, Format};
+use crate::delivery::field_rules::{Decoder, FieldRules};
+use crate::durable::format::record::State;
+use crate::runtime::panics::caught;
+
+/// The comparison notices a dropped field, so the decoder needn't.
+const LENIENT: FieldRules =
+    FieldRules { species: "", refuses_renames: false, dropped: &[], shows_state: false };
+
+/// A type that has `downgrade`.
+#[derive(Clone, Copy)]
+pub(crate) struct WayBack(&'static StateType);
+
+/// What becomes of a value of the previous version that is upgraded and downgraded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RoundTrip {
+    Same,
+    /// It comes back as another value, so `upgrade` or `downgrade` loses something.
+    Changed,
+    /// The upgraded value doesn't fit.
+    NoWayBack,
+}
+
+impl WayBack {
+    pub(crate) fn of<T: 'static>() -> Option<Self> {
+        StateType::find::<T>().filter(|it| it.downgrade.is_some()).map(Self)
+    }
+
+    pub(crate) const fn previous_version(self) -> u32 {
+        self.0.version - 1
+    }
+
+    /// Whether the previous build can't read a value that is stored with this version.
+    pub(crate) const fn strands(self, stored: u32) -> bool {
+        stored == self.0.version
+    }
+
+    /// Encodes the value in the previous version, if it fits. One for which the user's code panics doesn't.
+    pub(crate) fn encode<T: Serialize + 'static>(self, value: &T, latest: Format) -> Option<Bytes> {
+        let attempt = || {
+            let old = (self.downgrade()?.encode)(value, latest)?;
+            let state = State { version: self.previous_version(), value: old.clone() };
+            let again = (self.0.upgrade)(OldState::new(state, Decoder::unbound(LENIENT))).ok()?;
+            let again = codec::fingerprint(again.downcast_ref::<T>()?)?;
+            (again == codec::fingerprint(value)?).then_some(old)
+        };
+        caught(attempt).ok()?
+    }
+
+    /// Tries the way back for the result of an upgrade. `None` if `stored` isn't the previous version.
+    pub(crate) fn round_trip<T: Serialize + 'static>(
+        self,
+        upgraded: &T,
+        (stored, bytes): (u32, &[u8]),
+    ) -> Option<RoundTrip> {
+        let gives = self.downgrade().filter(|_| stored == self.previous_version())?.gives;
+        Some(match self.encode(upgraded, Format::Extended) {
+            None => RoundTrip::NoWayBack,
+            Some(_) if caught(|| gives(upgraded, bytes)) == Ok(true) => RoundTrip::Same,
+            Some(_) => RoundTrip::Changed,
+        })
+    }
+
+    /// Names the type and its version for operators. Flags store this text.
+    pub(crate) fn subject(self) -> String {
+        format!("version {} of {}", self.0.version, short_name(self.0))
+    }
+
+    /// Whether this build has removed the way back that a [`Self::subject`] names.
+    pub(crate) fn is_given_up(subject: &str) -> bool {
+        let parts = subject.strip_prefix("version ").and_then(|it| it.split_once(" of "));
+        let Some((Ok(version), name)) = parts.map(|(it, name)| (it.parse::<u32>(), name)) else {
+            return false;
+        };
+        let named = || inventory::iter::<StateType>().filter(|it| short_name(it) == name);
+        named().any(|it| it.version >= version)
+            && !named().any(|it| it.version == version && it.downgrade.is_some())
+    }
+
+    const fn downgrade(self) -> Option<Downgrade> {
+        self.0.downgrade
+    }
+}
+
+/// Without the module, which a release may change, and without parameters.
+fn short_name(state: &StateType) -> &'static str {
+    let path = (state.name)().split('<').next().unwrap_or_default();
+    path.rsplit("::").next().unwrap_or(path)
+}
+
+/// Encodes a map's value or a bird's arguments with their version, which is the previous one if they fit.
+pub(crate) fn encode<T: Serialize + DeserializeOwned + 'static>(
+    what: &str,
+    latest: Format,
+    value: &T,
+) -> Result<Bytes, String> {
+    let own = codec::encode_versioned(what, latest, value)?;
+    let old = WayBack::of::<T>()
+        .and_then(|it| Some(codec::with_version(it.previous_version(), it.encode(value, latest)?)));
+    Ok(old.unwrap_or(own))
+}

@@ -1,0 +1,60 @@
+//! The flags that follow from what a bird has stored. Its instance raises and lowers them.
+
+use crate::bird::way_back::WayBack;
+use crate::durable::flags::Flag;
+use crate::durable::turns::Turns;
+
+#[derive(Default)]
+pub(crate) struct OwnFlags {
+    /// The version of the bird at the last look. `None` before the first.
+    version: Option<u64>,
+    /// `None` if the bird had no flag then.
+    raised: Option<Box<Subjects>>,
+}
+
+#[derive(Clone, Default, PartialEq, Eq)]
+struct Subjects {
+    stranded: Vec<String>,
+    leftovers: Vec<String>,
+}
+
+impl OwnFlags {
+    /// Brings the flags up to date with the sealed version, as soon as that is committed. The turn of
+    /// `hatch` must be over.
+    #[inline]
+    pub(crate) fn update(&mut self, turns: &Turns) {
+        if self.version != Some(turns.version()) {
+            self.look(turns);
+        }
+    }
+
+    fn look(&mut self, turns: &Turns) {
+        let is_first = self.version.replace(turns.version()).is_none();
+        let subjects = Subjects::of(turns);
+        let gate = turns.gate();
+        // An earlier instance may have left a flag.
+        if subjects == self.raised && (!is_first || gate.storage().flags.is_empty()) {
+            return;
+        }
+        self.raised.clone_from(&subjects);
+        let Subjects { stranded, leftovers } = *subjects.unwrap_or_default();
+        let storage = gate.storage().clone();
+        let bird = gate.name().clone();
+        let species = gate.species();
+        let set = move |()| {
+            storage.flags.set(Flag::Stranded, &bird, &species, &stranded);
+            storage.flags.set(Flag::LeftoverSchedule, &bird, &species, &leftovers);
+        };
+        turns.hold(0, Box::new(move |committed| _ = committed.map(set)));
+    }
+}
+
+impl Subjects {
+    fn of(turns: &Turns) -> Option<Box<Self>> {
+        let parts = turns.parts();
+        let ways_back = parts.state.stranded().into_iter().chain(parts.maps.stranded());
+        let stranded: Vec<_> = ways_back.map(WayBack::subject).collect();
+        let leftovers: Vec<_> = parts.reminders.leftovers().map(ToString::to_string).collect();
+        (!stranded.is_empty() || !leftovers.is_empty()).then(|| Self { stranded, leftovers }.into())
+    }
+}

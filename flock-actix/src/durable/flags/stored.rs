@@ -1,0 +1,168 @@
+//! The flags in the store. `docs/internals/durable.md` specifies their format.
+//!
+//! They are the receipts of one name that has no bird. So they need no table, an older nest leaves them
+//! alone, and exports have them. In a store that can't list receipts, each nest has only its own.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use flock_proto::BirdName;
+use tokio::time::timeout;
+
+use crate::durable::flags::{Flag, Flagged, Known, MAX_KNOWN, Unwritten};
+use crate::durable::storage::Storage;
+use crate::durable::storage::outage::Operation;
+use crate::runtime::lock;
+use crate::store::{Bounds, Capabilities, Receipt, Row, Status, StoreError, StoreErrorKind, Write};
+
+/// The name that has the receipts. Its row is a deletion marker.
+const OWNER: &str = "flock.flags";
+
+/// All nests write the marker with this stamp, so the store refuses none of them.
+const STAMP: i64 = 1;
+
+/// The first byte of each value.
+const FORMAT: u8 = 1;
+
+/// The first byte of each key, and the byte after it.
+const FIRST: u8 = b'f';
+const END: &[u8] = b"g";
+
+const LIFE: Duration = Duration::from_hours(24 * 365 * 100);
+
+const READ_WITHIN: Duration = Duration::from_secs(30);
+
+/// How many flags one commit changes.
+const AT_ONCE: usize = 1000;
+
+impl Flag {
+    const fn byte(self) -> u8 {
+        match self {
+            Self::LostChanges => b'c',
+            Self::LossyUpgrade => b'u',
+            Self::Stranded => b's',
+            Self::LeftOutOfView => b'v',
+            Self::LeftoverSchedule => b'r',
+        }
+    }
+}
+
+/// Raises a flag whatever the number of flags, and returns when the store has it.
+pub(crate) async fn raise(
+    storage: &Storage,
+    flagged: Flagged,
+    species: &str,
+) -> Result<(), StoreError> {
+    storage.flags.change([(flagged, Some(species.into()))]);
+    storage.client.patiently(|| write(storage)).await
+}
+
+/// Lowers each flag in the store for which `is_meant` holds, and returns their number. It gets the flag
+/// and its species.
+pub(crate) async fn lower(
+    storage: &Storage,
+    is_meant: impl Fn(&Flagged, &str) -> bool,
+) -> Result<usize, StoreError> {
+    let mut flags = storage.flags.known();
+    let mut after = Some(Bytes::from_static(&[FIRST])).filter(|_| is_kept(storage));
+    let mut lowered = 0;
+    while !flags.is_empty() || after.is_some() {
+        flags.retain(|flagged, species| is_meant(flagged, species));
+        lowered += flags.len();
+        storage.flags.lower(std::mem::take(&mut flags).into_keys());
+        storage.client.patiently(|| write(storage)).await?;
+        if let Some(key) = after {
+            (flags, after) = storage.client.patiently(|| page(storage, &key)).await?;
+        }
+    }
+    Ok(lowered)
+}
+
+/// Reads the first flags of each kind.
+pub(crate) async fn read(storage: &Storage) -> Result<(), StoreError> {
+    if !is_kept(storage) {
+        return Ok(());
+    }
+    let _turn = storage.flags.turn.lock().await;
+    let mut known = Known::new();
+    let mut after = Bytes::from_static(&[FIRST]);
+    while let (flags, Some(last)) = page(storage, &after).await? {
+        known.extend(flags);
+        let kind = last.get(1).copied().unwrap_or_default();
+        let is_full = known.keys().filter(|it| it.flag.byte() == kind).count() >= MAX_KNOWN;
+        after = if is_full { vec![FIRST, kind, 0xff].into() } else { last };
+    }
+    storage.flags.learn(known);
+    Ok(())
+}
+
+/// Writes the changes that this nest has made.
+pub(super) async fn write(storage: &Storage) -> Result<(), StoreError> {
+    let _turn = storage.flags.turn.lock().await;
+    loop {
+        let batch: Unwritten = {
+            let state = lock(&storage.flags.state);
+            state.unwritten.iter().take(AT_ONCE).map(|(it, to)| (it.clone(), to.clone())).collect()
+        };
+        if batch.is_empty() {
+            return Ok(());
+        }
+        if is_kept(storage) {
+            commit(storage, &batch).await?;
+        }
+        lock(&storage.flags.state).unwritten.retain(|it, to| batch.get(it) != Some(to));
+    }
+}
+
+async fn commit(storage: &Storage, batch: &Unwritten) -> Result<(), StoreError> {
+    let name = owner();
+    let marker = storage.reads.load(&name).await?.filter(|it| it.status == Status::Deleted);
+    let row = Row::new(name, OWNER.into(), STAMP, Status::Deleted, None, Bytes::new());
+    let mut write = Write::new(marker.map(|it| it.stamp), row);
+    for (flagged, species) in batch {
+        let value = [&[FORMAT], species.as_deref().unwrap_or_default().as_bytes()].concat().into();
+        let life = if species.is_some() { LIFE } else { Duration::ZERO };
+        write.changes.receipts.insert(key_of(flagged), Receipt { value, life });
+    }
+    let writes = [write];
+    let commit = storage.client.run(Operation::Commit, |store, flock| store.commit(flock, &writes));
+    if commit.await? == [true] {
+        return Ok(());
+    }
+    let why = format!("the store has refused the flags; no bird may have the name {OWNER}");
+    Err(StoreError::new(StoreErrorKind::Unavailable, why))
+}
+
+/// Returns the flags after this key, and the last key. That is `None` if there are no more.
+///
+/// The read passes the client by: no call waits for it, so its failure is no outage.
+async fn page(storage: &Storage, after: &[u8]) -> Result<(Known, Option<Bytes>), StoreError> {
+    let name = owner();
+    let bounds = Bounds::new(MAX_KNOWN, 1 << 20);
+    let read = storage.store.list_receipts(&storage.flock, &name, (after, END), bounds);
+    let late = |_| StoreError::new(StoreErrorKind::Unavailable, "the store doesn't answer");
+    let page = timeout(READ_WITHIN, read).await.map_err(late)??;
+    let flags = page.iter().filter_map(|(key, receipt)| decode(key, &receipt.value));
+    Ok((flags.collect(), page.last().map(|(key, _)| key.clone())))
+}
+
+fn key_of(Flagged { flag, bird, subject }: &Flagged) -> Bytes {
+    [&[FIRST, flag.byte()], bird.as_str().as_bytes(), &[0], subject.as_bytes()].concat().into()
+}
+
+/// `None` for a flag that is lowered, or that a later version has raised.
+fn decode(key: &[u8], value: &[u8]) -> Option<(Flagged, String)> {
+    let ([FIRST, kind, names @ ..], [FORMAT, species @ ..]) = (key, value) else { return None };
+    let flag = Flag::ALL.into_iter().find(|it| it.byte() == *kind)?;
+    let (bird, subject) = str::from_utf8(names).ok()?.split_once('\0')?;
+    let species = str::from_utf8(species).ok().filter(|it| !it.is_empty())?;
+    Some((Flagged::new(flag, &BirdName::new(bird).ok()?, subject), species.into()))
+}
+
+fn is_kept(storage: &Storage) -> bool {
+    storage.store.capabilities().contains(Capabilities::COPIES)
+}
+
+fn owner() -> BirdName {
+    BirdName::new(OWNER).expect("the constant is a valid name")
+}

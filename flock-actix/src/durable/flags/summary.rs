@@ -1,0 +1,88 @@
+//! The flags as operators see them.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use flock_proto::{BirdName, Shown, SpeciesId};
+
+use crate::delivery::DataPlane;
+use crate::durable::flags::{Flag, Flagged, Known};
+use crate::durable::storage::Storage;
+
+/// How many birds a [`Group`] names.
+const EXAMPLES: usize = 3;
+
+/// The birds of one species that have the same flag.
+pub(crate) struct Group {
+    pub(crate) flag: Flag,
+    pub(crate) species: String,
+    pub(crate) subject: String,
+    pub(crate) birds: usize,
+    pub(crate) examples: Vec<BirdName>,
+}
+
+/// The flags that concern this nest's build, each with the present name of its species.
+pub(crate) fn shown(plane: &DataPlane, storage: &Storage) -> Known {
+    let mut known = storage.flags.known();
+    known.retain(|Flagged { flag, subject, .. }, species| {
+        if let Some(own) = plane.species(SpeciesId::of(species)) {
+            *species = own.shown_as.into();
+        }
+        *flag != Flag::LeftOutOfView
+            || storage.views.declarations().any(|it| it.title() == *subject)
+    });
+    known
+}
+
+pub(crate) fn groups(plane: &DataPlane, storage: &Storage) -> impl Iterator<Item = Group> + use<> {
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for (Flagged { flag, bird, subject }, species) in shown(plane, storage) {
+        groups.entry((flag, species, subject)).or_default().push(bird);
+    }
+    groups.into_iter().map(|((flag, species, subject), mut examples)| {
+        let birds = examples.len();
+        examples.truncate(EXAMPLES);
+        Group { flag, species, subject, birds, examples }
+    })
+}
+
+impl fmt::Display for Group {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let subject = Shown(&self.subject);
+        let (what, remedy) = match self.flag {
+            Flag::LostChanges => (
+                "have lost answered changes in a restore".into(),
+                "`flockctl copies NAME` has what was overwritten. Make up for it, and run `flockctl unflag NAME`",
+            ),
+            Flag::LossyUpgrade => (
+                format!(
+                    "lose data in the upgrade to {subject}, as `downgrade` gives another value back"
+                ),
+                "Mend the two functions. A bird that has written since has a copy in `flockctl copies NAME`. \
+                 Then run `flockctl unflag NAME`",
+            ),
+            Flag::Stranded => (
+                format!("a rollback would strand, as they need {subject}"),
+                "The previous build can't run them. Change their values so that they fit, or roll forward",
+            ),
+            Flag::LeftOutOfView => (
+                format!("are left out of {subject}, as this build can't read them"),
+                "Deploy a build that can, or restore or delete them",
+            ),
+            Flag::LeftoverSchedule => (
+                format!("still have the schedule \"{subject}\", which `hatch` no longer sets"),
+                "It goes on firing. In `hatch`, call `cancel_reminder`, or set it each time",
+            ),
+        };
+        let names = self.examples.iter().map(BirdName::as_str).collect::<Vec<_>>().join(", ");
+        let more =
+            if self.birds > self.examples.len() { ", …; see `flockctl flagged`" } else { "" };
+        let species = Shown(&self.species);
+        write!(
+            f,
+            "birds of species {species} that {what}: {} ({}{more}). {remedy}",
+            self.birds,
+            Shown(&names)
+        )
+    }
+}

@@ -1,0 +1,125 @@
+//! Lets a view go on without the birds that only a withdrawn build can read.
+//!
+//! No call reaches such a bird in this build, and its gap would fail all queries for good. So the bird gets
+//! no rows and a flag. The filler keeps trying the flagged birds, and takes in each that it can read again.
+
+use std::sync::Arc;
+
+use flock_proto::BirdName;
+
+use crate::bird::OldState;
+use crate::codec;
+use crate::durable::flags::{self, Flag, Flagged};
+use crate::durable::format::key_space::KeySpace;
+use crate::durable::format::record::{FORMAT, Record};
+use crate::durable::views::recompute::Recompute;
+use crate::runtime::panics::caught;
+use crate::store::views::{Basis, BirdFill, Sources};
+use crate::store::{Preview, Row, Status, StoreError};
+
+/// What this build makes of the values that a view takes from a bird.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Reading {
+    Readable,
+    /// Another build may have written a value, such as a new variant. Or this build may be faulty.
+    Unreadable,
+    /// A value has a later version.
+    Newer,
+}
+
+/// Leaves the bird out if it belongs to another build, and returns whether it has. No nest may run another
+/// version of the view. `was_rolled_back` says whether the store has a later version.
+pub(super) async fn leave_out(
+    source: &Arc<Recompute>,
+    name: &BirdName,
+    was_rolled_back: bool,
+) -> Result<bool, StoreError> {
+    let least = if was_rolled_back { Reading::Unreadable } else { Reading::Newer };
+    let Some((bird, _)) = read(source, name).await?.filter(|(_, it)| *it >= least) else {
+        return Ok(false);
+    };
+    let view = source.declaration();
+    // First, so that no crash leaves a view that lacks a bird in silence.
+    let flagged = Flagged::new(Flag::LeftOutOfView, name, view.title());
+    flags::stored::raise(&source.storage, flagged, view.species).await?;
+    fill(source, &bird.row, Ok(Sources::new())).await
+}
+
+/// The flags of the birds that this view has left out.
+pub(super) fn flagged(source: &Recompute) -> Vec<Flagged> {
+    let title = source.declaration().title();
+    let known = source.storage.flags.known().into_keys();
+    known.filter(|it| it.flag == Flag::LeftOutOfView && it.subject == title).collect()
+}
+
+/// Gives a bird its rows and lowers its flag, if this build can read it now.
+pub(super) async fn take_in(source: &Arc<Recompute>, flagged: Flagged) -> Result<(), StoreError> {
+    let Some((bird, Reading::Readable)) = read(source, &flagged.bird).await? else { return Ok(()) };
+    let row = bird.row.clone();
+    // A map may be too large for one write. An error leaves a gap, which the fill closes in parts.
+    let rows = match source.map() {
+        None => source.apart(move |it| it.bird(&bird)).await?,
+        Some(_) => None,
+    };
+    if fill(source, &row, rows.unwrap_or_else(|| Err("it is being taken in again".into()))).await? {
+        source.storage.flags.lower([flagged]);
+    }
+    Ok(())
+}
+
+async fn fill(
+    source: &Recompute,
+    row: &Row,
+    rows: Result<Sources, String>,
+) -> Result<bool, StoreError> {
+    let bird = [BirdFill { name: row.name.clone(), basis: Basis::Stamp(row.stamp), rows }];
+    let filled =
+        source.views()?.fill(&source.storage.flock, source.declaration().id, &bird, None).await?;
+    Ok(filled.accepted == [true])
+}
+
+/// `None` if the bird doesn't exist, or changes meanwhile.
+async fn read(
+    source: &Arc<Recompute>,
+    name: &BirdName,
+) -> Result<Option<(Preview, Reading)>, StoreError> {
+    let reads = &source.storage.reads;
+    let Some(row) = reads.load(name).await?.filter(|it| it.status != Status::Deleted) else {
+        return Ok(None);
+    };
+    let entries =
+        if source.map().is_some() { reads.map(&row, None).await? } else { Some(Vec::new()) };
+    let Some(entries) = entries else { return Ok(None) };
+    let bird = Preview::new(row, 0, Some(entries));
+    let judge = move |source: &Recompute| {
+        let reading = caught(|| reading_of(source, &bird)).unwrap_or(Reading::Unreadable);
+        Some((bird, reading))
+    };
+    source.apart(judge).await
+}
+
+fn reading_of(source: &Recompute, Preview { row, entries, .. }: &Preview) -> Reading {
+    let decode = source.view.decoders;
+    let judge = |version: u32, is_readable: bool| match is_readable {
+        true => Reading::Readable,
+        false if version > decode.version => Reading::Newer,
+        false => Reading::Unreadable,
+    };
+    match (Record::decode(&row.record), source.map()) {
+        (Err(_), _) if row.record.first() > Some(&FORMAT) => Reading::Newer,
+        (Err(_), _) => Reading::Unreadable,
+        (Ok(record), None) => record.state.map_or(Reading::Readable, |it| {
+            judge(it.version, (decode.state)(OldState::new(it, source.decoder())).is_ok())
+        }),
+        (Ok(_), Some(map)) => {
+            let own = entries.iter().flatten().filter(|(key, _)| KeySpace::split(key).0 == *map);
+            let readings = own.map(|(_, value)| {
+                judge(
+                    codec::split_version(value).0,
+                    (decode.value)(&source.decoder(), value).is_ok(),
+                )
+            });
+            readings.max().unwrap_or(Reading::Readable)
+        }
+    }
+}

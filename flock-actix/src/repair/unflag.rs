@@ -1,0 +1,61 @@
+//! Lists the flags of birds for operators, and lowers those that they have dealt with.
+
+use std::fmt;
+
+use flock_proto::BirdName;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::delivery::species::wire_name;
+use crate::durable::flags::{Flag, Flagged, MAX_KNOWN, stored, summary};
+use crate::durable::storage::Storage;
+use crate::inspector::Inspector;
+use crate::repair::restore::request::Refusal;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Request {
+    Name(BirdName),
+    Species(String),
+}
+
+impl Inspector {
+    pub(crate) async fn flagged(&self) -> Result<Value, Refusal> {
+        if Storage::of(self.flock.plane()).is_none() {
+            return Ok(json!({ "birds": [], "more": false }));
+        }
+        self.beside(|plane, storage| async move {
+            stored::read(&storage).await?;
+            let flags = summary::shown(&plane, &storage);
+            let is_full = |flag| flags.keys().filter(|it| it.flag == flag).count() >= MAX_KNOWN;
+            let birds = flags.iter().map(|(Flagged { flag, bird, subject }, species)| {
+                json!({ "name": bird, "species": species, "flag": flag.as_str(), "subject": subject })
+            });
+            Ok(json!({ "birds": birds.collect::<Value>(), "more": Flag::ALL.into_iter().any(is_full) }))
+        })
+        .await
+    }
+
+    /// Returns how many flags it has lowered. A view needs its flags to take their birds in again, so
+    /// those stay.
+    pub(crate) async fn unflag(&self, request: Request) -> Result<usize, Refusal> {
+        self.beside(|plane, storage| async move {
+            let is_meant = |flagged: &Flagged, species: &str| match &request {
+                _ if flagged.flag == Flag::LeftOutOfView => false,
+                Request::Name(name) => flagged.bird == *name,
+                Request::Species(name) => species == wire_name(&plane, name),
+            };
+            Ok(stored::lower(&storage, is_meant).await?)
+        })
+        .await
+    }
+}
+
+impl fmt::Display for Request {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Name(name) => name.fmt(f),
+            Self::Species(name) => write!(f, "the species {name}"),
+        }
+    }
+}
