@@ -131,6 +131,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Jobs or reminders of {{ $value }} birds of {{ $labels.species }} keep failing. `flockctl failing` lists them."
+      - alert: FlockBirdsFlagged
+        expr: max by (job, flag) (flock_flagged_birds{flag!="stranded"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} birds are flagged as {{ $labels.flag }}. `flockctl flagged` lists them."
       - alert: FlockViewNeedsAttention
         expr: max by (job, view) (flock_view_problems) > 0
         for: 5m

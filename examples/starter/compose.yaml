@@ -5,6 +5,9 @@ x-environment: &environment
   FLOCK_STORE: postgres://starter:${POSTGRES_PASSWORD:?set it in .env}@postgres/starter
   FLOCK_KEY: ${FLOCK_KEY:?set it in .env}
   FLOCK_TOKEN: ${FLOCK_TOKEN:?set it in .env}
+  # Jobs that run in a deploy get two thirds of this. For longer ones, raise it together with
+  # `stop_grace_period`: attempts of two minutes need 180s and 190s.
+  FLOCK_LEAVE_TIMEOUT: 30s
   # Half of `mem_limit` is the budget for awake birds. All inboxes together may take 16 times this size.
   FLOCK_INBOX_BYTES: 4 MiB
   FLOCK_STANDBY_BYTES: 32 MiB
@@ -17,7 +20,7 @@ x-nest: &nest
     postgres: { condition: service_healthy }
   restart: unless-stopped
   mem_limit: 512m
-  # 5 s for open requests, 30 s to hand the birds over, and a margin. Docker's default is 10 s.
+  # 5 s for open requests, FLOCK_LEAVE_TIMEOUT, and a margin. Docker's default is 10 s.
   stop_grace_period: 40s
 
 services:

@@ -16,6 +16,7 @@ pages! {
     BuildExactlyOnce "../../docs/build/exactly-once.md"
     #[cfg(feature = "testing")] BuildJobs "../../docs/build/jobs.md"
     #[cfg(feature = "testing")] BuildViews "../../docs/build/views.md"
+    BuildReleases "../../docs/build/releases.md"
     OperateJoining "../../docs/operate/joining.md"
     #[cfg(feature = "tls")] OperateSecurity "../../docs/operate/security.md"
     OperateRebalancing "../../docs/operate/rebalancing.md"

@@ -21,7 +21,7 @@ spec:
         prometheus.io/port: "9101"
         prometheus.io/path: /metrics
     spec:
-      # 5 s of preStop, 5 s for open requests, 30 s to hand the birds over, and a margin.
+      # 5 s of preStop, 5 s for open requests, FLOCK_LEAVE_TIMEOUT, and a margin.
       terminationGracePeriodSeconds: 45
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -53,6 +53,9 @@ spec:
             - { name: FLOCK_STORE_FILE, value: /etc/starter/store }
             - { name: FLOCK_KEY_FILE, value: /etc/starter/key }
             - { name: FLOCK_TOKEN_FILE, value: /etc/starter/token }
+            # Jobs that run in a deploy get two thirds of this. For longer ones, raise it together with
+            # terminationGracePeriodSeconds: attempts of two minutes need 180s and 195.
+            - { name: FLOCK_LEAVE_TIMEOUT, value: 30s }
             # Half of the limit below is the budget for awake birds. All inboxes together may take 16 times
             # this size.
             - { name: FLOCK_INBOX_BYTES, value: 4 MiB }

@@ -24,6 +24,9 @@ pub(crate) enum Act {
     /// The same, but blocks its thread.
     Block,
     Bloat,
+    /// These wait until the nest leaves. The first then succeeds, and the second fails.
+    FinishForLeave,
+    GiveWayToLeave,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -99,6 +102,14 @@ impl<const POLICY: usize> Job for Work<POLICY> {
                 while !may_go() && std::time::Instant::now() < until {
                     std::thread::sleep(Duration::from_millis(5));
                 }
+            }
+            Act::FinishForLeave => {
+                let left = attempt.leaving().await;
+                diary.note(format!("leaving in {:.0} s", left.as_secs_f64()));
+            }
+            Act::GiveWayToLeave => {
+                attempt.leaving().await;
+                Err(anyhow::anyhow!("the nest leaves"))?;
             }
             Act::Bloat => return Ok("x".repeat(70_000)),
         }

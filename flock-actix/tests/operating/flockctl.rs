@@ -5,6 +5,7 @@
 //! - `failures`: what it says if it can't reach or use a nest.
 //! - `stores`: exports and imports. `exports`: damaged files, and awkward places to export from.
 //! - `restores`, `erasure`: kept copies, and what removes them. `purse`: their bird, in three releases.
+//! - `flags`: what a restore says of the changes that it discards.
 //! - `canary`: a faulty release and its repair, with processes.
 //! - `released`: what scripts for a released version rely on.
 
@@ -15,6 +16,7 @@ mod erasure;
 mod exports;
 mod failing;
 mod failures;
+mod flags;
 mod looking;
 mod outboxes;
 mod program;

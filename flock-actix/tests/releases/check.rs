@@ -71,6 +71,7 @@ async fn each_build_gets_its_verdict_and_nothing_is_written(site: &Site) {
     let upgraded = [
         "1 unchecked wallet-2: an entry of the map \"pots\"",
         "2 upgraded wallet-1: the state, from version 1 to 2",
+        "2 stranded by a rollback wallet-1: the state, which has no `downgrade`",
     ];
     let report = check::<Thorough>(site).await;
     assert_finds(&report, 3, &upgraded);
@@ -211,7 +212,8 @@ async fn a_running_flock_is_read_in_pages_to_its_last_entry(site: &Site) {
     let report = check.on_progress(move |it| told.send((it.birds, it.entries)).unwrap()).await;
     let (report, map) = (report.unwrap(), "an entry of the map without a name");
     let upgraded = format!("2798 upgraded ledger-0: {map}, from version 1 to 2");
-    assert_finds(&report, 2, &[&format!("1 unreadable ledger-99: {map}"), &upgraded]);
+    let stranded = format!("2798 stranded by a rollback ledger-0: {map}, which has no `downgrade`");
+    assert_finds(&report, 2, &[&format!("1 unreadable ledger-99: {map}"), &upgraded, &stranded]);
     assert_says(report, &["300 birds, 1 unreadable, 300 upgraded", "entry 2499", "faulty upgrade"]);
     let progress: Vec<_> = progress.try_iter().collect();
     assert_eq!(progress, [(128, 128), (256, 256), (300, 1299), (300, 2299), (300, 2799)]);

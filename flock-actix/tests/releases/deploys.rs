@@ -5,8 +5,9 @@ use std::fmt::Debug;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use flock_actix::store::{Row, Store as _};
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, Builder, CallError, Flock};
+use flock_actix::{Bird, BirdName, Builder, CallError, Flock};
 use harness::PATIENCE;
 
 /// The nests' data. It says whether their build is the flock's first.
@@ -37,6 +38,12 @@ impl Deploys {
 
     pub(crate) fn nest(&self) -> &Flock {
         self.flock.nest(0)
+    }
+
+    pub(crate) async fn row(&self, name: &str) -> Vec<Row> {
+        let rows = self.flock.store().load("test", &[BirdName::new(name).unwrap()]).await.unwrap();
+        assert_eq!(rows.len(), 1, "{name} has no row");
+        rows
     }
 }
 

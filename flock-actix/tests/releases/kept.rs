@@ -14,18 +14,18 @@ use crate::wallets::*;
 const TOKEN: &str = "a-token-of-sixteen-bytes-or-more";
 
 /// Its HTTP server has a thread and a socket, so these tests run in real time.
-async fn nest<B: Bird>(site: &Site) -> Flock {
+pub(crate) async fn nest<B: Bird>(site: &Site) -> Flock {
     site.builder().species::<B>().http("127.0.0.1:0").http_token(TOKEN).local().await.unwrap()
 }
 
-fn api(nest: &Flock, route: &str, body: &str) -> Value {
+pub(crate) fn api(nest: &Flock, route: &str, body: &str) -> Value {
     let url = format!("http://{}/api/{route}", nest.http_address().unwrap());
     let (status, text) = fetch(&url, &[JSON, ("authorization", &format!("Bearer {TOKEN}"))], body);
     assert_eq!(status, 200, "{text}");
     serde_json::from_str(&text).unwrap()
 }
 
-fn copies(nest: &Flock) -> Vec<Value> {
+pub(crate) fn copies(nest: &Flock) -> Vec<Value> {
     api(nest, "copies?name=wallet-1", "")["copies"].as_array().unwrap().clone()
 }
 

@@ -5,6 +5,7 @@
 //! - `kept`: the copies of what a build overwrites.
 //! - `deploys`: a flock that goes from build to build.
 //! - `values`: states, entries and arguments. `work`: reminders, jobs and outbox messages.
+//! - `rollbacks`: types with a way back. `schedules`: schedules that builds declare.
 //! - `keys`: keyed calls and their answers. `species`: species that are renamed or removed.
 //! - `check`: a build reads a store before it is deployed.
 
@@ -16,6 +17,8 @@ mod deploys;
 mod fields;
 mod kept;
 mod keys;
+mod rollbacks;
+mod schedules;
 mod species;
 mod values;
 #[path = "../common/waiting.rs"]

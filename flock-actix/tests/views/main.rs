@@ -3,6 +3,7 @@
 #[macro_use]
 mod site;
 
+mod continuing;
 mod database_views;
 mod deploys;
 mod dumps;

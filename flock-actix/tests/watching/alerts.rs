@@ -70,6 +70,7 @@ const FAULTS: &[(&str, &[Series])] = &[
     ("FlockStoreWentBack", &[("flock_store_rollbacks_total{}", COUNTS)]),
     ("FlockOutboxStuck", &[("flock_outbox_age_seconds{}", "0x19 60+60x20 0x100")]),
     ("FlockWorkFails", &[("flock_failing_birds{species='room'}", RISES)]),
+    ("FlockBirdsFlagged", &[("flock_flagged_birds{flag='lost_changes'}", RISES)]),
     ("FlockViewNeedsAttention", &[("flock_view_problems{view='orders'}", RISES)]),
     ("FlockViewIncomplete", &[("flock_view_missing_birds{view='orders'}", RISES)]),
     ("FlockThreadBlocked", &[("flock_blocked_threads{}", RISES)]),

@@ -25,6 +25,8 @@
 //! - `check`: whether the history is one that durable birds allow. `linearizable`: asks a checker that
 //!   this project didn't write. `audit`: whether the money adds up.
 //! - `coverage`: whether enough has happened for that to mean something.
+//!
+//! `deploys` is a test of its own, in which nothing may fail.
 
 mod accounts;
 mod audit;
@@ -33,6 +35,7 @@ mod check;
 mod clients;
 mod cluster;
 mod coverage;
+pub mod deploys;
 mod failover;
 mod faults;
 mod history;

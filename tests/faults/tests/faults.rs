@@ -1,8 +1,10 @@
 //! One round of all faults on each store. `cargo measure durable-faults` runs many.
+//! Also a deploy and a rollback that nobody notices.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
+use flock_faults::deploys::{self, Check, Mistake};
 use flock_faults::{Plan, Store};
 use harness::Postgres;
 
@@ -16,6 +18,32 @@ fn no_answered_call_is_lost_on_postgres() {
     if Postgres::is_installed() {
         prove(Store::Postgres);
     }
+}
+
+#[test]
+fn nobody_notices_a_deploy_or_its_rollback_on_sqlite() {
+    assert_eq!(failed_check(Store::Sqlite, None), None);
+}
+
+#[test]
+fn nobody_notices_a_deploy_or_its_rollback_on_postgres() {
+    if Postgres::is_installed() {
+        assert_eq!(failed_check(Store::Postgres, None), None);
+    }
+}
+
+/// The simulator also tries the mistakes that show only at the end.
+#[test]
+fn a_deploy_with_a_mistake_fails_its_check() {
+    assert_eq!(failed_check(Store::Sqlite, Some(Mistake::StoresNewValues)), Some(Check::Calls));
+    assert_eq!(failed_check(Store::Sqlite, Some(Mistake::FillsOwnView)), Some(Check::Queries));
+}
+
+fn failed_check(store: Store, mistake: Option<Mistake>) -> Option<Check> {
+    let outcome = deploys::run(env!("CARGO_BIN_EXE_faults-nest").as_ref(), store, mistake);
+    let outcome = outcome.unwrap_or_else(|error| panic!("{store:?}: {error:#}"));
+    println!("{store:?} with {mistake:?}: {outcome:?}");
+    outcome.err().map(|(check, _)| check)
 }
 
 fn prove(store: Store) {

@@ -5,6 +5,7 @@
 //! nest and simulated users, while the scenario injects faults. A scenario has several phases.
 //! After each phase, the scenario ends all faults, lets the flock settle, and checks all
 //! invariants. `run_work_scenario` runs a second kind of scenario, with methods, jobs, views and deploys.
+//! In those of `run_deploy_scenario`, nothing fails, and nobody may notice a deploy or its rollback.
 //!
 //! In reading order:
 //!
@@ -25,7 +26,7 @@
 //! - `rest`: what must hold once the flock has settled.
 //! - `panics`: distinguishes intended panics from all others.
 //! - `tally`: counts what has happened. `questions`: waits for what a nest answers.
-//! - `work`: the second kind of scenario.
+//! - `work`: the second kind of scenario. `deploys`: the third.
 #![cfg(feature = "turmoil")]
 
 // First, because other modules use its macro.
@@ -33,6 +34,7 @@
 mod tally;
 
 mod birds;
+mod deploys;
 mod expected_state;
 mod faults;
 mod followers;
@@ -56,6 +58,8 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use serde::Serialize;
 
+pub use deploys::{DeployTally, run_deploy_scenario};
+pub use flock_workloads::deploys::Mistake;
 pub use scenario_runner::{run_scenario, run_with_dead_connections, run_with_key};
 pub use tally::{Counts, Tally};
 pub use work::{BUGS, PlantedBug, WorkTally, run_work_scenario};

@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use flock_actix::BirdName;
 use flock_actix::store::{
-    Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Row, SLOTS, Status, Store,
-    StoreError, StoreErrorKind, StoreFuture, WakeUp, Write,
+    Bounds, Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Receipt, Row, SLOTS,
+    Status, Store, StoreError, StoreErrorKind, StoreFuture, WakeUp, Write,
 };
 use flock_actix::testing::MemoryStore;
 use flock_proto::Rng;
@@ -346,6 +346,21 @@ impl Store for Client {
     ) -> StoreFuture<'a, Vec<Option<Bytes>>> {
         let (flock, wanted) = (flock.to_owned(), wanted.to_vec());
         self.run(READ, move |rows| async move { rows.receipts(&flock, &wanted).await })
+    }
+
+    fn list_receipts<'a>(
+        &'a self,
+        flock: &'a str,
+        name: &'a BirdName,
+        keys: (&'a [u8], &'a [u8]),
+        bounds: Bounds,
+    ) -> StoreFuture<'a, Vec<(Bytes, Receipt)>> {
+        let flock = flock.to_owned();
+        let name = name.clone();
+        let keys = (keys.0.to_vec(), keys.1.to_vec());
+        self.run(READ, move |rows| async move {
+            rows.list_receipts(&flock, &name, (&keys.0, &keys.1), bounds).await
+        })
     }
 
     fn due<'a>(&'a self, flock: &'a str, query: &'a DueQuery) -> StoreFuture<'a, Vec<WakeUp>> {

@@ -8,6 +8,7 @@
 //! | `clerks` have methods that fail | `filing` | `replay`: turns are whole or undone |
 //! | `buyers` have jobs, which call the `provider` | `purchases` | `purchases`: jobs and provider agree |
 //! | `views` of clerks and `tenants` | `views` | `queries`: views agree with answers and states |
+//! | `deploys`: accounts in two builds | transfers | `deploys`: nobody notices a deploy or a rollback |
 //!
 //! - `list`: the lists of numbers that the birds keep. `followers`: follow these lists.
 //! - `errors`: what an error says about its call.
@@ -21,6 +22,7 @@
 
 pub mod buyers;
 pub mod clerks;
+pub mod deploys;
 pub mod errors;
 pub mod filing;
 pub mod findings;

@@ -138,7 +138,7 @@ async fn a_running_bird_is_restored_from_an_export_with_its_maps_views_and_follo
     for store in both(&folder, server.as_ref()) {
         let nest = builder(&store, "first").view::<Coin>().local().await.unwrap();
         let (ctl, bird) = (Ctl::of(&nest), purse(&nest, 0));
-        put(&nest, 0, "a").await;
+        bird.put("a".into(), 1).once("before").await.unwrap();
         bird.note(1, Some("changed later".into())).await.unwrap();
         bird.note(2, Some("removed later".into())).await.unwrap();
         let export = export(&folder, &store);
@@ -159,8 +159,9 @@ async fn a_running_bird_is_restored_from_an_export_with_its_maps_views_and_follo
         assert_eq!(bird.notes().await.unwrap(), ["changed later", "removed later"]);
         in_time(nest.view::<Coin>().filled()).await.unwrap();
         assert_eq!(nest.view::<Coin>().all().await.unwrap(), [Coin { name: "a".into() }]);
-        bird.put("b".into(), 1).once("key").await.unwrap();
-        assert_eq!(coins(&nest, 0).await, "a", "a key isn't rewound");
+        assert_eq!(bird.put("b".into(), 1).once("key").await, Err(CallError::Discarded));
+        assert_eq!(bird.put("a".into(), 1).once("before").await.unwrap(), "a");
+        assert_eq!(coins(&nest, 0).await, "a");
 
         ctl.ok(&format!("restore purse-0 --copy {} --yes", newest_copy(&ctl, 0)));
         assert_eq!(coins(&nest, 0).await, "a b");

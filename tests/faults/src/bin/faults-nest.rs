@@ -1,5 +1,10 @@
 //! A nest for the tests of this package.
 
+use flock_faults::{deploys, nest_program};
+
 fn main() -> anyhow::Result<()> {
-    flock_faults::nest_program::run()
+    match std::env::args().nth(1).as_deref() {
+        Some(deploys::MODE) => deploys::serve(),
+        _ => nest_program::run(),
+    }
 }

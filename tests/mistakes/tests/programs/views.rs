@@ -36,6 +36,9 @@ fn visits(_: u64, visits: &u32) -> Visits {
 #[view("Busy rooms", of = Room)]
 fn bad_name(_: u64, _: &u32) {}
 
+#[view("rooms", of = Room, continues = "version 1")]
+fn made_up(_: u64, _: &u32) {}
+
 #[view("rooms")]
 fn without_species(_: u64, _: &u32) {}
 

@@ -1,6 +1,7 @@
 //! Random scenarios for real nests on simulated hosts. `cargo test` runs a few, and `tests/run` the
 //! ignored ones.
 
+mod deploys;
 mod invariants;
 mod runs;
 mod streams;

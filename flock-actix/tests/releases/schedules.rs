@@ -1,0 +1,188 @@
+//! Schedules that builds declare, change and remove.
+
+use std::time::{Duration, SystemTime};
+
+use flock_actix::reminders::Cron;
+use flock_actix::testing::MemoryStore;
+use flock_actix::{Bird, Clock, Flock, Hatch, Hatching, Reminder, StartError, Stored, species};
+
+use crate::deploys::{Deploys, has_problem, new_key};
+use crate::fields::assert_says;
+use crate::waiting::eventually;
+
+const DAY: u64 = 24 * 60;
+
+/// Each firing, with its time in minutes since 1970.
+type Runs = Vec<(String, u64)>;
+
+fn minutes(time: SystemTime) -> u64 {
+    time.duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs() / 60
+}
+
+/// Defines a build from its declared schedules, and from those that its `hatch` sets.
+macro_rules! build {
+    ($bird:ident { $($method:ident: $times:literal),* } $(hatch sets $name:literal: $set:literal)?) => {
+        #[derive(Hatch)]
+        struct $bird(Stored<Runs>, Clock);
+
+        #[species("nightly")]
+        impl $bird {
+            $(async fn hatch((): (), bird: &Hatching) -> anyhow::Result<Self> {
+                let mut me = Self::fill((), bird)?;
+                me.0.remind($name, Cron::new($set, "UTC")?)?;
+                Ok(me)
+            })?
+
+            $(#[schedule($times, zone = "UTC")]
+            fn $method(&mut self, due: SystemTime) {
+                self.0.write().push((stringify!($method).into(), minutes(due)));
+            })*
+
+            fn ring(&mut self, reminder: Reminder) {
+                self.0.write().push((format!("reminder {}", reminder.name), minutes(reminder.due)));
+            }
+
+            fn remind(&mut self, name: String) -> Result<(), String> {
+                self.0.remind(&name, Cron::new("0 9 * * *", "UTC").unwrap()).map_err(|it| it.to_string())
+            }
+
+            fn cancel(&mut self, name: String) {
+                self.0.cancel_reminder(&name);
+            }
+
+            fn take_runs(&mut self) -> (Runs, u64) {
+                (std::mem::take(&mut self.0.write()), minutes(self.1.now()))
+            }
+        }
+    };
+}
+
+build!(Both { digest: "0 3 * * *", invoices: "0 4 * * *" });
+build!(One { digest: "0 3 * * *" });
+build!(Renamed { summary: "0 3 * * *" });
+build!(Later { digest: "0 5 * * *" });
+build!(Empty {});
+build!(InHatch {} hatch sets "digest": "0 3 * * *");
+build!(Wrong { digest: "0 25 * * *" });
+
+struct Nights(Deploys);
+
+impl Nights {
+    /// It is noon, and nothing has fired since.
+    async fn of<B: Bird<Args = ()>>(needs_start: bool) -> Self {
+        let nights = Self(Deploys::of::<B>().await);
+        if needs_start {
+            nights.0.nest().start_or_get::<B>("nightly", ()).await.unwrap();
+        }
+        eventually(async || nights.0.nest().count().await == 1).await;
+        nights.until(12 * 60).await;
+        nights
+    }
+
+    async fn deploy<B: Bird>(&mut self) {
+        self.0.deploy::<B>().await;
+        eventually(async || self.0.nest().count().await == 1).await;
+    }
+
+    fn bird(&self) -> flock_actix::BirdRef<Both> {
+        self.0.nest().bird("nightly").unwrap()
+    }
+
+    /// Lets the time pass until this minute of a day. Returns what has fired, with the hours.
+    async fn until(&self, minute: u64) -> String {
+        let take = async || self.bird().take_runs().once(new_key()).await.unwrap();
+        let (mut runs, now) = take().await;
+        let span = 1 + (minute + DAY - 1 - now % DAY) % DAY;
+        self.0.flock.advance(Duration::from_mins(span)).await;
+        runs.extend(take().await.0);
+        runs.iter()
+            .map(|(name, due)| format!("{name} {}", due % DAY / 60))
+            .collect::<Vec<_>>()
+            .join(", ")
+    }
+
+    async fn night(&self) -> String {
+        self.until(12 * 60).await
+    }
+}
+
+#[simulated::test]
+async fn only_the_schedules_in_the_code_fire_and_other_reminders_stay() {
+    let mut nights = Nights::of::<Both>(false).await;
+    nights.bird().remind("tea".into()).await.unwrap().unwrap();
+    assert_eq!(nights.night().await, "digest 3, invoices 4, reminder tea 9");
+    nights.deploy::<One>().await;
+    assert_eq!(nights.night().await, "digest 3, reminder tea 9");
+    nights.deploy::<Empty>().await;
+    assert_eq!(nights.night().await, "reminder tea 9");
+    nights.deploy::<Both>().await;
+    assert_eq!(nights.night().await, "digest 3, invoices 4, reminder tea 9");
+    assert_eq!(nights.0.nest().health().problems, []);
+    assert_says(
+        nights.bird().remind("digest".into()).await.unwrap().unwrap_err(),
+        &["choose another"],
+    );
+}
+
+#[simulated::test]
+async fn a_renamed_schedule_fires_each_time_once_through_a_deploy_and_a_rollback() {
+    let mut nights = Nights::of::<One>(false).await;
+    assert_eq!(nights.until(3 * 60 + 1).await, "digest 3");
+    nights.deploy::<Renamed>().await;
+    assert_eq!(nights.night().await, "");
+    assert_eq!(nights.until(3 * 60 + 1).await, "summary 3");
+    nights.deploy::<One>().await;
+    assert_eq!(nights.night().await, "");
+    assert_eq!(nights.night().await, "digest 3");
+}
+
+#[simulated::test]
+async fn a_schedule_with_a_new_time_fires_once_in_the_night_of_its_deploy() {
+    let mut nights = Nights::of::<One>(false).await;
+    assert_eq!(nights.until(4 * 60).await, "digest 3");
+    nights.deploy::<Later>().await;
+    assert_eq!(nights.night().await, "");
+    assert_eq!(nights.night().await, "digest 5");
+    assert_eq!(nights.until(4 * 60).await, "");
+    nights.deploy::<One>().await;
+    assert_eq!(nights.night().await, "digest 3");
+    assert_eq!(nights.night().await, "digest 3");
+}
+
+#[simulated::test]
+async fn a_method_takes_over_the_schedule_that_hatch_has_set_under_its_name_and_gives_it_back() {
+    let mut nights = Nights::of::<InHatch>(true).await;
+    nights.deploy::<One>().await;
+    assert_eq!(nights.night().await, "digest 3");
+    assert_eq!(nights.0.nest().health().problems, []);
+    nights.deploy::<InHatch>().await;
+    assert_eq!(nights.night().await, "reminder digest 3");
+}
+
+#[simulated::test]
+async fn a_schedule_that_hatch_no_longer_sets_is_named_until_it_is_cancelled() {
+    let mut nights = Nights::of::<InHatch>(true).await;
+    nights.bird().remind("tea".into()).once(new_key()).await.unwrap().unwrap();
+    nights.deploy::<InHatch>().await;
+    assert_eq!(nights.night().await, "reminder digest 3, reminder tea 9");
+    assert_eq!(nights.0.nest().health().problems, []);
+    nights.deploy::<Empty>().await;
+    has_problem(
+        nights.0.nest(),
+        &["the schedule \"digest\", which `hatch` no longer sets", "(nightly)"],
+    )
+    .await;
+    nights.bird().cancel("digest".into()).once(new_key()).await.unwrap();
+    eventually(async || nights.0.nest().health().problems.is_empty()).await;
+}
+
+#[simulated::test]
+async fn a_nest_and_a_check_refuse_a_schedule_that_they_can_not_follow() {
+    let builder = || Flock::builder("test").store(MemoryStore::new());
+    let error = builder().species::<Wrong>().local().await.unwrap_err();
+    assert!(matches!(error, StartError::BadSchedule { .. }), "{error}");
+    assert_says(error, &["nightly", "in the method `digest`"]);
+    assert_says(builder().species::<Wrong>().check().await.unwrap_err(), &["`digest`"]);
+    let sleepy = builder().species::<One>().idle_after::<One>(Duration::from_secs(1));
+    assert_says(sleepy.local().await.unwrap_err(), &["remove `idle_after`"]);
+}

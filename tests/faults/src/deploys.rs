@@ -1,0 +1,231 @@
+//! Transfers run through a canary, a deploy, a rollback and a second deploy, on nests that are processes.
+//! The birds and their checks come from `flock-workloads`. This adds a client that queries the view in SQL.
+
+use std::io::Read as _;
+use std::path::Path;
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use flock_actix::Flock;
+use flock_workloads::deploys::{self, Build, FLOCK, Fault, SQL_VIEW, STEPS, Transfer};
+pub use flock_workloads::deploys::{Check, Mistake};
+use harness::{PATIENCE, Postgres, Process, TempDir};
+use tokio::runtime::Runtime;
+
+use crate::cluster::Store;
+
+/// The argument that makes the nests' program call [`serve`].
+pub const MODE: &str = "deploys";
+
+const HOSTS: usize = 2;
+const CALLERS: u64 = 6;
+
+/// At least this many transfers follow each change of the nests.
+const ROUND: usize = 120;
+
+/// What a run has done.
+#[derive(Debug)]
+pub struct Tally {
+    /// Transfers that were answered, and then found in the view.
+    pub transfers: usize,
+    /// Queries in SQL.
+    pub sql_queries: u64,
+    /// Times of the schedule that have fired.
+    pub firings: usize,
+}
+
+/// Runs a nest until standard input ends. Its first line says which.
+pub fn serve() -> Result<()> {
+    let mut line = String::new();
+    std::io::stdin().read_line(&mut line)?;
+    let (store, build, mistake): (String, Build, Option<Mistake>) = serde_json::from_str(&line)?;
+    let runtime = Runtime::new()?;
+    let nest =
+        runtime.block_on(build.add_to(Flock::builder(FLOCK).store(store), mistake).join())?;
+    println!("up");
+    std::io::stdin().read_exact(&mut [0]).ok();
+    let departure = runtime.block_on(async { nest.leave().await })?;
+    ensure!(departure.left_behind.is_empty(), "{departure:?}");
+    Ok(())
+}
+
+/// Runs all steps. The inner error names the first check that has failed.
+pub fn run(
+    program: &Path,
+    store: Store,
+    mistake: Option<Mistake>,
+) -> Result<Result<Tally, (Check, String)>> {
+    let database = Arc::new(Database::new(store)?);
+    let run = Run { program, database, mistake, runtime: Runtime::new()?, load: Arc::default() };
+    let outcome = run.all_steps();
+    run.load.is_over.store(true, Relaxed);
+    match outcome.map_err(anyhow::Error::downcast::<Fault>) {
+        Ok(tally) => Ok(Ok(tally)),
+        Err(fault) => fault.map(|it| Err((it.check, it.what))),
+    }
+}
+
+struct Run<'a> {
+    program: &'a Path,
+    mistake: Option<Mistake>,
+    /// Declared before the database, so that its clients end first.
+    runtime: Runtime,
+    database: Arc<Database>,
+    load: Arc<Load>,
+}
+
+#[derive(Default)]
+struct Load {
+    accounts: AtomicU64,
+    is_over: AtomicBool,
+    next_id: AtomicU64,
+    answered: Mutex<Vec<Transfer>>,
+    sql_queries: AtomicU64,
+    fault: Mutex<Option<Fault>>,
+}
+
+impl Run<'_> {
+    fn all_steps(&self) -> Result<Tally> {
+        let mut nests: Vec<_> =
+            (0..HOSTS).map(|_| self.start(Build::Old)).collect::<Result<_>>()?;
+        let builder = || Flock::builder(FLOCK).store(self.database.url());
+        let client = self.runtime.block_on(builder().join())?;
+        until(|| Ok(self.runtime.block_on(deploys::audit(&client, &[]))?))?;
+        until(|| self.database.sum())?;
+        self.load.accounts.store(STEPS[0].accounts, Relaxed);
+        let call = |_| self.runtime.spawn(self.load.clone().call(client.clone()));
+        let mut tasks: Vec<_> = (0..CALLERS).map(call).collect();
+        let load = self.load.clone();
+        let database = self.database.clone();
+        tasks.push(self.runtime.spawn_blocking(move || load.query(&database)));
+
+        for (number, step) in STEPS.iter().enumerate() {
+            if number == 1 {
+                // It needs a bird that stands still.
+                until(|| self.runtime.block_on(deploys::check_new_build(builder())))?;
+            }
+            self.load.accounts.store(step.accounts, Relaxed);
+            for nest in nests.iter_mut().take(step.hosts).filter(|(build, _)| *build != step.build)
+            {
+                let (_, old) = std::mem::replace(nest, self.start(step.build)?);
+                self.load.await_round()?;
+                old.write_line("leave")?;
+                old.ends(PATIENCE)?;
+            }
+            self.load.await_round()?;
+        }
+
+        let fired = || self.runtime.block_on(deploys::times_fired(&client, true));
+        let before = until(|| Ok(fired()?))?;
+        let firings =
+            until(|| Some(fired()?).filter(|it| *it > before).context("no time has fired since"))?;
+        self.load.is_over.store(true, Relaxed);
+        tasks.into_iter().try_for_each(|it| self.runtime.block_on(it))?;
+        self.load.check()?;
+        let transfers = self.load.answered.lock().unwrap().clone();
+        until(|| Ok(self.runtime.block_on(deploys::audit(&client, &transfers))?))?;
+        let sum = self.database.sum()?;
+        if sum != 0 {
+            Check::Balances.fails(format!("the balances in SQL add up to {sum}"))?
+        }
+        Ok(Tally {
+            transfers: transfers.len(),
+            sql_queries: self.load.sql_queries.load(Relaxed),
+            firings,
+        })
+    }
+
+    fn start(&self, build: Build) -> Result<(Build, Process)> {
+        let mut process = Process::start(Command::new(self.program).arg(MODE))?;
+        process.tell(&(self.database.url(), build, self.mistake))?;
+        process.next_line(PATIENCE)?;
+        Ok((build, process))
+    }
+}
+
+impl Load {
+    async fn call(self: Arc<Self>, client: Flock) {
+        while !self.is_over.load(Relaxed) {
+            let id = self.next_id.fetch_add(1, Relaxed);
+            let transfer = Transfer::new(id, self.accounts.load(Relaxed), rand::random());
+            match transfer.make(&client, [Build::Old, Build::New][id as usize % 2]).await {
+                Ok(()) => self.answered.lock().unwrap().push(transfer),
+                Err(fault) => _ = self.fault.lock().unwrap().get_or_insert(fault),
+            }
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+
+    fn query(&self, database: &Database) {
+        while !self.is_over.load(Relaxed) {
+            if let Err(error) = database.sum() {
+                let fault = Fault { check: Check::Queries, what: format!("in SQL: {error:#}") };
+                self.fault.lock().unwrap().get_or_insert(fault);
+            }
+            self.sql_queries.fetch_add(1, Relaxed);
+            std::thread::sleep(Duration::from_millis(100));
+        }
+    }
+
+    fn check(&self) -> Result<(), Fault> {
+        self.fault.lock().unwrap().clone().map_or(Ok(()), Err)
+    }
+
+    fn await_round(&self) -> Result<()> {
+        let answered = || self.answered.lock().unwrap().len();
+        let wanted = answered() + ROUND;
+        until(|| {
+            ensure!(answered() >= wanted || self.check().is_err(), "the transfers don't get on");
+            Ok(())
+        })?;
+        Ok(self.check()?)
+    }
+}
+
+enum Database {
+    Sqlite(TempDir),
+    Postgres(Postgres),
+}
+
+impl Database {
+    fn new(store: Store) -> Result<Self> {
+        Ok(match store {
+            Store::Sqlite => Self::Sqlite(TempDir::new()?),
+            Store::Postgres => Self::Postgres(Postgres::start()?),
+        })
+    }
+
+    fn url(&self) -> String {
+        match self {
+            Self::Sqlite(folder) => format!("sqlite:{}", folder.path().join("store.db").display()),
+            Self::Postgres(server) => server.url(),
+        }
+    }
+
+    /// The sum of all balances, by the view in SQL.
+    fn sum(&self) -> Result<i64> {
+        let sql = format!("SELECT coalesce(sum(euros), 0) FROM {SQL_VIEW}");
+        match self {
+            Self::Postgres(server) => Ok(server.query(&sql)?.trim().parse()?),
+            Self::Sqlite(folder) => {
+                let db = rusqlite::Connection::open(folder.path().join("store.db"))?;
+                db.busy_timeout(PATIENCE)?;
+                Ok(db.query_row(&sql, [], |row| row.get(0))?)
+            }
+        }
+    }
+}
+
+/// Repeats `attempt` until it succeeds. Returns its last error if that takes too long.
+fn until<T>(attempt: impl Fn() -> Result<T>) -> Result<T> {
+    let end = Instant::now() + PATIENCE;
+    loop {
+        match attempt() {
+            Err(_) if Instant::now() < end => std::thread::sleep(Duration::from_millis(50)),
+            outcome => return outcome,
+        }
+    }
+}
