@@ -107,6 +107,8 @@ impl Links {
         }
         let welcome = HandshakeFrame::Welcome(self.hello(hello.link, hello.nonce)).encode();
         let me = self.id();
+        // The peer sends calls as soon as it is welcomed, so a leave must wait for a busy thread to open the link.
+        let arriving = self.arriving.clone();
         if connection.outgoing.write_all(&welcome).await.is_err() || self.id() != me {
             return;
         }
@@ -121,6 +123,7 @@ impl Links {
         self.executors.clone().at(hello.worker).spawn(async move {
             connection.move_here();
             self.open_incoming(&link, connection);
+            drop(arriving);
         });
     }
 

@@ -41,6 +41,8 @@ pub(crate) struct Links {
     /// closing a link replaces the whole table.
     pub(super) outgoing: ArcSwap<LinkTable>,
     pub(super) open: Mutex<OpenLinks>,
+    /// Has a further reference for each link that was welcomed, and isn't in `open` yet.
+    pub(super) arriving: Arc<()>,
     pub(super) clock: Mutex<ClockOffsets>,
     pub(super) proofs: Mutex<Proofs>,
     pub(crate) counts: LinkCounts,
@@ -106,6 +108,7 @@ impl Links {
             view: ArcSwap::new(nobody),
             outgoing: ArcSwap::default(),
             open: Mutex::default(),
+            arriving: Arc::default(),
             clock: Mutex::default(),
             proofs: Mutex::default(),
             counts: LinkCounts::default(),
@@ -187,7 +190,10 @@ impl Links {
         }
     }
 
-    fn may_leave(&self) -> bool {
+    pub(super) fn may_leave(&self) -> bool {
+        if Arc::strong_count(&self.arriving) > 1 {
+            return false;
+        }
         let open = lock(&self.open);
         // Wait for the peers to close their data links to this nest. Each peer does so when it
         // learns that this nest has left.

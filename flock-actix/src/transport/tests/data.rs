@@ -7,11 +7,13 @@ use flock_proto::{Hlc, Input, NestId, NestName};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
+use crate::runtime::host::Host;
 use crate::runtime::lock;
+use crate::runtime::threads::Threads;
 use crate::transport::hello::{HandshakeFrame, LinkKind};
 use crate::transport::interface::{DataLink, LinkError, Links};
 use crate::transport::tests::fixture::{
-    body, body_of, body_with, data, no_frame_is_both_delivered_and_returned, until,
+    body, body_of, body_on, body_with, data, no_frame_is_both_delivered_and_returned, until,
 };
 use crate::transport::{Identity, LinkConfig};
 
@@ -41,6 +43,22 @@ async fn a_peer_that_has_left_is_not_dialled_while_it_is_still_in_the_view() {
     assert!(a.links.data(b.id, None).is_none());
     a.knows(&[&a]);
     assert!(lock(&a.links.open).departed.is_empty());
+}
+
+#[tokio::test]
+async fn a_nest_does_not_leave_while_a_welcomed_link_waits_for_its_thread() {
+    let threads = Threads::start(&Host::default(), "b", 1).await.unwrap();
+    let a = body("a", 1).await;
+    let b = body_on(threads.executors.clone(), ("canaries", "b", 2), LinkConfig::default()).await;
+    a.knows(&[&a, &b]);
+    let (release, blocked) = std::sync::mpsc::channel::<()>();
+    threads.executors.at(None).spawn(async move { blocked.recv() });
+    a.links.data(b.id, None).unwrap().append(&data("call"), &[]).unwrap();
+    until(|| a.links.written.read()[0] > 0).await;
+    assert!(!b.links.may_leave());
+    drop(release);
+    until(|| *lock(&b.heard.frames) == [data("call")]).await;
+    threads.stop();
 }
 
 #[tokio::test]

@@ -96,6 +96,14 @@ pub(super) async fn body_of(flock: &str, name: &str, id: u64) -> Body {
 }
 
 pub(super) async fn body_with(flock: &str, name: &str, id: u64, plan: LinkConfig) -> Body {
+    body_on(Executors::here(), (flock, name, id), plan).await
+}
+
+pub(super) async fn body_on(
+    executors: Executors,
+    (flock, name, id): (&str, &str, u64),
+    plan: LinkConfig,
+) -> Body {
     let door =
         Listener::open(&Host::default(), &["127.0.0.1:0".parse().unwrap()], &[]).await.unwrap();
     let (id, name) = (NestId(id), NestName::new(name).unwrap());
@@ -108,7 +116,7 @@ pub(super) async fn body_with(flock: &str, name: &str, id: u64, plan: LinkConfig
         workers: 0,
     };
     let heard = Arc::new(Heard::default());
-    let links = Links::new(me, plan, Executors::here(), heard.clone(), heard.clone());
+    let links = Links::new(me, plan, executors, heard.clone(), heard.clone());
     links.accept(door);
     Body { id, name, address, links, heard }
 }
