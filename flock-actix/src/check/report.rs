@@ -111,6 +111,11 @@ impl Report {
             (3, "INCOMPLETE: no fault was found, but not everything could be checked.")
         } else if has(Verdict::Stranded) {
             (0, "PASSED: this build reads all these values, but a rollback would strand birds.")
+        } else if self.views.iter().any(|it| it.verdict == ViewVerdict::Filled && it.birds > 0) {
+            (
+                0,
+                "PASSED: this build reads all these values, but a view can't be queried until it is filled.",
+            )
         } else {
             (0, "PASSED: this build reads all these values.")
         }

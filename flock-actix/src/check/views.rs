@@ -156,7 +156,9 @@ fn same_rows(busy: usize) -> String {
     let same = "its rows are those of the stored version";
     match busy {
         0 => same.into(),
-        _ => format!("{same}; birds that were too busy to compare: {busy}"),
+        _ => format!(
+            "{same}; {busy} birds changed during the check and were left out, which is usual under load"
+        ),
     }
 }
 

@@ -167,7 +167,7 @@ async fn a_bird_that_a_rollback_would_strand_is_named_until_it_fits_or_the_way_b
     add(flock.nest(), 3, 100).await;
     has_problem(
         flock.nest(),
-        &["a rollback would strand", "version 2 of Cents", "wallet-1, wallet-2"],
+        &["are stranded without", "version 2 of Cents", "wallet-1, wallet-2"],
     )
     .await;
     flock.nest().leave().await.unwrap();

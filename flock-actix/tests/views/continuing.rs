@@ -171,6 +171,7 @@ on!(memory: a_bird_of_a_withdrawn_build_is_left_out_until_it_can_be_read);
 async fn a_bird_of_a_withdrawn_build_is_left_out_until_it_can_be_read(site: &Site) {
     run_old_build(site).await;
     let canary = nest::<New, anew::Row>(site).await;
+    until_reported(&canary, &["the view tills", "nests run two versions of it"]).await;
     set(&canary, 3, 350).await;
     canary.leave().await.unwrap();
 

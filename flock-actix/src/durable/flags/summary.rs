@@ -62,8 +62,9 @@ impl fmt::Display for Group {
                  Then run `flockctl unflag NAME`",
             ),
             Flag::Stranded => (
-                format!("a rollback would strand, as they need {subject}"),
-                "The previous build can't run them. Change their values so that they fit, or roll forward",
+                format!("are stranded without {subject}"),
+                "A build with the older version can't run them. Keep the newer build, or before a rollback let it \
+                 change their values so that they fit",
             ),
             Flag::LeftOutOfView => (
                 format!("are left out of {subject}, as this build can't read them"),

@@ -123,7 +123,8 @@ impl Hatching {
             {
                 bail!(
                     "its stored state has version {stored}, but this build knows only version \
-                 {version}; deploy the newer build, or run `flockctl undo-upgrade`"
+                 {version}; deploy the newer build. As a last resort, which can lose changes, run \
+                 `flockctl undo-upgrade`"
                 )
             }
             Some(stored) => {

@@ -71,6 +71,7 @@ pub(crate) enum Trouble {
     NotDeclared,
     RowsDiffer,
     NotInSql,
+    HasRival,
 }
 
 impl KeptView {

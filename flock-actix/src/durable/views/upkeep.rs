@@ -21,6 +21,9 @@ use crate::runtime::watched::Watched;
 use crate::store::views::{Declaration, LEASE, ListedView, ViewId, ViewStore};
 use crate::store::{Store, StoreError};
 
+const HAS_RIVAL: &str = "nests run two versions of it, so its queries fail while birds change. Finish the deploy, \
+                         or take it back. With `continues`, both builds could share the rows";
+
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 const RENEW_AFTER: Duration = Duration::from_millis(1500);
 
@@ -170,7 +173,13 @@ impl Upkeep {
             show_at: Instant::now(),
         };
         let duty = self.duties.entry(declaration.id).or_insert_with(new);
-        duty.situation.set(situation_of(declaration, all));
+        let situation = situation_of(declaration, all);
+        duty.situation.set(situation);
+        storage.views.report(
+            declaration.name,
+            Trouble::HasRival,
+            situation.has_rival.then(|| HAS_RIVAL.into()),
+        );
         // A fill ends only if a store of the user's panics.
         duty.fill.try_join_next();
         if duty.fill.is_empty() {

@@ -27,8 +27,9 @@ struct Flagged {
 pub(super) fn list(client: &Client, output: &Output) -> Result {
     let document = client.get("flagged", &[]).map_err(|it| it.hint_for(Code::NotFound, TOO_OLD))?;
     let List { birds, more } = client.read(&document)?;
+    let outcome = if birds.is_empty() { Ok(()) } else { Err(Code::Problems.because("")) };
     if output.is_json || birds.is_empty() {
-        return output.result(&document, "no bird is flagged");
+        return output.result(&document, "no bird is flagged").and(outcome);
     }
     let row = |it: Flagged| [it.name, it.species, it.flag.replace('_', " "), it.subject];
     let rows = birds.into_iter().map(|it| row(it).map(Field::text).into());
@@ -37,7 +38,7 @@ pub(super) fn list(client: &Client, output: &Output) -> Result {
         output.note("there may be more; they appear as these are lowered");
     }
     output.note("`flockctl status` says what to do");
-    Ok(())
+    outcome
 }
 
 pub(super) fn lower(client: &Client, output: &Output, Unflag { name, species }: &Unflag) -> Result {
