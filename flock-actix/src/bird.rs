@@ -329,6 +329,9 @@ pub trait Hears<M: Wire>: Bird + Handler<M> {
     /// Set if that method takes the result of a job.
     #[doc(hidden)]
     const JOB: Option<crate::durable::jobs::job::JobType> = None;
+    /// Set if that method takes the reports of this type of job.
+    #[doc(hidden)]
+    const PROGRESS_OF: Option<std::any::TypeId> = None;
     /// Whether a hand-written handler answers the message with a `Result`.
     #[doc(hidden)]
     const HANDLER_MAY_FAIL: bool = false;

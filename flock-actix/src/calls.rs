@@ -7,6 +7,7 @@
 // - `bird_ref`: a reference to a bird.
 // - `request`: a call, from `BirdRef::send` to its outcome.
 // - `durable_call`: a call with a key, or one that reads fresh state.
+// - `until_some`: a call that waits for an outcome.
 // - `recipient`: a reference to a bird of any species that accepts a certain message.
 // - `follow`: begins to follow a bird. `following`: the stream of a follower.
 // - `measurement`: records calls for metrics and traces.
@@ -20,11 +21,13 @@ mod measurement;
 pub(crate) mod recipient;
 pub(crate) mod request;
 pub(crate) mod router;
+pub(crate) mod until_some;
 
 pub use crate::bird::Chirp;
 pub use crate::calls::durable_call::DurableCall;
 pub use crate::calls::recipient::{BirdRecipient, RecipientRequest};
 pub use crate::calls::request::{Outgoing, Reply};
 pub use crate::calls::router::{Call, Cast};
+pub use crate::calls::until_some::UntilSome;
 pub use crate::error::CallError;
 pub use crate::flock::router::Router;

@@ -150,6 +150,8 @@ pub(crate) struct DataPlane {
     /// Set before the first hatch if the nest has a store.
     pub(crate) store: OnceLock<Box<dyn BirdStore>>,
     pub(crate) service: Box<dyn Service>,
+    /// Set with the store.
+    pub(crate) job_service: OnceLock<service::JobService>,
     pending: PendingCalls,
     parked: Mutex<VecDeque<Parked>>,
     /// The total size of queued messages from other nests. Only large messages are counted.
@@ -197,6 +199,7 @@ impl DataPlane {
             links: OnceLock::new(),
             workers: OnceLock::new(),
             store: OnceLock::new(),
+            job_service: OnceLock::new(),
             service,
             pending: PendingCalls::new(),
             parked: Mutex::default(),

@@ -141,9 +141,9 @@ impl Directory {
         lock(&self.written).elapsed()
     }
 
-    /// A running nest on this store that reads only records of an older format than this one.
-    pub(crate) fn nest_before_format(&self, format: u8) -> Option<NestName> {
-        self.listing().nest_before_format(format, &lock(&self.members))
+    /// The running nests on this store that read only records of an older format than this one.
+    pub(crate) fn nests_before_format(&self, format: u8) -> Vec<NestName> {
+        self.listing().nests_before_format(format, &lock(&self.members))
     }
 
     /// Writes this nest's row, and then reads the others. Because of this order, of two nests that

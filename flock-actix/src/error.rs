@@ -133,6 +133,12 @@ pub enum StartError {
     /// A species was added twice, or two species have the same present or former name.
     #[error("the species {0:?} was added twice, or another species has the same wire name")]
     DuplicateSpecies(&'static str),
+    /// Two types of job have this name, and one of them has limits, which nests count by name.
+    #[error(
+        "two types of job are called {0}, so they would share their limits; rename one, and put \
+         `#[message(alias = \"Done<{0}>\")]` above its method if such jobs are stored"
+    )]
+    DuplicateJob(&'static str),
     /// The weight is larger than 64.
     #[error("the weight {0} is too large; the largest is {max}", max = flock_proto::MAX_WEIGHT)]
     BadWeight(u32),

@@ -9,7 +9,7 @@
 //! - `stored`: what the store keeps about one bird. `as_json` shows its state.
 //! - `sleepers`: searches the birds that exist only in the store. `stored_counts` counts them.
 //! - `views`: lists the views.
-//! - `failing`: lists the work that fails.
+//! - `failing`: lists the work that fails. `jobs`: the figures of each type of job.
 //! - `copies`: lists and shows kept copies. `walk`: visits the stored birds of a species.
 //! - `species`: the figures of each species and message.
 //! - `rates`: turns counters into rates.
@@ -18,6 +18,7 @@ mod as_json;
 pub(crate) mod birds;
 pub(crate) mod copies;
 pub(crate) mod failing;
+mod jobs;
 pub(crate) mod overview;
 mod rates;
 pub(crate) mod reminders;
@@ -86,6 +87,7 @@ pub(crate) enum Query {
         with_state: bool,
     },
     Failing,
+    Jobs,
     /// This and the next two are only for nests that have a store. The lists have names of species.
     Sleepers(birds::Search, Vec<String>),
     StoredCounts(Vec<String>),
@@ -263,6 +265,7 @@ impl Inspector {
             Query::Stored { name, with_state } => {
                 json!(stored::read(flock, name, with_state).await?)
             }
+            Query::Jobs => json!(jobs::of_nest(flock)),
             Query::Failing => json!(failing::Share::of(flock)),
             Query::Sleepers(search, species) => {
                 json!(self.find_sleepers(&search, &species, patience).await)

@@ -10,5 +10,6 @@ pub use crate::durable::jobs::done::Done;
 pub use crate::durable::jobs::job::{Job, JobInfo};
 pub use crate::durable::jobs::leave::CutOffAttempt;
 pub use crate::durable::jobs::policy::JobPolicy;
+pub use crate::durable::jobs::progress::JobProgress;
 pub use crate::durable::jobs::stored::{FailureKind, JobFailure};
 pub use crate::error::JobError;

@@ -15,6 +15,8 @@ pages! {
     #[cfg(feature = "cron")] BuildReminders "../../docs/build/reminders.md"
     BuildExactlyOnce "../../docs/build/exactly-once.md"
     #[cfg(feature = "testing")] BuildJobs "../../docs/build/jobs.md"
+    BuildLimits "../../docs/build/limits.md"
+    #[cfg(feature = "testing")] BuildProgress "../../docs/build/progress.md"
     #[cfg(feature = "testing")] BuildViews "../../docs/build/views.md"
     BuildReleases "../../docs/build/releases.md"
     OperateJoining "../../docs/operate/joining.md"

@@ -2,13 +2,15 @@
 //!
 //! - `end_request`: the steps of one stop or deletion. `erasure`: what an erasure does after its deletion.
 //! - `resume`: drops or releases the messages that wait in an outbox.
-//! - `remedy`: retries or drops failing work.
+//! - `remedy`: retries or drops failing work. `job_control`: pauses jobs, and restarts attempts and birds.
 //! - `restore`: restores a bird from a copy, and takes back an upgrade.
 //! - `unflag`: lists and lowers the flags of birds.
 //! - `view_removal`: removes a view.
 
 pub(crate) mod end_request;
 pub(crate) mod erasure;
+#[cfg(feature = "http")]
+mod job_control;
 #[cfg(feature = "http")]
 pub(crate) mod remedy;
 #[cfg(feature = "http")]

@@ -39,6 +39,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
     let mut mistakes = Mistakes::default();
     let options = SpeciesOptions::read(options, &mut mistakes);
     let species = Species { ty: (*block.self_ty).clone(), ident, options };
+    block.items.extend(species.options.jobs.iter().enumerate().map(ignore_result));
     let hooks = Hooks::take(&mut block.items, &mut mistakes).implement(&species);
     let read = |item: &mut ImplItem| match item {
         ImplItem::Fn(function) => mistakes.note(Method::read(function, &species)).flatten(),
@@ -52,6 +53,12 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
     let (declaration, calls) = (species.declare(&methods), calls::define(&methods, &species));
     let on_demand = schedule::start_on_demand(&methods, &species);
     Ok(quote!(#mistakes #block #hooks #(#messages)* #(#handlers)* #on_demand #declaration #calls))
+}
+
+/// The method for a job in `jobs(…)`.
+fn ignore_result((number, job): (usize, &Type)) -> ImplItem {
+    let name = quote::format_ident!("__flock_ignore_result_{number}", span = at(job));
+    syn::parse_quote_spanned!(at(job)=> fn #name(&self, _: ::flock_actix::jobs::Done<#job>) {})
 }
 
 fn read_block(item: TokenStream) -> Result<(ItemImpl, Ident)> {

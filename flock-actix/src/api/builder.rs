@@ -38,7 +38,7 @@ use crate::delivery::receive::FrameReceiver;
 use crate::delivery::species::SpeciesTable;
 use crate::delivery::{self, DataPlane};
 use crate::directory::Directory;
-use crate::durable::jobs::slots::JobKinds;
+use crate::durable::jobs::nest_jobs::{self, JobKinds};
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::Client;
 use crate::durable::storage::clocks::Clocks;
@@ -140,6 +140,7 @@ struct Opened {
     address: Option<SocketAddr>,
     store: Option<Arc<dyn Store>>,
     views: OwnViews,
+    paused_jobs: std::collections::BTreeSet<String>,
     #[cfg(feature = "http")]
     site: Arc<crate::http::Site>,
 }
@@ -482,6 +483,7 @@ impl Builder {
         if let Some(name) = self.duplicate {
             return Err(StartError::DuplicateSpecies(name));
         }
+        nest_jobs::check_names(&self.job_kinds)?;
         if let Some(weight) = self.chosen.weight.filter(|weight| *weight > MAX_WEIGHT) {
             return Err(StartError::BadWeight(weight));
         }
@@ -521,6 +523,7 @@ impl Builder {
             let address = networked.then(|| advertised.clone());
             self.enter_directory(store, &threads.executors, &name, address).await?;
         }
+        let paused_jobs = self.read_pauses(store.clone(), &threads.executors).await;
         let (joining, joined) = oneshot::channel();
         let is_in_simulator = self.host.is_in_simulator();
         let opened = Opened {
@@ -531,6 +534,7 @@ impl Builder {
             address,
             store,
             views,
+            paused_jobs,
             #[cfg(feature = "http")]
             site: http.site.clone(),
         };
@@ -591,6 +595,7 @@ impl Builder {
             let storage =
                 Storage::new(client, self.directory.clone(), plane.settings.keep_copies_for);
             storage.jobs.set_kinds(self.job_kinds);
+            storage.jobs.set_paused(&opened.paused_jobs);
             store::start(storage, &plane, &core, executors, opened.views);
         }
         let (flock, id) = (self.flock, nest.id());

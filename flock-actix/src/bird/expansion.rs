@@ -9,6 +9,7 @@ mod error_text;
 mod notice;
 mod unit_as_empty;
 
+use std::any::TypeId;
 use std::fmt::Display;
 use std::marker::PhantomData;
 use std::str::FromStr;
@@ -25,6 +26,7 @@ use crate::bird::fields::{FromHatching, Hatch, Part};
 use crate::bird::stored_part::{StoredField, StoredPart};
 use crate::durable::jobs::done::Done;
 use crate::durable::jobs::job::{Job, JobType};
+use crate::durable::jobs::progress::JobProgress;
 use crate::store::Capabilities;
 
 /// Finds out which traits a concrete type implements. An inherent constant takes precedence over that
@@ -71,6 +73,11 @@ impl<J: Job> Probe<Done<J>> {
     pub const JOB: Option<JobType> = Some(JobType::of::<J>());
 }
 
+impl<J: Job, T> Probe<JobProgress<J, T>> {
+    /// The job whose report this message is.
+    pub const PROGRESS_OF: Option<TypeId> = Some(TypeId::of::<J>());
+}
+
 /// The constants of a [`Probe`] whose type lacks the trait.
 pub trait Otherwise {
     /// For all types but `Result`.
@@ -91,6 +98,8 @@ pub trait Otherwise {
     const ID_PREFIX: Option<&'static str> = None;
     /// For any message but `Done`.
     const JOB: Option<JobType> = None;
+    /// For any message but `JobProgress`.
+    const PROGRESS_OF: Option<TypeId> = None;
 }
 
 impl<T> Otherwise for Probe<T> {}

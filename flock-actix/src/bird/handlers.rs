@@ -19,6 +19,8 @@ pub(crate) struct Accepted {
     pub(crate) is_method: bool,
     /// Set if the message is the result of a job.
     pub(crate) job: Option<JobType>,
+    /// Set if it is a report of this type of job.
+    pub(crate) progress_of: Option<TypeId>,
     pub(crate) schedule: Option<&'static DeclaredSchedule>,
     /// Decodes a stored message without handling it.
     pub(crate) read: ReadMessage,
@@ -53,6 +55,10 @@ impl Handlers {
         {
             species.handled.count(message());
         }
+    }
+
+    pub(crate) fn for_progress_of(&self, job: TypeId) -> Option<&'static Accepted> {
+        self.all().find(|it| it.progress_of == Some(job))
     }
 
     pub(crate) fn named(&self, name: &str) -> Option<&'static Accepted> {

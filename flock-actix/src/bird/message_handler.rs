@@ -100,6 +100,7 @@ impl<B: Actor<Context = Context<B>>> MessageHandler<B> {
             message_type: TypeId::of::<M>(),
             is_method: B::METHOD.is_some(),
             job: B::JOB,
+            progress_of: B::PROGRESS_OF,
             schedule: None,
             read: if B::DURABLE {
                 stored_part::read_message::<M>

@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::envelope::Envelope;
+use crate::delivery::pending_calls::DecodeAnswer;
 use crate::error::CallError;
 
 impl DataPlane {
@@ -16,11 +17,23 @@ impl DataPlane {
     pub(crate) fn call_encoded<R: DeserializeOwned + Send + 'static>(
         self: &Arc<Self>,
         name: &str,
-        mut info: CallInfo,
+        info: CallInfo,
         body: &[u8],
         within: Duration,
     ) -> impl Future<Output = Result<R, CallError>> + Send + use<R> {
-        let answer = self.pending.add(&mut info, Self::decode, within, None, None);
+        self.call_decoding(name, info, body, within, Self::decode)
+    }
+
+    /// Like [`Self::call_encoded`], with another way to decode the answer.
+    pub(crate) fn call_decoding<R: Send + 'static>(
+        self: &Arc<Self>,
+        name: &str,
+        mut info: CallInfo,
+        body: &[u8],
+        within: Duration,
+        decode: DecodeAnswer<R>,
+    ) -> impl Future<Output = Result<R, CallError>> + Send + use<R> {
+        let answer = self.pending.add(&mut info, decode, within, None, None);
         if let Some(envelope) =
             answer.as_ref().and_then(|_| self.own_envelope(name, &info, body, within))
         {

@@ -24,6 +24,12 @@ pub(super) const SERVICE: SpeciesId = SpeciesId::of(NAME);
 /// A call to a nest's service. The answer says whether the store has lately taken a write of that nest.
 pub(crate) const HAS_STORE: MessageId = MessageId::of("flock.has_store");
 
+/// A call to a nest's service about the limits and pauses of jobs.
+pub(crate) const JOBS: MessageId = MessageId::of("flock.jobs");
+
+/// Answers [`JOBS`].
+pub(crate) type JobService = fn(&Arc<DataPlane>, &[u8], ReplyTo);
+
 /// A nest writes every 2 s, and the write may take a while.
 pub(crate) const LATELY: Duration = Duration::from_secs(5);
 
@@ -105,6 +111,12 @@ impl DataPlane {
         }
         if head.message == HAS_STORE {
             return answer_probe(self, reply);
+        }
+        if head.message == JOBS {
+            return match self.job_service.get() {
+                Some(answer) => answer(self, body, reply),
+                None => reply.fail(CallError::Interrupted),
+            };
         }
         self.service.on_call(self, head.message, body, reply);
     }

@@ -72,9 +72,9 @@ impl Listing {
         self.rows.values().filter(move |it| it.age < span).map(|it| &it.row)
     }
 
-    /// A running nest that reads only records of an older format than this one. After an outage no row
+    /// The running nests that read only records of an older format than this one. After an outage no row
     /// is fresh, so the newest row of each of these `members` counts, too.
-    pub(super) fn nest_before_format(&self, format: u8, members: &[NestName]) -> Option<NestName> {
+    pub(super) fn nests_before_format(&self, format: u8, members: &[NestName]) -> Vec<NestName> {
         let older = self.rows.values().filter(|it| row_id::format_of(it.row.id) < format);
         let runs = |it: &&ListedNest| {
             let is_newest = || {
@@ -83,7 +83,7 @@ impl Listing {
             it.age < FRESH_FOR
                 || (members.iter().any(|name| name.as_str() == it.row.name) && is_newest())
         };
-        older.filter(runs).find_map(|it| NestName::new(&it.row.name).ok())
+        older.filter(runs).filter_map(|it| NestName::new(&it.row.name).ok()).collect()
     }
 
     /// The addresses in the fresh rows, the youngest first.
@@ -127,7 +127,9 @@ mod tests {
         new.row.id = row_id::new(u64::MAX, 3);
         let name = NestName::new("nest-2").ok();
         let older = |rows, members| {
-            Listing::new(rows, &row(1, None, 0).row, Instant::now()).nest_before_format(3, members)
+            Listing::new(rows, &row(1, None, 0).row, Instant::now())
+                .nests_before_format(3, members)
+                .pop()
         };
         assert_eq!(older(vec![row(2, None, 0)], &[]), name);
         assert_eq!(older(vec![old.clone()], name.as_slice()), name);

@@ -16,12 +16,13 @@
 //! has no receipt, and a fresh read makes `admission` check the row.
 //!
 //! `repeats` recognises a keyed call that another build has sent first. `methods` ends the turns of methods
-//! that no caller waits for.
+//! that no caller waits for. `parked` keeps back the answers for `until_some`.
 
 pub(crate) mod admission;
 pub(crate) mod answers;
 pub(crate) mod claims;
 pub(crate) mod dispatch;
 pub(crate) mod methods;
+pub(crate) mod parked;
 pub(crate) mod repeats;
 pub(crate) mod terms;

@@ -148,6 +148,7 @@ impl Engine {
             Polled::Stopped { has_panicked } => turns.on_stopped(has_panicked),
             Polled::Crashed(_) => self.end(),
         }
+        self.answers.parked.release(turns.version());
         if turns.is_halted() && self.in_flight.calls() > turns.parts().reminders.is_firing().into()
         {
             // The turn may be a later one of a call in progress, which fails now.
@@ -158,9 +159,9 @@ impl Engine {
             None => Ok(polled),
             Some(Halt::Deleted) => Err(Halted::Deleted),
             Some(Halt::NotEncodable { why, is_reported: false }) => Err(Halted::Crashed(why)),
-            Some(Halt::NotEncodable { .. } | Halt::Superseded | Halt::StopUndone) => {
-                Err(Halted::Outdated)
-            }
+            Some(
+                Halt::NotEncodable { .. } | Halt::Superseded | Halt::StopUndone | Halt::Restarted,
+            ) => Err(Halted::Outdated),
         }
     }
 
@@ -187,8 +188,11 @@ impl Engine {
             self.first_version.set(turns.version());
             handle_messages(actor, task);
             admission.borrow().end_poll(turns, entry);
-            if let Some(jobs) = &mut work.jobs {
-                jobs.poll(actor, in_flight, task);
+            let is_trusted = || admission.borrow().admits_reminder(turns, entry.home.now());
+            if let Some(jobs) = &mut work.jobs
+                && !jobs.poll(actor, in_flight, is_trusted, task)
+            {
+                admission.borrow_mut().ask_for_row(turns, entry, task);
             }
             // A handler may have set a reminder, which needs a timer.
             if turns.version() != self.first_version.get() && work.reminders.is_due(turns, task) {

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec;
 use crate::durable::format::record::Record;
+use crate::durable::jobs::backlog::Backlogs;
 use crate::durable::jobs::stored::{FailureKind, Stage, StoredJob, type_name};
 use crate::durable::jobs::waits::LongWaits;
 use crate::durable::outbox::stored::EncodedUndelivered;
@@ -77,6 +78,7 @@ pub(crate) struct Found {
     /// Some of that work, with what is lasting first.
     pub(crate) work: Vec<FailingWork>,
     pub(crate) long_waits: Option<LongWaits>,
+    pub(crate) backlogs: Backlogs,
 }
 
 impl FailingWork {
@@ -111,10 +113,11 @@ impl FailingWork {
         jobs.chain(reminders).collect()
     }
 
-    fn of_job(row: &Row, job: &StoredJob) -> Self {
+    pub(crate) fn of_job(row: &Row, job: &StoredJob) -> Self {
         let is_stopped = row.status != Status::Live;
         let next = match job.stage {
             _ if is_stopped => Err("the next bird of this name"),
+            _ if job.is_parked() => Err("`flockctl drop`"),
             Stage::Pausing { until } | Stage::Ended { until, .. } => Ok(until / 1000),
             Stage::Ready { .. } => Err("a slot"),
             Stage::Running { .. } => Err("the attempt that runs"),
@@ -206,6 +209,16 @@ impl WorkKind {
 impl Findings {
     pub(crate) fn set(&self, species: &'static str, found: Found) {
         lock(&self.0).insert(species, found);
+    }
+
+    /// The jobs that wait for a slot, in all species.
+    #[cfg(any(feature = "http", feature = "metrics"))]
+    pub(crate) fn backlogs(&self) -> Backlogs {
+        let mut all = Backlogs::new();
+        for (name, backlog) in lock(&self.0).values().flat_map(|it| it.backlogs.clone()) {
+            all.entry(name).or_default().merge(backlog);
+        }
+        all
     }
 
     /// Calls `read` for each species.

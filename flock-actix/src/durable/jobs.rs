@@ -19,7 +19,10 @@
 //! - `attempts`: the attempts of one bird, which outlive its instances. `delayed_move`: how a move waits
 //!   for them.
 //! - `leave`: what attempts know of their nest's leave, and which it has cut off.
-//! - `waits`: the jobs that wait long for a slot or a move.
+//! - `progress`: an attempt's reports and checkpoints.
+//! - `limits`: limits for the whole flock. `pauses`: the types that an operator has paused.
+//! - `nest_jobs`: what the jobs of one nest share.
+//! - `waits`: the jobs that wait long for a slot or a move. `backlog`: how many wait.
 //! - `search`: where a nest looks for sleeping birds with jobs.
 //! - `test_attempt` (feature `testing`): how an attempt follows the time of a test.
 //!
@@ -28,13 +31,18 @@
 pub(crate) mod ask;
 pub(crate) mod attempt;
 pub(crate) mod attempts;
+pub(crate) mod backlog;
 pub(crate) mod cuts;
 mod delayed_move;
 pub(crate) mod done;
 pub(crate) mod job;
 pub(crate) mod leave;
+pub(crate) mod limits;
+pub(crate) mod nest_jobs;
 pub(crate) mod participant;
+pub(crate) mod pauses;
 pub(crate) mod policy;
+pub(crate) mod progress;
 pub(crate) mod runner;
 pub(crate) mod search;
 pub(crate) mod slots;

@@ -3,6 +3,7 @@
 //! - `look_up`: reads the row of a bird that a call is waiting for.
 //! - `due`: wakes the birds whose rows are due. `search`: one part of the index in which it looks.
 //! - `failing`: finds the work that fails, for operators. `sample`: the rows that it reads.
+//! - `backlog`: counts the jobs that wait for a slot.
 //! - `unwoken`: the birds whose wake-ups fail.
 //! - `residents`: starts the birds without an idle time again after all nests were down.
 //! - `scheduled`: starts the birds that follow declared schedules.
@@ -10,6 +11,7 @@
 //! - `share`: which nest looks after which birds.
 //! - `pace`: limits the wake-ups, so that callers go first.
 
+mod backlog;
 mod due;
 pub(crate) mod failing;
 mod look_up;

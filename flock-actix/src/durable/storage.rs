@@ -11,6 +11,7 @@
 //! The other parts:
 //!
 //! - `reads`: reads rows, maps and receipts. `loader`: does so for many birds together.
+//! - `notes`: small values that belong to the whole flock.
 //! - `history`: whether the store still has what it has confirmed.
 //! - `client`: runs each operation of the store. `outage`: whether the store works.
 //! - `trust`: whether another instance of a bird may have run unnoticed.
@@ -23,6 +24,7 @@ pub(crate) mod gate;
 mod held_up;
 pub(crate) mod history;
 mod loader;
+pub(crate) mod notes;
 pub(crate) mod outage;
 mod queues;
 mod reads;
@@ -42,7 +44,7 @@ use crate::directory::Directory;
 use crate::durable::deaths::Deaths;
 use crate::durable::failing::Findings;
 use crate::durable::flags::Flags;
-use crate::durable::jobs::slots::NestJobs;
+use crate::durable::jobs::nest_jobs::NestJobs;
 use crate::durable::outbox::backlog::Backlog;
 use crate::durable::signals::announced::AnnouncedDeletions;
 use crate::durable::storage::client::Client;
@@ -129,7 +131,11 @@ impl Storage {
     /// A nest on this store that can't read records of this format. It couldn't run such a bird, and
     /// would lose its outbox when deleting it.
     pub(crate) fn nest_before_format(&self, format: u8) -> Option<NestName> {
-        self.directory.as_ref()?.nest_before_format(format)
+        self.nests_before_format(format).into_iter().next()
+    }
+
+    pub(crate) fn nests_before_format(&self, format: u8) -> Vec<NestName> {
+        self.directory.as_ref().map_or_else(Vec::new, |it| it.nests_before_format(format))
     }
 
     pub(crate) fn random(&self) -> u64 {

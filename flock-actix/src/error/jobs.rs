@@ -14,7 +14,8 @@ pub enum JobError {
     NotEncodable(String),
     /// The species has no method that takes [`Done`](crate::jobs::Done) with this type of job.
     #[error(
-        "nothing would take the job's result; give the species a method that takes `Done<{0}>`"
+        "nothing would take the job's result; give the species a method that takes `Done<{0}>`, or list the \
+         job in `#[species(…, jobs(…))]`"
     )]
     NoMethod(&'static str),
     /// The job's name is invalid.

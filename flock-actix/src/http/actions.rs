@@ -12,10 +12,11 @@ use crate::error::RequestError;
 use crate::http::{Context, access, error};
 use crate::inspector::{Absent, Inspector, Query};
 use crate::repair::remedy::Selection;
+use crate::repair::restore::request::Refusal;
 use crate::repair::view_removal;
 use crate::repair::view_removal::RemovalError;
 
-pub(super) const NAMES: [&str; 15] = [
+pub(super) const NAMES: [&str; 18] = [
     "stop",
     "revive",
     "delete",
@@ -31,6 +32,9 @@ pub(super) const NAMES: [&str; 15] = [
     "restore",
     "undo-upgrade",
     "unflag",
+    "pause-jobs",
+    "resume-jobs",
+    "restart",
 ];
 
 #[derive(Deserialize)]
@@ -49,6 +53,15 @@ enum Asked {
     Named(Body),
     Remedy(Remedy, Selection),
     RemoveView(view_removal::Request),
+    Restart(Restart),
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Restart {
+    name: BirdName,
+    /// The name or the key of a job.
+    job: Option<String>,
 }
 
 /// The response to an action that has succeeded.
@@ -81,6 +94,7 @@ pub(super) async fn respond(
     let asked = match request.match_info().query("action") {
         "retry" => serde_json::from_slice(&body).map(|it| Asked::Remedy(Remedy::Retry, it)),
         "drop" => serde_json::from_slice(&body).map(|it| Asked::Remedy(Remedy::Drop, it)),
+        "restart" => serde_json::from_slice(&body).map(Asked::Restart),
         "remove-view" => serde_json::from_slice(&body).map(Asked::RemoveView),
         _ => serde_json::from_slice(&body).map(Asked::Named),
     };
@@ -94,6 +108,15 @@ pub(super) async fn respond(
             Asked::Named(body) => (
                 act(&context.inspector, action, body).await,
                 [Some(&*body.name), body.to.as_deref(), body.number.as_deref(), None],
+            ),
+            Asked::Restart(Restart { name, job }) => (
+                context
+                    .inspector
+                    .restart(name.clone(), job.clone())
+                    .await
+                    .map(|()| DONE)
+                    .map_err(refused),
+                [Some(name.as_str()), job.as_deref(), None, None],
             ),
             Asked::RemoveView(view) => {
                 (remove_view(&context.inspector, view).await, [Some(&*view.name), None, None, None])
@@ -154,6 +177,10 @@ async fn act(inspector: &Inspector, action: &str, Body { name, to, number }: &Bo
         "erase" => inspector.flock.erase(name).await.map(|()| DONE),
         "forget" => inspector.flock.forget(name).await.map(|()| DONE),
         "rebalance" => inspector.flock.rebalance().await.map(|_| DONE),
+        "pause-jobs" | "resume-jobs" => {
+            let done = inspector.pause_jobs(name.clone(), action == "pause-jobs").await;
+            return done.map(|()| DONE).map_err(refused);
+        }
         "drain" => return weigh(inspector, name, Query::Drain).await,
         "undrain" => return weigh(inspector, name, Query::Undrain).await,
         _ => {
@@ -161,6 +188,15 @@ async fn act(inspector: &Inspector, action: &str, Body { name, to, number }: &Bo
         }
     };
     done.map_err(refusal)
+}
+
+pub(super) fn refused(why: Refusal) -> (StatusCode, String) {
+    match why {
+        Refusal::Request(error) => refusal(error),
+        Refusal::Invalid(_) => (StatusCode::BAD_REQUEST, why.to_string()),
+        Refusal::NoSuchCopy => (StatusCode::NOT_FOUND, why.to_string()),
+        _ => (StatusCode::CONFLICT, why.to_string()),
+    }
 }
 
 pub(super) fn refusal(error: RequestError) -> (StatusCode, String) {

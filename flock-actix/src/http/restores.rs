@@ -6,6 +6,7 @@ use actix_web::web::{Data, Payload, Query};
 use actix_web::{HttpRequest, HttpResponse};
 use serde::de::DeserializeOwned;
 
+use crate::http::actions::refused;
 use crate::http::{Context, actions, error};
 use crate::inspector::copies;
 use crate::repair::restore::request::{Refusal, Request};
@@ -122,13 +123,4 @@ async fn read<T: DeserializeOwned>(
     let invalid = |why: String| error(StatusCode::BAD_REQUEST, Refusal::Invalid(why));
     let body = body.map_err(|why| invalid(why.to_string()))?;
     serde_json::from_slice(&body).map_err(|why| invalid(why.to_string()))
-}
-
-fn refused(refusal: Refusal) -> (StatusCode, String) {
-    match refusal {
-        Refusal::Request(error) => actions::refusal(error),
-        Refusal::Invalid(_) => (StatusCode::BAD_REQUEST, refusal.to_string()),
-        Refusal::NoSuchCopy => (StatusCode::NOT_FOUND, refusal.to_string()),
-        _ => (StatusCode::CONFLICT, refusal.to_string()),
-    }
 }

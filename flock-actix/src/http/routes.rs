@@ -33,6 +33,7 @@ const FILES: &[(&str, &str, &str)] = files! {
     "/overview.js" "text/javascript",
     "/species.js" "text/javascript",
     "/failing.js" "text/javascript",
+    "/jobs.js" "text/javascript",
     "/stored.js" "text/javascript",
     "/sleepers.js" "text/javascript",
     "/views.js" "text/javascript",
@@ -45,9 +46,9 @@ const FILES: &[(&str, &str, &str)] = files! {
     "/uplot/LICENSE" "text/plain",
 };
 
-const DOCUMENTS: [&str; 14] = [
+const DOCUMENTS: [&str; 15] = [
     "cluster", "nests", "species", "ring", "birds", "bird", "copies", "moves", "failing", "stored",
-    "views", "flagged", "config", "events",
+    "views", "flagged", "jobs", "config", "events",
 ];
 
 /// The name under which a scope at the root captures its own paths.
@@ -216,6 +217,7 @@ async fn document(state: State, request: HttpRequest) -> HttpResponse {
         "species" => state.inspector.species().await,
         "moves" => state.inspector.moves().await,
         "failing" => Some(state.inspector.failing().await),
+        "jobs" => Some(state.inspector.jobs().await),
         "stored" => return from_store(state.inspector.stored_document().await),
         "views" => return from_store(state.inspector.views().await),
         "ring" => Some(state.inspector.ring()),

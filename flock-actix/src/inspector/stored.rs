@@ -12,6 +12,7 @@ use tokio::sync::oneshot;
 use crate::delivery::DataPlane;
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::Record;
+use crate::durable::jobs::stored::{Stage, StoredJob, type_name};
 use crate::durable::outbox::stored::Outbox;
 use crate::durable::storage::Storage;
 use crate::durable::storage::outage::Operation;
@@ -46,6 +47,7 @@ pub(super) struct Kept {
     withheld: Option<String>,
     outbox_messages: usize,
     outbox: Vec<Value>,
+    jobs: Vec<Value>,
 }
 
 /// `Ok(None)` if the store has no such bird. The error says why the store couldn't be read.
@@ -122,6 +124,7 @@ impl Kept {
             Err(why) => return Ok(Self { withheld: Some(why), ..kept }),
         };
         record.outbox.as_deref().inspect(|outbox| kept.add_outbox(outbox, withheld.is_none()));
+        kept.jobs = record.jobs.iter().flat_map(|it| &it.list).map(job).collect();
         kept.state_bytes = record.state.as_ref().map_or(0, |state| state.value.len());
         kept.state_version = record.state.as_ref().map(|state| state.version);
         if let Some(why) = withheld {
@@ -180,6 +183,21 @@ impl Kept {
             }
         }
     }
+}
+
+fn job(job: &StoredJob) -> Value {
+    let (stage, time) = match job.stage {
+        Stage::Ready { since } => ("waiting", since),
+        Stage::Running { since, .. } => ("running", since),
+        _ if job.is_parked() => ("parked", job.failed_at),
+        Stage::Pausing { until } if job.put_off_because.is_some() => ("put off", until),
+        Stage::Pausing { until } => ("pausing", until),
+        Stage::Ended { until, .. } => ("result not taken", until),
+    };
+    json!({
+        "name": job.name, "type": type_name(&job.message), "id": job.key, "limit_key": job.limit_key, "stage": stage,
+        "time_ms": time / 1000, "attempts": job.number(), "error": job.error.as_ref().or(job.put_off_because.as_ref()),
+    })
 }
 
 fn entry(entry: &(Bytes, Bytes)) -> Value {

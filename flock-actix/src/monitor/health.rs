@@ -13,6 +13,7 @@ use crate::delivery::species::shown;
 use crate::durable::failing::{FailingWork, Found, WorkKind};
 use crate::durable::flags::Flag;
 use crate::durable::flags::summary::{self, Group};
+use crate::durable::format::record::WITH_LIMITS;
 use crate::durable::outbox::backlog::Stall;
 use crate::durable::storage::Storage;
 use crate::durable::strays::{Cause, Strays};
@@ -151,6 +152,23 @@ pub enum Problem {
         birds: usize,
         /// Describes the longest wait that this nest has read, with its reason.
         example: String,
+    },
+    /// An operator has paused a type of job. All nests that have the type report it.
+    #[non_exhaustive]
+    JobsPaused {
+        /// The name of the type.
+        job_type: &'static str,
+        /// A nest of version 0.1.3 or older, which doesn't know of the pause.
+        ignored_by: Option<NestName>,
+    },
+    /// A nest may run a type of job without its limits for the whole flock, because it has an older version
+    /// of Flock, or a build without them. One nest reports it.
+    #[non_exhaustive]
+    JobLimitsIgnored {
+        /// The name of the type.
+        job_type: String,
+        /// The nest.
+        nest: NestName,
     },
     /// The store has birds of a species that is durable on no nest, for example because it was renamed.
     /// They stay as they are, and their reminders, jobs and messages wait.
@@ -330,6 +348,7 @@ impl Flock {
         }
         problems.extend(strays(plane));
         problems.extend(flagged(plane));
+        problems.extend(Storage::of(plane).into_iter().flat_map(|it| of_job_types(plane, it)));
         let views = Storage::of(plane).into_iter().flat_map(|it| it.views.troubles());
         problems.extend(views.map(|(view, why)| Problem::ViewNeedsAttention { view, why }));
         let troubles = directory.map(|it| lock(&it.upkeep).troubles()).unwrap_or_default();
@@ -384,6 +403,19 @@ fn fails(species: &'static str, found: &Found) -> Option<Problem> {
         _ => format!("the {} {name} of {bird}: {error}", kind.as_str()),
     };
     Some(Problem::WorkFails { species, birds: found.lasting, example })
+}
+
+fn of_job_types(plane: &DataPlane, storage: &Storage) -> Vec<Problem> {
+    let view = plane.view();
+    let paused = storage.jobs.types().iter().filter(|it| it.is_paused());
+    let paused = paused.map(|it| Problem::JobsPaused {
+        job_type: it.name,
+        ignored_by: storage.nest_before_format(WITH_LIMITS),
+    });
+    let ignored = storage.jobs.granter.ignored().into_iter().filter_map(|(job_type, nest)| {
+        Some(Problem::JobLimitsIgnored { job_type, nest: view.member(nest)?.name.clone() })
+    });
+    paused.chain(ignored).collect()
 }
 
 fn waits(species: &'static str, found: &Found) -> Option<Problem> {
@@ -497,6 +529,25 @@ impl fmt::Display for Problem {
                 f,
                 "birds of species {species} with jobs that wait long to begin: {birds}; for example {}",
                 Shown(example)
+            ),
+            Self::JobsPaused { job_type, ignored_by } => {
+                write!(
+                    f,
+                    "jobs of the type {job_type} are paused; `flockctl jobs resume {job_type}` lets them begin"
+                )?;
+                ignored_by.iter().try_for_each(|nest| {
+                    write!(
+                        f,
+                        ". The nest {} runs an older version of Flock, and ignores the pause",
+                        Shown(nest.as_str())
+                    )
+                })
+            }
+            Self::JobLimitsIgnored { job_type, nest } => write!(
+                f,
+                "the nest {} ignores the limits of the jobs {}, because it runs another build; finish the deploy",
+                Shown(nest.as_str()),
+                Shown(job_type)
             ),
             Self::UnknownStoredSpecies { species, example } => {
                 let (species, example) = (species.clone(), example.clone());

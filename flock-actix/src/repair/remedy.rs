@@ -218,6 +218,16 @@ impl Treatment {
         wake_ups: Option<&FailedWakeUps>,
     ) -> Vec<FailingWork> {
         let mut work = FailingWork::in_row(row, record, wake_ups);
+        // A job that doesn't fail can be dropped, too, but only by name.
+        if self.remedy == Remedy::Drop
+            && self.selection.bird.is_some()
+            && self.selection.work.is_some()
+        {
+            let jobs = record.jobs.iter().flat_map(|it| &it.list);
+            let others: Vec<_> =
+                jobs.filter(|job| work.iter().all(|it| it.id != job.key)).collect();
+            work.extend(others.into_iter().map(|job| FailingWork::of_job(row, job)));
+        }
         work.retain(|it| self.selection.has(row, it.kind, [&it.name, &it.type_name, &it.id]));
         if self.remedy == Remedy::Retry && self.selection.bird.is_none() {
             work.retain(|it| record.failed_at(it.kind, &it.id) <= self.began);

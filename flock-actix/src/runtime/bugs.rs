@@ -20,6 +20,16 @@ pub enum Bug {
     SoundSleep,
     /// A batch with a locked row is repeated as it is.
     SharedLocks,
+    /// A granter grants slots before it knows which attempts run.
+    HastyGranter,
+    /// A granter keeps counting the slots of a nest that is gone.
+    LeakedSlots,
+    /// A bird takes the newest report of an attempt first.
+    MixedReports,
+    /// A bird takes the reports of an attempt that it has cancelled or replaced.
+    StaleReports,
+    /// A call of `until_some` ends with the first error.
+    ImpatientWaiters,
 }
 
 #[cfg(feature = "turmoil")]

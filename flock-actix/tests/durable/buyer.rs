@@ -111,7 +111,7 @@ impl<const POLICY: usize> Job for Work<POLICY> {
                 attempt.leaving().await;
                 Err(anyhow::anyhow!("the nest leaves"))?;
             }
-            Act::Bloat => return Ok("x".repeat(70_000)),
+            Act::Bloat => return Ok("x".repeat(1_100_000)),
         }
         Ok(label)
     }

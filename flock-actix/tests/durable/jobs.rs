@@ -3,11 +3,16 @@
 //! - `results`: their results and policies. `slots`: jobs that wait.
 //! - `moves`: jobs through moves, ends and other builds. `asks`: calls as jobs.
 //! - `leaves`: what attempts learn of a leave, and what it says of them.
+//! - `limits`: limits, fairness and jobs that are put off. `assistant`: their species.
+//! - `progress`: reports, checkpoints, and calls that wait for an outcome.
 //! - `hanging`: a test's time passes while attempts hang.
 
 mod asks;
+mod assistant;
 mod hanging;
 mod leaves;
+mod limits;
 mod moves;
+mod progress;
 mod results;
 mod slots;

@@ -25,6 +25,11 @@ pub(super) fn implement(method: &Method, species: &Species) -> TokenStream {
                 use #private::Otherwise as _;
                 #private::Probe::<#message>::JOB
             };
+            const PROGRESS_OF: ::core::option::Option<::core::any::TypeId> = {
+                #[allow(unused_imports)]
+                use #private::Otherwise as _;
+                #private::Probe::<#message>::PROGRESS_OF
+            };
         }
     });
     quote_spanned! {span=>

@@ -187,7 +187,7 @@ fn is_marked(parameter: &PatType) -> bool {
 fn is_notice(parameter: &PatType) -> bool {
     last_segment(&parameter.ty).is_some_and(|it| match it.arguments.is_none() {
         true => it.ident == "Reminder",
-        false => ["Due", "Undelivered", "Done"].iter().any(|name| it.ident == name),
+        false => ["Due", "Undelivered", "Done", "JobProgress"].iter().any(|name| it.ident == name),
     })
 }
 

@@ -29,6 +29,8 @@ pub(super) struct SpeciesOptions {
     /// The words that are passed on to `bird!`.
     pub(super) habits: Vec<Ident>,
     pub(super) handlers: Vec<Listed>,
+    /// The jobs whose results need no method.
+    pub(super) jobs: Vec<Type>,
 }
 
 /// A message with a hand-written handler.
@@ -90,13 +92,14 @@ impl SpeciesOptions {
             "in_memory" => set_once(&mut self.in_memory, (), word)?,
             "migrates" | "rehatches" | "fenced" => self.habits.push(word.clone()),
             "handlers" => self.handlers.extend(read_list(option.input)?),
+            "jobs" => self.jobs.extend(read_list(option.input)?),
             "durable" => {
                 refuse(word, "a species is durable unless it is `in_memory`; remove this")?
             }
             _ => refuse(
                 word,
                 "unknown option; use `id = Type`, `prefix = \"…\"`, `args = Type`, `handlers(…)`, \
-                 `formerly = \"…\"`, `in_memory`, `migrates`, `rehatches` or `fenced`",
+                 `jobs(…)`, `formerly = \"…\"`, `in_memory`, `migrates`, `rehatches` or `fenced`",
             )?,
         }
         Ok(())

@@ -1,5 +1,6 @@
 //! The store that keeps durable birds.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +13,8 @@ use crate::delivery::DataPlane;
 use crate::delivery::species::Species;
 use crate::directory::{Directory, row_id};
 use crate::durable::format::record;
+use crate::durable::jobs::limits::{reporter, service};
+use crate::durable::jobs::pauses;
 use crate::durable::storage::Storage;
 use crate::durable::views::upkeep::OwnViews;
 use crate::durable::{flags, sleepers};
@@ -119,6 +122,21 @@ impl Builder {
         })
     }
 
+    /// Reads which types of job are paused, so that none of their jobs begins. If the store fails, the nest
+    /// learns that a few seconds later.
+    pub(super) async fn read_pauses(
+        &self,
+        store: Option<Arc<dyn Store>>,
+        executors: &Executors,
+    ) -> BTreeSet<String> {
+        let Some(store) = store.filter(|_| self.job_kinds.values().any(|it| !it.is_empty())) else {
+            return BTreeSet::new();
+        };
+        let flock = self.flock.clone();
+        let read = executors.at(None).spawn(async move { pauses::read(&*store, &flock).await });
+        read.await.ok().and_then(Result::ok).unwrap_or_default()
+    }
+
     /// Writes this nest's row into the opened store, and reads the other nests' rows.
     pub(super) async fn enter_directory(
         &mut self,
@@ -128,7 +146,7 @@ impl Builder {
         address: Option<String>,
     ) -> Result<(), StartError> {
         let row = NestRow {
-            id: row_id::new(self.host.seed(name.as_str()), record::FORMAT),
+            id: row_id::new(self.host.seed(name.as_str()), record::WITH_LIMITS),
             name: name.to_string(),
             address,
         };
@@ -178,6 +196,17 @@ pub(super) fn start(
         threads.at(None).spawn(core.clone().until_closed(upkeep));
     }
     threads.at(None).spawn(flags::upkeep::run(plane.clone(), storage.clone()));
+    threads
+        .at(None)
+        .spawn(core.clone().until_closed(service::grant(plane.clone(), storage.clone())));
+    for slots in storage.jobs.types() {
+        let reporter = reporter::run(plane.clone(), storage.clone(), slots.clone());
+        threads.at(None).spawn(core.clone().until_closed(reporter));
+    }
+    if !storage.jobs.types().is_empty() {
+        threads.at(None).spawn(core.clone().until_closed(pauses::keep_reading(storage.clone())));
+    }
+    let _ = plane.job_service.set(service::on_call);
     sleepers::start(plane, core, &storage, threads.at(None));
     let _ = plane.store.set(Box::new(storage));
 }

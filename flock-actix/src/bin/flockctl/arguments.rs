@@ -51,6 +51,14 @@ pub(crate) enum Command {
         /// The bird's name
         name: String,
     },
+    /// Let a durable bird hatch again from the store, or restart the attempt at one of its jobs
+    Restart {
+        /// The bird's name
+        name: String,
+        /// The job's name or id
+        #[arg(long)]
+        job: Option<String>,
+    },
     /// Stop a bird and erase its stored state
     Delete(Confirmed),
     /// Delete a bird, and also erase the stored answers of its keyed calls
@@ -70,11 +78,16 @@ pub(crate) enum Command {
         #[command(subcommand)]
         action: Option<Views>,
     },
+    /// Show how many jobs of each type run and wait, or pause a type
+    Jobs {
+        #[command(subcommand)]
+        action: Option<Jobs>,
+    },
     /// List the jobs, reminders, outbox messages and returns that fail
     Failing,
     /// Try failing work now
     Retry(Work),
-    /// Give failing work up for good
+    /// Give failing work up for good; with a bird and --work, any job
     Drop {
         #[command(flatten)]
         work: Work,
@@ -269,6 +282,20 @@ pub(crate) struct Drain {
 pub(crate) enum Views {
     /// Remove the rows of all versions of a view; a nest that still has it fills it again
     Remove(Confirmed),
+}
+
+#[derive(Subcommand)]
+pub(crate) enum Jobs {
+    /// Begin no further attempt at this type of job, also after restarts
+    Pause {
+        /// The type's name
+        name: String,
+    },
+    /// Let the jobs of a paused type begin again
+    Resume {
+        /// The type's name
+        name: String,
+    },
 }
 
 #[derive(Subcommand)]

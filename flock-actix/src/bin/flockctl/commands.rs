@@ -5,6 +5,7 @@
 //! - `actions`: the commands that change a bird or a nest with one request.
 //! - `failing`: lists, retries and drops the work that fails.
 //! - `copies`: shows kept copies. `restore`: restores a bird. `undo_upgrade`: does so for a species.
+//! - `jobs`: lists and pauses the types of job, and restarts attempts and birds.
 //! - `flags`: lists and lowers the flags of birds.
 //! - `views`: lists and removes views.
 //! - `drain`: drains a nest, and waits for that.
@@ -17,6 +18,7 @@ mod drain;
 mod events;
 mod failing;
 mod flags;
+mod jobs;
 mod nests;
 mod restore;
 mod sleepers;
@@ -31,7 +33,7 @@ use clap::CommandFactory;
 use flock_actix::ClusterKey;
 use serde_json::json;
 
-use crate::arguments::{Arguments, Command, Views};
+use crate::arguments::{Arguments, Command, Jobs, Views};
 use crate::client::Client;
 use crate::environment;
 use crate::failure::{Code, Failure, Result};
@@ -73,6 +75,14 @@ pub(crate) fn run(arguments: Arguments, output: &Output) -> Result {
         Command::Views { action: Some(Views::Remove(view)) } => {
             views::remove(&client()?, output, &view)
         }
+        Command::Jobs { action: None } => jobs::list(&client()?, output),
+        Command::Jobs { action: Some(Jobs::Pause { name }) } => {
+            jobs::pause(&client()?, output, &name, true)
+        }
+        Command::Jobs { action: Some(Jobs::Resume { name }) } => {
+            jobs::pause(&client()?, output, &name, false)
+        }
+        Command::Restart { name, job } => jobs::restart(&client()?, output, &name, job.as_deref()),
         Command::Failing => failing::list(&client()?, output),
         Command::Retry(work) => failing::retry(&client()?, output, &work),
         Command::Drop { work, yes } => failing::drop(&client()?, output, &work, yes),

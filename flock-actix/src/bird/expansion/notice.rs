@@ -1,4 +1,4 @@
-//! The messages that Flock itself sends to a method: reminders, returns and the results of jobs.
+//! The messages that Flock itself sends to a method: reminders, returns, and the reports and results of jobs.
 
 use std::marker::PhantomData;
 
@@ -6,6 +6,7 @@ use actix::Message;
 
 use crate::durable::jobs::done::Done;
 use crate::durable::jobs::job::Job;
+use crate::durable::jobs::progress::JobProgress;
 use crate::durable::outbox::undelivered::Undelivered;
 use crate::reminders::due::{Due, Retry};
 use crate::reminders::reminder::Reminder;
@@ -45,6 +46,12 @@ impl<M> Notice for Undelivered<M> {
 }
 
 impl<J: Job> Notice for Done<J> {
+    const NEEDS_STORE: bool = true;
+
+    fn answer(_: Option<&str>) {}
+}
+
+impl<J: Job, T> Notice for JobProgress<J, T> {
     const NEEDS_STORE: bool = true;
 
     fn answer(_: Option<&str>) {}

@@ -247,6 +247,13 @@ impl Admission {
         task.waker().wake_by_ref();
     }
 
+    /// Begins to read the row, unless another read is under way.
+    pub(crate) fn ask_for_row(&mut self, turns: &Rc<Turns>, inbox: &BirdEntry, task: &Context<'_>) {
+        if self.check.is_none() {
+            self.begin(Need::Row, turns, inbox, task);
+        }
+    }
+
     /// Takes no message for this long, and then reads the row, which somebody else wants to write.
     #[cold]
     fn pause(&mut self, time: Duration, turns: &Rc<Turns>, inbox: &BirdEntry, task: &Context<'_>) {

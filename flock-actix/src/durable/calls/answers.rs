@@ -16,6 +16,7 @@ use tokio::sync::{Notify, oneshot};
 use crate::delivery::reply::AnswerTo;
 use crate::durable::calls::claims::{Claim, Claimed};
 use crate::durable::calls::methods::note_stop;
+use crate::durable::calls::parked::Parked;
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
 use crate::error::CallError;
@@ -33,6 +34,9 @@ pub(crate) struct Answers {
     since: Cell<u64>,
     /// Set if the handler must leave a receipt.
     claim: RefCell<Option<Claim>>,
+    /// Set if the call waits for its method to return `Some`.
+    pub(super) is_reading: Cell<bool>,
+    pub(crate) parked: Rc<Parked>,
 }
 
 /// A handler that has returned without its answer.
@@ -45,8 +49,14 @@ pub(crate) struct Later<R> {
 }
 
 impl Answers {
-    pub(crate) const fn new(turns: Rc<Turns>) -> Self {
-        Self { turns, since: Cell::new(0), claim: RefCell::new(None) }
+    pub(crate) fn new(turns: Rc<Turns>) -> Self {
+        Self {
+            turns,
+            since: Cell::new(0),
+            claim: RefCell::new(None),
+            is_reading: Cell::new(false),
+            parked: Rc::default(),
+        }
     }
 
     #[inline]
@@ -95,6 +105,11 @@ impl Answers {
         error: Option<String>,
         is_stopping: bool,
     ) {
+        if self.is_reading.get()
+            && let AnswerTo::Nest(reply, _) = &mut to
+        {
+            return self.parked.finish(&self.turns, reply.take(), &answer, is_stopping);
+        }
         if self.ends_as_read(is_stopping) {
             return to.finish(Ok(answer));
         }
@@ -159,6 +174,7 @@ impl Answers {
             return pass(&turns, sent.map_err(|_| CallError::Interrupted));
         }
         let flight = in_flight.begin_call(message);
+        let parked = self.parked.clone();
         actix_rt::spawn(async move {
             let _span = span;
             let sent = async {
@@ -173,6 +189,7 @@ impl Answers {
             });
             pass(&turns, outcome);
             turns.publish();
+            parked.release(turns.version());
         });
     }
 }

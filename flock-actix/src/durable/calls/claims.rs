@@ -72,7 +72,7 @@ pub(crate) fn judge(
     let (number, after) = match wrapped.terms {
         Terms::Outbox { number, after, .. } => (number, Some(after)),
         Terms::Withdrawal { number, .. } => (number, None),
-        Terms::Once { .. } | Terms::Fresh => {
+        Terms::Once { .. } | Terms::Fresh | Terms::Reading => {
             let digest = digest(wrapped, handlers, receipt.as_ref());
             let Some(receipt) = receipt else {
                 return Ok(Ruling::Handle(Some(Claim::Call { key, digest, rules })));

@@ -8,10 +8,12 @@ use crate::delivery::call_info::WAKE;
 use crate::delivery::envelope::Envelope;
 use crate::durable::calls::answers::Answers;
 use crate::durable::calls::claims::{self, KeyRules, Ruling};
+use crate::durable::calls::parked::ONLY_READS;
 use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
 use crate::durable::format::receipts::ASK_PREFIX;
 use crate::durable::signals::deletions::{self, DELETING};
 use crate::durable::signals::remedies::{self, REMEDY};
+use crate::durable::signals::restart::{self, RESTART};
 use crate::durable::signals::wake::{CHECK, CHIRP};
 use crate::durable::turns::Turns;
 use crate::error::CallError;
@@ -40,6 +42,7 @@ impl Dispatch<'_> {
                 actor.handle(Envelope::Encoded(call));
             }
             DELETING => deletions::note(call, turns.gate()),
+            RESTART => restart::apply(call, turns, handlers),
             REMEDY => remedies::apply(call, turns, handlers),
             _ => actor.handle(Envelope::Encoded(call)),
         }
@@ -50,6 +53,10 @@ impl Dispatch<'_> {
         let Some(wrapped) = Wrapped::read(&call.body) else {
             return call.into_reply().fail(CallError::NotHeard);
         };
+        let is_reading = wrapped.terms == Terms::Reading;
+        if is_reading && handlers.with_id(wrapped.message).is_some_and(|it| !it.is_method) {
+            return call.into_reply().fail(CallError::NotEncodable(ONLY_READS.into()));
+        }
         let settings = &call.reply.plane.settings;
         let rules = KeyRules { life: settings.keep_keys_for, max_answer: settings.snapshot_bytes };
         let claim = match claims::judge(&wrapped, handlers, rules, turns) {
@@ -64,13 +71,15 @@ impl Dispatch<'_> {
             Terms::Outbox { .. } => true,
             // A nest of version 0.1.3 doesn't flag each repeat of an ask.
             Terms::Once { key, is_repeat } => is_repeat || key.starts_with(ASK_PREFIX.as_bytes()),
-            Terms::Fresh | Terms::Withdrawal { .. } => false,
+            Terms::Fresh | Terms::Reading | Terms::Withdrawal { .. } => false,
         };
         let _excuse = is_excused.then(|| in_flight.excuses.begin());
         let head = call.body.len() - wrapped.payload.len();
         call.info.message = wrapped.message;
         call.body.drain(..head);
+        answers.is_reading.set(is_reading);
         answers.with_claim(claim, || actor.handle(Envelope::Encoded(call)));
+        answers.is_reading.set(false);
     }
 }
 

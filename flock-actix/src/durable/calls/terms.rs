@@ -29,6 +29,8 @@ pub(crate) enum Terms<'a> {
     Outbox { outbox: u64, number: u64, after: u64 },
     /// The bird will never handle this outbox message. The answer is `true` if it already has.
     Withdrawal { outbox: u64, number: u64 },
+    /// The message goes to a method that only reads. If that returns `None`, the bird answers once it has changed.
+    Reading,
 }
 
 tokio::task_local! {
@@ -69,6 +71,7 @@ impl<'a> Wrapped<'a> {
             Terms::Once { is_repeat, .. } => (1 + u8::from(is_repeat), &[]),
             Terms::Outbox { outbox, number, after } => (3, &[outbox, number, after]),
             Terms::Withdrawal { outbox, number } => (4, &[outbox, number]),
+            Terms::Reading => (5, &[]),
         };
         body.push(kind);
         body.extend([self.message.0].iter().chain(numbers).flat_map(|it| it.to_le_bytes()));
@@ -94,6 +97,7 @@ impl<'a> Wrapped<'a> {
             }
             3 => Terms::Outbox { outbox: next()?, number: next()?, after: next()? },
             4 => Terms::Withdrawal { outbox: next()?, number: next()? },
+            5 => Terms::Reading,
             _ => return None,
         };
         Some(Self { terms, message, payload: rest })
@@ -104,7 +108,7 @@ impl Terms<'_> {
     /// The key of the receipt that decides whether the bird handles the message.
     pub(crate) fn receipt_key(&self) -> Option<Bytes> {
         match *self {
-            Self::Fresh => None,
+            Self::Fresh | Self::Reading => None,
             Self::Once { key, .. } => Some(CallReceipt::key(key)),
             Self::Outbox { outbox, .. } | Self::Withdrawal { outbox, .. } => {
                 Some(OutboxReceipt::key(outbox))
@@ -163,6 +167,7 @@ mod tests {
         let number = |n: u64| n.to_le_bytes().to_vec();
         for (terms, kind, fields) in [
             (Terms::Fresh, 0, vec![]),
+            (Terms::Reading, 5, vec![]),
             (Terms::Once { key: b"ab", is_repeat: false }, 1, b"\x02ab".to_vec()),
             (Terms::Once { key: b"ab", is_repeat: true }, 2, b"\x02ab".to_vec()),
             (Terms::Outbox { outbox: 1, number: 3, after: 2 }, 3, [1, 3, 2].map(number).concat()),
@@ -174,6 +179,6 @@ mod tests {
             assert_eq!(Wrapped::read(&body), Some(wrapped));
             assert!((0..body.len() - 3).all(|length| Wrapped::read(&body[..length]).is_none()));
         }
-        assert_eq!(Wrapped::read(&[5; 40]), None);
+        assert_eq!(Wrapped::read(&[6; 40]), None);
     }
 }

@@ -1,25 +1,15 @@
 //! The flags in the store. `docs/internals/durable.md` specifies their format.
 //!
-//! They are the receipts of one name that has no bird. So they need no table, an older nest leaves them
-//! alone, and exports have them. In a store that can't list receipts, each nest has only its own.
-
-use std::time::Duration;
+//! They are `notes`. In a store that can't keep those, each nest has only its own flags.
 
 use bytes::Bytes;
 use flock_proto::BirdName;
-use tokio::time::timeout;
 
 use crate::durable::flags::{Flag, Flagged, Known, MAX_KNOWN, Unwritten};
 use crate::durable::storage::Storage;
-use crate::durable::storage::outage::Operation;
+use crate::durable::storage::notes::{self, Note};
 use crate::runtime::lock;
-use crate::store::{Bounds, Capabilities, Receipt, Row, Status, StoreError, StoreErrorKind, Write};
-
-/// The name that has the receipts. Its row is a deletion marker.
-const OWNER: &str = "flock.flags";
-
-/// All nests write the marker with this stamp, so the store refuses none of them.
-const STAMP: i64 = 1;
+use crate::store::{Capabilities, StoreError};
 
 /// The first byte of each value.
 const FORMAT: u8 = 1;
@@ -27,10 +17,6 @@ const FORMAT: u8 = 1;
 /// The first byte of each key, and the byte after it.
 const FIRST: u8 = b'f';
 const END: &[u8] = b"g";
-
-const LIFE: Duration = Duration::from_hours(24 * 365 * 100);
-
-const READ_WITHIN: Duration = Duration::from_secs(30);
 
 /// How many flags one commit changes.
 const AT_ONCE: usize = 1000;
@@ -108,42 +94,22 @@ pub(super) async fn write(storage: &Storage) -> Result<(), StoreError> {
             return Ok(());
         }
         if is_kept(storage) {
-            commit(storage, &batch).await?;
+            notes::commit(storage, batch.iter().map(note_of).collect()).await?;
         }
         lock(&storage.flags.state).unwritten.retain(|it, to| batch.get(it) != Some(to));
     }
 }
 
-async fn commit(storage: &Storage, batch: &Unwritten) -> Result<(), StoreError> {
-    let name = owner();
-    let marker = storage.reads.load(&name).await?.filter(|it| it.status == Status::Deleted);
-    let row = Row::new(name, OWNER.into(), STAMP, Status::Deleted, None, Bytes::new());
-    let mut write = Write::new(marker.map(|it| it.stamp), row);
-    for (flagged, species) in batch {
-        let value = [&[FORMAT], species.as_deref().unwrap_or_default().as_bytes()].concat().into();
-        let life = if species.is_some() { LIFE } else { Duration::ZERO };
-        write.changes.receipts.insert(key_of(flagged), Receipt { value, life });
-    }
-    let writes = [write];
-    let commit = storage.client.run(Operation::Commit, |store, flock| store.commit(flock, &writes));
-    if commit.await? == [true] {
-        return Ok(());
-    }
-    let why = format!("the store has refused the flags; no bird may have the name {OWNER}");
-    Err(StoreError::new(StoreErrorKind::Unavailable, why))
-}
-
 /// Returns the flags after this key, and the last key. That is `None` if there are no more.
-///
-/// The read passes the client by: no call waits for it, so its failure is no outage.
 async fn page(storage: &Storage, after: &[u8]) -> Result<(Known, Option<Bytes>), StoreError> {
-    let name = owner();
-    let bounds = Bounds::new(MAX_KNOWN, 1 << 20);
-    let read = storage.store.list_receipts(&storage.flock, &name, (after, END), bounds);
-    let late = |_| StoreError::new(StoreErrorKind::Unavailable, "the store doesn't answer");
-    let page = timeout(READ_WITHIN, read).await.map_err(late)??;
+    let page = notes::page(&*storage.store, &storage.flock, (after, END)).await?;
     let flags = page.iter().filter_map(|(key, receipt)| decode(key, &receipt.value));
     Ok((flags.collect(), page.last().map(|(key, _)| key.clone())))
+}
+
+fn note_of((flagged, species): (&Flagged, &Option<String>)) -> Note {
+    let value = [&[FORMAT], species.as_deref().unwrap_or_default().as_bytes()].concat().into();
+    Note { key: key_of(flagged), value, is_kept: species.is_some() }
 }
 
 fn key_of(Flagged { flag, bird, subject }: &Flagged) -> Bytes {
@@ -161,8 +127,4 @@ fn decode(key: &[u8], value: &[u8]) -> Option<(Flagged, String)> {
 
 fn is_kept(storage: &Storage) -> bool {
     storage.store.capabilities().contains(Capabilities::COPIES)
-}
-
-fn owner() -> BirdName {
-    BirdName::new(OWNER).expect("the constant is a valid name")
 }

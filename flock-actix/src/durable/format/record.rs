@@ -23,6 +23,10 @@ pub(crate) const WITH_NAMED_MAPS: u8 = 3;
 /// The first format with jobs, and with cron schedules.
 pub(crate) const WITH_JOBS: u8 = 4;
 
+/// What a nest announces in its row if it knows the limits, keys and pauses of jobs. No record has this
+/// format, so the next one is 6.
+pub(crate) const WITH_LIMITS: u8 = 5;
+
 /// All that the store keeps about a bird, apart from the columns of its row.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Record {

@@ -9,6 +9,10 @@
 //! - **Which rows have work that fails?** In a queue, the lowest bit says so. Outside the queues, the time
 //!   is rounded up so that it ends in 777. One other time in a thousand does so by chance.
 //!
+//! The queues form blocks of 4,096. A job with a key waits in a queue of its type's block that the key
+//! chooses, so that one key's backlog hides no other. Rows that also have a time use only 16 of these queues,
+//! because a nest must search each for due rows.
+//!
 //! The queues lie beyond all real times:
 //!
 //! | bits | content |
@@ -27,6 +31,8 @@ use crate::store::{DueQuery, WakeUp};
 const FIRST_QUEUED: i64 = 1 << 62;
 const QUEUE_SHIFT: u32 = 44;
 const QUEUES: i64 = 1 << 17;
+const BLOCK: i64 = 1 << 12;
+const WITH_TIME: i64 = 16;
 const LAST_MILLISECOND: i64 = (1 << (QUEUE_SHIFT - 1)) - 1;
 
 /// The last three digits of a time outside the queues, if a reminder fails.
@@ -97,11 +103,39 @@ impl Queue {
         Self((MessageId::of(message).0 % (QUEUES - 1).cast_unsigned() + 1).cast_signed())
     }
 
+    /// This type's queue for a key. Two types of one block have different queues for the same key.
+    pub(crate) fn of_key(self, key: &str) -> Self {
+        Self((self.0 ^ (MessageId::of(key).0.cast_signed() & (BLOCK - 1))).max(1))
+    }
+
+    /// The same, for a row that has a time.
+    pub(crate) fn of_key_with_time(self, key: &str) -> Self {
+        Self((self.those_with_time().end().0 - (self.of_key(key).0 & (WITH_TIME - 1))).max(1))
+    }
+
+    /// This type's queue, and those of all its keys.
+    pub(crate) fn with_those_of_keys(self) -> RangeInclusive<Self> {
+        Self((self.0 & !(BLOCK - 1)).max(1))..=Self(self.0 | (BLOCK - 1))
+    }
+
+    /// The queues of this type's keys for rows that have a time. The type's own queue isn't among them.
+    pub(crate) fn those_with_time(self) -> RangeInclusive<Self> {
+        let last = (self.0 ^ WITH_TIME) | (WITH_TIME - 1);
+        Self((last - WITH_TIME + 1).max(1))..=Self(last)
+    }
+
+    /// The place in the index that follows all rows of this queue.
+    pub(crate) fn end(self) -> Option<WakeUp> {
+        Some(WakeUp { at: Self(self.0 + 1).column(0), name: BirdName::new("-").ok()? })
+    }
+
     /// The queues of all types but these.
-    pub(crate) fn of_other_types(mut known: Vec<Self>) -> Vec<RangeInclusive<Self>> {
-        known.extend([Self::FAILING, Self(QUEUES)]);
-        known.sort();
-        let gaps = known.windows(2).map(|pair| Self(pair[0].0 + 1)..=Self(pair[1].0 - 1));
+    pub(crate) fn of_other_types(known: &[Self]) -> Vec<RangeInclusive<Self>> {
+        let blocks = known.iter().map(|it| it.with_those_of_keys().into_inner());
+        let mut taken: Vec<_> =
+            blocks.chain([Self::FAILING, Self(QUEUES)].map(|it| (it, it))).collect();
+        taken.sort();
+        let gaps = taken.windows(2).map(|pair| Self(pair[0].1.0 + 1)..=Self(pair[1].0.0 - 1));
         gaps.filter(|it| !it.is_empty()).collect()
     }
 
@@ -146,11 +180,25 @@ mod tests {
 
     #[test]
     fn the_queues_of_other_types_are_all_that_are_left() {
-        let others = Queue::of_other_types([5, 2, 3, 3].map(Queue).into());
-        assert_eq!(
-            others,
-            [Queue(1)..=Queue(1), Queue(4)..=Queue(4), Queue(6)..=*Queue::ALL.end()]
-        );
+        let others = Queue::of_other_types(&[9000, 4096, 4100, 20_000].map(Queue));
+        let last = Queue(20_480)..=*Queue::ALL.end();
+        assert_eq!(others, [Queue(1)..=Queue(4095), Queue(12_288)..=Queue(16_383), last]);
+    }
+
+    #[test]
+    fn the_queues_of_keys_stay_in_the_block_of_their_type() {
+        for own in [1, 17, 4096, QUEUES - 1].map(Queue) {
+            assert!(!own.those_with_time().contains(&own));
+            for key in (0..20_000).map(|it| it.to_string()) {
+                assert!(own.with_those_of_keys().contains(&own.of_key(&key)));
+                assert!(own.those_with_time().contains(&own.of_key_with_time(&key)));
+            }
+        }
+    }
+
+    #[test]
+    fn two_types_of_one_block_keep_the_same_key_apart() {
+        assert_ne!(Queue(4100).of_key("acme"), Queue(5000).of_key("acme"));
     }
 
     #[test]

@@ -10,9 +10,8 @@ use serde::{Deserialize, Serialize};
 use crate::bird::{Durable, Hears, Wire};
 use crate::calls::durable_call::KEYED_DEADLINE;
 use crate::calls::request::{Deferred, Outgoing, Unsent};
-use crate::durable::format::receipts::ASK_PREFIX;
 use crate::durable::jobs::attempt::{Attempt, AttemptError};
-use crate::durable::jobs::job::Job;
+use crate::durable::jobs::job::{Job, Kind};
 use crate::durable::jobs::policy::JobPolicy;
 use crate::durable::state::stored::Stored;
 use crate::error::{CallError, JobError};
@@ -44,11 +43,43 @@ impl<T> Stored<T> {
         B: Hears<M> + Durable,
         M: Wire,
     {
+        self.ask_as(Kind::Ask, name, call)
+    }
+
+    /// Like [`ask`](Self::ask), but never gives up while the other bird can't answer.
+    ///
+    /// Once the call is half as old as [keys](crate::Builder::keep_keys_for) live, a repeat could take effect
+    /// twice. The job is then *parked*: it is listed as failing until an operator drops it, or the bird cancels it.
+    ///
+    /// # Errors
+    /// Those of [`run`](Self::run).
+    pub fn ask_until_answered<B, M>(
+        &mut self,
+        name: &str,
+        call: Outgoing<B, M>,
+    ) -> Result<String, JobError>
+    where
+        B: Hears<M> + Durable,
+        M: Wire,
+    {
+        self.ask_as(Kind::EndlessAsk, name, call)
+    }
+
+    fn ask_as<B, M>(
+        &mut self,
+        kind: Kind,
+        name: &str,
+        call: Outgoing<B, M>,
+    ) -> Result<String, JobError>
+    where
+        B: Hears<M> + Durable,
+        M: Wire,
+    {
         let Deferred::Unsent(Some(Unsent { to, message, .. })) = call.0 else {
             return Err(JobError::NotEncodable("the call has been sent already".into()));
         };
         let job = Ask::<B, M> { to: to.name().clone(), message, species: PhantomData };
-        self.run_with_key_prefix(ASK_PREFIX, name, job)
+        self.run_as(kind, name, job)
     }
 }
 
@@ -71,7 +102,7 @@ impl<B: Hears<M> + Durable, M: Wire> Job for Ask<B, M> {
         // Half, because the receiver's clock and the store's may differ from this one.
         if attempt.number() > 1 && age > flock.plane().settings.keep_keys_for / 2 {
             let why = "the other bird may have forgotten whether an earlier attempt has arrived";
-            return Err(AttemptError::in_doubt(why));
+            return Err(AttemptError::too_old(why));
         }
         let bird = flock.bird::<B>(self.to.as_str()).map_err(AttemptError::permanent)?;
         bird.send(self.message).once(attempt.key()).await.map_err(|error| match error {

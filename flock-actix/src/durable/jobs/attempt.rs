@@ -2,17 +2,27 @@
 
 use std::fmt::{self, Display};
 use std::future::pending;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use anyhow::{Context as _, anyhow, ensure};
+use bytes::Bytes;
 use flock_proto::BirdName;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::durable::format::time::system_time;
-use crate::durable::jobs::stored::StoredJob;
+use crate::durable::jobs::progress::channel::{Channel, Item};
+use crate::durable::jobs::stored::{MAX_VALUE, StoredJob, encode};
 use crate::durable::reminders::schedule::Schedule;
 use crate::durable::retry::shortened;
 use crate::durable::storage::Storage;
 use crate::flock::Flock;
+
+const IS_OVER: &str =
+    "the attempt is over for its bird, which has cancelled the job or has gone on without it";
 
 /// One attempt at a [job](crate::jobs::Job).
 #[derive(Debug)]
@@ -22,14 +32,25 @@ pub struct Attempt {
     started_at: i64,
     bird: BirdName,
     flock: Flock,
+    checkpoint: Option<Bytes>,
+    pub(super) channel: Arc<Channel>,
+    /// Whether the bird has a method for reports.
+    is_heard: bool,
 }
 
 impl Attempt {
     /// The next attempt at this job.
-    pub(crate) fn new(job: &StoredJob, bird: BirdName, flock: Flock) -> Self {
-        let key = job.key.clone();
-        let number = job.attempts.saturating_add(1);
-        Self { key, number, started_at: job.started_at, bird, flock }
+    pub(crate) fn new(job: &StoredJob, bird: BirdName, flock: Flock, is_heard: bool) -> Self {
+        Self {
+            key: job.key.clone(),
+            number: job.number().saturating_add(1),
+            started_at: job.started_at,
+            bird,
+            flock,
+            checkpoint: job.checkpoint.clone(),
+            channel: Arc::default(),
+            is_heard,
+        }
     }
 
     /// Returns a random UUID that is the same for all attempts at this job, and for no other job. Send
@@ -57,6 +78,57 @@ impl Attempt {
     /// Returns a handle to the flock, which doesn't keep the nest running.
     pub const fn flock(&self) -> &Flock {
         &self.flock
+    }
+
+    /// Tells the bird how the attempt gets on, such as the next token of an answer. The bird's method gets the
+    /// value as [`JobProgress`](crate::jobs::JobProgress). Each report starts the
+    /// [time-out](crate::jobs::JobPolicy::timeout) anew.
+    ///
+    /// This waits only while the bird is 256 reports or 1 MiB behind.
+    ///
+    /// # Errors
+    /// The attempt is over for its bird, the species has no such method, or the value has more than 64 KiB.
+    pub async fn report<T: Serialize + DeserializeOwned>(&self, value: T) -> anyhow::Result<()> {
+        ensure!(
+            self.is_heard,
+            "nothing would take the report; give the species a method that takes `JobProgress`"
+        );
+        let value =
+            encode(&value, MAX_VALUE).map_err(|why| anyhow!("the report can't be sent: {why}"))?;
+        ensure!(self.channel.send(Item { value, stored: None }).await, IS_OVER);
+        Ok(())
+    }
+
+    /// Stores a value with the job, and returns once that is committed. The next attempt gets it from
+    /// [`last_checkpoint`](Self::last_checkpoint), also after a kill or a deploy. It starts the time-out anew.
+    ///
+    /// # Errors
+    /// The attempt is over for its bird, the store fails, or the checkpoints of all the bird's jobs together
+    /// would be larger than a state may be.
+    pub fn checkpoint<T: Serialize + DeserializeOwned>(
+        &self,
+        value: &T,
+    ) -> impl Future<Output = anyhow::Result<()>> + Send + use<T> {
+        let value = encode(value, self.flock.plane().settings.snapshot_bytes);
+        let channel = self.channel.clone();
+        async move {
+            let unstored = |why| anyhow!("the checkpoint can't be stored: {why}");
+            let (stored, outcome) = oneshot::channel();
+            ensure!(
+                channel.send(Item { value: value.map_err(unstored)?, stored: Some(stored) }).await,
+                IS_OVER
+            );
+            outcome.await.context(IS_OVER)?.map_err(unstored)
+        }
+    }
+
+    /// Returns the last [checkpoint](Self::checkpoint) of an earlier attempt, if there is one.
+    ///
+    /// # Errors
+    /// The checkpoint has another type.
+    pub fn last_checkpoint<T: DeserializeOwned>(&self) -> anyhow::Result<Option<T>> {
+        let value = self.checkpoint.as_ref().map(|it| self.flock.plane().decode(it));
+        value.transpose().context("the job's checkpoint can't be read")
     }
 
     /// Resolves when this nest begins to [leave](Flock::leave), as in a deploy. Returns the time that the
@@ -95,6 +167,13 @@ pub(crate) enum Next {
     GiveUp {
         may_have_run: bool,
     },
+    /// Another attempt after this time. This one has had no effect.
+    PutOff {
+        after: Duration,
+        is_for_key: bool,
+    },
+    /// An ask can't be repeated safely.
+    TooOld,
 }
 
 impl AttemptError {
@@ -114,7 +193,26 @@ impl AttemptError {
         Self::new(why, Next::GiveUp { may_have_run: true })
     }
 
-    /// An error that passes after this time, as a `Retry-After` header says. It counts as an attempt.
+    /// The provider has refused the request without any effect, as with the status 429. The job is tried
+    /// again after this time, and up to a quarter more. That uses no attempt, and casts no doubt.
+    ///
+    /// A job is put off only [up to an age](crate::jobs::JobPolicy::put_off_for), and for at least 100 ms.
+    pub fn not_now(time: Duration, why: impl Display) -> Self {
+        Self::new(why, Next::PutOff { after: time, is_for_key: false })
+    }
+
+    /// Like [`not_now`](Self::not_now). Until then, no other job of this type and
+    /// [key](crate::jobs::Job::limit_key) begins either, on any nest.
+    pub fn not_now_for_key(time: Duration, why: impl Display) -> Self {
+        Self::new(why, Next::PutOff { after: time, is_for_key: true })
+    }
+
+    pub(super) fn too_old(why: &str) -> Self {
+        Self::new(why, Next::TooOld)
+    }
+
+    /// An error that passes after this time. It counts as an attempt, which may have had its effect. For a
+    /// request that was refused, use [`not_now`](Self::not_now).
     ///
     /// The nest logs a warning if the pause is longer than a year, as when `time` is a Unix time.
     pub fn retry_after(time: Duration, why: impl Display) -> Self {

@@ -15,6 +15,8 @@ use tokio::time::Instant;
 
 use crate::durable::format::receipts::ASK_PREFIX;
 use crate::durable::jobs::delayed_move::{Begun, DelayedMove};
+use crate::durable::jobs::progress::channel::Channel;
+use crate::durable::jobs::progress::delivery::Sender;
 use crate::durable::jobs::stored::{JobList, Stage, StoredJob};
 use crate::durable::jobs::supervised::{Outcome, Supervised};
 use crate::durable::turns::Turns;
@@ -40,6 +42,7 @@ struct Entry {
     /// instance may need the outcome again.
     recorded_in: Option<u64>,
     stop: Arc<Notify>,
+    channel: Arc<Channel>,
     /// Whether the current instance has asked the attempt to stop.
     is_stopping: bool,
     /// A test's time stands still until the outcome is recorded.
@@ -63,6 +66,9 @@ impl Attempts {
         self.entries.borrow_mut().retain_mut(|entry| {
             entry.recorded_in = None;
             entry.is_stopping = false;
+            if entry.channel.has_reported() {
+                entry.channel.lost.notify_one();
+            }
             // The effect of an ask is in the store, so it may be gone although its answer has arrived.
             let may_be_undone = entry.key.starts_with(ASK_PREFIX) && entry.rollbacks != rollbacks;
             is_open(&entry.key) && !may_be_undone
@@ -78,6 +84,7 @@ impl Attempts {
             key,
             ticket,
             begun: Begun { at: Instant::now(), type_name: attempt.slot.of.name },
+            channel: attempt.channel.clone(),
             rollbacks: storage.history.rollbacks(),
             #[cfg(feature = "testing")]
             test: attempt.test.clone(),
@@ -103,6 +110,20 @@ impl Attempts {
         }
     }
 
+    /// The attempts with reports or checkpoints that wait. The others wake the task when they have one.
+    pub(super) fn senders(&self, task: &Context<'_>) -> Vec<Sender> {
+        let entries = self.entries.borrow();
+        let waiting =
+            entries.iter().filter(|it| it.recorded_in.is_none() && it.channel.poll(task.waker()));
+        waiting
+            .map(|it| Sender {
+                key: it.key.clone(),
+                ticket: it.ticket,
+                channel: it.channel.clone(),
+            })
+            .collect()
+    }
+
     /// The attempt that decides the job's next step. A success always does. Any other outcome counts only
     /// for the attempt that the record names, because a rival instance may have gone on since.
     pub(super) fn of(&self, job: &StoredJob) -> Option<Own> {
@@ -116,8 +137,15 @@ impl Attempts {
         own.end -= entries.extract_if(own.clone(), is_outdated).count();
         let pending = entries[own].iter().filter(|it| it.recorded_in.is_none());
         let entry = pending.min_by_key(|it| it.outcome.is_some())?;
-        let running = Own::Running { may_stop: !entry.is_stopping };
-        Some(entry.outcome.clone().map_or(running, Own::Finished))
+        let running = Own::Running { may_stop: !entry.is_stopping && entry.outcome.is_none() };
+        // The outcome comes after the reports.
+        Some(
+            entry
+                .outcome
+                .clone()
+                .filter(|_| entry.channel.is_empty())
+                .map_or(running, Own::Finished),
+        )
     }
 
     /// Returns what stops the running attempt at this job.
@@ -131,7 +159,9 @@ impl Attempts {
     /// Notes that this version has the outcomes of the job's attempts.
     pub(super) fn on_recorded(&self, key: &str, version: u64) {
         let mut entries = self.entries.borrow_mut();
-        for entry in entries.iter_mut().filter(|it| it.key == key && it.outcome.is_some()) {
+        // An outcome counts only after its reports, as in `Self::of`.
+        let has_ended = |it: &Entry| it.outcome.is_some() && it.channel.is_empty();
+        for entry in entries.iter_mut().filter(|it| it.key == key && has_ended(it)) {
             entry.recorded_in.get_or_insert(version);
             #[cfg(feature = "testing")]
             drop(entry.test.take());
@@ -200,6 +230,7 @@ impl Attempts {
 impl Drop for Entry {
     fn drop(&mut self) {
         self.task.abort();
+        self.channel.discard();
     }
 }
 

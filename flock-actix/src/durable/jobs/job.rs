@@ -8,14 +8,15 @@ use flock_proto::BirdName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::codec::{self, Format};
+use crate::codec;
 use crate::delivery::field_rules::FieldRules;
-use crate::durable::format::record::WITH_JOBS;
+use crate::durable::format::receipts::ASK_PREFIX;
+use crate::durable::format::record::{WITH_JOBS, WITH_LIMITS};
 use crate::durable::jobs::attempt::{Attempt, AttemptError};
 use crate::durable::jobs::cuts::Cuts;
 use crate::durable::jobs::policy::JobPolicy;
 use crate::durable::jobs::slots::JobKind;
-use crate::durable::jobs::stored::{MAX_VALUE, Stage, StoredJob};
+use crate::durable::jobs::stored::{MAX_KEY, MAX_VALUE, Stage, StoredJob, encode};
 use crate::durable::state::stored::Stored;
 use crate::error::{CallError, JobError};
 use crate::spans;
@@ -59,11 +60,17 @@ use crate::spans;
     note = "derive `Serialize` and `Deserialize` for it, and implement `flock_actix::jobs::Job`"
 )]
 pub trait Job: Serialize + DeserializeOwned + Send + 'static {
-    /// What the bird gets after a success. Its encoding can have 64 KiB.
+    /// What the bird gets after a success. Its encoding can be as large as a state: 1 MiB by default.
     type Output: Serialize + DeserializeOwned + Send + 'static;
 
     /// How long an attempt may take, how often it is repeated, and how many run at a time.
     const POLICY: JobPolicy = JobPolicy::new();
+
+    /// Returns whose job this is, such as a tenant or a host, in up to 255 bytes. The keys take turns at the
+    /// slots, and [the policy](JobPolicy::at_once_per_key) can limit each. Without a key, the bird is the key.
+    fn limit_key(&self) -> Option<String> {
+        None
+    }
 
     /// Makes one attempt, on a tokio runtime apart from all birds. It may be repeated even after it has
     /// had its effect, so give [`Attempt::key`] to the service that it calls.
@@ -86,6 +93,7 @@ pub struct JobType {
     pub(crate) policy: JobPolicy,
     pub(crate) prepare: fn(&FieldRules, &[u8], Attempt) -> Result<Work, CallError>,
     pub(crate) can_read: fn(&[u8]) -> bool,
+    pub(crate) limit_key: fn(&[u8]) -> Option<String>,
 }
 
 impl JobType {
@@ -94,6 +102,9 @@ impl JobType {
             type_id: TypeId::of::<J>(),
             policy: J::POLICY,
             prepare: prepare::<J>,
+            limit_key: |input| {
+                codec::decode::<J>(input).ok()?.limit_key().filter(|it| it.len() <= MAX_KEY)
+            },
             can_read: |input| {
                 codec::decode::<J>(input).is_ok_and(|it| codec::refuse_versions(&it).is_ok())
             },
@@ -101,27 +112,25 @@ impl JobType {
     }
 
     pub(crate) const fn kind(&self, message: &'static str) -> JobKind {
-        JobKind { message, type_id: self.type_id, at_once: self.policy.at_once }
+        JobKind {
+            message,
+            type_id: self.type_id,
+            at_once: self.policy.at_once,
+            limits: self.policy.limits,
+        }
     }
 }
 
 fn prepare<J: Job>(rules: &FieldRules, input: &[u8], attempt: Attempt) -> Result<Work, CallError> {
     let job: J = attempt.flock().plane().decode_by(rules, "the job is refused", input)?;
     codec::refuse_versions(&job).map_err(CallError::NotDecodable)?;
+    let limit = attempt.flock().plane().settings.snapshot_bytes;
     Ok(Box::pin(async move {
         let output = job.run(attempt).await?;
-        encode(&output).map_err(|why| {
+        encode(&output, limit.max(MAX_VALUE)).map_err(|why| {
             AttemptError::in_doubt(format!("it has run, but its output can't be stored: {why}"))
         })
     }))
-}
-
-fn encode<T: Serialize + DeserializeOwned>(value: &T) -> Result<Bytes, String> {
-    codec::refuse_versions(value)?;
-    match codec::encode_args("a job", Format::Extended, value)? {
-        bytes if bytes.len() <= MAX_VALUE => Ok(bytes),
-        bytes => Err(format!("it has {} bytes, more than the limit of {MAX_VALUE}", bytes.len())),
-    }
 }
 
 /// A job whose result the bird hasn't handled yet: see [`Stored::jobs`].
@@ -140,6 +149,13 @@ pub struct JobInfo {
     pub error: Option<String>,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Job,
+    Ask,
+    EndlessAsk,
+}
+
 impl<T> Stored<T> {
     /// Starts a job, and returns its [key](Attempt::key). The job commits with this turn, and never runs
     /// if the turn is undone. It runs until it succeeds or gives up, through moves, deploys and the death
@@ -151,12 +167,12 @@ impl<T> Stored<T> {
     /// # Errors
     /// See [`JobError`]. Nothing has changed then.
     pub fn run<J: Job>(&mut self, name: &str, job: J) -> Result<String, JobError> {
-        self.run_with_key_prefix("", name, job)
+        self.run_as(Kind::Job, name, job)
     }
 
-    pub(crate) fn run_with_key_prefix<J: Job>(
+    pub(super) fn run_as<J: Job>(
         &mut self,
-        prefix: &str,
+        role: Kind,
         name: &str,
         job: J,
     ) -> Result<String, JobError> {
@@ -168,13 +184,20 @@ impl<T> Stored<T> {
         if let Some(nest) = storage.nest_before_format(WITH_JOBS) {
             return Err(JobError::OldNest(nest));
         }
+        let limit_key = job.limit_key();
+        if limit_key.as_ref().is_some_and(|it| it.len() > MAX_KEY) {
+            return Err(JobError::NotEncodable(format!(
+                "its `limit_key` has more than {MAX_KEY} bytes"
+            )));
+        }
+        let prefix = if role == Kind::Job { "" } else { ASK_PREFIX };
         let key = [prefix, &StoredJob::new_key(storage.random(), storage.random())].concat();
         let now = storage.clocks.system_time();
         let job = StoredJob {
             name,
             key: key.clone(),
             message: kind.message.into(),
-            input: encode(&job).map_err(JobError::NotEncodable)?,
+            input: encode(&job, MAX_VALUE).map_err(JobError::NotEncodable)?,
             started_at: now,
             trace: spans::current(),
             attempts: 0,
@@ -184,6 +207,13 @@ impl<T> Stored<T> {
             stage: Stage::Ready { since: now },
             cuts: Cuts::default(),
             waits_for_move: false,
+            has_own_queue: limit_key.is_some() && storage.nest_before_format(WITH_LIMITS).is_none(),
+            limit_key,
+            put_offs: None,
+            put_off_because: None,
+            checkpoint: None,
+            never_gives_up: role == Kind::EndlessAsk,
+            is_restarting: false,
         };
         self.turns.change(|parts, turn| parts.jobs.start(turn, job)).map(|()| key)
     }
@@ -202,7 +232,7 @@ impl<T> Stored<T> {
         let describe = |job: &StoredJob| JobInfo {
             name: job.name.as_str().into(),
             key: job.key.clone(),
-            attempts: job.attempts,
+            attempts: job.number(),
             is_running: matches!(job.stage, Stage::Running { .. }),
             error: job.error.clone(),
         };

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::durable::jobs::limits::limit::{Limits, Rate};
+
 /// How long an attempt at a [job](crate::jobs::Job) may take, how often it is repeated, and how many run at a
 /// time. Jobs that are already stored follow the policy of the build that runs them.
 ///
@@ -17,6 +19,8 @@ pub struct JobPolicy {
     first_pause: Duration,
     longest_pause: Duration,
     pub(crate) at_once: usize,
+    pub(crate) limits: Limits,
+    pub(crate) put_off_for: Duration,
     /// Whether a nest that leaves gives the attempts time to finish.
     pub(crate) delays_leave: bool,
 }
@@ -30,12 +34,14 @@ impl JobPolicy {
             first_pause: Duration::from_secs(1),
             longest_pause: Duration::from_secs(3600),
             at_once: 64,
+            limits: Limits::NONE,
+            put_off_for: Duration::from_hours(24),
             delays_leave: true,
         }
     }
 
-    /// Sets how long one attempt may take. Its future is then dropped, and the attempt has failed.
-    /// Default: 60 s.
+    /// Sets how long one attempt may take. Its future is then dropped, and the attempt has failed. Each
+    /// [report](crate::jobs::Attempt::report) and each checkpoint starts this time anew. Default: 60 s.
     ///
     /// # Panics
     /// If `time` is zero. In a constant, that is a compiler error.
@@ -72,7 +78,7 @@ impl JobPolicy {
     }
 
     /// Sets how many jobs of this type run at a time on each nest. The others wait in the store.
-    /// Default: 64.
+    /// One [key](crate::jobs::Job::limit_key) gets at most three quarters, rounded up. Default: 64.
     ///
     /// # Panics
     /// Unless `count` is 1 to 65,536.
@@ -82,12 +88,74 @@ impl JobPolicy {
         self
     }
 
+    /// Sets how many jobs of this type run at a time in the whole flock. One
+    /// [key](crate::jobs::Job::limit_key) gets at most three quarters, rounded up. Default: no limit.
+    ///
+    /// # Panics
+    /// If `count` is 0.
+    pub const fn at_once_in_flock(mut self, count: usize) -> Self {
+        assert!(count > 0, "a limit must let one job run");
+        self.limits.flock.at_once = Some(count);
+        self
+    }
+
+    /// Sets how many jobs of one [key](crate::jobs::Job::limit_key) run at a time in the whole flock.
+    /// Default: no limit.
+    ///
+    /// # Panics
+    /// If `count` is 0.
+    pub const fn at_once_per_key(mut self, count: usize) -> Self {
+        assert!(count > 0, "a limit must let one job run");
+        self.limits.key.at_once = Some(count);
+        self
+    }
+
+    /// Sets how many attempts begin within any span of this length, in the whole flock. Default: no limit.
+    ///
+    /// # Panics
+    /// Unless `count` is 1 to 1,000,000, and `period` is 1 ms to an hour.
+    pub const fn rate(mut self, count: u32, period: Duration) -> Self {
+        self.limits.flock.rate = Some(rate(count, period));
+        self
+    }
+
+    /// Like [`rate`](Self::rate), for each [key](crate::jobs::Job::limit_key).
+    ///
+    /// # Panics
+    /// As `rate` does.
+    pub const fn rate_per_key(mut self, count: u32, period: Duration) -> Self {
+        self.limits.key.rate = Some(rate(count, period));
+        self
+    }
+
+    /// Sets up to which age a job can be [put off](crate::jobs::AttemptError::not_now). An older one gives up
+    /// instead. Default: 24 h.
+    pub const fn put_off_for(mut self, age: Duration) -> Self {
+        self.put_off_for = age;
+        self
+    }
+
+    /// Lets the job go on until it succeeds, fails for good, or is cancelled or dropped.
+    pub const fn never_give_up(self) -> Self {
+        self.attempts(u32::MAX).put_off_for(Duration::MAX)
+    }
+
     /// The pause after this many failed attempts.
     pub(crate) fn pause(&self, attempts: u32, random: u64) -> Duration {
         let factor = 2_u32.saturating_pow(attempts.saturating_sub(1));
         let full = self.first_pause.saturating_mul(factor).min(self.longest_pause);
         full - full / 2048 * (random % 1024) as u32
     }
+}
+
+const fn rate(count: u32, period: Duration) -> Rate {
+    assert!(count > 0 && count <= 1_000_000, "a rate allows 1 to 1,000,000 attempts in its period");
+    let is_valid = period.as_micros() >= 1000 && period.as_micros() <= 3_600_000_000;
+    assert!(
+        is_valid,
+        "the period of a rate is 1 ms to an hour; count a longer quota in a bird's state"
+    );
+    Rate { count, period: period.as_micros() as u32 }
 }
 
 impl Default for JobPolicy {

@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use std::task::Context;
 use std::time::Duration;
 
-use flock_proto::Event;
+use flock_proto::{BirdName, Event};
 
 use crate::bird::any_actor::{AnyActor, Fired};
 use crate::bird::handlers::{Accepted, Handlers};
@@ -24,7 +24,11 @@ use crate::durable::jobs::attempts::Attempts;
 use crate::durable::jobs::done::EncodedDone;
 use crate::durable::jobs::job::{JobType, Work};
 use crate::durable::jobs::leave::CutOffAttempt;
-use crate::durable::jobs::slots::{Slot, Waiters};
+use crate::durable::jobs::progress::channel::Channel;
+use crate::durable::jobs::progress::delivery::Delivery;
+use crate::durable::jobs::slots::Slot;
+use crate::durable::jobs::slots::rota::Applicant;
+use crate::durable::jobs::slots::waiters::Waiters;
 use crate::durable::jobs::steps::{self, Moment, Step};
 use crate::durable::jobs::stored::{FailureKind, JobResult, Stage, StoredJob, type_name};
 use crate::durable::jobs::supervised::Supervised;
@@ -56,6 +60,14 @@ pub(crate) struct JobRunner {
     alarm: Alarm,
 }
 
+/// An attempt whose job this build has read.
+struct Prepared {
+    job_type: JobType,
+    work: Work,
+    slot: Slot,
+    channel: Arc<Channel>,
+}
+
 impl JobRunner {
     /// `None` if the bird has no job, and can't start any.
     pub(crate) fn new(
@@ -80,12 +92,15 @@ impl JobRunner {
     }
 
     /// Takes the steps that are due. The bird's task is woken when there may be another.
+    ///
+    /// Reports need no commit, so they reach only an instance that `is_trusted`. Returns `false` if some wait for that.
     pub(crate) fn poll(
         &mut self,
         actor: &mut dyn AnyActor,
         in_flight: &InFlight,
+        is_trusted: impl FnOnce() -> bool,
         task: &mut Context<'_>,
-    ) {
+    ) -> bool {
         self.attempts.forget_committed(self.turns.gate().last_committed());
         self.waiters.go_on();
         // An operator may have dropped a job since it was marked.
@@ -93,16 +108,32 @@ impl JobRunner {
         self.marked.retain(|it| has(&it.original.key));
         if self.turns.parts().jobs.all().list.is_empty() || self.entry.phase() != BirdPhase::Running
         {
-            return self.waiters.clear();
+            self.waiters.clear();
+            return true;
         }
         self.attempts.poll(task);
+        let senders = self.attempts.senders(task);
+        let takes_reports = senders.is_empty() || is_trusted();
+        let delivery = Delivery {
+            turns: &self.turns,
+            handlers: self.handlers,
+            plane: &self.entry.home,
+            in_flight,
+        };
+        let has_taken = takes_reports && senders.iter().all(|it| delivery.take_from(it, actor));
         self.take_steps(actor, in_flight, task);
         // The attempts that have just begun must wake the task, too.
         self.attempts.poll(task);
+        // A bird that has changed too much for one poll learns in the next that it must wait.
+        let is_cut_short = self.turns.machine().must_yield() && !self.turns.machine().is_guarded();
+        if is_cut_short || (has_taken && !self.attempts.senders(task).is_empty()) {
+            task.waker().wake_by_ref();
+        }
         // A slot that came to this bird would be of no use to anybody until the wait is over.
         if actor.is_waiting() {
             self.waiters.clear();
         }
+        takes_reports
     }
 
     /// Call this in place of [`Self::poll`] while the bird waits for its store.
@@ -145,7 +176,7 @@ impl JobRunner {
         let parts = turns.parts();
         let jobs = parts.jobs.all();
         let now = storage.clocks.system_time();
-        let mut lacking = Vec::<(&str, _)>::new();
+        self.waiters.begin_round();
         let mut next = i64::MAX;
         let first = jobs.list.len().min(*cursor);
         for at in (first..jobs.list.len()).chain(0..first) {
@@ -167,13 +198,27 @@ impl JobRunner {
             };
             match step {
                 Err(until) => next = next.min(until),
-                Ok(Step::Begin) if let Some((name, job_type)) = job_type => {
-                    if !lacking.iter().any(|(lacks, _)| *lacks == name) {
-                        let slots = storage.jobs.slots(job_type.kind(name));
-                        if let Some(slot) = self.waiters.take(&slots, task) {
-                            return Some((job.clone(), Step::Begin, Some(slot)));
-                        }
-                        lacking.push((name, slots));
+                Ok(Step::Begin) if let Some((_, job_type)) = job_type => {
+                    if let Some(keyed) = steps::with_key(job, &job_type) {
+                        return Some((job.clone(), Step::Update(keyed.into()), None));
+                    }
+                    let bird = &self.entry.name;
+                    let row_has_time = || {
+                        let mut others = jobs.list.iter().filter(|it| it.key != job.key);
+                        parts.reminders.list().due_at().is_some()
+                            || parts.outbox.has_work()
+                            || jobs.waits_in_several_queues()
+                            || others.any(|it| it.due_at(now).is_some())
+                    };
+                    if let Some(slots) = storage.jobs.slots(job_type.type_id)
+                        && let Some(slot) = self.waiters.take(
+                            slots,
+                            job.key_or(bird),
+                            || applicant(bird, job, row_has_time()),
+                            task,
+                        )
+                    {
+                        return Some((job.clone(), Step::Begin, Some(slot)));
                     }
                     if let Some(ready) = steps::lacking_slot(job, now) {
                         return Some((job.clone(), Step::Update(ready.into()), None));
@@ -182,7 +227,7 @@ impl JobRunner {
                 Ok(step) => return Some((job.clone(), step, None)),
             }
         }
-        self.waiters.retain(|slots| lacking.iter().any(|(_, it)| Arc::ptr_eq(it, slots)));
+        self.waiters.end_round();
         let must_look_again = jobs.waits_in_several_queues() && jobs.look_again <= now;
         drop(parts);
         if must_look_again {
@@ -220,7 +265,7 @@ impl JobRunner {
             self.turns.end(End::Keep);
             return;
         }
-        let (job_type, work, slot) = match self.prepare(&job, slot) {
+        let Prepared { job_type, work, slot, channel } = match self.prepare(&job, slot) {
             Ok(prepared) => prepared,
             Err(why) => return self.update(steps::not_runnable(&job, why, now)),
         };
@@ -228,20 +273,30 @@ impl JobRunner {
         let nest = self.entry.home.name.as_str().into();
         let stage = Stage::Running { ticket, nest, since: now };
         let attempts = job.attempts.saturating_add(1);
-        let mut job = StoredJob { attempts, stage, waits_for_move: false, ..job };
+        let mut job = StoredJob {
+            attempts,
+            stage,
+            waits_for_move: false,
+            is_restarting: false,
+            put_off_because: None,
+            ..job
+        };
         let was_cut_off = std::mem::take(&mut job.cuts.is_uncounted);
-        slot.of.cut_off.fetch_add(was_cut_off.into(), Ordering::Relaxed);
-        let span = spans::attempt(job.trace.as_ref(), &self.entry.name, slot.of.name, job.attempts);
+        slot.of.counts.cut_off.fetch_add(was_cut_off.into(), Ordering::Relaxed);
+        let span = spans::attempt(job.trace.as_ref(), &self.entry.name, slot.of.name, job.number());
         let attempt = Supervised {
             work,
             slot,
+            applicant: applicant(&self.entry.name, &job, true),
+            channel,
             span,
             policy: job_type.policy,
+            is_last: job.is_spent(&job_type.policy),
             identity: CutOffAttempt {
                 bird: self.entry.name.clone(),
                 job: job.name.as_str().into(),
                 key: job.key.clone(),
-                number: attempts,
+                number: job.number(),
                 ran_for: Duration::ZERO,
             },
             #[cfg(feature = "testing")]
@@ -257,19 +312,18 @@ impl JobRunner {
         self.turns.end(End::Keep);
     }
 
-    fn prepare(
-        &self,
-        job: &StoredJob,
-        slot: Option<Slot>,
-    ) -> Result<(JobType, Work, Slot), String> {
+    fn prepare(&self, job: &StoredJob, slot: Option<Slot>) -> Result<Prepared, String> {
         let ((_, job_type), slot) = self.job_type(job).zip(slot).ok_or_else(|| no_method(job))?;
-        let attempt = Attempt::new(job, self.entry.name.clone(), Flock::clone(&self.flock));
+        let is_heard = self.handlers.for_progress_of(job_type.type_id).is_some();
+        let attempt =
+            Attempt::new(job, self.entry.name.clone(), Flock::clone(&self.flock), is_heard);
+        let channel = attempt.channel.clone();
         let work = (job_type.prepare)(&self.handlers.fields, &job.input, attempt)
             .map_err(|error| unreadable("the job", &job.message, error.text()))?;
-        Ok((job_type, work, slot))
+        Ok(Prepared { job_type, work, slot, channel })
     }
 
-    /// Drops the attempt at a cancelled job, once the cancellation is committed.
+    /// Drops the attempt at a job that is cancelled or restarted, once that is committed.
     fn interrupt(&self, key: &str) {
         if let Some(stop) = self.attempts.take_stop(key) {
             // Otherwise the next instance, which may find the job uncancelled, decides.
@@ -374,8 +428,10 @@ impl JobRunner {
         else {
             return;
         };
-        if let Some((name, job_type)) = self.job_type(job) {
-            self.storage().jobs.slots(job_type.kind(name)).given_up.fetch_add(1, Ordering::Relaxed);
+        if let Some(slots) =
+            self.job_type(job).and_then(|(_, it)| self.storage().jobs.slots(it.type_id))
+        {
+            slots.counts.given_up.fetch_add(1, Ordering::Relaxed);
         }
         let bird = self.entry.name.clone();
         let why = failure.to_string();
@@ -402,11 +458,17 @@ pub(crate) fn message_of(
     let done = EncodedDone {
         name: job.name.as_str().into(),
         key: job.key.clone(),
-        attempts: job.attempts,
+        attempts: job.number(),
         job: job.input.clone(),
         result,
     };
     Ok((handler, codec::encode_args(handlers.species, Format::Extended, &done)?))
+}
+
+fn applicant(bird: &BirdName, job: &StoredJob, row_has_time: bool) -> Applicant {
+    let (queue, with_time) = job.queues();
+    let queues = [Some(queue), with_time.filter(|_| row_has_time)];
+    Applicant { bird: bird.clone(), key: job.key_or(bird).into(), queues }
 }
 
 fn handler(handlers: &Handlers, job: &StoredJob) -> Option<&'static Accepted> {

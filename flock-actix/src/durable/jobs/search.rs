@@ -1,7 +1,7 @@
 //! Where a nest looks for the sleeping birds whose jobs need them. `format/wake_at` explains the queues.
 
 use crate::durable::format::wake_at::Queue;
-use crate::durable::jobs::slots::NestJobs;
+use crate::durable::jobs::nest_jobs::NestJobs;
 use crate::durable::sleepers::search::{Search, Wanted};
 
 /// The searches for the jobs of one species.
@@ -13,12 +13,14 @@ pub(crate) fn all_of(species: &'static str, jobs: &NestJobs) -> Vec<Search> {
     for kind in kinds {
         let queue = Queue::of_type(kind.message);
         all.push(search(Wanted::DueIn(queue), false));
-        all.push(search(Wanted::ForSlots(queue, jobs.slots(*kind)), false));
+        all.push(search(Wanted::DueInEach(queue.those_with_time()), false));
+        let slots = jobs.slots(kind.type_id).cloned();
+        all.extend(slots.map(|it| search(Wanted::ForSlots(queue.with_those_of_keys(), it), false)));
         known.push(queue);
     }
     // After a rollback, rows wait in the queues of types that this build doesn't know. Once awake, their
     // birds store these jobs as failing.
-    let unknown = Queue::of_other_types(known).into_iter();
+    let unknown = Queue::of_other_types(&known).into_iter();
     all.extend(unknown.map(|queues| search(Wanted::AllIn(queues), true)));
     all
 }

@@ -1,24 +1,28 @@
-//! Limits how many jobs of each type run on a nest, and counts them.
+//! The slots of one type of job on a nest. An attempt runs only while it holds one.
+//!
+//! - `rota`: decides who gets the next slot. `waiters`: one bird's places in it.
+
+pub(crate) mod rota;
+pub(super) mod waiters;
 
 use std::any::TypeId;
-use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::pin::Pin;
-use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, OnceLock};
-use std::task::{Context, Poll};
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, Mutex};
+use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Sleep, sleep};
+use tokio::sync::Notify;
+use tokio::time::sleep;
 
-use crate::durable::jobs::leave::Leave;
+use crate::durable::format::wake_at::Queue;
+use crate::durable::jobs::limits::limit::Limits;
+use crate::durable::jobs::limits::wire::Share;
+use crate::durable::jobs::slots::rota::{Applicant, Key, Rota, Ticket};
 use crate::durable::jobs::stored::type_name;
 use crate::runtime::lock;
 
-/// After this many failed attempts in a row, each further one keeps its slot for [`REST`]. A provider
-/// that is down often fails at once, and a backlog would then use all of the nest's time.
-const FAILURES_BEFORE_REST: u32 = 32;
+/// How long a slot rests after many failures.
 const REST: Duration = Duration::from_secs(1);
 
 /// How long a slot waits for a bird that waits for its store. A locked row would otherwise keep the slots
@@ -32,136 +36,181 @@ pub(crate) struct JobKind {
     pub(crate) message: &'static str,
     pub(crate) type_id: TypeId,
     pub(crate) at_once: usize,
-}
-
-/// By the wire name of each species: the types of job whose results it takes, also under their former names.
-pub(crate) type JobKinds = BTreeMap<&'static str, Vec<JobKind>>;
-
-/// What the jobs of one nest share.
-#[derive(Debug, Default)]
-pub(crate) struct NestJobs {
-    kinds: OnceLock<JobKinds>,
-    types: Mutex<Vec<Arc<Slots>>>,
-    pub(crate) leave: Leave,
+    pub(crate) limits: Limits,
 }
 
 /// The slots of one type of job, which all species share.
 #[derive(Debug)]
 pub(crate) struct Slots {
     pub(crate) name: &'static str,
-    kind: JobKind,
-    free: Arc<Semaphore>,
-    /// How many birds wait here while they are awake.
-    pub(crate) waiting: AtomicUsize,
-    pub(crate) running: AtomicUsize,
+    pub(crate) kind: JobKind,
+    rota: Mutex<Rota>,
+    /// The keys that an attempt has put off, until the other nests are told.
+    announcements: Mutex<Vec<(Key, i64)>>,
+    /// Wakes the task that talks to the other nests.
+    pub(super) news: Notify,
+    /// Set from the granter's request for a report until that is sent.
+    pub(super) must_report: AtomicBool,
+    /// Set while that task waits for an answer.
+    pub(super) is_talking: AtomicBool,
+    pub(crate) counts: Counts,
+}
+
+/// The figures for metrics.
+#[derive(Debug, Default)]
+pub(crate) struct Counts {
     pub(crate) succeeded: AtomicU64,
     pub(crate) failed: AtomicU64,
+    pub(crate) put_off: AtomicU64,
     pub(crate) given_up: AtomicU64,
     /// Counted where the job goes on, because nobody reads the metrics of a nest that has ended.
     pub(crate) cut_off: AtomicU64,
-    failures_in_a_row: AtomicU32,
 }
 
-/// Lets one attempt run, until it is dropped.
+/// A place in the rota. Once it [is granted](Self::is_granted), it lets one attempt run until it is dropped.
 pub(crate) struct Slot {
     pub(crate) of: Arc<Slots>,
-    permit: Option<OwnedSemaphorePermit>,
-}
-
-/// A bird's place among those that wait for a slot.
-struct Waiter {
-    of: Arc<Slots>,
-    permit: Pin<Box<dyn Future<Output = Result<OwnedSemaphorePermit, AcquireError>>>>,
-}
-
-/// One bird's places: one for each type of which a job waits for a slot.
-#[derive(Default)]
-pub(super) struct Waiters {
-    all: Vec<Waiter>,
-    /// Set while the bird can't use a slot. It gives its places up when this time is over.
-    held_back: Option<Pin<Box<Sleep>>>,
-}
-
-impl NestJobs {
-    /// Call this once, before the first bird hatches.
-    pub(crate) fn set_kinds(&self, kinds: JobKinds) {
-        self.kinds.get_or_init(|| kinds);
-    }
-
-    pub(crate) fn kinds_of(&self, species: &str) -> &[JobKind] {
-        self.kinds.get().and_then(|all| all.get(species)).map_or(&[], Vec::as_slice)
-    }
-
-    pub(crate) fn slots(&self, kind: JobKind) -> Arc<Slots> {
-        let mut types = lock(&self.types);
-        if let Some(known) = types.iter().find(|it| it.kind.type_id == kind.type_id) {
-            return known.clone();
-        }
-        let slots = Arc::new(Slots::new(kind));
-        types.push(slots.clone());
-        slots
-    }
-
-    #[cfg(feature = "metrics")]
-    pub(crate) fn types(&self) -> Vec<Arc<Slots>> {
-        lock(&self.types).clone()
-    }
+    pub(super) key: Key,
+    ticket: Ticket,
 }
 
 impl Slots {
-    fn new(kind: JobKind) -> Self {
+    pub(super) fn new(kind: JobKind) -> Self {
         Self {
             name: type_name(kind.message),
             kind,
-            free: Arc::new(Semaphore::new(kind.at_once)),
-            waiting: AtomicUsize::new(0),
-            running: AtomicUsize::new(0),
-            succeeded: AtomicU64::new(0),
-            failed: AtomicU64::new(0),
-            given_up: AtomicU64::new(0),
-            cut_off: AtomicU64::new(0),
-            failures_in_a_row: AtomicU32::new(0),
+            rota: Rota::new(kind.at_once, kind.limits).into(),
+            announcements: Mutex::default(),
+            news: Notify::new(),
+            must_report: AtomicBool::new(false),
+            is_talking: AtomicBool::new(false),
+            counts: Counts::default(),
         }
     }
 
-    /// Returns a slot if one is free and no bird waits for it.
-    pub(crate) fn try_take(self: &Arc<Self>) -> Option<Slot> {
-        self.free.clone().try_acquire_owned().ok().map(|permit| self.slot(permit))
+    fn enter(self: &Arc<Self>, applicant: Applicant, waker: &Waker) -> Slot {
+        let key = applicant.key.clone();
+        Slot { of: self.clone(), key, ticket: self.change(|rota| rota.enter(applicant, waker)) }
     }
 
-    pub(super) async fn take(self: &Arc<Self>) -> Slot {
-        let mut waiter = self.wait();
-        poll_fn(|task| waiter.poll(task)).await
+    pub(super) async fn take(self: &Arc<Self>, applicant: Applicant) -> Slot {
+        let slot = self.enter(applicant, Waker::noop());
+        poll_fn(|task| if slot.is_granted(task.waker()) { Poll::Ready(()) } else { Poll::Pending })
+            .await;
+        slot
     }
 
-    fn wait(self: &Arc<Self>) -> Waiter {
-        self.waiting.fetch_add(1, Relaxed);
-        Waiter { of: self.clone(), permit: Box::pin(self.free.clone().acquire_owned()) }
+    /// No job of this key begins before this time. Returns whether that is news.
+    pub(super) fn put_off(&self, key: &Key, until: i64) -> bool {
+        let is_news = self.change(|rota| rota.put_off(key, until));
+        self.news.notify_one();
+        is_news
     }
 
-    fn slot(self: &Arc<Self>, permit: OwnedSemaphorePermit) -> Slot {
-        self.running.fetch_add(1, Relaxed);
-        Slot { of: self.clone(), permit: Some(permit) }
+    pub(super) fn take_announcements(&self) -> Vec<(Key, i64)> {
+        std::mem::take(&mut lock(&self.announcements))
     }
 
-    /// Whether so few birds wait here that sleeping ones should wake and join them.
+    /// See [`Rota::pass_time`].
+    pub(crate) fn pass_time(&self, now: i64) -> Option<i64> {
+        self.change(|rota| rota.pass_time(now))
+    }
+
+    pub(super) fn set_paused(&self, is_paused: bool) {
+        self.change(|rota| rota.set_paused(is_paused));
+    }
+
+    pub(super) fn grant(&self, keys: &[Key]) {
+        self.change(|rota| rota.grant(keys));
+    }
+
+    /// See [`Rota::take_shares`].
+    pub(super) fn take_shares(&self, wants_all: bool) -> Vec<(Key, Share)> {
+        lock(&self.rota).take_shares(wants_all)
+    }
+
+    pub(super) fn has_changes(&self) -> bool {
+        lock(&self.rota).has_changes()
+    }
+
     pub(crate) fn wants_more(&self) -> bool {
-        self.waiting.load(Relaxed) < self.kind.at_once
+        lock(&self.rota).wants_more()
+    }
+
+    pub(super) fn has_enough_of(&self, queue: Queue) -> bool {
+        // Without a key of its own, each bird is one.
+        lock(&self.rota).has_enough_of(queue, queue == Queue::of_type(self.kind.message))
+    }
+
+    pub(crate) fn is_paused(&self) -> bool {
+        lock(&self.rota).is_paused()
+    }
+
+    /// How many birds wait here while they are awake.
+    pub(crate) fn waiting(&self) -> usize {
+        lock(&self.rota).waiting()
+    }
+
+    /// Each attempt that runs, with the time at which it began.
+    pub(crate) fn running(&self) -> Vec<(Applicant, i64)> {
+        lock(&self.rota).running().map(|(it, since)| (it.clone(), since)).collect()
+    }
+
+    #[cfg(feature = "testing")]
+    pub(crate) fn has_waiter(&self, key: &str, bird: &flock_proto::BirdName) -> bool {
+        lock(&self.rota).has_waiter(key, bird)
+    }
+
+    /// Whether no waiter gets a slot unless an attempt ends, or the test's time passes.
+    #[cfg(feature = "testing")]
+    pub(crate) fn is_settled(&self) -> bool {
+        use std::sync::atomic::Ordering::SeqCst;
+        let is_busy = || self.must_report.load(SeqCst) || self.is_talking.load(SeqCst);
+        !self.has_changes()
+            && lock(&self.announcements).is_empty()
+            && !lock(&self.rota).has_resting_slot()
+            && !is_busy()
+    }
+
+    fn change<R>(&self, change: impl FnOnce(&mut Rota) -> R) -> R {
+        let mut rota = lock(&self.rota);
+        let result = change(&mut rota);
+        let wakers = std::mem::take(&mut rota.wakers);
+        let has_changes = rota.has_changes();
+        drop(rota);
+        wakers.into_iter().for_each(Waker::wake);
+        if has_changes {
+            self.news.notify_one();
+        }
+        result
     }
 }
 
 impl Slot {
+    fn is_granted(&self, waker: &Waker) -> bool {
+        lock(&self.of.rota).poll(self.ticket, &self.key, waker)
+    }
+
+    /// Call this just before the job's code runs.
+    pub(super) fn begin(&self, now: i64) {
+        self.of.change(|rota| rota.begin(self.ticket, now));
+    }
+
+    /// No job of this slot's key begins before this time, on any nest.
+    pub(super) fn put_key_off(&self, until: i64) {
+        if self.of.put_off(&self.key, until) {
+            lock(&self.of.announcements).push((self.key.clone(), until));
+            self.of.news.notify_one();
+        }
+    }
+
     /// Frees the slot of an attempt that has come to its end. `may_pass` says whether it has failed with
     /// an error that may pass.
-    pub(crate) fn free(mut self, may_pass: bool) {
-        let failures = &self.of.failures_in_a_row;
-        if !may_pass {
-            failures.store(0, Relaxed);
-        } else if failures.fetch_add(1, Relaxed) >= FAILURES_BEFORE_REST {
-            let permit = self.permit.take();
+    pub(super) fn free(self, may_pass: bool) {
+        if lock(&self.of.rota).must_rest(self.ticket, &self.key, may_pass) {
             tokio::spawn(async move {
                 sleep(REST).await;
-                drop(permit);
+                drop(self);
             });
         }
     }
@@ -169,77 +218,6 @@ impl Slot {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        self.of.running.fetch_sub(1, Relaxed);
-    }
-}
-
-impl Waiters {
-    /// Returns a slot, or else keeps a place. The task is then woken when the slot is there.
-    pub(super) fn take(&mut self, slots: &Arc<Slots>, task: &mut Context<'_>) -> Option<Slot> {
-        let at = match self.all.iter().position(|it| Arc::ptr_eq(&it.of, slots)) {
-            Some(at) => at,
-            None if let Some(slot) = slots.try_take() => return Some(slot),
-            None => {
-                self.all.push(slots.wait());
-                self.all.len() - 1
-            }
-        };
-        let Poll::Ready(slot) = self.all[at].poll(task) else { return None };
-        self.all.swap_remove(at);
-        Some(slot)
-    }
-
-    pub(super) fn retain(&mut self, is_needed: impl Fn(&Arc<Slots>) -> bool) {
-        self.all.retain(|it| is_needed(&it.of));
-    }
-
-    pub(super) fn clear(&mut self) {
-        self.all.clear();
-    }
-
-    /// Call this in each poll in which the bird can't use a slot, and [`Self::go_on`] in the others.
-    pub(super) fn hold_back(&mut self, task: &mut Context<'_>) {
-        if !self.all.is_empty() {
-            let time = self.held_back.get_or_insert_with(|| Box::pin(sleep(SLOT_WAITS_FOR)));
-            if time.as_mut().poll(task).is_ready() {
-                self.all.clear();
-            }
-        }
-    }
-
-    pub(super) fn go_on(&mut self) {
-        self.held_back = None;
-    }
-}
-
-impl Waiter {
-    /// Don't poll again after `Ready`.
-    fn poll(&mut self, task: &mut Context<'_>) -> Poll<Slot> {
-        match self.permit.as_mut().poll(task) {
-            Poll::Ready(Ok(permit)) => Poll::Ready(self.of.slot(permit)),
-            // The semaphore is never closed.
-            Poll::Ready(Err(_)) | Poll::Pending => Poll::Pending,
-        }
-    }
-}
-
-impl Drop for Waiter {
-    fn drop(&mut self) {
-        self.of.waiting.fetch_sub(1, Relaxed);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::durable::jobs::slots::*;
-
-    #[actix::test]
-    async fn a_slot_rests_only_after_many_failures_in_a_row() {
-        let kind = JobKind { message: "Done<Charge>", type_id: TypeId::of::<()>(), at_once: 1 };
-        let slots = NestJobs::default().slots(kind);
-        let attempt = |fails| slots.try_take().map(|slot| slot.free(fails)).is_some();
-        let fail_often = || (0..FAILURES_BEFORE_REST).all(|_| attempt(true));
-        assert!(fail_often() && attempt(false) && fail_often() && attempt(true));
-        assert!(!attempt(false));
+        self.of.change(|rota| rota.leave(self.ticket, &self.key));
     }
 }

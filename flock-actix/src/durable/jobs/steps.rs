@@ -8,15 +8,20 @@ use crate::durable::deaths::{DIED, Deaths};
 use crate::durable::format::time::micros;
 use crate::durable::jobs::attempt::{AttemptError, Next};
 use crate::durable::jobs::attempts::Own;
+use crate::durable::jobs::job::JobType;
 use crate::durable::jobs::policy::JobPolicy;
-use crate::durable::jobs::stored::{FailureKind, JobFailure, JobResult, Stage, StoredJob};
+use crate::durable::jobs::stored::{CENTURY, FailureKind, JobFailure, JobResult, Stage, StoredJob};
 use crate::durable::jobs::supervised::Outcome;
 use crate::durable::retry::shortened;
 use crate::durable::storage::Storage;
+use crate::runtime::panics::caught;
 
 /// The shortest and the longest pause of a job that this build can't run.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LAST_PAUSE: Duration = Duration::from_secs(600);
+
+/// A job that is put off for no time must not keep its nest busy.
+const SHORTEST_PUT_OFF: Duration = Duration::from_millis(100);
 
 /// A pause beyond this is probably a Unix time that was taken for a duration.
 const LONGEST_LIKELY_PAUSE: Duration = Duration::from_hours(366 * 24);
@@ -60,7 +65,9 @@ impl Moment<'_> {
                 Ok(Step::Update(StoredJob { stage, ..job.clone() }.into()))
             }
             (Stage::Ended { result, .. }, _) => Ok(Step::Offer(result.clone())),
-            (_, Some(Own::Running { may_stop: true })) if job.ends_as.is_some() => {
+            (_, Some(Own::Running { may_stop: true }))
+                if job.ends_as.is_some() || job.is_restarting =>
+            {
                 Ok(Step::Interrupt)
             }
             (Stage::Running { since, .. }, Some(Own::Running { .. })) if job.cuts.on_probation => {
@@ -95,7 +102,8 @@ impl Moment<'_> {
                 let stage = at.map_or(Stage::Ready { since: self.now }, |it| Stage::Pausing {
                     until: it.first_time(self.now),
                 });
-                let again = StoredJob { cuts: job.cuts.after_leave(), stage, ..job.clone() };
+                let mut again = StoredJob { cuts: job.cuts.after_leave(), stage, ..job.clone() };
+                again.cuts.is_uncounted = !job.is_restarting;
                 let cut = StoredJob { error: Some(INTERRUPTED.into()), ..again.clone() };
                 self.reason_to_end(&cut)
                     .map_or(Step::Update(again.into()), |it| Step::Offer(Err(it)))
@@ -157,6 +165,15 @@ impl Moment<'_> {
                 let kind = FailureKind::Permanent;
                 return Step::Offer(Err(JobFailure { kind, why, may_have_run }));
             }
+            Next::TooOld if job.never_gives_up => self.now.saturating_add(CENTURY),
+            Next::TooOld => {
+                return Step::Offer(Err(JobFailure {
+                    kind: FailureKind::Permanent,
+                    why,
+                    may_have_run: true,
+                }));
+            }
+            Next::PutOff { after, .. } => return self.put_off(job, why, after),
             Next::Retry(Some(time)) => {
                 let until = time.first_time(self.now);
                 warn_of_long_pause(job, until.saturating_sub(self.now));
@@ -168,10 +185,34 @@ impl Moment<'_> {
         self.reason_to_end(&job).map_or(Step::Update(job.into()), |it| Step::Offer(Err(it)))
     }
 
+    /// The attempt has had no effect, so the job goes on as if it hadn't begun.
+    fn put_off(&self, job: &StoredJob, why: String, after: Duration) -> Step {
+        let attempts = job.attempts.saturating_sub(1);
+        let pause = micros(after.max(SHORTEST_PUT_OFF));
+        let oldest = self.policy.unwrap_or_default().put_off_for;
+        if self.now.saturating_sub(job.started_at).saturating_add(pause) > micros(oldest) {
+            let why = shortened(format!("it can't be put off beyond the age of {oldest:?}: {why}"));
+            return Step::Offer(Err(JobFailure {
+                kind: FailureKind::OutOfAttempts,
+                why,
+                may_have_run: attempts > 0,
+            }));
+        }
+        let jitter = pause / 4096 * (self.storage.random() % 1024).cast_signed();
+        let put_off = StoredJob {
+            attempts,
+            put_offs: Some(job.put_offs.unwrap_or(0).saturating_add(1)),
+            put_off_because: Some(why),
+            error: None,
+            stage: Stage::Pausing { until: self.now.saturating_add(pause).saturating_add(jitter) },
+            ..job.clone()
+        };
+        Step::Update(put_off.into())
+    }
+
     /// Why a job without a running attempt gets no further one, if that is so.
     fn reason_to_end(&self, job: &StoredJob) -> Option<JobFailure> {
-        let is_spent =
-            self.policy.is_some_and(|it| job.cuts.counted(job.attempts, &it) >= it.attempts);
+        let is_spent = self.policy.is_some_and(|it| job.is_spent(&it));
         let kind = job.ends_as.or(is_spent.then_some(FailureKind::OutOfAttempts))?;
         let why = match kind {
             FailureKind::Cancelled => "the bird has cancelled it",
@@ -189,6 +230,13 @@ pub(super) fn behind_probation(job: &StoredJob, now: i64, deaths: &Deaths) -> Op
     let mut job = job.clone();
     job.stage = Stage::Pausing { until: job.cuts.reserve(free_at, now, deaths) };
     Some(job)
+}
+
+/// The job with its key, if it has a limit for that, and is from a build that has stored none.
+pub(super) fn with_key(job: &StoredJob, job_type: &JobType) -> Option<StoredJob> {
+    let lacks_key = job.limit_key.is_none() && job_type.policy.limits.key.has_any();
+    let key = lacks_key.then(|| caught(|| (job_type.limit_key)(&job.input)).ok()?)??;
+    Some(StoredJob { limit_key: Some(key), ..job.clone() })
 }
 
 /// The job as it waits for a slot. `None` if the record says so already.
@@ -230,7 +278,8 @@ fn off_probation(job: &StoredJob) -> StoredJob {
 }
 
 fn failed(job: &StoredJob, why: String, stage: Stage, now: i64) -> StoredJob {
-    StoredJob { error: Some(shortened(why)), failed_at: now, stage, ..job.clone() }
+    let checkpoint = job.checkpoint.clone().filter(|_| !matches!(stage, Stage::Ended { .. }));
+    StoredJob { error: Some(shortened(why)), failed_at: now, stage, checkpoint, ..job.clone() }
 }
 
 /// `pause` is in microseconds.

@@ -5,25 +5,31 @@ use std::fmt;
 
 use bytes::Bytes;
 use flock_proto::{BirdName, Event, Shown};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::codec::{self, Format};
 use crate::durable::deaths::DIED;
 use crate::durable::format::wake_at::{Queue, WakeAt};
 use crate::durable::jobs::cuts::Cuts;
+use crate::durable::jobs::policy::JobPolicy;
 use crate::durable::retry::Remedy;
 use crate::store::Status;
 
 /// How many jobs a bird can have.
 pub(crate) const MAX_JOBS: usize = 64;
 
-/// The size of one encoded job, and of its output.
+/// The size of one encoded job, and of a report.
 pub(crate) const MAX_VALUE: usize = 64 << 10;
 
 /// The size of all encoded jobs of a bird.
 pub(crate) const MAX_INPUTS: usize = 1 << 20;
 
+/// The size of a job's `limit_key`.
+pub(crate) const MAX_KEY: usize = 255;
+
 /// A hundred years, in microseconds.
-const CENTURY: i64 = 36_525 * 86_400 * 1_000_000;
+pub(super) const CENTURY: i64 = 36_525 * 86_400 * 1_000_000;
 
 /// The jobs of a bird, in the order in which it has started them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,6 +68,26 @@ pub(crate) struct StoredJob {
     /// that. An older build drops it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) waits_for_move: bool,
+    /// An older build drops this and all that follows, too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) limit_key: Option<String>,
+    /// Whether the row waits in the queue of that key. An older nest would keep waking it there.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_own_queue: bool,
+    /// How many attempts were put off. They aren't in `attempts`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) put_offs: Option<u32>,
+    /// Why the job pauses without an error.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) put_off_because: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) checkpoint: Option<Bytes>,
+    /// Overrides the policy of an ask.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) never_gives_up: bool,
+    /// Set while the running attempt must end, because an operator wants a new one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_restarting: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -130,6 +156,18 @@ pub(crate) fn type_name(message: &str) -> &str {
     message.strip_prefix("Done<").and_then(|it| it.strip_suffix('>')).unwrap_or(message)
 }
 
+/// Encodes a job, or a value that comes from one.
+pub(super) fn encode<T: Serialize + DeserializeOwned>(
+    value: &T,
+    limit: usize,
+) -> Result<Bytes, String> {
+    codec::refuse_versions(value)?;
+    match codec::encode_args("a job", Format::Extended, value)? {
+        bytes if bytes.len() <= limit => Ok(bytes),
+        bytes => Err(format!("it has {} bytes, more than the limit of {limit}", bytes.len())),
+    }
+}
+
 impl StoredJob {
     /// Makes a key in the form of a UUID of version 4, which most providers ask for.
     pub(crate) fn new_key(high: u64, low: u64) -> String {
@@ -139,6 +177,33 @@ impl StoredJob {
         let version = high & 0xfff;
         let node = low & 0xffff_ffff_ffff;
         format!("{time:08x}-{middle:04x}-4{version:03x}-{variant:04x}-{node:012x}")
+    }
+
+    /// The number of the last attempt.
+    pub(crate) fn number(&self) -> u32 {
+        self.attempts.saturating_add(self.put_offs.unwrap_or(0))
+    }
+
+    /// The key for limits and fairness.
+    pub(crate) fn key_or<'a>(&'a self, bird: &'a BirdName) -> &'a str {
+        self.limit_key.as_deref().unwrap_or(bird.as_str())
+    }
+
+    /// Where the row of the job's bird waits for a slot, and where if the row also has a time.
+    pub(crate) fn queues(&self) -> (Queue, Option<Queue>) {
+        let own = Queue::of_type(&self.message);
+        let key = self.limit_key.as_ref().filter(|_| self.has_own_queue);
+        key.map_or((own, None), |key| (own.of_key(key), Some(own.of_key_with_time(key))))
+    }
+
+    /// Whether the policy allows no attempt beyond those that have begun.
+    pub(crate) fn is_spent(&self, policy: &JobPolicy) -> bool {
+        !self.never_gives_up && self.cuts.counted(self.attempts, policy) >= policy.attempts
+    }
+
+    /// Whether the job waits for an operator.
+    pub(crate) const fn is_parked(&self) -> bool {
+        matches!(self.stage, Stage::Pausing { until } if until.saturating_sub(self.failed_at) == CENTURY)
     }
 
     /// Whether the job's result is stored with the mark of [`Deaths`](crate::durable::deaths::Deaths).
@@ -158,7 +223,7 @@ impl StoredJob {
     }
 
     /// When a nest must wake the bird for this job. `None` if the job waits for a slot, not for a time.
-    fn due_at(&self, now: i64) -> Option<i64> {
+    pub(super) fn due_at(&self, now: i64) -> Option<i64> {
         match self.stage {
             // The row stays due during an attempt, so that it is found if its nest dies.
             Stage::Running { since, .. } => Some(WakeAt::found_after(since.min(now))),
@@ -180,8 +245,13 @@ impl JobList {
     }
 
     pub(crate) fn waits_in_several_queues(&self) -> bool {
-        let mut ready = self.ready().map(|(job, _)| &job.message);
+        let mut ready = self.ready().map(|(job, _)| (&job.message, &job.limit_key));
         ready.next().is_some_and(|first| ready.any(|it| it != first))
+    }
+
+    /// Since when a row in a queue waits, unless it has a time of its own.
+    pub(crate) fn waits_since(wake_at: WakeAt) -> Option<i64> {
+        Some(wake_at.time - CENTURY).filter(|it| *it > 0)
     }
 
     /// Adds the jobs to what the bird's reminders and outbox make of the column.
@@ -203,9 +273,11 @@ impl JobList {
         let may_fail = has_failed || other.is_some_and(|it| it.may_fail);
         match self.ready().next() {
             Some((job, since)) => {
+                let (queue, with_time) = job.queues();
+                let queue = time.and(with_time).or(Some(queue));
                 // Rows that have nothing due are in the order of their arrival.
                 let time = time.unwrap_or(since.saturating_add(CENTURY));
-                Some(WakeAt { time, queue: Some(Queue::of_type(&job.message)), may_fail })
+                Some(WakeAt { time, queue, may_fail })
             }
             None if has_failed => time.map(failing),
             None => time.map(|time| WakeAt { time, queue: None, may_fail }),

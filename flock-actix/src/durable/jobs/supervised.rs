@@ -5,6 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::Poll;
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::Notify;
@@ -12,10 +13,13 @@ use tokio::time::{sleep, sleep_until, timeout};
 use tracing::{Instrument, Span};
 
 use crate::durable::calls::terms::as_repeat;
+use crate::durable::format::time::micros;
 use crate::durable::jobs::attempt::{AttemptError, Next};
 use crate::durable::jobs::job::Work;
 use crate::durable::jobs::leave::CutOffAttempt;
 use crate::durable::jobs::policy::JobPolicy;
+use crate::durable::jobs::progress::channel::Channel;
+use crate::durable::jobs::slots::rota::Applicant;
 use crate::durable::jobs::slots::{SLOT_WAITS_FOR, Slot, Slots};
 use crate::durable::reminders::schedule::Schedule;
 use crate::durable::storage::gate::Gate;
@@ -25,12 +29,20 @@ use crate::runtime::job_threads;
 use crate::runtime::panics::{caught, explained};
 use crate::spans;
 
+/// How long one attempt can put off its key. A wrong time would otherwise block a tenant until a restart.
+const KEY_WAITS_FOR: Duration = Duration::from_hours(1);
+
 /// An attempt that hasn't begun.
 pub(super) struct Supervised {
     pub(crate) work: Work,
     pub(super) slot: Slot,
+    /// Asks for another slot, if this one was given away during a long commit.
+    pub(super) applicant: Applicant,
+    pub(super) channel: Arc<Channel>,
     pub(super) span: Span,
     pub(super) policy: JobPolicy,
+    /// Whether the job gives up if this attempt fails.
+    pub(super) is_last: bool,
     /// What the nest reports if its leave cuts the attempt off.
     pub(super) identity: CutOffAttempt,
     #[cfg(feature = "testing")]
@@ -57,7 +69,7 @@ impl Supervised {
         stop: Arc<Notify>,
     ) -> Outcome {
         let storage = gate.storage();
-        let Self { work, slot, span, policy, identity, .. } = self;
+        let Self { work, slot, applicant, channel, span, policy, is_last, identity, .. } = self;
         let is_repeat = identity.number > 1;
         #[cfg(feature = "testing")]
         let work = match &self.test {
@@ -65,16 +77,25 @@ impl Supervised {
             None => work,
         };
         let is_committed = async { planted(Bug::EarlyAttempts) || committed.await.is_ok() };
-        let slot = slot_after_commit(slot, is_committed, &gate, &stop).await;
+        let slot = slot_after_commit((slot, applicant), is_committed, &gate, &stop).await;
         let Some(slot) = slot.filter(|_| !storage.jobs.leave.has_begun()) else {
             return Outcome::NotBegun;
         };
         let running = storage.jobs.leave.watch(identity, policy.delays_leave);
         let slots = slot.of.clone();
         let rests = !storage.clocks.is_time_simulated();
+        let clocks = storage.clocks.clone();
         // The slot stays with the job's code, which may outlast its time-out.
         let task = async move {
+            slot.begin(clocks.system_time());
             let result = as_repeat(is_repeat, catching_panics(work)).await;
+            if let Err(AttemptError { next: Next::PutOff { after, is_for_key: true }, .. }) = result
+                && after <= policy.put_off_for
+            {
+                slot.put_key_off(
+                    clocks.system_time().saturating_add(micros(after.min(KEY_WAITS_FOR))),
+                );
+            }
             slot.free(rests && matches!(result, Err(AttemptError { next: Next::Retry(_), .. })));
             result
         };
@@ -92,23 +113,43 @@ impl Supervised {
         let time_out = async {
             #[cfg(feature = "testing")]
             if let Some(test) = &self.test {
-                return test.time_out(policy.timeout).await;
+                loop {
+                    tokio::select! {
+                        biased;
+                        () = channel.activity.notified() => {}
+                        () = test.time_out(policy.timeout) => return,
+                    }
+                }
             }
-            sleep(policy.timeout).await;
+            let mut left = policy.timeout;
+            while !left.is_zero() {
+                sleep(left).await;
+                left =
+                    policy.timeout.saturating_sub(channel.silent_for().unwrap_or(policy.timeout));
+            }
         };
         let outcome = tokio::select! {
             biased;
             result = result => result.map_or_else(Outcome::Failed, Outcome::Succeeded),
             () = stop.notified() => {
                 running.end();
+                channel.discard();
                 return finish(Outcome::Interrupted(None), &slots, &span);
             }
             () = leave => Outcome::Interrupted(None),
+            () = channel.lost.notified(), if !is_last => {
+                channel.discard();
+                Outcome::Failed(AttemptError::passing("its bird has restarted, and has lost the reports"))
+            }
             () = time_out => {
-                let why = format!("it took longer than {:?}", policy.timeout);
+                let why = match channel.silent_for() {
+                    None => format!("it took longer than {:?}", policy.timeout),
+                    Some(_) => format!("it reported nothing for {:?}", policy.timeout),
+                };
                 Outcome::Failed(AttemptError::passing(why))
             }
         };
+        channel.close();
         // The leave may have caused the error, so it must not make the job give up.
         let is_excused = storage.jobs.leave.has_begun() && policy.attempts > 1;
         let outcome = match outcome {
@@ -125,7 +166,9 @@ impl Supervised {
 }
 
 fn finish(outcome: Outcome, slots: &Slots, span: &Span) -> Outcome {
+    let slots = &slots.counts;
     let (counter, failure) = match &outcome {
+        Outcome::Failed(AttemptError { next: Next::PutOff { .. }, .. }) => (&slots.put_off, None),
         Outcome::Succeeded(_) => (&slots.succeeded, None),
         Outcome::Failed(error) => (&slots.failed, Some(error.why.as_str())),
         Outcome::Interrupted(_) | Outcome::NotBegun => (&slots.failed, Some("interrupted")),
@@ -138,7 +181,7 @@ fn finish(outcome: Outcome, slots: &Slots, span: &Span) -> Outcome {
 /// Returns a slot once the attempt is committed. If only this bird's commit is held up, others get the
 /// slot meanwhile. A store that is slow for all would only fill up with attempts that have none.
 async fn slot_after_commit(
-    slot: Slot,
+    (slot, applicant): (Slot, Applicant),
     is_committed: impl Future<Output = bool>,
     gate: &Gate,
     stop: &Notify,
@@ -160,7 +203,7 @@ async fn slot_after_commit(
         biased;
         () = stop.notified() => None,
         _ = gate.storage().jobs.leave.begun() => None,
-        slot = slots.take() => Some(slot),
+        slot = slots.take(applicant) => Some(slot),
     }
 }
 

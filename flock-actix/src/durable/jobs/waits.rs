@@ -34,7 +34,7 @@ impl LongWait {
                 "its bird to move to another nest, which waits for the attempts that run".into()
             }
             false => format!(
-                "a slot; if the provider can take more, raise `at_once` in the policy of {}",
+                "a slot; if the provider can take more, raise `at_once` or the limits in the policy of {}",
                 type_name(&job.message)
             ),
         };

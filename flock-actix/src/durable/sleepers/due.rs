@@ -1,7 +1,7 @@
 //! Wakes the birds whose reminders or jobs are due, or whose outboxes hold old messages. A bird that is
 //! awake looks after all these by itself.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use flock_proto::{BirdName, SpeciesId, Time, reminder_backoff};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use crate::durable::format::wake_at::{Queue, WakeAt};
 use crate::durable::jobs;
 use crate::durable::sleepers::pace::Pace;
 use crate::durable::sleepers::search::{PAGE, Search, Wanted};
@@ -32,6 +33,10 @@ const LAST_PAUSE: Duration = Duration::from_secs(30);
 struct Woken {
     birds: HashMap<BirdName, Attempts>,
     pass: u64,
+    /// Set if the nest had no room for the rest of the last pass: the last queue that had its turn.
+    resumes_after: Option<Queue>,
+    /// For each queue that this pass hasn't read to its end: the first row that it has left out.
+    left_out: BTreeMap<Option<Queue>, i64>,
 }
 
 struct Attempts {
@@ -73,9 +78,7 @@ pub(super) async fn wake_when_due(pace: Arc<Pace>) {
                 }
                 let pace = pace.clone();
                 passes.spawn(async move {
-                    if pass(&pace, &search, &mut woken).await.is_some() {
-                        woken.end_pass();
-                    }
+                    while pass(&pace, &search, &mut woken).await == Some(true) {}
                     (search, woken)
                 });
             }
@@ -84,13 +87,20 @@ pub(super) async fn wake_when_due(pace: Arc<Pace>) {
     }
 }
 
-/// Wakes the birds that a search finds, page by page. A search for jobs that lack a slot ends early, once
-/// enough birds wait in memory. Returns `None` if the store fails.
-async fn pass(pace: &Pace, search: &Search, woken: &mut Woken) -> Option<()> {
+/// Wakes the birds that a search finds, page by page. A search for jobs that lack a slot takes a page of
+/// each queue, and ends early once enough birds wait in memory.
+///
+/// Returns whether it has left rows out that the nest wants now, or `None` if the store fails.
+async fn pass(pace: &Pace, search: &Search, woken: &mut Woken) -> Option<bool> {
     let Pace { plane, storage, .. } = pace;
     let id = SpeciesId::of(search.species);
     let mut query = search.first_page(pace);
-    loop {
+    // The last queue in which a bird was woken, and how many were.
+    let mut turn = (woken.resumes_after.take(), 0);
+    let begins_midway = turn.0.is_some();
+    let mut has_left_out = begins_midway;
+    query.after = turn.0.and_then(Queue::end).or(query.after);
+    'pages: loop {
         query.slots = search.slots(pace);
         let seen = plane.hlc();
         let page = storage
@@ -98,20 +108,35 @@ async fn pass(pace: &Pace, search: &Search, woken: &mut Woken) -> Option<()> {
             .run(Operation::Read, |store, flock| store.due(flock, &query))
             .await
             .ok()?;
-        query.after = page.last().cloned();
         let is_last = page.len() < PAGE || plane.is_closed();
         for due in page {
             if !search.wants_more(pace) {
-                return Some(());
+                woken.resumes_after = turn.0;
+                has_left_out = false;
+                break 'pages;
             }
+            let row = WakeAt::decode(due.at);
+            let has_had_turn = search.takes_turns() && turn == (row.queue, PAGE);
+            has_left_out |= has_had_turn;
+            if has_had_turn || search.skips_from(row, pace) {
+                woken.left_out.entry(row.queue).or_insert(due.at);
+                query.after = row.queue.and_then(Queue::end);
+                continue;
+            }
+            query.after = Some(due.clone());
             if woken.may_wake(&due, plane.now()) {
+                turn = (row.queue, if turn.0 == row.queue { turn.1 + 1 } else { 1 });
                 pace.wake(due.name, id, seen, search.interval()).await;
             }
         }
         if is_last {
-            return Some(());
+            break;
         }
     }
+    if !begins_midway {
+        woken.end_pass(plane.now());
+    }
+    Some(has_left_out && !plane.is_closed())
 }
 
 impl Woken {
@@ -132,8 +157,14 @@ impl Woken {
         true
     }
 
-    fn end_pass(&mut self) {
-        self.birds.retain(|_, attempts| attempts.pass == self.pass);
+    /// Forgets the birds that are no longer due. Those that the pass has left out may still be.
+    fn end_pass(&mut self, now: Time) {
+        let left_out = std::mem::take(&mut self.left_out);
+        let is_left_out =
+            |due: i64| left_out.get(&WakeAt::decode(due).queue).is_some_and(|first| due >= *first);
+        self.birds.retain(|_, it| {
+            it.pass == self.pass || (is_left_out(it.due) && now < it.next + LAST_PAUSE)
+        });
         self.birds.shrink_to(PAGE);
         self.pass += 1;
     }
@@ -149,12 +180,25 @@ mod tests {
         let name = BirdName::new("robin").expect("a name");
         let mut wakes = |at, second: u64| {
             let due = WakeUp { at, name: name.clone() };
-            let wakes = woken.may_wake(&due, Time::from_micros(second * 1_000_000));
-            woken.end_pass();
+            let now = Time::from_micros(second * 1_000_000);
+            let wakes = woken.may_wake(&due, now);
+            woken.end_pass(now);
             wakes
         };
         let seconds: Vec<_> = (0..100).filter(|second| wakes(7, *second)).collect();
         assert_eq!(seconds, [0, 1, 3, 7, 15, 31, 61, 91]);
         assert!(wakes(8, 100));
+    }
+
+    #[test]
+    fn a_bird_that_a_pass_has_left_out_keeps_its_pause() {
+        let mut woken = Woken::default();
+        let due = WakeUp { at: 7, name: BirdName::new("robin").expect("a name") };
+        let now = Time::from_micros(0);
+        assert!(woken.may_wake(&due, now));
+        woken.end_pass(now);
+        woken.left_out.insert(None, 7);
+        woken.end_pass(now);
+        assert!(!woken.may_wake(&due, now));
     }
 }

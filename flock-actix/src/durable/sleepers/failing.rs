@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flock_proto::{BirdName, SpeciesId, reminder_backoff};
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::delivery::species::Species;
@@ -15,13 +14,13 @@ use crate::durable::failing::{FailedWakeUps, FailingWork, Found};
 use crate::durable::format::record::Record;
 use crate::durable::format::time::micros;
 use crate::durable::format::wake_at::{Queue, Rows, WakeAt};
-use crate::durable::jobs::waits::{LongWait, LongWaits};
+use crate::durable::sleepers::backlog::Waiting;
 use crate::durable::sleepers::pace::Pace;
-use crate::durable::sleepers::sample::Sample;
+use crate::durable::sleepers::sample::{Sample, read_all};
 use crate::durable::sleepers::share;
 use crate::durable::storage::Storage;
 use crate::durable::storage::outage::Operation;
-use crate::store::{DueQuery, Row, Status, StoreError, WakeUp};
+use crate::store::{DueQuery, StoreError, WakeUp};
 
 /// The pause between two searches. It is longer if a search would otherwise take more than a
 /// [`SHARE_OF_TIME`]th of the time.
@@ -98,14 +97,12 @@ async fn search(pace: &Pace, species: &Species) -> Result<Found, StoreError> {
     let unwoken = pace.unwoken.of(id, storage.clocks.now());
     // A sample for each sign of failure, so that a million failing jobs hide no failing reminder.
     let [mut stuck, mut queued, mut marked] = <[Sample; 3]>::default();
-    let mut waiting = Sample::default();
+    let mut waiting = Waiting::default();
     unwoken.keys().for_each(|name| stuck.add(name.clone()));
     while let Some(page) = scan.next_page().await? {
         for row in page.into_iter().filter(|it| !unwoken.contains_key(&it.name)) {
             let wake_at = WakeAt::decode(row.at);
-            if wake_at.queue.is_some_and(|it| it != Queue::FAILING) {
-                waiting.add(row.name.clone());
-            }
+            waiting.add(&row.name, wake_at);
             match wake_at {
                 WakeAt { may_fail: false, .. } => {}
                 WakeAt { queue: Some(_), .. } => queued.add(row.name),
@@ -113,7 +110,8 @@ async fn search(pace: &Pace, species: &Species) -> Result<Found, StoreError> {
             }
         }
     }
-    let mut all = Found { long_waits: long_waits(storage, &waiting).await?, ..Found::default() };
+    let (backlogs, long_waits) = waiting.examine(storage).await?;
+    let mut all = Found { backlogs, long_waits, ..Found::default() };
     for sample in [stuck, queued, marked] {
         let Found { birds, lasting, work, .. } = examine(storage, &sample, &unwoken).await?;
         all.birds += birds;
@@ -153,24 +151,6 @@ async fn examine(
     Ok(Found { birds, lasting, ..found })
 }
 
-/// Reads some rows of a sample of the birds whose jobs wait to begin.
-async fn long_waits(
-    storage: &Arc<Storage>,
-    sample: &Sample,
-) -> Result<Option<LongWaits>, StoreError> {
-    let names: Vec<_> = sample.names().into_iter().take(READ_AT_ONCE).cloned().collect();
-    let read = names.len();
-    let now = storage.clocks.system_time();
-    let rows = read_all(storage, names).await?;
-    let waits =
-        rows.iter().filter(|(_, it)| it.status == Status::Live).filter_map(|(name, row)| {
-            LongWait::of(name, Record::decode(&row.record).ok()?.jobs.as_deref()?, now)
-        });
-    let waits: Vec<_> = waits.collect();
-    let birds = sample.estimate(waits.len(), read);
-    Ok(waits.into_iter().min_by_key(|it| it.since).map(|example| LongWaits { birds, example }))
-}
-
 /// Forgets the stalled messages that have left their outboxes, because another nest has delivered them.
 async fn forget_ended_stalls(storage: &Arc<Storage>) -> Result<(), StoreError> {
     let mut stalls = storage.outboxes.stalls(storage.clocks.now());
@@ -184,20 +164,4 @@ async fn forget_ended_stalls(storage: &Arc<Storage>) -> Result<(), StoreError> {
         }
     }
     Ok(())
-}
-
-async fn read_all(
-    storage: &Arc<Storage>,
-    names: impl IntoIterator<Item = BirdName>,
-) -> Result<BTreeMap<BirdName, Row>, StoreError> {
-    let begin = |name| {
-        let storage = storage.clone();
-        async move { storage.reads.load(&name).await }
-    };
-    let mut reads: JoinSet<_> = names.into_iter().map(begin).collect();
-    let mut rows = BTreeMap::new();
-    while let Some(Ok(row)) = reads.join_next().await {
-        rows.extend(row?.map(|row| (row.name.clone(), row)));
-    }
-    Ok(rows)
 }

@@ -1,9 +1,14 @@
 //! A sample of the birds whose work may fail. There can be millions, and only their rows tell.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use flock_proto::BirdName;
+use tokio::task::JoinSet;
 use xxhash_rust::xxh3::xxh3_64;
+
+use crate::durable::storage::Storage;
+use crate::store::{Row, StoreError};
 
 const MAX_BIRDS: usize = 400;
 
@@ -33,6 +38,22 @@ impl Sample {
     pub(super) fn estimate(&self, hits: usize, read: usize) -> usize {
         hits.saturating_mul(self.chosen.len() + self.others).checked_div(read).unwrap_or(0)
     }
+}
+
+pub(super) async fn read_all(
+    storage: &Arc<Storage>,
+    names: impl IntoIterator<Item = BirdName>,
+) -> Result<BTreeMap<BirdName, Row>, StoreError> {
+    let begin = |name| {
+        let storage = storage.clone();
+        async move { storage.reads.load(&name).await }
+    };
+    let mut reads: JoinSet<_> = names.into_iter().map(begin).collect();
+    let mut rows = BTreeMap::new();
+    while let Some(Ok(row)) = reads.join_next().await {
+        rows.extend(row?.map(|row| (row.name.clone(), row)));
+    }
+    Ok(rows)
 }
 
 #[cfg(test)]

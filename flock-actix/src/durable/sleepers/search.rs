@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use flock_proto::SpeciesId;
 
-use crate::durable::format::wake_at::{Queue, Rows};
+use crate::durable::format::wake_at::{Queue, Rows, WakeAt};
 use crate::durable::jobs::slots::Slots;
 use crate::durable::sleepers::pace::{INTERVAL, INTERVAL_FOR_SLOTS, Pace};
 use crate::durable::sleepers::share;
@@ -30,8 +30,9 @@ pub(crate) enum Wanted {
     /// Those in no queue that are due: for a reminder, an outbox, or an attempt whose nest may have died.
     Due,
     DueIn(Queue),
-    /// Those whose jobs wait for these slots, as long as the nest has room for them.
-    ForSlots(Queue, Arc<Slots>),
+    DueInEach(RangeInclusive<Queue>),
+    /// Those whose jobs wait for these slots, as long as the nest has room for them. The queues take turns.
+    ForSlots(RangeInclusive<Queue>, Arc<Slots>),
     AllIn(RangeInclusive<Queue>),
 }
 
@@ -51,8 +52,21 @@ impl Search {
         }
     }
 
+    /// Whether the nest has no use for this row, nor for any after it in its queue.
+    pub(super) fn skips_from(&self, row: WakeAt, pace: &Pace) -> bool {
+        match (&self.wanted, row.queue) {
+            (Wanted::DueInEach(_), _) => row.time > pace.storage.clocks.system_time(),
+            (Wanted::ForSlots(..), Some(queue)) => pace.storage.jobs.has_enough_of(queue),
+            _ => false,
+        }
+    }
+
+    pub(super) const fn takes_turns(&self) -> bool {
+        matches!(self.wanted, Wanted::ForSlots(..))
+    }
+
     pub(super) const fn interval(&self) -> Duration {
-        if matches!(self.wanted, Wanted::ForSlots(..)) { INTERVAL_FOR_SLOTS } else { INTERVAL }
+        if self.takes_turns() { INTERVAL_FOR_SLOTS } else { INTERVAL }
     }
 
     /// This nest's part of the rows.
@@ -71,8 +85,9 @@ impl Search {
         let rows = match &self.wanted {
             Wanted::Due => Rows::Due(now),
             Wanted::DueIn(queue) => Rows::DueIn(*queue, now),
-            Wanted::ForSlots(queue, _) => Rows::In(*queue..=*queue),
-            Wanted::AllIn(queues) => Rows::In(queues.clone()),
+            Wanted::ForSlots(queues, _) | Wanted::DueInEach(queues) | Wanted::AllIn(queues) => {
+                Rows::In(queues.clone())
+            }
         };
         rows.query(self.species, self.slots(pace), PAGE)
     }

@@ -53,6 +53,8 @@ pub(crate) enum Halt {
     Deleted,
     /// A method has stopped the actor in a turn that was undone.
     StopUndone,
+    /// An operator wants a new instance.
+    Restarted,
 }
 
 /// How a turn ends.

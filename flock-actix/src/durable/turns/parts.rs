@@ -56,7 +56,7 @@ impl Participants {
     }
 
     /// Whether the open turn changes the bird. A receipt alone doesn't create one.
-    pub(super) fn change_bird(&self) -> bool {
+    pub(crate) fn change_bird(&self) -> bool {
         match self.row.exists() {
             true => self.has_changes(),
             false => self.changed() > usize::from(self.receipts.has_changes()),

@@ -4,6 +4,7 @@ import { actionButton, request } from "./api.js";
 import { byId, facts, html, remark, show, table } from "./dom.js";
 import { eventItem } from "./events.js";
 import { birdLink, link, nestLink, number, state } from "./format.js";
+import { jobsOf } from "./jobs.js";
 import { storedParts } from "./stored.js";
 
 const STATES = ["running", "asleep", "stopped", "hatching", "retrying", "ending", "pending", "grounded", "unplaced", "unknown"];
@@ -104,11 +105,13 @@ export async function birdView(name, config) {
   ];
   const actions = [
     bird.state === "grounded" && actionButton("Revive", name, "The bird hatches again."),
+    bird.stored && bird.state === "running" && actionButton("Restart", name, "The bird hatches again from the store, and keeps its reminders and jobs."),
     bird.state !== "stopped" && actionButton("Stop", name, consequenceOfStop(bird)),
   ];
   return [
     html("div", { class: "heading" }, html("h2", {}, name), html("span", {}, !config.read_only && actions)),
     facts(pairs.filter(([, value]) => value)),
+    ...(bird.stored?.jobs?.length ? jobsOf(name, bird.stored.jobs, config.read_only) : []),
     ...storedParts(bird),
     html("h2", {}, "Last events"),
     bird.events.length ? html("ol", { class: "events" }, bird.events.reverse().map(eventItem)) : remark("No recent events."),

@@ -7,12 +7,13 @@ import { byId, facts, html, show, visible } from "./dom.js";
 import { followEvents } from "./events.js";
 import { failingView } from "./failing.js";
 import { colour } from "./format.js";
+import { jobsView } from "./jobs.js";
 import { showOverview } from "./overview.js";
 import { refreshSleepers } from "./sleepers.js";
 import { showSpecies } from "./species.js";
 import { viewList } from "./views.js";
 
-const VIEWS = ["overview", "species", "birds", "bird", "views", "failing", "events", "settings"];
+const VIEWS = ["overview", "species", "birds", "bird", "views", "jobs", "failing", "events", "settings"];
 const MAX_BANNERS = 5;
 
 /** The latest documents of the API. */
@@ -41,6 +42,8 @@ async function showView() {
     await showIfCurrent("bird-view", birdView(parameters.get("name") ?? "", flock.config));
   } else if (view === "views") {
     await showIfCurrent("views-view", viewList(flock.config));
+  } else if (view === "jobs") {
+    await showIfCurrent("jobs-view", jobsView(flock.config));
   } else if (view === "failing") {
     await showIfCurrent("failing-view", failingView(flock.config));
   } else if (view === "settings") {

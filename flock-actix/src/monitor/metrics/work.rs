@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use crate::delivery::DataPlane;
 use crate::delivery::species::shown;
 use crate::durable::flags::{Flag, summary};
+use crate::durable::format::time::span;
 use crate::durable::storage::Storage;
 use crate::monitor::metrics::writer::Writer;
 
@@ -19,10 +20,10 @@ pub(super) fn write(out: &mut Writer<'_>, plane: &DataPlane, storage: &Storage) 
     out.gauges("flagged_birds", help, ["flag"], Flag::ALL.map(count))?;
     // Two types may have one name, and a series must occur once.
     let mut types = std::collections::BTreeMap::<_, Vec<_>>::new();
-    storage.jobs.types().into_iter().for_each(|it| types.entry(it.name).or_default().push(it));
+    storage.jobs.types().iter().for_each(|it| types.entry(it.name).or_default().push(it));
     let rows = types.iter().flat_map(|(name, all)| {
-        let running: usize = all.iter().map(|it| it.running.load(Relaxed)).sum();
-        let waiting = all.iter().map(|it| it.waiting.load(Relaxed)).sum();
+        let running: usize = all.iter().map(|it| it.running().len()).sum();
+        let waiting = all.iter().map(|it| it.waiting()).sum();
         [([*name, "running"], running), ([*name, "waiting"], waiting)]
     });
     out.gauges(
@@ -31,23 +32,40 @@ pub(super) fn write(out: &mut Writer<'_>, plane: &DataPlane, storage: &Storage) 
         ["type", "state"],
         rows,
     )?;
+    let backlogs = storage.failing.backlogs();
+    let rows = types.keys().map(|name| ([*name], backlogs.get(*name).map_or(0, |it| it.jobs)));
+    out.gauges("waiting_jobs", "Jobs in this nest's share that wait for a slot.", ["type"], rows)?;
+    let now = storage.clocks.system_time();
+    let age = |since: Option<i64>| since.map_or(0.0, |it| span(now - it).as_secs_f64());
     let rows = types.iter().flat_map(|(name, all)| {
-        let succeeded = all.iter().map(|it| it.succeeded.load(Relaxed)).sum::<u64>();
-        let failed = all.iter().map(|it| it.failed.load(Relaxed)).sum();
-        [([*name, "succeeded"], succeeded), ([*name, "failed"], failed)]
+        let running = all.iter().flat_map(|it| it.running()).map(|(_, since)| since).min();
+        let waiting = backlogs.get(*name).and_then(|it| Some(it.oldest.as_ref()?.0));
+        [([*name, "running"], age(running)), ([*name, "waiting"], age(waiting))]
+    });
+    let help = "How long the oldest attempt has run, and the oldest job has waited for a slot.";
+    out.gauges("oldest_job_seconds", help, ["type", "state"], rows)?;
+    let rows = types.iter().flat_map(|(name, all)| {
+        let succeeded = all.iter().map(|it| it.counts.succeeded.load(Relaxed)).sum::<u64>();
+        let failed = all.iter().map(|it| it.counts.failed.load(Relaxed)).sum();
+        let put_off = all.iter().map(|it| it.counts.put_off.load(Relaxed)).sum();
+        [
+            ([*name, "succeeded"], succeeded),
+            ([*name, "failed"], failed),
+            ([*name, "put_off"], put_off),
+        ]
     });
     out.counters("job_attempts", "Attempts at jobs that have ended.", ["type", "outcome"], rows)?;
-    let rows = types
-        .iter()
-        .map(|(name, all)| ([*name], all.iter().map(|it| it.cut_off.load(Relaxed)).sum::<u64>()));
+    let rows = types.iter().map(|(name, all)| {
+        ([*name], all.iter().map(|it| it.counts.cut_off.load(Relaxed)).sum::<u64>())
+    });
     out.counters(
         "job_attempts_cut_off",
         "Attempts that the end of a nest has cut off.",
         ["type"],
         rows,
     )?;
-    let rows = types
-        .iter()
-        .map(|(name, all)| ([*name], all.iter().map(|it| it.given_up.load(Relaxed)).sum::<u64>()));
+    let rows = types.iter().map(|(name, all)| {
+        ([*name], all.iter().map(|it| it.counts.given_up.load(Relaxed)).sum::<u64>())
+    });
     out.counters("jobs_given_up", "Jobs that have ended without an output.", ["type"], rows)
 }

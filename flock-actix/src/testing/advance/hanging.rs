@@ -1,9 +1,10 @@
-//! The attempts that a test expects to hang, and the jobs that wait for their slots.
+//! The jobs that don't hold the time up: attempts that a test expects to hang, and jobs that wait for a slot.
 
 use flock_proto::BirdName;
 
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdPhase;
+use crate::durable::format::time::span;
 use crate::durable::jobs::stored::{Stage, StoredJob};
 use crate::durable::storage::Storage;
 use crate::runtime::test_time::{PendingAttempt, TestTime};
@@ -33,7 +34,27 @@ impl<'a> Hanging<'a> {
         }
     }
 
-    /// Whether this job of the row can't go on until a hanging attempt ends.
+    /// Notes when a rate has room again, or a key goes on. The error says which slots are on their way.
+    pub(super) fn settle_slots(&self, survey: &mut Survey) -> Result<(), String> {
+        for storage in self.0.iter().filter_map(|it| Storage::of(it.plane)) {
+            let now = storage.clocks.system_time();
+            let mut times = vec![storage.jobs.granter.settle(now)?];
+            for slots in storage.jobs.types() {
+                times.push(slots.pass_time(now));
+                if !slots.is_settled() {
+                    return Err(format!("the slots of {}", slots.name));
+                }
+            }
+            if let (Some(time), Ok(what)) =
+                (times.into_iter().flatten().min(), BirdName::new("a limit of jobs"))
+            {
+                survey.note_due(span(time - now), &what);
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether this job of the row can't go on until a hanging attempt ends, or time passes.
     pub(super) fn blocks(&self, row: &Row, job: &StoredJob) -> bool {
         match job.stage {
             _ if job.ends_as.is_some() => false,
@@ -55,11 +76,10 @@ impl OnNest<'_> {
     }
 
     fn lacks_slot(&self, row: &Row, job: &StoredJob) -> bool {
-        let kinds = Storage::of(self.plane).map_or(&[][..], |it| it.jobs.kinds_of(&row.species));
-        let kind = kinds.iter().find(|kind| kind.message == job.message);
-        kind.is_some_and(|kind| {
-            self.attempts.iter().filter(|(_, it)| it.job_type == kind.type_id).count()
-                >= kind.at_once
+        Storage::of(self.plane).map(|it| &it.jobs).is_some_and(|jobs| {
+            let kind = jobs.kinds_of(&row.species).iter().find(|kind| kind.message == job.message);
+            let slots = kind.and_then(|it| jobs.slots(it.type_id));
+            slots.is_some_and(|it| it.has_waiter(job.key_or(&row.name), &row.name))
         })
     }
 }

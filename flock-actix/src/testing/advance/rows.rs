@@ -57,6 +57,7 @@ impl Rows {
         let now = since_1970(nests.now());
         let moment = Moment { now, time, hanging: Hanging::of(nests) };
         moment.hanging.note_time_outs(time, survey);
+        moment.hanging.settle_slots(survey)?;
         let mut unfinished = None;
         let mut wake_ups = JoinSet::new();
         for SpeciesHost { species, plane, storage } in nests.durable_species() {
@@ -75,7 +76,8 @@ impl Rows {
             self.woken.remove(&row.name);
             self.unable.insert((row.name, row.stamp), why);
         }
-        unfinished.map_or(Ok(()), Err)
+        // A job that was seen waiting may have asked for its slot only just.
+        unfinished.map_or_else(|| moment.hanging.settle_slots(survey), Err)
     }
 
     /// Describes something in this row that must happen now, and notes the rest in `survey`.

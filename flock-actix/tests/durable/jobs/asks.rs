@@ -66,6 +66,15 @@ impl Fan {
         Ok(())
     }
 
+    fn insist(&mut self, seats: u32) -> Result<(), MethodError> {
+        self.answers.ask_until_answered("hold", self.flock.bird::<Show>("hamlet")?.hold(seats))?;
+        Ok(())
+    }
+
+    fn give_up(&mut self) -> bool {
+        self.answers.cancel_job("hold")
+    }
+
     fn held(&mut self, done: Done<Ask<Show, Hold>>) {
         self.answers.write().push(done.result);
     }
@@ -121,6 +130,24 @@ async fn an_ask_whose_key_may_have_expired_is_not_repeated() {
     flock.advance(HOUR).await;
     let failure = answer(&fan, 0).await.unwrap_err();
     assert!(failure.may_have_run && failure.why.contains("may have forgotten"), "{failure}");
+}
+
+#[simulated::test]
+async fn an_ask_that_never_gives_up_goes_on_for_hours_and_is_parked_once_its_key_may_have_expired()
+{
+    let (flock, diary) = theatre(|nest| nest.keep_keys_for(6 * HOUR)).await;
+    diary.note("broken");
+    let fan = flock.nest(1).by_id::<Fan>(1).unwrap();
+    fan.insist(1).await.unwrap().unwrap();
+    flock.advance(4 * HOUR).await;
+    let attempts = diary.lines("hold").len();
+    flock.advance(24 * HOUR).await;
+    assert_eq!(diary.lines("hold").len(), attempts);
+    let problems =
+        || flock.nests().map(|it| format!("{:?}", it.health().problems)).collect::<String>();
+    eventually(async || problems().contains("may have forgotten")).await;
+    assert!(fan.give_up().await.unwrap());
+    assert!(answer(&fan, 0).await.unwrap_err().may_have_run);
 }
 
 #[simulated::test]

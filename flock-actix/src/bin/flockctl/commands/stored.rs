@@ -1,4 +1,4 @@
-//! The part of `bird` that shows what the store keeps: the state, the map and the outbox.
+//! The part of `bird` that shows what the store keeps: the jobs, the state, the map and the outbox.
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -15,6 +15,19 @@ pub(super) struct Stored {
     withheld: Option<String>,
     outbox_messages: u64,
     outbox: Vec<Receiver>,
+    #[serde(default)]
+    jobs: Vec<Job>,
+}
+
+#[derive(Deserialize)]
+struct Job {
+    name: String,
+    #[serde(rename = "type")]
+    type_name: String,
+    stage: String,
+    time_ms: u64,
+    attempts: u64,
+    error: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -43,6 +56,27 @@ struct Message {
 
 impl Stored {
     pub(super) fn show(&self, output: &Output) -> Result {
+        let rows = self.jobs.iter().map(|it| {
+            let word = if ["running", "waiting", "parked"].contains(&&*it.stage) {
+                "since"
+            } else {
+                "until"
+            };
+            let state = format!("{} {word} {}", it.stage, time(it.time_ms));
+            let [name, type_name, state] = [&it.name, &it.type_name, &state].map(Field::text);
+            vec![
+                name,
+                type_name,
+                state,
+                Field::number(it.attempts),
+                Field::text(it.error.as_deref().unwrap_or("")),
+            ]
+        });
+        output.section(
+            "Jobs",
+            &["JOB", "TYPE", "STATE", "ATTEMPTS", "LAST ERROR"],
+            rows.collect(),
+        )?;
         match (&self.withheld, self.state_version) {
             (Some(why), _) => {
                 output.title("Stored state")?;

@@ -1,0 +1,93 @@
+//! `jobs` and `restart`: the types of job, their pauses, and new starts of attempts and birds.
+
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::client::Client;
+use crate::failure::{Code, Result};
+use crate::output::{Field, Output, time};
+
+const TOO_OLD: &str = "the nest is older than this command";
+
+#[derive(Deserialize)]
+struct List {
+    types: Vec<Type>,
+    silent: Vec<String>,
+}
+
+#[derive(Deserialize)]
+struct Type {
+    name: String,
+    paused: bool,
+    running: u64,
+    waiting: u64,
+    oldest_running: Option<Oldest>,
+    oldest_waiting: Option<Oldest>,
+    keys: Vec<Key>,
+}
+
+#[derive(Deserialize)]
+struct Oldest {
+    bird: String,
+    since_ms: u64,
+}
+
+#[derive(Deserialize)]
+struct Key {
+    key: String,
+    running: u64,
+    waiting: u64,
+}
+
+pub(super) fn list(client: &Client, output: &Output) -> Result {
+    let document = client.get("jobs", &[]).map_err(|it| it.hint_for(Code::NotFound, TOO_OLD))?;
+    let List { types, silent } = client.read(&document)?;
+    if !silent.is_empty() && !output.is_json {
+        output.note(format!("the jobs of these nests are missing: {}", silent.join(", ")));
+    }
+    if output.is_json || types.is_empty() {
+        return output.result(&document, "no nest has a type of job");
+    }
+    let oldest = |it: &Option<Oldest>| {
+        Field::text(
+            it.as_ref().map_or("-".into(), |it| format!("{} since {}", it.bird, time(it.since_ms))),
+        )
+    };
+    let rows = types.iter().map(|it| {
+        let name =
+            Field::text(if it.paused { format!("{} (paused)", it.name) } else { it.name.clone() });
+        let [running, waiting] = [it.running, it.waiting].map(Field::number);
+        vec![name, running, waiting, oldest(&it.oldest_running), oldest(&it.oldest_waiting)]
+    });
+    output
+        .table(&["TYPE", "RUNNING", "WAITING", "RUNS LONGEST", "WAITS LONGEST"], rows.collect())?;
+    let keys = types.iter().flat_map(|of| of.keys.iter().map(move |it| (of, it)));
+    let rows = keys.map(|(of, it)| {
+        vec![
+            Field::text(&of.name),
+            Field::text(&it.key),
+            Field::number(it.running),
+            Field::number(it.waiting),
+        ]
+    });
+    output.section("Busiest keys", &["TYPE", "KEY", "RUNNING", "WAITING"], rows.collect())
+}
+
+pub(super) fn pause(client: &Client, output: &Output, name: &str, is_paused: bool) -> Result {
+    let (action, sentence) = match is_paused {
+        true => ("pause-jobs", format!("paused {name}; attempts that run go on")),
+        false => ("resume-jobs", format!("resumed {name}")),
+    };
+    output.result(
+        &client.post(action, name).map_err(|it| it.hint_for(Code::NotFound, TOO_OLD))?,
+        sentence,
+    )
+}
+
+pub(super) fn restart(client: &Client, output: &Output, name: &str, job: Option<&str>) -> Result {
+    let hint = "check the bird's name, that it is durable, and that the nest isn't older than this command";
+    let done = client.post_json("restart", &json!({ "name": name, "job": job }));
+    let what = job.map_or_else(|| name.into(), |job| format!("the job {job} of {name}"));
+    output
+        .result(&done.map_err(|it| it.hint_for(Code::NotFound, hint))?, format!("restarted {what}"))
+}

@@ -1,0 +1,19 @@
+//! Limits for the whole flock. No counter is stored, so no slot can leak.
+//!
+//! For each type with limits, one nest is the *granter*. The others report to it how many slots each key
+//! holds and wants, and get their slots in its answers. It grants nothing until all members have reported
+//! to it about the same set of members. So a successor knows all running attempts, and two nests of one
+//! side never grant at once.
+//!
+//! - `limit`: the limits of a policy, and the rule that keeps some slots for other keys.
+//! - `wire`: the messages. `service`: sends and answers them.
+//! - `reporter`: the task of one type on each nest.
+//! - `granter`: the tables of the types that this nest grants. `table`: one of them. `tally`: one limit in it.
+
+pub(crate) mod granter;
+pub(crate) mod limit;
+pub(crate) mod reporter;
+pub(crate) mod service;
+mod table;
+mod tally;
+pub(crate) mod wire;

@@ -1,0 +1,132 @@
+//! The task of one type of job on a nest. It reports to the granter, and tells the other nests of keys that
+//! are put off. For a type without limits, it sleeps unless a key is put off.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
+use std::time::Duration;
+
+use flock_proto::{NestId, NestState, View};
+use tokio::time::{Instant, sleep, timeout};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use crate::delivery::DataPlane;
+use crate::durable::format::time::span;
+use crate::durable::jobs::limits::service::{self, LOOK_EVERY};
+use crate::durable::jobs::limits::wire::{Answer, Report, Request};
+use crate::durable::jobs::slots::Slots;
+use crate::durable::storage::Storage;
+use crate::error::CallError;
+
+/// A nest with waiting jobs reports at least this often, in case a nudge was lost.
+const REPORT_EVERY: Duration = Duration::from_secs(1);
+
+const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(100);
+
+struct Reporter {
+    plane: Arc<DataPlane>,
+    slots: Arc<Slots>,
+    number: u64,
+    /// The granter that has answered last, and the hash of the members in that report.
+    last: Option<(NestId, u64)>,
+    /// Whether that granter knows all shares, apart from those that the slots list as changed.
+    is_in_step: bool,
+    reported_at: Instant,
+    /// The nests of an older version, which can't grant.
+    unable: BTreeSet<NestId>,
+}
+
+pub(crate) async fn run(plane: Arc<DataPlane>, storage: Arc<Storage>, slots: Arc<Slots>) {
+    let mut reporter = Reporter {
+        plane: plane.clone(),
+        slots: slots.clone(),
+        number: 0,
+        last: None,
+        is_in_step: false,
+        reported_at: Instant::now(),
+        unable: BTreeSet::new(),
+    };
+    let has_limits = slots.kind.limits.has_any();
+    loop {
+        slots.is_talking.store(true, SeqCst);
+        let keys: Vec<_> =
+            slots.take_announcements().into_iter().map(|(key, it)| (key.to_string(), it)).collect();
+        if !keys.is_empty() {
+            let request = || Request::PutOff { job_type: slots.name.into(), keys: keys.clone() };
+            // A nest that doesn't answer must not hold up the reports.
+            let _ =
+                timeout(PAUSE_AFTER_ERROR, service::tell_others(&plane, &storage, request)).await;
+        }
+        let now = storage.clocks.system_time();
+        let next_time = slots.pass_time(now);
+        if has_limits && !reporter.report_if_needed().await {
+            sleep(PAUSE_AFTER_ERROR).await;
+            continue;
+        }
+        slots.is_talking.store(false, SeqCst);
+        let pause = next_time.map(|it| span(it - now).clamp(Duration::from_millis(1), LOOK_EVERY));
+        match pause.or((has_limits && slots.waiting() > 0).then_some(LOOK_EVERY)) {
+            _ if slots.has_changes() => tokio::task::yield_now().await,
+            Some(pause) => _ = timeout(pause, slots.news.notified()).await,
+            None => slots.news.notified().await,
+        }
+    }
+}
+
+impl Reporter {
+    /// Returns `false` if a report is needed, and has failed.
+    async fn report_if_needed(&mut self) -> bool {
+        let slots = self.slots.clone();
+        let view = self.plane.view();
+        let members = service::members(&view).hash;
+        let granter = self.granter(&view);
+        let is_current = self.is_in_step && self.last == granter.map(|it| (it, members));
+        let is_overdue = !is_current || self.reported_at.elapsed() >= REPORT_EVERY;
+        let is_needed = slots.has_changes() || (is_overdue && slots.waiting() > 0);
+        if !slots.must_report.swap(false, SeqCst) && !is_needed {
+            return true;
+        }
+        let Some(granter) = granter else { return false };
+        let has_switched = self.last.is_some_and(|(last, _)| last != granter);
+        let has_all = !std::mem::take(&mut self.is_in_step) || has_switched;
+        self.number += 1;
+        self.reported_at = Instant::now();
+        let report = Report {
+            job_type: slots.name.into(),
+            nest: view.me().0,
+            number: self.number,
+            members,
+            limits: slots.kind.limits,
+            at_once: slots.kind.at_once,
+            has_all,
+            has_switched,
+            shares: slots
+                .take_shares(has_all)
+                .into_iter()
+                .map(|(key, it)| (key.to_string(), it))
+                .collect(),
+        };
+        match service::ask(&self.plane, granter, Request::Report(report)).await {
+            Ok(Answer::Granted(keys)) => {
+                slots.grant(&keys.into_iter().map(Into::into).collect::<Vec<_>>());
+                self.last = Some((granter, members));
+                self.is_in_step = true;
+            }
+            Err(CallError::NotHeard) => _ = self.unable.insert(granter),
+            _ => {}
+        }
+        slots.must_report.fetch_or(!self.is_in_step, SeqCst);
+        self.is_in_step
+    }
+
+    /// All nests with the same view choose the same. A nest that leaves grants only if all do.
+    fn granter(&mut self, view: &View) -> Option<NestId> {
+        self.unable.retain(|it| view.member(*it).is_some());
+        let seed = xxh3_64(self.slots.name.as_bytes());
+        let able = service::hosts(view).filter(|it| !self.unable.contains(&it.id));
+        let rank = |it: &&flock_proto::Member| {
+            (it.state != NestState::Up, xxh3_64_with_seed(it.name.as_str().as_bytes(), seed), it.id)
+        };
+        able.min_by_key(rank).map(|it| it.id)
+    }
+}

@@ -1,0 +1,141 @@
+//! Sends and answers the message `flock.jobs`, and runs the granter's task.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
+use std::time::Duration;
+
+use flock_proto::{Member, NestId, View};
+use tokio::time::timeout;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::codec::{self, Format};
+use crate::delivery::DataPlane;
+use crate::delivery::reply::ReplyTo;
+use crate::delivery::service::JOBS;
+use crate::durable::format::record::WITH_LIMITS;
+use crate::durable::format::time::span;
+use crate::durable::jobs::limits::granter::{Members, Standing};
+use crate::durable::jobs::limits::wire::{Answer, Request};
+use crate::durable::jobs::pauses;
+use crate::durable::storage::Storage;
+use crate::error::CallError;
+
+const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+
+/// How soon the tasks of limits notice that the members have changed.
+pub(super) const LOOK_EVERY: Duration = Duration::from_millis(250);
+
+/// The nests that can run jobs.
+pub(super) fn hosts(view: &View) -> impl Iterator<Item = &Member> {
+    view.members().iter().filter(|it| it.profile.as_ref().is_some_and(|it| !it.durable.is_empty()))
+}
+
+pub(super) fn members(view: &View) -> Members {
+    let mut states: Vec<_> = hosts(view).map(|it| (it.id, it.state as u8)).collect();
+    states.sort_unstable();
+    let hash = states.iter().fold(0, |hash, (id, state)| xxh3_64_with_seed(&[*state], hash ^ id.0));
+    Members { ids: states.into_iter().map(|(id, _)| id).collect(), hash }
+}
+
+/// Asks a nest, which may be this one. An older one answers `NotHeard`.
+pub(super) async fn ask(
+    plane: &Arc<DataPlane>,
+    nest: NestId,
+    request: Request,
+) -> Result<Answer, CallError> {
+    if nest == plane.me() {
+        return answer(plane, request);
+    }
+    let body =
+        codec::encode_args("", Format::Extended, &request).map_err(CallError::NotEncodable)?;
+    plane.call_service(nest, JOBS, &body, ANSWER_WITHIN).await
+}
+
+/// Tells all other nests that can run jobs, and waits for their answers or its time-out. Older nests
+/// are left out, because they would count the message as a bad frame.
+pub(crate) async fn tell_others(
+    plane: &Arc<DataPlane>,
+    storage: &Storage,
+    request: impl Fn() -> Request,
+) {
+    let old = storage.nests_before_format(WITH_LIMITS);
+    let view = plane.view();
+    let others = hosts(&view).filter(|it| it.id != view.me() && !old.contains(&it.name));
+    let mut calls = tokio::task::JoinSet::new();
+    for nest in others.map(|it| it.id) {
+        let plane = plane.clone();
+        let request = request();
+        calls.spawn(async move { ask(&plane, nest, request).await });
+    }
+    calls.join_all().await;
+}
+
+/// Answers another nest.
+pub(crate) fn on_call(plane: &Arc<DataPlane>, body: &[u8], reply: ReplyTo) {
+    let request = codec::decode(body).or(Err(CallError::NotHeard));
+    let answer = request.and_then(|it| answer(plane, it));
+    reply.send(answer.and_then(|it| {
+        codec::encode_args("", Format::Extended, &it).map_err(CallError::NotEncodable)
+    }));
+}
+
+fn answer(plane: &Arc<DataPlane>, request: Request) -> Result<Answer, CallError> {
+    // The nest is starting.
+    let storage = Storage::of(plane).ok_or(CallError::Interrupted)?;
+    let named = |name: &str| storage.jobs.types().iter().find(|it| it.name == name);
+    Ok(match request {
+        Request::Report(report) => storage.jobs.granter.on_report(
+            &report,
+            &members(&plane.view()),
+            storage.clocks.system_time(),
+        ),
+        Request::Nudge { job_type } => match named(&job_type) {
+            Some(slots) if slots.kind.limits.has_any() => {
+                slots.must_report.store(true, SeqCst);
+                slots.news.notify_one();
+                Answer::Reports
+            }
+            Some(_) => Answer::Ignores,
+            None => Answer::Done,
+        },
+        Request::PutOff { job_type, keys } => {
+            for (slots, (key, until)) in named(&job_type).into_iter().cycle().zip(keys) {
+                slots.put_off(&key.into(), until);
+            }
+            Answer::Done
+        }
+        Request::PausesChanged => {
+            let storage = storage.clone();
+            plane.spawn(async move { pauses::refresh(&storage).await });
+            Answer::Done
+        }
+    })
+}
+
+/// The granter's task. It sleeps while this nest grants nothing.
+pub(crate) async fn grant(plane: Arc<DataPlane>, storage: Arc<Storage>) {
+    let granter = &storage.jobs.granter;
+    loop {
+        let now = storage.clocks.system_time();
+        let duties = granter.take_duties(&members(&plane.view()), now);
+        for (job_type, nest) in duties.nudges {
+            plane.spawn(nudge(plane.clone(), storage.clone(), job_type, nest));
+        }
+        let pause = duties
+            .next_time
+            .map_or(LOOK_EVERY, |it| span(it - now).clamp(Duration::from_millis(1), LOOK_EVERY));
+        match duties.has_tables {
+            true => _ = timeout(pause, granter.news.notified()).await,
+            false => granter.news.notified().await,
+        }
+    }
+}
+
+async fn nudge(plane: Arc<DataPlane>, storage: Arc<Storage>, job_type: String, nest: NestId) {
+    let standing = match ask(&plane, nest, Request::Nudge { job_type: job_type.clone() }).await {
+        Ok(Answer::Ignores) | Err(CallError::NotHeard) => Standing::Ignores,
+        Ok(Answer::Done) => Standing::Uninvolved,
+        _ => return,
+    };
+    storage.jobs.granter.excuse(&job_type, nest, standing);
+}

@@ -1,0 +1,89 @@
+//! What counts against one limit: that of the flock, or that of a key.
+
+use std::collections::VecDeque;
+
+use crate::durable::jobs::limits::limit::{Limit, Rate};
+
+#[derive(Debug, Default)]
+pub(super) struct Tally {
+    pub(super) held: usize,
+    /// The slots whose attempts may not have begun.
+    pub(super) starting: usize,
+    /// When the granter has learnt of each attempt that has begun within the period.
+    starts: VecDeque<i64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Room {
+    Free,
+    /// There is none until an attempt begins or ends.
+    Taken,
+    At(i64),
+}
+
+/// The times that a rate depends on, in microseconds since 1970.
+#[derive(Clone, Copy)]
+pub(super) struct Times {
+    pub(super) now: i64,
+    /// The granter doesn't know the attempts that have begun before this time.
+    pub(super) knows_since: i64,
+}
+
+impl Tally {
+    pub(super) fn note_starts(&mut self, count: usize, limit: Limit, now: i64) {
+        let count = limit.rate.map_or(0, |it| count.min(it.count as usize));
+        self.starts.extend(std::iter::repeat_n(now, count));
+    }
+
+    /// Whether another attempt may begin.
+    pub(super) fn room(&mut self, limit: Limit, Times { now, knows_since }: Times) -> Room {
+        if limit.at_once.is_some_and(|it| self.held >= it) {
+            return Room::Taken;
+        }
+        self.forget_old_starts(limit, now);
+        let Some(Rate { count, period }) = limit.rate else { return Room::Free };
+        let used = self.starts.len() + self.starting;
+        let time = match used.checked_sub(count as usize) {
+            Some(excess) => self.starts.get(excess).map(|it| it + i64::from(period)),
+            // In its first period, a granter spreads the attempts evenly.
+            None => Some(knows_since + used as i64 * i64::from(period) / i64::from(count)),
+        };
+        time.map_or(Room::Taken, |it| if it > now { Room::At(it) } else { Room::Free })
+    }
+
+    pub(super) fn is_unused(&mut self, limit: Limit, now: i64) -> bool {
+        self.forget_old_starts(limit, now);
+        self.held == 0 && self.starts.is_empty()
+    }
+
+    fn forget_old_starts(&mut self, limit: Limit, now: i64) {
+        // The clock may have been set back.
+        self.starts.iter_mut().rev().take_while(|it| **it > now).for_each(|it| *it = now);
+        let period = limit.rate.map_or(0, |it| it.period);
+        let old = self.starts.partition_point(|it| it + i64::from(period) <= now);
+        self.starts.drain(..old);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::durable::jobs::limits::tally::*;
+
+    #[test]
+    fn a_rate_allows_a_burst_except_in_the_first_period_of_its_granter() {
+        let limit = Limit { at_once: None, rate: Some(Rate { count: 3, period: 60 }) };
+        let starts = |knows_since| {
+            let mut tally = Tally::default();
+            let mut now = 100;
+            [0; 5].map(|_| {
+                if let Room::At(time) = tally.room(limit, Times { now, knows_since }) {
+                    now = time;
+                }
+                tally.note_starts(1, limit, now);
+                now
+            })
+        };
+        assert_eq!(starts(0), [100, 100, 100, 160, 160]);
+        assert_eq!(starts(100), [100, 120, 140, 160, 180]);
+    }
+}

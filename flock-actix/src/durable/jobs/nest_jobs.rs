@@ -1,0 +1,73 @@
+//! [`NestJobs`]: what the jobs of one nest share.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, OnceLock};
+
+use crate::durable::format::wake_at::Queue;
+use crate::durable::jobs::leave::Leave;
+use crate::durable::jobs::limits::granter::Granter;
+use crate::durable::jobs::slots::{JobKind, Slots};
+use crate::durable::jobs::stored::type_name;
+use crate::error::StartError;
+
+/// By the wire name of each species: the types of job whose results it takes, also under their former names.
+pub(crate) type JobKinds = BTreeMap<&'static str, Vec<JobKind>>;
+
+#[derive(Debug, Default)]
+pub(crate) struct NestJobs {
+    kinds: OnceLock<(JobKinds, Vec<Arc<Slots>>)>,
+    pub(crate) leave: Leave,
+    pub(crate) granter: Granter,
+    /// Held during each read of the pauses, so that none overtakes a later one.
+    pub(super) pause_turn: tokio::sync::Mutex<()>,
+}
+
+impl NestJobs {
+    /// Call this once, before the first bird hatches.
+    pub(crate) fn set_kinds(&self, kinds: JobKinds) {
+        let mut types = Vec::<Arc<Slots>>::new();
+        for kind in kinds.values().flatten() {
+            if types.iter().all(|it| it.kind.type_id != kind.type_id) {
+                types.push(Slots::new(*kind).into());
+            }
+        }
+        self.kinds.get_or_init(|| (kinds, types));
+    }
+
+    pub(crate) fn kinds_of(&self, species: &str) -> &[JobKind] {
+        self.kinds.get().and_then(|(all, _)| all.get(species)).map_or(&[], Vec::as_slice)
+    }
+
+    /// The slots of each type.
+    pub(crate) fn types(&self) -> &[Arc<Slots>] {
+        self.kinds.get().map_or(&[], |(_, types)| types)
+    }
+
+    pub(crate) fn slots(&self, type_id: std::any::TypeId) -> Option<&Arc<Slots>> {
+        self.types().iter().find(|it| it.kind.type_id == type_id)
+    }
+
+    /// Whether enough birds of this queue are awake and wait. Two types may share a queue.
+    pub(crate) fn has_enough_of(&self, queue: Queue) -> bool {
+        self.types().iter().any(|it| it.has_enough_of(queue))
+    }
+
+    /// Pauses the types with these names, and no others.
+    pub(crate) fn set_paused(&self, names: &BTreeSet<String>) {
+        self.types().iter().for_each(|it| it.set_paused(names.contains(it.name)));
+    }
+}
+
+/// Refuses two types of one name if either has limits, because nests count those by name.
+pub(crate) fn check_names(kinds: &JobKinds) -> Result<(), StartError> {
+    let all = || kinds.values().flatten();
+    let has_namesake = |kind: &&JobKind| {
+        all().any(|it| {
+            it.type_id != kind.type_id && type_name(it.message) == type_name(kind.message)
+        })
+    };
+    match all().filter(|it| it.limits.has_any()).find(has_namesake) {
+        Some(kind) => Err(StartError::DuplicateJob(type_name(kind.message))),
+        None => Ok(()),
+    }
+}

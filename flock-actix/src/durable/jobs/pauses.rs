@@ -1,0 +1,58 @@
+//! The types of job that an operator has paused. They are `notes`, and
+//! `docs/internals/durable.md` specifies their format.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use crate::durable::storage::{Storage, notes};
+use crate::store::{Store, StoreError};
+
+/// A nest that has missed the news of a pause learns of it within this time.
+const READ_EVERY: Duration = Duration::from_secs(5);
+
+/// The first byte of each key, and the byte after it.
+const FIRST: &[u8] = b"p";
+const END: &[u8] = b"q";
+
+/// The first byte of each value. A second one says that the type is paused.
+const FORMAT: u8 = 1;
+
+/// Returns the names of the paused types.
+pub(crate) async fn read(store: &dyn Store, flock: &str) -> Result<BTreeSet<String>, StoreError> {
+    let page = notes::page(store, flock, (FIRST, END)).await?;
+    let paused = page.iter().filter(|(_, receipt)| *receipt.value == [FORMAT, 1]);
+    Ok(paused
+        .filter_map(|(key, _)| Some(str::from_utf8(key.strip_prefix(FIRST)?).ok()?.into()))
+        .collect())
+}
+
+/// While the store fails, the pauses stay as they are.
+pub(crate) async fn refresh(storage: &Storage) {
+    let _turn = storage.jobs.pause_turn.lock().await;
+    match read(&*storage.store, &storage.flock).await {
+        Ok(paused) => storage.jobs.set_paused(&paused),
+        Err(error) => tracing::debug!("can't read which types of job are paused: {error}"),
+    }
+}
+
+pub(crate) async fn keep_reading(storage: Arc<Storage>) {
+    loop {
+        sleep(READ_EVERY).await;
+        refresh(&storage).await;
+    }
+}
+
+#[cfg(feature = "http")]
+pub(crate) async fn write(
+    storage: &Storage,
+    job_type: &str,
+    is_paused: bool,
+) -> Result<(), StoreError> {
+    let key = [FIRST, job_type.as_bytes()].concat().into();
+    let note =
+        notes::Note { key, value: vec![FORMAT, is_paused.into()].into(), is_kept: is_paused };
+    storage.client.patiently(|| notes::commit(storage, vec![note.clone()])).await
+}

@@ -1,0 +1,67 @@
+//! One bird's places among those that wait for slots.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::Context;
+
+use tokio::time::{Sleep, sleep};
+
+use crate::durable::jobs::slots::rota::Applicant;
+use crate::durable::jobs::slots::{SLOT_WAITS_FOR, Slot, Slots};
+
+/// Has one place for each type and key of which a job waits.
+#[derive(Default)]
+pub(crate) struct Waiters {
+    /// Each with whether a job has asked for it since the last [`Self::begin_round`].
+    all: Vec<(Slot, bool)>,
+    /// Set while the bird can't use a slot. It gives its places up when this time is over.
+    held_back: Option<Pin<Box<Sleep>>>,
+}
+
+impl Waiters {
+    /// Call this before the bird goes through its jobs.
+    pub(crate) fn begin_round(&mut self) {
+        self.all.iter_mut().for_each(|(_, is_needed)| *is_needed = false);
+    }
+
+    /// Returns a slot, or else keeps a place. The task is then woken when the slot is there.
+    pub(crate) fn take(
+        &mut self,
+        slots: &Arc<Slots>,
+        key: &str,
+        applicant: impl FnOnce() -> Applicant,
+        task: &Context<'_>,
+    ) -> Option<Slot> {
+        let at = self.all.iter().position(|(it, _)| Arc::ptr_eq(&it.of, slots) && *it.key == *key);
+        let at = at.unwrap_or_else(|| {
+            self.all.push((slots.enter(applicant(), task.waker()), false));
+            self.all.len() - 1
+        });
+        let (slot, has_asked) = &mut self.all[at];
+        let is_granted = !std::mem::replace(has_asked, true) && slot.is_granted(task.waker());
+        is_granted.then(|| self.all.swap_remove(at).0)
+    }
+
+    /// Gives up the places that no job has asked for in this round.
+    pub(crate) fn end_round(&mut self) {
+        self.all.retain(|(_, is_needed)| *is_needed);
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.all.clear();
+    }
+
+    /// Call this in each poll in which the bird can't use a slot, and [`Self::go_on`] in the others.
+    pub(crate) fn hold_back(&mut self, task: &mut Context<'_>) {
+        if !self.all.is_empty() {
+            let time = self.held_back.get_or_insert_with(|| Box::pin(sleep(SLOT_WAITS_FOR)));
+            if time.as_mut().poll(task).is_ready() {
+                self.all.clear();
+            }
+        }
+    }
+
+    pub(crate) fn go_on(&mut self) {
+        self.held_back = None;
+    }
+}

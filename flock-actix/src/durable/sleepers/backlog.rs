@@ -1,0 +1,72 @@
+//! Finds out what the birds in the queues of jobs wait for. The search for failing work passes their rows by.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use flock_proto::BirdName;
+
+use crate::durable::format::record::Record;
+use crate::durable::format::wake_at::{Queue, WakeAt};
+use crate::durable::jobs::backlog::{self, Backlogs};
+use crate::durable::jobs::stored::JobList;
+use crate::durable::jobs::waits::{LongWait, LongWaits};
+use crate::durable::sleepers::sample::{Sample, read_all};
+use crate::durable::storage::Storage;
+use crate::store::{Status, StoreError};
+
+/// How many rows are read for each type.
+const READ: usize = 100;
+
+/// By the first queue of each type, so that one type's backlog hides no other.
+#[derive(Default)]
+pub(super) struct Waiting(BTreeMap<Queue, OfType>);
+
+#[derive(Default)]
+struct OfType {
+    sample: Sample,
+    /// The row that has waited longest, as far as the index tells.
+    first: Option<(i64, BirdName)>,
+}
+
+impl Waiting {
+    pub(super) fn add(&mut self, name: &BirdName, wake_at: WakeAt) {
+        let Some(queue) = wake_at.queue.filter(|it| *it != Queue::FAILING) else { return };
+        let own = self.0.entry(*queue.with_those_of_keys().start()).or_default();
+        own.sample.add(name.clone());
+        if let Some(since) = JobList::waits_since(wake_at)
+            .filter(|it| own.first.as_ref().is_none_or(|(first, _)| it < first))
+        {
+            own.first = Some((since, name.clone()));
+        }
+    }
+
+    pub(super) async fn examine(
+        self,
+        storage: &Arc<Storage>,
+    ) -> Result<(Backlogs, Option<LongWaits>), StoreError> {
+        let now = storage.clocks.system_time();
+        let mut backlogs = Backlogs::new();
+        let mut waits = Vec::new();
+        for OfType { sample, first } in self.0.into_values() {
+            let names: Vec<_> = sample.names().into_iter().take(READ).cloned().collect();
+            let rows =
+                read_all(storage, names.iter().cloned().chain(first.map(|(_, it)| it))).await?;
+            for (name, row) in rows.iter().filter(|(_, it)| it.status == Status::Live) {
+                let Some(jobs) = Record::decode(&row.record).ok().and_then(|it| it.jobs) else {
+                    continue;
+                };
+                // The weights of all rows add up to the number of birds.
+                let estimate = |hits| sample.estimate(hits, names.len());
+                let weight = names
+                    .iter()
+                    .position(|it| it == name)
+                    .map_or(0, |at| estimate(at + 1) - estimate(at));
+                backlog::add_bird(&mut backlogs, name, &jobs, weight);
+                waits.extend(LongWait::of(name, &jobs, now).map(|it| (it, weight)));
+            }
+        }
+        let birds = waits.iter().map(|(_, weight)| weight).sum::<usize>().max(1);
+        let longest = waits.into_iter().map(|(it, _)| it).min_by_key(|it| it.since);
+        Ok((backlogs, longest.map(|example| LongWaits { birds, example })))
+    }
+}

@@ -1,0 +1,74 @@
+//! Notes: small values that belong to the whole flock, such as flags and the pauses of jobs.
+//!
+//! They are the receipts of one name that has no bird. So they need no table, an older nest leaves them
+//! alone, and exports have them. They need a store that can list receipts.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use flock_proto::BirdName;
+use tokio::time::timeout;
+
+use crate::durable::storage::Storage;
+use crate::durable::storage::outage::Operation;
+use crate::store::{
+    Bounds, Capabilities, Receipt, Row, Status, Store, StoreError, StoreErrorKind, Write,
+};
+
+/// The name that has the receipts. Its row is a deletion marker.
+const OWNER: &str = "flock.flags";
+
+/// All nests write the marker with this stamp, so the store refuses none of them.
+const STAMP: i64 = 1;
+
+const LIFE: Duration = Duration::from_hours(24 * 365 * 100);
+
+const PAGE: Bounds = Bounds::new(1000, 1 << 20);
+const READ_WITHIN: Duration = Duration::from_secs(30);
+
+#[derive(Clone)]
+pub(crate) struct Note {
+    pub(crate) key: Bytes,
+    pub(crate) value: Bytes,
+    /// Otherwise the note expires at once.
+    pub(crate) is_kept: bool,
+}
+
+pub(crate) async fn commit(storage: &Storage, notes: Vec<Note>) -> Result<(), StoreError> {
+    let name = owner();
+    let marker = storage.reads.load(&name).await?.filter(|it| it.status == Status::Deleted);
+    let row = Row::new(name, OWNER.into(), STAMP, Status::Deleted, None, Bytes::new());
+    let mut write = Write::new(marker.map(|it| it.stamp), row);
+    for Note { key, value, is_kept } in notes {
+        write
+            .changes
+            .receipts
+            .insert(key, Receipt { value, life: if is_kept { LIFE } else { Duration::ZERO } });
+    }
+    let writes = [write];
+    let commit = storage.client.run(Operation::Commit, |store, flock| store.commit(flock, &writes));
+    if commit.await? == [true] {
+        return Ok(());
+    }
+    let why = format!("the store has refused a note; no bird may have the name {OWNER}");
+    Err(StoreError::new(StoreErrorKind::Unavailable, why))
+}
+
+/// Returns the first notes between these keys.
+///
+/// The read passes the client by: no call waits for it, so its failure is no outage.
+pub(crate) async fn page(
+    store: &dyn Store,
+    flock: &str,
+    keys: (&[u8], &[u8]),
+) -> Result<Vec<(Bytes, Receipt)>, StoreError> {
+    if !store.capabilities().contains(Capabilities::COPIES) {
+        return Ok(Vec::new());
+    }
+    let late = |_| StoreError::new(StoreErrorKind::Unavailable, "the store doesn't answer");
+    timeout(READ_WITHIN, store.list_receipts(flock, &owner(), keys, PAGE)).await.map_err(late)?
+}
+
+fn owner() -> BirdName {
+    BirdName::new(OWNER).expect("the constant is a valid name")
+}

@@ -1,0 +1,65 @@
+//! Pauses and resumes a type of job, and restarts an attempt or a bird.
+
+use flock_proto::{BirdName, SpeciesId};
+
+use crate::codec::{self, Format};
+use crate::delivery::call_info::CallInfo;
+use crate::durable::jobs::limits::service;
+use crate::durable::jobs::limits::wire::Request;
+use crate::durable::jobs::pauses;
+use crate::durable::signals::restart::RESTART;
+use crate::error::{CallError, RequestError};
+use crate::inspector::Inspector;
+use crate::repair::restore::request::Refusal;
+use crate::store::{Capabilities, Status};
+
+impl Inspector {
+    /// Attempts that run go on. Returns once the other nests have heard of it, or haven't answered in time.
+    pub(crate) async fn pause_jobs(
+        &self,
+        job_type: String,
+        is_paused: bool,
+    ) -> Result<(), Refusal> {
+        let known = self.job_types().await.0.into_keys().collect::<Vec<_>>();
+        // A type that was removed while it was paused can still be resumed.
+        if is_paused && !known.contains(&job_type) {
+            return Err(Refusal::Impossible(format!(
+                "no nest has this type of job, only: {}",
+                known.join(", ")
+            )));
+        }
+        self.beside(move |plane, storage| async move {
+            storage
+                .store
+                .capabilities()
+                .require(Capabilities::COPIES)
+                .map_err(RequestError::StoreLacks)?;
+            pauses::write(&storage, &job_type, is_paused).await?;
+            pauses::refresh(&storage).await;
+            service::tell_others(&plane, &storage, || Request::PausesChanged).await;
+            Ok(())
+        })
+        .await
+    }
+
+    /// Restarts the attempts at the bird's jobs with this name or key, or else the bird itself.
+    pub(crate) async fn restart(&self, name: BirdName, job: Option<String>) -> Result<(), Refusal> {
+        self.beside(|plane, storage| async move {
+            let row = storage.reads.load_patiently(&name).await?.filter(|it| it.status == Status::Live);
+            let species = SpeciesId::of(&row.ok_or(RequestError::NoSuchBird)?.species);
+            let body = codec::encode_args("", Format::Extended, &job).map_err(Refusal::Impossible)?;
+            let info = CallInfo { made: plane.hlc(), ..CallInfo::new(plane.me(), species, RESTART) };
+            let why = match plane.call_encoded::<usize>(name.as_str(), info, &body, plane.settings.call_deadline).await {
+                Ok(0) if job.is_some() => {
+                    "no attempt at such a job runs, or the job has only one; `flockctl drop` ends a job".into()
+                }
+                Ok(_) => return Ok(()),
+                Err(CallError::TimedOut | CallError::OutcomeUnknown) => return Err(RequestError::TimedOut.into()),
+                Err(CallError::NotHeard) => "the bird's nest runs a version of Flock that can't do this".into(),
+                Err(error) => error.to_string(),
+            };
+            Err(Refusal::Impossible(why))
+        })
+        .await
+    }
+}
