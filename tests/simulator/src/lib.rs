@@ -6,6 +6,7 @@
 //! After each phase, the scenario ends all faults, lets the flock settle, and checks all
 //! invariants. `run_work_scenario` runs a second kind of scenario, with methods, jobs, views and deploys.
 //! In those of `run_deploy_scenario`, nothing fails, and nobody may notice a deploy or its rollback.
+//! Those of `run_tenant_scenario` have jobs with limits and reports.
 //!
 //! In reading order:
 //!
@@ -26,7 +27,7 @@
 //! - `rest`: what must hold once the flock has settled.
 //! - `panics`: distinguishes intended panics from all others.
 //! - `tally`: counts what has happened. `questions`: waits for what a nest answers.
-//! - `work`: the second kind of scenario. `deploys`: the third.
+//! - `work`: the second kind of scenario. `deploys`: the third. `tenants`: the fourth.
 #![cfg(feature = "turmoil")]
 
 // First, because other modules use its macro.
@@ -51,6 +52,7 @@ mod scenario_runner;
 mod scenes;
 mod stale_instances;
 mod store;
+mod tenants;
 mod work;
 
 use std::fmt;
@@ -62,6 +64,7 @@ pub use deploys::{DeployTally, run_deploy_scenario};
 pub use flock_workloads::deploys::Mistake;
 pub use scenario_runner::{run_scenario, run_with_dead_connections, run_with_key};
 pub use tally::{Counts, Tally};
+pub use tenants::{TenantTally, run_tenant_scenario};
 pub use work::{BUGS, PlantedBug, WorkTally, run_work_scenario};
 
 /// An invariant that was violated.

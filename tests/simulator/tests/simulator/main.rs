@@ -5,4 +5,5 @@ mod deploys;
 mod invariants;
 mod runs;
 mod streams;
+mod tenants;
 mod work;
