@@ -8,6 +8,12 @@ const age = (since) => duration(Math.max(1, Math.round((Date.now() - since) / 10
 
 const oldest = (it) => (it ? [age(it.since_ms), html("small", {}, birdLink(it.bird))] : "–");
 
+function jobTable(columns, rows) {
+  const element = table(columns, rows);
+  element.classList.add("jobs");
+  return element;
+}
+
 function pauseButton({ name, paused }) {
   return paused
     ? actionButton("Resume jobs", name, "Its jobs begin again.", { name }, "Resume")
@@ -34,9 +40,9 @@ export async function jobsView({ read_only }) {
   const keys = types.flatMap(({ name, keys }) => keys.map((it) => ({ ...it, type: name })));
   return [
     html("h2", {}, "Jobs"),
-    types.length ? table(read_only ? TYPES : [...TYPES, ["Actions", pauseButton]], types) : remark("No nest has a type of job."),
+    types.length ? jobTable(read_only ? TYPES : [...TYPES, ["Actions", pauseButton]], types) : remark("No nest has a type of job."),
     keys.length > 0 && html("h2", {}, "Busiest keys"),
-    keys.length > 0 && table(KEYS, keys),
+    keys.length > 0 && jobTable(KEYS, keys),
     silent.length > 0 && remark(`The jobs of these nests are missing: ${silent.join(", ")}.`),
     remark("Waiting jobs are counted every 5 s, and estimated if there are many. Those that pause after an error are under Failing."),
   ];
@@ -62,5 +68,5 @@ export function jobsOf(bird, jobs, read_only) {
     ["Attempts", (it) => number(it.attempts), "number"],
     ["Last error", (it) => it.error ?? "", "error"],
   ];
-  return [html("h2", {}, "Jobs"), table(read_only ? columns : [...columns, ["Actions", buttons]], jobs)];
+  return [html("h2", {}, "Jobs"), jobTable(read_only ? columns : [...columns, ["Actions", buttons]], jobs)];
 }

@@ -15,6 +15,7 @@ import { viewList } from "./views.js";
 
 const VIEWS = ["overview", "species", "birds", "bird", "views", "jobs", "failing", "events", "settings"];
 const MAX_BANNERS = 5;
+const MAX_NAMED_NESTS = 3;
 
 /** The latest documents of the API. */
 let flock;
@@ -61,9 +62,13 @@ async function showIfCurrent(id, loading) {
   if (hash === location.hash) show(byId(id), content);
 }
 
+/** Nests that have the same problem share a banner. */
 function showBanners(problems) {
-  const banners = problems.slice(0, MAX_BANNERS).map(({ nest, text }) => html("p", {}, html("b", {}, `${nest}: `), text));
-  const more = problems.length - banners.length;
+  const nestsByText = new Map();
+  for (const { nest, text } of problems) nestsByText.set(text, [...(nestsByText.get(text) ?? []), nest]);
+  const named = (nests) => (nests.length > MAX_NAMED_NESTS ? `${nests.length} nests` : nests.join(", "));
+  const banners = [...nestsByText].slice(0, MAX_BANNERS).map(([text, nests]) => html("p", {}, html("b", {}, `${named(nests)}: `), text));
+  const more = nestsByText.size - banners.length;
   show(byId("banners"), banners, more > 0 && html("p", {}, `${more} more problems`));
 }
 
