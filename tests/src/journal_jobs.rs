@@ -18,14 +18,28 @@ impl Job for Echo {
     }
 }
 
+const STUBBORN: JobPolicy = JobPolicy::new()
+    .attempts(u32::MAX)
+    .backoff(Duration::from_millis(200), Duration::from_millis(500));
+
+/// Version 0.1.3 knows no limit, key or checkpoint, and must still finish an errand that has them.
 impl Job for Errand {
     type Output = String;
 
-    const POLICY: JobPolicy = JobPolicy::new()
-        .attempts(u32::MAX)
-        .backoff(Duration::from_millis(200), Duration::from_millis(500));
+    #[cfg(not(feature = "unreleased"))]
+    const POLICY: JobPolicy = STUBBORN;
+
+    #[cfg(feature = "unreleased")]
+    const POLICY: JobPolicy = STUBBORN.at_once_per_key(3);
+
+    #[cfg(feature = "unreleased")]
+    fn limit_key(&self) -> Option<String> {
+        Some("errands".into())
+    }
 
     async fn run(self, attempt: Attempt) -> Result<String, AttemptError> {
+        #[cfg(feature = "unreleased")]
+        attempt.checkpoint(&attempt.number()).await?;
         let here = attempt.flock().name();
         match self.elsewhere {
             Hitch::AttemptHangs if here != self.nest => std::future::pending().await,
