@@ -78,6 +78,7 @@ pub(crate) struct Found {
     /// Some of that work, with what is lasting first.
     pub(crate) work: Vec<FailingWork>,
     pub(crate) long_waits: Option<LongWaits>,
+    #[cfg_attr(not(any(feature = "http", feature = "metrics")), expect(dead_code))]
     pub(crate) backlogs: Backlogs,
 }
 

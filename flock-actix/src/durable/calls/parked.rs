@@ -55,7 +55,10 @@ impl Parked {
                 version,
                 Box::new(|_| reply.fail(CallError::NotEncodable(ONLY_READS.into()))),
             );
-            return is_stopping.then(|| turns.undo_stop()).unwrap_or_default();
+            if is_stopping {
+                turns.undo_stop();
+            }
+            return;
         }
         match turns.end_call(End::Keep).and_then(|()| answer.encode()) {
             Ok(answer) if None::<()>.encode().as_ref() == Ok(&answer) => {

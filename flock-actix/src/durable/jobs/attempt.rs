@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::durable::format::time::system_time;
 use crate::durable::jobs::progress::channel::{Channel, Item};
-use crate::durable::jobs::stored::{MAX_VALUE, StoredJob, encode};
+use crate::durable::jobs::stored::{StoredJob, encode};
 use crate::durable::reminders::schedule::Schedule;
 use crate::durable::retry::shortened;
 use crate::durable::storage::Storage;
@@ -87,14 +87,14 @@ impl Attempt {
     /// This waits only while the bird is 256 reports or 1 MiB behind.
     ///
     /// # Errors
-    /// The attempt is over for its bird, the species has no such method, or the value has more than 64 KiB.
+    /// The attempt is over for its bird, the species has no such method, or the value is larger than a state may be.
     pub async fn report<T: Serialize + DeserializeOwned>(&self, value: T) -> anyhow::Result<()> {
         ensure!(
             self.is_heard,
             "nothing would take the report; give the species a method that takes `JobProgress`"
         );
-        let value =
-            encode(&value, MAX_VALUE).map_err(|why| anyhow!("the report can't be sent: {why}"))?;
+        let value = encode(&value, self.flock.plane().settings.snapshot_bytes)
+            .map_err(|why| anyhow!("the report can't be sent: {why}"))?;
         ensure!(self.channel.send(Item { value, stored: None }).await, IS_OVER);
         Ok(())
     }

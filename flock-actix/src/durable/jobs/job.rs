@@ -238,4 +238,19 @@ impl<T> Stored<T> {
         };
         self.turns.parts().jobs.all().list.iter().map(describe).collect()
     }
+
+    /// Returns the last [checkpoint](Attempt::checkpoint) of the oldest job with this name. A bird that has
+    /// moved can show it to its followers until the next attempt reports. A [`BirdRef`](crate::BirdRef) in the
+    /// value is [unbound](crate::CallError::Unbound).
+    ///
+    /// # Errors
+    /// The checkpoint has another type.
+    pub fn job_checkpoint<V: DeserializeOwned>(&self, name: &str) -> anyhow::Result<Option<V>> {
+        let parts = self.turns.parts();
+        let job = parts.jobs.all().list.iter().find(|it| it.name.as_str() == name);
+        let value = job.and_then(|it| it.checkpoint.as_ref()).map(|it| codec::decode(it));
+        value
+            .transpose()
+            .map_err(|why| anyhow::anyhow!("the job's checkpoint can't be read: {why}"))
+    }
 }

@@ -468,7 +468,12 @@ pub(crate) fn message_of(
 fn applicant(bird: &BirdName, job: &StoredJob, row_has_time: bool) -> Applicant {
     let (queue, with_time) = job.queues();
     let queues = [Some(queue), with_time.filter(|_| row_has_time)];
-    Applicant { bird: bird.clone(), key: job.key_or(bird).into(), queues }
+    Applicant {
+        bird: bird.clone(),
+        key: job.key_or(bird).into(),
+        started_at: job.started_at,
+        queues,
+    }
 }
 
 fn handler(handlers: &Handlers, job: &StoredJob) -> Option<&'static Accepted> {

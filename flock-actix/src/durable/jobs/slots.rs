@@ -152,6 +152,7 @@ impl Slots {
     }
 
     /// Each attempt that runs, with the time at which it began.
+    #[cfg(any(feature = "http", feature = "metrics"))]
     pub(crate) fn running(&self) -> Vec<(Applicant, i64)> {
         lock(&self.rota).running().map(|(it, since)| (it.clone(), since)).collect()
     }

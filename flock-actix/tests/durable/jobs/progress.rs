@@ -108,6 +108,10 @@ impl Chat {
         self.draft.clone()
     }
 
+    fn checkpoint(&self) -> Option<String> {
+        self.answer.job_checkpoint("answer").unwrap()
+    }
+
     fn home(&self) -> String {
         self.nest.to_string()
     }
@@ -213,6 +217,17 @@ async fn a_bird_that_has_lost_the_reports_in_a_crash_gets_a_new_attempt() {
     assert_eq!(chat.crash().await, Err(CallError::Crashed));
     assert_eq!((outcome(&chat).await, chat.draft().await.unwrap()), (TEXT.into(), TEXT.into()));
     assert_eq!(bench.diary.lines("begins"), ["begins with 0", "begins with 10"]);
+}
+
+#[simulated::test]
+async fn a_bird_reads_the_checkpoint_of_its_job_until_that_has_ended() {
+    let (_bench, chat) = remote_chat().await;
+    chat.ask(usize::MAX, 1).await.unwrap().unwrap();
+    assert_eq!(chat.checkpoint().await, Ok(None));
+    until_draft_has(&chat, 12).await;
+    assert_eq!(chat.checkpoint().await, Ok(Some(TEXT[..10].into())));
+    outcome(&chat).await;
+    assert_eq!(chat.checkpoint().await, Ok(None));
 }
 
 #[simulated::test]

@@ -23,14 +23,22 @@ const MAX_WAITING_FOR_KEYS: usize = 8192;
 /// A job's `limit_key`, or else the name of its bird.
 pub(crate) type Key = Arc<str>;
 
-/// Names a waiter, and then its slot.
-pub(super) type Ticket = u64;
+/// Names a waiter, and then its slot. Of the waiters of one key, the lowest is served first. So a job that
+/// was interrupted goes on before newer ones begin.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Ticket {
+    started_at: i64,
+    number: u64,
+}
 
 /// Who asks for a slot.
 #[derive(Clone, Debug)]
 pub(crate) struct Applicant {
+    #[cfg_attr(not(any(feature = "http", feature = "testing")), expect(dead_code))]
     pub(crate) bird: BirdName,
     pub(crate) key: Key,
+    /// When the bird has started the job.
+    pub(crate) started_at: i64,
     /// Where the bird's row may wait in the store.
     pub(crate) queues: [Option<Queue>; 2],
 }
@@ -40,7 +48,7 @@ pub(super) struct Rota {
     at_once: usize,
     limits: Limits,
     is_paused: bool,
-    next_ticket: Ticket,
+    tickets: u64,
     lines: BTreeMap<Key, Line>,
     /// The keys that may have a waiter, in the order in which they are served.
     turns: VecDeque<Key>,
@@ -87,8 +95,8 @@ impl Rota {
 
     /// Adds a waiter, which may get its slot at once.
     pub(super) fn enter(&mut self, applicant: Applicant, waker: &Waker) -> Ticket {
-        self.next_ticket += 1;
-        let ticket = self.next_ticket;
+        self.tickets += 1;
+        let ticket = Ticket { started_at: applicant.started_at, number: self.tickets };
         let key = applicant.key.clone();
         let line = self.lines.entry(key.clone()).or_default();
         let is_open = !self.limits.has_any() && !self.is_paused && line.put_off_until.is_none();
@@ -236,6 +244,7 @@ impl Rota {
     }
 
     /// Each attempt that runs, with the time at which it began.
+    #[cfg(any(feature = "http", feature = "metrics"))]
     pub(super) fn running(&self) -> impl Iterator<Item = (&Applicant, i64)> {
         self.holders.values().filter_map(|it| match it.stage {
             Held::Running { since } => Some((&it.applicant, since)),
@@ -335,11 +344,23 @@ mod tests {
     use crate::durable::jobs::slots::rota::*;
 
     fn enter(rota: &mut Rota, key: &str) -> Ticket {
+        enter_job(rota, key, 0)
+    }
+
+    fn enter_job(rota: &mut Rota, key: &str, started_at: i64) -> Ticket {
         let bird = BirdName::new("robin").expect("a name");
         rota.enter(
-            Applicant { bird, key: key.into(), queues: [Some(Queue::FAILING), None] },
+            Applicant { bird, key: key.into(), started_at, queues: [Some(Queue::FAILING), None] },
             Waker::noop(),
         )
+    }
+
+    #[test]
+    fn the_oldest_job_of_a_key_goes_first_although_it_comes_last() {
+        let mut rota = Rota::new(1, Limits::default());
+        let [running, new, old] = [5, 9, 1].map(|time| enter_job(&mut rota, "acme", time));
+        rota.leave(running, &"acme".into());
+        assert_eq!([new, old].map(|it| rota.poll(it, "acme", Waker::noop())), [false, true]);
     }
 
     #[test]
