@@ -63,6 +63,16 @@ impl Release {
         }
     }
 
+    /// The program `tenant-nest` of the benches, built with this version and optimised.
+    ///
+    /// # Errors
+    /// If the program can't be built, as with a version before 0.1.3.
+    pub fn tenant_nest(self) -> anyhow::Result<PathBuf> {
+        let own =
+            ["--release", "--features", "bench", "--bin", "tenant-nest-0-1-3"].map(String::from);
+        cargo::build(&self.package(), BUILDS, released_crates(self)?.into_iter().chain(own))
+    }
+
     /// The version number, as its nests report it.
     pub const fn version(self) -> &'static str {
         match self {

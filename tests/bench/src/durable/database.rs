@@ -52,6 +52,25 @@ impl Database {
         }
     }
 
+    /// Makes a bird for each id, as a copy of the last one that waits for a slot. Needs PostgreSQL.
+    pub(super) fn copy_last_waiting_row(
+        &self,
+        species: &str,
+        ids: std::ops::Range<u64>,
+    ) -> Result<()> {
+        // A real slot is a hash of the name, and only says which nest looks after the row.
+        self.execute(&format!(
+            "INSERT INTO flock_birds (flock, name, species, stamp, status, slot, wake_at, record)
+             SELECT flock, '{species}-' || n, species, stamp, status, n % 256, wake_at + 2 * (n / 20), record
+             FROM (SELECT * FROM flock_birds WHERE species = '{species}' AND wake_at IS NOT NULL
+                   ORDER BY wake_at DESC LIMIT 1) AS model
+             CROSS JOIN generate_series({}, {} - 1) AS n",
+            ids.start, ids.end
+        ))?;
+        self.execute("VACUUM ANALYZE flock_birds")?;
+        self.execute("CHECKPOINT")
+    }
+
     /// Runs a query whose result is one number.
     pub(super) fn number(&self, sql: &str) -> Result<i64> {
         Ok(match &self.server {

@@ -1,8 +1,10 @@
 //! What jobs cost on PostgreSQL: beside DBOS, and while very many wait for a provider that is down.
 //!
 //! - `nest`: a child process with the orders, and their callers.
+//! - `tenants`: limits, fairness and reports, on three nests. `tenant_birds` is a part of their program.
 
 pub(crate) mod nest;
+mod tenants;
 
 use std::path::Path;
 use std::process::Command;
@@ -21,9 +23,9 @@ use crate::{Bench, Misuse, Options, Progress, Report, thousands};
 
 pub(crate) const BENCH: Bench = Bench {
     name: "jobs",
-    what: "orders of three jobs beside DBOS, and a backlog of jobs; keeps its data in TMPDIR",
+    what: "orders of three jobs beside DBOS, backlogs, limits and reports; keeps its data in TMPDIR",
     options: &[
-        ("--only", "orders,backlog"),
+        ("--only", "orders,backlog,limits,tenants,reports"),
         ("--rounds", "5"),
         ("--seconds", "2"),
         ("--waiting", "1000000"),
@@ -50,6 +52,9 @@ fn run(options: &Options, progress: &Progress) -> Result<Report> {
         match part {
             "orders" => orders(options, progress, &mut figures)?,
             "backlog" => backlog(options.get("--waiting")?, progress, &mut figures)?,
+            "limits" => tenants::limits(options, progress, &mut figures)?,
+            "tenants" => tenants::tenants(options.get("--waiting")?, progress, &mut figures)?,
+            "reports" => tenants::reports(options, progress, &mut figures)?,
             _ => return Err(Misuse(format!("--only: unknown part: {part}")).into()),
         }
     }
@@ -148,16 +153,7 @@ fn outage(jobs: u64) -> Result<Burden> {
     let mut nest = Nest::start(&database)?;
     nest.ask::<()>(&Order::Queue(PLACED))?;
     nest.ask::<()>(&Order::Leave)?;
-    // The last row is one that waits for a slot. A real slot is a hash of the name, and only says which nest
-    // looks after the row.
-    database.execute(&format!(
-        "INSERT INTO flock_birds (flock, name, species, stamp, status, slot, wake_at, record)
-         SELECT flock, 'invoice-' || n, species, stamp, status, n % 256, wake_at + 2 * (n / 20), record
-         FROM (SELECT * FROM flock_birds WHERE species = 'invoice' ORDER BY wake_at DESC LIMIT 1) AS model
-         CROSS JOIN generate_series({PLACED}, {jobs} - 1) AS n"
-    ))?;
-    database.execute("VACUUM ANALYZE flock_birds")?;
-    database.execute("CHECKPOINT")?;
+    database.copy_last_waiting_row("invoice", PLACED..jobs)?;
     let left = || database.number("SELECT count(*) FROM flock_birds WHERE wake_at IS NOT NULL");
     ensure!(left()?.cast_unsigned() == jobs, "not all jobs wait");
 
