@@ -9,7 +9,7 @@ use flock_actix::{
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use crate::bench::{Bench, Diary, PATIENCE, eventually, is_held};
+use crate::bench::{Bench, Commits, Diary, PATIENCE, eventually, is_held};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -245,8 +245,13 @@ async fn no_report_follows_a_cancellation_that_waits_for_its_commit() {
     let (bench, chat) = remote_chat().await;
     chat.ask(usize::MAX, 1).await.unwrap().unwrap();
     until_draft_has(&chat, 3).await;
-    bench.flock.store().set_delay(SECOND * 3 / 2);
-    let draft = chat.cancel().await.unwrap();
+    bench.store.set(Commits::Wait);
+    let release = async {
+        bench.store.holds().await;
+        sleep(SECOND * 3 / 2).await;
+        bench.store.set(Commits::Pass);
+    };
+    let (draft, ()) = tokio::join!(async { chat.cancel().await.unwrap() }, release);
     outcome(&chat).await;
     assert_eq!(chat.draft().await.unwrap(), draft);
 }
