@@ -5,10 +5,9 @@ use serde_json::json;
 
 use crate::arguments::Unflag;
 use crate::client::Client;
+use crate::commands::TOO_OLD;
 use crate::failure::{Code, Result};
 use crate::output::{Field, Output, count};
-
-const TOO_OLD: &str = "the nest is older than this command";
 
 #[derive(Deserialize)]
 struct List {

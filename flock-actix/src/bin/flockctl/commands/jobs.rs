@@ -4,10 +4,9 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::client::Client;
+use crate::commands::TOO_OLD;
 use crate::failure::{Code, Result};
 use crate::output::{Field, Output, time};
-
-const TOO_OLD: &str = "the nest is older than this command";
 
 #[derive(Deserialize)]
 struct List {
