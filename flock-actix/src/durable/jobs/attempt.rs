@@ -80,7 +80,7 @@ impl Attempt {
         &self.flock
     }
 
-    /// Tells the bird how the attempt gets on, such as the next token of an answer. The bird's method gets the
+    /// Sends the bird a report of progress, such as the next token of an answer. The bird's method gets the
     /// value as [`JobProgress`](crate::jobs::JobProgress). Each report starts the
     /// [time-out](crate::jobs::JobPolicy::timeout) anew.
     ///
@@ -194,7 +194,7 @@ impl AttemptError {
     }
 
     /// The provider has refused the request without any effect, as with the status 429. The job is tried
-    /// again after this time, and up to a quarter more. That uses no attempt, and casts no doubt.
+    /// again after this time, and up to a quarter more. That uses no attempt, and doesn't set `may_have_run`.
     ///
     /// A job is put off only [up to an age](crate::jobs::JobPolicy::put_off_for), and for at least 100 ms.
     pub fn not_now(time: Duration, why: impl Display) -> Self {
@@ -202,7 +202,7 @@ impl AttemptError {
     }
 
     /// Like [`not_now`](Self::not_now). Until then, no other job of this type and
-    /// [key](crate::jobs::Job::limit_key) begins either, on any nest.
+    /// [key](crate::jobs::Job::limit_key) begins either, on any nest. They wait for at most an hour.
     pub fn not_now_for_key(time: Duration, why: impl Display) -> Self {
         Self::new(why, Next::PutOff { after: time, is_for_key: true })
     }

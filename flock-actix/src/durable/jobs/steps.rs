@@ -232,7 +232,7 @@ pub(super) fn behind_probation(job: &StoredJob, now: i64, deaths: &Deaths) -> Op
     Some(job)
 }
 
-/// The job with its key, if it has a limit for that, and is from a build that has stored none.
+/// Adds the `limit_key` to a job that an older build has stored without one. `None` unless the policy limits keys.
 pub(super) fn with_key(job: &StoredJob, job_type: &JobType) -> Option<StoredJob> {
     let lacks_key = job.limit_key.is_none() && job_type.policy.limits.key.has_any();
     let key = lacks_key.then(|| caught(|| (job_type.limit_key)(&job.input)).ok()?)??;

@@ -19,13 +19,13 @@ use crate::store::Status;
 /// How many jobs a bird can have.
 pub(crate) const MAX_JOBS: usize = 64;
 
-/// The size of one encoded job, and of a report.
+/// The most bytes that one encoded job may have.
 pub(crate) const MAX_VALUE: usize = 64 << 10;
 
 /// The size of all encoded jobs of a bird.
 pub(crate) const MAX_INPUTS: usize = 1 << 20;
 
-/// The size of a job's `limit_key`.
+/// The most bytes that a job's `limit_key` may have.
 pub(crate) const MAX_KEY: usize = 255;
 
 /// A hundred years, in microseconds.

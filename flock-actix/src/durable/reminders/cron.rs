@@ -31,7 +31,7 @@ pub struct Cron {
 }
 
 impl Cron {
-    /// Like `new`, but an error shows only in [`Self::after`].
+    /// Makes a schedule without checking it. [`Self::after`] fails later if the expression or the zone is invalid.
     pub(crate) fn unchecked(expression: &str, zone: &str) -> Self {
         let expression = expression.split_whitespace().collect::<Vec<_>>().join(" ");
         Self { expression, zone: zone.trim().into() }

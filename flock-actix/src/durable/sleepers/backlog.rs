@@ -1,4 +1,4 @@
-//! Finds out what the birds in the queues of jobs wait for. The search for failing work passes their rows by.
+//! Finds out what the birds in the queues of jobs wait for. The search for failing work supplies their rows.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

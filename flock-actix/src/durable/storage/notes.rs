@@ -56,7 +56,7 @@ pub(crate) async fn commit(storage: &Storage, notes: Vec<Note>) -> Result<(), St
 
 /// Returns the first notes between these keys.
 ///
-/// The read passes the client by: no call waits for it, so its failure is no outage.
+/// This reads the store directly and not through `Client`, which would report a failure as an outage. No call waits for it.
 pub(crate) async fn page(
     store: &dyn Store,
     flock: &str,

@@ -99,8 +99,10 @@ fn answer(plane: &Arc<DataPlane>, request: Request) -> Result<Answer, CallError>
             None => Answer::Done,
         },
         Request::PutOff { job_type, keys } => {
-            for (slots, (key, until)) in named(&job_type).into_iter().cycle().zip(keys) {
-                slots.put_off(&key.into(), until);
+            if let Some(slots) = named(&job_type) {
+                for (key, until) in keys {
+                    slots.put_off(&key.into(), until);
+                }
             }
             Answer::Done
         }

@@ -1,16 +1,14 @@
 //! What the granter knows about one type, and to whom it grants the next slot. It has no clock and no lock.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
 
 use flock_proto::NestId;
 
 use crate::durable::jobs::limits::limit::{Limits, is_fair};
 use crate::durable::jobs::limits::tally::{Room, Tally, Times};
 use crate::durable::jobs::limits::wire::{Answer, Report, Share};
+use crate::durable::jobs::slots::rota::Key;
 use crate::runtime::bugs::{Bug, planted};
-
-type Key = Arc<str>;
 
 /// The nests that can run jobs, as one nest sees them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

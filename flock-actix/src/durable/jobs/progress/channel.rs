@@ -101,10 +101,10 @@ impl Channel {
         lock(&self.state).has_reported
     }
 
-    /// How long ago the attempt has last shown that it gets on, if it has.
+    /// The time since the bird took the last report or checkpoint. `None` if the attempt has sent none.
     pub(crate) fn silent_for(&self) -> Option<Duration> {
         let state = lock(&self.state);
-        // It isn't the attempt's fault if its bird is behind.
+        // While items wait, the bird is slow and not the attempt, so the attempt must not time out.
         if state.items.is_empty() {
             state.taken_at.map(|it| it.elapsed())
         } else {

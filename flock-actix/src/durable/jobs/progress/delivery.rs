@@ -107,8 +107,7 @@ impl Delivery<'_> {
         let progress =
             Encoded(job.name.as_str().to_owned(), job.key.clone(), job.number(), is_first, value);
         let fired = codec::encode_for(handlers.species, Format::Extended, &progress)
-            .map(|it| it.0.to_vec())
-            .and_then(|body| actor.fire(handler.id, plane, &body));
+            .and_then(|body| actor.fire(handler.id, plane, &body.0));
         let error = match fired {
             Ok(Fired::Method(error)) => error,
             Ok(Fired::Handler(_)) => None,

@@ -140,11 +140,11 @@ impl Rota {
             *count
         });
         let must_rest = counts.max() > Some(FAILURES_BEFORE_REST);
-        self.holders
-            .get_mut(&ticket)
-            .filter(|_| must_rest)
-            .map(|it| it.stage = Held::Resting)
-            .is_some()
+        let Some(holder) = self.holders.get_mut(&ticket).filter(|_| must_rest) else {
+            return false;
+        };
+        holder.stage = Held::Resting;
+        true
     }
 
     /// Gives up a place in the line, or a slot.
@@ -200,7 +200,8 @@ impl Rota {
         }
     }
 
-    /// Returns the shares that have changed, or all. Those that hold slots come first.
+    /// Returns up to [`MAX_SHARES`] shares that have changed. With `wants_all`, every share counts as changed,
+    /// and those that hold slots are returned in addition.
     pub(super) fn take_shares(&mut self, wants_all: bool) -> Vec<(Key, Share)> {
         let mut keys = BTreeSet::new();
         if wants_all {
@@ -208,7 +209,7 @@ impl Rota {
             self.changed = self.lines.keys().filter(|it| !keys.contains(*it)).cloned().collect();
         }
         keys.extend(std::iter::from_fn(|| self.changed.pop_first()).take(MAX_SHARES));
-        keys.into_iter().map(|key| (self.share_of(&key), key)).map(|(it, key)| (key, it)).collect()
+        keys.into_iter().map(|key| (key.clone(), self.share_of(&key))).collect()
     }
 
     pub(super) fn has_changes(&self) -> bool {

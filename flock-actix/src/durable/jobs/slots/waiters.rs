@@ -12,7 +12,7 @@ use crate::durable::jobs::slots::{SLOT_WAITS_FOR, Slot, Slots};
 /// Has one place for each type and key of which a job waits.
 #[derive(Default)]
 pub(crate) struct Waiters {
-    /// Each with whether a job has asked for it since the last [`Self::begin_round`].
+    /// Each place, and whether a job has asked for it since the last [`Self::begin_round`].
     all: Vec<(Slot, bool)>,
     /// Set while the bird can't use a slot. It gives its places up when this time is over.
     held_back: Option<Pin<Box<Sleep>>>,
