@@ -123,7 +123,8 @@ impl DataPlane {
     /// While messages are queued, asks the core again every `ASK_EVERY`.
     fn waits_on(&self, entry: &Arc<BirdEntry>, asked: Time, now: Time) -> bool {
         let view = self.members.load();
-        if view.is_uniform() && view.owner(entry.hash).is_some_and(|owner| owner != view.me()) {
+        let has_other_owner = view.owner(entry.hash).is_some_and(|owner| owner != view.me());
+        if (view.is_uniform() && has_other_owner) || self.shutdown.has_left() {
             return false;
         }
         if now.since(asked) < ASK_EVERY {

@@ -324,6 +324,9 @@ impl DataPlane {
             let &CallInfo { species, origin, hop, .. } = envelope.info();
             let callee = Callee { hash, species, received: origin != self.me() };
             match route(&self.members.load(), local, callee, hop) {
+                Step::Want if self.shutdown.has_left() && (callee.received || hop > 0) => {
+                    return self.return_to_sender(name.as_str(), envelope);
+                }
                 Step::Want if self.waiting.load(Ordering::Relaxed) >= MAX_WAITING => {
                     return Err(NoRoom { envelope, full: Full::Queues });
                 }
@@ -465,8 +468,8 @@ impl DataPlane {
         Ok(())
     }
 
-    /// Returns a message that exceeded the hop limit to its origin nest. If this nest is the
-    /// origin, queues the message for a retry.
+    /// Returns a message to its origin nest, because it has exceeded the hop limit or this nest has
+    /// left. If this nest is the origin, queues the message for a retry.
     fn return_to_sender(&self, name: &str, mut envelope: Envelope) -> Result<(), NoRoom> {
         if let Envelope::Encoded(call) = &mut envelope
             && self.members.is_me(call.info.origin)

@@ -1,4 +1,4 @@
-//! Whether this nest is shut down, or has run out of time to leave.
+//! Whether this nest has left its flock, is shut down, or has run out of time to leave.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -6,6 +6,8 @@ use crate::runtime::watched::Watched;
 
 #[derive(Default)]
 pub(crate) struct Shutdown {
+    /// Set once the core has said goodbye. It then answers no question about a bird.
+    left: AtomicBool,
     closed: AtomicBool,
     /// Set to `true` if this nest takes too long to leave the flock. Its birds then end without
     /// finishing their calls.
@@ -13,6 +15,14 @@ pub(crate) struct Shutdown {
 }
 
 impl Shutdown {
+    pub(crate) fn note_left(&self) {
+        self.left.store(true, Ordering::Release);
+    }
+
+    pub(super) fn has_left(&self) -> bool {
+        self.left.load(Ordering::Acquire)
+    }
+
     pub(super) fn close(&self) {
         self.closed.store(true, Ordering::Release);
     }

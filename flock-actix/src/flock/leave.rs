@@ -99,6 +99,7 @@ impl NestParts {
             Answer::Left { left_behind } => left_behind,
             _ => return Err(RequestError::Leaving),
         };
+        self.plane.shutdown.note_left();
         if let Some(links) = self.links.upgrade() {
             let plane = self.plane.clone();
             links.wait_to_leave(CLOSING_TIMEOUT, move || plane.has_waiting_messages()).await;
