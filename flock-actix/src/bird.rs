@@ -332,6 +332,12 @@ pub trait Hears<M: Wire>: Bird + Handler<M> {
     /// Set if that method takes the reports of this type of job.
     #[doc(hidden)]
     const PROGRESS_OF: Option<std::any::TypeId> = None;
+    /// The name of that method, if the inbox may call it.
+    #[doc(hidden)]
+    const INBOX: Option<&'static str> = None;
+    /// The fields in which the repeat of a keyed call may differ.
+    #[doc(hidden)]
+    const NOT_COMPARED: &'static [&'static str] = &[];
     /// Whether a hand-written handler answers the message with a `Result`.
     #[doc(hidden)]
     const HANDLER_MAY_FAIL: bool = false;

@@ -30,11 +30,11 @@ use crate::store::{StoreError, StoreErrorKind, StoreSource};
 
 /// A check that hasn't begun. Await it on a tokio runtime.
 ///
-/// It decodes each stored state, entry, argument, reminder, job and outbox message, and runs their
+/// It decodes each stored state, entry, item, argument, reminder, job and outbox message, and runs their
 /// [upgrades](crate::Versioned) in memory, there and back. It compares each changed view with its stored
 /// rows. It hatches no bird, so it learns the types of states and maps
-/// from `#[derive(Hatch)]`. For a species without that, name them with [`state`](Self::state) and
-/// [`map`](Self::map).
+/// from `#[derive(Hatch)]`. For a species without that, name them with [`state`](Self::state),
+/// [`map`](Self::map) and [`log`](Self::log).
 ///
 /// The flock may keep running. The check then sees each bird at another moment.
 #[must_use = "a check does nothing until it is awaited"]
@@ -55,7 +55,7 @@ pub struct Progress<'a> {
     pub species: &'a str,
     /// The birds that it has read, of all species.
     pub birds: u64,
-    /// The entries of maps that it has read.
+    /// The entries of maps and the items of logs that it has read.
     pub entries: u64,
 }
 
@@ -102,6 +102,11 @@ impl Check {
         V: Serialize + DeserializeOwned + 'static,
     {
         self.declare::<B>(|it| it.add(name, StoredPart::map::<K, V>()))
+    }
+
+    /// Says that the `hatch` of `B` calls [`log::<T>`](crate::Hatching::log) with this name.
+    pub fn log<B: Durable, T: Serialize + DeserializeOwned + 'static>(self, name: &str) -> Self {
+        self.declare::<B>(|it| it.add(Some(name), StoredPart::log::<T>()))
     }
 
     /// Leaves out the species with this wire name, and the messages to it, for example because another

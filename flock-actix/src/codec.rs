@@ -31,7 +31,7 @@ mod weight;
 mod write;
 
 pub(crate) use crate::codec::digest::digest;
-pub(crate) use crate::codec::digest::earlier::had_digest;
+pub(crate) use crate::codec::digest::earlier::{digest_without, had_digest};
 pub(crate) use crate::codec::format::{Format, is_own_error, is_readable};
 pub(crate) use crate::codec::kept::{Kept, encode_args, keep};
 pub(crate) use crate::codec::loss::{Doubted, Loss, Rename, decode_embedded};

@@ -146,6 +146,16 @@ impl Directory {
         self.listing().nests_before_format(format, &lock(&self.members))
     }
 
+    /// The row's id of the nest that reads the inbox: the lowest among the members with inbox methods.
+    pub(crate) fn inbox_reader(&self) -> Option<u64> {
+        let own = row_id::has_inbox(self.row.id).then_some(self.row.id);
+        self.listing().with_inbox(&lock(&self.members)).chain(own).min()
+    }
+
+    pub(crate) fn reads_inbox(&self) -> bool {
+        self.inbox_reader() == Some(self.row.id)
+    }
+
     /// Writes this nest's row, and then reads the others. Because of this order, of two nests that
     /// start together at least one finds the other.
     pub(crate) async fn enter(&self) -> Result<(), StoreError> {

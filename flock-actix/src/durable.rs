@@ -15,7 +15,7 @@
 //! Each feature has a folder with its API, its stored form, its participant and its runner:
 //!
 //! - `state`: the handles `Stored` and `StoredMap`. Their participants are in `turns`.
-//! - `jobs`, `reminders`, `outbox`, `views`.
+//! - `jobs`, `reminders`, `outbox`, `views`, `logs`, `inbox`.
 //!
 //! The rest:
 //!
@@ -37,8 +37,10 @@ pub(crate) mod flags;
 pub(crate) mod format;
 pub(crate) mod handle;
 pub(crate) mod headroom;
+pub(crate) mod inbox;
 pub(crate) mod jobs;
 pub(crate) mod life;
+pub(crate) mod logs;
 pub(crate) mod outbox;
 pub(crate) mod reminders;
 pub(crate) mod retry;

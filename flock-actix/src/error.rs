@@ -7,6 +7,7 @@
 //! - `feeds`: the errors of followers and of publishing.
 //! - `http`: the status and the text that a web client gets for an error.
 //! - `jobs`: why a bird couldn't start a job.
+//! - `logs`: why a page of a log can't be read.
 //! - `method`: the error that a method returns to its caller.
 //! - `views`: why a query has failed.
 
@@ -15,6 +16,7 @@ mod cron;
 mod feeds;
 mod http;
 mod jobs;
+mod logs;
 mod method;
 mod views;
 mod wire;
@@ -31,6 +33,7 @@ pub use crate::error::feeds::{FollowError, PublishError};
 pub(crate) use crate::error::http::ForClient;
 pub use crate::error::http::{HttpError, HttpResult};
 pub use crate::error::jobs::JobError;
+pub use crate::error::logs::LogError;
 pub use crate::error::method::MethodError;
 pub use crate::error::views::ViewError;
 use crate::store::StoreError;
@@ -343,6 +346,11 @@ pub enum RequestError {
         "the bird is erased, but {0} of its messages are still on their way; repeat the request when they have arrived, or drop them with `flockctl drop`"
     )]
     MessagesLeft(usize),
+    /// The bird is erased, but the store hasn't yet removed all items of its long log.
+    #[error(
+        "the bird is erased, but the store is still removing the items of its log; repeat the request until it succeeds"
+    )]
+    ItemsLeft,
     /// This nest is shut down. The request may have taken effect.
     #[error("this nest is shut down")]
     Closed,

@@ -5,6 +5,7 @@
 //! - `access`: who may read and who may act.
 //! - `hosts`: under which names the page may be opened.
 //! - `actions`: the requests that change the flock.
+//! - `calls`: an operator's call to a bird.
 //! - `restores`: kept copies, restores, and taking back an upgrade.
 //! - `event_stream`: events as server-sent events.
 //! - `server`: the nest's own HTTP server.
@@ -12,6 +13,7 @@
 
 pub(crate) mod access;
 mod actions;
+mod calls;
 mod event_stream;
 pub(crate) mod hosts;
 mod restores;

@@ -10,6 +10,8 @@
 //! - `sleepers`: searches the birds that exist only in the store. `stored_counts` counts them.
 //! - `views`: lists the views.
 //! - `failing`: lists the work that fails. `jobs`: the figures of each type of job.
+//! - `inbox`: counts the rows of the inbox, and lists those that fail.
+//! - `plain`: the rows of a store as JSON that other tools read.
 //! - `copies`: lists and shows kept copies. `walk`: visits the stored birds of a species.
 //! - `species`: the figures of each species and message.
 //! - `rates`: turns counters into rates.
@@ -18,8 +20,11 @@ mod as_json;
 pub(crate) mod birds;
 pub(crate) mod copies;
 pub(crate) mod failing;
+mod inbox;
 mod jobs;
 pub(crate) mod overview;
+#[cfg(feature = "ctl")]
+pub(crate) mod plain;
 mod rates;
 pub(crate) mod reminders;
 mod report;
@@ -88,10 +93,12 @@ pub(crate) enum Query {
     },
     Failing,
     Jobs,
-    /// This and the next two are only for nests that have a store. The lists have names of species.
+    /// This and the next four are only for nests that have a store. The lists have names of species.
     Sleepers(birds::Search, Vec<String>),
     StoredCounts(Vec<String>),
     Views,
+    Inbox,
+    FailingRows,
     Events {
         after: u64,
     },
@@ -272,6 +279,8 @@ impl Inspector {
             }
             Query::StoredCounts(species) => json!(self.count_stored(species, patience).await),
             Query::Views => json!(self.list_views(patience).await),
+            Query::Inbox => json!(self.count_inbox().await),
+            Query::FailingRows => json!(self.list_failing_rows().await),
             Query::Events { after } => json!(flock.core().events.journal.read(after, for_peer)),
             Query::Drain => {
                 if weight > 0 {

@@ -49,11 +49,12 @@
 //!
 //! | to | see |
 //! |---|---|
-//! | write a bird | [`#[species]`](macro@species), [`Hatch`](macro@Hatch), [`Stored`], [`state`] |
+//! | write a bird | [`#[species]`](macro@species), [`Hatch`](macro@Hatch), [`Stored`], [`state`], [`logs`] |
 //! | write one as a plain actix actor | [`Bird`], [`bird!`], [`in_memory`] |
 //! | call a bird | [`Flock::by_id`], [`BirdRef`]; as actix messages, [`Router`], [`Call`] and [`Cast`] |
 //! | do something later, or in the outside world | [`reminders`], [`jobs`] |
 //! | query across birds | [`views`] |
+//! | call birds from SQL | [`inbox`] |
 //! | send events to browsers, and show who is there | [`feeds`] |
 //! | return errors and feeds from an HTTP handler | [`web`] |
 //! | start, configure and shut down a nest | [`Builder`], [`Settings`], [`Flock::leave`] |
@@ -84,7 +85,7 @@
 // For contributors: the modules from top to bottom. A module mostly uses those below it, and no
 // files of different folders import each other in a circle. A module with a folder begins with a list of its files.
 //
-// - `prelude`, `birds`, `state`, `jobs`, `views`, `requests`, `nests`, `watching`, `in_memory`: the
+// - `prelude`, `birds`, `state`, `jobs`, `logs`, `inbox`, `views`, `requests`, `nests`, `watching`, `in_memory`: the
 //   public names, by subject. These modules only re-export.
 // - `api`: what a program calls on `Flock`: build, start, stop, find, leave, rebalance.
 // - `check`: reads a store with this build, before it is deployed.
@@ -145,7 +146,9 @@ pub mod calls;
 pub mod check;
 pub mod feeds;
 pub mod in_memory;
+pub mod inbox;
 pub mod jobs;
+pub mod logs;
 pub mod nests;
 pub mod prelude;
 pub mod reminders;
@@ -237,6 +240,8 @@ pub mod __private {
     };
     pub use crate::codec::TypeVersion;
     pub use crate::durable::jobs::job::JobType;
+    #[cfg(feature = "ctl")]
+    pub use crate::inspector::plain::plain_json;
     pub use flock_proto::MessageId;
     pub use {actix, anyhow, inventory, serde};
 

@@ -9,6 +9,7 @@
 // - `changes`: what a write changes beside the row.
 // - `bounded`: reads that are bounded in bytes.
 // - `views`: the part of a store that keeps views.
+// - `inbox`: the part that keeps the calls which SQL has inserted.
 // - `capabilities`: what a store may or may not support.
 // - `error`: how an operation fails.
 // - `source`: turns a URL into a store. `credentials`: where a changing login comes from.
@@ -26,6 +27,7 @@ mod changes;
 pub mod conformance;
 mod credentials;
 mod error;
+pub mod inbox;
 #[cfg(feature = "ctl")]
 mod items;
 #[cfg(feature = "testing")]
@@ -52,7 +54,7 @@ use flock_proto::BirdName;
 
 pub use crate::store::bounded::{Bounds, Preview};
 pub use crate::store::capabilities::Capabilities;
-pub use crate::store::changes::{Changes, Receipt};
+pub use crate::store::changes::{Changes, LOG_KEYS, Receipt};
 pub use crate::store::error::{StoreError, StoreErrorKind};
 pub use crate::store::rows::{
     DueQuery, ListedBird, ListedNest, NestRow, Row, SLOTS, Status, WakeUp, Write,
@@ -233,7 +235,7 @@ pub trait Store: Debug + Send + Sync + 'static {
     /// Returns the rows of all nests, in any order.
     fn nests<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, Vec<ListedNest>>;
 
-    /// Removes expired receipts. Also removes the rows of nests, and the deletion markers without a
+    /// Removes expired receipts and [trash](Changes::trashed_ranges). Also removes the rows of nests, and the deletion markers without a
     /// `wake_at`, that were last written more than `older_than` ago, by the store's clock. A store
     /// may leave some for the next call. Flock passes at least [`MARKER_LIFE`], but the conformance
     /// checks pass less.
@@ -249,6 +251,12 @@ pub trait Store: Debug + Send + Sync + 'static {
     /// Returns the part of the store that keeps [views](crate::views). A store that has one also
     /// applies [`Changes::views`]. A store that wraps another one passes this call on.
     fn views(&self) -> Option<&dyn views::ViewStore> {
+        None
+    }
+
+    /// Returns the part of the store that keeps the [inbox](crate::inbox). A store that has one also
+    /// applies [`Changes::taken_rows`]. A store that wraps another one passes this call on.
+    fn inbox(&self) -> Option<&dyn inbox::InboxStore> {
         None
     }
 

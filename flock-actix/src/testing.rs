@@ -22,7 +22,7 @@ use crate::runtime::sockets::dns::Resolver;
 #[cfg(target_os = "linux")]
 use crate::runtime::sockets::held_ports::HeldPorts;
 use crate::runtime::test_time::{NestTime, TestTime};
-pub use crate::store::memory::MemoryStore;
+pub use crate::store::memory::{Insertion, MemoryStore};
 pub use crate::testing::advance::Advanced;
 
 #[cfg(feature = "noise")]

@@ -34,7 +34,8 @@ pub use flock_actix_macros::ViewKey;
 pub use flock_actix_macros::ViewRow;
 /// Makes a function a view, and implements [`View`] for the rows that it returns.
 ///
-/// The function is `fn(Id, &State)`, or `fn(Id, &K, &V)` for each entry of a map. `Id` is the species'
+/// The function is `fn(Id, &State)`, or `fn(Id, &K, &V)` for each entry of a map, or `fn(Id, u64, &T)` for each
+/// item of a log with its position. `Id` is the species'
 /// id, or `BirdName`. It returns a row, an `Option` or a `Vec` of rows, or `impl Iterator<Item = Row>`.
 ///
 /// | option | meaning |
@@ -42,6 +43,7 @@ pub use flock_actix_macros::ViewRow;
 /// | `"name"` | comes first, and names the view in the store and in SQL |
 /// | `of = Species` | whose birds have the rows |
 /// | `map = "name"` | the [named map](crate::Hatching::named_map) whose entries the function takes |
+/// | `log = "name"` | the [log](crate::logs) whose items the function takes |
 /// | `version = 2` | raise it if the rows change although the function's own code doesn't |
 /// | `continues = "…"` | keeps the rows of an earlier version through a deploy; [`Builder::check`](crate::Builder::check) prints the text |
 pub use flock_actix_macros::view;

@@ -5,14 +5,14 @@ use quote::{quote, quote_spanned};
 use syn::{Data, DeriveInput, Ident, LitStr, Result};
 
 use crate::mistakes::{Mistakes, refuse, set_once};
-use crate::syntax::{at, named, without_self};
+use crate::syntax::{at, last_segment, named, without_self};
 
 const OPTIONS: &str = "write `#[hatch(id)]`, `#[hatch(args)]`, `#[hatch(data)]`, \
-                       `#[hatch(default)]` or `#[hatch(map = \"name\")]`";
+                       `#[hatch(default)]`, `#[hatch(map = \"name\")]` or `#[hatch(log = \"name\")]`";
 
 /// The limits of `Hatching::named_map`.
 const MAX_MAPS: usize = 32;
-const MAX_MAP_NAME_BYTES: usize = 64;
+const MAX_NAME_BYTES: usize = 64;
 
 struct Field {
     ty: TokenStream,
@@ -27,6 +27,7 @@ enum Source {
     Data,
     Default,
     Map(LitStr),
+    Log(LitStr),
     /// Unknown, because of a mistake that is reported.
     Mistaken,
 }
@@ -47,15 +48,18 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
         fields.push(field);
     }
     let (members, values) = (data.fields.members(), fields.iter().map(Field::value));
-    let has_named_maps = fields.iter().any(|it| matches!(it.source, Source::Map(_)));
     let stored = fields.iter().filter_map(Field::stored);
-    let needs = if has_named_maps { quote!(NAMED_MAPS) } else { quote!(NONE) };
+    let needs = fields.iter().filter_map(|it| match it.source {
+        Source::Map(_) => Some(quote!(NAMED_MAPS)),
+        Source::Log(_) => Some(quote!(LOGS)),
+        _ => None,
+    });
     Ok(quote_spanned! {Span::mixed_site()=>
         #mistakes
         #[automatically_derived]
         impl ::flock_actix::Hatch for #bird {
             const FIELDS_NEED: ::flock_actix::store::Capabilities =
-                ::flock_actix::store::Capabilities::#needs;
+                ::flock_actix::store::Capabilities::NONE #(.with(::flock_actix::store::Capabilities::#needs))*;
             const FIELDS_STORE: &'static [::flock_actix::__private::StoredField] = {
                 use ::flock_actix::__private::Otherwise as _;
                 &[#(#stored),*]
@@ -84,20 +88,25 @@ impl Source {
                     ("data", Err(_)) => Self::Data,
                     ("default", Err(_)) => Self::Default,
                     ("map", Ok(name)) => Self::map(name.parse()?, earlier)?,
+                    ("log", Ok(name)) => Self::Log(checked_name(name.parse()?, "log")?),
                     _ => return refuse(word, format!("unknown option; {OPTIONS}")),
                 };
                 earlier.iter().try_for_each(|it| found.differs_from(&it.source, word))?;
                 set_once(&mut source, found, word)
             })?;
         }
+        if source.is_none() && last_segment(&field.ty).is_some_and(|it| it.ident == "StoredLog") {
+            return refuse(
+                &field.ty,
+                "a log is stored under a name; add `#[hatch(log = \"name\")]`",
+            );
+        }
         Ok(source.unwrap_or(Self::Type))
     }
 
     fn map(name: LitStr, earlier: &[Field]) -> Result<Self> {
-        if !(1..=MAX_MAP_NAME_BYTES).contains(&name.value().len()) {
-            refuse(name, format!("give the map a name of 1 to {MAX_MAP_NAME_BYTES} bytes"))
-        } else if earlier.iter().filter(|it| matches!(it.source, Self::Map(_))).count() >= MAX_MAPS
-        {
+        let name = checked_name(name, "map")?;
+        if earlier.iter().filter(|it| matches!(it.source, Self::Map(_))).count() >= MAX_MAPS {
             refuse(name, format!("a bird has up to {MAX_MAPS} named maps; merge some of them"))
         } else {
             Ok(Self::Map(name))
@@ -112,8 +121,18 @@ impl Source {
             (Self::Map(name), Self::Map(other)) if name.value() == other.value() => {
                 refuse(name, "another map has this name; give each map its own")
             }
+            (Self::Log(name), Self::Log(other)) if name.value() == other.value() => {
+                refuse(name, "another log has this name; give each log its own")
+            }
             _ => Ok(()),
         }
+    }
+}
+
+fn checked_name(name: LitStr, kind: &str) -> Result<LitStr> {
+    match (1..=MAX_NAME_BYTES).contains(&name.value().len()) {
+        true => Ok(name),
+        false => refuse(name, format!("give the {kind} a name of 1 to {MAX_NAME_BYTES} bytes")),
     }
 }
 
@@ -133,6 +152,7 @@ impl Field {
             }
             Source::Default => quote_spanned!(span=> <#ty as ::core::default::Default>::default()),
             Source::Map(name) => quote_spanned!(span=> bird.named_map(#name)?),
+            Source::Log(name) => quote_spanned!(span=> bird.log(#name)?),
             Source::Mistaken => quote!(::core::option::Option::None.unwrap()),
         }
     }
@@ -140,13 +160,14 @@ impl Field {
     /// The field's `StoredField`, if it may keep something in the store.
     fn stored(&self) -> Option<TokenStream> {
         let (ty, span) = (&self.ty, at(&self.ty));
-        let name = match &self.source {
-            Source::Type => quote!(None),
-            Source::Map(name) => quote!(Some(#name)),
+        let (name, part) = match &self.source {
+            Source::Type => (quote!(None), quote_spanned!(span=> STORED)),
+            Source::Map(name) => (quote!(Some(#name)), quote_spanned!(span=> STORED)),
+            Source::Log(name) => (quote!(Some(#name)), quote_spanned!(span=> LOG)),
             _ => return None,
         };
         Some(quote_spanned! {span=>
-            (::core::option::Option::#name, <::flock_actix::__private::Probe<#ty>>::STORED)
+            (::core::option::Option::#name, <::flock_actix::__private::Probe<#ty>>::#part)
         })
     }
 
@@ -166,6 +187,7 @@ impl Field {
         match self.source {
             Source::Type => quote_spanned!(span=> <::flock_actix::__private::Probe<#ty>>::PART),
             Source::Map(_) => quote_spanned!(span=> ::flock_actix::__private::Part::NamedMap),
+            Source::Log(_) => quote_spanned!(span=> ::flock_actix::__private::Part::Log),
             _ => quote_spanned!(span=> ::flock_actix::__private::Part::Other),
         }
     }

@@ -499,6 +499,7 @@ impl Builder {
             let opened = threads.executors.at(None).spawn(store::open(store.clone()));
             opened.await.unwrap_or(Err(StartError::Closed))?;
             self.check_capabilities(&**store)?;
+            self.open_inbox(store.clone(), &threads.executors).await?;
         }
         let listener =
             if networked { Some(self.open_listener(&threads.executors).await?) } else { None };

@@ -49,7 +49,7 @@ impl Flock {
     }
 
     /// [Deletes](Self::delete) a bird, also one that was deleted before, and erases the stored answers
-    /// of its [keyed calls](crate::Outgoing::once). Use it when a person asks to be forgotten.
+    /// of its [keyed calls](crate::Outgoing::once) and its rows in the [inbox](crate::inbox). Use it when a person asks to be forgotten.
     ///
     /// The keys still prevent a second effect: a repeat fails with
     /// [`CallError::Erased`](crate::CallError::Erased). So they and the bird's name stay in the store
@@ -59,6 +59,7 @@ impl Flock {
     ///
     /// # Errors
     /// - [`MessagesLeft`](RequestError::MessagesLeft): its outbox isn't empty by the deadline.
+    /// - [`ItemsLeft`](RequestError::ItemsLeft): the store is still removing its logs at the deadline.
     /// - [`StoreLacks`](RequestError::StoreLacks): the store can't list receipts.
     /// - The errors of `delete`, but `NoSuchBird` only if the store has no trace of the name.
     pub fn erase(&self, name: &str) -> Request {

@@ -27,6 +27,7 @@ use crate::bird::stored_part::{StoredField, StoredPart};
 use crate::durable::jobs::done::Done;
 use crate::durable::jobs::job::{Job, JobType};
 use crate::durable::jobs::progress::JobProgress;
+use crate::durable::logs::handle::StoredLog;
 use crate::store::Capabilities;
 
 /// Finds out which traits a concrete type implements. An inherent constant takes precedence over that
@@ -49,6 +50,11 @@ impl<T: FromHatching> Probe<T> {
     pub const PART: Part = T::PART;
     /// What such a field keeps in the store.
     pub const STORED: Option<StoredPart> = T::STORED;
+}
+
+impl<T: Serialize + DeserializeOwned + 'static> Probe<StoredLog<T>> {
+    /// What a field with `#[hatch(log = "…")]` keeps in the store.
+    pub const LOG: Option<StoredPart> = Some(StoredPart::log::<T>());
 }
 
 impl<T: Hatch> Probe<T> {
@@ -90,6 +96,8 @@ pub trait Otherwise {
     const PART: Part = Part::Other;
     /// Without `FromHatching`.
     const STORED: Option<StoredPart> = None;
+    /// For all types but `StoredLog`.
+    const LOG: Option<StoredPart> = None;
     /// Without `Hatch`.
     const STORED_FIELDS: &'static [StoredField] = &[];
     /// Without `Hatch`.

@@ -113,6 +113,8 @@ pub enum Part {
     UnnamedMap,
     /// A [`StoredMap`] with a name.
     NamedMap,
+    /// A log.
+    Log,
     /// The [`Feed`].
     Feed,
     /// A field that any bird can have, any number of times.

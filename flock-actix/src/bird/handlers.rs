@@ -8,6 +8,7 @@ use crate::bird::schedule::DeclaredSchedule;
 use crate::bird::stored_part::ReadMessage;
 use crate::delivery::DataPlane;
 use crate::delivery::field_rules::FieldRules;
+use crate::durable::inbox::json::InboxMethod;
 use crate::durable::jobs::job::JobType;
 
 /// What Flock knows about one message that a species accepts.
@@ -22,6 +23,10 @@ pub(crate) struct Accepted {
     /// Set if it is a report of this type of job.
     pub(crate) progress_of: Option<TypeId>,
     pub(crate) schedule: Option<&'static DeclaredSchedule>,
+    /// Set if the inbox may call the method.
+    pub(crate) inbox: Option<InboxMethod>,
+    /// The fields in which the repeat of a keyed call may differ.
+    pub(crate) not_compared: &'static [&'static str],
     /// Decodes a stored message without handling it.
     pub(crate) read: ReadMessage,
     /// Encodes a message again, with the fields that it has in this build.

@@ -51,6 +51,8 @@
 /// | `#[message(type = Name)]` | a method | the name of the message's type |
 /// | `#[message(derive(…))]` | a method | further derives for that type |
 /// | `#[message(transparent)]` | a method | the only argument is sent without its name |
+/// | `#[message(inbox)]` | a method | rows of the [inbox](crate::inbox) and `flockctl call` may call it |
+/// | `#[message(not_compared(a, b))]` | a method | the repeat of a [keyed call](crate::Outgoing::once) may differ in these arguments, such as a request id |
 /// | `#[schedule("0 3 * * *", zone = "UTC")]` | a method | Flock calls it at these times, once for the whole flock. Needs the feature `cron`, and a species without an id. |
 /// | `#[serde(…)]` | an argument | as on a field, such as `default`, `rename` or `alias` |
 /// | `#[message]` | the only argument | it is an existing message, and keeps its name and bytes |
@@ -63,6 +65,7 @@ pub use flock_actix_macros::species;
 /// |---|---|
 /// | without an attribute | from its [`FromHatching`](crate::FromHatching): the state, the map without a name, the feed, the `Flock` and other handles |
 /// | `#[hatch(map = "name")]` | the [`StoredMap`](crate::StoredMap) that is stored under this name |
+/// | `#[hatch(log = "name")]` | the [`StoredLog`](crate::logs::StoredLog) that is stored under this name |
 /// | `#[hatch(id)]`, `#[hatch(args)]` | the bird's id or arguments |
 /// | `#[hatch(data)]` | a clone of the nest's [data](crate::Builder::data) of this type |
 /// | `#[hatch(default)]` | the type's default; the field is neither stored nor undone |

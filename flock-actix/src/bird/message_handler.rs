@@ -28,6 +28,7 @@ use crate::delivery::pending_calls::Completion;
 use crate::delivery::reply::{AnswerTo, Caller};
 use crate::durable::calls::answers::Later;
 use crate::durable::door::Engine;
+use crate::durable::inbox::json::InboxMethod;
 use crate::error::CallError;
 use crate::feeds::joining::on_follow;
 use crate::feeds::wire::FOLLOW;
@@ -102,6 +103,11 @@ impl<B: Actor<Context = Context<B>>> MessageHandler<B> {
             job: B::JOB,
             progress_of: B::PROGRESS_OF,
             schedule: None,
+            inbox: match B::INBOX {
+                Some(name) => Some(InboxMethod::of::<M>(name)),
+                None => None,
+            },
+            not_compared: B::NOT_COMPARED,
             read: if B::DURABLE {
                 stored_part::read_message::<M>
             } else {

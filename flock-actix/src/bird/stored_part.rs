@@ -11,12 +11,14 @@ use crate::codec::{self, Format, Loss};
 use crate::delivery::field_rules::{Decoder, Unfit};
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::State;
+use crate::durable::logs::handle::read_item;
+use crate::durable::logs::stored::position_of;
 use crate::durable::state::stored_map;
 
-/// The name of a field's map, and what the field keeps in the store.
+/// The name of a field's map or log, and what the field keeps in the store.
 pub type StoredField = (Option<&'static str>, Option<StoredPart>);
 
-/// A state or a map with its types erased.
+/// A state, a map or a log with its types erased.
 #[derive(Clone, Copy, Debug)]
 pub struct StoredPart(pub(crate) Read);
 
@@ -25,6 +27,7 @@ pub(crate) enum Read {
     /// Takes the size limit. Also returns the upgraded state, if it is of an older version.
     State(ReadState),
     Map(ReadEntry),
+    Log(ReadEntry),
 }
 
 type ReadState = fn(OldState, usize) -> anyhow::Result<(Rollback, Option<State>)>;
@@ -84,6 +87,14 @@ impl StoredPart {
         Self(Read::State(|old, limit| {
             let migrated = |old: OldState| old.decode_encodable::<T>();
             read_state(old, versioned::version_of::<T>()?, migrated, limit)
+        }))
+    }
+
+    pub(crate) const fn log<T: Serialize + DeserializeOwned + 'static>() -> Self {
+        Self(Read::Log(|decoder, bird, log, key, value| {
+            let (item, _) = read_item::<T>(decoder, bird, log, position_of(key), value)?;
+            // An item is never written again, so it loses no field.
+            Ok(Reading::of(&item, value, Loss::default()))
         }))
     }
 

@@ -21,7 +21,7 @@ use crate::delivery::{DataPlane, decode};
 /// it isn't bound to a flock, and its calls fail with
 /// [`CallError::Unbound`](crate::CallError::Unbound).
 pub struct BirdRef<B> {
-    pub(super) to: Target,
+    pub(crate) to: Target,
     bird: PhantomData<fn() -> B>,
 }
 

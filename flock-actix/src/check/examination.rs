@@ -1,6 +1,7 @@
 //! Judges what one bird has stored.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use bytes::Bytes;
 use flock_proto::BirdName;
@@ -16,7 +17,7 @@ use crate::durable::format::record::{Birth, Record, State};
 use crate::durable::jobs::stored::type_name;
 use crate::durable::outbox::stored::OutboxMessage;
 use crate::runtime::panics::caught;
-use crate::store::{Row, Status};
+use crate::store::{LOG_KEYS, Row, Status};
 
 /// How much the report shows of a state before and after its upgrade.
 const SAMPLE_BYTES: usize = 400;
@@ -38,38 +39,46 @@ impl<'a> Examination<'a> {
         Self { build, reader, bird: &row.name, report, verdicts: BTreeSet::new() }
     }
 
-    /// Returns whether the bird's entries must be read, too.
-    pub(super) fn row(&mut self, row: &Row) -> bool {
+    /// Returns the keys of the bird's maps and logs, which must be read, too.
+    pub(super) fn row(&mut self, row: &Row) -> Vec<Range<Bytes>> {
         let record = match Record::decode(&row.record) {
             Ok(record) => record,
             Err(why) => {
                 self.note(Verdict::Unreadable, "the row", || why);
-                return false;
+                return Vec::new();
             }
         };
         record.outbox.iter().flat_map(|it| it.messages()).for_each(|it| self.message(it));
         if row.status == Status::Deleted {
-            return false;
+            return Vec::new();
         }
         let Some(reader) = self.reader else {
             self.note(Verdict::Unreadable, "the species", || no_species(&row.species));
-            return false;
+            return Vec::new();
         };
         if row.status == Status::Live {
             self.arguments(reader, &record);
         }
         self.work(reader, &record);
+        let maps = record.has_map.then(|| Bytes::new()..LOG_KEYS.into());
+        let keys =
+            maps.into_iter().chain(record.stored_logs().map(|it| it.keys(it.head.positions())));
+        let keys = keys.collect();
         record.state.into_iter().for_each(|it| self.state(reader, it));
-        record.has_map
+        keys
     }
 
     pub(super) fn entry(&mut self, key: &Bytes, value: &[u8]) {
         let (Some(reader), (space, key)) = (self.reader, KeySpace::split(key)) else { return };
-        let what = format!("an entry of {space}");
+        let (part, kind) = if space.is_log() { ("item", "log") } else { ("entry", "map") };
+        let what = format!("an {part} of {space}");
         let Some(read) = reader.maps.get(&space) else {
-            let why = "no field that Flock knows has this map. If it was renamed or removed, the bird \
-                       won't see these entries. If `hatch` opens it, name its types with `Check::map`";
-            return self.note(Verdict::Unchecked, &what, || why.into());
+            return self.note(Verdict::Unchecked, &what, || {
+                format!(
+                    "no field that Flock knows has this {kind}. If it was renamed or removed, the bird \
+                     won't see what it holds. If `hatch` opens it, name its types with `Check::{kind}`"
+                )
+            });
         };
         let read = guarded(|| {
             read(&reader.decoder, self.bird, &space, &key, value).map_err(|why| why.to_string())

@@ -38,6 +38,7 @@ pub(crate) struct Reader {
     pub(super) stored_as: Vec<&'static str>,
     pub(super) decoder: Decoder,
     pub(super) state: Option<ReadState>,
+    /// With the logs.
     pub(super) maps: BTreeMap<KeySpace, ReadEntry>,
     /// Whether a call can start a bird of this name. `None` if the species isn't on demand.
     pub(super) accepts_name: fn(&BirdName) -> Option<bool>,
@@ -91,11 +92,14 @@ impl Reader {
         reader
     }
 
-    pub(super) fn add(&mut self, map: Option<&str>, part: StoredPart) -> Result<(), String> {
+    pub(super) fn add(&mut self, name: Option<&str>, part: StoredPart) -> Result<(), String> {
         match part.0 {
             Read::State(read) => self.state = Some(Box::new(read)),
             Read::Map(read) => {
-                self.maps.insert(map.map_or(Ok(KeySpace::default()), KeySpace::named)?, read);
+                self.maps.insert(name.map_or(Ok(KeySpace::default()), KeySpace::named)?, read);
+            }
+            Read::Log(read) => {
+                _ = self.maps.insert(KeySpace::of_log(name.unwrap_or_default())?, read)
             }
         }
         Ok(())

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bytes::Bytes;
 use flock_proto::{BirdName, Shown};
 use tokio::time::{Instant, sleep};
 
@@ -13,6 +12,7 @@ use crate::check::reader::Build;
 use crate::check::report::{Report, SpeciesReport};
 use crate::check::views::ViewCheck;
 use crate::durable::format::wake_at::Rows;
+use crate::durable::logs::stored::just_before;
 use crate::store::{Bounds, Preview, SLOTS, Status, Store, StoreError, StoreFuture};
 
 const PAGE: usize = 128;
@@ -163,35 +163,35 @@ impl<'a> Scan<'a> {
     }
 
     async fn bird(&mut self, bird: Preview, report: &mut SpeciesReport) -> Result<(), StoreError> {
-        let (store, flock, Preview { row, mut entries, .. }) = (self.store, self.flock, bird);
+        let Self { store, flock, .. } = *self;
+        let Preview { row, entries, .. } = bird;
         let mut examination = Examination::new(self.build, &row, report);
         self.birds += 1;
         self.views.iter_mut().for_each(|it| it.row(&row));
-        if !examination.row(&row) {
-            return Ok(());
-        }
-        let mut after = Bytes::new();
-        loop {
-            let (page, has_more) = match entries.take() {
-                Some(all) => (all, false),
-                None => {
-                    let read = || store.entries_within(flock, &row.name, &after, ENTRY_PAGE);
-                    let page = patiently(read).await?;
-                    let has_more = ENTRY_PAGE.are_reached_by(&page);
-                    (page, has_more)
+        for keys in examination.row(&row) {
+            let mut after = just_before(&keys.start);
+            loop {
+                let read = || store.entries_within(flock, &row.name, &after, ENTRY_PAGE);
+                let page = match &entries {
+                    Some(all) => all.clone(),
+                    None => patiently(read).await?,
+                };
+                let has_more = entries.is_none()
+                    && ENTRY_PAGE.are_reached_by(&page)
+                    && page.last().is_some_and(|(key, _)| keys.contains(key));
+                for (key, value) in page.into_iter().filter(|(key, _)| keys.contains(key)) {
+                    examination.entry(&key, &value);
+                    self.views.iter_mut().for_each(|it| it.entry(&row, &key, &value));
+                    self.entries += 1;
+                    after = key;
                 }
-            };
-            for (key, value) in page {
-                examination.entry(&key, &value);
-                self.views.iter_mut().for_each(|it| it.entry(&row, &key, &value));
-                self.entries += 1;
-                after = key;
+                if !has_more {
+                    break;
+                }
+                self.tell_progress(&row.species);
             }
-            if !has_more {
-                return Ok(());
-            }
-            self.tell_progress(&row.species);
         }
+        Ok(())
     }
 
     fn tell_progress(&mut self, stored_as: &str) {

@@ -43,6 +43,8 @@ pub(crate) struct Species {
     pub(crate) fields: FieldRules,
     /// Whether a method handles any of its messages, so that turns can be undone in place.
     pub(crate) has_methods: bool,
+    /// Whether the inbox may call any of its methods.
+    pub(crate) has_inbox: bool,
     /// If it has any, the bird that is named after the species always runs, and follows them.
     pub(crate) schedules: Vec<&'static DeclaredSchedule>,
     pub(crate) needs: crate::store::Capabilities,

@@ -86,6 +86,13 @@ impl Listing {
         older.filter(runs).filter_map(|it| NestName::new(&it.row.name).ok()).collect()
     }
 
+    /// The ids of those `members` that have inbox methods, and have written their rows lately.
+    pub(super) fn with_inbox(&self, members: &[NestName]) -> impl Iterator<Item = u64> {
+        let is_member = |it: &NestRow| members.iter().any(|name| name.as_str() == it.name);
+        let fresh = self.rows.values().filter(|it| it.age < FRESH_FOR).map(|it| &it.row);
+        fresh.filter(move |it| row_id::has_inbox(it.id) && is_member(it)).map(|it| it.id)
+    }
+
     /// The addresses in the fresh rows, the youngest first.
     pub(crate) fn addresses(&self) -> &[String] {
         &self.addresses

@@ -33,6 +33,8 @@ pub(crate) enum WorkKind {
     Message,
     /// An outbox message on its way back to its sender.
     Return,
+    /// A row of the inbox. Nests never send each other this kind, which older ones don't know.
+    Inbox,
 }
 
 /// One piece of work that fails. This is also its form in the JSON API.
@@ -203,6 +205,7 @@ impl WorkKind {
             Self::Reminder => "reminder",
             Self::Message => "message",
             Self::Return => "return",
+            Self::Inbox => "inbox",
         }
     }
 }

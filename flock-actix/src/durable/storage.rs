@@ -44,6 +44,7 @@ use crate::directory::Directory;
 use crate::durable::deaths::Deaths;
 use crate::durable::failing::Findings;
 use crate::durable::flags::Flags;
+use crate::durable::inbox::survey::NestInbox;
 use crate::durable::jobs::nest_jobs::NestJobs;
 use crate::durable::outbox::backlog::Backlog;
 use crate::durable::signals::announced::AnnouncedDeletions;
@@ -73,6 +74,7 @@ pub(crate) struct Storage {
 
     // What each feature keeps for the whole nest.
     pub(crate) outboxes: Backlog,
+    pub(crate) inbox: NestInbox,
     pub(crate) jobs: NestJobs,
     pub(crate) views: NestViews,
     pub(crate) deaths: Deaths,
@@ -103,6 +105,7 @@ impl Storage {
             history,
             client,
             outboxes: Backlog::default(),
+            inbox: NestInbox::default(),
             jobs: NestJobs::default(),
             views: NestViews::default(),
             failing: Findings::default(),

@@ -26,11 +26,12 @@ pub(super) fn of_guard(gate: &Gate) {
     }
 }
 
-pub(super) fn of_unused_map(gate: &Gate, map: KeySpace) {
-    if is_new(gate, Pattern::UnusedMap(map.clone())) {
+pub(super) fn of_unused(gate: &Gate, space: KeySpace) {
+    if is_new(gate, Pattern::Unused(space.clone())) {
+        let (kind, parts) = if space.is_log() { ("log", "items") } else { ("map", "entries") };
         tracing::warn!(
-            "{} doesn't ask for {map}, whose entries stay in the store; if you have renamed the \
-                 map, give it its old name again",
+            "{} doesn't ask for {space}, whose {parts} stay in the store; if you have renamed the \
+                 {kind}, give it its old name again",
             Shown(gate.name().as_str())
         );
     }

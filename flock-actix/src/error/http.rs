@@ -7,7 +7,7 @@ use std::io::Write as _;
 use flock_proto::{NameError, Shown};
 use tracing::subscriber::NoSubscriber;
 
-use crate::error::{CallError, FollowError, MethodError, RequestError, ViewError};
+use crate::error::{CallError, FollowError, LogError, MethodError, RequestError, ViewError};
 
 /// The result of an HTTP handler that uses `?` on Flock's errors.
 pub type HttpResult<T> = Result<T, HttpError>;
@@ -164,7 +164,7 @@ impl ForClient for RequestError {
             | Self::Withdrawn
             | Self::Leaving
             | Self::NoQuorum => HttpError::UNAVAILABLE,
-            Self::Store(_) | Self::MessagesLeft(_) | Self::Closed => {
+            Self::Store(_) | Self::MessagesLeft(_) | Self::ItemsLeft | Self::Closed => {
                 HttpError::UNAVAILABLE_IN_DOUBT
             }
             Self::TimedOut | Self::NotRolledBack(_) => HttpError::NO_ANSWER,
@@ -180,6 +180,15 @@ impl ForClient for ViewError {
             Self::Incomplete { .. } | Self::Unknown(_) | Self::Store(_) | Self::Closed => {
                 HttpError::UNAVAILABLE
             }
+            _ => HttpError::INTERNAL,
+        }
+    }
+}
+
+impl ForClient for LogError {
+    fn for_client(&self) -> HttpError {
+        match self {
+            Self::Store(_) | Self::Closed => HttpError::UNAVAILABLE,
             _ => HttpError::INTERNAL,
         }
     }
@@ -208,7 +217,7 @@ macro_rules! convert {
     };
 }
 
-convert!(CallError, FollowError, MethodError, NameError, RequestError, ViewError);
+convert!(CallError, FollowError, LogError, MethodError, NameError, RequestError, ViewError);
 
 impl From<anyhow::Error> for HttpError {
     fn from(error: anyhow::Error) -> Self {

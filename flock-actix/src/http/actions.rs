@@ -16,7 +16,7 @@ use crate::repair::restore::request::Refusal;
 use crate::repair::view_removal;
 use crate::repair::view_removal::RemovalError;
 
-pub(super) const NAMES: [&str; 18] = [
+pub(super) const NAMES: [&str; 19] = [
     "stop",
     "revive",
     "delete",
@@ -35,6 +35,7 @@ pub(super) const NAMES: [&str; 18] = [
     "pause-jobs",
     "resume-jobs",
     "restart",
+    "call",
 ];
 
 #[derive(Deserialize)]
@@ -206,9 +207,10 @@ pub(super) fn refusal(error: RequestError) -> (StatusCode, String) {
             StatusCode::NOT_FOUND
         }
         // After these, the action may have taken effect, or a part of it has.
-        RequestError::TimedOut | RequestError::Store(_) | RequestError::MessagesLeft(_) => {
-            StatusCode::GATEWAY_TIMEOUT
-        }
+        RequestError::TimedOut
+        | RequestError::Store(_)
+        | RequestError::MessagesLeft(_)
+        | RequestError::ItemsLeft => StatusCode::GATEWAY_TIMEOUT,
         _ => StatusCode::CONFLICT,
     };
     let cause = std::error::Error::source(&error).map(|cause| format!(": {cause}"));

@@ -13,7 +13,7 @@ use serde_json::Value;
 use std::time::{Duration, Instant};
 
 use crate::http::access::Content;
-use crate::http::{Context, access, actions, error, event_stream, restores};
+use crate::http::{Context, access, actions, calls, error, event_stream, restores};
 use crate::inspector::birds::Search;
 
 macro_rules! files {
@@ -46,9 +46,9 @@ const FILES: &[(&str, &str, &str)] = files! {
     "/uplot/LICENSE" "text/plain",
 };
 
-const DOCUMENTS: [&str; 15] = [
+const DOCUMENTS: [&str; 16] = [
     "cluster", "nests", "species", "ring", "birds", "bird", "copies", "moves", "failing", "stored",
-    "views", "flagged", "jobs", "config", "events",
+    "views", "flagged", "jobs", "inbox", "config", "events",
 ];
 
 /// The name under which a scope at the root captures its own paths.
@@ -103,6 +103,7 @@ pub(super) fn add(scope: Scope, context: Context) -> Scope {
         .route("/restore", web::post().to(restores::restore))
         .route("/undo-upgrade", web::post().to(restores::undo_upgrade))
         .route("/unflag", web::post().to(restores::unflag))
+        .route("/call", web::post().to(calls::respond))
         .route("/{action}", web::post().to(actions::respond));
     let mut files = web::scope("")
         .route("", read().to(page))
@@ -153,6 +154,9 @@ async fn ready(state: State) -> HttpResponse {
         }
         crate::Problem::WorkFails { species, .. } => {
             format!("work of the species {species} keeps failing; see `flockctl failing`\n")
+        }
+        crate::Problem::InboxFails { rows, .. } => {
+            format!("rows of the inbox that aren't delivered: {rows}; see `flockctl status`\n")
         }
         crate::Problem::JobsWait { species, .. } => {
             format!("jobs of the species {species} wait long to begin; see `flockctl status`\n")
@@ -220,6 +224,7 @@ async fn document(state: State, request: HttpRequest) -> HttpResponse {
         "jobs" => Some(state.inspector.jobs().await),
         "stored" => return from_store(state.inspector.stored_document().await),
         "views" => return from_store(state.inspector.views().await),
+        "inbox" => return from_store(state.inspector.inbox().await),
         "ring" => Some(state.inspector.ring()),
         "config" => Some(state.site.config.clone()),
         _ => {

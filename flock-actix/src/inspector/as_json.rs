@@ -14,10 +14,15 @@ const MAX_DEPTH: usize = 64;
 const MAX_EXACT: u128 = 1 << 53;
 
 pub(super) fn of(encoded: &[u8]) -> Result<Value, String> {
-    let Json(mut value) =
-        codec::decode(codec::split_version(encoded).1).map_err(|error| error.text().to_owned())?;
+    let mut value = whole(encoded)?;
     prune(&mut value, MAX_DEPTH);
     Ok(value)
+}
+
+/// Like [`of`], at any depth.
+pub(super) fn whole(encoded: &[u8]) -> Result<Value, String> {
+    let decoded = codec::decode(codec::split_version(encoded).1);
+    decoded.map(|Json(value)| value).map_err(|error| error.text().to_owned())
 }
 
 fn prune(value: &mut Value, depth: usize) {

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::durable::failing::{FailingWork, WorkKind};
+use crate::durable::inbox::survey::LISTED;
 use crate::durable::outbox::backlog::Stall;
 use crate::durable::storage::Storage;
 use crate::flock::Flock;
@@ -89,8 +90,10 @@ impl Inspector {
         work.sort_by(|a, b| (a.since_ms, &a.bird, &a.id).cmp(&(b.since_ms, &b.bird, &b.id)));
         // While the members change, two nests may have found the same row.
         work.dedup_by(|a, b| (&a.bird, a.kind, &a.id) == (&b.bird, b.kind, &b.id));
-        let more = has_more || work.len() > MAX_LISTED;
-        work.truncate(MAX_LISTED);
+        // A store that fails is a problem of its own, and an older nest has no inbox.
+        let rows: Vec<Value> = self.ask_store(Query::FailingRows).await.unwrap_or_default();
+        let more = has_more || work.len() > MAX_LISTED || rows.len() >= LISTED;
+        let work: Value = work.iter().take(MAX_LISTED).map(|it| json!(it)).chain(rows).collect();
         let birds = birds.into_iter().map(|(name, birds)| json!({ "name": name, "birds": birds }));
         json!({ "species": birds.collect::<Value>(), "work": work, "more": more, "silent": silent })
     }

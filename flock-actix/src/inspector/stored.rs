@@ -10,9 +10,11 @@ use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
 use crate::delivery::DataPlane;
-use crate::durable::format::key_space::KeySpace;
+use crate::durable::format::key_space::{KeySpace, is_item};
 use crate::durable::format::record::Record;
 use crate::durable::jobs::stored::{Stage, StoredJob, type_name};
+use crate::durable::logs::items;
+use crate::durable::logs::stored::position_of;
 use crate::durable::outbox::stored::Outbox;
 use crate::durable::storage::Storage;
 use crate::durable::storage::outage::Operation;
@@ -43,6 +45,8 @@ pub(super) struct Kept {
     /// The first entries of each map. `None` if there is no map, or if it isn't shown.
     entries: Option<Vec<Value>>,
     more_entries: bool,
+    /// Each log with its length and its newest items.
+    logs: Vec<Value>,
     /// Why the state or the map isn't shown.
     withheld: Option<String>,
     outbox_messages: usize,
@@ -130,6 +134,7 @@ impl Kept {
         if let Some(why) = withheld {
             return Ok(Self { withheld: Some(why.to_owned()), ..kept });
         }
+        kept.add_logs(storage, &name, &record).await.map_err(|error| error.to_string())?;
         match record.state.map(|state| shown(&state.value, MAX_STATE)) {
             Some(Ok(state)) => kept.state = state,
             Some(Err(why)) => kept.withheld = Some(why),
@@ -148,7 +153,8 @@ impl Kept {
             let read = storage.client.run(Operation::Read, |store, flock| {
                 store.entries(flock, name, &after, LISTED + 1)
             });
-            let page = read.await?;
+            let mut page = read.await?;
+            page.retain(|(key, _)| !is_item(key));
             page.iter()
                 .for_each(|it| maps.entry(KeySpace::split(&it.0).0).or_default().push(entry(it)));
             let Some((last, _)) = page.get(LISTED) else { break };
@@ -162,6 +168,26 @@ impl Kept {
         self.entries = Some(
             maps.into_values().take(LISTED_MAPS).flat_map(|it| it.into_iter().take(each)).collect(),
         );
+        Ok(())
+    }
+
+    async fn add_logs(
+        &mut self,
+        storage: &Storage,
+        name: &BirdName,
+        record: &Record,
+    ) -> Result<(), StoreError> {
+        // Several logs share the room of two.
+        let each = LISTED.min(2 * LISTED / record.logs.len().clamp(1, LISTED_MAPS));
+        for log in record.stored_logs() {
+            let last = log.head.last(each.min(log.head.newest.into()) as u64);
+            let newest = items::first(storage, name, &log, last, each).await?.into_iter().rev();
+            let newest = newest.map(
+                |(key, it)| json!({ "position": position_of(&key), "value": part(&it, MAX_VALUE) }),
+            );
+            let length = log.head.end.saturating_sub(log.head.first);
+            self.logs.push(json!({ "name": log.name(), "length": length, "newest": newest.collect::<Value>() }));
+        }
         Ok(())
     }
 

@@ -142,6 +142,15 @@ pub enum Problem {
         /// Describes the oldest such work that this nest has read, with its last error.
         example: String,
     },
+    /// Rows of the [inbox](crate::inbox) have failed three times or wait for an operator, or no nest has
+    /// inbox methods. `flockctl failing` lists the rows that fail.
+    #[non_exhaustive]
+    InboxFails {
+        /// How many rows are concerned.
+        rows: u64,
+        /// Why one of them isn't delivered.
+        why: String,
+    },
     /// Jobs have waited for 30 s to begin, for a slot or for their bird's move. Each nest reports a share
     /// of the birds, whether they are awake or asleep.
     #[non_exhaustive]
@@ -346,6 +355,8 @@ impl Flock {
             });
             problems.extend(found.into_iter().flatten().flatten());
         }
+        let inbox = Storage::of(plane).and_then(|it| it.inbox.problem());
+        problems.extend(inbox.map(|(rows, why)| Problem::InboxFails { rows, why }));
         problems.extend(strays(plane));
         problems.extend(flagged(plane));
         problems.extend(Storage::of(plane).into_iter().flat_map(|it| of_job_types(plane, it)));
@@ -525,6 +536,9 @@ impl fmt::Display for Problem {
                 "birds of species {species} with work that keeps failing: {birds}; for example {}",
                 Shown(example)
             ),
+            Self::InboxFails { rows, why } => {
+                write!(f, "rows of the inbox that aren't delivered: {rows}; {}", Shown(why))
+            }
             Self::JobsWait { species, birds, example } => write!(
                 f,
                 "birds of species {species} with jobs that wait long to begin: {birds}; for example {}",

@@ -1,30 +1,37 @@
-//! Erases a bird: deletes it, replaces the answers of its keyed calls, lowers its flags, and waits for its
-//! outbox.
+//! Erases a bird: deletes it with its rows in the inbox, replaces the answers of its keyed calls, lowers its
+//! flags, and waits for the end of its logs and its outbox.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::SpeciesId;
+use flock_proto::{BirdName, SpeciesId};
+use tokio::time::timeout;
 
-use crate::durable::flags;
 use crate::durable::format::receipts::CallReceipt;
 use crate::durable::format::record::Record;
+use crate::durable::logs::orphans;
 use crate::durable::signals::rewrite::Rewrite;
+use crate::durable::storage::Storage;
 use crate::durable::storage::gate::{Base, Gate};
 use crate::durable::storage::version::Version;
+use crate::durable::{flags, inbox};
 use crate::error::RequestError;
 use crate::repair::end_request::EndRequest;
-use crate::store::{Changes, Status};
+use crate::store::{Changes, MARKER_LIFE, Row, Status};
 
 /// How many answers one commit replaces.
 const PAGE: usize = 2048;
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// The wait for the outbox ends this long before the deadline, so that the caller learns the cause.
+/// The waits for the logs and the outbox end this long before the deadline, so that the caller learns the cause.
 const MARGIN: Duration = Duration::from_millis(500);
 
 pub(crate) async fn erase(request: EndRequest) -> Result<(), RequestError> {
+    // First, so that none of these rows starts the bird again.
+    let had_rows =
+        inbox::orders::erase(&request.storage, &request.name).await.map_err(RequestError::Store)?;
     let was_deleted = match request.delete().await {
         Err(RequestError::NoSuchBird) => false,
         deleted => deleted.map(|()| true)?,
@@ -32,8 +39,11 @@ pub(crate) async fn erase(request: EndRequest) -> Result<(), RequestError> {
     let had_traces = erase_answers(&request).await?;
     let lowered = flags::stored::lower(&request.storage, |it, _| it.bird == request.name).await;
     lowered.map_err(RequestError::Store)?;
+    let had_items = erase_items(&request).await?;
     await_outbox(&request).await?;
-    (was_deleted || had_traces).then_some(()).ok_or(RequestError::NoSuchBird)
+    (was_deleted || had_traces || had_rows || had_items)
+        .then_some(())
+        .ok_or(RequestError::NoSuchBird)
 }
 
 /// Returns whether the name has a row or a key. A call may have started its next bird by now, whose first
@@ -56,18 +66,55 @@ async fn erase_answers(request: &EndRequest) -> Result<bool, RequestError> {
             let erased = CallReceipt::ERASED.encode(receipt.life);
             changes.receipts.extend((erased != receipt).then_some((key, erased)));
         }
-        let gate = match &row {
-            Some(row) if row.status == Status::Live => Gate::in_place(storage.clone(), row),
-            Some(row) => Gate::replacing(storage.clone(), row),
-            None => Gate::new(storage.clone(), name.clone(), NO_SPECIES.into(), Base::of(None)),
-        };
-        let species = SpeciesId::of(row.as_ref().map_or(NO_SPECIES, |it| &it.species));
-        let is_done = changes.is_empty();
-        let version = Version::unchanged(row.as_ref()).after(changes);
-        if is_done || rewrite.commit(gate, species, version).await? {
+        if changes.is_empty() || commit(storage, name, &mut rewrite, row.as_ref(), changes).await? {
             after = last;
         }
     }
+}
+
+/// Waits until the store has removed the logs of the name's earlier birds. Returns whether it had any.
+async fn erase_items(request: &EndRequest) -> Result<bool, RequestError> {
+    let EndRequest { flock, storage, name, deadline } = request;
+    let mut rewrite = Rewrite::new(flock.plane(), name, *deadline);
+    let mut are_trashed = false;
+    loop {
+        // In this order, so that the store refuses the write if the next bird has begun a log.
+        let row = storage.reads.load_patiently(name).await.map_err(RequestError::Store)?;
+        let record = row.as_ref().and_then(|it| Record::decode(&it.record).ok());
+        let logs =
+            orphans::find(storage, name, record.as_ref()).await.map_err(RequestError::Store)?;
+        if logs.is_empty() {
+            return Ok(are_trashed);
+        } else if storage.clocks.now() + MARGIN >= *deadline {
+            return Err(RequestError::ItemsLeft);
+        } else if are_trashed {
+            let left = deadline.since(storage.clocks.now() + MARGIN);
+            // The nests report a store whose expiry fails.
+            let _ = timeout(left, storage.store.expire(&storage.flock, MARKER_LIFE)).await;
+            flock.plane().side.pause(LOOK_EVERY).await;
+        } else {
+            // The deletion has done so, but an export by an older version forgets what is trash.
+            let changes = orphans::trashing(&logs);
+            are_trashed = commit(storage, name, &mut rewrite, row.as_ref(), changes).await?;
+        }
+    }
+}
+
+/// Writes changes beside a row that stays as it is. Returns false if somebody else has written it.
+async fn commit(
+    storage: &Arc<Storage>,
+    name: &BirdName,
+    rewrite: &mut Rewrite<'_>,
+    row: Option<&Row>,
+    changes: Changes,
+) -> Result<bool, RequestError> {
+    let gate = match row {
+        Some(row) if row.status == Status::Live => Gate::in_place(storage.clone(), row),
+        Some(row) => Gate::replacing(storage.clone(), row),
+        None => Gate::new(storage.clone(), name.clone(), NO_SPECIES.into(), Base::of(None)),
+    };
+    let species = SpeciesId::of(row.map_or(NO_SPECIES, |it| &it.species));
+    rewrite.commit(gate, species, Version::unchanged(row).after(changes)).await
 }
 
 /// The species of a deletion marker for a name whose row has expired.

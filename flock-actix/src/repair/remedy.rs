@@ -17,6 +17,7 @@ use crate::durable::failing::{FailedWakeUps, FailingWork, WorkKind};
 use crate::durable::format::record::Record;
 use crate::durable::format::time::micros;
 use crate::durable::format::wake_at::{WAKE_AFTER, WakeAt};
+use crate::durable::inbox::orders;
 use crate::durable::outbox::attempts::Route;
 use crate::durable::outbox::backlog::STALLED_AFTER;
 use crate::durable::retry::Remedy;
@@ -29,6 +30,7 @@ use crate::durable::storage::version::Version;
 use crate::error::{CallError, RequestError};
 use crate::inspector::Inspector;
 use crate::inspector::failing::Share;
+use crate::store::inbox::{self, Failing};
 use crate::store::{Row, SLOTS, Status, StoreError, StoreErrorKind};
 
 /// How long a request waits for a remedy, which then goes on without it.
@@ -129,8 +131,16 @@ impl Treatment {
         species: Vec<String>,
         unwoken: BTreeSet<BirdName>,
     ) -> Result<(), RequestError> {
+        self.treat_inbox().await.map_err(RequestError::Store)?;
+        if self.selection.kind == Some(WorkKind::Inbox) {
+            return Ok(());
+        }
         if let Some(bird) = &self.selection.bird {
-            return self.treat(bird).await;
+            return match self.treat(bird).await {
+                // The rows of the inbox may be for a bird that doesn't exist.
+                Err(RequestError::NoSuchBird) if *self.changed.borrow() > 0 => Ok(()),
+                outcome => outcome,
+            };
         }
         let mut birds = JoinSet::new();
         let mut outcome = Ok(());
@@ -152,6 +162,24 @@ impl Treatment {
             }
         }
         birds.join_all().await.into_iter().fold(outcome, Result::and)
+    }
+
+    /// A row of the inbox has no species.
+    async fn treat_inbox(&self) -> Result<(), StoreError> {
+        let Selection { bird, species, kind, work, .. } = &self.selection;
+        if species.is_some() || kind.is_some_and(|it| it != WorkKind::Inbox) {
+            return Ok(());
+        }
+        let bird = bird.as_ref().map(|it| it.as_str().into());
+        let rows = Failing { bird, work: work.clone(), until: self.began };
+        let order = match self.remedy {
+            Remedy::Retry => inbox::Order::Retry(rows),
+            Remedy::Drop => inbox::Order::Drop(rows),
+        };
+        orders::apply(&self.storage, &order, |rows| {
+            self.changed.send_modify(|count| *count += rows)
+        })
+        .await
     }
 
     async fn treat(&self, bird: &BirdName) -> Result<(), RequestError> {

@@ -30,6 +30,12 @@ pub enum Bug {
     StaleReports,
     /// A call of `until_some` ends with the first error.
     ImpatientWaiters,
+    /// Undoing a turn leaves its items in the bird's logs.
+    KeptItems,
+    /// A bird ignores the receipt of a row of the inbox.
+    ForgottenRows,
+    /// The inbox's reader skips the rows whose numbers it has passed.
+    SkippedLateRows,
 }
 
 #[cfg(feature = "turmoil")]

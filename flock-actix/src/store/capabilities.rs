@@ -26,11 +26,25 @@ impl Capabilities {
     /// with `c`.
     pub const COPIES: Self = Self(2);
 
-    const NAMES: [(Self, &str); 2] = [(Self::NAMED_MAPS, "NAMED_MAPS"), (Self::COPIES, "COPIES")];
+    /// Birds can have [logs](crate::logs), whose items are entries with keys from
+    /// [`LOG_KEYS`](super::LOG_KEYS) on. The store applies
+    /// [`Changes::trashed_ranges`](super::Changes::trashed_ranges), and
+    /// [`clears_entries`](super::Changes::clears_entries) leaves those keys alone.
+    pub const LOGS: Self = Self(4);
+
+    const NAMES: [(Self, &str); 3] =
+        [(Self::NAMED_MAPS, "NAMED_MAPS"), (Self::COPIES, "COPIES"), (Self::LOGS, "LOGS")];
 
     /// Returns whether all of `others` are supported.
     pub const fn contains(self, others: Self) -> bool {
         self.0 & others.0 == others.0
+    }
+
+    /// Does what `|` does, also in a constant.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn with(self, others: Self) -> Self {
+        Self(self.0 | others.0)
     }
 
     /// The error names the first capability that is missing.
@@ -39,8 +53,8 @@ impl Capabilities {
         missing.map_or(Ok(()), |(_, name)| {
             Err(format!(
                 "the store lacks `Capabilities::{name}`; on PostgreSQL, start one nest as a user \
-                 with `CREATE` on the schema; in a store of your own, implement it, and declare it \
-                 in `Store::capabilities`"
+                 with `CREATE` on the schema, and grant the other users what that creates; in a \
+                 store of your own, implement it, and declare it in `Store::capabilities`"
             ))
         })
     }
@@ -50,6 +64,6 @@ impl BitOr for Capabilities {
     type Output = Self;
 
     fn bitor(self, other: Self) -> Self {
-        Self(self.0 | other.0)
+        self.with(other)
     }
 }

@@ -6,13 +6,20 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use crate::store::inbox::RowId;
 use crate::store::views::ViewChanges;
+
+/// The keys of the items of logs begin with these bytes, and so come after those of all maps.
+pub const LOG_KEYS: &[u8] = &[0xff, 1];
 
 /// What a change weighs apart from its bytes. So a batch of 4 MiB has at most 16,384 changes.
 const WEIGHT_OF_EACH: usize = 256;
 
 /// What it weighs to erase a map of unknown size.
 const WEIGHT_OF_ERASING: usize = 1 << 20;
+
+/// What a trashed range weighs, of which a store removes only a small part at once.
+const WEIGHT_OF_TRASHING: usize = 8 << 10;
 
 /// The part of a [`Write`](super::Write) that goes beside the row. The store applies it together
 /// with the row, and only if it accepts the write.
@@ -22,17 +29,24 @@ const WEIGHT_OF_ERASING: usize = 1 << 20;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Changes {
-    /// Whether all entries of the name are removed, before `entries` is applied.
+    /// Whether all entries of the name are removed, before `entries` is applied. A store with
+    /// [`LOGS`](super::Capabilities::LOGS) keeps those from [`LOG_KEYS`] on.
     pub clears_entries: bool,
     /// The entries whose keys are in these ranges, in the order of their bytes, are removed before
     /// `entries` is applied. Empty unless the store has [`NAMED_MAPS`](super::Capabilities::NAMED_MAPS).
     pub cleared_ranges: Vec<Range<Bytes>>,
-    /// The entries of the bird's maps to add or replace. `None` removes an entry.
+    /// The entries in these ranges are trash: Flock never reads or writes them again. The rows that have
+    /// them as their source vanish from all views with this write. The store may leave the removal of a
+    /// long range to [`expire`](super::Store::expire). Empty unless it has [`LOGS`](super::Capabilities::LOGS).
+    pub trashed_ranges: Vec<Range<Bytes>>,
+    /// The entries of the bird's maps and logs to add or replace. `None` removes an entry.
     pub entries: BTreeMap<Bytes, Option<Bytes>>,
     /// The receipts to add or replace.
     pub receipts: BTreeMap<Bytes, Receipt>,
     /// What the write does to views. A store without [`views`](super::Store::views) ignores this.
     pub views: ViewChanges,
+    /// The rows to remove from the flock's [inbox](super::Store::inbox), if it still has them.
+    pub taken_rows: Vec<RowId>,
 }
 
 /// A note that a bird has handled a keyed call or messages from an outbox, or a part of a kept copy.
@@ -50,6 +64,8 @@ impl Changes {
     pub fn is_empty(&self) -> bool {
         !self.clears_entries
             && self.cleared_ranges.is_empty()
+            && self.trashed_ranges.is_empty()
+            && self.taken_rows.is_empty()
             && self.entries.is_empty()
             && self.receipts.is_empty()
             && self.views.rows.is_empty()
@@ -63,7 +79,7 @@ impl Changes {
     pub(crate) fn absorb(&mut self, later: Self) {
         if later.clears_entries {
             self.clears_entries = true;
-            self.entries.clear();
+            self.entries.retain(|key, _| key[..] >= *LOG_KEYS);
         }
         for range in later.cleared_ranges {
             self.entries.retain(|key, _| !range.contains(key));
@@ -71,9 +87,26 @@ impl Changes {
                 self.cleared_ranges.push(range);
             }
         }
+        later.trashed_ranges.into_iter().for_each(|range| self.trash(range));
+        self.taken_rows.extend(later.taken_rows);
         self.entries.extend(later.entries);
         self.receipts.extend(later.receipts);
         self.views.absorb(later.views);
+    }
+
+    /// Adds a trashed range, and drops what these changes write into it.
+    pub(crate) fn trash(&mut self, range: Range<Bytes>) {
+        if range.is_empty() {
+            return;
+        }
+        self.entries.extract_if(range.clone(), |_, _| true).for_each(drop);
+        for rows in self.views.rows.values_mut() {
+            rows.sources.extract_if(range.clone(), |_, _| true).for_each(drop);
+        }
+        match self.trashed_ranges.iter_mut().find(|it| it.end == range.start) {
+            Some(before) => before.end = range.end,
+            None => self.trashed_ranges.push(range),
+        }
     }
 
     /// An estimate of the work for the store, in bytes.
@@ -85,6 +118,8 @@ impl Changes {
         let erases =
             (self.clears_entries && self.entries.is_empty()) || !self.cleared_ranges.is_empty();
         let each = entries.chain(receipts).map(|bytes| bytes + WEIGHT_OF_EACH);
-        each.chain(erases.then_some(WEIGHT_OF_ERASING)).sum::<usize>() + self.views.weight()
+        each.chain(erases.then_some(WEIGHT_OF_ERASING)).sum::<usize>()
+            + self.trashed_ranges.len() * WEIGHT_OF_TRASHING
+            + self.views.weight()
     }
 }

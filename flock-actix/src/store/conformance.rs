@@ -70,6 +70,7 @@ const CHECKS: &[(&str, Check)] = checks![
     changes::only_an_accepted_write_applies_its_changes,
     changes::entries_are_replaced_removed_and_cleared,
     changes::a_store_with_named_maps_clears_ranges_and_takes_long_keys,
+    changes::a_store_with_logs_keeps_their_items_until_they_are_trash,
     changes::entries_come_in_pages_in_the_order_of_their_bytes,
     changes::bounded_reads_leave_out_only_what_they_may,
     changes::receipts_outlive_their_row_until_they_expire,

@@ -7,6 +7,8 @@ use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 
 use crate::store::Row;
+use crate::store::inbox::InboxRow;
+use crate::store::sql::is_no_trash;
 use crate::store::views::LEASE;
 
 /// A nest counts as running if its row is younger than this. It renews the row every 2 s.
@@ -24,7 +26,7 @@ pub(super) const AGE_OF_VIEWS: Duration = LEASE.saturating_mul(3);
 pub enum Table {
     /// One row for each bird.
     Birds,
-    /// The entries of the birds' maps.
+    /// The entries of the birds' maps, and the items of their logs.
     Entries,
     /// The receipts of keyed calls and of outbox messages.
     Receipts,
@@ -34,25 +36,45 @@ pub enum Table {
     ViewRows,
     /// The birds that they lack.
     ViewGaps,
+    /// The calls that wait in the inbox.
+    Inbox,
 }
 
 impl Table {
     /// All tables. Views follow the birds, whose triggers would otherwise leave gaps in them.
-    pub const ALL: [Self; 6] =
-        [Self::Birds, Self::Entries, Self::Receipts, Self::Views, Self::ViewRows, Self::ViewGaps];
+    pub const ALL: [Self; 7] = [
+        Self::Birds,
+        Self::Entries,
+        Self::Receipts,
+        Self::Views,
+        Self::ViewRows,
+        Self::ViewGaps,
+        Self::Inbox,
+    ];
 
     pub(super) const fn is_of_views(self) -> bool {
         matches!(self, Self::Views | Self::ViewRows | Self::ViewGaps)
     }
 
     /// The query for each flock with its number of rows.
-    pub(super) fn count_query(self) -> String {
+    pub(super) fn count_query(self, has_trash: bool) -> String {
         let rest = match self {
-            Self::Birds | Self::Entries | Self::Receipts => "",
+            Self::Birds | Self::Entries | Self::Receipts | Self::Inbox => "WHERE true",
             Self::Views => "WHERE is_active",
             Self::ViewRows | Self::ViewGaps => "JOIN flock_views ON id = view_id WHERE is_active",
         };
-        format!("SELECT flock, count(*) FROM {} {rest} GROUP BY flock", self.name())
+        let kept = self.without_trash(has_trash);
+        format!("SELECT flock, count(*) FROM {} AS r {rest} AND {kept} GROUP BY flock", self.name())
+    }
+
+    /// The condition that the row `r` of this table belongs into an export.
+    pub(super) fn without_trash(self, has_trash: bool) -> String {
+        let flock_of_view = "(SELECT flock FROM flock_views WHERE id = r.view_id)";
+        match self {
+            Self::Entries if has_trash => is_no_trash("r.flock", "r.key"),
+            Self::ViewRows if has_trash => is_no_trash(flock_of_view, "r.source"),
+            _ => "true".into(),
+        }
     }
 
     pub(super) const fn name(self) -> &'static str {
@@ -63,6 +85,7 @@ impl Table {
             Self::Views => "flock_views",
             Self::ViewRows => "flock_view_rows",
             Self::ViewGaps => "flock_view_gaps",
+            Self::Inbox => "flock_inbox",
         }
     }
 }
@@ -72,7 +95,7 @@ impl Table {
 pub enum Item {
     /// A bird's row.
     Bird(Row),
-    /// An entry of a bird's map.
+    /// An entry of a bird's map, or an item of its log.
     Entry(Piece),
     /// A receipt, and when it expires, in microseconds since 1970.
     Receipt(Piece, i64),
@@ -82,6 +105,8 @@ pub enum Item {
     ViewRow(ViewRow),
     /// A bird that a view lacks.
     ViewGap(ViewGap),
+    /// A call that waits in the inbox. An import gives it a new number.
+    InboxRow(InboxRow),
 }
 
 /// What a store knows about a version of a view, apart from its nests and its database views.
@@ -146,6 +171,7 @@ impl Item {
             Self::View(_) => Table::Views,
             Self::ViewRow(_) => Table::ViewRows,
             Self::ViewGap(_) => Table::ViewGaps,
+            Self::InboxRow(_) => Table::Inbox,
         }
     }
 
@@ -157,7 +183,13 @@ impl Item {
             Self::View(it) => (&it.name, &[]),
             Self::ViewRow(it) => (it.piece.name.as_str(), &it.piece.key),
             Self::ViewGap(it) => (it.name.as_str(), &[]),
+            Self::InboxRow(it) => (&it.bird, &[]),
         }
+    }
+
+    /// The number after which a page of the inbox begins.
+    pub(super) const fn inbox_key(after: Option<&Self>) -> i64 {
+        if let Some(Self::InboxRow(row)) = after { row.id.number } else { i64::MIN }
     }
 
     /// The view, name, source and number after which a page of rows or gaps begins.
@@ -184,7 +216,7 @@ impl Item {
 pub struct Counts {
     /// Birds, including stopped ones and deletion markers.
     pub birds: u64,
-    /// Entries of maps.
+    /// Entries of maps, and items of logs.
     pub entries: u64,
     /// Receipts, including expired ones that no nest has removed yet.
     pub receipts: u64,
@@ -197,6 +229,9 @@ pub struct Counts {
     /// Their gaps.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub view_gaps: u64,
+    /// Calls in the inbox.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub inbox_rows: u64,
 }
 
 impl Counts {
@@ -223,6 +258,7 @@ impl Counts {
             Table::Views => &mut self.views,
             Table::ViewRows => &mut self.view_rows,
             Table::ViewGaps => &mut self.view_gaps,
+            Table::Inbox => &mut self.inbox_rows,
         }
     }
 }

@@ -1,5 +1,6 @@
 //! A store in memory, which a test can make slow or unreliable.
 
+mod inbox;
 mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,9 +13,10 @@ use flock_proto::BirdName;
 use tokio::time::Instant;
 
 use crate::runtime::lock;
+pub use crate::store::memory::inbox::Insertion;
 use crate::store::{
-    Bounds, Capabilities, Changes, DueQuery, ListedBird, ListedNest, MARKER_LIFE, NestRow, Receipt,
-    Row, Status, Store, StoreError, StoreErrorKind, StoreFuture, WakeUp, Write,
+    Bounds, Capabilities, Changes, DueQuery, LOG_KEYS, ListedBird, ListedNest, MARKER_LIFE,
+    NestRow, Receipt, Row, Status, Store, StoreError, StoreErrorKind, StoreFuture, WakeUp, Write,
 };
 
 /// A [`Store`] in memory, for tests. Its clones share their rows and their faults.
@@ -37,6 +39,7 @@ struct Tables {
     entries: BTreeMap<BirdName, BTreeMap<Bytes, Bytes>>,
     receipts: BTreeMap<(BirdName, Bytes), (Receipt, Instant)>,
     views: views::Views,
+    inbox: inbox::Rows,
     nests: BTreeMap<u64, (NestRow, Instant)>,
     /// The time that `TestFlock::advance` has added for birds and receipts. Nests age in real time.
     skipped: Duration,
@@ -142,9 +145,11 @@ impl Tables {
 
     fn apply(&mut self, name: &BirdName, changes: &Changes) {
         if changes.clears_entries {
-            self.entries.remove(name);
+            self.entries.entry(name.clone()).or_default().retain(|key, _| key[..] >= *LOG_KEYS);
         }
-        for range in &changes.cleared_ranges {
+        self.views.trash(name, &changes.trashed_ranges);
+        self.inbox.take(&changes.taken_rows);
+        for range in changes.cleared_ranges.iter().chain(&changes.trashed_ranges) {
             self.entries.entry(name.clone()).or_default().retain(|key, _| !range.contains(key));
         }
         for (key, value) in &changes.entries {
@@ -162,10 +167,14 @@ impl Tables {
 
 impl Store for MemoryStore {
     fn capabilities(&self) -> Capabilities {
-        Capabilities::NAMED_MAPS | Capabilities::COPIES
+        Capabilities::NAMED_MAPS | Capabilities::COPIES | Capabilities::LOGS
     }
 
     fn views(&self) -> Option<&dyn super::views::ViewStore> {
+        Some(self)
+    }
+
+    fn inbox(&self) -> Option<&dyn super::inbox::InboxStore> {
         Some(self)
     }
 

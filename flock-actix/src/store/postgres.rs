@@ -15,6 +15,7 @@
 //! - `holders`: names the sessions that hold a lock. `snapshots`: notices one that slows the birds.
 //! - `changes`: the arguments for the entries and receipts of a commit.
 //! - `views`: the tables and queries of views.
+//! - `inbox`: the table and queries of the inbox.
 //! - `transfer`: one long transaction that reads or fills all tables. Nests don't use it.
 //! - `failure`: says what an error of PostgreSQL means.
 
@@ -26,6 +27,7 @@ mod channel_binding;
 mod connection;
 mod failure;
 mod holders;
+mod inbox;
 mod locks;
 mod login;
 mod options;
@@ -45,7 +47,7 @@ mod views;
 
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, Once};
+use std::sync::{Mutex, Once, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -74,6 +76,8 @@ pub(super) struct PostgresStore {
     functions: Mutex<Functions>,
     /// Whether this nest has found the tables for views. If not, their trigger notes its commits.
     has_views: AtomicBool,
+    /// Set once this nest has opened the inbox.
+    has_inbox: OnceLock<()>,
     witnesses: Witnesses,
     snapshots: Snapshots,
 }
@@ -87,6 +91,7 @@ impl PostgresStore {
             warnings: Once::new(),
             functions: Mutex::default(),
             has_views: AtomicBool::new(false),
+            has_inbox: OnceLock::new(),
             witnesses: Witnesses::default(),
             snapshots: Snapshots::default(),
         })
@@ -121,10 +126,17 @@ impl Store for PostgresStore {
             Functions::Required => Capabilities::NONE,
             Functions::ForNamedMaps | Functions::ForBatches => Capabilities::NAMED_MAPS,
             Functions::ForCopies => Capabilities::NAMED_MAPS | Capabilities::COPIES,
+            Functions::ForLogs => {
+                Capabilities::NAMED_MAPS | Capabilities::COPIES | Capabilities::LOGS
+            }
         }
     }
 
     fn views(&self) -> Option<&dyn super::views::ViewStore> {
+        Some(self)
+    }
+
+    fn inbox(&self) -> Option<&dyn super::inbox::InboxStore> {
         Some(self)
     }
 
@@ -300,8 +312,9 @@ impl Store for PostgresStore {
     }
 
     fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()> {
-        let expire =
-            move |db: connection::Db| async move { queries::expire(&db, flock, older_than).await };
+        let expire = move |db: connection::Db| async move {
+            queries::expire((&db, self.functions()), flock, older_than).await
+        };
         let look = move |db: connection::Db| async move { self.snapshots.look(&db).await };
         Box::pin(async move {
             self.pool.run(Lane::Read, look).await?;

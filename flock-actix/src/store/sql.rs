@@ -22,6 +22,10 @@ const UNSEEN_BYTES_PER_SECOND: f64 = (512 << 10) as f64;
 /// more than that.
 pub(super) const EXPIRED_AT_ONCE: u16 = 1000;
 
+/// How many entries of a trashed range the commit itself removes, and how many each later step does.
+pub(super) const TRASHED_AT_ONCE: i64 = 128;
+pub(super) const SWEPT_AT_ONCE: i64 = 500;
+
 /// After this time, `expire` leaves the remaining rows for its next call.
 const EXPIRY_LIMIT: Duration = Duration::from_secs(2);
 
@@ -49,15 +53,28 @@ pub(super) fn log_opening(is_new: bool, store: impl std::fmt::Display) {
     tracing::info!("{what} in {}", Shown(&store.to_string()));
 }
 
-/// Repeats `remove`, which returns the most rows that it has removed from one table, until none is
-/// left or the time is up.
+/// Repeats `remove`, which returns whether rows may be left, until none is or the time is up.
 pub(super) async fn remove_expired<F>(remove: impl Fn() -> F) -> Result<(), StoreError>
 where
-    F: Future<Output = Result<usize, StoreError>>,
+    F: Future<Output = Result<bool, StoreError>>,
 {
     let begun = Instant::now();
-    while remove().await? == usize::from(EXPIRED_AT_ONCE) && begun.elapsed() < EXPIRY_LIMIT {}
+    while remove().await? && begun.elapsed() < EXPIRY_LIMIT {}
     Ok(())
+}
+
+/// The condition that the row `r` isn't trash. The arguments are expressions for its flock and its key.
+pub(super) fn is_no_trash(flock: &str, key: &str) -> String {
+    format!(
+        "NOT EXISTS (SELECT 1 FROM flock_trash AS t \
+         WHERE t.flock = {flock} AND t.name = r.name AND {key} >= t.low AND {key} < t.high)"
+    )
+}
+
+/// A name that needs no quotes.
+pub(super) fn name_in_sql(text: &str) -> String {
+    let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '_' };
+    text.chars().map(plain).collect()
 }
 
 /// The time and the name after which a page of due birds begins. No name is empty.

@@ -5,6 +5,7 @@
 //! - `database`: opens a connection, and runs transactions. `schema`: finds and creates the tables.
 //! - `queries`: the SQL of each operation. `changes`: the SQL for entries and receipts.
 //! - `views`: the tables and queries of views.
+//! - `trash`: removes the items of logs in pieces. `inbox`: the table and queries of the inbox.
 //! - `triggers`: turns them off for a nest's own writes.
 //! - `transfer`: one long transaction that reads or fills the whole file.
 //! - `failure`: says what an error of SQLite means.
@@ -12,11 +13,13 @@
 mod changes;
 mod database;
 mod failure;
+mod inbox;
 mod location;
 mod queries;
 mod schema;
 #[cfg(feature = "ctl")]
 pub(super) mod transfer;
+mod trash;
 mod triggers;
 mod views;
 mod worker;
@@ -85,10 +88,14 @@ fn run<'a, T: Send + 'static>(
 
 impl Store for SqliteStore {
     fn capabilities(&self) -> Capabilities {
-        Capabilities::NAMED_MAPS | Capabilities::COPIES
+        Capabilities::NAMED_MAPS | Capabilities::COPIES | Capabilities::LOGS
     }
 
     fn views(&self) -> Option<&dyn super::views::ViewStore> {
+        Some(self)
+    }
+
+    fn inbox(&self) -> Option<&dyn super::inbox::InboxStore> {
         Some(self)
     }
 
@@ -254,7 +261,9 @@ impl Store for SqliteStore {
             let location = self.location.clone();
             let log_bytes = self.reader.run(move |_| Ok(location.log_bytes())).await?;
             self.log_bytes.store(log_bytes, Ordering::Relaxed);
-            let expire = move |db: &Connection, flock: &str| queries::expire(db, flock, older_than);
+            let expire = move |db: &Connection, flock: &str| {
+                Ok(queries::expire(db, flock, older_than)? | trash::sweep(db, flock)?)
+            };
             sql::remove_expired(move || run(&self.writer, flock, expire)).await
         })
     }

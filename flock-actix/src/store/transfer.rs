@@ -46,6 +46,14 @@ impl Session {
         }))
     }
 
+    /// Creates the inbox of a flock within the transaction, unless it exists.
+    pub async fn create_inbox(&self, flock: &str) -> Result<(), StoreError> {
+        match &self.0 {
+            Connection::Sqlite(it) => it.create_inbox(flock),
+            Connection::Postgres(it) => it.create_inbox(flock).await,
+        }
+    }
+
     /// Returns what was ignored in the URL, the environment or the store.
     pub fn warnings(&self) -> &[String] {
         match &self.0 {
@@ -66,7 +74,7 @@ impl Session {
                 flocks.entry(flock).or_default().add(table, rows.cast_unsigned());
             }
         }
-        flocks.retain(|_, it| it.birds + it.entries + it.receipts > 0);
+        flocks.retain(|_, it| it.birds + it.entries + it.receipts + it.inbox_rows > 0);
         Ok(flocks)
     }
 

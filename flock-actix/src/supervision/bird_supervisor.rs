@@ -90,6 +90,7 @@ pub(crate) fn species<B: Bird>() -> Species {
         },
         has_checkpoints: B::MIGRATION.is_some_and(|migration| migration.standby.is_on()),
         has_methods: B::HANDLERS.iter().any(|it| it.accepted.is_method),
+        has_inbox: B::HANDLERS.iter().any(|it| it.accepted.inbox.is_some()),
         schedules: B::HANDLERS.iter().filter_map(|it| it.accepted.schedule).collect(),
         needs: B::NEEDS,
         message: message::<B>,

@@ -6,7 +6,8 @@ use actix_web::http::header::{ContentEncoding, ContentType};
 use actix_web::{HttpRequest, HttpResponse, Responder, ResponseError};
 
 use crate::error::{
-    CallError, FollowError, ForClient as _, HttpError, MethodError, RequestError, ViewError,
+    CallError, FollowError, ForClient as _, HttpError, LogError, MethodError, RequestError,
+    ViewError,
 };
 use crate::web::sse::Sse;
 
@@ -50,4 +51,4 @@ macro_rules! respond {
 }
 
 // `NameError` is missing because it belongs to flock-proto, which knows no web server.
-respond!(CallError, FollowError, MethodError, RequestError, ViewError);
+respond!(CallError, FollowError, LogError, MethodError, RequestError, ViewError);

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use flock_actix::store::conformance::{WatchedStore, check, check_wrapper};
+use flock_actix::store::inbox::InboxStore;
 use flock_actix::store::views::ViewStore;
 use flock_actix::store::{
     Bounds, Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview, Receipt, Row,
@@ -81,6 +82,7 @@ forgetful! {
     fn species<'a>(flock: &'a str) -> StoreFuture<'a, Option<Vec<String>>>;
     fn capabilities() -> Capabilities;
     fn views() -> Option<&dyn ViewStore>;
+    fn inbox() -> Option<&dyn InboxStore>;
     fn warning() -> Option<String>;
     fn reconnects() -> u64;
 }

@@ -2,6 +2,7 @@
 
 use proc_macro2::TokenStream;
 use quote::{quote, quote_spanned};
+use syn::ext::IdentExt as _;
 
 use crate::species::method::{Argument, Kind, Method};
 use crate::species::{Species, schedule};
@@ -32,6 +33,11 @@ pub(super) fn implement(method: &Method, species: &Species) -> TokenStream {
             };
         }
     });
+    let inbox = method.options.inbox.as_ref().map(|_| {
+        let name = method.ident.unraw().to_string();
+        quote!(const INBOX: ::core::option::Option<&'static str> = ::core::option::Option::Some(#name);)
+    });
+    let not_compared = method.not_compared();
     quote_spanned! {span=>
         #(#cfgs)*
         const _: () = {
@@ -51,7 +57,9 @@ pub(super) fn implement(method: &Method, species: &Species) -> TokenStream {
                 const ID: #private::MessageId = #private::MessageId::of(#name);
                 const METHOD: ::core::option::Option<#private::Method<Self, #message>> =
                     ::core::option::Option::Some(__call);
+                const NOT_COMPARED: &'static [&'static str] = &[#(#not_compared),*];
                 #job
+                #inbox
             }
 
             impl #private::actix::Handler<#message> for #bird {

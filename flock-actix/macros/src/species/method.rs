@@ -106,7 +106,37 @@ impl Method {
             context,
         };
         schedule::check(&method, species)?;
+        method.check_durable_options(species)?;
         Ok(Some(method))
+    }
+
+    /// The names on the wire of the arguments in `not_compared`.
+    pub(super) fn not_compared(&self) -> impl Iterator<Item = String> {
+        self.options.not_compared.iter().map(|it| field_name(it).unraw().to_string())
+    }
+
+    fn check_durable_options(&self, species: &Species) -> Result<()> {
+        let MessageOptions { inbox, not_compared, transparent, .. } = &self.options;
+        let Some(word) = inbox.as_ref().or(not_compared.first()) else { return Ok(()) };
+        if !species.options.is_durable() {
+            return refuse(word, "this needs a store; remove `in_memory` from `#[species]`");
+        } else if self.kind == Kind::Notice {
+            return refuse(word, "only Flock sends this method's message; remove this");
+        }
+        for word in not_compared.iter().filter(|_| self.kind == Kind::Generated) {
+            let is_renamed = |it: &Attribute| it.to_token_stream().to_string().contains("rename");
+            match self.arguments.iter().find(|it| it.name == field_name(word)) {
+                None => return refuse(word, "the method has no argument of this name"),
+                Some(it) if transparent.is_some() || it.serde.iter().any(is_renamed) => {
+                    return refuse(
+                        word,
+                        "this argument isn't sent under its name; remove `rename` or `transparent`",
+                    );
+                }
+                Some(_) => {}
+            }
+        }
+        Ok(())
     }
 }
 

@@ -47,6 +47,8 @@ pub(super) struct MessageOptions {
     pub(super) ty: Option<Ident>,
     pub(super) derives: Vec<Path>,
     pub(super) transparent: Option<Ident>,
+    pub(super) inbox: Option<Ident>,
+    pub(super) not_compared: Vec<Ident>,
 }
 
 impl SpeciesOptions {
@@ -173,10 +175,12 @@ impl MessageOptions {
             "type" => set_once(&mut self.ty, option.value()?.parse()?, word)?,
             "derive" => self.derives.extend(read_list(option.input)?),
             "transparent" => set_once(&mut self.transparent, word.clone(), word)?,
+            "inbox" => set_once(&mut self.inbox, word.clone(), word)?,
+            "not_compared" => self.not_compared.extend(read_list(option.input)?),
             _ => refuse(
                 word,
-                "unknown option; use `name = \"…\"`, `alias = \"…\"`, `type = Name`, `derive(…)` \
-                 or `transparent`",
+                "unknown option; use `name = \"…\"`, `alias = \"…\"`, `type = Name`, `derive(…)`, \
+                 `transparent`, `inbox` or `not_compared(…)`",
             )?,
         }
         Ok(())

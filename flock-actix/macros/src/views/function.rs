@@ -16,22 +16,29 @@ const MAX_NAME_BYTES: usize = 40;
 
 const USAGE: &str = "write `#[view(\"name\", of = Species)]` on a function outside any `impl`";
 const SIGNATURE: &str = "a view is `fn(id: Id, state: &State) -> Rows`, or `fn(id: Id, key: &K, value: &V) -> Rows` for a map";
+const OF_LOG: &str =
+    "a view of a log is `fn(id: Id, position: u64, item: &T) -> Rows`, and has no `map`";
 const ROWS: &str = "return a row, an `Option` or a `Vec` of rows, or `impl Iterator<Item = Row>`";
 
 struct Options {
     name: LitStr,
     species: Type,
     map: Option<LitStr>,
+    log: Option<LitStr>,
     version: u64,
     continues: Vec<TokenStream>,
 }
 
 pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStream> {
     let function: ItemFn = syn::parse2(item).map_err(|_| Error::new(Span::call_site(), USAGE))?;
-    let Options { name, species, map, version, continues } = syn::parse2(options)?;
+    let Options { name, species, map, log, version, continues } = syn::parse2(options)?;
     let ItemFn { sig: signature @ Signature { ident, inputs, .. }, block, .. } = &function;
     let private = quote!(::flock_actix::__private::views);
-    let (id, stored) = parameters(signature)?;
+    let (id, stored) = match &log {
+        Some(_) if map.is_some() => return refuse(map, OF_LOG),
+        Some(_) => parameters_for_log(signature)?,
+        None => parameters(signature)?,
+    };
     let (row, is_single) = row_of(signature)?;
 
     let (borrow, id) = referent(id).map_or((None, id), |id| (Some(quote!(&)), id));
@@ -40,9 +47,14 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
         false => quote_spanned!(at(id)=> #borrow #private::id_of::<#species>(name)?),
     };
     let span = at(ident);
-    let code = spelled(&quote!(#map (#inputs) #block));
+    let code = spelled(&quote!(#map #log (#inputs) #block));
     let code = quote!(const { #private::shape(#code, &[#version]) });
     let (constructor, options, call) = match (&stored[..], map) {
+        ([item], _) if log.is_some() => (
+            quote!(of_items::<#species, #item, Self>),
+            quote!(#code, #log),
+            quote_spanned!(span=> #ident(#id, *_key, value)),
+        ),
         ([state], None) => (
             quote!(of_state::<#species, #state, Self>),
             code,
@@ -89,6 +101,19 @@ fn parameters(signature: &Signature) -> Result<(&Type, Vec<TokenStream>)> {
             Ok((id, stored.collect::<Result<_>>()?))
         }
         _ => refuse(signature, SIGNATURE),
+    }
+}
+
+/// Returns the types of the id and of the item.
+fn parameters_for_log(signature: &Signature) -> Result<(&Type, Vec<TokenStream>)> {
+    match &Vec::from_iter(&signature.inputs)[..] {
+        [FnArg::Typed(id), FnArg::Typed(position), FnArg::Typed(item)]
+            if referent(&position.ty).is_none() && signature.asyncness.is_none() =>
+        {
+            let ty = referent(&item.ty).map_or_else(|| refuse(&item.ty, OF_LOG), Ok)?;
+            Ok((&id.ty, vec![owned(ty)]))
+        }
+        _ => refuse(signature, OF_LOG),
     }
 }
 
@@ -157,19 +182,21 @@ impl Parse for Options {
         let name: LitStr = input.parse().map_err(|_| usage())?;
         input.parse::<Token![,]>().map_err(|_| usage())?;
         let (mut species, mut map, mut version) = (None, None, None);
+        let mut log = None;
         let mut continues = Vec::new();
         let read = syn::meta::parser(|option| {
             let word = option.path.require_ident()?;
             match word.to_string().as_str() {
                 "of" => set_once(&mut species, option.value()?.parse()?, word),
                 "map" => set_once(&mut map, option.value()?.parse()?, word),
+                "log" => set_once(&mut log, option.value()?.parse()?, word),
                 "version" => {
                     set_once(&mut version, option.value()?.parse::<LitInt>()?.base10_parse()?, word)
                 }
                 "continues" => continuation(&option.value()?.parse()?).map(|it| continues.push(it)),
                 _ => refuse(
                     word,
-                    "unknown option; use `of = Species`, `map = \"…\"`, `version = 2` or `continues = \"…\"`",
+                    "unknown option; use `of = Species`, `map = \"…\"`, `log = \"…\"`, `version = 2` or `continues = \"…\"`",
                 ),
             }
         });
@@ -187,6 +214,7 @@ impl Parse for Options {
             name,
             species: species.ok_or_else(usage)?,
             map,
+            log,
             version: version.unwrap_or(1),
             continues,
         })

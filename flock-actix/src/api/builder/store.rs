@@ -17,7 +17,7 @@ use crate::durable::jobs::limits::{reporter, service};
 use crate::durable::jobs::pauses;
 use crate::durable::storage::Storage;
 use crate::durable::views::upkeep::OwnViews;
-use crate::durable::{flags, sleepers};
+use crate::durable::{flags, inbox, sleepers};
 use crate::runtime::threads::Executors;
 use crate::store::{NestRow, Store, StoreError, StoreSource};
 use crate::{Builder, StartError};
@@ -122,6 +122,24 @@ impl Builder {
         })
     }
 
+    /// Creates the inbox in the opened store, if a method needs it.
+    pub(super) async fn open_inbox(
+        &self,
+        store: Arc<dyn Store>,
+        executors: &Executors,
+    ) -> Result<(), StartError> {
+        let Some(species) = self.species.values().find(|it| it.has_inbox).map(|it| it.name) else {
+            return Ok(());
+        };
+        let flock = self.flock.clone();
+        let opened = executors.at(None).spawn(async move {
+            let why = "the store has no inbox; implement `Store::inbox`, or pass it on to the store that you wrap";
+            let inbox = store.inbox().ok_or_else(|| StartError::StoreLacks { species, why: why.into() })?;
+            with_patience(|| inbox.open(&flock)).await
+        });
+        opened.await.unwrap_or(Err(StartError::Closed))
+    }
+
     /// Reads which types of job are paused, so that none of their jobs begins. If the store fails, the nest
     /// learns that a few seconds later.
     pub(super) async fn read_pauses(
@@ -145,8 +163,9 @@ impl Builder {
         name: &NestName,
         address: Option<String>,
     ) -> Result<(), StartError> {
+        let id = row_id::new(self.host.seed(name.as_str()), record::FORMAT);
         let row = NestRow {
-            id: row_id::new(self.host.seed(name.as_str()), record::WITH_LIMITS),
+            id: row_id::with_inbox(id, self.species.values().any(|it| it.has_inbox)),
             name: name.to_string(),
             address,
         };
@@ -206,6 +225,12 @@ pub(super) fn start(
     if !storage.jobs.types().is_empty() {
         threads.at(None).spawn(core.clone().until_closed(pauses::keep_reading(storage.clone())));
     }
+    if plane.all_species().any(|it| it.has_inbox) {
+        threads
+            .at(None)
+            .spawn(core.clone().until_closed(inbox::reader::run(plane.clone(), storage.clone())));
+    }
+    threads.at(None).spawn(core.clone().until_closed(inbox::survey::run(storage.clone())));
     let _ = plane.job_service.set(service::on_call);
     sleepers::start(plane, core, &storage, threads.at(None));
     let _ = plane.store.set(Box::new(storage));

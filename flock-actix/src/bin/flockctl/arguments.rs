@@ -44,6 +44,8 @@ pub(crate) enum Command {
     },
     /// Show the recent events of all nests
     Events(Events),
+    /// Call a method that has `#[message(inbox)]`, and print its answer
+    Call(Call),
     /// Stop a bird and delete its reminders; a stored state stays
     Stop(Confirmed),
     /// Restart a bird that has crashed too often
@@ -83,7 +85,9 @@ pub(crate) enum Command {
         #[command(subcommand)]
         action: Option<Jobs>,
     },
-    /// List the jobs, reminders, outbox messages and returns that fail
+    /// Show how many rows of each method wait in the inbox
+    Inbox,
+    /// List the jobs, reminders, outbox messages, returns and rows of the inbox that fail
     Failing,
     /// Try failing work now
     Retry(Work),
@@ -142,6 +146,20 @@ pub(crate) struct Search {
 }
 
 #[derive(Args)]
+pub(crate) struct Call {
+    /// The bird's name
+    pub(crate) bird: String,
+    /// The method's name
+    pub(crate) method: String,
+    /// The arguments as JSON, such as '{"cents": 500}'
+    #[arg(default_value = "{}")]
+    pub(crate) args: String,
+    /// The call takes effect once for each key, such as the number of a ticket [default: a random one]
+    #[arg(long)]
+    pub(crate) key: Option<String>,
+}
+
+#[derive(Args)]
 pub(crate) struct Events {
     /// Go on with new events, until Ctrl-C
     #[arg(long, short)]
@@ -180,7 +198,7 @@ pub(crate) struct Work {
     #[arg(long)]
     pub(crate) species: Option<String>,
     /// Only work of this kind
-    #[arg(long, value_parser = ["job", "reminder", "message", "return"])]
+    #[arg(long, value_parser = ["job", "reminder", "message", "return", "inbox"])]
     pub(crate) kind: Option<String>,
     /// Only work with this name, type or id, such as charge, Charge or a job's key
     #[arg(long, value_name = "NAME")]
@@ -310,6 +328,9 @@ pub(crate) enum Store {
         /// Only the flock of this name [default: all in the store]
         #[arg(long, value_name = "NAME")]
         flock: Option<String>,
+        /// Write values as plain JSON for other tools; `import` can't read that
+        #[arg(long)]
+        plain: bool,
     },
     /// Add the flocks of an export to a store: all of it, or nothing
     Import {

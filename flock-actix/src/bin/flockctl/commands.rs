@@ -6,6 +6,7 @@
 //! - `failing`: lists, retries and drops the work that fails.
 //! - `copies`: shows kept copies. `restore`: restores a bird. `undo_upgrade`: does so for a species.
 //! - `jobs`: lists and pauses the types of job, and restarts attempts and birds.
+//! - `inbox`: counts the rows of the inbox, and calls an inbox method.
 //! - `flags`: lists and lowers the flags of birds.
 //! - `views`: lists and removes views.
 //! - `drain`: drains a nest, and waits for that.
@@ -18,6 +19,7 @@ mod drain;
 mod events;
 mod failing;
 mod flags;
+mod inbox;
 mod jobs;
 mod nests;
 mod restore;
@@ -86,6 +88,8 @@ pub(crate) fn run(arguments: Arguments, output: &Output) -> Result {
             jobs::pause(&client()?, output, &name, false)
         }
         Command::Restart { name, job } => jobs::restart(&client()?, output, &name, job.as_deref()),
+        Command::Inbox => inbox::list(&client()?, output),
+        Command::Call(call) => inbox::call(&client()?, output, call),
         Command::Failing => failing::list(&client()?, output),
         Command::Retry(work) => failing::retry(&client()?, output, &work),
         Command::Drop { work, yes } => failing::drop(&client()?, output, &work, yes),

@@ -7,7 +7,7 @@ use std::fmt;
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
-use crate::codec::digest::Digest;
+use crate::codec::digest::{Digest, digest};
 use crate::codec::read::decode;
 
 /// A larger message is compared only as it is, because each try hashes it again.
@@ -18,9 +18,20 @@ const MAX_BYTES: usize = 256 << 10;
 const EACH_SET_UP_TO: usize = 6;
 const MAX_FIELDS: usize = 64;
 
-/// Whether `is_wanted` accepts the digest of this payload without some of its empty fields.
-pub(crate) fn had_digest(payload: &[u8], is_wanted: impl Fn(u64) -> bool) -> bool {
-    let Some(root) = (payload.len() <= MAX_BYTES).then(|| decode::<Node>(payload).ok()).flatten()
+/// The digest that the payload would have without these fields of its own.
+pub(crate) fn digest_without(payload: &[u8], skipped: &[&str]) -> u64 {
+    let root = (!skipped.is_empty()).then(|| Node::read(payload, skipped)).flatten();
+    root.map_or_else(|| digest(payload), |it| it.digest_without(0, &[]).0)
+}
+
+/// Whether `is_wanted` accepts the digest of this payload without the `skipped` fields, and without some of
+/// its empty ones.
+pub(crate) fn had_digest(
+    payload: &[u8],
+    skipped: &[&str],
+    is_wanted: impl Fn(u64) -> bool,
+) -> bool {
+    let Some(root) = (payload.len() <= MAX_BYTES).then(|| Node::read(payload, skipped)).flatten()
     else {
         return false;
     };
@@ -50,6 +61,16 @@ enum Node {
 }
 
 impl Node {
+    fn read(payload: &[u8], skipped: &[&str]) -> Option<Self> {
+        let mut root = decode::<Self>(payload).ok()?;
+        if let Self::Map(fields) = &mut root {
+            fields.retain(|(name, _)| {
+                skipped.iter().all(|it| Digest::of(b's', it.as_bytes()) != *name)
+            });
+        }
+        Some(root)
+    }
+
     fn of_items(kind: u8, items: Vec<Self>) -> Self {
         match items.iter().all(|it| matches!(it, Self::Leaf(_))) {
             true => Self::Leaf(Self::Items(kind, items).digest_without(0, &[])),
@@ -164,7 +185,7 @@ mod tests {
 
     fn was(now: Value, before: Value) -> bool {
         let [now, before] = [now, before].map(|it| codec::encode(Format::Extended, &it).unwrap());
-        codec::had_digest(&now, |digest| digest == codec::digest(&before))
+        codec::had_digest(&now, &[], |digest| digest == codec::digest(&before))
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Lets a durable bird handle each keyed call and each outbox message once.
+//! Lets a durable bird handle each keyed call, each outbox message and each row of the inbox once.
 //!
 //! A message that has no receipt yet makes a *claim*. The turn of its handler redeems the claim: it
 //! writes the receipt, so that the receipt commits with the handler's changes or not at all.
@@ -20,7 +20,9 @@ use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
 use crate::durable::turns::receipts::Known;
 use crate::error::CallError;
+use crate::runtime::bugs::{Bug, planted};
 use crate::store::Receipt;
+use crate::store::inbox::RowId;
 
 /// The answers `false` and `true`, encoded.
 const FATES: [&[u8]; 2] = [&[0xc2], &[0xc3]];
@@ -48,6 +50,7 @@ pub(crate) struct KeyRules {
 pub(crate) enum Claim {
     Call { key: Bytes, digest: u64, rules: KeyRules },
     Outbox { key: Bytes, number: u64 },
+    Inbox(RowId),
 }
 
 /// What becomes of a wrapped message.
@@ -72,6 +75,14 @@ pub(crate) fn judge(
     let (number, after) = match wrapped.terms {
         Terms::Outbox { number, after, .. } => (number, Some(after)),
         Terms::Withdrawal { number, .. } => (number, None),
+        Terms::Inbox(row) if receipt.is_none() || planted(Bug::ForgottenRows) => {
+            return Ok(Ruling::Handle(Some(Claim::Inbox(row))));
+        }
+        Terms::Inbox(row) => {
+            // The row is gone, unless somebody has put it back.
+            Claim::Inbox(row).redeem(turns, Ok(fate(true)));
+            return Ok(Ruling::Answer(Ok(fate(true))));
+        }
         Terms::Once { .. } | Terms::Fresh | Terms::Reading => {
             let digest = digest(wrapped, handlers, receipt.as_ref());
             let Some(receipt) = receipt else {
@@ -107,7 +118,8 @@ pub(crate) fn judge(
 /// Tells this message from all others, whatever its terms. It is the digest in the `receipt` of its key,
 /// if that is from the same message in another build.
 pub(crate) fn digest(wrapped: &Wrapped<'_>, handlers: &Handlers, receipt: Option<&Bytes>) -> u64 {
-    let own = codec::digest(wrapped.payload) ^ wrapped.message.0;
+    let skipped = handlers.with_id(wrapped.message).map_or(&[][..], |it| it.not_compared);
+    let own = codec::digest_without(wrapped.payload, skipped) ^ wrapped.message.0;
     let stored = receipt.and_then(|it| CallReceipt::decode(it).ok()).map(|it| it.digest);
     stored.filter(|stored| *stored != own && was_sent_as(handlers, wrapped, *stored)).unwrap_or(own)
 }
@@ -172,7 +184,7 @@ impl Claimed {
             return self.reply.send(Err(CallError::Interrupted));
         }
         let outcome = match (&self.claim, result) {
-            (Claim::Outbox { .. }, _) => Ok(fate(true)),
+            (Claim::Outbox { .. } | Claim::Inbox(_), _) => Ok(fate(true)),
             (Claim::Call { rules, .. }, Some(it)) => rules.encode(it, "the call was handled, but"),
             (Claim::Call { .. }, None) => Err(CallError::Unfinished),
         };
@@ -182,7 +194,7 @@ impl Claimed {
 
     /// Ends the turn of a method, and returns whether its changes are kept. The `Err` of a keyed call
     /// is its answer, and gets a receipt. A call that exceeds a limit gets none, nor does an outbox
-    /// message whose turn is undone.
+    /// message or a row of the inbox whose turn is undone.
     pub(crate) fn finish_method(
         self,
         turns: &Turns,
@@ -192,8 +204,8 @@ impl Claimed {
         let has_failed = error.is_some();
         let mut outcome = match (&self.claim, error) {
             (Claim::Call { rules, .. }, _) => rules.encode(result, "the call is undone, because"),
-            (Claim::Outbox { .. }, None) => Ok(fate(true)),
-            (Claim::Outbox { .. }, Some(why)) => Err(Refusal::Undone(why).into()),
+            (Claim::Outbox { .. } | Claim::Inbox(_), None) => Ok(fate(true)),
+            (Claim::Outbox { .. } | Claim::Inbox(_), Some(why)) => Err(Refusal::Undone(why).into()),
         };
         if has_failed || outcome.is_err() {
             outcome = turns.end_call(End::Undo).and(outcome);
@@ -220,6 +232,7 @@ impl Claim {
             Self::Outbox { key, number } => {
                 put(turns, key, OutboxReceipt { number, is_withdrawn: false }.encode());
             }
+            Self::Inbox(row) => turns.change(|parts, _| parts.receipts.take_row(row)),
         }
     }
 }

@@ -11,6 +11,7 @@ use crate::durable::calls::claims::{self, KeyRules, Ruling};
 use crate::durable::calls::parked::ONLY_READS;
 use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
 use crate::durable::format::receipts::ASK_PREFIX;
+use crate::durable::inbox::json;
 use crate::durable::signals::deletions::{self, DELETING};
 use crate::durable::signals::remedies::{self, REMEDY};
 use crate::durable::signals::restart::{self, RESTART};
@@ -50,6 +51,8 @@ impl Dispatch<'_> {
 
     fn run_wrapped(&self, mut call: BoxedCall, actor: &mut dyn AnyActor) {
         let Self { turns, handlers, in_flight, answers } = *self;
+        // A call that is known by its receipt gets its answer, even if this build can't read it.
+        let unreadable = json::translate(&mut call, handlers).err();
         let Some(wrapped) = Wrapped::read(&call.body) else {
             return call.into_reply().fail(CallError::NotHeard);
         };
@@ -60,6 +63,9 @@ impl Dispatch<'_> {
         let settings = &call.reply.plane.settings;
         let rules = KeyRules { life: settings.keep_keys_for, max_answer: settings.snapshot_bytes };
         let claim = match claims::judge(&wrapped, handlers, rules, turns) {
+            Ok(Ruling::Handle(_)) if let Some(error) = unreadable => {
+                return call.into_reply().fail(error);
+            }
             Ok(Ruling::Handle(claim)) => claim,
             Ok(Ruling::Answer(outcome)) => {
                 return claims::answer(turns, turns.version(), call.into_reply(), outcome);
@@ -68,7 +74,7 @@ impl Dispatch<'_> {
         };
         // Flock's own repeats must not count towards the restart limit, or they would ground the bird.
         let is_excused = match wrapped.terms {
-            Terms::Outbox { .. } => true,
+            Terms::Outbox { .. } | Terms::Inbox(_) => true,
             // A nest of version 0.1.3 doesn't flag each repeat of an ask.
             Terms::Once { key, is_repeat } => is_repeat || key.starts_with(ASK_PREFIX.as_bytes()),
             Terms::Fresh | Terms::Reading | Terms::Withdrawal { .. } => false,

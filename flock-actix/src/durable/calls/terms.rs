@@ -6,8 +6,9 @@ use bytes::Bytes;
 use flock_proto::MessageId;
 
 use crate::delivery::envelope::Envelope;
-use crate::durable::format::receipts::{CallReceipt, OutboxReceipt};
+use crate::durable::format::receipts::{CallReceipt, OutboxReceipt, of_inbox_row};
 use crate::error::CallError;
+use crate::store::inbox::RowId;
 
 pub(crate) const TERMS: MessageId = MessageId::of("flock.terms");
 
@@ -31,6 +32,8 @@ pub(crate) enum Terms<'a> {
     Withdrawal { outbox: u64, number: u64 },
     /// The message goes to a method that only reads. If that returns `None`, the bird answers once it has changed.
     Reading,
+    /// The bird handles a row of the store's inbox unless it has done so, and removes the row in that commit.
+    Inbox(RowId),
 }
 
 tokio::task_local! {
@@ -55,7 +58,7 @@ pub(crate) struct Wrapped<'a> {
 }
 
 impl<'a> Wrapped<'a> {
-    /// `None` unless the message is a keyed call, a fresh read, or from an outbox.
+    /// `None` unless the message is a keyed call, a fresh read, or from an outbox or the inbox.
     #[inline]
     pub(crate) fn of(envelope: &'a Envelope) -> Option<Self> {
         match envelope {
@@ -72,6 +75,7 @@ impl<'a> Wrapped<'a> {
             Terms::Outbox { outbox, number, after } => (3, &[outbox, number, after]),
             Terms::Withdrawal { outbox, number } => (4, &[outbox, number]),
             Terms::Reading => (5, &[]),
+            Terms::Inbox(row) => (6, &[row.number.cast_unsigned()]),
         };
         body.push(kind);
         body.extend([self.message.0].iter().chain(numbers).flat_map(|it| it.to_le_bytes()));
@@ -79,6 +83,9 @@ impl<'a> Wrapped<'a> {
             let length = u8::try_from(key.len()).unwrap_or(u8::MAX);
             body.push(length);
             body.extend_from_slice(&key[..length.into()]);
+        }
+        if let Terms::Inbox(row) = self.terms {
+            body.extend(row.key);
         }
         body.extend_from_slice(self.payload);
         body
@@ -98,6 +105,10 @@ impl<'a> Wrapped<'a> {
             3 => Terms::Outbox { outbox: next()?, number: next()?, after: next()? },
             4 => Terms::Withdrawal { outbox: next()?, number: next()? },
             5 => Terms::Reading,
+            6 => {
+                let number = next()?.cast_signed();
+                Terms::Inbox(RowId { number, key: *rest.split_off(..16)?.as_array()? })
+            }
             _ => return None,
         };
         Some(Self { terms, message, payload: rest })
@@ -110,6 +121,7 @@ impl Terms<'_> {
         match *self {
             Self::Fresh | Self::Reading => None,
             Self::Once { key, .. } => Some(CallReceipt::key(key)),
+            Self::Inbox(row) => Some(of_inbox_row(&row).0),
             Self::Outbox { outbox, .. } | Self::Withdrawal { outbox, .. } => {
                 Some(OutboxReceipt::key(outbox))
             }
@@ -125,7 +137,7 @@ pub(crate) enum Refusal {
     StillRunning,
     /// The message before it in its outbox hasn't arrived. The sender tries again.
     OutOfOrder,
-    /// The method for a message from an outbox has returned this error. The sender may give up.
+    /// The method for a message from an outbox or the inbox has returned this error. The sender may give up.
     Undone(String),
 }
 
@@ -137,12 +149,13 @@ impl Refusal {
         *error == Self::OutOfOrder.into()
     }
 
+    pub(crate) fn is_undone(error: &CallError) -> bool {
+        matches!(error, CallError::NotEncodable(text) if text.starts_with(Self::UNDONE))
+    }
+
     /// The text of an error, which may stand for a refusal.
     pub(crate) fn explain(error: &CallError) -> String {
-        match error {
-            CallError::NotEncodable(text) if text.starts_with(Self::UNDONE) => text.clone(),
-            error => error.to_string(),
-        }
+        if Self::is_undone(error) { error.text().into() } else { error.to_string() }
     }
 }
 
@@ -172,6 +185,7 @@ mod tests {
             (Terms::Once { key: b"ab", is_repeat: true }, 2, b"\x02ab".to_vec()),
             (Terms::Outbox { outbox: 1, number: 3, after: 2 }, 3, [1, 3, 2].map(number).concat()),
             (Terms::Withdrawal { outbox: 1, number: 3 }, 4, [1, 3].map(number).concat()),
+            (Terms::Inbox(RowId { number: 3, key: [7; 16] }), 6, [number(3), vec![7; 16]].concat()),
         ] {
             let wrapped = Wrapped { terms, message: MessageId(9), payload: b"pay" };
             let body = [vec![kind], number(9), fields, b"pay".to_vec()].concat();
@@ -179,6 +193,6 @@ mod tests {
             assert_eq!(Wrapped::read(&body), Some(wrapped));
             assert!((0..body.len() - 3).all(|length| Wrapped::read(&body[..length]).is_none()));
         }
-        assert_eq!(Wrapped::read(&[6; 40]), None);
+        assert_eq!(Wrapped::read(&[7; 40]), None);
     }
 }

@@ -52,7 +52,12 @@ impl OwnFlags {
 impl Subjects {
     fn of(turns: &Turns) -> Option<Box<Self>> {
         let parts = turns.parts();
-        let ways_back = parts.state.stranded().into_iter().chain(parts.maps.stranded());
+        let ways_back = parts
+            .state
+            .stranded()
+            .into_iter()
+            .chain(parts.maps.stranded())
+            .chain(parts.logs.stranded());
         let stranded: Vec<_> = ways_back.map(WayBack::subject).collect();
         let leftovers: Vec<_> = parts.reminders.leftovers().map(ToString::to_string).collect();
         (!stranded.is_empty() || !leftovers.is_empty()).then(|| Self { stranded, leftovers }.into())

@@ -1,4 +1,4 @@
-//! How the maps of a bird share its entries in the store. `docs/internals/durable.md` specifies the format.
+//! How the maps and logs of a bird share its entries in the store. `docs/internals/durable.md` specifies the format.
 //!
 //! They aren't in a table of their own, so that a deletion by an older nest erases them, too.
 
@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use crate::store::Changes;
+use crate::store::{Changes, LOG_KEYS};
 
 /// Begins the keys of all named maps. No payload begins like this, so no key of the unnamed map does.
 const NAMED: &[u8] = &[0xc1, 0x80];
@@ -18,29 +18,43 @@ const AFTER_ALL: &[u8] = &[0xff, 0];
 
 const MAX_NAME: usize = 64;
 
-/// The keys of one map. Holds their prefix: [`NAMED`], the name and a zero, or nothing for the unnamed map.
+/// The keys of one map or log. Holds their prefix: [`NAMED`] or [`LOG_KEYS`], the name and a zero, or nothing
+/// for the unnamed map.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct KeySpace(Bytes);
 
 impl KeySpace {
     pub(crate) fn named(name: &str) -> Result<Self, String> {
-        if !(1..=MAX_NAME).contains(&name.len()) || name.contains(char::is_control) {
-            return Err(format!(
-                "{name:?} can't name a map: a name has 1 to {MAX_NAME} bytes and no control characters"
-            ));
-        }
-        Ok(Self([NAMED, name.as_bytes(), &[0]].concat().into()))
+        Self::new(NAMED, name, "map")
     }
 
-    /// Splits a key of the store into its map, and its key in that map.
+    pub(crate) fn of_log(name: &str) -> Result<Self, String> {
+        Self::new(LOG_KEYS, name, "log")
+    }
+
+    fn new(kind: &[u8], name: &str, what: &str) -> Result<Self, String> {
+        if !(1..=MAX_NAME).contains(&name.len()) || name.contains(char::is_control) {
+            return Err(format!(
+                "{name:?} can't name a {what}: a name has 1 to {MAX_NAME} bytes and no control characters"
+            ));
+        }
+        Ok(Self([kind, name.as_bytes(), &[0]].concat().into()))
+    }
+
+    pub(crate) fn is_log(&self) -> bool {
+        is_item(&self.0)
+    }
+
+    /// Splits a key of the store into its map or log, and its key in that.
     pub(crate) fn split(key: &Bytes) -> (Self, Bytes) {
-        let zero = key.starts_with(NAMED).then(|| key.iter().position(|byte| *byte == 0));
+        let has_name = key.starts_with(NAMED) || is_item(key);
+        let zero = has_name.then(|| key.iter().position(|byte| *byte == 0));
         let length = zero.flatten().map_or(0, |at| at + 1);
         (Self(key.slice(..length)), key.slice(length..))
     }
 
     pub(crate) fn name(&self) -> Option<&str> {
-        str::from_utf8(self.0.strip_prefix(NAMED)?.strip_suffix(&[0])?).ok()
+        str::from_utf8(self.0.get(NAMED.len()..)?.strip_suffix(&[0])?).ok()
     }
 
     /// Turns a key of this map into that of the store.
@@ -67,9 +81,15 @@ impl KeySpace {
     }
 }
 
+/// Whether this key of the store is that of an item of a log.
+pub(crate) fn is_item(key: &[u8]) -> bool {
+    key.starts_with(LOG_KEYS)
+}
+
 impl fmt::Display for KeySpace {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.name() {
+            Some(name) if self.is_log() => write!(f, "the log {name:?}"),
             Some(name) => write!(f, "the map {name:?}"),
             None => f.write_str("the map without a name"),
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::error::CallError;
+use crate::store::inbox::RowId;
 use crate::store::{Changes, Receipt};
 
 /// How long a receiver remembers an outbox after the last message from it.
@@ -13,6 +14,9 @@ pub(crate) const OUTBOX_RECEIPT_LIFE: Duration = Duration::from_secs(30 * 86_400
 
 /// How long a [`RequestReceipt`] is stored. That is far longer than any request is retried.
 const REQUEST_RECEIPT_LIFE: Duration = Duration::from_secs(86_400);
+
+/// How long the store remembers that a name has had its first bird: the longest life that it takes.
+const TAKE_OVER_LIFE: Duration = Duration::from_secs(100 * 365 * 86_400);
 
 const ANSWERED: u8 = 0;
 const BEGUN: u8 = 255;
@@ -57,6 +61,8 @@ pub(crate) enum RequestReceipt {
     Deletion(u64),
     /// The name's deletion marker is from a build that writes these receipts.
     Marker,
+    /// The name has had a bird whose `hatch` could take its first state from elsewhere.
+    TakeOver,
 }
 
 impl RequestReceipt {
@@ -65,14 +71,24 @@ impl RequestReceipt {
             Self::Start(key) => (b"s", key),
             Self::Deletion(request) => (b"d", request),
             Self::Marker => (b"m", 0),
+            Self::TakeOver => (b"t", 0),
         };
         [&kind[..], &id.to_le_bytes()].concat().into()
     }
 
     pub(crate) fn changes(self) -> Changes {
-        let receipt = Receipt { value: Bytes::from_static(&[1]), life: REQUEST_RECEIPT_LIFE };
+        let life =
+            if matches!(self, Self::TakeOver) { TAKE_OVER_LIFE } else { REQUEST_RECEIPT_LIFE };
+        let receipt = Receipt { value: Bytes::from_static(&[1]), life };
         Changes { receipts: [(self.key(), receipt)].into(), ..Changes::default() }
     }
+}
+
+/// The receipt of a row of the inbox. The row goes in the same commit, so only a nest that has read it
+/// just before can repeat it.
+pub(crate) fn of_inbox_row(row: &RowId) -> (Bytes, Receipt) {
+    let receipt = Receipt { value: Bytes::from_static(&[1]), life: REQUEST_RECEIPT_LIFE };
+    ([&b"i"[..], &row.key].concat().into(), receipt)
 }
 
 impl CallReceipt {

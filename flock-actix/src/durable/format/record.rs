@@ -1,18 +1,21 @@
 //! The stored format of a bird: the `record` of its row. `docs/internals/durable.md` specifies it.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::durable::deaths::Suspicion;
 use crate::durable::format::wake_at::WakeAt;
 use crate::durable::jobs::stored::JobList;
+use crate::durable::logs::stored::LogHead;
 use crate::durable::outbox::stored::Outbox;
 use crate::durable::reminders::stored::ReminderList;
 use crate::store::Status;
 
 /// The greatest first byte of a record. A build refuses a greater one, because it would drop the
 /// fields that it doesn't know when it writes the record back.
-pub(crate) const FORMAT: u8 = 4;
+pub(crate) const FORMAT: u8 = WITH_LOGS;
 
 /// The first format with maps and outboxes.
 const WITH_MAPS: u8 = 2;
@@ -24,8 +27,11 @@ pub(crate) const WITH_NAMED_MAPS: u8 = 3;
 pub(crate) const WITH_JOBS: u8 = 4;
 
 /// What a nest announces in its row if it knows the limits, keys and pauses of jobs. No record has this
-/// format, so the next one is 6.
+/// format.
 pub(crate) const WITH_LIMITS: u8 = 5;
+
+/// The first format with logs.
+pub(crate) const WITH_LOGS: u8 = 6;
 
 /// All that the store keeps about a bird, apart from the columns of its row.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +53,9 @@ pub(crate) struct Record {
     /// Whether the entries may belong to several maps.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_named_maps: bool,
+    /// The logs that the bird has ever written, by their names.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) logs: BTreeMap<String, LogHead>,
     /// `None` while the bird has no job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) jobs: Option<Box<JobList>>,
@@ -95,6 +104,7 @@ impl Record {
             outbox: None,
             has_map: false,
             has_named_maps: false,
+            logs: BTreeMap::new(),
             jobs: None,
             effects: None,
             suspicion: None,
@@ -135,6 +145,7 @@ impl Record {
     /// The lowest format that has all these fields, so that older builds can run other birds.
     pub(crate) fn format(&self) -> u8 {
         match &self.outbox {
+            _ if !self.logs.is_empty() => WITH_LOGS,
             _ if self.jobs.is_some() => WITH_JOBS,
             _ if self.reminders.all().iter().any(|it| it.cron.is_some()) => WITH_JOBS,
             _ if self.has_named_maps => WITH_NAMED_MAPS,
@@ -186,7 +197,7 @@ mod tests {
         let mut bytes = record().encode().to_vec();
         assert_eq!(Record::decode(&bytes), Ok(record()));
         bytes[0] = FORMAT + 1;
-        assert!(Record::decode(&bytes).is_err_and(|why| why.contains("has format 5")));
+        assert!(Record::decode(&bytes).is_err_and(|why| why.contains("has format 7")));
     }
 
     #[test]

@@ -39,7 +39,8 @@ impl Footprint {
         let reminders = parts.reminders.list().own();
         let reminders: usize =
             reminders.map(|it| REMINDER + it.value.as_ref().map_or(0, |it| it.bytes.len())).sum();
-        self.charge.set(self.fixed + reminders + parts.state.weight() + parts.maps.weight());
+        let stored = parts.state.weight() + parts.maps.weight() + parts.logs.weight();
+        self.charge.set(self.fixed + reminders + stored);
         self.charge.bytes()
     }
 }

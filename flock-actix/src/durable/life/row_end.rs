@@ -6,6 +6,7 @@ use flock_proto::{BirdName, Time};
 
 use crate::durable::format::receipts::RequestReceipt;
 use crate::durable::format::record::{Birth, Record};
+use crate::durable::logs::orphans;
 use crate::durable::storage::Storage;
 use crate::durable::storage::gate::Gate;
 use crate::durable::storage::version::Version;
@@ -92,21 +93,26 @@ impl<'a> RowEnd<'a> {
                     .patiently(|| storage.reads.receipt(name, deletion.key()))
                     .await?;
                 self.has_effect = receipt.is_some();
-                let remains = !self.has_effect && row.status != Status::Deleted;
-                remains.then(|| marker_for(storage, &row).after(deletion.changes()))
+                match !self.has_effect && row.status != Status::Deleted {
+                    true => Some(marker_for(storage, &row).await?.after(deletion.changes())),
+                    false => None,
+                }
             }
         };
         Ok(version.map(|version| (row, version)))
     }
 }
 
-fn marker_for(storage: &Storage, row: &Row) -> Version {
+async fn marker_for(storage: &Storage, row: &Row) -> Result<Version, StoreError> {
     let mut marker = match Record::decode(&row.record) {
         Ok(record) => Version::new(1, Status::Deleted, record),
-        Err(_) => Version::unchanged(None).after(Changes::clearing()),
+        Err(_) => {
+            let logs = orphans::find(storage, &row.name, None).await?;
+            Version::unchanged(None).after(Changes::clearing()).after(orphans::trashing(&logs))
+        }
     };
     if let Some(views) = storage.views.of(&row.species).filter(|_| marker.changes.clears_entries) {
         marker.changes.views.erased = views.maps().count() * ViewChanges::ROWS_OF_UNKNOWN_MAP;
     }
-    marker
+    Ok(marker)
 }

@@ -28,6 +28,7 @@ use crate::durable::jobs::attempts::Attempts;
 use crate::durable::life::loaded::Loaded;
 use crate::durable::life::row_end::{Goal, RowEnd};
 use crate::durable::life::wake_ups;
+use crate::durable::logs::items::{self, Items};
 use crate::durable::reminders::stored::StoredReminder;
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::READ_AGAIN_AFTER;
@@ -70,6 +71,7 @@ pub(crate) struct StoredBird {
 pub(crate) struct Found {
     row: Option<Row>,
     entries: Vec<(Bytes, Bytes)>,
+    items: Items,
     epoch: Option<Epoch>,
     era: u64,
     /// Whether the start request of the registry's record has created its bird, which has ended since.
@@ -142,7 +144,7 @@ impl StoredBird {
     /// only if the bird is new.
     pub(crate) fn open(
         &mut self,
-        Found { row, entries, epoch, era, is_over }: Found,
+        Found { row, entries, items, epoch, era, is_over }: Found,
         args: &Bytes,
         why: Why,
         is_first_hatch: bool,
@@ -204,7 +206,7 @@ impl StoredBird {
         // Nothing wakes a stopped row, so the bird that takes over its work needs a live one.
         let inherits_work =
             !has_row && (record.jobs.is_some() || record.reminders.due_at().is_some());
-        let turns = Turns::new(gate, Committed { record, entries, has_row, remains, views });
+        let turns = Turns::new(gate, Committed { record, entries, items, has_row, remains, views });
         let creates_bird = !has_row && self.origin.request.is_some();
         if creates_bird || inherits_work {
             turns.change(|parts, turn| parts.state.write(turn));
@@ -537,9 +539,12 @@ async fn find(
     if is_over && storage.reads.load(name).await? != row {
         return Ok(None);
     }
-    let entries = match &row {
-        Some(row) => storage.reads.map(row, entries).await?,
-        None => Some(Vec::new()),
+    let parts = match &row {
+        Some(row) => {
+            let items = items::newest(storage, row, entries.as_ref()).await?;
+            items.zip(storage.reads.map(row, entries).await?)
+        }
+        None => Some(Default::default()),
     };
-    Ok(entries.map(|entries| Found { row, entries, epoch, era, is_over }))
+    Ok(parts.map(|(items, entries)| Found { row, entries, items, epoch, era, is_over }))
 }

@@ -164,7 +164,7 @@ impl Hatching {
         Ok(Stored { value, turns, entry: self.entry.clone() })
     }
 
-    pub(super) fn decoder(&self) -> anyhow::Result<Decoder> {
+    pub(in crate::durable) fn decoder(&self) -> anyhow::Result<Decoder> {
         let species = self.entry.species().context("this nest doesn't know the bird's species")?;
         Ok(self.entry.home.decoder(species.fields))
     }
@@ -226,7 +226,7 @@ impl<T> Stored<T> {
         self.value.borrow_mut()
     }
 
-    /// Erases the bird's state, map, arguments and reminders, and ends the bird after this turn. Its
+    /// Erases the bird's state, maps, logs, arguments and reminders, and ends the bird after this turn. Its
     /// name becomes free. The messages in its outbox are still delivered. The turn is undone if the
     /// bird has a [job](Self::run) that has neither ended nor been cancelled.
     ///

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use flock_proto::BirdName;
 use tokio::sync::Semaphore;
 
+use crate::durable::format::key_space::is_item;
 use crate::durable::format::record::Record;
 use crate::durable::storage::client::{Client, Effort};
 use crate::durable::storage::loader::{Id, Loader};
@@ -172,15 +173,16 @@ impl Reads {
         if known.as_ref().is_some_and(Vec::is_empty) || !Record::has_map(&row.record) {
             return Ok(Some(Vec::new()));
         }
-        if known.is_some() {
-            return Ok(known);
+        if let Some(mut known) = known {
+            known.retain(|(key, _)| !is_item(key));
+            return Ok(Some(known));
         }
         let entries = self.pages(&row.name).await?;
         let is_same = self.preview(&row.name).await?.is_some_and(|it| it.row.stamp == row.stamp);
         Ok(is_same.then_some(entries))
     }
 
-    /// Reads all entries of the name, whatever its row says.
+    /// Reads the entries of all maps of the name, whatever its row says.
     pub(crate) async fn pages(&self, name: &BirdName) -> Result<Entries, StoreError> {
         let mut entries = Entries::new();
         let mut halvings = 0;
@@ -200,8 +202,9 @@ impl Reads {
                 Err(error) if error.culprits().is_some() && bounds.entries > 1 => halvings += 1,
                 Err(error) => return Err(error),
                 Ok(page) => {
-                    let is_last = !bounds.are_reached_by(&page);
-                    entries.extend(page);
+                    let is_last = !bounds.are_reached_by(&page)
+                        || page.last().is_some_and(|it| is_item(&it.0));
+                    entries.extend(page.into_iter().filter(|(key, _)| !is_item(key)));
                     if is_last {
                         return Ok(entries);
                     }

@@ -30,19 +30,20 @@ impl Version {
     /// A bird with this status. Of `record` remains what such a bird keeps.
     pub(crate) fn new(number: u64, status: Status, record: Record) -> Self {
         let clears_entries = status == Status::Deleted && record.has_map;
-        let mut receipts = match record.birth {
+        let mut changes = match record.birth {
             Birth::Start(key) if status != Status::Live => RequestReceipt::Start(key).changes(),
             _ => Changes::default(),
         };
         if status == Status::Deleted {
-            receipts.absorb(RequestReceipt::Marker.changes());
+            changes.absorb(RequestReceipt::Marker.changes());
+            record.stored_logs().for_each(|log| changes.trash(log.keys(log.head.positions())));
         }
         let content = match status {
             Status::Live => Content::Record(record),
             Status::Stopped => Content::Record(record.stopped()),
             Status::Deleted => record.deleted().map_or(Content::MARKER, Content::Record),
         };
-        let changes = Changes { clears_entries, ..receipts };
+        changes.clears_entries = clears_entries;
         Self { number, status, content, changes, weight: 0 }.keeping(Kept::All)
     }
 

@@ -13,7 +13,8 @@ pub(crate) struct Warned(Mutex<HashSet<(String, Pattern)>>);
 #[derive(PartialEq, Eq, Hash)]
 pub(crate) enum Pattern {
     GuardAcrossAwait,
-    UnusedMap(KeySpace),
+    /// A map or a log.
+    Unused(KeySpace),
     NoCopies,
     /// With the wire name of the reminder's message, if it has a value.
     HandlerAtRisk(Option<String>),

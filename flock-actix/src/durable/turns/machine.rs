@@ -130,6 +130,7 @@ impl Machine {
 
     pub(super) fn on_hatched(&mut self, gate: &Gate) {
         self.parts.maps.on_hatched(gate);
+        self.parts.logs.on_hatched(gate);
         self.parts.copies.on_hatched();
         if self.is_hatching() {
             self.phase = Phase::Running;
@@ -191,8 +192,8 @@ impl Machine {
     fn try_to_seal(&mut self, gate: &Gate, is_method: bool) -> Outcome {
         let turn = Turn { is_method, ..self.turn(gate) };
         let prepared = self.parts.each().try_for_each(|part| part.prepare(turn));
-        let Participants { views, state, maps, .. } = &mut self.parts;
-        match prepared.and_then(|()| views.prepare_from(turn, state, maps)) {
+        let Participants { views, state, maps, logs, .. } = &mut self.parts;
+        match prepared.and_then(|()| views.prepare_from(turn, state, maps, logs)) {
             Ok(()) => self.seal(gate),
             Err(Unsealed::Guarded) if self.is_guarded() => Outcome::Guarded { is_new: false },
             Err(Unsealed::Guarded) => {

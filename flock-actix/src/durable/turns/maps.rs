@@ -91,7 +91,7 @@ impl Maps {
 
     pub(super) fn on_hatched(&mut self, gate: &Gate) {
         for space in std::mem::take(&mut self.loaded).into_keys() {
-            warnings::of_unused_map(gate, space);
+            warnings::of_unused(gate, space);
         }
     }
 

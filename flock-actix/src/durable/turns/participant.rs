@@ -45,6 +45,8 @@ pub(crate) trait Participant {
 pub(crate) struct Committed {
     pub(crate) record: Record,
     pub(crate) entries: Vec<(Bytes, Bytes)>,
+    /// The newest items of its logs, with their keys.
+    pub(crate) items: Vec<(Bytes, Bytes)>,
     /// Whether the bird exists in the store.
     pub(crate) has_row: bool,
     /// The stopped row or the deletion marker of an earlier bird of this name.

@@ -36,6 +36,7 @@ participants! {
     reminders: crate::durable::reminders::participant::Reminders,
     state: super::state::StatePart,
     maps: super::maps::Maps,
+    logs: crate::durable::logs::participant::Logs,
     outbox: crate::durable::outbox::participant::OutboxPart,
     jobs: crate::durable::jobs::participant::Jobs,
     receipts: super::receipts::Receipts,

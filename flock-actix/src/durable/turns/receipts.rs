@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use bytes::Bytes;
 use flock_proto::Time;
 
+use crate::durable::format::receipts::of_inbox_row;
 use crate::durable::turns::participant::{Committed, Participant, Turn};
+use crate::store::inbox::RowId;
 use crate::store::{Changes, Receipt};
 
 /// What an instance knows of its bird's receipts. The others are only in the store.
@@ -23,6 +25,8 @@ pub(crate) struct Receipts {
     /// The keys whose handlers have begun in this instance, and not finished.
     running: HashSet<Bytes>,
     open: BTreeMap<Bytes, Receipt>,
+    /// The rows that the open turn removes from the inbox.
+    taken: Vec<RowId>,
 }
 
 /// What an instance knows of one receipt.
@@ -72,6 +76,12 @@ impl Receipts {
         self.open.insert(key, receipt);
     }
 
+    /// Makes the open turn remove a row from the inbox, and write its receipt.
+    pub(crate) fn take_row(&mut self, row: RowId) {
+        self.open.extend([of_inbox_row(&row)]);
+        self.taken.push(row);
+    }
+
     /// Forgets the receipts that the store has.
     #[inline]
     pub(crate) fn on_committed(&mut self, committed: u64) {
@@ -93,6 +103,7 @@ impl Participant for Receipts {
     }
 
     fn seal(&mut self, turn: Turn<'_>, changes: &mut Changes) {
+        changes.taken_rows.append(&mut self.taken);
         for (key, receipt) in std::mem::take(&mut self.open) {
             turn.gate.rely_on_look_up(self.looked_up);
             self.found.remove(&key);
@@ -104,6 +115,7 @@ impl Participant for Receipts {
 
     fn discard(&mut self) -> Result<(), String> {
         self.open.clear();
+        self.taken.clear();
         Ok(())
     }
 }

@@ -1,6 +1,7 @@
 //! The bird's existence as a participant of turns: its first change creates it, and a turn can delete it.
 
 use bytes::Bytes;
+use flock_proto::Time;
 
 use crate::durable::format::receipts::RequestReceipt;
 use crate::durable::format::record::{Birth, Record};
@@ -19,6 +20,8 @@ pub(crate) struct RowPart {
 struct Unborn {
     birth: Birth,
     remains: Option<Row>,
+    /// Set if `hatch` has learnt that the name has never had a bird: when it asked.
+    took_over_at: Option<Time>,
 }
 
 impl RowPart {
@@ -44,6 +47,18 @@ impl RowPart {
         }
     }
 
+    /// Whether the store has no state under the name, not even that of a stopped bird.
+    pub(crate) fn is_blank(&self) -> bool {
+        self.unborn
+            .as_ref()
+            .is_some_and(|it| it.remains.iter().all(|row| row.status == Status::Deleted))
+    }
+
+    /// Makes the turn that creates the row note that the name has had its first bird.
+    pub(crate) fn note_take_over(&mut self, asked_at: Time) {
+        self.unborn.iter_mut().for_each(|it| it.took_over_at = Some(asked_at));
+    }
+
     pub(crate) const fn delete(&mut self) {
         self.deletes = true;
     }
@@ -56,7 +71,8 @@ impl RowPart {
 impl Participant for RowPart {
     fn load(bird: &mut Committed) -> Self {
         let birth = bird.record.birth;
-        let unborn = (!bird.has_row).then(|| Unborn { birth, remains: bird.remains.take() }.into());
+        let unborn = || Unborn { birth, remains: bird.remains.take(), took_over_at: None }.into();
+        let unborn = (!bird.has_row).then(unborn);
         Self { status: Status::Live, unborn, deletes: false }
     }
 
@@ -65,10 +81,17 @@ impl Participant for RowPart {
     }
 
     fn seal(&mut self, turn: Turn<'_>, changes: &mut Changes) {
-        if let Some(Birth::Start(key)) =
-            self.unborn.take_if(|_| turn.has_changes).map(|it| it.birth)
-        {
-            changes.absorb(RequestReceipt::Start(key).changes());
+        if let Some(unborn) = self.unborn.take_if(|_| turn.has_changes) {
+            if let Birth::Start(key) = unborn.birth {
+                changes.absorb(RequestReceipt::Start(key).changes());
+            }
+            if let Some(asked_at) = unborn.took_over_at {
+                // A bird that `hatch` has left unchanged has taken nothing, however long ago it asked.
+                if turn.is_first {
+                    turn.gate.rely_on_look_up(asked_at);
+                }
+                changes.absorb(RequestReceipt::TakeOver.changes());
+            }
         }
         if std::mem::take(&mut self.deletes) {
             self.status = Status::Deleted;

@@ -128,6 +128,7 @@ impl<'a> Instance<'a> {
             Row::new(name(0), "owl".into(), 1, *status, None, record.encode())
         });
         let mut machine = Machine::new(Committed {
+            items: Vec::new(),
             record: record.unwrap_or(Record::new(Birth::Call(1), Bytes::new(), Vec::new())),
             entries: world.entries.clone().into_iter().collect(),
             has_row: status == Some(Status::Live),

@@ -13,6 +13,7 @@ use crate::bird::{Durable, OldState, OnDemand, field_rules, versioned};
 use crate::codec;
 use crate::delivery::field_rules::{Decoder, FieldRules};
 use crate::durable::format::key_space::KeySpace;
+use crate::durable::logs::stored::position_of;
 use crate::durable::views::continuation::{Continuation, Continues};
 use crate::durable::views::field::times;
 use crate::durable::views::kept::{Function, KeptView, Source};
@@ -107,6 +108,19 @@ impl Definition {
         Self::new::<B, _, _, _>(code, space.map(Source::Entries), rows)
     }
 
+    /// The same for the items of the log with this name.
+    pub fn of_items<B: Durable, T: Serialize + DeserializeOwned + 'static, R: View>(
+        code: u64,
+        log: &str,
+        rows: Typed<u64, T, R>,
+    ) -> Self {
+        let code = shape("item", &[code, codec::own_version::<T>().unwrap_or(1).into()]);
+        let mut definition =
+            Self::new::<B, _, _, _>(code, KeySpace::of_log(log).map(Source::Entries), rows);
+        definition.decoders.key = |_, key| Ok(Box::new(position_of(key)));
+        definition
+    }
+
     fn new<B: Durable, K, V, R: View>(
         code: u64,
         source: Result<Source, String>,
@@ -169,7 +183,8 @@ impl Definition {
         self.warn_of_times_as_json();
         let Self { name, species, columns, decoders, shape, .. } = self;
         let continues = Continues::of(self.continues, flock, shape);
-        let declaration = Declaration { id: self.id(flock), name, species, columns };
+        let is_of_log = matches!(&self.source, Ok(Source::Entries(space)) if space.is_log());
+        let declaration = Declaration { id: self.id(flock), name, species, columns, is_of_log };
         let kept = KeptView { declaration, source: self.source?, function: (self.function)() };
         Ok(OwnView { kept: Arc::new(kept), decoders, shape, continues })
     }

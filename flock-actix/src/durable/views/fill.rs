@@ -4,6 +4,7 @@
 //! that, is filled alone under a claim.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,13 +13,14 @@ use flock_proto::BirdName;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
+use crate::durable::format::record::Record;
+use crate::durable::logs::stored::just_before;
 use crate::durable::views::kept::Trouble;
 use crate::durable::views::recompute::Recompute;
 use crate::durable::views::{left_out, sample};
 use crate::runtime::watched::Watched;
 use crate::store::views::{
-    AFTER_ALL_SOURCES, Basis, BirdFill, EntriesFill, EntryFill, Filled, ScanStep, Sources,
-    StoredRow, ViewId,
+    Basis, BirdFill, EntriesFill, EntryFill, Filled, ScanStep, Sources, StoredRow, ViewId,
 };
 use crate::store::{Bounds, Preview, StoreError};
 
@@ -294,31 +296,34 @@ impl Fill {
     async fn fill_alone(&self, name: &BirdName) -> Result<(), StoreError> {
         let storage = &self.source.storage;
         let claim = self.source.storage.random().cast_signed();
-        let needs_entries = self.throttle.step(async {
+        let keys_to_read = self.throttle.step(async {
             if !self.source.views()?.claim(self.flock(), self.id(), name, claim).await? {
-                return Ok(false);
+                return Ok(None);
             }
-            let Some(row) = storage.reads.load(name).await? else { return Ok(false) };
+            let Some(row) = storage.reads.load(name).await? else { return Ok(None) };
+            let keys = Record::decode(&row.record).map(|it| self.source.keys(&it)).ok();
             match self.source.apart(|it| it.bird(&Preview::new(row, 0, None))).await? {
-                Some(rows) => self.finish(name, claim, rows).await.map(|()| false),
-                None => Ok(true),
+                Some(rows) => self.finish(name, claim, rows).await.map(|()| None),
+                None => Ok(keys),
             }
         });
-        let first = self.source.map().map(|it| (claim, it.stored_key(&[])));
-        let mut next = needs_entries.await?.then_some(first).flatten();
+        let Some(keys) = keys_to_read.await? else { return Ok(()) };
+        let is_of_log = self.source.declaration().is_of_log;
+        let mut next = Some((claim, if is_of_log { just_before(&keys.start) } else { keys.start }));
         while let Some((claim, after)) = next {
-            next = self.throttle.step(self.fill_entries(name, claim, after)).await?;
+            next =
+                self.throttle.step(self.fill_entries(name, claim, after..keys.end.clone())).await?;
         }
         Ok(())
     }
 
-    /// Fills the next entries of a bird, and returns the claim and the key from which to go on. Each
+    /// Fills the first entries between two keys, and returns the claim and the key from which to go on. Each
     /// part changes the claim, so that a store that loses one part refuses the rest.
     async fn fill_entries(
         &self,
         name: &BirdName,
         claim: i64,
-        after: Bytes,
+        Range { start: after, end: last }: Range<Bytes>,
     ) -> Result<Option<(i64, Bytes)>, StoreError> {
         let page = self
             .source
@@ -326,12 +331,12 @@ impl Fill {
             .store
             .entries_within(self.flock(), name, &after, ENTRIES_AT_ONCE)
             .await?;
-        let last = AFTER_ALL_SOURCES.into();
         let entries = Vec::new();
         let mut part =
             EntriesFill { name: name.clone(), claim, next_claim: None, after, last, entries };
         let make = move |source: &Recompute| {
-            let mut page = page.into_iter();
+            let end = part.last.clone();
+            let mut page = page.into_iter().take_while(|(key, _)| *key < end);
             let mut weight = 0;
             while weight < WEIGHT_AT_ONCE
                 && let Some((key, value)) = page.next()

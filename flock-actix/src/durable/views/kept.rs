@@ -34,7 +34,10 @@ pub(crate) struct KeptView {
 
 /// What a view's function takes.
 pub(crate) enum Source {
-    State { version: u32 },
+    State {
+        version: u32,
+    },
+    /// Of a map or a log.
     Entries(KeySpace),
 }
 
@@ -100,8 +103,8 @@ impl SpeciesViews {
     /// The map of each view of entries.
     pub(crate) fn maps(&self) -> impl Iterator<Item = &KeySpace> {
         self.views.iter().filter_map(|it| match &it.source {
-            Source::Entries(space) => Some(space),
-            Source::State { .. } => None,
+            Source::Entries(space) if !space.is_log() => Some(space),
+            _ => None,
         })
     }
 }

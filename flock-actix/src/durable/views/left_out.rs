@@ -12,10 +12,14 @@ use crate::codec;
 use crate::durable::flags::{self, Flag, Flagged};
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::{FORMAT, Record};
+use crate::durable::logs::items;
+use crate::durable::logs::stored::position_of;
 use crate::durable::views::recompute::Recompute;
 use crate::runtime::panics::caught;
 use crate::store::views::{Basis, BirdFill, Sources};
 use crate::store::{Preview, Row, Status, StoreError};
+
+const ITEMS_AT_ONCE: usize = 1000;
 
 /// What this build makes of the values that a view takes from a bird.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -87,13 +91,31 @@ async fn read(
     let Some(row) = reads.load(name).await?.filter(|it| it.status != Status::Deleted) else {
         return Ok(None);
     };
-    let entries =
-        if source.map().is_some() { reads.map(&row, None).await? } else { Some(Vec::new()) };
-    let Some(entries) = entries else { return Ok(None) };
-    let bird = Preview::new(row, 0, Some(entries));
+    let log = Record::decode(&row.record)
+        .ok()
+        .zip(source.map())
+        .and_then(|(it, space)| it.stored_log(space));
+    let Some(log) = log else {
+        let entries =
+            if source.map().is_some() { reads.map(&row, None).await? } else { Some(Vec::new()) };
+        let Some(entries) = entries else { return Ok(None) };
+        return judge(source, Preview::new(row, 0, Some(entries))).await.map(Some);
+    };
+    let mut rest = log.head.positions();
+    let mut worst = Reading::Readable;
+    while worst < Reading::Newer {
+        let page = items::first(&source.storage, name, &log, rest.clone(), ITEMS_AT_ONCE).await?;
+        let Some((last, _)) = page.last() else { break };
+        rest.start = position_of(last) + 1;
+        worst = worst.max(judge(source, Preview::new(row.clone(), 0, Some(page))).await?.1);
+    }
+    Ok(Some((Preview::new(row, 0, None), worst)))
+}
+
+async fn judge(source: &Arc<Recompute>, bird: Preview) -> Result<(Preview, Reading), StoreError> {
     let judge = move |source: &Recompute| {
         let reading = caught(|| reading_of(source, &bird)).unwrap_or(Reading::Unreadable);
-        Some((bird, reading))
+        (bird, reading)
     };
     source.apart(judge).await
 }

@@ -1,4 +1,4 @@
-//! The bird's view rows as a participant of turns. They follow from what the state and the maps have prepared.
+//! The bird's view rows as a participant of turns. They follow from what the state, the maps and the logs have prepared.
 //!
 //! An instance never knows its stored rows. It replaces all rows of each source that a turn has written,
 //! and skips that only for a state whose rows it has written itself.
@@ -8,6 +8,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::durable::format::key_space::KeySpace;
+use crate::durable::logs::participant::Logs;
+use crate::durable::turns::entries::Visit;
 use crate::durable::turns::maps::Maps;
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
 use crate::durable::turns::state::StatePart;
@@ -55,6 +57,7 @@ impl Views {
         turn: Turn<'_>,
         state: &StatePart,
         maps: &Maps,
+        logs: &Logs,
     ) -> Result<(), Unsealed> {
         let Some(open) = self.0.as_deref_mut().filter(|_| turn.has_changes) else {
             return Ok(());
@@ -69,7 +72,12 @@ impl Views {
             let run = Run { turn, view, weight: &mut weight };
             let rows = match &view.source {
                 Source::State { version } => run.of_state(state, *version, &mut digests.prepared),
-                Source::Entries(space) => run.of_entries(maps, space),
+                Source::Entries(space) if space.is_log() => {
+                    run.of_entries(space, |visit| logs.visit_pushed(space, visit).map(|()| false))
+                }
+                Source::Entries(space) => {
+                    run.of_entries(space, |visit| maps.visit_prepared(space, visit))
+                }
             };
             let rows = rows.map_err(|why| {
                 let name = view.declaration.name;
@@ -108,9 +116,14 @@ impl Run<'_> {
         Ok(Some(RowChanges { is_whole: true, sources: [(Bytes::new(), rows)].into() }))
     }
 
-    fn of_entries(mut self, maps: &Maps, space: &KeySpace) -> Result<Option<RowChanges>, String> {
+    /// `each` visits what the turn has written, and returns whether that replaces all entries.
+    fn of_entries(
+        mut self,
+        space: &KeySpace,
+        each: impl FnOnce(&mut Visit<'_>) -> Result<bool, String>,
+    ) -> Result<Option<RowChanges>, String> {
         let mut changes = RowChanges::default();
-        changes.is_whole = maps.visit_prepared(space, &mut |key, entry| {
+        changes.is_whole = each(&mut |key, entry| {
             let name = self.turn.gate.name();
             let source = space.stored_key(key);
             let rows = entry

@@ -1,5 +1,6 @@
 //! Makes the rows of stored birds, without hatching them.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -16,7 +17,7 @@ use crate::durable::views::kept::{Input, Source};
 use crate::runtime::job_threads;
 use crate::runtime::panics::caught;
 use crate::store::views::{Declaration, Sources, StoredRow, ViewStore};
-use crate::store::{Bounds, Preview, Row, Status, Store, StoreError, StoreErrorKind};
+use crate::store::{Bounds, LOG_KEYS, Preview, Row, Status, Store, StoreError, StoreErrorKind};
 
 /// A bird within these bounds is read together with others.
 const SMALL: Bounds = Bounds::new(256, 16 << 10);
@@ -75,19 +76,32 @@ impl Recompute {
             Ok(record) => record,
             Err(why) => return Some(Err(Shown(&why).to_string())),
         };
+        let keys = self.keys(&record);
         Some(match (self.map(), record.state) {
             (None, Some(state)) => {
                 let rows = self.view.rows_of_state(self.decoder(), name, state);
                 rows.map(|it| [(Bytes::new(), it)].into())
             }
-            (Some(_), _) if record.has_map => {
+            (Some(_), _) if !keys.is_empty() => {
                 let rows = |(key, value): &(Bytes, Bytes)| {
                     Some(self.entry(name, key, value)?.map(|it| (key.clone(), it)))
                 };
-                preview.entries.as_ref()?.iter().filter_map(rows).collect()
+                let own = preview.entries.as_ref()?.iter().filter(|(key, _)| keys.contains(key));
+                own.filter_map(rows).collect()
             }
             _ => Ok(Sources::new()),
         })
+    }
+
+    /// The keys among which the view's entries or items are. Trash lies outside.
+    pub(super) fn keys(&self, record: &Record) -> Range<Bytes> {
+        let keys = match self.map() {
+            Some(log) if log.is_log() => {
+                record.stored_log(log).map(|it| it.keys(it.head.positions()))
+            }
+            map => map.filter(|_| record.has_map).map(|it| it.stored_key(&[])..LOG_KEYS.into()),
+        };
+        keys.unwrap_or_default()
     }
 
     /// The rows of an entry. `None` if it belongs to another map.

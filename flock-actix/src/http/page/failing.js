@@ -1,4 +1,4 @@
-// The list of work that fails: jobs, reminders, outbox messages and returns.
+// The list of work that fails: jobs, reminders, outbox messages, returns and rows of the inbox.
 
 import { actionButton, request } from "./api.js";
 import { html, remark, table } from "./dom.js";
@@ -9,9 +9,10 @@ const DROPS = {
   reminder: "This firing is skipped.",
   message: "It returns to its sender, or is lost if it never gives up.",
   return: "The sender never gets the message back.",
+  inbox: "The row is removed, and the bird's later rows go on.",
 };
 
-const BEFORE_NAME = { message: "message to", return: "return from" };
+const BEFORE_NAME = { message: "message to", return: "return from", inbox: "inbox row" };
 
 const title = (kind, name) => `${BEFORE_NAME[kind] ?? kind} ${name}`;
 
@@ -23,8 +24,10 @@ function next({ next_attempt_ms: time, waits_for }) {
 
 function buttons({ bird, kind, name, id, next_attempt_ms, waits_for }) {
   if (waits_for === "its bird") return [];
-  const canRetry = next_attempt_ms !== null || waits_for === "a few seconds";
-  const [what, body] = [`${title(kind, name)} of ${bird}`, { bird, kind, work: id }];
+  const canRetry = next_attempt_ms !== null || waits_for === "a few seconds" || kind === "inbox";
+  const what = `${title(kind, name)} of ${bird}`;
+  // A row of the inbox may have a name that no bird can have.
+  const body = kind === "inbox" ? { kind, work: id } : { bird, kind, work: id };
   return [canRetry && actionButton("Retry", what, "It is tried now.", body), actionButton("Drop", what, DROPS[kind], body)];
 }
 

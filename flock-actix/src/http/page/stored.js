@@ -1,9 +1,20 @@
-// What the store keeps about a bird: its state, its map and its outbox.
+// What the store keeps about a bird: its state, its maps, its logs and its outbox.
 
 import { html, remark, table } from "./dom.js";
 import { birdLink, number, size } from "./format.js";
 
 const json = (value) => html("pre", { tabindex: 0 }, JSON.stringify(value, null, 2));
+
+const ITEMS = [
+  ["Position", (it) => number(it.position), "number"],
+  ["Item", (it) => html("code", {}, JSON.stringify(it.value))],
+];
+
+const logParts = ({ name, length, newest }) => [
+  html("h2", {}, `Log ${name}: ${number(length)} ${length === 1 ? "item" : "items"}`),
+  newest.length > 0 && table(ITEMS, newest),
+  newest.length < length && remark("These are its newest items."),
+];
 
 export function storedParts({ stored, store_error }) {
   if (store_error) return [html("h2", {}, "Stored state"), remark(`It can't be read: ${store_error}.`)];
@@ -26,6 +37,7 @@ export function storedParts({ stored, store_error }) {
     stored.withheld ? remark(`It isn't shown: ${stored.withheld}.`) : hasState && json(stored.state),
     stored.entries && html("h2", {}, stored.more_entries ? `Map: ${stored.entries.length} of its entries` : "Map"),
     stored.entries && (stored.entries.length ? table(entries, stored.entries) : remark("It is empty.")),
+    ...(stored.logs ?? []).flatMap(logParts),
     stored.outbox_messages > 0 && html("h2", {}, `Outbox: ${number(stored.outbox_messages)} on the way`),
     stored.outbox_messages > 0 && table(outbox, stored.outbox),
   ];

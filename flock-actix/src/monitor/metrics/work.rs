@@ -1,4 +1,4 @@
-//! The metrics of jobs, of work that fails, and of flagged birds.
+//! The metrics of jobs, of the inbox, of work that fails, and of flagged birds.
 
 use std::fmt;
 use std::sync::atomic::Ordering::Relaxed;
@@ -37,6 +37,23 @@ pub(super) fn write(out: &mut Writer<'_>, plane: &DataPlane, storage: &Storage) 
     out.gauges("waiting_jobs", "Jobs in this nest's share that wait for a slot.", ["type"], rows)?;
     let now = storage.clocks.system_time();
     let age = |since: Option<i64>| since.map_or(0.0, |it| span(now - it).as_secs_f64());
+    let inbox = storage.inbox.survey();
+    let rows = [(["waiting"], inbox.rows - inbox.failing), (["failing"], inbox.failing)];
+    out.gauges(
+        "inbox_rows",
+        "Rows in the inbox. Only the nest that reads it counts them.",
+        ["state"],
+        rows,
+    )?;
+    let help = "How long the oldest row has been in the inbox.";
+    out.gauges("oldest_inbox_row_seconds", help, [], [([], age(inbox.oldest))])?;
+    let delivered = [([], storage.inbox.delivered.load(Relaxed))];
+    out.counters(
+        "inbox_rows_delivered",
+        "Rows of the inbox that this nest has delivered.",
+        [],
+        delivered,
+    )?;
     let rows = types.iter().flat_map(|(name, all)| {
         let running = all.iter().flat_map(|it| it.running()).map(|(_, since)| since).min();
         let waiting = backlogs.get(*name).and_then(|it| Some(it.oldest.as_ref()?.0));

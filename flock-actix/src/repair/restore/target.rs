@@ -8,9 +8,10 @@ use flock_proto::{BirdName, SpeciesId};
 use crate::durable::format::copies::read::Copies;
 use crate::durable::format::copies::{Content, Head, Part, Reason};
 use crate::durable::format::effects::{Effects, Since};
-use crate::durable::format::key_space::KeySpace;
+use crate::durable::format::key_space::{KeySpace, is_item};
 use crate::durable::format::receipts::FROM_BIRDS;
 use crate::durable::format::record::{FORMAT, Record, WITH_NAMED_MAPS};
+use crate::durable::logs::orphans;
 use crate::durable::signals::rewrite::Rewrite;
 use crate::durable::storage::Storage;
 use crate::durable::storage::version::Version;
@@ -29,6 +30,9 @@ const COMES_BACK: &str = "The bird doesn't exist. It comes back with the export'
                           reminders, and without jobs and messages. `delete` undoes that.";
 const IS_DAMAGED: &str = "The bird's record is damaged, so its jobs and messages are lost. It gets \
                           the export's arguments and reminders.";
+const WITHOUT_LOGS: &str =
+    "Its logs are empty. `flockctl store import` into another store brings their items back.";
+const LOGS_STAY: &str = "The bird's logs stay as they are, because a restore rewrites no history.";
 const DAMAGED_AGAIN: &str = "The bird's record becomes the damaged one again.";
 
 /// What the store has under the name.
@@ -143,7 +147,8 @@ impl Source {
             return Err(Refusal::Invalid("the export's species, or one of its keys".into()));
         }
         // Entries may be left from an earlier bird.
-        let entries = entries.into_iter().filter(|_| record.has_map).map(|(key, it)| (key.0, it.0));
+        let entries = entries.into_iter().map(|(key, it)| (key.0, it.0));
+        let entries = entries.filter(|(key, _)| record.has_map && !is_item(key));
         let content = Content { state: record.state.clone(), entries: entries.collect() };
         let status = if is_stopped { Status::Stopped } else { Status::Live };
         let receipts = receipts.into_iter().map(|it| it.0).collect();
@@ -183,14 +188,20 @@ impl Source {
             effects = Since::Unknown;
         }
         let (record, notes) = match &now.record {
-            Some(own) => (own.clone(), Vec::new()),
+            Some(own) => (own.clone(), notes_on_logs(own)),
             None => {
                 // A deleted bird's messages are still on their way.
                 let outbox =
                     now.row.as_ref().and_then(|it| Record::decode(&it.record).ok()?.outbox);
                 let reminders = record.reminders.without_returns();
-                let revived = Record { outbox, reminders, jobs: None, ..Record::clone(record) };
-                (revived, vec![if now.exists() { IS_DAMAGED } else { COMES_BACK }])
+                let mut revived = Record { outbox, reminders, jobs: None, ..Record::clone(record) };
+                let mut notes = vec![if now.exists() { IS_DAMAGED } else { COMES_BACK }];
+                if now.exists() {
+                    orphans::recover(storage, name, &mut revived).await?;
+                } else if !std::mem::take(&mut revived.logs).is_empty() {
+                    notes.push(WITHOUT_LOGS);
+                }
+                (revived, notes)
             }
         };
         let status = now.own_row().map_or(status, |row| row.status);
@@ -199,6 +210,10 @@ impl Source {
         let content = content.clone();
         Ok(Target { species, status, record, content, effects, loses_changes: true, notes })
     }
+}
+
+fn notes_on_logs(record: &Record) -> Vec<&'static str> {
+    Vec::from_iter((!record.logs.is_empty()).then_some(LOGS_STAY))
 }
 
 /// Whether the bird has a receipt for an outbox or an ask. An older build notes these nowhere else.
@@ -219,7 +234,7 @@ impl Target {
         let own = now.record.as_ref().ok_or_else(|| Refusal::Impossible(why.into()))?;
         let mut record = Ok(own.clone());
         let mut content = now.content.clone();
-        let mut notes = Vec::new();
+        let mut notes = notes_on_logs(own);
         for part in parts.iter().cloned() {
             match part {
                 Part::State(state) => content.state = state,

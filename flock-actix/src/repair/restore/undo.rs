@@ -9,6 +9,7 @@ use crate::delivery::DataPlane;
 use crate::delivery::species::wire_name;
 use crate::durable::format::copies::read::Copies;
 use crate::durable::format::copies::{Content, Head, Part, Reason};
+use crate::durable::format::key_space::is_item;
 use crate::durable::format::record::Record;
 use crate::durable::storage::Storage;
 use crate::error::RequestError;
@@ -158,7 +159,7 @@ impl Undo {
         let record = Record::decode(&row.record).map_err(Refusal::Impossible)?;
         let entries = match entries {
             _ if !record.has_map => Vec::new(),
-            Some(entries) => entries,
+            Some(entries) => entries.into_iter().filter(|(key, _)| !is_item(key)).collect(),
             None => storage.reads.pages(name).await?,
         };
         Ok(Content { state: record.state, entries: entries.into_iter().collect() })

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::store::conformance::CHECK_LIMIT;
 use crate::store::conformance::queries::pause;
 use crate::store::conformance::trial::{Trial, Verdict, row, same, same_list};
-use crate::store::{Bounds, Capabilities, Changes, Receipt, Row, Status, Write};
+use crate::store::{Bounds, Capabilities, Changes, LOG_KEYS, Receipt, Row, Status, Write};
 
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
@@ -86,6 +86,32 @@ pub(super) async fn a_store_with_named_maps_clears_ranges_and_takes_long_keys(
     }
     same_list("the entries after a refused write", entries(&trial, "b").await?, &old)?;
     same_list("the entries of another bird", entries(&trial, "c").await?, &old)
+}
+
+pub(super) async fn a_store_with_logs_keeps_their_items_until_they_are_trash(
+    trial: Trial,
+) -> Verdict {
+    if !trial.reader().capabilities().contains(Capabilities::LOGS) {
+        return Ok(());
+    }
+    let key = |number: u16| Bytes::from([LOG_KEYS, &number.to_be_bytes()].concat());
+    let items: Vec<_> = (0..700).map(|number| (key(number), bytes("item"))).collect();
+    let mut first = put("k", "entry");
+    first.entries.extend(items.iter().map(|(key, value)| (key.clone(), Some(value.clone()))));
+    trial.commit(&["a", "b"].map(|name| write(name, None, 1, first.clone()))).await?;
+
+    let trashed_ranges = vec![key(1)..key(699)];
+    let second = Changes { clears_entries: true, trashed_ranges, ..Changes::default() };
+    trial.commit(&[write("b", Some(7), 2, second.clone()), write("a", Some(1), 2, second)]).await?;
+    let begun = Instant::now();
+    while entries(&trial, "a").await?.len() > 2 {
+        trial.writer().expire(&trial.flock, YEAR).await?;
+        pause(begun, "the trash stays").await?;
+    }
+    let left = [items[0].clone(), items[699].clone()];
+    same_list("the items beside a trashed range", entries(&trial, "a").await?, &left)?;
+    let refused = entries(&trial, "b").await?;
+    same("the first items after a refused write", refused.get(1..9), Some(&items[..8]))
 }
 
 pub(super) async fn entries_come_in_pages_in_the_order_of_their_bytes(trial: Trial) -> Verdict {

@@ -11,6 +11,7 @@ use tokio::time::timeout;
 use crate::runtime::lock;
 use crate::store::conformance::trial::{SPECIES, row};
 use crate::store::conformance::{CHECK_LIMIT, Failures};
+use crate::store::inbox::InboxStore;
 use crate::store::memory::MemoryStore;
 use crate::store::views::ViewStore;
 use crate::store::{
@@ -62,6 +63,7 @@ pub async fn check_wrapper<S: Store>(
     try_out!(species(FLOCK).await);
     try_out!(capabilities());
     try_out!(views());
+    try_out!(inbox());
     try_out!(warning());
     try_out!(reconnects());
     if failures.is_empty() { Ok(()) } else { Err(Failures(failures)) }
@@ -114,6 +116,7 @@ impl Store for WatchedStore {
         fn expire<'a>(flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()>;
         fn capabilities() -> Capabilities;
         fn views() -> Option<&dyn ViewStore>;
+        fn inbox() -> Option<&dyn InboxStore>;
         fn warning() -> Option<String>;
         fn reconnects() -> u64;
     }

@@ -1,8 +1,10 @@
 //! Views in the store in memory.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
+use bytes::Bytes;
 use flock_proto::BirdName;
 use tokio::time::Instant;
 
@@ -35,6 +37,12 @@ struct StoredGap {
 impl Views {
     fn get(&mut self, id: ViewId) -> Option<&mut View> {
         self.0.iter_mut().find(|it| it.listed.id == id)
+    }
+
+    pub(super) fn trash(&mut self, name: &BirdName, ranges: &[Range<Bytes>]) {
+        for rows in self.0.iter_mut().filter_map(|view| view.rows.get_mut(name)) {
+            ranges.iter().for_each(|range| rows.retain(|source, _| !range.contains(source)));
+        }
     }
 
     pub(super) fn on_written(

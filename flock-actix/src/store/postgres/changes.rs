@@ -1,8 +1,21 @@
-//! The arguments of the function `flock_change`: the changes of a commit, as columns.
+//! The changes of a commit as columns, and the calls of the functions that apply them.
 
-use tokio_postgres::types::{ToSql, Type};
+use std::ops::Range;
 
-use crate::store::{Status, Write};
+use bytes::Bytes;
+use tokio_postgres::types::Type;
+
+use crate::store::postgres::schema::Functions;
+use crate::store::postgres::views::arguments::{Arguments, append};
+use crate::store::sql::TRASHED_AT_ONCE;
+use crate::store::{LOG_KEYS, Status, Write};
+
+/// What a nest has found in the database.
+#[derive(Clone, Copy)]
+pub(super) struct Schema {
+    pub(super) functions: Functions,
+    pub(super) has_views: bool,
+}
 
 #[derive(Default)]
 pub(super) struct Columns<'a> {
@@ -15,27 +28,53 @@ pub(super) struct Columns<'a> {
     receipt_keys: Vec<&'a [u8]>,
     receipt_values: Vec<&'a [u8]>,
     receipt_lives: Vec<f64>,
-    ranges: Birds<'a>,
-    range_starts: Vec<&'a [u8]>,
-    range_ends: Vec<&'a [u8]>,
+    cleared_ranges: Ranges<'a>,
+    trashed_ranges: Ranges<'a>,
+    /// The birds that `flock_add_trash` removes from the views.
+    deleted: Birds<'a>,
+    /// For each row of the inbox, the position of its write, its number and its key.
+    taken: (Vec<i64>, Vec<i64>, Vec<&'a [u8]>),
 }
 
 /// For each change, the position of its write, counted from 1, and the bird's name.
 type Birds<'a> = (Vec<i64>, Vec<&'a str>);
 
+#[derive(Default)]
+struct Ranges<'a> {
+    birds: Birds<'a>,
+    starts: Vec<&'a [u8]>,
+    ends: Vec<&'a [u8]>,
+}
+
+impl Schema {
+    pub(super) fn has_trash(self) -> bool {
+        self.functions >= Functions::ForLogs
+    }
+
+    /// Begins the names of the functions for a commit.
+    pub(super) fn prefix(self) -> &'static str {
+        if self.functions >= Functions::ForBatches { "flock_try" } else { "flock" }
+    }
+}
+
 impl<'a> Columns<'a> {
-    /// Returns `None` if `flock_commit` alone does all that these writes need.
-    pub(super) fn of(writes: impl Iterator<Item = &'a Write>) -> Option<Self> {
+    pub(super) fn of(writes: impl Iterator<Item = &'a Write>, schema: Schema) -> Self {
         let mut all = Self::default();
-        for (place, write) in (1..).zip(writes) {
-            let (bird, changes) = ((place, write.row.name.as_str()), &write.changes);
-            let is_kept = write.row.status == Status::Deleted && !write.row.is_spent_marker();
-            all.kept.extend(is_kept.then_some(bird));
-            all.cleared.extend(changes.clears_entries.then_some(bird));
-            for range in &changes.cleared_ranges {
-                all.ranges.extend([bird]);
-                all.range_starts.push(&range.start);
-                all.range_ends.push(&range.end);
+        for (place, Write { row, changes, .. }) in (1..).zip(writes) {
+            let bird = (place, row.name.as_str());
+            let is_deleted = row.status == Status::Deleted;
+            all.kept.extend((is_deleted && !row.is_spent_marker()).then_some(bird));
+            all.cleared_ranges.add_all(bird, &changes.cleared_ranges);
+            if schema.has_trash() {
+                if changes.clears_entries {
+                    all.cleared_ranges.add(bird, &[], LOG_KEYS);
+                }
+                all.trashed_ranges.add_all(bird, &changes.trashed_ranges);
+                all.deleted.extend((is_deleted && schema.has_views).then_some(bird));
+            } else {
+                // Only a deletion trashes anything here, for a nest whose user lacks the rights for logs.
+                let clears = changes.clears_entries || !changes.trashed_ranges.is_empty();
+                all.cleared.extend(clears.then_some(bird));
             }
             for (key, value) in &changes.entries {
                 all.entries.extend([bird]);
@@ -48,26 +87,51 @@ impl<'a> Columns<'a> {
                 all.receipt_values.push(&receipt.value);
                 all.receipt_lives.push(receipt.life.as_secs_f64());
             }
+            all.taken.extend(changes.taken_rows.iter().map(|id| (place, id.number, &id.key[..])));
         }
-        let kinds = [&all.kept, &all.cleared, &all.entries, &all.receipts, &all.ranges];
-        kinds.iter().any(|(places, _)| !places.is_empty()).then_some(all)
+        all
     }
 
-    /// The arguments of `flock_clear`, if there are ranges to clear.
-    pub(super) fn ranges(&self) -> Option<[(&(dyn ToSql + Sync), Type); 4]> {
-        if self.range_starts.is_empty() {
-            return None;
+    /// Wraps the expression for the accepted positions in each call that has work to do. `all` begins with
+    /// the flock, and gets the other arguments.
+    pub(super) fn around<'v>(
+        &'v self,
+        mut sql: String,
+        prefix: &str,
+        all: &mut Arguments<'v>,
+    ) -> String {
+        let mut wrap = |function: &str, own: Arguments<'v>| {
+            sql = format!("{function}($1, {sql}{})", append(all, own));
+        };
+        if !self.cleared_ranges.starts.is_empty() {
+            wrap(&format!("{prefix}_clear"), self.cleared_ranges.values());
         }
-        Some([
-            (&self.ranges.0, Type::INT8_ARRAY),
-            (&self.ranges.1, Type::TEXT_ARRAY),
-            (&self.range_starts, Type::BYTEA_ARRAY),
-            (&self.range_ends, Type::BYTEA_ARRAY),
-        ])
+        let changed = [&self.kept, &self.cleared, &self.entries, &self.receipts];
+        if changed.iter().any(|(places, _)| !places.is_empty()) {
+            wrap(&format!("{prefix}_change"), self.values());
+        }
+        if !self.trashed_ranges.starts.is_empty() || !self.deleted.0.is_empty() {
+            let mut own = self.trashed_ranges.values();
+            own.push((&self.deleted.0, Type::INT8_ARRAY));
+            own.push((&self.deleted.1, Type::TEXT_ARRAY));
+            own.push((&TRASHED_AT_ONCE, Type::INT8));
+            wrap("flock_add_trash", own);
+        }
+        if !self.taken.0.is_empty() {
+            let (places, numbers, keys) = &self.taken;
+            let own: Arguments<'v> = vec![
+                (places, Type::INT8_ARRAY),
+                (numbers, Type::INT8_ARRAY),
+                (keys, Type::BYTEA_ARRAY),
+            ];
+            wrap("flock_inbox_take", own);
+        }
+        sql
     }
 
-    pub(super) fn values(&self) -> [(&(dyn ToSql + Sync), Type); 13] {
-        [
+    /// The arguments of `flock_change`.
+    fn values(&self) -> Arguments<'_> {
+        vec![
             (&self.kept.0, Type::INT8_ARRAY),
             (&self.kept.1, Type::TEXT_ARRAY),
             (&self.cleared.0, Type::INT8_ARRAY),
@@ -81,6 +145,27 @@ impl<'a> Columns<'a> {
             (&self.receipt_keys, Type::BYTEA_ARRAY),
             (&self.receipt_values, Type::BYTEA_ARRAY),
             (&self.receipt_lives, Type::FLOAT8_ARRAY),
+        ]
+    }
+}
+
+impl<'a> Ranges<'a> {
+    fn add(&mut self, bird: (i64, &'a str), start: &'a [u8], end: &'a [u8]) {
+        self.birds.extend([bird]);
+        self.starts.push(start);
+        self.ends.push(end);
+    }
+
+    fn add_all(&mut self, bird: (i64, &'a str), ranges: &'a [Range<Bytes>]) {
+        ranges.iter().for_each(|it| self.add(bird, &it.start, &it.end));
+    }
+
+    fn values(&self) -> Arguments<'_> {
+        vec![
+            (&self.birds.0, Type::INT8_ARRAY),
+            (&self.birds.1, Type::TEXT_ARRAY),
+            (&self.starts, Type::BYTEA_ARRAY),
+            (&self.ends, Type::BYTEA_ARRAY),
         ]
     }
 }

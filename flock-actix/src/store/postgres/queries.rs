@@ -6,15 +6,15 @@ use flock_proto::BirdName;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, SimpleQueryMessage};
 
-use crate::store::postgres::changes::Columns;
+use crate::store::postgres::changes::{Columns, Schema};
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::holders::{self, Obstacle};
 use crate::store::postgres::schema::Functions;
 use crate::store::postgres::views::arguments::Commit;
 use crate::store::postgres::{access, locks};
 use crate::store::sql::{
-    EXPIRED_AT_ONCE, age, damaged, integer, page_start, parse_name, parse_status, select_species,
-    status_text,
+    EXPIRED_AT_ONCE, SWEPT_AT_ONCE, age, damaged, integer, page_start, parse_name, parse_status,
+    select_species, status_text,
 };
 use crate::store::{DueQuery, ListedBird, ListedNest, NestRow, Row, StoreError, WakeUp, Write};
 
@@ -34,8 +34,7 @@ pub(super) async fn commit(
     flock: &str,
     writes: &[Write],
 ) -> Result<Vec<bool>, Failure> {
-    let prefix = if functions >= Functions::ForBatches { "flock_try" } else { "flock" };
-    match write(db, (prefix, has_views), flock, writes).await {
+    match write(db, Schema { functions, has_views }, flock, writes).await {
         Err(failure) if failure.is_lock_timeout() => {
             let Ok(birds) = locks::locked_birds((db, has_views), flock, writes).await else {
                 return Err(failure);
@@ -50,10 +49,9 @@ pub(super) async fn commit(
     }
 }
 
-/// `prefix` begins the names of the functions.
 async fn write(
     db: &Client,
-    (prefix, has_views): (&str, bool),
+    schema: Schema,
     flock: &str,
     writes: &[Write],
 ) -> Result<Vec<bool>, Failure> {
@@ -71,21 +69,15 @@ async fn write(
         (&column(&sorted, |(_, it)| it.row.wake_at), Type::INT8_ARRAY),
         (&column(&sorted, |(_, it)| &it.row.record[..]), Type::BYTEA_ARRAY),
     ];
-    let changes = Columns::of(sorted.iter().map(|(_, write)| *write));
-    let views = has_views.then(|| Commit::of(sorted.iter().map(|(_, write)| *write)));
-    let mut values: Vec<_> =
-        values.iter().cloned().chain(changes.iter().flat_map(Columns::values)).collect();
-    let first = if has_views { Commit::FLOCK } else { "$1" };
+    let in_order = || sorted.iter().map(|(_, write)| *write);
+    let changes = Columns::of(in_order(), schema);
+    let views = schema.has_views.then(|| Commit::of(in_order(), schema.has_trash()));
+    let mut values = values.to_vec();
+    let first = if schema.has_views { Commit::FLOCK } else { "$1" };
+    let prefix = schema.prefix();
     // One row, so that the answer fits into the socket's buffer even if the nest freezes.
-    let mut sql = format!("ARRAY(SELECT {prefix}_commit({first}, $2, $3, $4, $5, $6, $7, $8, $9))");
-    if let Some(ranges) = changes.as_ref().and_then(Columns::ranges) {
-        values.extend(ranges);
-        sql = format!("{prefix}_clear($1, {sql}, $23, $24, $25, $26)");
-    }
-    if changes.is_some() {
-        let columns = "$10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20, $21, $22";
-        sql = format!("{prefix}_change($1, {sql}, {columns})");
-    }
+    let sql = format!("ARRAY(SELECT {prefix}_commit({first}, $2, $3, $4, $5, $6, $7, $8, $9))");
+    let sql = changes.around(sql, prefix, &mut values);
     let sql = match &views {
         Some(views) => views.query(&sql, &mut values),
         None => format!("SELECT {sql}"),
@@ -244,21 +236,26 @@ pub(super) async fn nests(db: &Client, flock: &str) -> Result<Vec<ListedNest>, F
     .await
 }
 
-/// Returns how many deletion markers it has removed, or how many receipts if those were more.
+/// Returns whether rows may be left.
 pub(super) async fn expire(
-    db: &Client,
+    (db, functions): (&Client, Functions),
     flock: &str,
     older_than: Duration,
-) -> Result<usize, Failure> {
-    let sql = "SELECT greatest(flock_expire($1, make_interval(secs => $2), $3),
-                               flock_expire_receipts($1, $3))";
+) -> Result<bool, Failure> {
+    let sql = "SELECT $3 = greatest(flock_expire($1, make_interval(secs => $2), $3),
+                                    flock_expire_receipts($1, $3))";
     let values: &Values<'_> = &[
         (&flock, Type::TEXT),
         (&older_than.min(A_THOUSAND_YEARS).as_secs_f64(), Type::FLOAT8),
         (&i64::from(EXPIRED_AT_ONCE), Type::INT8),
     ];
-    let removed: i64 = db.query_typed_one(sql, values).await?.try_get(0)?;
-    Ok(removed.try_into().unwrap_or(0))
+    let has_more: bool = db.query_typed_one(sql, values).await?.try_get(0)?;
+    if functions < Functions::ForLogs {
+        return Ok(has_more);
+    }
+    // A transaction of its own, so that it holds a bird's lock for no longer than it must.
+    let values: &Values<'_> = &[(&flock, Type::TEXT), (&SWEPT_AT_ONCE, Type::INT8)];
+    Ok(db.query_typed_one("SELECT flock_sweep($1, $2)", values).await?.try_get(0)? || has_more)
 }
 
 pub(super) async fn select<T>(

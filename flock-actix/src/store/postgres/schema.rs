@@ -42,6 +42,14 @@ const TRY_BATCHES: &str = "
 
 const TRY_LISTING: &str = "SELECT flock_list_receipts('', '', '', '', 0)";
 
+const TRY_TRASHING: &str = "
+    SELECT flock_add_trash('', '{}', '{}', '{}', '{}', '{}', '{}', '{}', 0), flock_trash_first('', '', '', '', 0),
+        flock_sweep('', 0), flock_read_without_trash('', 0, '', '', 0, false)
+    LIMIT 0;
+    INSERT INTO flock_trash SELECT * FROM flock_trash WHERE false;
+    UPDATE flock_trash SET low = '' WHERE false;
+    DELETE FROM flock_trash WHERE false";
+
 /// Fails if any schema has the tables. The lock orders users who start together; its key is "Flck".
 const ONLY_THE_FIRST: &str = "
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
@@ -65,6 +73,7 @@ pub(super) enum Functions {
     ForNamedMaps,
     ForBatches,
     ForCopies,
+    ForLogs,
 }
 
 pub(super) async fn check_server(db: &Client, must_write: bool) -> Result<(), Failure> {
@@ -122,12 +131,21 @@ pub(super) async fn find_for_reading(db: &Client) -> Result<Functions, Failure> 
     if !has_tables(db).await? {
         return Err(no_store().into());
     }
+    if can_read(db, "flock_trash").await? {
+        return Ok(Functions::ForLogs);
+    }
     match can_call(db, "flock_preview", "SELECT flock_preview('', '{}', 0, 0) LIMIT 0").await {
         Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
             Ok(Functions::Required)
         }
         exists => Ok(if exists? { Functions::ForBatches } else { Functions::Required }),
     }
+}
+
+/// Whether the table exists, and this user may read it.
+pub(super) async fn can_read(db: &Client, table: &str) -> Result<bool, Failure> {
+    let sql = "SELECT has_table_privilege(to_regclass($1), 'SELECT') IS TRUE";
+    Ok(db.query_typed_one(sql, &[(&table, Type::TEXT)]).await?.try_get(0)?)
 }
 
 /// Creates what is optional. A user who may not do so keeps all that version 0.1.2 can do.
@@ -141,6 +159,7 @@ async fn extend(db: &Client) -> Result<Functions, Failure> {
             "flock_list_receipts",
             TRY_LISTING,
         ),
+        (Functions::ForLogs, include_str!("schema-trash.sql"), "flock_sweep", TRY_TRASHING),
     ];
     let mut found = Functions::Required;
     for (functions, sql, name, trial) in steps {

@@ -7,6 +7,7 @@ mod views;
 use std::time::Duration;
 
 use bytes::Bytes;
+use tokio_postgres::Client;
 use tokio_postgres::types::Type;
 
 use crate::store::credentials::Credentials;
@@ -14,9 +15,9 @@ use crate::store::items::{Item, PAGE, PAGE_BYTES, Piece, RUNNING_FOR, Table};
 use crate::store::postgres::connection::{Connection, Dialer, Purpose};
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::queries::{Values, column, select};
-use crate::store::postgres::schema;
 use crate::store::postgres::transfer::views::Views;
 use crate::store::postgres::views::catalog;
+use crate::store::postgres::{inbox, schema};
 use crate::store::sql::{parse_name, parse_status, status_text};
 use crate::store::{Row, StoreError};
 
@@ -51,6 +52,8 @@ pub(in crate::store) struct Transaction {
     warnings: Vec<String>,
     /// Whether the transfer includes the tables of views.
     has_views: bool,
+    /// Whether the snapshot has trash, which an export leaves out.
+    has_trash: bool,
     is_on_standby: bool,
 }
 
@@ -83,6 +86,7 @@ impl Transaction {
             Views::LeftOut { why } => this.warnings.push(why.into()),
             Views::Absent => {}
         }
+        this.has_trash = !writes && this.run(has_trash(&db)).await?;
         Ok(this)
     }
 
@@ -97,8 +101,14 @@ impl Transaction {
         let connection = connected.map_err(|error| error.of(dialer.settings()))?;
         let db = connection.client();
         let warnings = dialer.settings().warnings.clone();
-        let mut this =
-            Self { connection, dialer, warnings, has_views: false, is_on_standby: false };
+        let mut this = Self {
+            connection,
+            dialer,
+            warnings,
+            has_views: false,
+            has_trash: false,
+            is_on_standby: false,
+        };
         let ask =
             async { Ok(db.query_typed_one("SELECT pg_is_in_recovery()", &[]).await?.try_get(0)?) };
         this.is_on_standby = this.run(ask).await?;
@@ -108,6 +118,10 @@ impl Transaction {
 
     pub(in crate::store) fn warnings(&self) -> &[String] {
         &self.warnings
+    }
+
+    pub(in crate::store) async fn create_inbox(&self, flock: &str) -> Result<(), StoreError> {
+        self.run(inbox::create(&self.connection.client(), flock)).await
     }
 
     pub(in crate::store) async fn count(
@@ -123,7 +137,7 @@ impl Transaction {
             if !db.query_typed_one(&exists, &[]).await?.try_get::<_, bool>(0)? {
                 return Ok(Vec::new());
             }
-            let sql = table.count_query();
+            let sql = table.count_query(self.has_trash);
             select(&db, &sql, &[], |row| Ok((row.try_get(0)?, row.try_get(1)?))).await
         })
         .await
@@ -145,17 +159,25 @@ impl Transaction {
         after: Option<&Item>,
     ) -> Result<Vec<Item>, StoreError> {
         let (name, key) = after.map_or(("", &[][..]), Item::key);
+        let db = self.connection.client();
+        let kept = table.without_trash(self.has_trash);
         let sql = match table {
+            Table::Inbox => {
+                let source = format!("flock_inbox WHERE flock = $1 AND id > $2 ORDER BY id LIMIT {PAGE}");
+                let values: &Values<'_> = &[(&flock, Type::TEXT), (&Item::inbox_key(after), Type::INT8)];
+                let rows = self.run(inbox::rows(&db, &source, values)).await?;
+                return Ok(rows.into_iter().map(Item::InboxRow).collect());
+            }
             Table::Views | Table::ViewRows | Table::ViewGaps => {
-                return self.run(views::read(&self.connection.client(), flock, table, after)).await;
+                return self.run(views::read(&db, flock, table, &kept, after)).await;
             }
             Table::Birds => {
                 "SELECT name, record AS value, species, stamp, status, wake_at FROM flock_birds
                  WHERE flock = $1 AND name > $2 ORDER BY name LIMIT $4"
             }
             Table::Entries => {
-                "SELECT name, value, key FROM flock_entries
-                 WHERE flock = $1 AND (name, key) > ($2, $3) ORDER BY name, key LIMIT $4"
+                &format!("SELECT name, value, key FROM flock_entries AS r
+                 WHERE flock = $1 AND (name, key) > ($2, $3) AND {kept} ORDER BY name, key LIMIT $4")
             }
             Table::Receipts => {
                 "SELECT name, value, key, (extract(epoch FROM expires_at) * 1000000)::bigint
@@ -170,7 +192,7 @@ impl Transaction {
                  SELECT *, sum(octet_length(value)) OVER (ROWS UNBOUNDED PRECEDING) AS bytes FROM ({sql}) AS page
              ) AS page WHERE bytes - octet_length(value) < {PAGE_BYTES}"
         );
-        self.run(select(&self.connection.client(), &sql, values, |row| item(table, row))).await
+        self.run(select(&db, &sql, values, |row| item(table, row))).await
     }
 
     /// Returns the names that have no row.
@@ -199,6 +221,7 @@ impl Transaction {
                 Item::Bird(row) => birds.push(row),
                 Item::Entry(piece) => entries.push((piece, 0)),
                 Item::Receipt(piece, expires_at) => receipts.push((piece, *expires_at)),
+                Item::InboxRow(_) => return self.run(self.add_inbox_rows(flock, items)).await,
                 Item::View(_) | Item::ViewRow(_) | Item::ViewGap(_) => {
                     return self.run(views::write(&db, flock, items)).await;
                 }
@@ -243,6 +266,31 @@ impl Transaction {
         Ok(self.connection.client().execute_typed(sql, values).await?)
     }
 
+    async fn add_inbox_rows(&self, flock: &str, items: &[Item]) -> Result<u64, Failure> {
+        let rows = items
+            .iter()
+            .filter_map(|it| if let Item::InboxRow(row) = it { Some(row) } else { None });
+        let rows: &[_] = &rows.collect::<Vec<_>>();
+        let sql = "
+            INSERT INTO flock_inbox (flock, bird, method, args, key, inserted_at, error, failures)
+            SELECT $1, bird, method, args, key, timestamptz 'epoch' + micros * interval '1 microsecond', error, failures
+            FROM unnest($2, $3, $4, $5, $6, $7, $8) AS u (bird, method, args, key, micros, error, failures)";
+        let values: &Values<'_> = &[
+            (&flock, Type::TEXT),
+            (&column(rows, |it| &it.bird), Type::TEXT_ARRAY),
+            (&column(rows, |it| &it.method), Type::TEXT_ARRAY),
+            (&column(rows, |it| &it.args), Type::TEXT_ARRAY),
+            (&column(rows, |it| &it.id.key[..]), Type::BYTEA_ARRAY),
+            (&column(rows, |it| it.inserted_at), Type::INT8_ARRAY),
+            (&column(rows, |it| it.setback.as_ref().map(|it| &it.error)), Type::TEXT_ARRAY),
+            (
+                &column(rows, |it| it.setback.as_ref().map_or(0, |it| i64::from(it.failures))),
+                Type::INT8_ARRAY,
+            ),
+        ];
+        Ok(self.connection.client().execute_typed(sql, values).await?)
+    }
+
     async fn add_pieces(
         &self,
         sql: &str,
@@ -279,6 +327,14 @@ impl Transaction {
             }
         })
     }
+}
+
+/// A user from before the table needs no right on it, unless a log has ever left trash there.
+async fn has_trash(db: &Client) -> Result<bool, Failure> {
+    let sql = "SELECT (pg_relation_size(to_regclass('flock_trash')) > 0) IS TRUE";
+    let was_used: bool = db.query_typed_one(sql, &[]).await?.try_get(0)?;
+    let sql = "SELECT EXISTS (SELECT FROM flock_trash)";
+    Ok(was_used && db.query_typed_one(sql, &[]).await?.try_get(0)?)
 }
 
 async fn in_time<T>(step: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {

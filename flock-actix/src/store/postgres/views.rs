@@ -25,6 +25,7 @@ use crate::store::postgres::connection::Db;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::pool::Lane;
 use crate::store::postgres::queries::{Values, column, select};
+use crate::store::postgres::schema::Functions;
 use crate::store::postgres::views::arguments::Put;
 use crate::store::sql::{integer, parse_name};
 use crate::store::views::sql::REMOVED_AT_ONCE;
@@ -122,7 +123,14 @@ impl ViewStore for PostgresStore {
     }
 
     fn read<'a>(&'a self, flock: &'a str, wanted: &'a Read) -> StoreFuture<'a, Option<Found>> {
-        self.on_views(Lane::Query, move |db| async move { read(&db, flock, wanted).await })
+        let function = match self.functions() {
+            Functions::ForLogs => "flock_read_without_trash",
+            _ => "flock_view_read",
+        };
+        self.on_views(
+            Lane::Query,
+            move |db| async move { read(&db, function, flock, wanted).await },
+        )
     }
 
     fn columns<'a>(&'a self, _: &'a str, view: ViewId) -> StoreFuture<'a, Option<String>> {
@@ -194,10 +202,15 @@ impl ViewStore for PostgresStore {
     }
 }
 
-async fn read(db: &Client, flock: &str, read: &Read) -> Result<Option<Found>, Failure> {
+async fn read(
+    db: &Client,
+    function: &str,
+    flock: &str,
+    read: &Read,
+) -> Result<Option<Found>, Failure> {
     let most = match read.take {
         Take::First(most) | Take::Last(most) => integer(most),
-        Take::Count => return counts::rows(db, flock, read).await,
+        Take::Count => return counts::rows(db, function, flock, read).await,
     };
     let values: &Values<'_> = &[
         (&flock, Type::TEXT),
@@ -207,8 +220,9 @@ async fn read(db: &Client, flock: &str, read: &Read) -> Result<Option<Found>, Fa
         (&most, Type::INT8),
         (&matches!(read.take, Take::Last(_)), Type::BOOL),
     ];
-    let row =
-        db.query_typed_one("SELECT * FROM flock_view_read($1, $2, $3, $4, $5, $6)", values).await?;
+    let row = db
+        .query_typed_one(&format!("SELECT * FROM {function}($1, $2, $3, $4, $5, $6)"), values)
+        .await?;
     let bytes = |at| row.try_get(at).map(Option::<Vec<Vec<u8>>>::unwrap_or_default);
     let names = row.try_get::<_, Option<Vec<&str>>>(2)?.unwrap_or_default();
     let rows = names.into_iter().zip(bytes(3)?).zip(bytes(4)?).map(|((name, position), value)| {

@@ -8,7 +8,8 @@ use rusqlite::{Connection, OptionalExtension as _};
 
 use crate::store::sql::{EXPIRED_AT_ONCE, integer};
 use crate::store::sqlite::failure::Failure;
-use crate::store::{Bounds, Changes, Receipt};
+use crate::store::sqlite::{inbox, trash};
+use crate::store::{Bounds, Changes, LOG_KEYS, Receipt};
 
 pub(super) fn apply(
     db: &Connection,
@@ -17,9 +18,11 @@ pub(super) fn apply(
     now: i64,
 ) -> Result<(), Failure> {
     if changes.clears_entries {
-        let sql = "DELETE FROM flock_entries WHERE flock = ?1 AND name = ?2";
-        db.prepare_cached(sql)?.execute((flock, name))?;
+        let sql = "DELETE FROM flock_entries WHERE flock = ?1 AND name = ?2 AND key < ?3";
+        db.prepare_cached(sql)?.execute((flock, name, LOG_KEYS))?;
     }
+    changes.trashed_ranges.iter().try_for_each(|range| trash::add(db, (flock, name), range))?;
+    changes.taken_rows.iter().try_for_each(|id| inbox::take(db, id))?;
     for range in &changes.cleared_ranges {
         let sql =
             "DELETE FROM flock_entries WHERE flock = ?1 AND name = ?2 AND key >= ?3 AND key < ?4";

@@ -145,15 +145,16 @@ pub(super) fn nests(db: &Connection, flock: &str) -> Result<Vec<ListedNest>, Fai
     })
 }
 
-/// Returns how many deletion markers it has removed, or how many receipts if those were more.
-pub(super) fn expire(db: &Connection, flock: &str, older_than: Duration) -> Result<usize, Failure> {
+/// Returns whether rows may be left.
+pub(super) fn expire(db: &Connection, flock: &str, older_than: Duration) -> Result<bool, Failure> {
     let before = now().saturating_sub(integer(older_than.as_micros()));
     db.execute("DELETE FROM flock_nests WHERE flock = ?1 AND announced_at < ?2", (flock, before))?;
     let sql = "
         DELETE FROM flock_birds WHERE rowid IN (
             SELECT rowid FROM flock_birds INDEXED BY flock_birds_deleted
             WHERE flock = ?1 AND deleted_at < ?2 LIMIT ?3)";
-    Ok(db.execute(sql, (flock, before, EXPIRED_AT_ONCE))?.max(changes::expire(db, flock, now())?))
+    let markers = db.execute(sql, (flock, before, EXPIRED_AT_ONCE))?;
+    Ok(markers.max(changes::expire(db, flock, now())?) == usize::from(EXPIRED_AT_ONCE))
 }
 
 pub(super) fn select<T>(

@@ -56,6 +56,10 @@ pub(super) fn inspect(db: &Connection) -> Result<Content, Failure> {
     }
 }
 
+pub(super) fn has_table(db: &Connection, name: &str) -> Result<bool, Failure> {
+    Ok(db.prepare_cached("SELECT 1 FROM sqlite_schema WHERE name = ?1")?.exists([name])?)
+}
+
 /// Creates the tables that are missing, and returns what the file held before.
 pub(super) fn create(db: &Connection) -> Result<Content, Failure> {
     // Other programs don't take the nests' lock, so only what this transaction sees counts.
@@ -71,6 +75,7 @@ pub(super) fn create(db: &Connection) -> Result<Content, Failure> {
     }
     db.execute_batch(include_str!("schema-2.sql"))?;
     db.execute_batch(include_str!("schema-copies.sql"))?;
+    db.execute_batch(include_str!("schema-trash.sql"))?;
     // SQLite opens a read-only file without complaint. `DELETE` finds that out, and missing tables.
     db.execute_batch(&format!(
         "CREATE TABLE IF NOT EXISTS flock_format (version INTEGER PRIMARY KEY) STRICT;

@@ -10,14 +10,17 @@ use std::fs::File;
 
 use rusqlite::{Connection, params};
 
+use crate::store::inbox::sql::COLUMNS;
 use crate::store::items::{Item, PAGE, PAGE_BYTES, Piece, RUNNING_FOR, Table};
 use crate::store::sql::{integer, parse_name, parse_status, status_text};
 use crate::store::sqlite::database::{Database, Role};
 use crate::store::sqlite::failure::Failure;
 use crate::store::sqlite::location::{Location, refusal};
 use crate::store::sqlite::queries::{INSERT, now, select};
+use crate::store::sqlite::schema::has_table;
 use crate::store::sqlite::transfer::unlocked::Unlocked;
 use crate::store::sqlite::views::catalog;
+use crate::store::sqlite::{inbox, trash};
 use crate::store::{Row, StoreError};
 
 #[derive(Debug)]
@@ -41,17 +44,20 @@ impl Transaction {
         Ok(Self { database, location, unlocked, _lock })
     }
 
+    pub(in crate::store) fn create_inbox(&self, flock: &str) -> Result<(), StoreError> {
+        self.run(|db| inbox::create(db, flock))
+    }
+
     pub(in crate::store) fn count(&self, table: Table) -> Result<Vec<(String, i64)>, StoreError> {
         self.run(|db| {
-            let exists = "SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = ?1)";
             let exists = match table.is_of_views() {
                 true => catalog::has_tables(db)?,
-                false => db.query_row(exists, [table.name()], |row| row.get(0))?,
+                false => has_table(db, table.name())?,
             };
             if !exists {
                 return Ok(Vec::new());
             }
-            let sql = table.count_query();
+            let sql = table.count_query(trash::exists(db)?);
             select(db, &sql, [], |row| Ok((row.get(0)?, row.get(1)?)))
         })
     }
@@ -70,7 +76,16 @@ impl Transaction {
         after: Option<&Item>,
     ) -> Result<Vec<Item>, StoreError> {
         let (name, key) = after.map_or(("", &[][..]), Item::key);
+        let kept = table.without_trash(self.run(trash::exists)?);
         let sql = match table {
+            Table::Inbox => {
+                let sql = format!(
+                    "SELECT {COLUMNS}, inserted_at FROM flock_inbox WHERE +flock = ?1 AND id > ?2
+                     ORDER BY id LIMIT {PAGE}"
+                );
+                let read = |row: &rusqlite::Row<'_>| inbox::row(row).map(Item::InboxRow);
+                return self.run(|db| select(db, &sql, (flock, Item::inbox_key(after)), read));
+            }
             Table::Views | Table::ViewRows | Table::ViewGaps => {
                 return self.run(|db| views::read(db, flock, table, after));
             }
@@ -79,8 +94,8 @@ impl Transaction {
                  WHERE flock = ?1 AND name > ?2 ORDER BY name LIMIT ?4"
             }
             Table::Entries => {
-                "SELECT name, value, key FROM flock_entries
-                 WHERE flock = ?1 AND (name, key) > (?2, ?3) ORDER BY name, key LIMIT ?4"
+                &format!("SELECT name, value, key FROM flock_entries AS r
+                 WHERE flock = ?1 AND (name, key) > (?2, ?3) AND {kept} ORDER BY name, key LIMIT ?4")
             }
             Table::Receipts => {
                 "SELECT name, value, key, expires_at FROM flock_receipts
@@ -173,6 +188,15 @@ fn insert(db: &Connection, flock: &str, item: &Item) -> Result<usize, Failure> {
         Item::View(view) => return views::replace(db, flock, view),
         Item::ViewRow(row) => views::add_row(db, row),
         Item::ViewGap(gap) => views::add_gap(db, gap),
+        Item::InboxRow(row) => {
+            let sql = "INSERT INTO flock_inbox (flock, bird, method, args, key, inserted_at, error, failures)
+                       VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)";
+            let error = row.setback.as_ref().map(|it| &it.error);
+            let failures = row.setback.as_ref().map_or(0, |it| it.failures);
+            let values =
+                (flock, name, &row.method, &row.args, row.id.key, row.inserted_at, error, failures);
+            db.prepare_cached(sql)?.execute(values)
+        }
         Item::Bird(row @ Row { stamp, species, wake_at, record, .. }) => {
             let (status, deleted_at) = (status_text(row.status), row.is_spent_marker().then(now));
             let values =

@@ -13,7 +13,8 @@ use crate::store::views::sql::FORMAT;
 
 const OF_THE_APPLICATION: &str = "
     SELECT 1 FROM sqlite_schema WHERE type = 'trigger' AND tbl_name LIKE 'flock%'
-    AND name NOT IN ('flock_view_insert', 'flock_view_update', 'flock_view_delete', 'flock_remove_copies')";
+    AND name NOT IN ('flock_view_insert', 'flock_view_update', 'flock_view_delete', 'flock_remove_copies')
+    AND name NOT GLOB 'flock_inbox_*_insert'";
 
 /// Call this at the beginning of each transaction that writes, because a trigger can be added at any time.
 pub(super) fn switch(db: &Connection) -> Result<(), Failure> {

@@ -23,6 +23,8 @@ pub struct Declaration {
     pub species: &'static str,
     /// The columns for SQL.
     pub columns: &'static [Column],
+    /// Whether its sources are the items of a log, which can be [trash](crate::store::Changes::trashed_ranges).
+    pub is_of_log: bool,
 }
 
 impl Declaration {

@@ -3,6 +3,7 @@
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::store::StoreError;
+use crate::store::sql::{is_no_trash, name_in_sql};
 use crate::store::views::{Column, ColumnType, Declaration};
 
 /// The number in the table `flock_view_format`.
@@ -47,8 +48,7 @@ impl Dialect {
         flock: &str,
         view: &Declaration,
     ) -> Result<[DatabaseView; 2], StoreError> {
-        let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '_' };
-        let whole: String = format!("{flock}_{}", view.name).chars().map(plain).collect();
+        let whole = name_in_sql(&format!("{flock}_{}", view.name));
         let (partial, id) = (format!("{whole}_partial"), view.id.0);
         if partial.len() > MAX_NAME {
             let text = format!("{partial} has more than {MAX_NAME} bytes. Shorten the view's name");
@@ -63,6 +63,10 @@ impl Dialect {
              'the view {whole} is incomplete; missing birds: ' || max(m.missing) || '; wait, or read {partial}' END \
              FROM flock_view_missing AS m WHERE m.id = {id})"
         ));
+        let flock_of_view = format!("(SELECT flock FROM flock_views WHERE id = {id})");
+        let filter =
+            view.is_of_log.then(|| format!(" AND {}", is_no_trash(&flock_of_view, "r.source")));
+        let filter = filter.unwrap_or_default();
         let mark = format!(
             "Made by Flock: {:016x} ",
             xxh3_64(format!("{flock}\0{}", view.name).as_bytes())
@@ -73,7 +77,10 @@ impl Dialect {
             query: format!("SELECT r.name AS bird{columns} {source}"),
             source,
         };
-        Ok([database_view(whole, format!("{rows} {check}")), database_view(partial, rows)])
+        Ok([
+            database_view(whole, format!("{rows} {check}{filter}")),
+            database_view(partial, format!("{rows}{filter}")),
+        ])
     }
 
     /// The column's expression, with its name. That is an identifier of Rust, and so has no quotes.

@@ -1,4 +1,4 @@
-//! `failing`, `retry` and `drop`: the jobs, reminders, outbox messages and returns that fail.
+//! `failing`, `retry` and `drop`: the jobs, reminders, outbox messages, returns and rows of the inbox that fail.
 
 use serde::Deserialize;
 use serde_json::json;

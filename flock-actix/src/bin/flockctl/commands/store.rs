@@ -1,6 +1,7 @@
 //! `store export` and `store import`, which work on the database and need no nest.
 //!
 //! - `export`, `import`: the two commands.
+//! - `plain`: writes an export for other tools.
 //! - `lines`: the format of an export. `checksums`: the end of each line.
 //! - `input`: reads the lines of a file that may be anything.
 //! - `one_bird`: finds one bird in an export.
@@ -11,6 +12,7 @@ mod import;
 mod input;
 mod lines;
 mod one_bird;
+mod plain;
 
 use std::path::Path;
 
@@ -26,8 +28,9 @@ pub(super) fn run(output: &Output, command: Store) -> Result {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(|why| Code::Refused.because(why))?.block_on(async {
         match command {
-            Store::Export { file, store, flock } => {
-                export::run(output, environment::store(store)?, flock, named(&file)).await
+            Store::Export { file, store, flock, plain } => {
+                let wanted = export::Wanted { flock, is_plain: plain };
+                export::run(output, environment::store(store)?, wanted, named(&file)).await
             }
             Store::Import { file, store, accept_damaged } => {
                 import::run(output, environment::store(store)?, named(&file), accept_damaged).await

@@ -1,10 +1,10 @@
-//! The part of `bird` that shows what the store keeps: the jobs, the state, the map and the outbox.
+//! The part of `bird` that shows what the store keeps: the jobs, the state, the maps, the logs and the outbox.
 
 use serde::Deserialize;
 use serde_json::Value;
 
 use crate::failure::Result;
-use crate::output::{Field, Output, json_line, time};
+use crate::output::{Field, Output, count, json_line, time};
 
 #[derive(Deserialize)]
 pub(super) struct Stored {
@@ -17,6 +17,21 @@ pub(super) struct Stored {
     outbox: Vec<Receiver>,
     #[serde(default)]
     jobs: Vec<Job>,
+    #[serde(default)]
+    logs: Vec<Log>,
+}
+
+#[derive(Deserialize)]
+struct Log {
+    name: String,
+    length: u64,
+    newest: Vec<Item>,
+}
+
+#[derive(Deserialize)]
+struct Item {
+    position: u64,
+    value: Value,
 }
 
 #[derive(Deserialize)]
@@ -95,6 +110,13 @@ impl Stored {
             let name = entries[0].map.as_ref().map(|name| format!(" {name:?}")).unwrap_or_default();
             let part = if self.more_entries { ", in part" } else { "" };
             output.section(&format!("Map{name}{part}"), &["KEY", "VALUE"], rows.collect())?;
+        }
+        for Log { name, length, newest } in &self.logs {
+            let rows = newest
+                .iter()
+                .map(|it| vec![Field::number(it.position), Field::text(json_line(&it.value))]);
+            let title = format!("Log {name:?}, {}", count(*length, "item"));
+            output.section(&title, &["POSITION", "ITEM"], rows.collect())?;
         }
         let rows = self.outbox.iter().map(|it| {
             let [to, oldest, sent] = [&it.to, &it.oldest, &time(it.sent_ms)].map(Field::text);

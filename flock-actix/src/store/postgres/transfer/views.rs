@@ -28,10 +28,12 @@ pub(super) enum Views {
     LeftOut { why: &'static str },
 }
 
+/// `kept` is a condition on the view row `r`.
 pub(super) async fn read(
     db: &Client,
     flock: &str,
     table: Table,
+    kept: &str,
     after: Option<&Item>,
 ) -> Result<Vec<Item>, Failure> {
     let (view, name, source, number) = Item::view_key(after);
@@ -67,8 +69,8 @@ pub(super) async fn read(
         .await
     } else {
         let sql = format!(
-            "SELECT view_id, name, source, value, number, place, columns::text FROM flock_view_rows
-             WHERE (view_id, name, source, number) > ($2, $3, $4, $5) AND {OF_FLOCK}
+            "SELECT view_id, name, source, value, number, place, columns::text FROM flock_view_rows AS r
+             WHERE (view_id, name, source, number) > ($2, $3, $4, $5) AND {OF_FLOCK} AND {kept}
              ORDER BY view_id, name, source, number LIMIT {PAGE}"
         );
         select(db, &sql, values, |row| {
@@ -120,7 +122,7 @@ pub(super) async fn write(db: &Client, flock: &str, items: &[Item]) -> Result<u6
             Item::View(view) => versions += replace(db, flock, view).await?,
             Item::ViewRow(row) => rows.push(row),
             Item::ViewGap(gap) => gaps.push(gap),
-            Item::Bird(_) | Item::Entry(_) | Item::Receipt(..) => {}
+            Item::Bird(_) | Item::Entry(_) | Item::Receipt(..) | Item::InboxRow(_) => {}
         }
     }
     Ok(versions + add_rows(db, &rows).await? + add_gaps(db, &gaps).await?)

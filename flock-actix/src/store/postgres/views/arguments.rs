@@ -94,11 +94,15 @@ impl<'a> Commit<'a> {
     pub(in crate::store::postgres) const FLOCK: &'static str =
         "set_config('flock.keeps_views', $1, true)";
 
-    pub(in crate::store::postgres) fn of(writes: impl Iterator<Item = &'a Write>) -> Self {
+    /// If the store `has_trash`, `flock_add_trash` looks after the deleted birds.
+    pub(in crate::store::postgres) fn of(
+        writes: impl Iterator<Item = &'a Write>,
+        has_trash: bool,
+    ) -> Self {
         let (mut all, mut kinds) = (Self::default(), Vec::new());
         for (place, Write { row, changes, .. }) in (1..).zip(writes) {
             if row.status == Status::Deleted {
-                all.kinds.push(-1);
+                all.kinds.push(if has_trash { 0 } else { -1 });
                 continue;
             }
             let kind = (row.species.as_str(), &changes.views.kept);
@@ -148,7 +152,10 @@ impl<'a> Commit<'a> {
 }
 
 /// Returns the placeholders of the new arguments, each after a comma.
-fn append<'v>(all: &mut Arguments<'v>, new: Arguments<'v>) -> String {
+pub(in crate::store::postgres) fn append<'v>(
+    all: &mut Arguments<'v>,
+    new: Arguments<'v>,
+) -> String {
     let first = all.len() + 1;
     all.extend(new);
     (first..=all.len()).map(|number| format!(", ${number}")).collect()

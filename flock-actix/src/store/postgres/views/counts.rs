@@ -12,12 +12,17 @@ use crate::store::postgres::locks::literal;
 use crate::store::sql::{damaged, parse_name};
 use crate::store::views::{Found, Progress, QUERY_LIMIT, Read, ViewId};
 
-pub(super) async fn rows(db: &Client, flock: &str, read: &Read) -> Result<Option<Found>, Failure> {
+pub(super) async fn rows(
+    db: &Client,
+    function: &str,
+    flock: &str,
+    read: &Read,
+) -> Result<Option<Found>, Failure> {
     let [low, high] = [&read.positions.start, &read.positions.end].map(|it| HEXLOWER.encode(it));
     let (flock, ViewId(view)) = (literal(flock), read.view);
     let sql = format!(
         "SELECT missing, total
-         FROM flock_view_read({flock}, {view}, decode('{low}', 'hex'), decode('{high}', 'hex'), NULL, false)
+         FROM {function}({flock}, {view}, decode('{low}', 'hex'), decode('{high}', 'hex'), NULL, false)
          WHERE missing IS NOT NULL"
     );
     let Some(row) = select_in_time(db, &sql).await? else { return Ok(None) };

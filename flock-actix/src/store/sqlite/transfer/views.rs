@@ -7,6 +7,7 @@ use crate::store::sql::{integer, parse_name};
 use crate::store::sqlite::changes::bytes;
 use crate::store::sqlite::failure::Failure;
 use crate::store::sqlite::queries::{now, select};
+use crate::store::sqlite::trash;
 use crate::store::sqlite::views::catalog;
 
 /// Only a filter, so that each page goes on in the primary key where the last has ended.
@@ -42,9 +43,10 @@ pub(super) fn read(
         })
     } else {
         let sql = format!(
-            "SELECT view_id, name, source, value, number, place, columns FROM flock_view_rows
-             WHERE (view_id, name, source, number) > (?2, ?3, ?4, ?5) AND {OF_FLOCK}
-             ORDER BY view_id, name, source, number LIMIT {PAGE}"
+            "SELECT view_id, name, source, value, number, place, columns FROM flock_view_rows AS r
+             WHERE (view_id, name, source, number) > (?2, ?3, ?4, ?5) AND {OF_FLOCK} AND {}
+             ORDER BY view_id, name, source, number LIMIT {PAGE}",
+            table.without_trash(trash::exists(db)?)
         );
         select(db, &sql, (flock, view, name, source, number), |row| {
             Ok(Item::ViewRow(ViewRow {

@@ -3,9 +3,9 @@
 use rusqlite::Connection;
 
 use crate::store::sqlite::failure::Failure;
-use crate::store::sqlite::triggers;
 use crate::store::sqlite::views::catalog;
 use crate::store::sqlite::views::rows::Writer;
+use crate::store::sqlite::{trash, triggers};
 use crate::store::views::Sources;
 use crate::store::views::sql::FORMAT;
 use crate::store::{Status, Write};
@@ -34,6 +34,11 @@ pub(in crate::store::sqlite) fn with_views(
         let mut rows = Writer::new(db, view.id)?;
         for (Write { row, changes, .. }, _) in writes.iter().zip(&accepted).filter(|(_, it)| **it) {
             match changes.views.rows.get(&view.id) {
+                _ if row.status == Status::Deleted
+                    && trash::has_any(db, flock, row.name.as_str())? =>
+                {
+                    rows.remove_all_but_items(&row.name)?;
+                }
                 _ if row.status == Status::Deleted => rows.whole(&row.name, &Sources::new())?,
                 _ if !view.is_active || row.species != view.species => {}
                 _ if !changes.views.kept.contains(view.id) => rows.gap(&row.name, None)?,

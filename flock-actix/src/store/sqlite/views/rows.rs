@@ -3,10 +3,12 @@
 use flock_proto::BirdName;
 use rusqlite::{CachedStatement, Connection, OptionalExtension as _};
 
-use crate::store::sql::{integer, parse_name};
+use crate::store::LOG_KEYS;
+use crate::store::sql::{integer, is_no_trash, parse_name};
 use crate::store::sqlite::changes::bytes;
 use crate::store::sqlite::failure::Failure;
 use crate::store::sqlite::queries::select;
+use crate::store::sqlite::trash;
 use crate::store::sqlite::views::catalog;
 use crate::store::views::{
     AFTER_ALL_SOURCES, Basis, BirdFill, EntriesFill, Filled, Found, FoundRow, Gap, Read, ScanStep,
@@ -50,6 +52,13 @@ impl<'a> Writer<'a> {
         sources.iter().try_for_each(|(source, rows)| self.put(name, source, rows))
     }
 
+    /// For a deleted bird whose logs are trash. Their rows go in pieces.
+    pub(super) fn remove_all_but_items(&mut self, name: &BirdName) -> Result<(), Failure> {
+        self.remove_gap.execute((self.view, name.as_str()))?;
+        self.trim.execute((self.view, name.as_str(), [0_u8; 0], 0, LOG_KEYS))?;
+        Ok(())
+    }
+
     pub(super) fn source(
         &mut self,
         name: &BirdName,
@@ -82,8 +91,15 @@ impl<'a> Writer<'a> {
 }
 
 pub(super) fn read(db: &Connection, flock: &str, read: &Read) -> Result<Option<Found>, Failure> {
-    const ROWS: &str = "FROM flock_view_rows INDEXED BY flock_view_rows_sorted
-                        WHERE view_id = ?1 AND place >= ?2 AND place < ?3";
+    // The index lacks `source`, so the filter costs a look at each row.
+    let filter = trash::exists(db)?.then(|| {
+        format!("AND {}", is_no_trash("(SELECT flock FROM flock_views WHERE id = ?1)", "r.source"))
+    });
+    let rows = format!(
+        "FROM flock_view_rows AS r INDEXED BY flock_view_rows_sorted
+         WHERE view_id = ?1 AND place >= ?2 AND place < ?3 {}",
+        filter.unwrap_or_default()
+    );
     let Some(missing) = catalog::missing(db, "at_least", flock, read.view)? else {
         return Ok(None);
     };
@@ -93,14 +109,14 @@ pub(super) fn read(db: &Connection, flock: &str, read: &Read) -> Result<Option<F
         Take::Last(most) => ("DESC", most),
         Take::Count => {
             let count: i64 = db
-                .prepare_cached(&format!("SELECT count(*) {ROWS}"))?
+                .prepare_cached(&format!("SELECT count(*) {rows}"))?
                 .query_row(values, |it| it.get(0))?;
             return Ok(Some(Found { rows: Vec::new(), count: count.cast_unsigned(), missing }));
         }
     };
     // A parameter in `LIMIT` would make SQLite prepare the statement again each time.
     let mut select =
-        db.prepare_cached(&format!("SELECT name, place, value {ROWS} ORDER BY place {order}"))?;
+        db.prepare_cached(&format!("SELECT name, place, value {rows} ORDER BY place {order}"))?;
     let rows = select.query_and_then(values, |row| {
         let name = parse_name(&row.get::<_, String>(0)?)?;
         Ok(FoundRow { name, position: bytes(row, 1)?, value: bytes(row, 2)? })

@@ -10,19 +10,26 @@ use flock_actix::store::transfer::{Session, Table, damage};
 use serde_json::json;
 
 use crate::commands::store::checksums::Checksums;
-use crate::commands::store::lines::{FORMAT, Header, Line, MAX_HEADER};
+use crate::commands::store::lines::{Header, Line, MAX_HEADER};
+use crate::commands::store::plain;
 use crate::failure::{Code, Failure, Result};
 use crate::output::{Output, json_line};
+
+pub(super) struct Wanted {
+    /// `None` for all flocks of the store.
+    pub(super) flock: Option<String>,
+    pub(super) is_plain: bool,
+}
 
 pub(super) async fn run(
     output: &Output,
     store: StoreSource,
-    only: Option<String>,
+    wanted: Wanted,
     file: Option<&Path>,
 ) -> Result {
     let session = Session::for_reading(&store).await?;
     session.warnings().iter().for_each(|warning| output.note(format!("warning: {warning}")));
-    let header = header(&session, only).await?;
+    let header = header(&session, wanted.flock).await?;
     for flock in header.flocks.keys() {
         if session.has_nests(flock).await? {
             output.note(format!(
@@ -31,13 +38,17 @@ pub(super) async fn run(
         }
     }
     let summary = format!("exported {}", header.summary());
+    let write_to = async |to: &mut dyn Write| match wanted.is_plain {
+        true => plain::write(output, &session, &header, to).await,
+        false => write(output, &session, &header, to).await,
+    };
     let Some(path) = file else {
-        write(output, &session, &header, io::stdout().lock()).await?;
+        write_to(&mut io::stdout().lock()).await?;
         output.note(summary);
         return Ok(());
     };
     let partial = PartialFile::create(path)?;
-    write(output, &session, &header, &partial.file).await?;
+    write_to(&mut &partial.file).await?;
     partial.complete().map_err(cant_write)?;
     output.result(&json!({ "done": true, "flocks": header.flocks }), summary)
 }
@@ -47,7 +58,7 @@ async fn header(session: &Session, only: Option<String>) -> Result<Header> {
     let names = flocks.keys().cloned().collect::<Vec<_>>().join(", ");
     flocks.retain(|name, _| only.as_ref().is_none_or(|only| only == name));
     match (flocks.is_empty(), names.is_empty()) {
-        (false, _) => Ok(Header { flock_export: FORMAT, flocks }),
+        (false, _) => Ok(Header::new(flocks)),
         (true, true) => Err(Code::NotFound.because("the store has no birds").hint("check its URL")),
         (true, false) => {
             let failure = Code::NotFound.because("the store has no birds of this flock");
@@ -95,7 +106,7 @@ async fn write(output: &Output, session: &Session, header: &Header, to: impl Wri
     to.flush().map_err(cant_write)
 }
 
-fn cant_write(error: io::Error) -> Failure {
+pub(super) fn cant_write(error: io::Error) -> Failure {
     Code::Refused.because(format!("can't write the export: {error}"))
 }
 

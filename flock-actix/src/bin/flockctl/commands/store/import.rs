@@ -31,6 +31,9 @@ pub(super) async fn run(
     let session = Session::for_writing(&store, header.has_views()).await?;
     session.warnings().iter().for_each(|warning| output.note(format!("warning: {warning}")));
     check_target(&session, &header).await?;
+    for (flock, _) in header.flocks.iter().filter(|(_, counts)| counts.inbox_rows > 0) {
+        session.create_inbox(flock).await?;
+    }
     let copied = copy(output, &mut input, &session, &header, accepts_damage).await;
     copied.map_err(|it| Failure { text: format!("nothing was imported: {}", it.text), ..it })?;
     session.commit().await?;

@@ -57,7 +57,7 @@ impl Input {
     }
 
     pub(super) fn header(&mut self) -> Result<Header> {
-        let hint = "name a file that `flockctl store export` has written";
+        let hint = "name a file that `flockctl store export` has written without `--plain`";
         let text = self.line(MAX_HEADER)?.unwrap_or_default();
         let format = match serde_json::from_str(&text) {
             Ok(AnyHeader { flock_export }) if text.starts_with('{') => flock_export,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use data_encoding::BASE64;
 use flock_actix::BirdName;
+use flock_actix::store::inbox::{InboxRow, RowId, Setback};
 use flock_actix::store::transfer::{Counts, Item, Piece, ViewGap, ViewRow, ViewVersion};
 use flock_actix::store::{Bytes, Row, Status};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
@@ -13,7 +14,10 @@ use crate::output::count;
 
 /// A later format may add tables or fields, which an import must not drop. So it refuses all that
 /// it doesn't know.
-pub(super) const FORMAT: u32 = 2;
+pub(super) const FORMAT: u32 = 3;
+
+/// An export without rows of the inbox has this format, so that version 0.1.3 can import it.
+const WITHOUT_INBOX: u32 = 2;
 
 /// The longest first line, which has room for tens of thousands of flocks.
 pub(super) const MAX_HEADER: usize = 4 << 20;
@@ -85,6 +89,16 @@ pub(super) enum Line {
         name: BirdName,
         error: Option<String>,
     },
+    InboxRow {
+        flock: String,
+        bird: String,
+        method: String,
+        args: String,
+        key: Base64,
+        inserted_at: i64,
+        /// Set if the row waits for an operator. Any other row is tried at once after an import.
+        error: Option<String>,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -98,6 +112,11 @@ enum StatusName {
 pub(super) struct Base64(Bytes);
 
 impl Header {
+    pub(super) fn new(flocks: BTreeMap<String, Counts>) -> Self {
+        let has_inbox = flocks.values().any(|it| it.inbox_rows > 0);
+        Self { flock_export: if has_inbox { FORMAT } else { WITHOUT_INBOX }, flocks }
+    }
+
     pub(super) fn has_views(&self) -> bool {
         self.flocks.values().any(|it| it.views > 0)
     }
@@ -116,9 +135,13 @@ impl Header {
 
 pub(super) fn sum_up(counts: &Counts) -> String {
     let always = [(counts.birds, "bird"), (counts.entries, "entry"), (counts.receipts, "receipt")];
-    let views =
-        [(counts.views, "view"), (counts.view_rows, "view row"), (counts.view_gaps, "view gap")];
-    let parts = always.into_iter().chain(views.into_iter().filter(|(number, _)| *number > 0));
+    let others = [
+        (counts.views, "view"),
+        (counts.view_rows, "view row"),
+        (counts.view_gaps, "view gap"),
+        (counts.inbox_rows, "inbox row"),
+    ];
+    let parts = always.into_iter().chain(others.into_iter().filter(|(number, _)| *number > 0));
     parts.map(|(number, noun)| count(number, noun)).collect::<Vec<_>>().join(", ")
 }
 
@@ -136,6 +159,11 @@ impl Line {
             }
             Item::ViewGap(ViewGap { view, name, error }) => {
                 Self::ViewGap { flock, view_id: view.to_string(), name, error }
+            }
+            Item::InboxRow(InboxRow { id, bird, method, args, inserted_at, setback }) => {
+                let error = setback.filter(|it| it.retry_at.is_none()).map(|it| it.error);
+                let key = Base64(Bytes::copy_from_slice(&id.key));
+                Self::InboxRow { flock, bird, method, args, key, inserted_at, error }
             }
             Item::Bird(Row { name, species, stamp, status, wake_at, record, .. }) => {
                 let (stamp, record) = (stamp.to_string(), Base64(record));
@@ -171,6 +199,23 @@ impl Line {
             }
             Self::ViewGap { flock, view_id, name, error } => {
                 (flock, Item::ViewGap(ViewGap { view: view(view_id)?, name, error }))
+            }
+            Self::InboxRow { inserted_at: ..0 | LAST_TIME.., .. } => {
+                return Err("`inserted_at` must lie between the years 1970 and 9999");
+            }
+            Self::InboxRow { flock, bird, method, args, key, inserted_at, error } => {
+                let key = key.0[..]
+                    .try_into()
+                    .map_err(|_| "the key of an inbox row must have 16 bytes")?;
+                let setback = error.filter(|it| !it.is_empty());
+                let setback = setback.map(|error| Setback {
+                    error,
+                    failures: 1,
+                    failed_at: 0,
+                    retry_at: None,
+                });
+                let id = RowId { number: 0, key };
+                (flock, Item::InboxRow(InboxRow { id, bird, method, args, inserted_at, setback }))
             }
             Self::Bird { flock, name, species, status, stamp, wake_at, record } => {
                 let stamp = stamp.parse().map_err(|_| "the stamp isn't a number of 64 bits")?;

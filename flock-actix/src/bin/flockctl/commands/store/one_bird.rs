@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use data_encoding::BASE64;
-use flock_actix::store::Status;
 use flock_actix::store::transfer::{Item, Piece};
+use flock_actix::store::{LOG_KEYS, Status};
 use serde_json::{Value, json};
 
 use crate::commands::store::import::Tally;
@@ -41,7 +41,9 @@ pub(in crate::commands) fn bird_in_export(
             Item::Bird(row) if row.name.as_str() == name && row.status != Status::Deleted => {
                 bird = Some(row)
             }
-            Item::Entry(Piece { name: owner, key, value }) if owner.as_str() == name => {
+            Item::Entry(Piece { name: owner, key, value })
+                if owner.as_str() == name && !key.starts_with(LOG_KEYS) =>
+            {
                 bytes += key.len() + value.len();
                 if bytes > MAX_BYTES {
                     return Err(input.fault("the bird has more entries than any bird can"));

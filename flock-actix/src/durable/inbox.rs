@@ -1,0 +1,20 @@
+//! The inbox: a table into which SQL inserts calls. `store/inbox.rs` has its rows.
+//!
+//! One nest at a time reads the table, and sends each row to its bird as JSON. The bird removes the row in
+//! the commit of its method, and writes a receipt. So a second reader does no harm.
+//!
+//! - `reader`: finds the rows whose turn has come, and notes those that fail.
+//! - `call`: sends a call with JSON to a bird whose species isn't known.
+//! - `json`: turns that into the method's message, at the bird.
+//! - `survey`: counts the rows, for health and the metrics.
+//! - `orders`: retries, drops and erases rows.
+//! - `row`: [`InboxRow`](row::InboxRow), for programs that insert from Rust.
+//!
+//! The tests are in `tests/views/inbox.rs`.
+
+pub(crate) mod call;
+pub(crate) mod json;
+pub(crate) mod orders;
+pub(crate) mod reader;
+pub(crate) mod row;
+pub(crate) mod survey;

@@ -1,0 +1,78 @@
+//! The message `flock.json`: the name of a method, a zero, and its arguments as JSON. Only the bird's nest
+//! reads these, so the sender needs none of the species' types.
+
+use flock_proto::MessageId;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::bird::handlers::{Accepted, Handlers};
+use crate::codec::{self, Format};
+use crate::delivery::boxed_call::BoxedCall;
+use crate::durable::calls::terms::{Terms, Wrapped};
+use crate::error::CallError;
+use crate::runtime::panics::caught;
+
+const JSON: MessageId = MessageId::of("flock.json");
+
+/// A method that has opted in.
+#[derive(Clone, Copy)]
+pub(crate) struct InboxMethod {
+    /// The name of its function.
+    name: &'static str,
+    /// Turns JSON into the encoded message.
+    encode: fn(&str) -> Result<Vec<u8>, String>,
+}
+
+impl InboxMethod {
+    pub(crate) const fn of<M: Serialize + DeserializeOwned>(name: &'static str) -> Self {
+        Self { name, encode: encode::<M> }
+    }
+}
+
+fn encode<M: Serialize + DeserializeOwned>(json: &str) -> Result<Vec<u8>, String> {
+    let mut json = serde_json::Deserializer::from_str(json);
+    let mut unknown = None;
+    let note = |path: serde_ignored::Path<'_>| _ = unknown.get_or_insert_with(|| path.to_string());
+    let message = serde_ignored::deserialize::<_, _, M>(&mut json, note);
+    // A misspelt name is the better explanation of a missing one.
+    if let Some(path) = unknown {
+        return Err(format!("unknown field `{path}`"));
+    }
+    let message = message.and_then(|it| json.end().map(|()| it)).map_err(|why| why.to_string())?;
+    let encoded = codec::encode_for("", Format::Extended, &message);
+    Ok(encoded.map_err(|why| why.text().to_owned())?.0.clone())
+}
+
+/// The body of a message `flock.terms` that calls this method.
+pub(crate) fn wrap(terms: Terms<'_>, method: &str, args: &str) -> Vec<u8> {
+    let payload = [method, "\0", args].concat();
+    Wrapped { terms, message: JSON, payload: payload.as_bytes() }.write()
+}
+
+/// If the call wraps JSON, makes it wrap the method's own message.
+pub(crate) fn translate(call: &mut BoxedCall, handlers: &Handlers) -> Result<(), CallError> {
+    let Some(wrapped) = Wrapped::read(&call.body).filter(|it| it.message == JSON) else {
+        return Ok(());
+    };
+    let text = str::from_utf8(wrapped.payload).ok().and_then(|it| it.split_once('\0'));
+    let (name, args) = text.ok_or(CallError::NotHeard)?;
+    let open = || handlers.all().filter_map(|it| Some((it, it.inbox?)));
+    let is_meant = |(it, method): &(&Accepted, InboxMethod)| method.name == name || it.name == name;
+    let Some((accepted, method)) = open().find(is_meant) else {
+        let mut names: Vec<_> = open().map(|(_, it)| it.name).collect();
+        names.dedup();
+        return Err(CallError::NotDecodable(format!(
+            "the species {} has no method {name:?} with `#[message(inbox)]`; it has {names:?}",
+            handlers.shown_as
+        )));
+    };
+    let payload = caught(|| (method.encode)(args))
+        .unwrap_or_else(|panic| Err(format!("reading them {panic}")));
+    let payload = payload.map_err(|why| {
+        CallError::NotDecodable(format!("the arguments don't fit `{}`: {why}", method.name))
+    })?;
+    let body = Wrapped { message: accepted.id, payload: &payload, ..wrapped }.write();
+    call.body.clear();
+    call.body.extend_from_slice(&body);
+    Ok(())
+}

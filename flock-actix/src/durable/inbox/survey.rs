@@ -1,0 +1,132 @@
+//! Counts the rows of the inbox, for health, the metrics and the log. One nest does so: the reader, or any
+//! nest if there is none.
+
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use crate::durable::storage::Storage;
+use crate::runtime::lock;
+use crate::store::StoreError;
+use crate::store::inbox::{InboxRow, InboxStore};
+
+const SURVEY_EVERY: Duration = Duration::from_secs(5);
+
+/// Most flocks without a reader have no inbox either.
+const WITHOUT_READER_EVERY: Duration = Duration::from_secs(30);
+
+/// How many methods are counted, and how many failing rows are read.
+pub(crate) const LISTED: usize = 200;
+
+/// A row is a problem once it has failed this often, or waits for an operator.
+const LASTING_FAILURES: u32 = 3;
+
+/// The log tells the progress of a backlog of this many rows.
+const LOGGED_FROM: u64 = 1000;
+
+/// A failure to read the inbox is a problem once it has lasted this long.
+const UNREADABLE_AFTER: Duration = Duration::from_secs(5);
+
+/// What one nest knows about the inbox.
+#[derive(Debug, Default)]
+pub(crate) struct NestInbox {
+    /// How many rows this nest has delivered.
+    pub(crate) delivered: AtomicU64,
+    survey: Mutex<Survey>,
+    /// Since when the reader's operations have been failing, and the last error.
+    unreadable: Mutex<Option<(Instant, String)>>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Survey {
+    pub(crate) rows: u64,
+    pub(crate) failing: u64,
+    /// When the oldest row was inserted, in microseconds since 1970.
+    #[cfg_attr(not(feature = "metrics"), expect(dead_code))]
+    pub(crate) oldest: Option<i64>,
+    /// How many rows need an operator, and why one of them does.
+    problem: Option<(u64, String)>,
+}
+
+impl NestInbox {
+    pub(crate) fn survey(&self) -> Survey {
+        lock(&self.survey).clone()
+    }
+
+    /// How many rows need an operator, and why.
+    pub(crate) fn problem(&self) -> Option<(u64, String)> {
+        let Survey { rows, problem, .. } = self.survey();
+        let unreadable =
+            lock(&self.unreadable).clone().filter(|(since, _)| since.elapsed() >= UNREADABLE_AFTER);
+        unreadable.map(|(_, why)| (rows, format!("the inbox can't be read: {why}"))).or(problem)
+    }
+
+    pub(super) fn note_reading(&self, error: Option<&StoreError>) {
+        let mut unreadable = lock(&self.unreadable);
+        let since = unreadable.as_ref().map_or_else(Instant::now, |(since, _)| *since);
+        // The commits report a store that is away.
+        *unreadable = error.filter(|it| !it.may_pass()).map(|it| (since, it.to_string()));
+    }
+}
+
+/// Runs on each nest with a store, for as long as the nest does.
+pub(crate) async fn run(storage: Arc<Storage>) {
+    let Some((inbox, directory)) = storage.store.inbox().zip(storage.directory.as_ref()) else {
+        return;
+    };
+    let mut pause = SURVEY_EVERY;
+    loop {
+        sleep(pause).await;
+        let began = Instant::now();
+        let has_reader = directory.inbox_reader().is_some();
+        let survey = match has_reader && !directory.reads_inbox() {
+            true => Ok(Survey::default()),
+            false => take(inbox, &storage.flock, has_reader).await,
+        };
+        // Counting takes no more than a twentieth of the time.
+        pause =
+            if has_reader { SURVEY_EVERY } else { WITHOUT_READER_EVERY }.max(20 * began.elapsed());
+        match survey {
+            Ok(survey) => {
+                let before = std::mem::replace(&mut *lock(&storage.inbox.survey), survey.clone());
+                log(&before, &survey);
+            }
+            Err(error) => tracing::debug!(%error, "can't count the rows of the inbox"),
+        }
+    }
+}
+
+async fn take(inbox: &dyn InboxStore, flock: &str, has_reader: bool) -> Result<Survey, StoreError> {
+    let methods = inbox.count(flock, LISTED).await?;
+    let rows = methods.iter().map(|it| it.rows).sum();
+    let failing = methods.iter().map(|it| it.failing).sum();
+    let problem = match (rows, failing) {
+        (1.., _) if !has_reader => {
+            Some((rows, "no nest has a method with `#[message(inbox)]`".into()))
+        }
+        (_, 1..) => {
+            inbox.failing(flock, LISTED).await?.iter().find_map(describe).map(|why| (failing, why))
+        }
+        _ => None,
+    };
+    Ok(Survey { rows, failing, oldest: methods.iter().map(|it| it.oldest).min(), problem })
+}
+
+/// `None` unless the row's failure is lasting.
+fn describe(row: &InboxRow) -> Option<String> {
+    let failure =
+        row.failure().filter(|it| it.retry_at.is_none() || it.failures >= LASTING_FAILURES)?;
+    Some(format!("the call {} to {} fails: {}", row.method, row.bird, failure.error))
+}
+
+fn log(before: &Survey, now: &Survey) {
+    let Survey { rows, failing, .. } = *now;
+    if rows != before.rows && rows.max(before.rows) >= LOGGED_FROM {
+        tracing::info!(rows, failing, "rows wait in the inbox");
+    }
+    if let (None, Some((_, why))) = (&before.problem, &now.problem) {
+        tracing::warn!("rows of the inbox aren't delivered: {}", flock_proto::Shown(why));
+    }
+}

@@ -1,0 +1,15 @@
+//! Logs: lists that grow without limit. An item is an entry of its bird, and the record has only each log's ends.
+//!
+//! - `stored`: the head of a log in the record, and the keys of its items.
+//! - `handle`: [`StoredLog`](handle::StoredLog), through which a bird appends. `participant`: its part in turns.
+//! - `items`: reads items from the store. `reader`: does so for callers.
+//! - `orphans`: finds the items that no record names.
+//!
+//! The tests are in `tests/views/logs.rs`.
+
+pub(crate) mod handle;
+pub(crate) mod items;
+pub(crate) mod orphans;
+pub(crate) mod participant;
+pub(crate) mod reader;
+pub(crate) mod stored;

@@ -1,0 +1,74 @@
+//! Finds the items under a name without asking its record, which may be damaged or gone.
+
+use bytes::Bytes;
+use flock_proto::BirdName;
+
+use crate::durable::format::key_space::KeySpace;
+use crate::durable::format::record::Record;
+use crate::durable::logs::stored::{Log, LogHead, position_of};
+use crate::durable::storage::Storage;
+use crate::durable::storage::outage::Operation;
+use crate::store::{Capabilities, Changes, LOG_KEYS, StoreError};
+
+/// Returns the logs that have items in the store, except those of `record`. Each ends at the highest position.
+pub(crate) async fn find(
+    storage: &Storage,
+    bird: &BirdName,
+    record: Option<&Record>,
+) -> Result<Vec<Log>, StoreError> {
+    let mut found = Vec::new();
+    let mut after = Bytes::from_static(LOG_KEYS);
+    while storage.store.capabilities().contains(Capabilities::LOGS) {
+        let read = || {
+            storage
+                .client
+                .run(Operation::Read, |store, flock| store.entries(flock, bird, &after, 1))
+        };
+        let Some((key, _)) = storage.client.patiently(read).await?.pop() else { break };
+        let (space, own) = KeySpace::split(&key);
+        let Some(id) = own.first_chunk().copied().map(u64::from_be_bytes) else { break };
+        let head = LogHead { first: position_of(&key), end: u64::MAX, ..LogHead::empty(id) };
+        let log = Log { space, head };
+        after = log.key(u64::MAX).max(key);
+        if record.and_then(|it| it.stored_log(&log.space)).is_none_or(|it| it.head.id != id) {
+            found.push(log);
+        }
+    }
+    Ok(found)
+}
+
+/// The changes that make these logs trash.
+pub(crate) fn trashing(logs: &[Log]) -> Changes {
+    let mut changes = Changes::default();
+    logs.iter().for_each(|log| changes.trash(log.keys(log.head.positions())));
+    changes
+}
+
+/// Makes the heads of an older `record` agree with the items that the store has now.
+#[cfg(feature = "http")]
+pub(crate) async fn recover(
+    storage: &Storage,
+    bird: &BirdName,
+    record: &mut Record,
+) -> Result<(), StoreError> {
+    let found = find(storage, bird, None).await?;
+    record
+        .logs
+        .retain(|name, head| found.iter().any(|it| it.name() == name && it.head.id == head.id));
+    for log in found {
+        let Some(head) = record.logs.get_mut(log.name()).filter(|it| it.id == log.head.id) else {
+            continue;
+        };
+        // A binary search for the end.
+        let mut unknown = log.head.positions();
+        while !unknown.is_empty() {
+            let middle = unknown.start.midpoint(unknown.end);
+            match super::items::first(storage, bird, &log, middle..u64::MAX, 1).await?.is_empty() {
+                true => unknown.end = middle,
+                false => unknown.start = middle + 1,
+            }
+        }
+        *head = LogHead { end: unknown.end, newest: 1, ..log.head };
+    }
+    Ok(())
+}

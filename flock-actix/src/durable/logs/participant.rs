@@ -1,0 +1,287 @@
+//! The bird's logs as a participant of turns. It has their newest items encoded, and those of the open turn.
+
+use std::any::Any;
+use std::collections::VecDeque;
+use std::mem::take;
+use std::ops::Range;
+
+use bytes::Bytes;
+
+use crate::bird::way_back::WayBack;
+use crate::codec;
+use crate::durable::format::key_space::KeySpace;
+use crate::durable::format::record::{Record, WITH_LOGS};
+use crate::durable::logs::items::PAGE_BYTES;
+use crate::durable::logs::stored::{Log, LogHead};
+use crate::durable::storage::gate::Gate;
+use crate::durable::turns::entries::Visit;
+use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
+use crate::durable::warnings;
+use crate::runtime::bugs::{Bug, planted};
+use crate::store::Changes;
+
+const MAX_LOGS: usize = 32;
+const MAX_ITEMS_PER_TURN: usize = 50_000;
+const MAX_BYTES_PER_TURN: usize = 16 << 20;
+
+/// How many of the newest items stay in memory, as far as one read returns them.
+const NEWEST: usize = 64;
+
+/// More than the length of any key.
+const KEY_BYTES: usize = 96;
+
+#[derive(Default)]
+pub(crate) struct Logs(Vec<LogPart>);
+
+/// The position of a log among those of its instance.
+#[derive(Clone, Copy)]
+pub(crate) struct LogId(usize);
+
+pub(crate) struct LogPart {
+    sealed: Log,
+    /// Whether the record has the log.
+    is_stored: bool,
+    /// The last sealed items, oldest first.
+    newest: VecDeque<Bytes>,
+    is_attached: bool,
+    way_back: Option<WayBack>,
+    open: Option<Box<OpenTurn>>,
+}
+
+struct OpenTurn {
+    /// Each item encoded, and with its type for the views.
+    pushed: Vec<(Bytes, Box<dyn Any>)>,
+    first: u64,
+    is_moving: bool,
+    /// Why the turn can't be stored.
+    flaw: Option<String>,
+}
+
+impl Logs {
+    /// Gives `hatch` the log with these keys. `id` is used if the bird has none yet.
+    pub(crate) fn attach(
+        &mut self,
+        space: KeySpace,
+        id: impl FnOnce() -> u64,
+        way_back: Option<WayBack>,
+    ) -> Result<LogId, String> {
+        let place = match self.0.iter().position(|it| it.sealed.space == space) {
+            Some(place) if self.0[place].is_attached => {
+                return Err(format!(
+                    "the bird has {space} already; give each log a name of its own"
+                ));
+            }
+            Some(place) => place,
+            None if self.0.len() >= MAX_LOGS => {
+                return Err(format!(
+                    "a bird has at most {MAX_LOGS} logs; use an enum as their item"
+                ));
+            }
+            None => {
+                self.0.reserve_exact(1);
+                self.0.push(LogPart::new(Log { space, head: LogHead::empty(id()) }));
+                self.0.len() - 1
+            }
+        };
+        self.0[place].is_attached = true;
+        self.0[place].way_back = way_back;
+        Ok(LogId(place))
+    }
+
+    pub(crate) fn get(&mut self, LogId(place): LogId) -> &mut LogPart {
+        &mut self.0[place]
+    }
+
+    pub(crate) fn on_hatched(&self, gate: &Gate) {
+        for log in self.0.iter().filter(|it| !it.is_attached && !it.positions().is_empty()) {
+            warnings::of_unused(gate, log.sealed.space.clone());
+        }
+    }
+
+    /// About how much memory the newest items take.
+    pub(crate) fn weight(&self) -> usize {
+        self.0.iter().flat_map(|it| &it.newest).map(|it| it.len() + 64).sum()
+    }
+
+    /// The ways back that the newest items don't fit.
+    pub(crate) fn stranded(&self) -> impl Iterator<Item = WayBack> {
+        self.0.iter().filter_map(|log| {
+            let strands =
+                |way: &WayBack| log.newest.iter().any(|it| way.strands(codec::split_version(it).0));
+            log.way_back.filter(strands)
+        })
+    }
+
+    /// Visits the items that the open turn adds to one log, with their keys in that log.
+    pub(crate) fn visit_pushed(
+        &self,
+        space: &KeySpace,
+        visit: &mut Visit<'_>,
+    ) -> Result<(), String> {
+        let log = self.0.iter().find(|it| it.sealed.space == *space && it.is_attached);
+        let log =
+            log.ok_or_else(|| format!("the bird doesn't have {space}; check `log` in `#[view]`"))?;
+        let Some(open) = &log.open else { return Ok(()) };
+        let pushed = (log.sealed.head.end..).zip(&open.pushed);
+        pushed.filter(|(position, _)| *position >= open.first).try_for_each(
+            |(position, (_, item))| {
+                visit(&KeySpace::split(&log.sealed.key(position)).1, Some((&position, &**item)))
+            },
+        )
+    }
+
+    fn check(&self, gate: &Gate) -> Result<(), String> {
+        let open = || self.0.iter().filter_map(|it| it.open.as_deref());
+        if let Some(flaw) = open().find_map(|it| it.flaw.clone()) {
+            return Err(flaw);
+        }
+        let items: usize = open().map(|it| it.pushed.len()).sum();
+        let bytes: usize = open().flat_map(|it| &it.pushed).map(|(it, _)| it.len()).sum();
+        if items > MAX_ITEMS_PER_TURN || bytes > MAX_BYTES_PER_TURN {
+            return Err(format!(
+                "one turn can add 50,000 items with 16 MiB, not {items} items with {bytes} bytes"
+            ));
+        }
+        let is_first = !self.0.iter().any(|it| it.is_stored);
+        match is_first.then(|| gate.storage().nest_before_format(WITH_LOGS)).flatten() {
+            Some(nest) => Err(format!(
+                "the nest {nest} runs a version of Flock without logs; upgrade all nests"
+            )),
+            None => Ok(()),
+        }
+    }
+}
+
+impl LogPart {
+    const fn new(sealed: Log) -> Self {
+        Self {
+            sealed,
+            is_stored: false,
+            newest: VecDeque::new(),
+            is_attached: false,
+            way_back: None,
+            open: None,
+        }
+    }
+
+    /// With the open turn.
+    pub(crate) fn positions(&self) -> Range<u64> {
+        let head = self.sealed.head;
+        self.open
+            .as_ref()
+            .map_or(head.positions(), |it| it.first..head.end + it.pushed.len() as u64)
+    }
+
+    /// The newest items with the open turn, the last one first. One that can't be stored is empty.
+    pub(crate) fn newest(&self) -> Vec<Bytes> {
+        let pushed = self.open.iter().flat_map(|it| &it.pushed).map(|(bytes, _)| bytes);
+        let items = self.newest.iter().chain(pushed).rev().zip(self.positions()).take(NEWEST);
+        let mut newest = Vec::new();
+        let mut size = 0;
+        for (item, _) in items {
+            size += KEY_BYTES + item.len();
+            if size > PAGE_BYTES && !newest.is_empty() {
+                break;
+            }
+            newest.push(item.clone());
+        }
+        newest
+    }
+
+    pub(crate) fn is_moving(&self) -> bool {
+        self.open.as_ref().map_or(self.sealed.head.is_moving, |it| it.is_moving)
+    }
+
+    pub(crate) fn set_moving(&mut self, is_moving: bool) {
+        self.open_turn().is_moving = is_moving;
+    }
+
+    /// An error makes the turn fail when it ends.
+    pub(crate) fn push(&mut self, encoded: Result<Bytes, String>, item: Box<dyn Any>) {
+        let encoded = encoded.map_err(|why| format!("{}: {why}", self.sealed.space));
+        let open = self.open_turn();
+        let encoded = encoded.map_err(|why| _ = open.flaw.get_or_insert(why));
+        open.pushed.push((encoded.unwrap_or_default(), item));
+    }
+
+    pub(crate) fn trim_before(&mut self, position: u64) {
+        let Range { start, end } = self.positions();
+        self.open_turn().first = position.clamp(start, end);
+    }
+
+    fn open_turn(&mut self) -> &mut OpenTurn {
+        let LogHead { first, is_moving, .. } = self.sealed.head;
+        self.open.get_or_insert_with(|| {
+            OpenTurn { pushed: Vec::new(), first, is_moving, flaw: None }.into()
+        })
+    }
+
+    fn seal(&mut self, changes: &mut Changes) {
+        let Range { start: first, end } = self.positions();
+        let newest = self.newest();
+        let Some(open) = self.open.take() else { return };
+        let before = self.sealed.head;
+        changes.trash(self.sealed.keys(before.first..first.min(before.end)));
+        let items = (before.end..).zip(open.pushed).filter(|(position, _)| *position >= first);
+        changes
+            .entries
+            .extend(items.map(|(position, (it, _))| (self.sealed.key(position), Some(it))));
+        let count = newest.len().try_into().unwrap_or(u8::MAX);
+        self.sealed.head =
+            LogHead { first, end, newest: count, is_moving: open.is_moving, ..before };
+        self.newest = newest.into_iter().rev().collect();
+        self.is_stored = true;
+    }
+}
+
+impl Participant for Logs {
+    fn load(bird: &mut Committed) -> Self {
+        let items = take(&mut bird.items);
+        let part = |log: Log| {
+            let keys = log.keys(log.head.last(log.head.newest.into()));
+            let own = items.iter().filter(|(key, _)| keys.contains(key));
+            let newest = own.map(|(_, value)| value.clone()).collect();
+            LogPart { newest, is_stored: true, ..LogPart::new(log) }
+        };
+        let logs = Self(bird.record.stored_logs().map(part).collect());
+        bird.record.logs.clear();
+        logs
+    }
+
+    fn has_changes(&self) -> bool {
+        self.0.iter().any(|it| it.open.is_some())
+    }
+
+    fn prepare(&mut self, turn: Turn<'_>) -> Result<(), Unsealed> {
+        if !self.has_changes() || turn.deletes {
+            return Ok(());
+        }
+        self.check(turn.gate).map_err(|why| {
+            Unsealed::Unstorable(format!(
+                "the bird's log can't be stored, and the change is undone: {why}"
+            ))
+        })
+    }
+
+    fn seal(&mut self, turn: Turn<'_>, changes: &mut Changes) {
+        for log in self.0.iter_mut().filter(|it| it.open.is_some()) {
+            if turn.deletes { log.open = None } else { log.seal(changes) }
+        }
+    }
+
+    fn discard(&mut self) -> Result<(), String> {
+        if !planted(Bug::KeptItems) {
+            self.0.iter_mut().for_each(|it| it.open = None);
+        }
+        Ok(())
+    }
+
+    fn record(&self, record: &mut Record) {
+        let stored = self.0.iter().filter(|it| it.is_stored);
+        record.logs = stored.map(|it| (it.sealed.name().into(), it.sealed.head)).collect();
+    }
+
+    fn close(&mut self, _: &Gate) {
+        self.0.iter_mut().for_each(|it| it.open = None);
+    }
+}

@@ -1,0 +1,87 @@
+//! The stored form of a log. `docs/internals/durable.md` specifies it.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::durable::format::key_space::KeySpace;
+use crate::durable::format::record::Record;
+
+/// What the record has of one log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LogHead {
+    /// A random number in each key. So the next bird of the name never meets the items of this one.
+    pub(crate) id: u64,
+    /// The position of the oldest item, and the one that the next item gets.
+    pub(crate) first: u64,
+    pub(crate) end: u64,
+    /// How many of the newest items the bird has in memory.
+    pub(crate) newest: u8,
+    /// Whether a map has moved into the log in part.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_moving: bool,
+}
+
+/// A log with its place among the bird's entries.
+#[derive(Clone, Debug)]
+pub(crate) struct Log {
+    pub(crate) space: KeySpace,
+    pub(crate) head: LogHead,
+}
+
+impl LogHead {
+    pub(crate) const fn empty(id: u64) -> Self {
+        Self { id, first: 0, end: 0, newest: 0, is_moving: false }
+    }
+
+    pub(crate) const fn positions(self) -> Range<u64> {
+        self.first..self.end
+    }
+
+    /// The positions of the last `count` items.
+    pub(crate) fn last(self, count: u64) -> Range<u64> {
+        self.end.saturating_sub(count).max(self.first)..self.end
+    }
+}
+
+impl Log {
+    pub(crate) fn name(&self) -> &str {
+        self.space.name().unwrap_or_default()
+    }
+
+    pub(crate) fn key(&self, position: u64) -> Bytes {
+        self.space.stored_key([self.head.id, position].map(u64::to_be_bytes).as_flattened())
+    }
+
+    pub(crate) fn keys(&self, positions: Range<u64>) -> Range<Bytes> {
+        self.key(positions.start)..self.key(positions.end)
+    }
+}
+
+impl Record {
+    pub(crate) fn stored_logs(&self) -> impl Iterator<Item = Log> {
+        self.logs.iter().filter_map(|(name, head)| {
+            Some(Log { space: KeySpace::of_log(name).ok()?, head: *head })
+        })
+    }
+
+    pub(crate) fn stored_log(&self, space: &KeySpace) -> Option<Log> {
+        let head = *self.logs.get(space.name().filter(|_| space.is_log())?)?;
+        Some(Log { space: space.clone(), head })
+    }
+}
+
+/// The position of the item with this key, with or without its prefix.
+pub(crate) fn position_of(key: &[u8]) -> u64 {
+    key.last_chunk().copied().map_or(0, u64::from_be_bytes)
+}
+
+/// The key after which a read must begin so that it finds the item with this key first.
+pub(crate) fn just_before(key: &[u8]) -> Bytes {
+    match key {
+        [] => Bytes::new(),
+        [rest @ .., 0] => Bytes::copy_from_slice(rest),
+        [rest @ .., last] => [rest, &[last - 1]].concat().into(),
+    }
+}

@@ -1,0 +1,201 @@
+//! The inbox in PostgreSQL. The functions are in `schema-inbox.sql`.
+
+use std::time::Duration;
+
+use tokio_postgres::Client;
+use tokio_postgres::error::SqlState;
+use tokio_postgres::types::Type;
+
+use crate::store::inbox::sql::{self, COLUMNS, FAILS, FORMAT, Statement};
+use crate::store::inbox::{Backlog, InboxRow, InboxStore, Order, Pick, RowId, Setback};
+use crate::store::postgres::PostgresStore;
+use crate::store::postgres::connection::Db;
+use crate::store::postgres::failure::Failure;
+use crate::store::postgres::locks::literal;
+use crate::store::postgres::pool::Lane;
+use crate::store::postgres::queries::{Values, column, select};
+use crate::store::postgres::schema::{self, BESIDE_THE_FIRST};
+use crate::store::sql::integer;
+use crate::store::views::QUERY_LIMIT;
+use crate::store::{StoreError, StoreFuture};
+
+/// Needs every permission that the operations need, and changes nothing.
+const TRY_PERMISSIONS: &str = "
+    SET LOCAL lock_timeout = 3000;
+    SELECT flock_inbox_heads('', '', 0, 0), flock_inbox_take('', '{}', '{}', '{}', '{}'),
+        flock_inbox_set_back('{}', '{}', '{}', '{}', '{}', '{}') LIMIT 0;
+    UPDATE flock_inbox SET error = error WHERE false;
+    DELETE FROM flock_inbox WHERE false";
+
+const RIGHTS: &str = "The first nest with an inbox method needs CREATE on the schema. The others need SELECT on \
+    flock_inboxes, SELECT, UPDATE and DELETE on flock_inbox, and EXECUTE on the functions flock_inbox_…";
+
+impl PostgresStore {
+    /// Returns the default if no nest has created the table.
+    fn on_inbox<'a, T: Default + Send, F>(
+        &'a self,
+        lane: Lane,
+        query: impl Fn(Db) -> F + Copy + Send + Sync + 'a,
+    ) -> StoreFuture<'a, T>
+    where
+        F: Future<Output = Result<T, Failure>> + Send,
+    {
+        let longer = if lane == Lane::Query { QUERY_LIMIT } else { Duration::ZERO };
+        self.pool.run_longer(lane, longer, move |db| async move {
+            // Asks first, because the server would log the error of each query.
+            let has_table = self.has_inbox.get().is_some() || exists(&db, "flock_inbox").await?;
+            if has_table { query(db).await } else { Ok(T::default()) }
+        })
+    }
+}
+
+impl InboxStore for PostgresStore {
+    fn open<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, ()> {
+        // As a read, so that a failure is never an unknown outcome: opening can be repeated.
+        self.pool.run(Lane::Read, move |db| async move {
+            match create(&db, flock).await {
+                Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
+                    Err(StoreError::misconfigured(error.text()).and(RIGHTS).into())
+                }
+                created => created.map(|()| _ = self.has_inbox.set(())),
+            }
+        })
+    }
+
+    fn heads<'a>(
+        &'a self,
+        flock: &'a str,
+        pick: &'a Pick,
+        limit: usize,
+    ) -> StoreFuture<'a, Vec<InboxRow>> {
+        let (after, until) = match pick {
+            Pick::After(name) => (Some(name), None),
+            Pick::Newest => (None, None),
+            Pick::Due(now) => (None, Some(*now)),
+        };
+        self.on_inbox(Lane::Read, move |db| async move {
+            let values: &Values<'_> = &[
+                (&flock, Type::TEXT),
+                (&after, Type::TEXT),
+                (&until, Type::INT8),
+                (&integer(limit), Type::INT8),
+            ];
+            rows(&db, "flock_inbox_heads($1, $2, $3, $4)", values).await
+        })
+    }
+
+    fn set_back<'a>(&'a self, _: &'a str, rows: &'a [(RowId, Setback)]) -> StoreFuture<'a, ()> {
+        self.on_inbox(Lane::Write, move |db| async move {
+            let values: &Values<'_> = &[
+                (&column(rows, |(id, _)| id.number), Type::INT8_ARRAY),
+                (&column(rows, |(id, _)| &id.key[..]), Type::BYTEA_ARRAY),
+                (&column(rows, |(_, it)| &it.error), Type::TEXT_ARRAY),
+                (&column(rows, |(_, it)| i64::from(it.failures)), Type::INT8_ARRAY),
+                (&column(rows, |(_, it)| it.failed_at), Type::INT8_ARRAY),
+                (&column(rows, |(_, it)| it.retry_at), Type::INT8_ARRAY),
+            ];
+            db.execute_typed("SELECT flock_inbox_set_back($1, $2, $3, $4, $5, $6)", values).await?;
+            Ok(())
+        })
+    }
+
+    fn failing<'a>(&'a self, flock: &'a str, limit: usize) -> StoreFuture<'a, Vec<InboxRow>> {
+        self.on_inbox(Lane::Query, move |db| async move {
+            let source = format!("flock_inbox WHERE flock = $1 AND {FAILS} LIMIT $2");
+            rows(&db, &source, &[(&flock, Type::TEXT), (&integer(limit), Type::INT8)]).await
+        })
+    }
+
+    fn count<'a>(&'a self, flock: &'a str, limit: usize) -> StoreFuture<'a, Vec<Backlog>> {
+        self.on_inbox(Lane::Query, move |db| async move {
+            let values: &Values<'_> = &[(&flock, Type::TEXT), (&integer(limit), Type::INT8)];
+            select(&db, &sql::count(micros), values, |row| {
+                let count = |column| row.try_get(column).map(i64::cast_unsigned);
+                Ok(Backlog {
+                    method: row.try_get(0)?,
+                    rows: count(1)?,
+                    failing: count(2)?,
+                    oldest: row.try_get(3)?,
+                })
+            })
+            .await
+        })
+    }
+
+    fn apply<'a>(
+        &'a self,
+        flock: &'a str,
+        order: &'a Order,
+        limit: usize,
+    ) -> StoreFuture<'a, usize> {
+        self.on_inbox(Lane::Upkeep, move |db| async move {
+            let Statement { sql, bird, work, until } = Statement::of(order);
+            let values: &Values<'_> = &[
+                (&flock, Type::TEXT),
+                (&bird, Type::TEXT),
+                (&work, Type::TEXT),
+                (&until, Type::INT8),
+                (&integer(limit), Type::INT8),
+            ];
+            Ok(db.execute_typed(&sql, values).await?.try_into().unwrap_or(limit))
+        })
+    }
+}
+
+/// A rule runs with the rights of the view's owner, so an `INSERT` needs a right only on the view.
+pub(super) async fn create(db: &Client, flock: &str) -> Result<(), Failure> {
+    let view = sql::view_name(flock)?;
+    let tables = [BESIDE_THE_FIRST, include_str!("schema-inbox.sql")];
+    schema::create(db, tables, || exists(db, "flock_inboxes")).await?;
+    let name = literal(flock);
+    let own = format!(
+        "CREATE VIEW {view} AS SELECT bird, method, args FROM flock_inbox WHERE flock = {name};
+         CREATE RULE flock_insert AS ON INSERT TO {view} DO INSTEAD
+             INSERT INTO flock_inbox (flock, bird, method, args)
+             VALUES ({name}, NEW.bird, NEW.method, coalesce(NEW.args, '{{}}'));
+         INSERT INTO flock_inboxes VALUES ('{view}', {name}, {FORMAT}) ON CONFLICT DO NOTHING"
+    );
+    schema::create(db, [BESIDE_THE_FIRST, &own], || exists(db, &view)).await?;
+    let owners = db.query_typed(sql::OWNER, &[(&view, Type::TEXT)]).await?;
+    let owner = owners.first().ok_or_else(|| {
+        StoreError::misconfigured(format!(
+            "{view} exists, but flock_inboxes doesn't list it. Rename or drop it, and start again"
+        ))
+    })?;
+    sql::check_owner(flock, owner.try_get(0)?, owner.try_get(1)?)?;
+    Ok(db.batch_execute(TRY_PERMISSIONS).await?)
+}
+
+async fn exists(db: &Client, table: &str) -> Result<bool, Failure> {
+    let sql = "SELECT to_regclass($1) IS NOT NULL";
+    Ok(db.query_typed_one(sql, &[(&table, Type::TEXT)]).await?.try_get(0)?)
+}
+
+fn micros(time: &str) -> String {
+    format!("(extract(epoch FROM {time}) * 1e6)::bigint")
+}
+
+/// `source` is what follows `FROM`.
+pub(super) async fn rows(
+    db: &Client,
+    source: &str,
+    values: &Values<'_>,
+) -> Result<Vec<InboxRow>, Failure> {
+    let sql = format!("SELECT {COLUMNS}, {} FROM {source}", micros("inserted_at"));
+    select(db, &sql, values, |row| {
+        let setback = |error| -> Result<_, Failure> {
+            let failures = row.try_get::<_, i32>(6)?.unsigned_abs();
+            let failed_at = row.try_get::<_, Option<_>>(7)?.unwrap_or(0);
+            Ok(Setback { error, failures, failed_at, retry_at: row.try_get(8)? })
+        };
+        Ok(InboxRow {
+            id: sql::row_id(row.try_get(0)?, row.try_get(1)?)?,
+            bird: row.try_get(2)?,
+            method: row.try_get(3)?,
+            args: row.try_get(4)?,
+            setback: row.try_get::<_, Option<String>>(5)?.map(setback).transpose()?,
+            inserted_at: row.try_get(9)?,
+        })
+    })
+    .await
+}

@@ -1,0 +1,168 @@
+//! The inbox in SQLite.
+
+use rusqlite::{Connection, OptionalExtension as _, params};
+
+use crate::store::StoreFuture;
+use crate::store::inbox::sql::{self, COLUMNS, FAILS, FORMAT, Statement};
+use crate::store::inbox::{Backlog, InboxRow, InboxStore, Order, Pick, RowId, Setback};
+use crate::store::sql::integer;
+use crate::store::sqlite::failure::Failure;
+use crate::store::sqlite::queries::select;
+use crate::store::sqlite::schema::has_table;
+use crate::store::sqlite::{SqliteStore, run};
+
+/// Skips from one bird to the next, however many rows each has.
+const BIRDS_AFTER: &str = "
+    SELECT ?2 UNION ALL SELECT (
+        SELECT min(bird) FROM flock_inbox INDEXED BY flock_inboxed_ready
+        WHERE flock = ?1 AND error IS NULL AND bird > name
+    ) FROM picked WHERE name IS NOT NULL LIMIT ?3 OFFSET 1";
+
+const NEWEST_BIRDS: &str = "
+    SELECT bird FROM (SELECT flock, bird FROM flock_inbox ORDER BY id DESC LIMIT ?3) WHERE flock = ?1";
+
+const DUE_BIRDS: &str = "
+    SELECT bird FROM flock_inbox INDEXED BY flock_inboxed_set_back
+    WHERE flock = ?1 AND error IS NOT NULL AND retry_at <= ?2 ORDER BY retry_at LIMIT ?3";
+
+impl InboxStore for SqliteStore {
+    fn open<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, ()> {
+        run(&self.writer, flock, create)
+    }
+
+    fn heads<'a>(
+        &'a self,
+        flock: &'a str,
+        pick: &'a Pick,
+        limit: usize,
+    ) -> StoreFuture<'a, Vec<InboxRow>> {
+        let (birds, value): (_, rusqlite::types::Value) = match pick {
+            Pick::After(name) => (BIRDS_AFTER, name.clone().into()),
+            Pick::Newest => (NEWEST_BIRDS, 0.into()),
+            Pick::Due(now) => (DUE_BIRDS, (*now).into()),
+        };
+        let sql = format!(
+            "WITH RECURSIVE picked (name) AS ({birds})
+             SELECT {COLUMNS}, inserted_at FROM picked CROSS JOIN flock_inbox ON id = (
+                 SELECT min(id) FROM flock_inbox INDEXED BY flock_inboxed_birds WHERE flock = ?1 AND bird = name)
+             ORDER BY bird"
+        );
+        let heads = move |db: &Connection, flock: &str| {
+            select(db, &sql, (flock, value, integer(limit)), row)
+        };
+        run(&self.reader, flock, if_created(heads))
+    }
+
+    fn set_back<'a>(&'a self, flock: &'a str, rows: &'a [(RowId, Setback)]) -> StoreFuture<'a, ()> {
+        let rows = rows.to_vec();
+        let set_back = move |db: &Connection, _: &str| {
+            let mut update = db.prepare_cached(
+                "UPDATE flock_inbox SET error = ?3, failures = ?4, failed_at = ?5, retry_at = ?6
+                 WHERE id = ?1 AND key = ?2",
+            )?;
+            for (id, Setback { error, failures, failed_at, retry_at }) in rows {
+                update.execute((id.number, id.key, error, failures, failed_at, retry_at))?;
+            }
+            Ok(())
+        };
+        run(&self.writer, flock, if_created(set_back))
+    }
+
+    fn failing<'a>(&'a self, flock: &'a str, limit: usize) -> StoreFuture<'a, Vec<InboxRow>> {
+        let sql = format!(
+            "SELECT {COLUMNS}, inserted_at FROM flock_inbox INDEXED BY flock_inboxed_set_back
+             WHERE flock = ?1 AND {FAILS} LIMIT ?2"
+        );
+        let failing =
+            move |db: &Connection, flock: &str| select(db, &sql, (flock, integer(limit)), row);
+        run(&self.reader, flock, if_created(failing))
+    }
+
+    fn count<'a>(&'a self, flock: &'a str, limit: usize) -> StoreFuture<'a, Vec<Backlog>> {
+        let count = move |db: &Connection, flock: &str| {
+            let sql = sql::count(str::to_owned).replace('$', "?");
+            select(db, &sql, (flock, integer(limit)), |row| {
+                let count = |column| row.get(column).map(i64::cast_unsigned);
+                Ok(Backlog {
+                    method: text(row, 0)?,
+                    rows: count(1)?,
+                    failing: count(2)?,
+                    oldest: row.get(3)?,
+                })
+            })
+        };
+        self.on_querier(flock, if_created(count))
+    }
+
+    fn apply<'a>(
+        &'a self,
+        flock: &'a str,
+        order: &'a Order,
+        limit: usize,
+    ) -> StoreFuture<'a, usize> {
+        let Statement { sql, bird, work, until } = Statement::of(order);
+        let apply = move |db: &Connection, flock: &str| {
+            Ok(db.execute(&sql.replace('$', "?"), (flock, bird, work, until, integer(limit)))?)
+        };
+        run(&self.writer, flock, if_created(apply))
+    }
+}
+
+fn if_created<T: Default>(
+    query: impl FnOnce(&Connection, &str) -> Result<T, Failure>,
+) -> impl FnOnce(&Connection, &str) -> Result<T, Failure> {
+    |db, flock| if has_table(db, "flock_inbox")? { query(db, flock) } else { Ok(T::default()) }
+}
+
+pub(super) fn create(db: &Connection, flock: &str) -> Result<(), Failure> {
+    let view = sql::view_name(flock)?;
+    if !has_table(db, "flock_inboxes")? {
+        db.execute_batch(include_str!("schema-inbox.sql"))?;
+    }
+    let read = |row: &rusqlite::Row<'_>| Ok((row.get::<_, String>(0)?, row.get(1)?));
+    if let Some((owner, format)) = db.query_row(sql::OWNER, [&view], read).optional()? {
+        sql::check_owner(flock, &owner, format)?;
+    }
+    db.execute(
+        "INSERT OR IGNORE INTO flock_inboxes VALUES (?1, ?2, ?3)",
+        params![view, flock, FORMAT],
+    )?;
+    let flock: String = db.query_row("SELECT quote(?1)", [flock], |row| row.get(0))?;
+    Ok(db.execute_batch(&format!(
+        "CREATE VIEW IF NOT EXISTS {view} AS SELECT bird, method, args FROM flock_inbox WHERE flock = {flock};
+         CREATE TRIGGER IF NOT EXISTS {view}_insert INSTEAD OF INSERT ON {view} BEGIN
+             INSERT INTO flock_inbox (flock, bird, method, args)
+             VALUES ({flock}, NEW.bird, NEW.method, coalesce(CAST(NEW.args AS TEXT), '{{}}'));
+         END"
+    ))?)
+}
+
+pub(super) fn take(db: &Connection, id: &RowId) -> Result<(), Failure> {
+    db.prepare_cached("DELETE FROM flock_inbox WHERE id = ?1 AND key = ?2")?
+        .execute((id.number, id.key))?;
+    Ok(())
+}
+
+/// Reads [`COLUMNS`], and `inserted_at` after them.
+pub(super) fn row(row: &rusqlite::Row<'_>) -> Result<InboxRow, Failure> {
+    let setback = |error| -> rusqlite::Result<_> {
+        let failed_at = row.get::<_, Option<_>>(7)?.unwrap_or(0);
+        Ok(Setback { error, failures: row.get(6)?, failed_at, retry_at: row.get(8)? })
+    };
+    Ok(InboxRow {
+        id: sql::row_id(row.get(0)?, &row.get::<_, Vec<u8>>(1)?)?,
+        bird: text(row, 2)?,
+        method: text(row, 3)?,
+        args: text(row, 4)?,
+        setback: row.get::<_, Option<String>>(5)?.map(setback).transpose()?,
+        inserted_at: row.get(9)?,
+    })
+}
+
+/// SQLite takes any bytes as a text. One that isn't UTF-8 becomes a text that no call accepts, so that only
+/// its own row fails.
+fn text(row: &rusqlite::Row<'_>, column: usize) -> rusqlite::Result<String> {
+    let bytes = row.get_ref(column)?.as_bytes().unwrap_or_default();
+    Ok(str::from_utf8(bytes)
+        .map_or_else(|_| format!("\t(not UTF-8) {}", bytes.escape_ascii()), String::from))
+}
