@@ -131,6 +131,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Jobs or reminders of {{ $value }} birds of {{ $labels.species }} keep failing. `flockctl failing` lists them."
+      - alert: FlockInboxStuck
+        expr: max by (job) (flock_inbox_rows{state="failing"}) > 0 or max by (job) (flock_oldest_inbox_row_seconds) > 900
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Rows in the inbox of {{ $labels.job }} fail, or have waited for more than 15 minutes. `flockctl inbox` counts them."
       - alert: FlockBirdsFlagged
         expr: max by (job, flag) (flock_flagged_birds{flag!="stranded"}) > 0
         for: 5m

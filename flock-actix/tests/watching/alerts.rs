@@ -27,6 +27,7 @@ type Series = (&'static str, &'static str);
 
 /// Each alert, with series that have its fault from minute 20 to minute 40.
 const FAULTS: &[(&str, &[Series])] = &[
+    ("FlockInboxStuck", &[("flock_inbox_rows{state='failing'}", RISES)]),
     ("FlockNestUnreachable", &[("up{}", DROPS), ("flock_alive{instance='b'}", "1x140")]),
     (
         "FlockNestsMissing",
