@@ -1,7 +1,7 @@
 //! The program `flockctl`, against real nests and stores.
 //!
 //! - `program`: runs it, with pipes or in a terminal. `diary`: a durable bird.
-//! - `looking`, `acting`, `failing`, `jobs`, `sleepers`, `views`: the commands that use the API.
+//! - `looking`, `acting`, `failing`, `inbox`, `jobs`, `sleepers`, `views`: the commands that use the API.
 //! - `failures`: what it says if it can't reach or use a nest.
 //! - `stores`: exports and imports. `exports`: damaged files, and awkward places to export from.
 //! - `restores`, `erasure`: kept copies, and what removes them. `purse`: their bird, in three releases.
@@ -17,6 +17,7 @@ mod exports;
 mod failing;
 mod failures;
 mod flags;
+mod inbox;
 mod jobs;
 mod looking;
 mod outboxes;

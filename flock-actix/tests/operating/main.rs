@@ -11,5 +11,8 @@ mod flockctl;
 #[path = "../views/shop.rs"]
 mod orders;
 mod settings;
+#[allow(dead_code, reason = "the tests of logs use the rest")]
+#[path = "../views/wallets.rs"]
+mod wallets;
 
 use flock_actix::Tls;

@@ -1,4 +1,4 @@
-//! Views as a program uses them: in memory, on a real file, and on a real PostgreSQL server.
+//! Views, logs and the inbox as a program uses them: in memory, on a real file, and on a real PostgreSQL server.
 
 #[macro_use]
 mod site;
@@ -7,10 +7,14 @@ mod continuing;
 mod database_views;
 mod deploys;
 mod dumps;
+mod existing_database;
 mod format_1;
+mod inbox;
+mod inbox_clients;
 mod keys;
 #[path = "../common/log.rs"]
 mod log;
+mod logs;
 mod postgres;
 mod queries;
 mod shop;
@@ -19,5 +23,6 @@ mod turns;
 mod values;
 #[path = "../common/waiting.rs"]
 mod waiting;
+mod wallets;
 
 use harness::PATIENCE;
