@@ -6,7 +6,7 @@
 //! After each phase, the scenario ends all faults, lets the flock settle, and checks all
 //! invariants. `run_work_scenario` runs a second kind of scenario, with methods, jobs, views and deploys.
 //! In those of `run_deploy_scenario`, nothing fails, and nobody may notice a deploy or its rollback.
-//! Those of `run_tenant_scenario` have jobs with limits and reports.
+//! Those of `run_tenant_scenario` have jobs with limits and reports, and those of `run_ledger_scenario` logs and an inbox.
 //!
 //! In reading order:
 //!
@@ -27,7 +27,7 @@
 //! - `rest`: what must hold once the flock has settled.
 //! - `panics`: distinguishes intended panics from all others.
 //! - `tally`: counts what has happened. `questions`: waits for what a nest answers.
-//! - `work`: the second kind of scenario. `deploys`: the third. `tenants`: the fourth.
+//! - `work`: the second kind of scenario. `deploys`: the third. `tenants`: the fourth. `ledgers`: the fifth.
 #![cfg(feature = "turmoil")]
 
 // First, because other modules use its macro.
@@ -42,6 +42,7 @@ mod followers;
 mod guests;
 mod landlords;
 mod ledger;
+mod ledgers;
 mod one_order;
 mod panics;
 mod post;
@@ -62,6 +63,7 @@ use serde::Serialize;
 
 pub use deploys::{DeployTally, run_deploy_scenario};
 pub use flock_workloads::deploys::Mistake;
+pub use ledgers::{LedgerTally, run_ledger_scenario};
 pub use scenario_runner::{run_scenario, run_with_dead_connections, run_with_key};
 pub use tally::{Counts, Tally};
 pub use tenants::{TenantTally, run_tenant_scenario};

@@ -4,8 +4,9 @@
 //! given it up. The scenario applies the operations between its steps.
 //!
 //! - `tables`: the content of the store, which can go back in time.
-//! - `views`: the operations on views.
+//! - `views`, `inbox`: the operations on these.
 
+mod inbox;
 mod tables;
 mod views;
 
@@ -18,7 +19,7 @@ use flock_actix::store::{
     Bounds, Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Receipt, Row, SLOTS,
     Status, Store, StoreError, StoreErrorKind, StoreFuture, WakeUp, Write,
 };
-use flock_actix::testing::MemoryStore;
+use flock_actix::testing::{Insertion, MemoryStore};
 use flock_proto::Rng;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
@@ -138,6 +139,14 @@ impl Server {
             due.expect("a store in memory doesn't fail")
         });
         due.map(|it| it.name.to_string()).collect()
+    }
+
+    /// Inserts a row into the inbox, in a transaction that stays open.
+    pub(super) fn insert(&mut self, [bird, method, args]: [String; 3]) -> Insertion {
+        let insert = move |rows: MemoryStore| async move {
+            Ok(rows.insert_into_inbox(FLOCK, &bird, &method, &args))
+        };
+        self.tables.apply(false, insert).expect("a store in memory doesn't fail")
     }
 
     /// Ends all faults.
@@ -287,6 +296,10 @@ impl Store for Client {
     }
 
     fn views(&self) -> Option<&dyn flock_actix::store::views::ViewStore> {
+        Some(self)
+    }
+
+    fn inbox(&self) -> Option<&dyn flock_actix::store::inbox::InboxStore> {
         Some(self)
     }
 

@@ -9,6 +9,7 @@
 //! | `buyers` have jobs, which call the `provider` | `purchases` | `purchases`: jobs and provider agree |
 //! | `views` of clerks and `tenants` | `views` | `queries`: views agree with answers and states |
 //! | `deploys`: accounts in two builds | transfers | `deploys`: nobody notices a deploy or a rollback |
+//! | `ledgers` have logs | calls, and rows of the inbox | `ledgers`: each commit is in the log once |
 //!
 //! - `list`: the lists of numbers that the birds keep. `followers`: follow these lists.
 //! - `errors`: what an error says about its call.
@@ -27,6 +28,7 @@ pub mod errors;
 pub mod filing;
 pub mod findings;
 pub mod followers;
+pub mod ledgers;
 pub mod list;
 mod marks;
 pub mod provider;

@@ -3,6 +3,7 @@
 
 mod deploys;
 mod invariants;
+mod ledgers;
 mod runs;
 mod streams;
 mod tenants;
