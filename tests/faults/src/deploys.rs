@@ -6,16 +6,17 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use flock_actix::Flock;
 use flock_workloads::deploys::{self, Build, FLOCK, Fault, SQL_VIEW, STEPS, Transfer};
 pub use flock_workloads::deploys::{Check, Mistake};
-use harness::{PATIENCE, Postgres, Process, TempDir};
+use harness::{PATIENCE, Process};
 use tokio::runtime::Runtime;
 
 use crate::cluster::Store;
+use crate::database::{Database, until};
 
 /// The argument that makes the nests' program call [`serve`].
 pub const MODE: &str = "deploys";
@@ -94,7 +95,7 @@ impl Run<'_> {
         let builder = || Flock::builder(FLOCK).store(self.database.url());
         let client = self.runtime.block_on(builder().join())?;
         until(|| Ok(self.runtime.block_on(deploys::audit(&client, &[]))?))?;
-        until(|| self.database.sum())?;
+        until(|| sum(&self.database))?;
         self.load.accounts.store(STEPS[0].accounts, Relaxed);
         let call = |_| self.runtime.spawn(self.load.clone().call(client.clone()));
         let mut tasks: Vec<_> = (0..CALLERS).map(call).collect();
@@ -127,7 +128,7 @@ impl Run<'_> {
         self.load.check()?;
         let transfers = self.load.answered.lock().unwrap().clone();
         until(|| Ok(self.runtime.block_on(deploys::audit(&client, &transfers))?))?;
-        let sum = self.database.sum()?;
+        let sum = sum(&self.database)?;
         if sum != 0 {
             Check::Balances.fails(format!("the balances in SQL add up to {sum}"))?
         }
@@ -161,7 +162,7 @@ impl Load {
 
     fn query(&self, database: &Database) {
         while !self.is_over.load(Relaxed) {
-            if let Err(error) = database.sum() {
+            if let Err(error) = sum(database) {
                 let fault = Fault { check: Check::Queries, what: format!("in SQL: {error:#}") };
                 self.fault.lock().unwrap().get_or_insert(fault);
             }
@@ -185,47 +186,7 @@ impl Load {
     }
 }
 
-enum Database {
-    Sqlite(TempDir),
-    Postgres(Postgres),
-}
-
-impl Database {
-    fn new(store: Store) -> Result<Self> {
-        Ok(match store {
-            Store::Sqlite => Self::Sqlite(TempDir::new()?),
-            Store::Postgres => Self::Postgres(Postgres::start()?),
-        })
-    }
-
-    fn url(&self) -> String {
-        match self {
-            Self::Sqlite(folder) => format!("sqlite:{}", folder.path().join("store.db").display()),
-            Self::Postgres(server) => server.url(),
-        }
-    }
-
-    /// The sum of all balances, by the view in SQL.
-    fn sum(&self) -> Result<i64> {
-        let sql = format!("SELECT coalesce(sum(euros), 0) FROM {SQL_VIEW}");
-        match self {
-            Self::Postgres(server) => Ok(server.query(&sql)?.trim().parse()?),
-            Self::Sqlite(folder) => {
-                let db = rusqlite::Connection::open(folder.path().join("store.db"))?;
-                db.busy_timeout(PATIENCE)?;
-                Ok(db.query_row(&sql, [], |row| row.get(0))?)
-            }
-        }
-    }
-}
-
-/// Repeats `attempt` until it succeeds. Returns its last error if that takes too long.
-fn until<T>(attempt: impl Fn() -> Result<T>) -> Result<T> {
-    let end = Instant::now() + PATIENCE;
-    loop {
-        match attempt() {
-            Err(_) if Instant::now() < end => std::thread::sleep(Duration::from_millis(50)),
-            outcome => return outcome,
-        }
-    }
+/// The sum of all balances, by the view in SQL.
+fn sum(database: &Database) -> Result<i64> {
+    database.number(&format!("SELECT coalesce(sum(euros), 0) FROM {SQL_VIEW}"))
 }

@@ -26,7 +26,8 @@
 //!   this project didn't write. `audit`: whether the money adds up.
 //! - `coverage`: whether enough has happened for that to mean something.
 //!
-//! `deploys` is a test of its own, in which nothing may fail.
+//! `deploys` is a test of its own, in which nothing may fail. `ledgers` is one for logs and the inbox. Both
+//! use their `database` in SQL.
 
 mod accounts;
 mod audit;
@@ -35,11 +36,13 @@ mod check;
 mod clients;
 mod cluster;
 mod coverage;
+mod database;
 pub mod deploys;
 mod failover;
 mod faults;
 mod history;
 mod landlord;
+pub mod ledgers;
 mod linearizable;
 mod nest;
 pub mod nest_program;

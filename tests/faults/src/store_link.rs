@@ -162,6 +162,10 @@ impl Store for StoreLink {
         self.store.views()
     }
 
+    fn inbox(&self) -> Option<&dyn flock_actix::store::inbox::InboxStore> {
+        self.store.inbox()
+    }
+
     fn reconnects(&self) -> u64 {
         self.store.reconnects()
     }

@@ -1,5 +1,5 @@
 //! One round of all faults on each store. `cargo measure durable-faults` runs many.
-//! Also a deploy and a rollback that nobody notices.
+//! Also a deploy and a rollback that nobody notices, and logs and the inbox through kills.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
@@ -37,6 +37,25 @@ fn nobody_notices_a_deploy_or_its_rollback_on_postgres() {
 fn a_deploy_with_a_mistake_fails_its_check() {
     assert_eq!(failed_check(Store::Sqlite, Some(Mistake::StoresNewValues)), Some(Check::Calls));
     assert_eq!(failed_check(Store::Sqlite, Some(Mistake::FillsOwnView)), Some(Check::Queries));
+}
+
+#[test]
+fn ledgers_have_each_commit_once_on_sqlite() {
+    check_ledgers(Store::Sqlite);
+}
+
+#[test]
+fn ledgers_have_each_commit_once_on_postgres() {
+    if Postgres::is_installed() {
+        check_ledgers(Store::Postgres);
+    }
+}
+
+fn check_ledgers(store: Store) {
+    let outcome = flock_faults::ledgers::run(env!("CARGO_BIN_EXE_faults-nest").as_ref(), store);
+    let (rows, items) = outcome.unwrap_or_else(|error| panic!("{store:?}: {error:#}"));
+    println!("{store:?}: {rows} rows among {items} items");
+    assert!(0 < rows && rows < items);
 }
 
 fn failed_check(store: Store, mistake: Option<Mistake>) -> Option<Check> {

@@ -5,11 +5,13 @@
 //! - `since_0_1_3`: methods, named maps, `deliver`, jobs, cron and views, on both nests.
 //! - `format_3`: what version 0.1.2 can't read, and methods that fail.
 //! - `jobs`: jobs, which it can't read either.
+//! - `ledgers`: logs and the inbox, which only the current nest has.
 //! - `lost_store`: the current nest's packets to PostgreSQL vanish.
 //! - `views`: views, which only the current nest has.
 
 mod format_3;
 mod jobs;
+mod ledgers;
 mod lost_store;
 mod pair;
 mod since_0_1_3;
