@@ -9,6 +9,7 @@ mod deploys;
 mod dumps;
 mod existing_database;
 mod format_1;
+mod format_6;
 mod inbox;
 mod inbox_clients;
 mod keys;

@@ -12,6 +12,7 @@ mod common;
 mod directions;
 mod fixtures;
 mod health;
+mod inbox;
 mod metrics;
 #[allow(dead_code, reason = "the tests of views use the rest")]
 #[path = "../views/shop.rs"]
@@ -22,3 +23,6 @@ mod problems;
 mod proxy;
 mod shop;
 mod views;
+#[allow(dead_code, reason = "the tests of logs use the rest")]
+#[path = "../views/wallets.rs"]
+mod wallets;

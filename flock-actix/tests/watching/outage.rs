@@ -99,7 +99,7 @@ async fn the_page_shows_an_outage_of_a_provider_and_retries_its_jobs() {
     browser.question();
     browser.post("alert/accept", &json!({}));
     browser.wait_for("#notice", "7 changed");
-    browser.wait_for("#failing-view", "No job, reminder or message fails");
+    browser.wait_for("#failing-view", "No job, reminder, message or row of the inbox fails");
 }
 
 #[tokio::test]

@@ -47,7 +47,7 @@ export async function failingView({ read_only }) {
   return [
     html("div", { class: "heading" }, html("h2", {}, "Failing work"), html("span", {}, all)),
     counts && html("p", {}, `Birds with failing jobs, reminders or returns: ${counts}.`),
-    work.length ? table(read_only ? COLUMNS : [...COLUMNS, ["Actions", buttons]], work) : remark("No job, reminder or message fails."),
+    work.length ? table(read_only ? COLUMNS : [...COLUMNS, ["Actions", buttons]], work) : remark("No job, reminder, message or row of the inbox fails."),
     more && remark("This is only a part of the work that fails."),
     silent.length > 0 && remark(`The share of these nests is missing: ${silent.join(", ")}.`),
     remark("The nests search the store every 5 s, and less often if very many birds wait."),
