@@ -167,7 +167,7 @@ impl Committer {
         let begun = client.clocks.now();
         let unwritten = |why: String| StoreError::new(StoreErrorKind::Unavailable, why);
         let effort = match lane {
-            Lane::Small | Lane::FullBatch => Effort::Small(*bytes),
+            Lane::Small | Lane::AlsoSmall => Effort::Small(*bytes),
             Lane::Large => Effort::Large(*bytes),
             Lane::Apart => Effort::Apart(*bytes),
         };

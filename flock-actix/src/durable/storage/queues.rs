@@ -6,6 +6,9 @@ use crate::store::Write;
 
 const MAX_ROWS: usize = 256;
 
+/// A smaller batch waits for the commit that is under way, because its fixed cost would outweigh its rows.
+const MIN_ROWS_TO_OVERLAP: usize = 16;
+
 /// The greatest [weight](Write::weight) of a small write.
 const SMALL: usize = 64 << 10;
 
@@ -14,9 +17,8 @@ const SMALL: usize = 64 << 10;
 pub(super) enum Lane {
     /// Every write begins here.
     Small,
-    /// Shares the queue of `Small`, but takes only a full batch. So the store has work while the nest
-    /// releases answers.
-    FullBatch,
+    /// Shares the queue of `Small`, so that two commits can overlap.
+    AlsoSmall,
     Large,
     /// Huge writes, and those that fail while the store works.
     Apart,
@@ -31,6 +33,8 @@ pub(super) enum Place {
 
 pub(super) struct Queues<G> {
     queues: [Queue<G>; 3],
+    /// For each lane, the size of its last batch, or 0 if it is idle.
+    under_way: [usize; Lane::ALL.len()],
     is_closed: bool,
 }
 
@@ -41,36 +45,31 @@ struct Queue<G> {
 }
 
 impl Lane {
-    pub(super) const ALL: [Self; 4] = [Self::Small, Self::FullBatch, Self::Large, Self::Apart];
+    pub(super) const ALL: [Self; 4] = [Self::Small, Self::AlsoSmall, Self::Large, Self::Apart];
 
     /// The lane for a write of this weight, if it is too heavy for this one.
     pub(super) const fn passes_on(self, weight: usize) -> Option<Self> {
         match self {
             Self::Apart => None,
             _ if weight > Write::HUGE => Some(Self::Apart),
-            Self::Small | Self::FullBatch if weight > SMALL => Some(Self::Large),
+            Self::Small | Self::AlsoSmall if weight > SMALL => Some(Self::Large),
             _ => None,
         }
     }
 
     const fn queue(self) -> usize {
         match self {
-            Self::Small | Self::FullBatch => 0,
+            Self::Small | Self::AlsoSmall => 0,
             Self::Large => 1,
             Self::Apart => 2,
         }
-    }
-
-    /// How many gates must wait before this lane commits.
-    const fn min_rows(self) -> usize {
-        if matches!(self, Self::FullBatch) { MAX_ROWS } else { 1 }
     }
 }
 
 impl<G> Queues<G> {
     pub(super) fn new() -> Self {
         let queues = std::array::from_fn(|_| Queue { gates: VecDeque::new(), rows: MAX_ROWS });
-        Self { queues, is_closed: false }
+        Self { queues, under_way: Default::default(), is_closed: false }
     }
 
     /// Returns the lane that has enough to commit now, or the gate if the nest shuts down.
@@ -84,15 +83,26 @@ impl<G> Queues<G> {
             Place::First(_) => gates.push_front(gate),
             Place::Last(_) => gates.push_back(gate),
         }
-        let is_ready = |it: &Lane| it.queue() == lane.queue() && it.min_rows() == gates.len();
-        Ok(Lane::ALL.into_iter().find(is_ready))
+        let is_idle = |it: &Lane| it.queue() == lane.queue() && self.under_way[*it as usize] == 0;
+        Ok(Lane::ALL.into_iter().find(is_idle).filter(|it| self.is_ready(*it)))
+    }
+
+    /// A commit begins beside another only if its batch is at least as large. So overlapping never shrinks batches.
+    fn is_ready(&self, lane: Lane) -> bool {
+        let beside = match lane {
+            Lane::Small => self.under_way[Lane::AlsoSmall as usize],
+            Lane::AlsoSmall => self.under_way[Lane::Small as usize],
+            Lane::Large | Lane::Apart => 0,
+        };
+        beside == 0 || self.len(lane) >= beside.max(MIN_ROWS_TO_OVERLAP)
     }
 
     /// Returns the gates of the next batch, or `None` if the nest shuts down.
     pub(super) fn take(&mut self, lane: Lane, takes_any: bool) -> Option<Vec<G>> {
+        let is_ready = takes_any || self.is_ready(lane);
         let Queue { gates, rows } = &mut self.queues[lane.queue()];
-        let is_ready = takes_any || gates.len() >= lane.min_rows();
         let count = if is_ready { gates.len().min(*rows) } else { 0 };
+        self.under_way[lane as usize] = count;
         (!self.is_closed).then(|| gates.drain(..count).collect())
     }
 
@@ -113,5 +123,37 @@ impl<G> Queues<G> {
     pub(super) fn close(&mut self) -> Vec<G> {
         self.is_closed = true;
         self.queues.iter_mut().flat_map(|it| std::mem::take(&mut it.gates)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::durable::storage::queues::*;
+
+    /// Queues gates until a lane is ready, and returns the size of its batch.
+    fn next_batch(queues: &mut Queues<()>) -> Option<usize> {
+        let mut pushes = (0..MAX_ROWS).map(|_| queues.push((), Place::Last(Lane::Small)));
+        let lane = pushes.find_map(|it| it.ok().flatten())?;
+        queues.take(lane, false).map(|it| it.len())
+    }
+
+    #[test]
+    fn a_second_commit_begins_once_its_batch_is_as_large_as_the_first_and_there_is_no_third() {
+        for (first, second) in [(1, MIN_ROWS_TO_OVERLAP), (40, 40), (MAX_ROWS, MAX_ROWS)] {
+            let mut queues = Queues::new();
+            (0..first).for_each(|_| _ = queues.push((), Place::Last(Lane::Small)));
+            assert_eq!(queues.take(Lane::Small, false).map(|it| it.len()), Some(first));
+            assert_eq!(next_batch(&mut queues), Some(second));
+            assert_eq!(next_batch(&mut queues), None);
+        }
+    }
+
+    #[test]
+    fn the_lane_that_ends_last_takes_what_the_other_has_left() {
+        let mut queues = Queues::new();
+        assert_eq!([next_batch(&mut queues), next_batch(&mut queues)], [Some(1), Some(16)]);
+        _ = queues.push((), Place::Last(Lane::Small));
+        assert_eq!(queues.take(Lane::Small, false), Some(vec![]));
+        assert_eq!(queues.take(Lane::AlsoSmall, false), Some(vec![()]));
     }
 }
