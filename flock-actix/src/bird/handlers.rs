@@ -8,7 +8,7 @@ use crate::bird::schedule::DeclaredSchedule;
 use crate::bird::stored_part::ReadMessage;
 use crate::delivery::DataPlane;
 use crate::delivery::field_rules::FieldRules;
-use crate::durable::inbox::json::InboxMethod;
+use crate::durable::inbox::method::InboxMethod;
 use crate::durable::jobs::job::JobType;
 
 /// What Flock knows about one message that a species accepts.

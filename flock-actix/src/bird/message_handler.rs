@@ -28,7 +28,7 @@ use crate::delivery::pending_calls::Completion;
 use crate::delivery::reply::{AnswerTo, Caller};
 use crate::durable::calls::answers::Later;
 use crate::durable::door::Engine;
-use crate::durable::inbox::json::InboxMethod;
+use crate::durable::inbox::method::InboxMethod;
 use crate::error::CallError;
 use crate::feeds::joining::on_follow;
 use crate::feeds::wire::FOLLOW;

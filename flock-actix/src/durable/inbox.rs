@@ -5,8 +5,8 @@
 //!
 //! - `reader`: finds the rows whose turn has come, and notes those that fail.
 //! - `call`: sends a call with JSON to a bird whose species isn't known.
-//! - `json`: turns that into the method's message, at the bird.
-//! - `survey`: counts the rows, for health and the metrics.
+//! - `json`: turns that into the method's message, at the bird. `method`: reads the arguments.
+//! - `survey`: counts the rows, for health and the metrics. `nest_inbox`: keeps the result.
 //! - `orders`: retries, drops and erases rows.
 //! - `row`: [`InboxRow`](row::InboxRow), for programs that insert from Rust.
 //!
@@ -14,6 +14,8 @@
 
 pub(crate) mod call;
 pub(crate) mod json;
+pub(crate) mod method;
+pub(crate) mod nest_inbox;
 pub(crate) mod orders;
 pub(crate) mod reader;
 pub(crate) mod row;

@@ -44,7 +44,7 @@ use crate::directory::Directory;
 use crate::durable::deaths::Deaths;
 use crate::durable::failing::Findings;
 use crate::durable::flags::Flags;
-use crate::durable::inbox::survey::NestInbox;
+use crate::durable::inbox::nest_inbox::NestInbox;
 use crate::durable::jobs::nest_jobs::NestJobs;
 use crate::durable::outbox::backlog::Backlog;
 use crate::durable::signals::announced::AnnouncedDeletions;

@@ -120,7 +120,7 @@ fn every_guarantee_names_a_test_that_runs() {
                 .unwrap_or_else(|| panic!("there is no test {name}"));
             let attributes = before.rsplit("\n\n").next().unwrap_or_default();
             assert!(
-                ["test]", "::test("].iter().any(|it| attributes.contains(it)),
+                ["test]", "::test(", "on!("].iter().any(|it| attributes.contains(it)),
                 "{name} isn't a test"
             );
             // `tests/run` runs all other ignored tests.

@@ -6,9 +6,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::durable::deaths::Suspicion;
+use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::wake_at::WakeAt;
 use crate::durable::jobs::stored::JobList;
-use crate::durable::logs::stored::LogHead;
+use crate::durable::logs::stored::{Log, LogHead};
 use crate::durable::outbox::stored::Outbox;
 use crate::durable::reminders::stored::ReminderList;
 use crate::store::Status;
@@ -122,6 +123,17 @@ impl Record {
     pub(crate) fn deleted(self) -> Option<Self> {
         let outbox = self.outbox.filter(|it| !it.is_empty())?.without_sender();
         Some(Self { outbox: Some(outbox), ..Self::new(self.birth, Bytes::new(), Vec::new()) })
+    }
+
+    pub(crate) fn stored_logs(&self) -> impl Iterator<Item = Log> {
+        self.logs.iter().filter_map(|(name, head)| {
+            Some(Log { space: KeySpace::of_log(name).ok()?, head: *head })
+        })
+    }
+
+    pub(crate) fn stored_log(&self, space: &KeySpace) -> Option<Log> {
+        let head = *self.logs.get(space.name().filter(|_| space.is_log())?)?;
+        Some(Log { space: space.clone(), head })
     }
 
     pub(crate) fn wake_at(&self, status: Status, now: impl Fn() -> i64) -> Option<WakeAt> {

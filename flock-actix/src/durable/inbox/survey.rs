@@ -1,12 +1,12 @@
 //! Counts the rows of the inbox, for health, the metrics and the log. One nest does so: the reader, or any
 //! nest if there is none.
 
-use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::durable::inbox::nest_inbox::Survey;
 use crate::durable::storage::Storage;
 use crate::runtime::lock;
 use crate::store::StoreError;
@@ -25,51 +25,6 @@ const LASTING_FAILURES: u32 = 3;
 
 /// The log tells the progress of a backlog of this many rows.
 const LOGGED_FROM: u64 = 1000;
-
-/// A failure to read the inbox is a problem once it has lasted this long.
-const UNREADABLE_AFTER: Duration = Duration::from_secs(5);
-
-/// What one nest knows about the inbox.
-#[derive(Debug, Default)]
-pub(crate) struct NestInbox {
-    /// How many rows this nest has delivered.
-    pub(crate) delivered: AtomicU64,
-    survey: Mutex<Survey>,
-    /// Since when the reader's operations have been failing, and the last error.
-    unreadable: Mutex<Option<(Instant, String)>>,
-}
-
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Survey {
-    pub(crate) rows: u64,
-    pub(crate) failing: u64,
-    /// When the oldest row was inserted, in microseconds since 1970.
-    #[cfg_attr(not(feature = "metrics"), expect(dead_code))]
-    pub(crate) oldest: Option<i64>,
-    /// How many rows need an operator, and why one of them does.
-    problem: Option<(u64, String)>,
-}
-
-impl NestInbox {
-    pub(crate) fn survey(&self) -> Survey {
-        lock(&self.survey).clone()
-    }
-
-    /// How many rows need an operator, and why.
-    pub(crate) fn problem(&self) -> Option<(u64, String)> {
-        let Survey { rows, problem, .. } = self.survey();
-        let unreadable =
-            lock(&self.unreadable).clone().filter(|(since, _)| since.elapsed() >= UNREADABLE_AFTER);
-        unreadable.map(|(_, why)| (rows, format!("the inbox can't be read: {why}"))).or(problem)
-    }
-
-    pub(super) fn note_reading(&self, error: Option<&StoreError>) {
-        let mut unreadable = lock(&self.unreadable);
-        let since = unreadable.as_ref().map_or_else(Instant::now, |(since, _)| *since);
-        // The commits report a store that is away.
-        *unreadable = error.filter(|it| !it.may_pass()).map(|it| (since, it.to_string()));
-    }
-}
 
 /// Runs on each nest with a store, for as long as the nest does.
 pub(crate) async fn run(storage: Arc<Storage>) {

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::durable::format::key_space::KeySpace;
-use crate::durable::format::record::Record;
 
 /// What the record has of one log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,19 +55,6 @@ impl Log {
 
     pub(crate) fn keys(&self, positions: Range<u64>) -> Range<Bytes> {
         self.key(positions.start)..self.key(positions.end)
-    }
-}
-
-impl Record {
-    pub(crate) fn stored_logs(&self) -> impl Iterator<Item = Log> {
-        self.logs.iter().filter_map(|(name, head)| {
-            Some(Log { space: KeySpace::of_log(name).ok()?, head: *head })
-        })
-    }
-
-    pub(crate) fn stored_log(&self, space: &KeySpace) -> Option<Log> {
-        let head = *self.logs.get(space.name().filter(|_| space.is_log())?)?;
-        Some(Log { space: space.clone(), head })
     }
 }
 
