@@ -52,7 +52,7 @@ use std::time::Duration;
 pub use bytes::Bytes;
 use flock_proto::BirdName;
 
-pub use crate::store::bounded::{Bounds, Preview};
+pub use crate::store::bounded::{Bounds, Preview, PreviewsWithKeys};
 pub use crate::store::capabilities::Capabilities;
 pub use crate::store::changes::{Changes, LOG_KEYS, Receipt};
 pub use crate::store::error::{StoreError, StoreErrorKind};
@@ -111,6 +111,22 @@ pub trait Store: Debug + Send + Sync + 'static {
         Box::pin(async move {
             let rows = self.load(flock, names).await?;
             Ok(rows.into_iter().map(|row| Preview::new(row, 0, None)).collect())
+        })
+    }
+
+    /// Like [`preview`](Self::preview), and adds the keys of each name's receipts, unless it has more than
+    /// `most_keys`. A bird that knows these needn't look up a new key. Read them with the rows or after
+    /// them, never before. The default adds none.
+    fn preview_with_keys<'a>(
+        &'a self,
+        flock: &'a str,
+        names: &'a [BirdName],
+        bounds: Bounds,
+        _most_keys: usize,
+    ) -> StoreFuture<'a, PreviewsWithKeys> {
+        Box::pin(async move {
+            let previews = self.preview(flock, names, bounds).await?;
+            Ok(PreviewsWithKeys::new(previews, vec![None; names.len()]))
         })
     }
 

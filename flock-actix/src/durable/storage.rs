@@ -11,6 +11,7 @@
 //! The other parts:
 //!
 //! - `reads`: reads rows, maps and receipts. `loader`: does so for many birds together.
+//! - `key_filter`: the receipts that needn't be read.
 //! - `notes`: small values that belong to the whole flock.
 //! - `history`: whether the store still has what it has confirmed.
 //! - `client`: runs each operation of the store. `outage`: whether the store works.
@@ -23,11 +24,12 @@ mod committer;
 pub(crate) mod gate;
 mod held_up;
 pub(crate) mod history;
+pub(crate) mod key_filter;
 mod loader;
 pub(crate) mod notes;
 pub(crate) mod outage;
 mod queues;
-mod reads;
+pub(crate) mod reads;
 pub(crate) mod trust;
 pub(crate) mod version;
 pub(super) mod warned;
@@ -152,7 +154,7 @@ impl Storage {
 
 #[cfg(all(test, feature = "testing"))]
 impl Storage {
-    pub(super) fn in_memory() -> Arc<Self> {
+    pub(crate) fn in_memory() -> Arc<Self> {
         let system = crate::runtime::clock::SystemClock::default();
         let clocks = Clocks::new(crate::runtime::clock::Clock::start(&system), system);
         let store = Arc::new(crate::store::memory::MemoryStore::new());

@@ -7,6 +7,7 @@
 //! - `query`, `cursor`: reading a view.
 //! - `upkeep`: declares this nest's views, and decides which it fills and which SQL shows.
 //! - `fill`: fills a view from sleeping birds. `recompute`: makes their rows. `progress`: counts them.
+//!   `throttle`: paces the fills.
 //! - `sample`: finds a function that has changed without its version.
 //! - `continuation`: a view that keeps the rows of an earlier version. `comparison`: whether it may.
 //! - `left_out`: the birds that only a withdrawn build can read.
@@ -30,4 +31,5 @@ pub(crate) mod query;
 mod recompute;
 pub(crate) mod row;
 mod sample;
+mod throttle;
 pub(crate) mod upkeep;

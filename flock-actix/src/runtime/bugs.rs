@@ -32,6 +32,8 @@ pub enum Bug {
     ImpatientWaiters,
     /// Undoing a turn leaves its items in the bird's logs.
     KeptItems,
+    /// A bird takes each key as new without a look-up, whatever its filter says.
+    HastyFilter,
     /// A bird ignores the receipt of a row of the inbox.
     ForgottenRows,
     /// The inbox's reader skips the rows whose numbers it has passed.

@@ -46,3 +46,21 @@ impl Preview {
         Self { row, omitted, entries }
     }
 }
+
+/// What [`Store::preview_with_keys`](super::Store::preview_with_keys) returns.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PreviewsWithKeys {
+    /// The birds that have a row, in any order.
+    pub previews: Vec<Preview>,
+    /// For each name, also one without a row: the keys of all its receipts, or `None` if they were left
+    /// out. The keys of expired receipts may be among them.
+    pub receipt_keys: Vec<Option<Vec<Bytes>>>,
+}
+
+impl PreviewsWithKeys {
+    /// Makes the value from its fields.
+    pub const fn new(previews: Vec<Preview>, receipt_keys: Vec<Option<Vec<Bytes>>>) -> Self {
+        Self { previews, receipt_keys }
+    }
+}

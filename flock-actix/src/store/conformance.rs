@@ -74,6 +74,7 @@ const CHECKS: &[(&str, Check)] = checks![
     changes::entries_come_in_pages_in_the_order_of_their_bytes,
     changes::bounded_reads_leave_out_only_what_they_may,
     changes::receipts_outlive_their_row_until_they_expire,
+    changes::the_keys_that_come_with_a_preview_are_complete,
     changes::a_store_with_copies_lists_receipts_and_removes_copies_with_their_bird,
     changes::a_marker_with_a_wake_up_does_not_expire,
     queries::due_birds_are_selected_by_time_species_and_slot,

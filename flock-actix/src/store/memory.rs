@@ -16,7 +16,8 @@ use crate::runtime::lock;
 pub use crate::store::memory::inbox::Insertion;
 use crate::store::{
     Bounds, Capabilities, Changes, DueQuery, LOG_KEYS, ListedBird, ListedNest, MARKER_LIFE,
-    NestRow, Receipt, Row, Status, Store, StoreError, StoreErrorKind, StoreFuture, WakeUp, Write,
+    NestRow, PreviewsWithKeys, Receipt, Row, Status, Store, StoreError, StoreErrorKind,
+    StoreFuture, WakeUp, Write,
 };
 
 /// A [`Store`] in memory, for tests. Its clones share their rows and their faults.
@@ -185,6 +186,27 @@ impl Store for MemoryStore {
     fn load<'a>(&'a self, flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>> {
         self.with_tables(flock, move |tables| {
             names.iter().filter_map(|name| Some(tables.birds.get(name)?.0.clone())).collect()
+        })
+    }
+
+    fn preview_with_keys<'a>(
+        &'a self,
+        flock: &'a str,
+        names: &'a [BirdName],
+        bounds: Bounds,
+        most_keys: usize,
+    ) -> StoreFuture<'a, PreviewsWithKeys> {
+        Box::pin(async move {
+            let previews = self.preview(flock, names, bounds).await?;
+            let mut memory = lock(&self.0);
+            let receipts = &memory.flocks.entry(flock.into()).or_default().receipts;
+            let keys_of = |name: &BirdName| {
+                let later = receipts.range((name.clone(), Bytes::new())..).map(|(id, _)| id);
+                let own = later.take_while(|(its, _)| its == name).map(|(_, key)| key.clone());
+                let keys: Vec<_> = own.take(most_keys.saturating_add(1)).collect();
+                (keys.len() <= most_keys).then_some(keys)
+            };
+            Ok(PreviewsWithKeys::new(previews, names.iter().map(keys_of).collect()))
         })
     }
 

@@ -62,8 +62,8 @@ use crate::store::postgres::schema::Functions;
 use crate::store::postgres::snapshots::Snapshots;
 use crate::store::postgres::views::witnesses::Witnesses;
 use crate::store::{
-    Bounds, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview, Receipt, Row, Store,
-    StoreError, StoreFuture, WakeUp, Write, sql,
+    Bounds, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview, PreviewsWithKeys,
+    Receipt, Row, Store, StoreError, StoreFuture, WakeUp, Write, sql,
 };
 
 /// After this time, the log says which server a start waits for.
@@ -126,7 +126,7 @@ impl Store for PostgresStore {
             Functions::Required => Capabilities::NONE,
             Functions::ForNamedMaps | Functions::ForBatches => Capabilities::NAMED_MAPS,
             Functions::ForCopies => Capabilities::NAMED_MAPS | Capabilities::COPIES,
-            Functions::ForLogs => {
+            Functions::ForLogs | Functions::ForWakes => {
                 Capabilities::NAMED_MAPS | Capabilities::COPIES | Capabilities::LOGS
             }
         }
@@ -187,6 +187,24 @@ impl Store for PostgresStore {
     ) -> StoreFuture<'a, Vec<Preview>> {
         self.pool.run(Lane::Read, move |db| async move {
             bounded::preview((&db, self.functions()), flock, names, bounds).await
+        })
+    }
+
+    fn preview_with_keys<'a>(
+        &'a self,
+        flock: &'a str,
+        names: &'a [BirdName],
+        bounds: Bounds,
+        most_keys: usize,
+    ) -> StoreFuture<'a, PreviewsWithKeys> {
+        self.pool.run(Lane::Read, move |db| async move {
+            match self.functions() {
+                Functions::ForWakes => bounded::wake(&db, flock, names, bounds, most_keys).await,
+                fewer => {
+                    let previews = bounded::preview((&db, fewer), flock, names, bounds).await?;
+                    Ok(PreviewsWithKeys::new(previews, vec![None; names.len()]))
+                }
+            }
         })
     }
 

@@ -36,8 +36,8 @@ use crate::store::sqlite::failure::Failure;
 use crate::store::sqlite::location::Location;
 use crate::store::sqlite::worker::Worker;
 use crate::store::{
-    Bounds, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview, Receipt, Row, Store,
-    StoreError, StoreFuture, WakeUp, Write, sql,
+    Bounds, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview, PreviewsWithKeys,
+    Receipt, Row, Store, StoreError, StoreFuture, WakeUp, Write, sql,
 };
 
 /// A longer log is reported. It shrinks to half of this whenever SQLite can start it anew.
@@ -133,6 +133,23 @@ impl Store for SqliteStore {
     ) -> StoreFuture<'a, Vec<Preview>> {
         let names = names.to_vec();
         run(&self.reader, flock, move |db, flock| queries::preview(db, flock, names, bounds))
+    }
+
+    fn preview_with_keys<'a>(
+        &'a self,
+        flock: &'a str,
+        names: &'a [BirdName],
+        bounds: Bounds,
+        most_keys: usize,
+    ) -> StoreFuture<'a, PreviewsWithKeys> {
+        let names = names.to_vec();
+        run(&self.reader, flock, move |db, flock| {
+            let keys_of =
+                |name: &BirdName| changes::few_keys(db, (flock, name.as_str()), most_keys);
+            let keys = names.iter().map(keys_of).collect::<Result<_, _>>()?;
+            // The transaction has one snapshot.
+            Ok(PreviewsWithKeys::new(queries::preview(db, flock, names, bounds)?, keys))
+        })
     }
 
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {

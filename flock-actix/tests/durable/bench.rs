@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use flock_actix::store::{
-    Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreError,
-    StoreErrorKind, StoreFuture, WakeUp, Write,
+    Bounds, Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, PreviewsWithKeys, Row,
+    Store, StoreError, StoreErrorKind, StoreFuture, WakeUp, Write,
 };
 use flock_actix::testing::{MemoryStore, TestFlock};
 use flock_actix::{BirdName, BirdRef, Builder, CallError, Event, Events, Flock};
@@ -132,6 +132,17 @@ impl Store for Valve {
     fn load<'a>(&'a self, flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>> {
         self.loaded.lock().unwrap().extend_from_slice(names);
         self.memory.load(flock, names)
+    }
+
+    fn preview_with_keys<'a>(
+        &'a self,
+        flock: &'a str,
+        names: &'a [BirdName],
+        bounds: Bounds,
+        most_keys: usize,
+    ) -> StoreFuture<'a, PreviewsWithKeys> {
+        self.loaded.lock().unwrap().extend_from_slice(names);
+        self.memory.preview_with_keys(flock, names, bounds, most_keys)
     }
 
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {

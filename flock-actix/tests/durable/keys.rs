@@ -36,6 +36,28 @@ async fn a_repeat_gets_the_first_answer_from_any_nest_and_after_a_restart_of_all
 }
 
 #[simulated::test]
+async fn a_new_key_needs_no_read_unless_the_bird_has_woken_with_many() {
+    const ROUND_TRIP: Duration = Duration::from_millis(50);
+    for (old_keys, round_trips) in [(0, 1), (16, 1), (17, 2)] {
+        let mut bench = Bench::new(1).await;
+        for key in 0..old_keys {
+            once(&bench.list(0, 1), &key.to_string(), [Push(key)]).await.unwrap();
+        }
+        bench.flock.restart_all().await;
+        let list = bench.list(0, 1);
+        let before = push(&list, 99).await.unwrap();
+        bench.store.memory.set_delay(ROUND_TRIP);
+        let begun = tokio::time::Instant::now();
+        once(&list, "new", []).await.unwrap();
+        assert_eq!(begun.elapsed().as_millis() / ROUND_TRIP.as_millis(), round_trips, "{old_keys}");
+        for key in 0..old_keys {
+            once(&list, &key.to_string(), [Push(key)]).await.unwrap();
+        }
+        assert_eq!(read(&list).await, before);
+    }
+}
+
+#[simulated::test]
 async fn a_key_belongs_to_one_message_and_has_a_limit() {
     let bench = Bench::new(1).await;
     let list = bench.list(0, 1);
@@ -194,6 +216,8 @@ async fn keyed_calls_that_wait_for_the_store_do_not_fail_the_reads_behind_them()
     let list = bench.list(0, 1);
     push(&list, 1).await.unwrap();
     bench.store.memory.set_away(true);
+    // The nest's next search for reminders notices the outage.
+    tokio::time::sleep(Duration::from_millis(300)).await;
     let mut keyed = once(&list, "a", [Push(2)]);
     assert!(is_held(&mut keyed).await);
     assert_eq!(run(&list, []).await, Ok(vec![1]));

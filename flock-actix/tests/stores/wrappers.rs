@@ -6,8 +6,8 @@ use flock_actix::store::conformance::{WatchedStore, check, check_wrapper};
 use flock_actix::store::inbox::InboxStore;
 use flock_actix::store::views::ViewStore;
 use flock_actix::store::{
-    Bounds, Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview, Receipt, Row,
-    Store, StoreFuture, WakeUp, Write,
+    Bounds, Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview,
+    PreviewsWithKeys, Receipt, Row, Store, StoreFuture, WakeUp, Write,
 };
 use flock_proto::BirdName;
 
@@ -70,6 +70,8 @@ macro_rules! forgetful {
 forgetful! {
     fn open_for_reading() -> StoreFuture<'_, ()>;
     fn preview<'a>(flock: &'a str, names: &'a [BirdName], bounds: Bounds) -> StoreFuture<'a, Vec<Preview>>;
+    fn preview_with_keys<'a>(flock: &'a str, names: &'a [BirdName], bounds: Bounds, most_keys: usize)
+        -> StoreFuture<'a, PreviewsWithKeys>;
     fn entries_within<'a>(flock: &'a str, name: &'a BirdName, after: &'a [u8], bounds: Bounds)
         -> StoreFuture<'a, Vec<(Bytes, Bytes)>>;
     fn receipts_within<'a>(flock: &'a str, wanted: &'a [(BirdName, Bytes)], bytes: usize)

@@ -268,7 +268,7 @@ async fn a_scan_goes_back_at_once_if_the_store_has_lost_its_steps(site: &Site) {
     let nest = site.nest(|it| it.view::<Tag>()).await;
     place(&nest, 0, "ada", 5).await;
     nest.leave().await.unwrap();
-    copy_order(site.source(), 1..1000).await;
+    copy_order(site.source(), 1..4000).await;
     site.sql(
         "CREATE TABLE losses (n); CREATE TABLE ahead (name);
          CREATE TRIGGER lose AFTER UPDATE ON flock_views
@@ -283,7 +283,8 @@ async fn a_scan_goes_back_at_once_if_the_store_has_lost_its_steps(site: &Site) {
     )
     .unwrap();
     let nest = site.nest(|it| it.view::<ByCustomer>()).await;
-    assert_eq!(filled::<ByCustomer>(&nest).await.len(), 1000);
+    assert_eq!(filled::<ByCustomer>(&nest).await.len(), 4000);
     let ahead: u32 = site.sql("SELECT count(*) FROM ahead").unwrap().parse().unwrap();
-    assert!((1..300).contains(&ahead), "{ahead} birds were filled ahead of the scan");
+    // A step on an idle nest has 512 birds.
+    assert!((1..1600).contains(&ahead), "{ahead} birds were filled ahead of the scan");
 }

@@ -6,8 +6,9 @@ use std::time::Duration;
 use flock_actix::BirdName;
 use flock_actix::store::views::ViewStore;
 use flock_actix::store::{
-    Bounds, Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview, Row, Store,
-    StoreError, StoreErrorKind, StoreFuture, StoreSource, WakeUp, Write,
+    Bounds, Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview,
+    PreviewsWithKeys, Row, Store, StoreError, StoreErrorKind, StoreFuture, StoreSource, WakeUp,
+    Write,
 };
 
 use crate::nest::lock;
@@ -51,6 +52,11 @@ impl StoreLink {
         lock(&self.state).residents_read
     }
 
+    fn count_residents(&self, names: &[BirdName]) {
+        let residents = names.iter().filter(|it| it.as_str().starts_with("resident"));
+        lock(&self.state).residents_read += residents.count() as u64;
+    }
+
     fn loses_confirmation(&self) -> bool {
         let mut state = lock(&self.state);
         state.lossy_commits += u64::from(state.link == Link::Lossy);
@@ -90,9 +96,19 @@ impl Store for StoreLink {
         names: &'a [BirdName],
         bounds: Bounds,
     ) -> StoreFuture<'a, Vec<Preview>> {
-        let residents = names.iter().filter(|it| it.as_str().starts_with("resident"));
-        lock(&self.state).residents_read += residents.count() as u64;
+        self.count_residents(names);
         self.pass(move |it| it.preview(flock, names, bounds))
+    }
+
+    fn preview_with_keys<'a>(
+        &'a self,
+        flock: &'a str,
+        names: &'a [BirdName],
+        bounds: Bounds,
+        most_keys: usize,
+    ) -> StoreFuture<'a, PreviewsWithKeys> {
+        self.count_residents(names);
+        self.pass(move |it| it.preview_with_keys(flock, names, bounds, most_keys))
     }
 
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {

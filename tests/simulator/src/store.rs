@@ -16,8 +16,8 @@ use std::time::Duration;
 
 use flock_actix::BirdName;
 use flock_actix::store::{
-    Bounds, Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Receipt, Row, SLOTS,
-    Status, Store, StoreError, StoreErrorKind, StoreFuture, WakeUp, Write,
+    Bounds, Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, PreviewsWithKeys,
+    Receipt, Row, SLOTS, Status, Store, StoreError, StoreErrorKind, StoreFuture, WakeUp, Write,
 };
 use flock_actix::testing::{Insertion, MemoryStore};
 use flock_proto::Rng;
@@ -310,6 +310,20 @@ impl Store for Client {
     fn load<'a>(&'a self, flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>> {
         let (flock, names) = (flock.to_owned(), names.to_vec());
         self.run(READ, move |rows| async move { rows.load(&flock, &names).await })
+    }
+
+    fn preview_with_keys<'a>(
+        &'a self,
+        flock: &'a str,
+        names: &'a [BirdName],
+        bounds: Bounds,
+        most_keys: usize,
+    ) -> StoreFuture<'a, PreviewsWithKeys> {
+        let flock = flock.to_owned();
+        let names = names.to_vec();
+        self.run(READ, move |rows| async move {
+            rows.preview_with_keys(&flock, &names, bounds, most_keys).await
+        })
     }
 
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {

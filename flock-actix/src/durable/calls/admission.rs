@@ -3,7 +3,7 @@
 //! It may not while too much waits for the store, or while another instance may have superseded it.
 //! In the second case it reads its row first. That check covers the messages that had arrived when
 //! it began. A fresh read always waits for such a check. A keyed call or an outbox message waits for its
-//! receipt, which is looked up together with those of all others in the inbox.
+//! receipt, unless the bird knows that it has none. The receipts of all messages in the inbox are looked up together.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -182,10 +182,7 @@ impl Admission {
         let demands_check =
             matches!(envelope, Envelope::Encoded(call) if call.info.message == CHECK);
         let terms = Wrapped::of(envelope).map(|it| it.terms);
-        if terms
-            .and_then(|it| it.receipt_key())
-            .is_some_and(|key| !turns.parts().receipts.knows(&key))
-        {
+        if terms.is_some_and(|it| !self.knows_receipt(it, turns)) {
             return Some(Need::Receipts);
         }
         if self.covered > 0 && self.take_cover(inbox) {
@@ -195,6 +192,14 @@ impl Admission {
             return Some(Need::Row);
         }
         (terms == Some(Terms::Fresh)).then_some(Need::FreshRow)
+    }
+
+    fn knows_receipt(&mut self, terms: Terms<'_>, turns: &Turns) -> bool {
+        let Some(key) = terms.receipt_key() else { return true };
+        self.has_receipts = true;
+        let receipts = &mut turns.parts().receipts;
+        receipts.knows(&key)
+            || (terms.runs_without_receipt() && receipts.rule_out(&key, turns.gate()))
     }
 
     /// Forgets the receipts that the bird needs no longer.
@@ -235,7 +240,6 @@ impl Admission {
             Need::Row | Need::FreshRow => self.check_row(turns.clone(), inbox),
             Need::Receipts => look_up_receipts(turns, inbox),
         };
-        self.has_receipts |= need == Need::Receipts;
         let check = Box::pin(async {
             let finding = read.await;
             if finding.is_err() {

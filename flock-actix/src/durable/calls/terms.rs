@@ -116,6 +116,12 @@ impl<'a> Wrapped<'a> {
 }
 
 impl Terms<'_> {
+    /// Whether the handler runs if there is no receipt. Only then does a commit follow, which the store refuses
+    /// if there was one after all.
+    pub(crate) const fn runs_without_receipt(&self) -> bool {
+        matches!(self, Self::Once { .. } | Self::Inbox(_) | Self::Outbox { after: 0, .. })
+    }
+
     /// The key of the receipt that decides whether the bird handles the message.
     pub(crate) fn receipt_key(&self) -> Option<Bytes> {
         match *self {

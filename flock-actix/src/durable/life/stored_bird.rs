@@ -34,6 +34,8 @@ use crate::durable::storage::Storage;
 use crate::durable::storage::client::READ_AGAIN_AFTER;
 use crate::durable::storage::gate::{Base, Gate};
 use crate::durable::storage::history::Lineage;
+use crate::durable::storage::key_filter::KeyFilter;
+use crate::durable::storage::reads::FirstRead;
 use crate::durable::storage::trust::Epoch;
 use crate::durable::turns::machine::{End, Halt};
 use crate::durable::turns::{Committed, Turns};
@@ -72,6 +74,7 @@ pub(crate) struct Found {
     row: Option<Row>,
     entries: Vec<(Bytes, Bytes)>,
     items: Items,
+    keys: Option<KeyFilter>,
     epoch: Option<Epoch>,
     era: u64,
     /// Whether the start request of the registry's record has created its bird, which has ended since.
@@ -144,7 +147,7 @@ impl StoredBird {
     /// only if the bird is new.
     pub(crate) fn open(
         &mut self,
-        Found { row, entries, items, epoch, era, is_over }: Found,
+        Found { row, entries, items, keys, epoch, era, is_over }: Found,
         args: &Bytes,
         why: Why,
         is_first_hatch: bool,
@@ -206,7 +209,8 @@ impl StoredBird {
         // Nothing wakes a stopped row, so the bird that takes over its work needs a live one.
         let inherits_work =
             !has_row && (record.jobs.is_some() || record.reminders.due_at().is_some());
-        let turns = Turns::new(gate, Committed { record, entries, items, has_row, remains, views });
+        let turns =
+            Turns::new(gate, Committed { record, entries, items, keys, has_row, remains, views });
         let creates_bird = !has_row && self.origin.request.is_some();
         if creates_bird || inherits_work {
             turns.change(|parts, turn| parts.state.write(turn));
@@ -520,7 +524,8 @@ async fn find(
     // A rollback that is noticed later would supersede this instance, too.
     storage.history.verify().await?;
     let epoch = storage.client.trust.epoch(storage.clocks.now());
-    let (row, entries) = storage.reads.bird(name, entry.with(|it| it.take_looked_up())).await?;
+    let looked_up = entry.with(|it| it.take_looked_up());
+    let FirstRead { row, entries, keys } = storage.reads.bird(name, looked_up).await?;
     let may_be_over = row.as_ref().map_or(!is_first_hatch, |row| row.status != Status::Live);
     let is_over = match request.filter(|_| may_be_over) {
         Some(key) => {
@@ -546,5 +551,5 @@ async fn find(
         }
         None => Some(Default::default()),
     };
-    Ok(parts.map(|(items, entries)| Found { row, entries, items, epoch, era, is_over }))
+    Ok(parts.map(|(items, entries)| Found { row, entries, items, keys, epoch, era, is_over }))
 }

@@ -220,6 +220,11 @@ impl Gate {
         committed < self.vanishing.load(Ordering::Acquire)
     }
 
+    /// Whether the store has confirmed a row that can't expire.
+    pub(crate) fn has_lasting_row(&self) -> bool {
+        !self.may_have_no_row(self.last_committed())
+    }
+
     /// What the store has confirmed of this instance, if anything.
     pub(crate) fn lineage(&self) -> Option<Lineage> {
         let state = lock(&self.state);

@@ -187,7 +187,7 @@ impl History {
     }
 
     /// Whether the store was interrupted since the nest last looked for its witnesses.
-    pub(super) fn is_in_question(&self) -> bool {
+    pub(crate) fn is_in_question(&self) -> bool {
         self.verified.load(SeqCst) != self.client.era()
     }
 

@@ -11,10 +11,13 @@ use tokio::sync::Semaphore;
 use crate::durable::format::key_space::is_item;
 use crate::durable::format::record::Record;
 use crate::durable::storage::client::{Client, Effort};
+use crate::durable::storage::key_filter::{KeyFilter, MOST_KEYS};
 use crate::durable::storage::loader::{Id, Loader};
 use crate::durable::storage::outage::Operation;
 use crate::runtime::threads::Executor;
-use crate::store::{Bounds, Preview, Receipt, Row, StoreError, StoreErrorKind};
+use crate::store::{
+    Bounds, Preview, PreviewsWithKeys, Receipt, Row, Status, StoreError, StoreErrorKind,
+};
 
 /// What comes with the first read of a bird, which it shares with up to 255 others.
 const SMALL: Bounds = Bounds::new(256, 16 << 10);
@@ -35,8 +38,8 @@ pub(crate) type Entries = Vec<(Bytes, Bytes)>;
 
 pub(crate) struct Reads {
     client: Arc<Client>,
-    rows: Loader<Small<false>>,
-    birds: Loader<Small<true>>,
+    rows: Loader<Small>,
+    birds: Loader<Waking>,
     large_rows: Loader<Large>,
     receipts: Loader<(BirdName, Bytes)>,
     first_pages: Semaphore,
@@ -46,7 +49,19 @@ pub(crate) struct Reads {
 
 /// Asks for a row if it is small.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Small<const WITH_MAP: bool>(BirdName);
+struct Small(BirdName);
+
+/// Asks for the same, with a small map and the keys of a few receipts.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Waking(BirdName);
+
+/// The first read of an instance.
+pub(crate) struct FirstRead {
+    pub(crate) row: Option<Row>,
+    /// Set if the bird's maps have come with the row.
+    pub(crate) entries: Option<Entries>,
+    pub(crate) keys: Option<KeyFilter>,
+}
 
 /// Asks for a row whose record had this size.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -151,15 +166,27 @@ impl Reads {
         &self,
         name: &BirdName,
         earlier: Option<Row>,
-    ) -> Result<(Option<Row>, Option<Entries>), StoreError> {
-        Ok(match self.birds.load(Small(name.clone())).await? {
+    ) -> Result<FirstRead, StoreError> {
+        let read_at = self.client.clocks.now();
+        let (preview, keys) = self.birds.load(Waking(name.clone())).await?.unwrap_or_default();
+        let stamp = preview.as_ref().map(|it| it.row.stamp);
+        let (row, entries) = match preview {
             None => (None, None),
             Some(Preview { row, omitted: 0, entries }) => (Some(row), entries),
             Some(large) => match earlier.filter(|it| it.stamp == large.row.stamp) {
                 Some(row) => (Some(row), None),
                 None => (self.complete(large).await?, None),
             },
-        })
+        };
+        let has_row = row.as_ref().is_some_and(|it| it.status != Status::Deleted);
+        // A large row may be newer than the keys.
+        let keys = keys.filter(|_| row.as_ref().map(|it| it.stamp) == stamp);
+        Ok(FirstRead { row, entries, keys: keys.map(|it| KeyFilter::new(&it, read_at, has_row)) })
+    }
+
+    fn count(&self, found: &[Preview]) {
+        let whole = found.iter().filter(|it| it.omitted == 0).count();
+        self.client.counters.rows_read.fetch_add(whole as u64, Ordering::Relaxed);
     }
 
     /// Returns the map that belongs to this row, or `None` if the row has changed meanwhile. `known`
@@ -214,20 +241,40 @@ impl Reads {
     }
 }
 
-impl<const WITH_MAP: bool> Id for Small<WITH_MAP> {
+impl Id for Small {
     type Found = Preview;
     type Owner = Reads;
 
     async fn read(reads: &Reads, ids: &[Self]) -> Result<BTreeMap<Self, Preview>, StoreError> {
         let names: Vec<_> = ids.iter().map(|it| it.0.clone()).collect();
-        let bounds = if WITH_MAP { SMALL } else { Bounds::new(0, SMALL.bytes) };
+        let bounds = Bounds::new(0, SMALL.bytes);
         let found = reads
             .client
             .run(Operation::Read, |store, flock| store.preview(flock, &names, bounds))
             .await?;
-        let whole = found.iter().filter(|it| it.omitted == 0).count();
-        reads.client.counters.rows_read.fetch_add(whole as u64, Ordering::Relaxed);
+        reads.count(&found);
         Ok(found.into_iter().map(|it| (Self(it.row.name.clone()), it)).collect())
+    }
+}
+
+impl Id for Waking {
+    type Found = (Option<Preview>, Option<Vec<Bytes>>);
+    type Owner = Reads;
+
+    async fn read(reads: &Reads, ids: &[Self]) -> Result<BTreeMap<Self, Self::Found>, StoreError> {
+        let names: Vec<_> = ids.iter().map(|it| it.0.clone()).collect();
+        let read = reads.client.run(Operation::Read, |store, flock| {
+            store.preview_with_keys(flock, &names, SMALL, MOST_KEYS)
+        });
+        let PreviewsWithKeys { previews, receipt_keys } = read.await?;
+        reads.count(&previews);
+        let keys = receipt_keys.into_iter().map(|keys| (None, keys));
+        let mut found: BTreeMap<_, Self::Found> = ids.iter().cloned().zip(keys).collect();
+        for preview in previews {
+            let name = Self(preview.row.name.clone());
+            found.entry(name).or_default().0 = Some(preview);
+        }
+        Ok(found)
     }
 }
 

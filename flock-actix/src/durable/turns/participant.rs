@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use crate::durable::format::record::Record;
 use crate::durable::storage::gate::Gate;
+use crate::durable::storage::key_filter::KeyFilter;
 use crate::durable::views::kept::SpeciesViews;
 use crate::store::{Changes, Row};
 
@@ -47,6 +48,8 @@ pub(crate) struct Committed {
     pub(crate) entries: Vec<(Bytes, Bytes)>,
     /// The newest items of its logs, with their keys.
     pub(crate) items: Vec<(Bytes, Bytes)>,
+    /// The keys of its receipts, if the store has told them.
+    pub(crate) keys: Option<KeyFilter>,
     /// Whether the bird exists in the store.
     pub(crate) has_row: bool,
     /// The stopped row or the deletion marker of an earlier bird of this name.

@@ -6,7 +6,10 @@ use bytes::Bytes;
 use flock_proto::Time;
 
 use crate::durable::format::receipts::of_inbox_row;
+use crate::durable::storage::gate::Gate;
+use crate::durable::storage::key_filter::KeyFilter;
 use crate::durable::turns::participant::{Committed, Participant, Turn};
+use crate::runtime::bugs::{Bug, planted};
 use crate::store::inbox::RowId;
 use crate::store::{Changes, Receipt};
 
@@ -19,6 +22,7 @@ pub(crate) struct Receipts {
     /// When the last look-up began, and its results.
     looked_up: Time,
     found: HashMap<Bytes, Option<Bytes>>,
+    filter: Option<KeyFilter>,
     /// Receipts that a look-up may not find yet, with the version that commits each.
     written: HashMap<Bytes, (Bytes, u64)>,
     by_version: VecDeque<(u64, Bytes)>,
@@ -38,6 +42,21 @@ pub(crate) enum Known {
 impl Receipts {
     pub(crate) fn knows(&self, key: &[u8]) -> bool {
         self.running.contains(key) || self.written.contains_key(key) || self.found.contains_key(key)
+    }
+
+    /// Learns without a look-up that there is no such receipt, if the filter is sure of that.
+    pub(crate) fn rule_out(&mut self, key: &Bytes, gate: &Gate) -> bool {
+        // In an outage, the message had better wait than make a change for which all reads must wait.
+        if gate.storage().history.is_in_question() {
+            return false;
+        }
+        let Some(filter) = &mut self.filter else { return false };
+        let is_new = filter.excludes(key, gate.has_lasting_row(), || gate.storage().clocks.now());
+        if is_new || planted(Bug::HastyFilter) {
+            self.looked_up = filter.read_at;
+            self.found.insert(key.clone(), None);
+        }
+        self.knows(key)
     }
 
     /// Forgets the last look-up. A receipt is only looked up if it isn't known after this, so no
@@ -94,8 +113,8 @@ impl Receipts {
 }
 
 impl Participant for Receipts {
-    fn load(_: &mut Committed) -> Self {
-        Self::default()
+    fn load(bird: &mut Committed) -> Self {
+        Self { filter: bird.keys.take(), ..Self::default() }
     }
 
     fn has_changes(&self) -> bool {
@@ -107,6 +126,7 @@ impl Participant for Receipts {
         for (key, receipt) in std::mem::take(&mut self.open) {
             turn.gate.rely_on_look_up(self.looked_up);
             self.found.remove(&key);
+            self.filter.iter_mut().for_each(|it| it.add(&key));
             self.written.insert(key.clone(), (receipt.value.clone(), turn.version));
             self.by_version.push_back((turn.version, key.clone()));
             changes.receipts.insert(key, receipt);

@@ -129,6 +129,7 @@ impl<'a> Instance<'a> {
         });
         let mut machine = Machine::new(Committed {
             items: Vec::new(),
+            keys: None,
             record: record.unwrap_or(Record::new(Birth::Call(1), Bytes::new(), Vec::new())),
             entries: world.entries.clone().into_iter().collect(),
             has_row: status == Some(Status::Live),

@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flock_proto::BirdName;
-use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
 use crate::durable::format::record::Record;
 use crate::durable::logs::stored::just_before;
 use crate::durable::views::kept::Trouble;
 use crate::durable::views::recompute::Recompute;
+use crate::durable::views::throttle::Throttle;
 use crate::durable::views::{left_out, sample};
 use crate::runtime::watched::Watched;
 use crate::store::views::{
@@ -24,7 +24,7 @@ use crate::store::views::{
 };
 use crate::store::{Bounds, Preview, StoreError};
 
-/// A commit may have to wait for one write of a fill, so these are small.
+/// A commit may have to wait for one write of a fill, so these are small. See also [`Throttle::scale`].
 const BIRDS_AT_ONCE: usize = 32;
 const ENTRIES_AT_ONCE: Bounds = Bounds::new(32, WEIGHT_AT_ONCE);
 const WEIGHT_AT_ONCE: usize = 32 << 10;
@@ -40,20 +40,6 @@ const LAST_RETRY: Duration = Duration::from_secs(60);
 
 /// After this many failed passes in a row, the nest's health says so.
 const FAILURES_TO_REPORT: u32 = 10;
-
-/// Lets all fills of a nest together work for a third of the time.
-#[derive(Default)]
-pub(super) struct Throttle(Mutex<()>);
-
-impl Throttle {
-    pub(super) async fn step<T>(&self, work: impl Future<Output = T>) -> T {
-        let _turn = self.0.lock().await;
-        let begun = Instant::now();
-        let result = work.await;
-        sleep((2 * begun.elapsed()).min(Duration::from_secs(2))).await;
-        result
-    }
-}
 
 /// What the store's list says about a view.
 #[derive(Clone, Copy, Default)]
@@ -170,7 +156,8 @@ impl Fill {
         from: String,
         left: u64,
     ) -> Result<(Option<ScanStep>, bool), StoreError> {
-        let birds = self.read(self.names_after(&from, BIRDS_AT_ONCE).await?).await?;
+        let names = self.names_after(&from, BIRDS_AT_ONCE * self.throttle.scale()).await?;
+        let birds = self.read(names).await?;
         let to = birds.last().map(|it| it.name.as_str().to_owned());
         let step =
             ScanStep { filler: self.nest, from, to, left: left.saturating_sub(birds.len() as u64) };
@@ -211,7 +198,8 @@ impl Fill {
                 outcome.and(self.throttle.step(left_out::take_in(&self.source, flagged)).await);
         }
         loop {
-            let page = self.source.views()?.gaps(self.flock(), self.id(), &after, BIRDS_AT_ONCE);
+            let most = BIRDS_AT_ONCE * self.throttle.scale();
+            let page = self.source.views()?.gaps(self.flock(), self.id(), &after, most);
             let gaps = self.throttle.step(page).await?;
             let Some(last) = gaps.last() else { break };
             after = last.name.as_str().into();
@@ -254,12 +242,13 @@ impl Fill {
             Err(error) if error.may_be_due_to_batch() => Vec::new(),
             found => found?,
         };
+        let most_weight = WEIGHT_AT_ONCE * self.throttle.scale();
         let make = move |source: &Recompute| {
             let found: BTreeMap<_, _> = found.iter().map(|it| (&it.row.name, it)).collect();
             let mut names = names.into_iter();
             let mut birds = Vec::new();
             let mut weight = 0;
-            while weight < WEIGHT_AT_ONCE
+            while weight < most_weight
                 && let Some(name) = names.next()
             {
                 let made = found

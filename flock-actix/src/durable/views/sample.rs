@@ -7,10 +7,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use flock_proto::BirdName;
 
-use crate::durable::views::fill::Throttle;
 use crate::durable::views::query::beginning_with;
 use crate::durable::views::recompute::Recompute;
 use crate::durable::views::row::FIRST_BYTE;
+use crate::durable::views::throttle::Throttle;
 use crate::store::StoreError;
 use crate::store::views::{Found, Read, Take};
 

@@ -14,9 +14,10 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
 use crate::durable::views::definition::OwnView;
-use crate::durable::views::fill::{Fill, Situation, Throttle};
+use crate::durable::views::fill::{Fill, Situation};
 use crate::durable::views::kept::Trouble;
 use crate::durable::views::recompute::{Recompute, views_of};
+use crate::durable::views::throttle::Throttle;
 use crate::runtime::watched::Watched;
 use crate::store::views::{Declaration, LEASE, ListedView, ViewId, ViewStore};
 use crate::store::{Store, StoreError};
@@ -94,7 +95,8 @@ impl OwnViews {
         storage: Arc<Storage>,
     ) -> Option<impl Future<Output = ()>> {
         storage.views.set(self.views.iter().map(|it| it.kept.clone()));
-        let (throttle, duties, add_at, removal) = Default::default();
+        let throttle = Throttle::new(storage.client.clone());
+        let (duties, add_at, removal) = Default::default();
         let mut upkeep =
             Upkeep { plane, storage, nest: self.nest, throttle, duties, add_at, removal };
         (!self.views.is_empty()).then_some(async move {

@@ -14,6 +14,7 @@ use crate::durable::format::record::{FORMAT, Record, WITH_NAMED_MAPS};
 use crate::durable::logs::orphans;
 use crate::durable::signals::rewrite::Rewrite;
 use crate::durable::storage::Storage;
+use crate::durable::storage::reads::FirstRead;
 use crate::durable::storage::version::Version;
 use crate::error::RequestError;
 use crate::repair::restore::discarded_keys::Standing;
@@ -73,7 +74,7 @@ impl Bird {
         rewrite: &mut Rewrite<'_>,
     ) -> Result<Self, Refusal> {
         loop {
-            let (row, entries) =
+            let FirstRead { row, entries, .. } =
                 storage.client.patiently(|| storage.reads.bird(name, None)).await?;
             let Some(own) = row.as_ref().filter(|it| it.status != Status::Deleted) else {
                 return Ok(Self { row, record: None, content: Content::default() });

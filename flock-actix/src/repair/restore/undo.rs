@@ -12,6 +12,7 @@ use crate::durable::format::copies::{Content, Head, Part, Reason};
 use crate::durable::format::key_space::is_item;
 use crate::durable::format::record::Record;
 use crate::durable::storage::Storage;
+use crate::durable::storage::reads::FirstRead;
 use crate::error::RequestError;
 use crate::inspector::{Inspector, walk};
 use crate::repair::restore::Restore;
@@ -152,7 +153,8 @@ impl Undo {
     /// Reads a bird's state and entries without pausing it, so the entries may be newer than the state.
     async fn read(&self, name: &BirdName) -> Result<Content, Refusal> {
         let storage = &self.storage;
-        let (row, entries) = storage.client.patiently(|| storage.reads.bird(name, None)).await?;
+        let FirstRead { row, entries, .. } =
+            storage.client.patiently(|| storage.reads.bird(name, None)).await?;
         let Some(row) = row.filter(|it| !it.record.is_empty()) else {
             return Ok(Content::default());
         };

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::store::conformance::CHECK_LIMIT;
 use crate::store::conformance::queries::pause;
-use crate::store::conformance::trial::{Trial, Verdict, row, same, same_list};
+use crate::store::conformance::trial::{Trial, Verdict, row, same, same_list, sorted};
 use crate::store::{Bounds, Capabilities, Changes, LOG_KEYS, Receipt, Row, Status, Write};
 
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
@@ -153,6 +153,34 @@ pub(super) async fn receipts_outlive_their_row_until_they_expire(trial: Trial) -
         found,
         &[Some(bytes("new")), None, Some(bytes(""))],
     )
+}
+
+pub(super) async fn the_keys_that_come_with_a_preview_are_complete(trial: Trial) -> Verdict {
+    let all = ["k\0", "o", "p"];
+    let with = |name, count| {
+        let mut changes = Changes::default();
+        all[..count].iter().for_each(|key| changes.absorb(receipt(key, "", YEAR)));
+        write(name, None, 1, changes)
+    };
+    trial.commit(&[with("a", 2), with("b", 3), with("c", 0), with("d", 1)]).await?;
+    trial.write(Some(1), &Row { status: Status::Deleted, ..row("d", 2) }).await?;
+    expire_marker(&trial, "d").await?;
+    let names = ["d", "b", "a", "c", "e"].map(|it| row(it, 0).name);
+    let bounds = Bounds::new(0, usize::MAX);
+    let found = trial.reader().preview_with_keys(&trial.flock, &names, bounds, 2).await?;
+    let rows = sorted(found.previews.into_iter().map(|it| it.row).collect());
+    same_list("the rows beside the keys", rows, &["a", "b", "c"].map(|it| row(it, 1)))?;
+    same("the number of lists of keys", found.receipt_keys.len(), names.len())?;
+    for (keys, count) in found.receipt_keys.into_iter().zip([1, 3, 2, 0, 0]) {
+        let Some(mut keys) = keys else { continue };
+        keys.sort();
+        same_list(
+            "the keys of a name",
+            keys,
+            &Vec::from_iter(all[..count].iter().map(|it| bytes(it))),
+        )?;
+    }
+    Ok(())
 }
 
 pub(super) async fn a_marker_with_a_wake_up_does_not_expire(trial: Trial) -> Verdict {

@@ -15,8 +15,8 @@ use crate::store::inbox::InboxStore;
 use crate::store::memory::MemoryStore;
 use crate::store::views::ViewStore;
 use crate::store::{
-    Bounds, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview, Receipt, Row, SLOTS,
-    Store, StoreFuture, WakeUp, Write,
+    Bounds, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview, PreviewsWithKeys,
+    Receipt, Row, SLOTS, Store, StoreFuture, WakeUp, Write,
 };
 
 const FLOCK: &str = "check";
@@ -55,6 +55,7 @@ pub async fn check_wrapper<S: Store>(
     }
     try_out!(open_for_reading().await);
     try_out!(preview(FLOCK, &names, bounds).await);
+    try_out!(preview_with_keys(FLOCK, &names, bounds, 1).await);
     try_out!(entries_within(FLOCK, &names[0], b"", bounds).await);
     try_out!(receipts_within(FLOCK, &keys, 1).await);
     try_out!(list_receipts(FLOCK, &names[0], (b"a", b"z"), bounds).await);
@@ -93,6 +94,8 @@ impl Store for WatchedStore {
         fn open_for_reading() -> StoreFuture<'_, ()>;
         fn load<'a>(flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>>;
         fn preview<'a>(flock: &'a str, names: &'a [BirdName], bounds: Bounds) -> StoreFuture<'a, Vec<Preview>>;
+        fn preview_with_keys<'a>(flock: &'a str, names: &'a [BirdName], bounds: Bounds, most_keys: usize)
+            -> StoreFuture<'a, PreviewsWithKeys>;
         fn commit<'a>(flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>>;
         fn entries<'a>(flock: &'a str, name: &'a BirdName, after: &'a [u8], limit: usize)
             -> StoreFuture<'a, Vec<(Bytes, Bytes)>>;

@@ -1,5 +1,6 @@
 //! The reads that are bounded in bytes. The server tells the size of a value without reading it.
 
+use std::collections::HashMap;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,7 +12,7 @@ use crate::store::postgres::failure::Failure;
 use crate::store::postgres::queries::{Values, bird, birds, select};
 use crate::store::postgres::schema::Functions;
 use crate::store::sql::integer;
-use crate::store::{Bounds, Preview, Receipt};
+use crate::store::{Bounds, Preview, PreviewsWithKeys, Receipt};
 
 const PREVIEW: &str = "SELECT * FROM flock_preview($1, $2, $3, $4)";
 
@@ -51,17 +52,54 @@ pub(super) async fn preview(
     let values: &Values<'_> = &[
         (&flock, Type::TEXT),
         (&names, Type::TEXT_ARRAY),
-        (&i64::from(u32::try_from(bounds.entries).unwrap_or(u32::MAX)), Type::INT8),
+        (&small(bounds.entries), Type::INT8),
         (&integer(bounds.bytes), Type::INT8),
     ];
     let sql = if functions >= Functions::ForBatches { PREVIEW } else { PREVIEW_BY_LOAD };
-    let read = |found: &tokio_postgres::Row| {
-        let row = bird(found)?;
-        let size = usize::try_from(found.try_get::<_, i32>(6)?).unwrap_or(0);
-        let omitted = size.saturating_sub(row.record.len());
-        Ok(Preview::new(row, omitted, found.try_get::<_, Option<_>>(7)?.map(pairs)))
+    birds(db, sql, values).await?.iter().map(read_preview).collect()
+}
+
+pub(super) async fn wake(
+    db: &Client,
+    flock: &str,
+    names: &[BirdName],
+    bounds: Bounds,
+    most_keys: usize,
+) -> Result<PreviewsWithKeys, Failure> {
+    let names: Vec<_> = names.iter().map(BirdName::as_str).collect();
+    let values: &Values<'_> = &[
+        (&flock, Type::TEXT),
+        (&names, Type::TEXT_ARRAY),
+        (&small(bounds.entries), Type::INT8),
+        (&integer(bounds.bytes), Type::INT8),
+        (&small(most_keys), Type::INT8),
+    ];
+    let rows = birds(db, "SELECT * FROM flock_wake($1, $2, $3, $4, $5)", values).await?;
+    let mut previews = Vec::new();
+    let mut keys = HashMap::<&str, Vec<&[u8]>>::new();
+    for row in &rows {
+        match row.try_get::<_, Option<&str>>(1)? {
+            Some(_) => previews.push(read_preview(row)?),
+            None => _ = keys.insert(row.try_get(0)?, row.try_get(7)?),
+        }
+    }
+    let keys_of = |name| {
+        let keys = keys.remove(name).unwrap_or_default();
+        (keys.len() <= most_keys).then(|| keys.into_iter().map(Bytes::copy_from_slice).collect())
     };
-    birds(db, sql, values).await?.iter().map(read).collect()
+    Ok(PreviewsWithKeys::new(previews, names.into_iter().map(keys_of).collect()))
+}
+
+/// A limit to which SQL can add one.
+fn small(most: usize) -> i64 {
+    u32::try_from(most).unwrap_or(u32::MAX).into()
+}
+
+fn read_preview(found: &tokio_postgres::Row) -> Result<Preview, Failure> {
+    let row = bird(found)?;
+    let size = usize::try_from(found.try_get::<_, i32>(6)?).unwrap_or(0);
+    let omitted = size.saturating_sub(row.record.len());
+    Ok(Preview::new(row, omitted, found.try_get::<_, Option<_>>(7)?.map(pairs)))
 }
 
 fn pairs(keys_and_values: Vec<&[u8]>) -> Vec<(Bytes, Bytes)> {

@@ -108,14 +108,17 @@ pub(super) async fn load(
     birds(db, LOAD, values).await?.iter().map(bird).collect()
 }
 
-/// Runs a query that ends like [`LOAD`].
+/// Runs a query that reports row-level security like [`LOAD`].
 pub(super) async fn birds(
     db: &Client,
     sql: &str,
     values: &Values<'_>,
 ) -> Result<Vec<tokio_postgres::Row>, Failure> {
     let mut rows = db.query_typed(sql, values).await?;
-    if rows.pop_if(|last| matches!(last.try_get::<_, Option<&str>>(0), Ok(None))).is_some() {
+    if let Some(at) =
+        rows.iter().position(|it| matches!(it.try_get::<_, Option<&str>>(0), Ok(None)))
+    {
+        rows.remove(at);
         access::check_row_security(db).await?;
     }
     Ok(rows)

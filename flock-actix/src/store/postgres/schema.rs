@@ -50,6 +50,8 @@ const TRY_TRASHING: &str = "
     UPDATE flock_trash SET low = '' WHERE false;
     DELETE FROM flock_trash WHERE false";
 
+const TRY_WAKING: &str = "SELECT flock_wake('', '{}', 0, 0, 0) LIMIT 0";
+
 /// Fails if any schema has the tables. The lock orders users who start together; its key is "Flck".
 const ONLY_THE_FIRST: &str = "
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
@@ -74,6 +76,7 @@ pub(super) enum Functions {
     ForBatches,
     ForCopies,
     ForLogs,
+    ForWakes,
 }
 
 pub(super) async fn check_server(db: &Client, must_write: bool) -> Result<(), Failure> {
@@ -160,6 +163,7 @@ async fn extend(db: &Client) -> Result<Functions, Failure> {
             TRY_LISTING,
         ),
         (Functions::ForLogs, include_str!("schema-trash.sql"), "flock_sweep", TRY_TRASHING),
+        (Functions::ForWakes, include_str!("schema-wakes.sql"), "flock_wake", TRY_WAKING),
     ];
     let mut found = Functions::Required;
     for (functions, sql, name, trial) in steps {

@@ -124,7 +124,7 @@ impl ViewStore for PostgresStore {
 
     fn read<'a>(&'a self, flock: &'a str, wanted: &'a Read) -> StoreFuture<'a, Option<Found>> {
         let function = match self.functions() {
-            Functions::ForLogs => "flock_read_without_trash",
+            Functions::ForLogs | Functions::ForWakes => "flock_read_without_trash",
             _ => "flock_view_read",
         };
         self.on_views(

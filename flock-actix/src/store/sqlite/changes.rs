@@ -122,6 +122,25 @@ pub(super) fn receipts(
     Ok(found)
 }
 
+/// The keys of a bird's receipts, unless it has more than `most`.
+pub(super) fn few_keys(
+    db: &Connection,
+    (flock, name): (&str, &str),
+    most: usize,
+) -> Result<Option<Vec<Bytes>>, Failure> {
+    let sql = "SELECT key FROM flock_receipts WHERE flock = ?1 AND name = ?2";
+    let mut select = db.prepare_cached(sql)?;
+    let mut rows = select.query((flock, name))?;
+    let mut keys = Vec::new();
+    while let Some(row) = rows.next()? {
+        if keys.len() == most {
+            return Ok(None);
+        }
+        keys.push(bytes(row, 0)?);
+    }
+    Ok(Some(keys))
+}
+
 pub(super) fn list_receipts(
     db: &Connection,
     (flock, name): (&str, &str),

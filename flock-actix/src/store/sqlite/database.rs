@@ -110,6 +110,13 @@ impl Database {
         result
     }
 
+    /// Moves as much of the log into the file as it can without making anybody wait.
+    pub(super) fn checkpoint(&self) -> Result<(), StoreError> {
+        self.identity.check()?;
+        let done = self.connection.query_row("PRAGMA wal_checkpoint(PASSIVE)", [], |_| Ok(()));
+        done.map_err(|error| Failure::from(error).before_commit())
+    }
+
     fn set_syncs(&self, syncs: bool) -> Result<(), Failure> {
         if self.syncs.get() != syncs {
             self.connection.pragma_update(

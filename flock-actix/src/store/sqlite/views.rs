@@ -25,6 +25,9 @@ use crate::store::views::{
 };
 use crate::store::{StoreError, StoreFuture};
 
+/// In earlier versions of SQLite, a checkpoint during another connection's write can damage the file.
+const CHECKPOINTS_BESIDE_WRITES: i32 = 3_051_003;
+
 /// The connections for queries. Each is opened when all others are busy.
 #[derive(Debug)]
 pub(super) struct Queriers {
@@ -86,7 +89,22 @@ impl SqliteStore {
         write: impl FnOnce(&Connection, &str) -> Result<T, Failure> + Send + 'static,
     ) -> StoreFuture<'_, T> {
         let flock = flock.to_owned();
-        Box::pin(self.writer.run_without_sync(move |db| write(db, &flock)))
+        Box::pin(async move {
+            let written = self.writer.run_without_sync(move |db| write(db, &flock)).await?;
+            self.checkpoint().await;
+            Ok(written)
+        })
+    }
+
+    /// Moves the log into the file. Otherwise the writer would do that for a thousand pages at once, while
+    /// all commits wait. It still does if this fails.
+    async fn checkpoint(&self) {
+        if rusqlite::version_number() >= CHECKPOINTS_BESIDE_WRITES {
+            let _turn = self.queriers.turns.acquire().await;
+            if let Ok((worker, _token)) = self.idle_querier() {
+                let _ = worker.checkpoint().await;
+            }
+        }
     }
 }
 

@@ -92,6 +92,10 @@ impl Worker {
         self.with_database(Duration::ZERO, |database| database.transact_without_sync(query)).await
     }
 
+    pub(super) async fn checkpoint(&self) -> Result<(), StoreError> {
+        self.with_database(Duration::ZERO, Database::checkpoint).await
+    }
+
     async fn with_database<T: Send + 'static>(
         &self,
         longer: Duration,

@@ -25,9 +25,12 @@ fn no_scenario_with_ledgers_violates_an_invariant() {
 #[test]
 #[ignore = "runs many scenarios"]
 fn each_check_of_ledgers_finds_its_bug() {
-    for (bug, invariant) in
-        [(Bug::KeptItems, "I35"), (Bug::ForgottenRows, "L18"), (Bug::SkippedLateRows, "L18")]
-    {
+    for (bug, invariant) in [
+        (Bug::KeptItems, "I35"),
+        (Bug::ForgottenRows, "L18"),
+        (Bug::SkippedLateRows, "L18"),
+        (Bug::HastyFilter, "L18"),
+    ] {
         let broken = |seed| Some((seed, run_ledger_scenario(seed, Some(bug)).broken?));
         let found = (1..=20).filter_map(broken).find(|(_, it)| it.invariant == invariant);
         println!("{bug:?}: {:?}", found.unwrap_or_else(|| panic!("no scenario shows {bug:?}")));
