@@ -4,10 +4,10 @@
 //! What is measured:
 //!
 //! - `commits`: many birds, one call at a time, and one hot bird.
-//! - `requests`: against one `UPDATE` for each request. `costs`: round trips and WAL.
+//! - `updates`: against one `UPDATE` for each request. `costs`: round trips and WAL.
 //! - `instructions`: reads, and calls to birds that aren't durable.
 //! - `sleepers`: millions of sleeping birds.
-//! - `faults`: the bench `durable-faults`. `once`, `jobs`, `views`: the benches of these names.
+//! - `faults`: the bench `durable-faults`. `once`, `jobs`, `ledgers`, `requests`, `views`: the benches of these names.
 //!
 //! What with:
 //!
@@ -23,10 +23,12 @@ pub(super) mod database;
 pub(super) mod faults;
 mod instructions;
 pub(super) mod jobs;
+pub(super) mod ledgers;
 pub(super) mod nest;
 pub(super) mod once;
-mod requests;
+pub(super) mod requests;
 mod sleepers;
+mod updates;
 pub(super) mod views;
 
 use std::time::Duration;
@@ -40,7 +42,7 @@ pub(super) const BENCH: Bench = Bench {
     name: "durable",
     what: "durable birds, compared with bare SQL and with other birds; keeps its data in TMPDIR",
     options: &[
-        ("--only", "many,single,hot,requests,costs,instructions,sleepers"),
+        ("--only", "many,single,hot,updates,costs,instructions,sleepers"),
         ("--stores", "sqlite,postgres"),
         ("--rounds", "5"),
         ("--seconds", "2"),
@@ -59,7 +61,7 @@ const PARTS: [(&str, Part); 6] = [
     ("many", commits::many),
     ("single", commits::single),
     ("hot", commits::hot),
-    ("requests", requests::measure),
+    ("updates", updates::measure),
     ("costs", costs::measure),
     ("sleepers", sleepers::measure),
 ];

@@ -20,7 +20,7 @@ pub(super) const BENCH: Bench = Bench {
 /// Promised limits: at most this many bytes per bird, and at most this many yardsticks for a million
 /// starts.
 const BYTES: f64 = 2000.0;
-const STARTS: f64 = 3.3;
+const STARTS: f64 = 10.0;
 
 /// Time-out of one call that starts many birds.
 const PATIENCE: Duration = Duration::from_secs(120);

@@ -3,12 +3,13 @@
 //! A bench is a function from [`Options`] to a [`Report`]. It shows progress on standard error. The
 //! report is printed as a table or, with `--json`, as one JSON object on one line.
 //!
+//! A target is a limit that only a regression exceeds, so it leaves room for the noise between runs.
+//!
 //! - `options`: parses the command line.
 //! - `report`: prints the table or the JSON, and checks whether the figures are as promised.
 //! - `figures`: makes a report from named numbers.
 //! - `progress`: shows what the bench is doing.
 //! - `yardstick`: a unit of time that depends on the host.
-//! - `table`: runs many benches, and writes their figures into the documentation.
 //!
 //! The benches:
 //!
@@ -35,6 +36,8 @@
 //! - `durable::once`: what keys, the outbox and a large map cost.
 //! - `lists`: a change in a state of many structs, and the memory of millions of durable birds.
 //! - `durable::jobs`: jobs, compared with DBOS, and while a provider is down.
+//! - `durable::requests`: whole requests, beside plain SQL.
+//! - `durable::ledgers`: long logs, and the inbox.
 //! - `durable::views`: views, compared with an ordinary table.
 //! - `feeds`: feeds and presence, compared with a plain TCP fan-out and with calls.
 //! - `examples`: a million transfers in the bank example, and the latency that the rate limiter
@@ -62,7 +65,6 @@ mod registry;
 mod report;
 mod simulate;
 mod split;
-mod table;
 mod turmoil;
 mod users;
 mod yardstick;
@@ -90,7 +92,6 @@ struct Bench {
 
 /// All benches, in the order in which the help text lists them.
 const BENCHES: &[Bench] = &[
-    table::BENCH,
     registry::BENCH,
     membership::BENCH,
     simulate::BENCH,
@@ -114,6 +115,8 @@ const BENCHES: &[Bench] = &[
     lists::change::BENCH,
     lists::memory::BENCH,
     durable::jobs::BENCH,
+    durable::ledgers::BENCH,
+    durable::requests::BENCH,
     durable::views::BENCH,
     feeds::BENCH,
     examples::BANK,
@@ -162,6 +165,8 @@ fn play(word: &str) -> Option<anyhow::Result<()>> {
         durable::nest::play,
         durable::faults::play,
         durable::jobs::nest::play,
+        durable::ledgers::nest::play,
+        durable::requests::promptness::play,
         durable::views::nest::play,
         feeds::nest::play,
     ];
@@ -209,8 +214,7 @@ fn median(times: impl Iterator<Item = Duration>) -> Duration {
 /// Runs the bench named on the command line. Exits with 0 if all figures meet their targets, 1 on a
 /// missed target or an error, and 2 on wrong usage.
 fn run(words: Vec<String>) -> ExitCode {
-    let mut words = words.into_iter().peekable();
-    let as_rows = words.next_if_eq(table::AS_ROWS).is_some();
+    let mut words = words.into_iter();
     let name = match words.next().as_deref() {
         None | Some("--help" | "-h" | "help") => {
             print!("{}", help());
@@ -245,11 +249,7 @@ fn run(words: Vec<String>) -> ExitCode {
     if cfg!(debug_assertions) {
         report.note("This is a debug build. For times and rates, use `cargo measure`.");
     }
-    if as_rows {
-        report.print_rows();
-    } else {
-        report.print(bench.name, options.json());
-    }
+    report.print(bench.name, options.json());
     if report.is_as_promised() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 

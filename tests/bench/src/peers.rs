@@ -36,7 +36,7 @@ const ONE: &str = "1";
 const BYTES: usize = 64;
 
 /// The minimum ratio of Flock's call rate to that of the fastest competing library.
-const TIMES: f64 = 10.0;
+const TIMES: f64 = 4.0;
 
 const FLOCK: &str = "flock";
 

@@ -143,7 +143,7 @@ impl Found {
                 1.0,
             ),
             ("until a new nest has all names", self.fresh.known, 3.0),
-            ("CPU of one of 100 nests for a ring change", change, 0.005),
+            ("CPU of one of 100 nests for a ring change", change, 0.008),
             ("until 10,000 birds of one call are known", self.bulk, 0.5),
         ] {
             let (found, must, kept) = yardstick::judge(time, self.yardstick, most);

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 /// The results of a bench.
 #[derive(Clone, Debug, Default)]
@@ -13,12 +13,12 @@ pub struct Report {
     notes: Vec<String>,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Row {
-    pub(super) what: String,
-    pub(super) found: String,
+#[derive(Clone, Debug)]
+struct Row {
+    what: String,
+    found: String,
     /// The row's target as text, and whether the target was met.
-    pub(super) promise: Option<(String, bool)>,
+    promise: Option<(String, bool)>,
 }
 
 impl Report {
@@ -69,11 +69,6 @@ impl Report {
         } else {
             print!("{table}");
         }
-    }
-
-    /// Prints the rows as one line of JSON.
-    pub(super) fn print_rows(&self) {
-        println!("{}", serde_json::json!(self.rows));
     }
 
     pub(super) fn table(&self, title: &str) -> String {

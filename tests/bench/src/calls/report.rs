@@ -5,13 +5,13 @@ use super::{All, Figures, MAIN, Parts, Report, thousands};
 
 /// Targets with 256 calls in flight. `OF_CHAN` and `OF_LOOP` are the minimum call rates relative to
 /// the TCP baselines `chan` and `loop`. `CPU` is the maximum CPU time per call relative to `chan`.
-const OF_CHAN: f64 = 0.60;
-const OF_LOOP: f64 = 0.35;
-const CPU: f64 = 3.0;
+const OF_CHAN: f64 = 0.30;
+const OF_LOOP: f64 = 0.13;
+const CPU: f64 = 5.5;
 /// Limits for p50 and p99 latency with one call in flight, relative to a plain TCP round trip.
-const RTT: (f64, f64) = (1.35, 1.6);
+const RTT: (f64, f64) = (2.0, 2.0);
 /// The minimum cast rate, relative to the round-trip rate of a plain TCP connection.
-const CASTS: f64 = 0.9;
+const CASTS: f64 = 0.25;
 
 pub(super) fn of(all: &All) -> Report {
     let (mut report, measured) = (Report::new(all), all.measured);

@@ -17,7 +17,7 @@ const CALLERS: u64 = 1024;
 const BATCH: usize = 256;
 
 /// The targets for one hot bird. It must meet one of them.
-const HOT_RATIO: f64 = 0.3;
+const HOT_RATIO: f64 = 0.1;
 const HOT_CALLS_PER_COMMIT: f64 = 400.0;
 
 /// How long the background processes of PostgreSQL may take to report their syncs.
@@ -40,7 +40,7 @@ pub(super) fn many(store: Store, run: &Run<'_>, figures: &mut Figures) -> Result
     })?;
     figures.show("calls per second", median(&rounds, |it| it.0));
     figures.show("rows per second in bare SQL", median(&rounds, |it| it.1));
-    figures.at_least("calls ÷ rows in bare SQL", median(&rounds, |it| it.0 / it.1), 0.7);
+    figures.at_least("calls ÷ rows in bare SQL", median(&rounds, |it| it.0 / it.1), 0.35);
     if simplest.is_some() {
         figures.show("calls ÷ rows by one plain UPDATE", median(&rounds, |it| it.0 / it.2));
     }

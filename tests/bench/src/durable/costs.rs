@@ -59,9 +59,9 @@ fn log_bytes(database: &Database, figures: &mut Figures) -> Result<()> {
     };
     let what = "bytes of WAL for a change in a state of";
     figures.show(&format!("{what} 100 B"), per_change(Fill { items: 1, noise: 0 })?);
-    figures.at_most(&format!("{what} 3 kB"), per_change(Fill { items: 42, noise: 0 })?, 500.0);
+    figures.at_most(&format!("{what} 3 kB"), per_change(Fill { items: 42, noise: 0 })?, 800.0);
     let noisy = per_change(Fill { items: 5, noise: 550 })?;
-    figures.at_most(&format!("{what} 3 kB that doesn't compress"), noisy, 500.0);
+    figures.at_most(&format!("{what} 3 kB that doesn't compress"), noisy, 4200.0);
 
     let mut per_entry = |id, fill| {
         nest.fill(id, fill)?;

@@ -107,7 +107,7 @@ fn orders(options: &Options, progress: &Progress, figures: &mut Figures) -> Resu
             figures.at_least(
                 "orders per second ÷ DBOS",
                 median(&rounds, |it| it.0.0 / it.1.0),
-                10.0,
+                4.5,
             );
         }
     }

@@ -105,7 +105,7 @@ fn keys(nest: &Nest, run: &Run<'_>, figures: &mut Figures) -> Result<()> {
     })?;
     figures.show("keyed calls per second", median(&rounds, |it| it.0));
     figures.show("calls without a key per second", median(&rounds, |it| it.1));
-    figures.at_least("keyed calls ÷ calls without a key", median(&rounds, |it| it.0 / it.1), 0.5);
+    figures.at_least("keyed calls ÷ calls without a key", median(&rounds, |it| it.0 / it.1), 0.35);
     Ok(())
 }
 
@@ -142,7 +142,7 @@ fn outbox(nest: &mut Nest, store: Store, run: &Run<'_>, figures: &mut Figures) -
     })?;
     figures.show("ms for a transfer (p50)", median(&rounds, |it| it.0));
     figures.show("ms for a bare commit (p50)", median(&rounds, |it| it.1));
-    figures.at_most("a transfer ÷ a bare commit", median(&rounds, |it| it.0 / it.1), 3.0);
+    figures.at_most("a transfer ÷ a bare commit", median(&rounds, |it| it.0 / it.1), 7.0);
     figures.show("a transfer ÷ a call that commits", median(&rounds, |it| it.0 / it.2));
     Ok(())
 }

@@ -1,97 +1,134 @@
-//! Changes to many birds, against what a service does without Flock: one `UPDATE` for each request.
+//! Whole requests on PostgreSQL, beside what a service does without Flock.
+//!
+//! - `birds`: the requests with Flock. `tables`: the same with transactions and a table of jobs.
+//! - `distance`: a proxy that delays the server's answers.
+//! - `promptness`: reminders, and the work of a dead nest, beside such requests.
 
-use std::path::PathBuf;
-use std::process::Command;
-use std::time::Duration;
+mod birds;
+mod distance;
+pub(crate) mod promptness;
+mod tables;
 
-use anyhow::{Context as _, Result, ensure};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use flock_actix::Flock;
 use flock_faults::Store;
+use futures_util::future::try_join_all;
 
+use self::tables::Tables;
 use super::database::Database;
-use super::nest::{Load, Nest, Species};
-use super::{Figures, Run, median};
+use crate::figures::{Figures, median};
+use crate::{Bench, Misuse, Options, Progress, Report};
 
-/// The targets hold for the first number of callers.
-const CALLERS: [u64; 2] = [64, 1024];
+pub(crate) const BENCH: Bench = Bench {
+    name: "requests",
+    what: "checkouts and transfers on PostgreSQL, beside plain SQL; keeps its data in TMPDIR",
+    options: &[("--only", "near,far,promptness"), ("--rounds", "3"), ("--seconds", "3")],
+    run,
+};
 
-/// The baseline takes the best of these.
-const CONNECTIONS: [u64; 5] = [4, 8, 16, 32, 64];
+/// The number of orders, and of accounts.
+const IDS: u64 = 20_000;
+const CALLERS: usize = 64;
 
-pub(super) fn measure(store: Store, run: &Run<'_>, figures: &mut Figures) -> Result<()> {
-    if store != Store::Postgres {
-        return Ok(());
-    }
-    let (birds, database) = (run.population, Database::new(store)?);
-    ensure!(birds >= CALLERS[1], "--population must be at least {}", CALLERS[1]);
-    let each_once = |callers| Load { species: Species::List, birds, callers, span: Duration::ZERO };
-    let mut nest = Nest::start(&database)?;
-    nest.run(each_once(CALLERS[1]))?;
-    nest.leave()?;
+/// The tables get the best of these.
+const CONNECTIONS: [usize; 3] = [8, 32, CALLERS];
 
-    let updates = Updates::new(birds)?;
-    let trials = CONNECTIONS.map(|it| anyhow::Ok((updates.run(it, Duration::ZERO)? as u64, it)));
-    let (_, connections) =
-        trials.into_iter().try_fold((0, 0), |best, it| it.map(|it| best.max(it)))?;
-    figures.show("connections with the most UPDATEs", connections as f64);
-    for callers in CALLERS {
-        let rounds = run.repeat(&figures.heading, || {
-            let (mut nest, load) = (Nest::start(&database)?, each_once(callers));
-            let (waking, awake) = (nest.run(load)?, nest.run(Load { span: run.span, ..load })?);
-            nest.leave()?;
-            Ok(([awake.per_second, waking.per_second], updates.run(connections, run.span)?))
-        })?;
-        figures.show(&format!("{callers} callers: UPDATEs per second"), median(&rounds, |it| it.1));
-        for (at, (birds, target)) in [("awake", 5.0), ("sleeping", 2.0)].into_iter().enumerate() {
-            let what = format!("{callers} callers: changes to {birds} birds");
-            figures.show(&format!("{what} per second"), median(&rounds, |it| it.0[at]));
-            let (what, ratio) =
-                (format!("{what} ÷ UPDATEs"), median(&rounds, |it| it.0[at] / it.1));
-            match callers == CALLERS[0] {
-                true => figures.at_least(&what, ratio, target),
-                false => figures.show(&what, ratio),
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Scene {
+    /// Changes an order and its index, and starts a job whose result changes both again.
+    Checkout,
+    Transfer,
+    /// Always pays the same account.
+    HotTransfer,
+}
+
+struct Request {
+    key: String,
+    from: u64,
+    to: u64,
+}
+
+fn run(options: &Options, progress: &Progress) -> Result<Report> {
+    let mut figures = Figures::default();
+    let rounds = options.get::<std::num::NonZero<usize>>("--rounds")?.get();
+    let span = options.seconds("--seconds")?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    for part in options.text("--only").split(',') {
+        progress.now(part);
+        figures.heading = format!("{part}: ");
+        let database = Database::with(Store::Postgres, "max_connections = 100")?;
+        let url = match part {
+            "near" => database.url(),
+            "far" => distance::add_to(&database.url())?,
+            "promptness" => {
+                promptness::measure(&database, rounds, &mut figures)?;
+                continue;
             }
-        }
+            _ => return Err(Misuse(format!("--only: unknown part: {part}")).into()),
+        };
+        runtime.block_on(compare(&url, rounds, span, &mut figures))?;
     }
+    Ok(figures.into_report())
+}
+
+async fn compare(url: &str, rounds: usize, span: Duration, figures: &mut Figures) -> Result<()> {
+    let tables = Tables::create(url).await?;
+    let flock = birds::add_to(Flock::builder("requests").store(url)).join().await?;
+    birds::create(&flock).await?;
+    // A ratio below the last number is a regression.
+    for (scene, least) in
+        [(Scene::Checkout, 1.1), (Scene::Transfer, 0.7), (Scene::HotTransfer, 1.5)]
+    {
+        let mut best = (0.0, 0);
+        for connections in CONNECTIONS {
+            let rate = tables.per_second(scene, connections, span).await?;
+            best = if rate > best.0 { (rate, connections) } else { best };
+        }
+        let mut rates = Vec::new();
+        for _ in 0..rounds {
+            let with_flock = birds::per_second(&flock, scene, span).await?;
+            rates.push((with_flock, tables.per_second(scene, best.1, span).await?));
+        }
+        figures.show(&format!("{scene:?}, per second"), median(&rates, |it| it.0));
+        figures.show(&format!("{scene:?} in SQL, per second"), median(&rates, |it| it.1));
+        figures.show(&format!("{scene:?} in SQL, connections"), best.1 as f64);
+        figures.at_least(&format!("{scene:?} ÷ SQL"), median(&rates, |it| it.0 / it.1), least);
+    }
+    flock.leave().await?;
     Ok(())
 }
 
-/// `pgbench` with a prepared statement, on a table with a row for each bird.
-struct Updates {
-    program: PathBuf,
-    script: PathBuf,
-    database: Database,
-}
-
-impl Updates {
-    fn new(rows: u64) -> Result<Self> {
-        let database = Database::new(Store::Postgres)?;
-        database.execute(&format!(
-            "CREATE TABLE items (id bigint PRIMARY KEY, title text, done boolean, tags text[], price integer)
-                 WITH (fillfactor = 70);
-             INSERT INTO items SELECT id, 'item number 0 of the list', false, '{{a,bb}}', 1
-                 FROM generate_series(1, {rows}) AS id"
-        ))?;
-        database.execute("VACUUM ANALYZE")?;
-        let script = database.folder.path().join("update.sql");
-        let update = "UPDATE items SET price = price + 1 WHERE id = :id RETURNING price";
-        std::fs::write(&script, format!("\\set id random(1, {rows})\n{update};\n"))?;
-        let server = database.server.as_ref().context("no server")?;
-        let folder = server.query("SELECT setting FROM pg_config WHERE name = 'BINDIR'")?;
-        Ok(Self { program: PathBuf::from(folder).join("pgbench"), script, database })
+impl Scene {
+    /// A random key, and two different ids.
+    fn draw(self) -> Request {
+        static DRAWN: AtomicU64 = AtomicU64::new(1);
+        let mix = DRAWN.fetch_add(1, Relaxed).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let mix = (mix ^ mix >> 31).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let from = 1 + (mix >> 8) % (IDS - 1);
+        let other = (from + 1 + (mix >> 36) % (IDS - 1)) % IDS;
+        let to = if self == Self::HotTransfer { 0 } else { other };
+        Request { key: format!("{mix:016x}{:016x}", !mix), from, to }
     }
 
-    /// Returns the updates per second. Runs for whole seconds.
-    fn run(&self, connections: u64, span: Duration) -> Result<f64> {
-        let mut command = Command::new(&self.program);
-        command
-            .args(["--no-vacuum", "--protocol=prepared", "--jobs=2", "--file"])
-            .arg(&self.script);
-        command
-            .arg(format!("--client={connections}"))
-            .arg(format!("--time={}", span.as_secs().max(1)));
-        let output = command.arg(self.database.url()).output().context("cannot run `pgbench`")?;
-        let text = String::from_utf8(output.stdout)?;
-        let rate = text.lines().find_map(|line| line.strip_prefix("tps = ")?.split(' ').next());
-        Ok(rate.with_context(|| String::from_utf8_lossy(&output.stderr).into_owned())?.parse()?)
+    /// Lets each caller make one request after the other, and returns their number.
+    async fn repeat(
+        self,
+        callers: usize,
+        span: Duration,
+        make: impl AsyncFn(usize, Request) -> Result<()>,
+    ) -> Result<u64> {
+        let begun = Instant::now();
+        let caller = async |number| -> Result<u64> {
+            let mut count = 0;
+            while begun.elapsed() < span {
+                make(number, self.draw()).await?;
+                count += 1;
+            }
+            Ok(count)
+        };
+        Ok(try_join_all((0..callers).map(caller)).await?.iter().sum())
     }
 }

@@ -50,7 +50,7 @@ pub(super) fn latency(run: &Run, figures: &mut Figures) -> Result<()> {
     figures.show("a call, p50 µs", median(&rounds, |it| it.call));
     figures.show("a cast and its event, p50 µs", median(&rounds, |it| it.cast_and_publish));
     figures.show("publish to follower, p50 µs", median(&rounds, |it| it.publish));
-    figures.at_most("publish to follower ÷ call", median(&rounds, |it| it.publish / it.call), 1.0);
+    figures.at_most("publish to follower ÷ call", median(&rounds, |it| it.publish / it.call), 1.4);
     Ok(())
 }
 

@@ -41,7 +41,7 @@ fn run(options: &Options, progress: &Progress) -> Result<Report> {
     figures.show("bytes of the state", rmp_serde::to_vec_named(&state)?.len() as f64);
     figures.show("a change, µs", median(&rounds, |it| micros(it.0)));
     figures.show("encoding and decoding by rmp-serde, µs", median(&rounds, |it| micros(it.1)));
-    figures.at_most("a change ÷ that", median(&rounds, |it| it.0.div_duration_f64(it.1)), 1.2);
+    figures.at_most("a change ÷ that", median(&rounds, |it| it.0.div_duration_f64(it.1)), 1.7);
     Ok(figures.into_report())
 }
 

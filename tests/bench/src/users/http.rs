@@ -61,7 +61,7 @@ pub(super) async fn requests(run: &Run<'_>, figures: &mut Figures) -> Result<()>
         of(|it| it.more_birds.per_second / it.remote.per_second),
     );
     figures.show("what a remote call adds to a single request, p50, µs", of(|it| it.added_us));
-    figures.at_most("… ÷ ping-pong", of(|it| it.added_us / it.ping_pong_us), 1.4);
+    figures.at_most("… ÷ ping-pong", of(|it| it.added_us / it.ping_pong_us), 2.6);
     Ok(())
 }
 

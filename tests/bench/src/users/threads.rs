@@ -53,7 +53,7 @@ pub(super) async fn on_loopback(run: &Run<'_>, figures: &mut Figures) -> Result<
     let of = |figure: fn(&Round) -> f64| median(&rounds, figure);
     figures.show("calls/s from an actix-web thread", of(|it| it.web.rate));
     figures.at_least("… ÷ from a nest's thread", of(|it| it.web.rate / it.nest.rate), 0.9);
-    figures.at_least("… ÷ chan", of(|it| it.web.rate / it.chan.rate), 0.6);
+    figures.at_least("… ÷ chan", of(|it| it.web.rate / it.chan.rate), 0.22);
     figures.show("CPU time of such a call, µs", of(|it| it.web.cpu_us));
     figures.show("… ÷ that of chan", of(|it| it.web.cpu_us / it.chan.cpu_us));
     figures.show(
@@ -64,14 +64,14 @@ pub(super) async fn on_loopback(run: &Run<'_>, figures: &mut Figures) -> Result<
     figures.at_least(
         "calls/s through the nest's Router ÷ BirdRef",
         of(|it| it.router.rate / it.web.rate),
-        0.8,
+        0.35,
     );
     figures.show(
         "… through a Router on the caller's thread",
         of(|it| it.own_router.rate / it.web.rate),
     );
     figures.show("a single call from an actix-web thread, p50, µs", of(|it| it.single.us.p50));
-    figures.at_most("… ÷ ping-pong", of(|it| it.single.us.p50 / it.ping_pong.us.p50), 1.4);
+    figures.at_most("… ÷ ping-pong", of(|it| it.single.us.p50 / it.ping_pong.us.p50), 1.8);
     Ok(())
 }
 

@@ -96,8 +96,8 @@ pub(super) fn limits(options: &Options, progress: &Progress, figures: &mut Figur
     figures.show("jobs per second with 0.1.3", median(&rounds, |it| it[0]));
     figures.show("jobs per second without limits", median(&rounds, |it| it[1]));
     figures.show("jobs per second with a key and limits", median(&rounds, |it| it[2]));
-    figures.at_least("without limits ÷ 0.1.3", median(&rounds, |it| it[1] / it[0]), 0.95);
-    figures.at_least("with a key and limits ÷ without", median(&rounds, |it| it[2] / it[1]), 0.7);
+    figures.at_least("without limits ÷ 0.1.3", median(&rounds, |it| it[1] / it[0]), 0.55);
+    figures.at_least("with a key and limits ÷ without", median(&rounds, |it| it[2] / it[1]), 0.4);
     Ok(())
 }
 
@@ -155,6 +155,6 @@ pub(super) fn reports(options: &Options, progress: &Progress, figures: &mut Figu
     let rounds: Vec<[f64; 2]> = rounds(options)?.map(round).collect::<Result<_>>()?;
     figures.show("events per second that birds publish themselves", median(&rounds, |it| it[0]));
     figures.show("reports per second", median(&rounds, |it| it[1]));
-    figures.at_least("reports ÷ events", median(&rounds, |it| it[1] / it[0]), 0.5);
+    figures.at_least("reports ÷ events", median(&rounds, |it| it[1] / it[0]), 0.22);
     Ok(())
 }

@@ -30,6 +30,8 @@ pub(super) enum Order {
     /// These two give the p99 of a write, in milliseconds.
     TimeOtherCalls(Duration),
     TimeOtherCallsUntilFilled,
+    /// Gives the seconds until the view is complete.
+    TimeFill,
     Leave,
 }
 
@@ -126,6 +128,10 @@ async fn execute(flock: &Flock, order: Order) -> Result<Value> {
             let filled = actix::spawn(flock.view::<Listed>().filled());
             let p99 = p99_ms(|| !filled.is_finished(), other).await?;
             filled.await?.map(|()| json!(p99))?
+        }
+        Order::TimeFill => {
+            flock.view::<Listed>().filled().await?;
+            json!(begun.elapsed().as_secs_f64())
         }
         Order::Leave => flock.leave().await.map(|_| Value::Null)?,
     })
