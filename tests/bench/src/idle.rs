@@ -131,12 +131,12 @@ mod tests {
         let good = Figures {
             birds: 1_000_000,
             bytes_per_bird: 2000.0,
-            starts_per_s: 310_000.0,
+            starts_per_s: 101_000.0,
             yardstick_s: 1.0,
             ..Figures::default()
         };
         assert!(report(&good).is_as_promised());
         assert!(!report(&Figures { bytes_per_bird: 2001.0, ..good }).is_as_promised());
-        assert!(!report(&Figures { starts_per_s: 300_000.0, ..good }).is_as_promised());
+        assert!(!report(&Figures { starts_per_s: 99_000.0, ..good }).is_as_promised());
     }
 }

@@ -286,9 +286,9 @@ mod tests {
             let local = vec![figures(names, &[[100.0, name, kept]])];
             report(&All { rounds: 1, others: 0.0, local })
         };
-        assert!(all(NAMES, 160.0, 140.0).is_as_promised());
-        assert!(!all(NAMES, 161.0, 140.0).is_as_promised());
-        assert!(!all(NAMES, 160.0, 141.0).is_as_promised());
+        assert!(all(NAMES, 229.0, 209.0).is_as_promised());
+        assert!(!all(NAMES, 231.0, 209.0).is_as_promised());
+        assert!(!all(NAMES, 229.0, 211.0).is_as_promised());
         assert!(all(1_000_000, 300.0, 300.0).is_as_promised());
     }
 }

@@ -186,7 +186,7 @@ fn wrong_files_and_stores_are_refused_and_leave_nothing_behind() {
     for (content, cause) in [
         (&b""[..], "doesn't begin with an export's header"),
         (b"\xff\xfe{\0", "UTF-16"),
-        (br#"{"flock_export":3}"#, "has format 3"),
+        (br#"{"flock_export":4}"#, "has format 4"),
     ] {
         ctl.fails(&format!("store import {}", file(&folder, "input", 0o600, content)), 1, cause);
     }

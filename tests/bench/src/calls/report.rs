@@ -147,12 +147,12 @@ mod tests {
     fn each_figure_that_is_missed_breaks_a_promise() {
         assert!(of(&good()).is_as_promised());
         let bad: [fn(&mut All); 8] = [
-            |all| main_of(all).ratio_chan = 0.59,
-            |all| main_of(all).ratio_loop = 0.34,
-            |all| main_of(all).cpu_ratio_chan = 3.1,
+            |all| main_of(all).ratio_chan = OF_CHAN - 0.01,
+            |all| main_of(all).ratio_loop = OF_LOOP - 0.01,
+            |all| main_of(all).cpu_ratio_chan = CPU + 0.1,
             |all| main_of(all).failed = 1,
-            |all| all.rtt.p50_ratio = 1.36,
-            |all| all.rtt.p99_ratio = 1.61,
+            |all| all.rtt.p50_ratio = RTT.0 + 0.01,
+            |all| all.rtt.p99_ratio = RTT.1 + 0.01,
             |all| all.casts.ratio_loop = f64::NAN,
             |all| all.casts.lost = 1,
         ];
@@ -165,9 +165,9 @@ mod tests {
     fn a_slow_baseline_neither_fails_a_run_nor_hides_a_miss() {
         let mut all = with(|all| main_of(all).chan_of_loop = 0.1);
         assert!(of(&all).is_as_promised());
-        main_of(&mut all).ratio_loop = 0.2;
+        main_of(&mut all).ratio_loop = 0.1;
         let table = of(&all).table("calls");
-        assert!(table.contains("≥ 0.35 ×  MISSED") && !table.contains("VOID"), "{table}");
+        assert!(table.contains("≥ 0.13 ×  MISSED") && !table.contains("VOID"), "{table}");
     }
 
     #[test]

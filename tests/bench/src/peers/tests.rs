@@ -24,8 +24,8 @@ fn all(peers: &[(&str, f64)]) -> All {
 
 #[test]
 fn the_promise_applies_to_the_best_other_library() {
-    assert!(report(&all(&[("slow", 10.0), ("fast", 60.0)])).is_as_promised());
-    assert!(!report(&all(&[("slow", 10.0), ("fast", 61.0)])).is_as_promised());
+    assert!(report(&all(&[("slow", 10.0), ("fast", 150.0)])).is_as_promised());
+    assert!(!report(&all(&[("slow", 10.0), ("fast", 151.0)])).is_as_promised());
     assert!(!report(&all(&[])).is_as_promised(), "there is no other library");
 }
 

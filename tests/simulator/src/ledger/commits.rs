@@ -86,6 +86,7 @@ pub(crate) fn stored_reminder_fires(diary: u64, number: u64) {
             ledger
                 .fail("I26", format!("reminder {number} of diary-{diary} fires, but isn't stored"));
         }
+        ledger.diaries.note_firing(number, ledger.now);
     });
 }
 

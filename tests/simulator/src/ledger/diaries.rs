@@ -22,6 +22,8 @@ pub(super) struct Diaries {
     stops: BTreeMap<u64, u64>,
     /// When each line was first asked for.
     asked: BTreeMap<Line, u64>,
+    /// The reminders that a clock which was ahead has fired. A retry follows that clock, too.
+    fired_early: BTreeSet<u64>,
     /// The letters whose senders' commits the store has lost. They may have been on their way.
     lost_letters: BTreeSet<u64>,
     /// Whether a nest that the flock doesn't know of may have changed the diaries.
@@ -127,6 +129,13 @@ impl Ledger {
 }
 
 impl Diaries {
+    pub(super) fn note_firing(&mut self, number: u64, now: u64) {
+        let later = Line::Planned(number, now + 1000)..=Line::Planned(number, u64::MAX);
+        if self.asked.range(later).next().is_some() {
+            self.fired_early.insert(number);
+        }
+    }
+
     /// Forgets a line that the store has lost. Its key, letter or reminder may take effect again.
     pub(super) fn lose(&mut self, diary: u64, line: Line) {
         self.histories.entry(diary).or_default().retain(|it| *it != line);
@@ -197,6 +206,7 @@ impl Diaries {
             }
             Line::Planned(number, _) => {
                 exists(diary, Line::Reminded(number))
+                    || self.fired_early.contains(&number)
                     || self.stops.get(&diary) >= self.asked.get(&line)
             }
             _ => true,
