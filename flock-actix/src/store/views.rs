@@ -33,6 +33,7 @@ pub use crate::store::views::fill::{
 /// How long a query may take.
 pub(crate) const QUERY_LIMIT: Duration = Duration::from_secs(30);
 
+#[cfg(any(feature = "sqlite-system", feature = "testing"))]
 pub(crate) const AFTER_ALL_SOURCES: &[u8] = &[0xff, 0xff];
 
 /// What [`Store::views`](super::Store::views) returns. Each operation is atomic, and those that write
