@@ -12,7 +12,7 @@ mod tables;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use flock_actix::Flock;
 use flock_faults::Store;
 use futures_util::future::try_join_all;
@@ -59,10 +59,12 @@ fn run(options: &Options, progress: &Progress) -> Result<Report> {
     for part in options.text("--only").split(',') {
         progress.now(part);
         figures.heading = format!("{part}: ");
-        let database = Database::with(Store::Postgres, "max_connections = 100")?;
+        let mut database = Database::with(Store::Postgres, "max_connections = 100")?;
+        let port = database.server.as_mut().context("no server")?.listen()?;
+        let url = format!("postgres://postgres@127.0.0.1:{port}/postgres");
         let url = match part {
-            "near" => database.url(),
-            "far" => distance::add_to(&database.url())?,
+            "near" => url,
+            "far" => distance::add_to(&url)?,
             "promptness" => {
                 promptness::measure(&database, rounds, &mut figures)?;
                 continue;
