@@ -17,7 +17,8 @@ pub(super) const MOST_KEYS: usize = 16;
 const BITS: usize = 512;
 const BITS_PER_KEY: u32 = 3;
 
-/// Without a row, nothing keeps a rival's stamp for longer than its deletion marker lasts.
+/// The filter of a bird without a row expires after this time. A rival may have written a receipt and a
+/// deletion marker, and once that marker has expired, the store would accept this instance's first commit.
 const LIFE_WITHOUT_ROW: Duration = Duration::from_secs(600);
 
 /// A Bloom filter.
@@ -25,7 +26,7 @@ pub(crate) struct KeyFilter {
     bits: [u64; BITS / 64],
     /// A time before the keys were read.
     pub(crate) read_at: Time,
-    /// Whether the bird had a row in time.
+    /// Whether the bird got a row before the filter expired. The filter then never does.
     is_lasting: bool,
 }
 

@@ -17,7 +17,7 @@ const SMALL: usize = 64 << 10;
 pub(super) enum Lane {
     /// Every write begins here.
     Small,
-    /// Shares the queue of `Small`, so that two commits can overlap.
+    /// A second lane for the writes in the queue of `Small`, so that two commits can run at once.
     AlsoSmall,
     Large,
     /// Huge writes, and those that fail while the store works.

@@ -46,7 +46,8 @@ impl Receipts {
 
     /// Learns without a look-up that there is no such receipt, if the filter is sure of that.
     pub(crate) fn rule_out(&mut self, key: &Bytes, gate: &Gate) -> bool {
-        // In an outage, the message had better wait than make a change for which all reads must wait.
+        // During an outage, the message waits for its look-up. If it ran, its uncommitted change would block
+        // the bird's reads.
         if gate.storage().history.is_in_question() {
             return false;
         }

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-/// The timer rounds this up to its next millisecond but one, at most.
+/// Tokio's timer ticks once a millisecond, so this sleep takes 1 to 2 ms.
 const DELAY: Duration = Duration::from_micros(500);
 
 /// Returns the URL of the proxy, which runs until the process ends.
