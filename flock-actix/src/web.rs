@@ -39,12 +39,12 @@
 
 // - `sse`: a follower's items as server-sent events.
 // - `idempotency_key`: the extractor for the header `Idempotency-Key`.
-// - `responses`: the traits of actix-web for `Sse` and for Flock's errors.
+// - `for_actix_web`: the traits of actix-web for `Sse` and for Flock's errors.
 
 #[cfg(feature = "actix-web")]
-mod idempotency_key;
+mod for_actix_web;
 #[cfg(feature = "actix-web")]
-mod responses;
+mod idempotency_key;
 mod sse;
 
 pub use crate::error::{HttpError, HttpResult};
