@@ -8,7 +8,6 @@ use anyhow::{Context as _, Result};
 use flock_actix::Flock;
 use flock_actix::nests::Settings;
 use shop::lists::Database;
-use shop::office::Office;
 use shop::provider::Provider;
 use shop::sandbox::Sandbox;
 use shop::{api, pages, random_id};
@@ -33,7 +32,6 @@ async fn main() -> Result<()> {
     let store = setting("FLOCK_STORE", "sqlite:shop.db");
     let nest = Flock::builder("shop").store(store.as_str()).settings(Settings::from_env()?);
     let flock = shop::describe(nest, Provider::new(&provider_url, &keys.provider)?).join().await?;
-    flock.start_or_get::<Office>("office", ()).await?;
     let sql = Data::new(Database::open(&store)?);
 
     println!("provider: {provider_url}\nadmin:    {url}/admin#{}\nshop:     {url}", keys.admin);

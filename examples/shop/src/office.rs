@@ -2,10 +2,8 @@
 
 use std::time::SystemTime;
 
-use flock_actix::birds::Hatching;
-use flock_actix::jobs::{Attempt, AttemptError, Done, Job};
+use flock_actix::jobs::{Attempt, AttemptError, Job};
 use flock_actix::prelude::*;
-use flock_actix::reminders::Cron;
 use serde::{Deserialize, Serialize};
 
 use crate::lists::Ticket;
@@ -17,22 +15,15 @@ pub struct Office {
     clock: Clock,
 }
 
-#[species("office")]
+#[species("office", jobs(Report))]
 impl Office {
-    async fn hatch((): (), bird: &Hatching) -> anyhow::Result<Self> {
-        let mut office = Self::fill((), bird)?;
-        office.reported_until.remind("night", Cron::new("0 3 * * *", "Europe/Berlin")?)?;
-        Ok(office)
-    }
-
-    fn night(&mut self, _: Reminder) -> Result<(), MethodError> {
+    #[schedule("0 3 * * *", zone = "Europe/Berlin")]
+    fn night(&mut self) -> Result<(), MethodError> {
         let to = self.clock.now();
         let from = self.reported_until.write().replace(to).unwrap_or(SystemTime::UNIX_EPOCH);
         self.reported_until.run("report", Report { from, to })?;
         Ok(())
     }
-
-    fn reported(&mut self, _: Done<Report>) {}
 }
 
 #[derive(Serialize, Deserialize)]

@@ -1,14 +1,14 @@
 //! The birds on nests in this process. The tests move the clock, and deliver the webhooks.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use actix_web::web::Data;
 use anyhow::Result;
 use flock_actix::BirdRef;
 use flock_actix::testing::TestFlock;
 use shop::customer::{Customer, CustomerCalls, Profile};
-use shop::office::Office;
+use shop::lists::Ticket;
 use shop::order::{HOLD_FOR, Money, Order, OrderCalls, OrderState, Step};
 use shop::provider::Provider;
 use shop::random_id;
@@ -19,7 +19,18 @@ use uuid::Uuid;
 use crate::nests::{PROVIDER_KEY, sandbox};
 
 const MINUTE: Duration = Duration::from_mins(1);
+pub const DAY: Duration = Duration::from_hours(24);
 const ADA: Uuid = Uuid::from_u128(1);
+
+/// Moves the clock to 12:00 UTC, far from the nightly report, and forgets the mails until then.
+pub async fn begin_at_noon(nests: &TestFlock, sandbox: &Sandbox) -> Result<()> {
+    nests.nest(0).view::<Ticket>().filled().await?;
+    let now = nests.nest(0).clock().now().duration_since(UNIX_EPOCH)?;
+    let since_midnight = Duration::from_secs(now.as_secs() % DAY.as_secs());
+    nests.advance(DAY + DAY / 2 - since_midnight).await;
+    sandbox.ledger().mails.clear();
+    Ok(())
+}
 
 struct Shop {
     nests: TestFlock,
@@ -31,6 +42,7 @@ impl Shop {
         let sandbox = sandbox();
         let provider = Provider::new(&sandbox.url, PROVIDER_KEY)?;
         let nests = TestFlock::with(2, move |nest| shop::describe(nest, provider.clone())).await;
+        begin_at_noon(&nests, &sandbox).await?;
         let profile = Profile { name: "Ada".into(), email: "ada@example.com".into() };
         nests.nest(0).by_id::<Customer>(ADA)?.sign_up(profile).await?.unwrap();
         Ok(Self { nests, sandbox })
@@ -112,12 +124,10 @@ async fn a_second_card_buys_the_seat_and_the_nightly_report_counts_it_once() -> 
     shop.pay(&order, "good").await?;
     shop.announce(&order).await?;
 
-    shop.nests.nest(0).view::<shop::lists::Ticket>().filled().await?;
-    shop.nests.nest(0).start_or_get::<Office>("office", ()).await?;
-    shop.nests.advance(Duration::from_hours(50)).await;
+    shop.nests.advance(2 * DAY).await;
     assert_eq!(shop.seats(0).await?, [(5, Seat::Sold)].into());
     let mails = shop.sandbox.ledger().mails.clone();
-    let to: Vec<_> = mails.iter().take(3).map(|(to, _)| to.as_str()).collect();
+    let to: Vec<_> = mails.iter().map(|(to, _)| to.as_str()).collect();
     assert_eq!(to, ["ada@example.com", "owner@example.com", "owner@example.com"]);
     assert!(mails[1].1.ends_with(": 1") && mails[2].1.ends_with(": 0"), "{mails:?}");
     Ok(())

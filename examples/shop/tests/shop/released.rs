@@ -3,15 +3,18 @@
 use anyhow::Result;
 use flock_actix::Flock;
 use flock_actix::check::Verdict;
+use flock_actix::testing::TestFlock;
 use harness::{PATIENCE, TempDir};
 use shop::customer::{Customer, CustomerCalls};
 use shop::lists::{Database, OrderOfCustomer};
 use shop::order::{Money, Step};
 use shop::provider::Provider;
 use shop::show::{Seat, Show, ShowCalls};
+use sqlx::SqlitePool;
 use uuid::Uuid;
 
 use crate::nests::{PROVIDER_KEY, sandbox};
+use crate::orders::{DAY, begin_at_noon};
 
 /// Never change this fixture: users have such files.
 ///
@@ -22,22 +25,32 @@ const STORE: &[u8] = include_bytes!("../fixtures/version-0.1.3.db");
 
 const ADA: Uuid = Uuid::from_u128(1);
 
-#[tokio::test]
-async fn the_work_in_a_store_of_version_0_1_3_is_finished() -> Result<()> {
-    let folder = TempDir::new()?;
+/// Returns the URL of a copy of the store.
+fn copy_store(folder: &TempDir) -> Result<String> {
     let path = folder.path().join("shop.db");
     std::fs::write(&path, STORE)?;
-    let store = format!("sqlite:{}", path.display());
-    let sandbox = sandbox();
-    let provider = Provider::new(&sandbox.url, PROVIDER_KEY)?;
-    let nest = || shop::describe(Flock::builder("shop").store(&store), provider.clone());
+    Ok(format!("sqlite:{}", path.display()))
+}
 
-    let report = nest().check().await?;
+#[tokio::test]
+async fn a_store_of_version_0_1_3_passes_the_check() -> Result<()> {
+    let folder = TempDir::new()?;
+    let nest = Flock::builder("shop").store(&copy_store(&folder)?);
+    let provider = Provider::new(&sandbox().url, PROVIDER_KEY)?;
+    let report = shop::describe(nest, provider).check().await?;
     let faults = [Verdict::Unreadable, Verdict::Dropped, Verdict::Unchecked];
     assert_eq!(faults.map(|it| report.birds_with(it)), [0; 3], "{report}");
     assert_eq!(report.species.iter().map(|it| it.birds).sum::<u64>(), 7, "{report}");
+    Ok(())
+}
 
-    let flock = nest().local().await?;
+#[tokio::test]
+async fn the_work_in_a_store_of_version_0_1_3_is_finished() -> Result<()> {
+    let folder = TempDir::new()?;
+    let store = copy_store(&folder)?;
+    let sandbox = sandbox();
+    let provider = Provider::new(&sandbox.url, PROVIDER_KEY)?;
+    let flock = shop::describe(Flock::builder("shop").store(&store), provider).local().await?;
     let show = flock.by_id::<Show>(0)?;
     let finished = async {
         flock.view::<OrderOfCustomer>().filled().await?;
@@ -64,5 +77,30 @@ async fn the_work_in_a_store_of_version_0_1_3_is_finished() -> Result<()> {
     assert_eq!(orders[3].state.payments, [("ch_late".into(), Money::Refunding)].into());
     let revenue = Database::open(&store)?.revenue().await?;
     assert!(matches!(&revenue[..], [(_, title, 1, 2800)] if title == "The Seagull"), "{revenue:?}");
+    Ok(())
+}
+
+/// Version 0.1.3 has set the schedule as a reminder in `hatch`.
+#[actix_web::test]
+async fn the_office_of_version_0_1_3_reports_once_a_night() -> Result<()> {
+    let folder = TempDir::new()?;
+    let store = copy_store(&folder)?;
+    // Only a `TestFlock` can pass the nights, and its name is always "test".
+    let database = SqlitePool::connect(&store).await?;
+    let rename = sqlx::query("UPDATE flock_birds SET flock = 'test' WHERE name = 'office'");
+    assert_eq!(rename.execute(&database).await?.rows_affected(), 1);
+    database.close().await;
+
+    let sandbox = sandbox();
+    let provider = Provider::new(&sandbox.url, PROVIDER_KEY)?;
+    let mut nests =
+        TestFlock::with(1, move |nest| shop::describe(nest.store(&store), provider.clone())).await;
+    begin_at_noon(&nests, &sandbox).await?;
+    for night in 1..=3 {
+        assert_eq!(nests.advance(DAY).await.overdue, [""; 0]);
+        assert_eq!(sandbox.ledger().mails.len(), night);
+        nests.restart_all().await;
+    }
+    assert_eq!(nests.nest(0).health().problems, []);
     Ok(())
 }
