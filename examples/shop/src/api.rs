@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use crate::customer::{Customer, CustomerCalls, Profile};
 use crate::lists::{Database, OrderByTime, OrderOfCustomer, Revenue};
-use crate::order::{Order, OrderCalls, Seats};
+use crate::order::{Order, OrderCalls, Seats, Step};
 use crate::provider::Webhook;
 use crate::random_id;
 use crate::show::{PROGRAMME, SeatMap, Show};
@@ -30,13 +30,14 @@ struct Paging {
 pub fn scope() -> Scope {
     web::scope("/api")
         .route("/shows", web::get().to(async || Json(&PROGRAMME)))
-        .service((watch, sign_up, me, erase_me, my_orders, place, pay, cancel, webhook))
+        .service((watch, sign_up, me, erase_me, my_orders, place, pay, outcome, cancel, webhook))
         .service((all_orders, revenue))
 }
 
 #[get("/shows/{id}/live/{tab}")]
 async fn watch(flock: Data<Flock>, path: Path<(usize, Uuid)>) -> HttpResult<Sse> {
-    let (show, tab) = (flock.by_id::<Show>(path.0)?, path.1.to_string());
+    let show = flock.by_id::<Show>(path.0)?;
+    let tab = path.1.to_string();
     Ok(show.follow(SeatMap {}).present_as(&tab, ()).await?.sse())
 }
 
@@ -88,8 +89,21 @@ async fn pay(
     path: Path<(Uuid, Uuid)>,
     Json(card): Json<String>,
 ) -> HttpResult<Json<()>> {
-    let ((customer, _), key) = (customer(&flock, &request).await?, path.1.to_string());
+    let (customer, _) = customer(&flock, &request).await?;
+    let key = path.1.to_string();
     Ok(Json(flock.by_id::<Order>(path.0)?.pay(customer, card).once(&key).await??))
+}
+
+/// Waits until the seats are held or refused, or until the payment has ended. After 30 s the answer
+/// is 504, and the browser asks again.
+#[get("/orders/{id}/outcome")]
+async fn outcome(
+    flock: Data<Flock>,
+    request: HttpRequest,
+    id: Path<Uuid>,
+) -> HttpResult<Json<Step>> {
+    let (customer, _) = customer(&flock, &request).await?;
+    Ok(Json(flock.by_id::<Order>(*id)?.outcome(customer).until_some().await??))
 }
 
 #[delete("/orders/{id}")]

@@ -63,7 +63,7 @@ pub struct Order {
     flock: Flock,
 }
 
-#[species("order", id = Uuid)]
+#[species("order", id = Uuid, jobs(Mail))]
 impl Order {
     pub fn place(&mut self, customer: Uuid, seats: Seats) -> Result<(), Refusal> {
         let prices = prices(&seats)?;
@@ -71,7 +71,8 @@ impl Order {
             return Err(Refusal::TooLate);
         }
         let cents = seats.iter().map(|(show, seats)| prices[show] * seats.len() as u32).sum();
-        let (order, placed) = (self.state.read().clone(), Some(self.flock.clock().now()));
+        let placed = Some(self.flock.clock().now());
+        let order = self.state.read().clone();
         *self.state.write() = OrderState { customer, seats, prices, cents, placed, ..order };
         self.state.remind("expiry", HOLD_FOR)?;
         self.hold_from(0)
@@ -113,8 +114,9 @@ impl Order {
         }
         self.state.write().payments.insert(charge, Money::Kept);
         self.state.write().paid = Some(self.flock.clock().now());
-        let (customer, text) = (self.state.read().customer, format!("Your tickets: {}", self.id));
-        self.state.run("tickets", Mail { customer: Some(customer), text })?;
+        let customer = Some(self.state.read().customer);
+        let text = format!("Your tickets: {}", self.id);
+        self.state.run("tickets", Mail { customer, text })?;
         self.close(Step::Paid)
     }
 
@@ -123,7 +125,14 @@ impl Order {
         self.state.write().payments.insert(done.job.charge, money);
     }
 
-    fn mailed(&mut self, _: Done<Mail>) {} // Flock logs a job that gives up
+    /// `None` while the order waits for its seats or for its payment.
+    pub fn outcome(&self, customer: Uuid) -> Option<Result<Step, Refusal>> {
+        match self.step() {
+            _ if self.state.read().customer != customer => Some(Err(Refusal::NoSuchOrder)),
+            Step::Holding(_) | Step::Charging => None,
+            step => Some(Ok(step)),
+        }
+    }
 
     pub fn cancel(&mut self, customer: Uuid) -> Result<(), Refusal> {
         self.check(customer, &[Step::Unpaid, Step::Declined, Step::Charging])?;

@@ -77,7 +77,7 @@ pub struct Refund {
 impl Job for Refund {
     type Output = ();
     /// A refund never gives up. While it fails, the live page lists it.
-    const POLICY: JobPolicy = SOON.attempts(u32::MAX);
+    const POLICY: JobPolicy = SOON.never_give_up();
 
     async fn run(self, attempt: Attempt) -> Result<(), AttemptError> {
         post(&attempt, "refunds", &self).await

@@ -10,7 +10,7 @@ function line([day, title, tickets, cents]) {
   return html("tr", {}, html("td", {}, day), html("td", {}, title), number(tickets), number(euros(cents)));
 }
 
-keepFresh(async () => {
+keepFresh(1, async () => {
   const rows = await read("revenue");
   const sum = (column) => rows.reduce((sum, row) => sum + row[column], 0);
   byId("revenue").replaceChildren(...[...rows, ["Total", "", sum(2), sum(3)]].map(line));

@@ -52,7 +52,7 @@ function orderItem({ id, state }, actions) {
     html("p", { className: "row" }, html("span", { className: `badge ${step}` }, [STEPS[step] ?? step, ...refunds].join(" · ")), html("b", {}, euros(state.cents))),
     seatLines(state.seats),
     html("small", {}, `${placed} · ${id.slice(0, 8)}`),
-    actions(id, state));
+    actions(id, step, state.placed));
 }
 
 /** Shows the pages of a view of orders. Returns the function that reads the current page again. */
@@ -76,10 +76,10 @@ export function orderList(read, actions = () => []) {
   return refresh;
 }
 
-/** Runs `refresh` each second while the tab is visible, and shows its error while it lasts. */
-export async function keepFresh(refresh) {
-  for (let failed = false; ; await pause(1000)) {
-    if (document.hidden) continue;
+/** Runs `refresh` at this interval while the tab is visible, and shows its error while it lasts. */
+export async function keepFresh(seconds, refresh) {
+  for (let failed = false; ; await pause(1000 * (failed ? 1 : seconds))) {
+    while (document.hidden) await pause(1000);
     const error = await refresh().then(() => null, (error) => error);
     if (error || failed) report(error);
     failed = error !== null;

@@ -8,17 +8,27 @@ const CARDS = { good: "Test card: good", slow: "Test card: slow", declined: "Tes
 
 const api = (method, path, body) => request(localStorage.token, method, path, body);
 const refreshOrders = orderList((query) => api("GET", `orders${query}`), actions);
+const awaited = new Set();
 
 /** Runs what a button does, and shows the outcome. */
 async function act(button, action) {
   button.disabled = true;
   report();
-  await action().then(refresh).catch(report);
+  await action().finally(refresh).catch(report);
   button.disabled = false;
   showBasket();
 }
 
-function actions(id, { step, placed }) {
+/** Shows an order's outcome as soon as the server has it. */
+async function awaitOutcome(id) {
+  if (awaited.has(id)) return;
+  awaited.add(id);
+  await api("GET", `orders/${id}/outcome`).finally(() => awaited.delete(id));
+  await refresh();
+}
+
+function actions(id, step, placed) {
+  if (step === "Holding" || step === "Charging") awaitOutcome(id).catch(() => {}); // `keepFresh` catches up
   const button = (className, text, action) => html("button", { className, onclick: ({ target }) => act(target, action) }, text);
   const cancel = button("link cancel", "Cancel", () => api("DELETE", `orders/${id}`));
   if (step === "Charging") return html("p", { className: "row" }, cancel);
@@ -71,4 +81,4 @@ byId("erase").onclick = ({ target }) => {
 };
 
 hall.start(showBasket);
-keepFresh(refresh);
+keepFresh(60, refresh); // for what nobody waits for: an expiry, or a late refund

@@ -78,19 +78,16 @@ fn buy(nests: &Nests, client: &Client, buyer: usize, turn: usize) -> (Uuid, &'st
     let contested = if turn.is_multiple_of(3) { buyer / 2 * 2 * ORDERS + turn } else { own };
     assert!(own < usize::from(SEATS));
     let order = client.place(&json!({ (turn % 2).to_string(): [own], "2": [contested] }));
-    let step = eventually(|| {
-        let (orders, _) = client.page("orders");
-        let step = orders.iter().find(|it| it.id == order).expect("an answered order").state.step;
-        ensure!(!matches!(step, Step::Holding(_)), "{order} still waits for a show");
-        Ok(step)
-    });
-    if step == Step::SeatsTaken {
+    if client.outcome(order) == Step::SeatsTaken {
         return (order, &[Step::SeatsTaken]);
     }
     let card = ["good", "good", "declined", "slow"][(buyer + turn) % 4];
     client.pay(order, card);
     match card {
-        "good" => return (order, &[Step::Paid]),
+        "good" => {
+            assert_eq!(client.outcome(order), Step::Paid);
+            return (order, &[Step::Paid]);
+        }
         // The customer cancels between the charge and its webhook.
         "slow" => eventually(|| {
             let ledger = nests.sandbox.as_ref().unwrap().ledger();

@@ -39,6 +39,8 @@ fn a_customer_buys_seats_in_two_shows_and_is_erased_while_the_books_stay() {
     browser.wait_for("#orders", "B5, B6, B7");
     browser.emulate((1200, 600), "light");
     browser.screenshot("admin");
+    browser.emulate((390, 700), "dark");
+    browser.screenshot("admin-on-a-phone");
 }
 
 fn hold(browser: &Browser) {
@@ -60,7 +62,12 @@ fn pay(browser: &Browser) {
     browser.click(".pay");
     browser.wait_for("#orders .badge", "Card declined");
     browser.screenshot("declined");
+    browser.evaluate("document.querySelector('#orders select').value = 'slow'");
     browser.click(".pay");
+    browser.wait_for("#orders .badge", "Paying");
+    browser.post("refresh", &json!({})); // the page waits for the outcome again
+    browser.wait_for("#orders .badge", "Paying");
+    browser.screenshot("paying");
     browser.wait_for("#orders .badge", "Paid");
     browser.wait_for("#C6.Sold", "C6");
     browser.emulate((390, 900), "dark");

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 use shop::lists::OrderByTime;
+use shop::order::Step;
 use shop::random_id;
 use ureq::Agent;
 use ureq::http::Request;
@@ -78,6 +79,11 @@ impl<'a> Client<'a> {
 
     pub fn pay(&self, order: Uuid, card: &str) {
         self.expect("PUT", &format!("orders/{order}/payments/{}", random_id()), &json!(card));
+    }
+
+    pub fn outcome(&self, order: Uuid) -> Step {
+        let step = self.expect("GET", &format!("orders/{order}/outcome"), &Value::Null);
+        serde_json::from_value(step).unwrap()
     }
 
     /// One page of a list of orders, and the cursor of the next.

@@ -1,11 +1,29 @@
-//! What the HTTP handlers refuse.
+//! What the HTTP handlers wait for, and what they refuse.
 
 use serde_json::{Value, json};
 use shop::order::Step;
 use shop::random_id;
 
-use crate::client::{Client, eventually};
-use crate::nests::Nests;
+use crate::client::Client;
+use crate::nests::{Nests, sandbox};
+
+#[test]
+fn a_payment_is_answered_at_once_and_its_outcome_after_the_webhook() {
+    let provider = sandbox();
+    let nests = Nests::of(1, None, Some(provider.clone()));
+    let ada = Client::sign_up(&nests, "ada");
+    let order = ada.place(&json!({ "0": [1], "1": [1] }));
+    assert_eq!(ada.outcome(order), Step::Unpaid);
+    assert_eq!(ada.outcome(ada.place(&json!({ "1": [1] }))), Step::SeatsTaken);
+    ada.pay(order, "declined");
+    assert_eq!(ada.outcome(order), Step::Declined);
+
+    provider.send_webhooks_to(Vec::new());
+    ada.pay(order, "good");
+    assert_eq!(ada.page("orders").0[1].state.step, Step::Charging);
+    provider.send_webhooks_to(vec![format!("{}/api/webhook", nests.url().unwrap())]);
+    assert_eq!(ada.outcome(order), Step::Paid);
+}
 
 #[test]
 fn bad_requests_are_refused_and_change_nothing() {
@@ -30,15 +48,15 @@ fn bad_requests_are_refused_and_change_nothing() {
         (&ada, "GET", "admin/revenue", none.clone(), 401),
         (&ada, "POST", "webhook", json!({ "order": id, "charge": "ch_1" }), 401),
         (&bob, "PUT", &payment, json!("good"), 404),
+        (&stranger, "GET", &format!("{order}/outcome"), none.clone(), 401),
+        (&bob, "GET", &format!("{order}/outcome"), none.clone(), 404),
+        (&ada, "GET", &format!("{}/outcome", other()), none.clone(), 404),
         (&bob, "DELETE", &order, none.clone(), 404),
     ] {
         let (got, text) = client.send(method, path, &body);
         assert_eq!(got, status, "{method} {path} {body}: {text}");
     }
     assert_eq!(bob.page("orders").0.len(), 0);
-    eventually(|| {
-        let orders: Vec<_> = ada.page("orders").0.iter().map(|it| (it.id, it.state.step)).collect();
-        anyhow::ensure!(orders == [(id, Step::Unpaid)], "{orders:?}");
-        Ok(())
-    });
+    assert_eq!(ada.outcome(id), Step::Unpaid);
+    assert_eq!(ada.page("orders").0.iter().map(|it| it.id).collect::<Vec<_>>(), [id]);
 }
