@@ -1,9 +1,14 @@
-//! Chat rooms with history and presence. Browsers can connect to any nest.
+//! Chat rooms with history, presence and an assistant. Browsers can connect to any nest.
 //!
 //! - `room`: the durable bird.
+//! - `assistant`: the job that answers a question. `model`: the mock that it asks.
 //! - `socket`: connects one browser's WebSocket to a room.
+//! - `history`: serves older lines.
 //! - `page`: serves the files in the folder `page`.
 
+mod assistant;
+mod history;
+mod model;
 mod page;
 mod room;
 mod socket;
@@ -38,7 +43,9 @@ async fn main() -> Result<()> {
     println!("{name} serves http://{}", listener.local_addr()?);
 
     let data = web::Data::new(flock.clone());
-    let app = move || App::new().app_data(data.clone()).service(socket::open).service(page::file);
+    let app = move || {
+        App::new().app_data(data.clone()).service((socket::open, history::older, page::file))
+    };
     // WebSockets don't end by themselves, so don't wait long for them.
     HttpServer::new(app).listen(listener)?.shutdown_timeout(1).run().await?;
     flock.leave().await?; // hands the rooms over to the other nests

@@ -1,6 +1,6 @@
 //! Connects one browser's WebSocket to a room.
 //!
-//! The browser sends [`Draft`]s. It gets the items of the room's feed as they are, and [`Notice`]s.
+//! The browser sends [`Message`]s. It gets the items of the room's feed as they are, and [`Notice`]s.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -27,7 +27,7 @@ struct Visitor {
 }
 
 #[derive(Deserialize)]
-struct Draft {
+struct Message {
     id: String,
     text: String,
 }
@@ -126,8 +126,8 @@ async fn listen(
     while let Ok(Some(message)) = timeout(MAX_SILENCE, messages.recv()).await {
         match message.map_err(|_| unreadable())? {
             AggregatedMessage::Text(json) => {
-                let draft = serde_json::from_str(&json).map_err(|_| unreadable())?;
-                send(&mut session, &say(room, name, draft).await).await?;
+                let message = serde_json::from_str(&json).map_err(|_| unreadable())?;
+                send(&mut session, &say(room, name, message).await).await?;
             }
             AggregatedMessage::Ping(bytes) => drop(session.pong(&bytes).await),
             AggregatedMessage::Pong(_) => {}
@@ -138,10 +138,10 @@ async fn listen(
     Err(CloseCode::Normal.into())
 }
 
-async fn say(room: &BirdRef<Room>, name: &str, Draft { id, text }: Draft) -> Notice {
+async fn say(room: &BirdRef<Room>, name: &str, Message { id, text }: Message) -> Notice {
     match room.say(id.clone(), name.into(), text).await {
         Ok(Ok(())) => Notice::Stored { id },
-        Ok(Err(why)) => Notice::Refused { id, why },
+        Ok(Err(why)) => Notice::Refused { id, why: why.to_string() },
         Err(error) => {
             tracing::warn!(room = %room.name(), %error, "a line may not be stored");
             Notice::Failed { id }

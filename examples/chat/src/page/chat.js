@@ -1,4 +1,4 @@
-// Connects the page to its room. `socket.rs` defines the messages in both directions.
+// Connects the page to its room. `socket.rs` and `room.rs` define the messages in both directions.
 
 import * as view from "./view.js";
 
@@ -27,13 +27,17 @@ const handlers = {
     failures = 0;
     people = new Map(Object.entries(present));
     view.showPeople(people, me);
-    view.showHistory(snapshot.lines);
+    view.showSnapshot(snapshot);
     view.showStatus(`The room is on ${snapshot.nest}`, true);
     settle(snapshot.lines.map((line) => line.id));
   },
-  event(line) {
-    view.showLine(line);
-    settle([line.id]);
+  event(event) {
+    if (event.kind === "draft") view.showDraft(event.id, event.text);
+    if (event.kind === "token") view.showToken(event.id, event.text);
+    if (event.kind === "line") {
+      view.showLine(event);
+      settle([event.id]);
+    }
   },
   presence({ joined, left }) {
     left.forEach((name) => people.delete(name));
@@ -109,11 +113,26 @@ function say(event) {
   if (unsent.length === 1) sendFirst();
 }
 
+async function loadOlder() {
+  const before = view.firstPosition;
+  try {
+    const response = await fetch(`history?${new URLSearchParams({ room, before })}`);
+    if (!response.ok) throw new Error(response.statusText);
+    const page = await response.json();
+    // A `start` or a second click may have changed the lines meanwhile.
+    if (before === view.firstPosition) view.showOlder(page);
+    view.showProblem("");
+  } catch {
+    view.showProblem("The older messages can't be loaded. Try again.");
+  }
+}
+
 if (room && me) {
   document.title = byId("title").textContent = `#${room}`;
   byId("leave").search = new URLSearchParams({ room });
   byId("room").hidden = false;
   byId("compose").onsubmit = say;
+  byId("older").onclick = loadOlder;
   byId("text").focus();
   view.showStatus("Connecting…", false);
   connect();

@@ -1,15 +1,19 @@
-// Draws the room. Users' names and texts reach the page only through `textContent`.
+// Draws the room. Users' names and texts, and the model's tokens, reach the page only through `textContent`.
 
 const byId = (id) => document.getElementById(id);
 const clock = new Intl.DateTimeFormat([], { timeStyle: "short" });
 const calendar = new Intl.DateTimeFormat([], { dateStyle: "medium", timeStyle: "short" });
 
-// The page shows at most this many lines.
+// Beyond this many lines, each further one removes the oldest.
 const MOST_LINES = 1000;
 // A line continues the previous one if it has the same author, and follows within this time.
 const PAUSE_MS = 5 * 60_000;
 
+// The position of the oldest shown line in the room's log.
+export let firstPosition;
 let lastLine;
+// Maps the id of each unfinished answer to its element.
+const drafts = new Map();
 
 function element(tag, className, text = "") {
   return Object.assign(document.createElement(tag), { className, textContent: text, dir: "auto" });
@@ -31,19 +35,58 @@ function lineItem(author, when, text) {
   return item;
 }
 
-export function showLine(line) {
+function storedItem(line, previous) {
   const isToday = new Date(line.at).toDateString() === new Date().toDateString();
   const item = lineItem(line.author, (isToday ? clock : calendar).format(line.at), line.text);
-  item.classList.toggle("continued", line.author === lastLine?.author && line.at - lastLine.at < PAUSE_MS);
-  lastLine = line;
-  byId("lines").append(item);
-  if (byId("lines").childElementCount > MOST_LINES) byId("lines").firstChild.remove();
+  const isSamePerson = line.author === previous?.author && !line.is_answer && !previous.is_answer;
+  item.classList.toggle("continued", isSamePerson && line.at - previous.at < PAUSE_MS);
+  item.classList.toggle("answer", line.is_answer);
+  return item;
 }
 
-export function showHistory(lines) {
+function setFirstPosition(position, hasOlder) {
+  firstPosition = position;
+  byId("older").hidden = !hasOlder;
+}
+
+export function showSnapshot(snapshot) {
   lastLine = undefined;
+  drafts.clear();
   byId("lines").replaceChildren();
-  lines.forEach(showLine);
+  byId("drafts").replaceChildren();
+  setFirstPosition(snapshot.first, snapshot.first > 0);
+  snapshot.lines.forEach(showLine);
+  snapshot.drafts.forEach(([id, text]) => showDraft(id, text));
+}
+
+export function showLine(line) {
+  drafts.get(line.id)?.remove();
+  drafts.delete(line.id);
+  byId("lines").append(storedItem(line, lastLine));
+  lastLine = line;
+  if (byId("lines").childElementCount > MOST_LINES) {
+    byId("lines").firstChild.remove();
+    setFirstPosition(firstPosition + 1, true);
+  }
+}
+
+export function showOlder({ items, positions, all }) {
+  byId("lines").prepend(...items.map((line, index) => storedItem(line, items[index - 1])));
+  setFirstPosition(positions.start, positions.start > all.start);
+}
+
+export function showDraft(id, text) {
+  if (!drafts.has(id)) {
+    const item = Object.assign(lineItem("Assistant", "", ""), { className: "answer" });
+    drafts.set(id, item);
+    byId("drafts").append(item);
+  }
+  drafts.get(id).querySelector("time").textContent = text ? "writing…" : "waiting…";
+  drafts.get(id).querySelector(".text").textContent = text;
+}
+
+export function showToken(id, token) {
+  showDraft(id, drafts.get(id).querySelector(".text").textContent + token);
 }
 
 export function showUnsent(author, unsent) {

@@ -2,12 +2,16 @@
 //! `target/tmp/screenshots`.
 //!
 //! - `conversation`: two people talk while nests are killed and restarted.
+//! - `assistant`: answers that stream, their limits, and a kill in the middle of one.
+//! - `released`: an old store.
 //! - `refusals`: input that the server must refuse.
 //! - `nests`: the server processes. `balancer`: gives a browser one address for changing nests.
 //! - `visitor`: a person with a browser.
 
+mod assistant;
 mod balancer;
 mod conversation;
 mod nests;
 mod refusals;
+mod released;
 mod visitor;

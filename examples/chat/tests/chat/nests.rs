@@ -18,6 +18,14 @@ impl Nests {
         nests
     }
 
+    /// Starts the nest `nest-1` on a copy of this SQLite file.
+    pub(crate) fn on_store(store: &[u8]) -> Self {
+        let mut nests = Self::of(&[]);
+        std::fs::write(nests.folder.path().join("chat.db"), store).unwrap();
+        nests.start("nest-1");
+        nests
+    }
+
     pub(crate) fn start(&mut self, name: &'static str) {
         let store = format!("sqlite:{}", self.folder.path().join("chat.db").display());
         let mut command = Command::new(env!("CARGO_BIN_EXE_chat"));

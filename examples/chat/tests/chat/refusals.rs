@@ -20,7 +20,18 @@ fn a_page_of_another_site_gets_no_socket() {
 }
 
 #[test]
-fn a_room_refuses_bad_input_ignores_repeats_and_keeps_its_last_lines() {
+fn a_request_for_older_lines_needs_a_name_and_a_position() {
+    let nests = Nests::of(&["nest-1"]);
+    let get = |query: &str| fetch(&format!("{}/history?{query}", nests.url("nest-1")), &[], "");
+    assert_eq!(get("room=lobby&before=-1").0, 400);
+    assert_eq!(get(&format!("room={}&before=1", "a".repeat(300))).0, 400);
+    let (status, page) = get("room=nobody-was-here&before=7");
+    assert_eq!(status, 200);
+    assert_eq!(serde_json::from_str::<Value>(&page).unwrap()["items"], json!([]));
+}
+
+#[test]
+fn a_room_refuses_bad_input_ignores_repeats_and_pages_through_its_lines() {
     if !is_installed("chromedriver") {
         return;
     }
@@ -54,14 +65,18 @@ fn a_room_refuses_bad_input_ignores_repeats_and_keeps_its_last_lines() {
     }
     visitor.sees(&[("Bob", "once"), ("Bob", "next")]);
 
-    // The largest lines there are must fit into the room's state.
+    // The largest lines there are must fit into a snapshot and into a page.
     let largest = "🐦".repeat(1000);
     for id in 3..103 {
         assert_eq!(answer_to(&visitor, &line(&id.to_string(), &largest)), "stored", "line {id}");
     }
     visitor.open("?room=lobby&name=Ada");
     visitor.browser.wait_for("#status", "The room is on");
-    assert_eq!(visitor.all("#lines .text", "[...it.textContent].length"), json!(vec![1000; 100]));
+    let mut lines = vec![("Bob", largest.as_str()); 100];
+    visitor.sees(&lines[..64]);
+    visitor.pages_back_to(102);
+    lines.splice(..0, [("Bob", "once"), ("Bob", "next")]);
+    visitor.sees(&lines);
 }
 
 /// Sends a frame as Bob, and returns the type of the answer, or the close code. Retries, as the

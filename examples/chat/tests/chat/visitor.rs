@@ -35,6 +35,24 @@ impl Visitor {
         self.browser.press(&format!("{text}\n"));
     }
 
+    /// Says a text that is too long to type.
+    pub(crate) fn paste(&self, text: &str) {
+        self.browser.evaluate(&format!("document.getElementById('text').value = {}", json!(text)));
+        self.browser.click("#compose button");
+    }
+
+    /// Asks for the page before the oldest line, and waits until this many lines are shown.
+    #[track_caller]
+    pub(crate) fn pages_back_to(&self, count: usize) {
+        self.browser.click("#older");
+        poll(|| self.texts("#lines").len(), |seen| *seen == count);
+    }
+
+    /// The texts in one of the page's lists.
+    pub(crate) fn texts(&self, list: &str) -> Vec<String> {
+        serde_json::from_value(self.all(&format!("{list} .text"), "it.textContent")).unwrap()
+    }
+
     /// The nest that runs the room, as the page shows it.
     pub(crate) fn nest_of_room(&self) -> String {
         let status = poll(|| self.browser.text("#status"), |it| it.contains("The room is on"));
