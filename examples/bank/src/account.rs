@@ -1,24 +1,25 @@
-//! The bird: keeps the balance of one account, and pays into other accounts.
+//! The bird: keeps the balance and the ledger of one account, and pays into other accounts.
 
-use flock_actix::{Flock, Gone, Hatching, Stored, Undelivered, species};
+use flock_actix::birds::{Gone, Hatching};
+use flock_actix::logs::StoredLog;
+use flock_actix::prelude::*;
+use flock_actix::state::Undelivered;
 use serde::{Deserialize, Serialize};
+
+use super::book::Book;
+use super::ledger::Line;
 
 /// The accounts are numbered from 0, and each begins with the same balance.
 pub(crate) const ACCOUNTS: u32 = 100;
 pub(crate) const OPENING_CENTS: i64 = 10_000;
+const MAX_CREDIT_CENTS: i64 = 1_000_000;
 
+#[derive(Hatch)]
 pub(crate) struct Account {
     book: Stored<Book>,
+    #[hatch(log = "ledger")]
+    ledger: StoredLog<Line>,
     flock: Flock,
-}
-
-#[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Book {
-    pub(crate) cents: i64,
-    /// How many transfers this account has paid, declined and received.
-    pub(crate) paid: usize,
-    pub(crate) declined: usize,
-    pub(crate) received: usize,
 }
 
 /// Each outcome is final: a repeat with the same key gets it, too.
@@ -30,10 +31,13 @@ pub(crate) enum Outcome {
     Refused(String),
 }
 
+/// It has no `Book` in it, so that it stays the same when the type of the state changes.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Statement {
-    #[serde(flatten)]
-    pub(crate) book: Book,
+    pub(crate) cents: i64,
+    pub(crate) paid: usize,
+    pub(crate) declined: usize,
+    pub(crate) received: usize,
     /// The payments of this account that may not have arrived yet.
     pub(crate) on_their_way: usize,
 }
@@ -42,8 +46,7 @@ pub(crate) struct Statement {
 impl Account {
     async fn hatch(id: u32, bird: &Hatching) -> anyhow::Result<Self> {
         anyhow::ensure!(id < ACCOUNTS, Gone);
-        let book = bird.state_with(1, |_| Ok(Book { cents: OPENING_CENTS, ..Book::default() }))?;
-        Ok(Self { book, flock: bird.flock() })
+        Self::fill(id, bird)
     }
 
     /// Pays into another account. A refusal is no `Err`, which would also undo its count.
@@ -58,14 +61,20 @@ impl Account {
     }
 
     pub(crate) fn show(&self) -> Statement {
-        Statement { book: self.book.read().clone(), on_their_way: self.book.outbox_len() }
+        let book = self.book.read();
+        Statement {
+            cents: book.cents(),
+            paid: book.paid,
+            declined: book.declined,
+            received: book.received,
+            on_their_way: self.book.outbox_len(),
+        }
     }
 
     #[message(type = Deposit, transparent)]
     pub(crate) fn deposit(&mut self, cents: i64) {
-        let mut book = self.book.write();
-        book.cents += cents;
-        book.received += 1;
+        self.post(cents, "received".into());
+        self.book.write().received += 1;
     }
 
     #[message(name = "refund")]
@@ -75,18 +84,35 @@ impl Account {
             // A refund might make money.
             return eprintln!("check by hand whether {} has got {cents} cents", back.to);
         }
-        self.deposit(cents);
+        self.post(cents, format!("returned from {}", back.to));
+        self.book.write().received += 1;
+    }
+
+    /// Takes money from outside the bank. A refusal is no `Err`, which would hold up later credits.
+    #[message(inbox)]
+    fn credit(&mut self, cents: i64, #[serde(default)] why: String) {
+        if (1..=MAX_CREDIT_CENTS).contains(&cents) {
+            self.post(cents, why);
+        } else {
+            self.post(0, format!("refused {cents} cents: {why}"));
+        }
     }
 }
 
 impl Account {
     fn transfer(&mut self, payee: u32, cents: i64) -> anyhow::Result<Outcome> {
-        if self.book.read().cents < cents {
+        if self.book.read().cents() < cents {
             return Ok(Outcome::Declined);
         }
         // The deposit and the new balance commit together.
         self.book.send(&self.flock.by_id::<Self>(payee)?, Deposit { cents })?;
-        self.book.write().cents -= cents;
+        self.post(-cents, format!("paid to account-{payee}"));
         Ok(Outcome::Paid)
+    }
+
+    /// Each change of the balance goes through here, and so commits together with its line.
+    fn post(&mut self, cents: i64, why: String) {
+        self.book.write().add(cents);
+        self.ledger.push(Line { cents, why });
     }
 }

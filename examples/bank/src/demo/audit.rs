@@ -4,10 +4,10 @@ use anyhow::{Result, ensure};
 use harness::{Cluster, Http, NESTS, retry};
 
 use super::clients::Books;
-use crate::account::{ACCOUNTS, Book, OPENING_CENTS, Statement};
+use crate::account::{ACCOUNTS, OPENING_CENTS, Statement};
 
 pub(super) fn ensure_unused(cluster: &Cluster) -> Result<()> {
-    let is_unused = settled_books(cluster)?.iter().all(|book| book.paid + book.declined == 0);
+    let is_unused = statements(cluster)?.iter().all(|it| it.paid + it.declined == 0);
     ensure!(
         is_unused,
         "DATABASE_URL has a bank already; the demonstration needs an empty database"
@@ -18,34 +18,35 @@ pub(super) fn ensure_unused(cluster: &Cluster) -> Result<()> {
 pub(super) fn run(cluster: &Cluster, clients: &Books, transfers: usize) -> Result<()> {
     println!("audit");
     // The second reading sees all that has arrived, and the restart leaves only what is stored.
-    settled_books(cluster)?;
+    statements(cluster)?;
     cluster.restart_all()?;
-    let books = settled_books(cluster)?;
+    let accounts = statements(cluster)?;
     let check = |what: &str, expected: i64, found: i64| {
         println!("  {what}: {found}");
         ensure!(found == expected, "{what}: expected {expected}, found {found}");
         Ok(())
     };
-    let sum = |count: fn(&Book) -> usize| books.iter().map(count).sum::<usize>() as i64;
+    let sum = |count: fn(&Statement) -> usize| accounts.iter().map(count).sum::<usize>() as i64;
     check("transfers recorded", transfers as i64, sum(|it| it.paid + it.declined))?;
     let total = i64::from(ACCOUNTS) * OPENING_CENTS;
-    check("cents in all accounts", total, books.iter().map(|it| it.cents).sum())?;
+    check("cents in all accounts", total, accounts.iter().map(|it| it.cents).sum())?;
     let expected = |id| OPENING_CENTS + clients.changes.get(&id).unwrap_or(&0);
-    let wrong = (0..).zip(&books).filter(|(id, book)| book.cents != expected(*id));
+    let wrong = (0..).zip(&accounts).filter(|(id, it)| it.cents != expected(*id));
     check("balances that differ from the clients' books", 0, wrong.count() as i64)?;
     check("payments minus deposits", 0, sum(|it| it.paid) - sum(|it| it.received))
 }
 
 /// Reads each account once its outbox is empty.
-fn settled_books(cluster: &Cluster) -> Result<Vec<Book>> {
+fn statements(cluster: &Cluster) -> Result<Vec<Statement>> {
     let http = Http::default();
     let read = |id| {
         let url = cluster.url(NESTS[0], &format!("/accounts/{id}"))?;
         let (status, body) = http.get(&url, None)?.finish()?;
         ensure!(status == 200, "{url}: {status} {body}");
-        let Statement { book, on_their_way } = serde_json::from_str(&body)?;
+        let statement: Statement = serde_json::from_str(&body)?;
+        let on_their_way = statement.on_their_way;
         ensure!(on_their_way == 0, "account {id} has {on_their_way} payments on their way");
-        Ok(book)
+        Ok(statement)
     };
     (0..ACCOUNTS).map(|id| retry(|| read(id))).collect()
 }
