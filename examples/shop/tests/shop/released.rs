@@ -1,9 +1,9 @@
 //! The shop goes on with a store that version 0.1.3 has written.
 
 use anyhow::Result;
-use flock_actix::Flock;
 use flock_actix::check::Verdict;
 use flock_actix::testing::TestFlock;
+use flock_actix::{Builder, Flock};
 use harness::{PATIENCE, TempDir};
 use shop::customer::{Customer, CustomerCalls};
 use shop::lists::{Database, OrderOfCustomer};
@@ -93,14 +93,17 @@ async fn the_office_of_version_0_1_3_reports_once_a_night() -> Result<()> {
 
     let sandbox = sandbox();
     let provider = Provider::new(&sandbox.url, PROVIDER_KEY)?;
-    let mut nests =
-        TestFlock::with(1, move |nest| shop::describe(nest.store(&store), provider.clone())).await;
+    let describe = move |nest: Builder| shop::describe(nest.store(&store), provider.clone());
+    let mut nests = TestFlock::with(1, describe.clone()).await;
     begin_at_noon(&nests, &sandbox).await?;
     for night in 1..=3 {
-        assert_eq!(nests.advance(DAY).await.overdue, [""; 0]);
+        nests.advance(DAY).await;
         assert_eq!(sandbox.ledger().mails.len(), night);
         nests.restart_all().await;
     }
-    assert_eq!(nests.nest(0).health().problems, []);
+    // A reminder that was left beside the schedule would have no method.
+    let report = describe(Flock::builder("test")).check().await?;
+    assert_eq!(report.species.iter().map(|it| it.birds).sum::<u64>(), 1, "{report}");
+    assert_eq!(report.birds_with(Verdict::Unreadable), 0, "{report}");
     Ok(())
 }
