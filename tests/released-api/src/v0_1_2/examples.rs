@@ -5,8 +5,12 @@
 
 #[path = "../../../../examples/bank/src/account.rs"]
 pub(crate) mod bank;
+#[path = "../../../../examples/bank/src/book.rs"]
+mod book;
 #[path = "../../../../examples/chat/src/room.rs"]
 pub(crate) mod chat;
+#[path = "../../../../examples/bank/src/ledger.rs"]
+mod ledger;
 #[allow(unreachable_pub, reason = "the starter doesn't use the workspace's lints")]
 #[path = "../../../../examples/starter/src/room.rs"]
 pub(crate) mod starter;
@@ -17,7 +21,8 @@ use flock_actix::{Bird, Flock};
 use harness::{PATIENCE, TempDir};
 use serde_json::json;
 
-use self::bank::AccountCalls;
+// The bank's modules know it as `account`.
+use self::bank::{self as account, AccountCalls};
 use self::chat::RoomCalls as _;
 use self::starter::RoomCalls as _;
 
@@ -29,7 +34,7 @@ async fn the_bank_has_its_balances_and_keys() {
     let repeat = account(1).pay(2, 250).once("rent");
     assert_eq!(json!(repeat.deadline(PATIENCE).await.unwrap()), "Paid");
     for (id, expected) in [(1, (9750, 1, 1, 0)), (2, (10_250, 0, 0, 1))] {
-        let book = account(id).show().deadline(PATIENCE).await.unwrap().book;
+        let book = account(id).show().deadline(PATIENCE).await.unwrap();
         assert_eq!((book.cents, book.paid, book.declined, book.received), expected);
     }
 }
@@ -57,7 +62,7 @@ fn the_messages_have_their_names_and_shapes() {
     fn names<B: Bird>() -> Vec<&'static str> {
         B::HANDLERS.iter().map(|it| it.name()).filter(|it| !it.starts_with("flock.")).collect()
     }
-    assert_eq!(names::<bank::Account>(), ["Pay", "Show", "Deposit", "refund"]);
+    assert_eq!(names::<bank::Account>(), ["Pay", "Show", "Deposit", "refund", "Credit"]);
     assert_eq!(names::<chat::Room>(), ["History", "Say"]);
     assert_eq!(names::<starter::Room>(), ["Join"]);
     assert_eq!(json!([bank::AccountShowMessage {}, chat::History {}]), json!([null, null]));

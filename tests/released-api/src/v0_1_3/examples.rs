@@ -24,7 +24,7 @@ async fn the_bank_has_its_balances_and_keys() {
     let repeat = account(1).pay(2, 250).once("rent");
     assert_eq!(json!(repeat.deadline(PATIENCE).await.unwrap()), "Paid");
     for (id, expected) in [(1, (9750, 1, 1, 0)), (2, (10_250, 0, 0, 1))] {
-        let book = account(id).show().deadline(PATIENCE).await.unwrap().book;
+        let book = account(id).show().deadline(PATIENCE).await.unwrap();
         assert_eq!((book.cents, book.paid, book.declined, book.received), expected);
     }
 }
