@@ -70,7 +70,7 @@
 //! |---|---|
 //! | `sqlite` | a [store] in one file; `sqlite-system` is the same with the system's library |
 //! | `postgres` | a [store] in PostgreSQL, for nests on several machines |
-//! | `actix-web` | its handlers can return Flock's errors and feeds: [web] |
+//! | `actix-web`, `axum` | that server's handlers can return Flock's errors and feeds: [web] |
 //! | `http` | the live page, a JSON API, health probes and metrics: `Builder::http` |
 //! | `metrics` | only the metrics for Prometheus: `Flock::metrics` |
 //! | `cron` | reminders that follow the calendar of a time zone: `reminders::Cron` |

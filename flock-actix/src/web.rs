@@ -1,7 +1,7 @@
 //! Birds behind a web server: errors as HTTP statuses, and feeds as server-sent events.
 //!
-//! With the feature `actix-web`, a handler can return these types. They also fit any other server
-//! that runs on tokio, such as axum.
+//! With the feature `actix-web` or `axum`, that server's handlers can return these types, and can take an
+//! `IdempotencyKey`. For another server that runs on tokio, convert them by hand.
 //!
 //! ```
 //! # #[cfg(feature = "actix-web")] mod handlers {
@@ -39,15 +39,17 @@
 
 // - `sse`: a follower's items as server-sent events.
 // - `idempotency_key`: the extractor for the header `Idempotency-Key`.
-// - `for_actix_web`: the traits of actix-web for `Sse` and for Flock's errors.
+// - `for_actix_web`, `for_axum`: each server's traits for these types and for Flock's errors.
 
 #[cfg(feature = "actix-web")]
 mod for_actix_web;
-#[cfg(feature = "actix-web")]
+#[cfg(feature = "axum")]
+mod for_axum;
+#[cfg(any(feature = "actix-web", feature = "axum"))]
 mod idempotency_key;
 mod sse;
 
 pub use crate::error::{HttpError, HttpResult};
-#[cfg(feature = "actix-web")]
+#[cfg(any(feature = "actix-web", feature = "axum"))]
 pub use crate::web::idempotency_key::IdempotencyKey;
 pub use crate::web::sse::Sse;

@@ -12,8 +12,8 @@ use crate::error::{CallError, FollowError, LogError, MethodError, RequestError, 
 /// The result of an HTTP handler that uses `?` on Flock's errors.
 pub type HttpResult<T> = Result<T, HttpError>;
 
-/// An HTTP status, and a text that is fit for the client. With the feature `actix-web`, a handler can
-/// return it.
+/// An HTTP status, and a text that is fit for the client. With the feature `actix-web` or `axum`, a
+/// handler can return it.
 ///
 /// `?` converts Flock's errors into it. Their own texts may quote a panic, the database or another
 /// user's input, so the client gets a fixed text. For a status from 500 on, the conversion logs the

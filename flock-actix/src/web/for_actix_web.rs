@@ -1,15 +1,28 @@
-//! The traits of actix-web for [`Sse`] and for Flock's errors.
+//! The traits of actix-web for [`Sse`], [`IdempotencyKey`] and Flock's errors.
+
+use std::future::{Ready, ready};
 
 use actix_web::body::BoxBody;
+use actix_web::dev::Payload;
 use actix_web::http::StatusCode;
-use actix_web::http::header::{ContentEncoding, ContentType};
-use actix_web::{HttpRequest, HttpResponse, Responder, ResponseError};
+use actix_web::http::header::{ContentEncoding, ContentType, HeaderValue};
+use actix_web::{FromRequest, HttpRequest, HttpResponse, Responder, ResponseError};
 
 use crate::error::{
     CallError, FollowError, ForClient as _, HttpError, LogError, MethodError, RequestError,
     ViewError,
 };
+use crate::web::idempotency_key::IdempotencyKey;
 use crate::web::sse::Sse;
+
+impl FromRequest for IdempotencyKey {
+    type Error = HttpError;
+    type Future = Ready<Result<Self, HttpError>>;
+
+    fn from_request(request: &HttpRequest, _: &mut Payload) -> Self::Future {
+        ready(Self::from_header(request.headers().get(Self::HEADER).map(HeaderValue::as_bytes)))
+    }
+}
 
 impl Responder for Sse {
     type Body = BoxBody;

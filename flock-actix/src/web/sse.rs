@@ -23,8 +23,8 @@ type PollItem = dyn FnMut(&mut Context<'_>) -> Poll<Option<Bytes>> + Send;
 /// The body of a response with [server-sent events], made by [`Following::sse`]. Each item is one event,
 /// with the JSON of [`Follow`] as its data. Dropping the body ends the follower.
 ///
-/// With the feature `actix-web`, a handler can return it. For other servers, it is a `Stream` of
-/// bytes that needs tokio's timer: send it with [`HEADERS`](Self::HEADERS).
+/// With the feature `actix-web` or `axum`, a handler can return it. For other servers, it is a `Stream`
+/// of bytes that needs tokio's timer: send it with [`HEADERS`](Self::HEADERS).
 ///
 /// [server-sent events]: https://html.spec.whatwg.org/multipage/server-sent-events.html
 #[must_use = "dropping it ends the follower"]

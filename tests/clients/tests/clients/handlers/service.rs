@@ -1,19 +1,16 @@
 //! The service that the manual's page on axum and sqlx shows.
 
 use axum::Router;
-use axum::body::Body;
 use axum::extract::{Path, State};
-use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use flock_actix::prelude::*;
 use flock_actix::views::{ViewRow, view};
-use flock_actix::web::{HttpError, Sse};
+use flock_actix::web::{HttpResult, IdempotencyKey, Sse};
 use serde::{Deserialize, Serialize};
 use sqlx::SqlitePool;
 
 #[derive(Hatch)]
-struct Post {
+pub(super) struct Post {
     likes: Stored<u32>,
     feed: Feed<Self>,
 }
@@ -25,7 +22,7 @@ impl Publishes for Post {
 
 #[species("post", id = u32)]
 impl Post {
-    fn like(&mut self) -> u32 {
+    pub(super) fn like(&mut self) -> u32 {
         *self.likes.write() += 1;
         self.feed.publish(&self.likes());
         self.likes()
@@ -57,31 +54,19 @@ pub(super) async fn app(url: &str) -> anyhow::Result<(Flock, Router)> {
     Ok((flock, router))
 }
 
-async fn like(State(flock): State<Flock>, Path(id): Path<u32>) -> Result<String, Failure> {
-    Ok(flock.by_id::<Post>(id)?.like().await?.to_string())
+async fn like(
+    State(flock): State<Flock>,
+    Path(id): Path<u32>,
+    key: IdempotencyKey,
+) -> HttpResult<String> {
+    Ok(flock.by_id::<Post>(id)?.like().once(key).await?.to_string())
 }
 
-async fn watch(State(flock): State<Flock>, Path(id): Path<u32>) -> Result<Response, Failure> {
-    let events = flock.by_id::<Post>(id)?.follow(Likes {}).await?.sse();
-    Ok((Sse::HEADERS, Body::from_stream(events)).into_response())
+async fn watch(State(flock): State<Flock>, Path(id): Path<u32>) -> HttpResult<Sse> {
+    Ok(flock.by_id::<Post>(id)?.follow(Likes {}).await?.sse())
 }
 
-struct Failure(HttpError);
-
-impl<E: Into<HttpError>> From<E> for Failure {
-    fn from(error: E) -> Self {
-        Self(error.into())
-    }
-}
-
-impl IntoResponse for Failure {
-    fn into_response(self) -> Response {
-        let status = StatusCode::from_u16(self.0.status()).expect("it is from 400 to 599");
-        (status, self.0.to_string()).into_response()
-    }
-}
-
-async fn total(State(pool): State<SqlitePool>) -> Result<String, Failure> {
+async fn total(State(pool): State<SqlitePool>) -> HttpResult<String> {
     let query = sqlx::query_scalar("SELECT coalesce(sum(likes), 0) FROM blog_ranking");
     let likes: i64 = query.fetch_one(&pool).await.map_err(anyhow::Error::from)?;
     Ok(likes.to_string())
