@@ -43,6 +43,8 @@ pub(crate) struct Reader {
     /// Whether a call can start a bird of this name. `None` if the species isn't on demand.
     pub(super) accepts_name: fn(&BirdName) -> Option<bool>,
     pub(super) args: fn(&Decoder, &[u8]) -> Result<Reading, String>,
+    /// The methods that declare a schedule.
+    pub(super) scheduled: Vec<&'static str>,
     pub(super) reminder: ReadWork<StoredReminder>,
     pub(super) job: ReadWork<StoredJob>,
     pub(super) message: ReadWork<OutboxMessage>,
@@ -77,6 +79,10 @@ impl Reader {
                 read.map(|(args, loss)| Reading::of(&args, bytes, loss))
                     .map_err(|why| why.to_string())
             },
+            scheduled: B::HANDLERS
+                .iter()
+                .filter_map(|it| Some(it.accepted.schedule?.method))
+                .collect(),
             reminder: |decoder, reminder| {
                 let (handler, body) =
                     reminders::runner::message_of(message_handler::of::<B>(), reminder)?;
