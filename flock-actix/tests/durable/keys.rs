@@ -217,7 +217,7 @@ async fn keyed_calls_that_wait_for_the_store_do_not_fail_the_reads_behind_them()
     push(&list, 1).await.unwrap();
     bench.store.memory.set_away(true);
     // The nest's next search for reminders notices the outage.
-    tokio::time::sleep(Duration::from_millis(300)).await;
+    eventually(async || bench.problems().contains("the store fails")).await;
     let mut keyed = once(&list, "a", [Push(2)]);
     assert!(is_held(&mut keyed).await);
     assert_eq!(run(&list, []).await, Ok(vec![1]));
