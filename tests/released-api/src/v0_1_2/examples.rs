@@ -3,6 +3,8 @@
 //! `examples.sqlite` never changes. The birds of three examples have written it, each in the flock of
 //! its name, and the ticker has added its own table.
 
+#[path = "../../../../examples/chat/src/assistant.rs"]
+mod assistant;
 #[path = "../../../../examples/bank/src/account.rs"]
 pub(crate) mod bank;
 #[path = "../../../../examples/bank/src/book.rs"]
@@ -11,6 +13,8 @@ mod book;
 pub(crate) mod chat;
 #[path = "../../../../examples/bank/src/ledger.rs"]
 mod ledger;
+#[path = "../../../../examples/chat/src/model.rs"]
+mod model;
 #[allow(unreachable_pub, reason = "the starter doesn't use the workspace's lints")]
 #[path = "../../../../examples/starter/src/room.rs"]
 pub(crate) mod starter;
@@ -63,7 +67,7 @@ fn the_messages_have_their_names_and_shapes() {
         B::HANDLERS.iter().map(|it| it.name()).filter(|it| !it.starts_with("flock.")).collect()
     }
     assert_eq!(names::<bank::Account>(), ["Pay", "Show", "Deposit", "refund", "Credit"]);
-    assert_eq!(names::<chat::Room>(), ["History", "Say"]);
+    assert_eq!(names::<chat::Room>(), ["History", "Say", "JobProgress<Answer, String>", "Done<Answer>"]);
     assert_eq!(names::<starter::Room>(), ["Join"]);
     assert_eq!(json!([bank::AccountShowMessage {}, chat::History {}]), json!([null, null]));
     assert_eq!(json!(bank::Deposit { cents: 5 }), 5);
