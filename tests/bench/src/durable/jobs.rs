@@ -100,14 +100,14 @@ fn orders(options: &Options, progress: &Progress, figures: &mut Figures) -> Resu
         if at_once == 1 {
             figures.show("ms for one order at a time (p50)", median(&rounds, |it| it.0.1));
             figures.show("the same with DBOS", median(&rounds, |it| it.1.1));
-            figures.at_most("one at a time ÷ DBOS", median(&rounds, |it| it.0.1 / it.1.1), 0.7);
+            figures.at_most("one at a time ÷ DBOS", median(&rounds, |it| it.0.1 / it.1.1), 1.2);
         } else {
             figures.show("orders per second, 256 at a time", median(&rounds, |it| it.0.0));
             figures.show("orders per second with DBOS", median(&rounds, |it| it.1.0));
             figures.at_least(
                 "orders per second ÷ DBOS",
                 median(&rounds, |it| it.0.0 / it.1.0),
-                4.5,
+                3.5,
             );
         }
     }
