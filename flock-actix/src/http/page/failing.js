@@ -2,7 +2,7 @@
 
 import { actionButton, request } from "./api.js";
 import { html, remark, table } from "./dom.js";
-import { birdLink, duration, number } from "./format.js";
+import { birdLink, duration, number, whole } from "./format.js";
 
 const DROPS = {
   job: "It gets no further attempt, and its bird is told. A result that the bird hasn't taken is lost.",
@@ -32,8 +32,8 @@ function buttons({ bird, kind, name, id, next_attempt_ms, waits_for }) {
 }
 
 const COLUMNS = [
-  ["Bird", (it) => birdLink(it.bird)],
-  ["Work", (it) => [title(it.kind, it.name), html("small", {}, it.type)]],
+  ["Bird", (it) => whole(birdLink(it.bird))],
+  ["Work", (it) => whole(title(it.kind, it.name), it.kind !== "inbox" && html("small", {}, it.type))],
   ["Age", (it) => duration(Math.max(1, Math.round((Date.now() - it.since_ms) / 1000))), "number"],
   ["Attempts", (it) => number(it.attempts), "number"],
   ["Last error", (it) => it.error, "error"],

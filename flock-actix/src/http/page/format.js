@@ -39,6 +39,9 @@ export function colour(nest) {
 export const link = (view, parameters, text) =>
   html("a", { href: `#${view}?${new URLSearchParams(parameters)}` }, text);
 
+/** A name in a table, which isn't broken to make room for the other columns. */
+export const whole = (...name) => html("span", { class: "name" }, name);
+
 export const birdLink = (name) => link("bird", { name }, name);
 
 export const nestLink = (nest) =>

@@ -2,11 +2,11 @@
 
 import { actionButton, request } from "./api.js";
 import { html, remark, table } from "./dom.js";
-import { birdLink, duration, number } from "./format.js";
+import { birdLink, duration, number, whole } from "./format.js";
 
 const age = (since) => duration(Math.max(1, Math.round((Date.now() - since) / 1000)));
 
-const oldest = (it) => (it ? [age(it.since_ms), html("small", {}, birdLink(it.bird))] : "–");
+const oldest = (it) => (it ? [age(it.since_ms), html("small", {}, whole(birdLink(it.bird)))] : "–");
 
 function jobTable(columns, rows) {
   const element = table(columns, rows);
@@ -21,7 +21,7 @@ function pauseButton({ name, paused }) {
 }
 
 const TYPES = [
-  ["Type", (it) => [it.name, it.paused && html("small", {}, "paused")]],
+  ["Type", (it) => whole(it.name, it.paused && html("small", {}, "paused"))],
   ["Running", (it) => number(it.running), "number"],
   ["Waiting", (it) => number(it.waiting), "number"],
   ["Runs longest", (it) => oldest(it.oldest_running)],
@@ -29,8 +29,8 @@ const TYPES = [
 ];
 
 const KEYS = [
-  ["Type", (it) => it.type],
-  ["Key", (it) => it.key],
+  ["Type", (it) => whole(it.type)],
+  ["Key", (it) => whole(it.key)],
   ["Running", (it) => number(it.running), "number"],
   ["Waiting", (it) => number(it.waiting), "number"],
 ];
@@ -62,8 +62,8 @@ export function jobsOf(bird, jobs, read_only) {
     actionButton("Drop", `job ${name} of ${bird}`, "It gets no further attempt, and its bird is told.", { bird, kind: "job", work: id }),
   ];
   const columns = [
-    ["Job", (it) => [it.name, html("small", {}, it.type)]],
-    ["Key", (it) => it.limit_key ?? "–"],
+    ["Job", (it) => whole(it.name, html("small", {}, it.type))],
+    ["Key", (it) => whole(it.limit_key ?? "–")],
     ["State", state],
     ["Attempts", (it) => number(it.attempts), "number"],
     ["Last error", (it) => it.error ?? "", "error"],

@@ -62,14 +62,21 @@ async function showIfCurrent(id, loading) {
   if (hash === location.hash) show(byId(id), content);
 }
 
+/** Commands are set as code. An error stands last in a problem's text, and gets a line of its own. */
+function banner(nests, text) {
+  const [advice, error] = text.split(/ (Last error: .*)/s);
+  const parts = advice.split("`").map((part, at) => (at % 2 ? html("code", {}, part) : part));
+  return html("p", {}, html("b", {}, `${nests}: `), parts, advice.endsWith(".") ? "" : ".", error && html("span", { class: "cause" }, ` ${error}`));
+}
+
 /** Nests that have the same problem share a banner. */
 function showBanners(problems) {
   const nestsByText = new Map();
   for (const { nest, text } of problems) nestsByText.set(text, [...(nestsByText.get(text) ?? []), nest]);
   const named = (nests) => (nests.length > MAX_NAMED_NESTS ? `${nests.length} nests` : nests.join(", "));
-  const banners = [...nestsByText].slice(0, MAX_BANNERS).map(([text, nests]) => html("p", {}, html("b", {}, `${named(nests)}: `), text));
+  const banners = [...nestsByText].slice(0, MAX_BANNERS).map(([text, nests]) => banner(named(nests), text));
   const more = nestsByText.size - banners.length;
-  show(byId("banners"), banners, more > 0 && html("p", {}, `${more} more problems`));
+  show(byId("banners"), banners, more > 0 && html("p", {}, `${more} more problems, which `, html("code", {}, "flockctl status"), " lists."));
 }
 
 async function load() {
@@ -91,7 +98,7 @@ async function poll() {
   if (!document.hidden) {
     await load().then(showView).catch((error) => {
       const age = flock ? ` The figures below are from ${flock.time.toLocaleTimeString("en-GB")}.` : "";
-      showBanners([{ nest: flock?.cluster.nest ?? "This nest", text: `no connection (${error.message}).${age}` }]);
+      showBanners([{ nest: flock?.cluster.nest ?? "This nest", text: `no connection (${error.message}). Check that it runs, or open the page of another nest.${age}` }]);
     });
   }
   pause.then(poll);

@@ -2,7 +2,7 @@
 
 import { actionButton, request } from "./api.js";
 import { html, remark, table } from "./dom.js";
-import { birdLink, link, number, state } from "./format.js";
+import { birdLink, link, number, state, whole } from "./format.js";
 
 function progress({ name, state, missing, birds }) {
   if (missing === null) return ["filling", "unknown"].includes(state) ? "counting…" : "–";
@@ -23,8 +23,8 @@ function removeButton({ name }, all) {
 }
 
 const COLUMNS = [
-  ["View", (it) => [html("b", {}, it.name), html("small", { title: it.version }, `version ${it.version.slice(0, 8)}`)]],
-  ["Species", (it) => link("birds", { species: it.species }, it.species)],
+  ["View", (it) => whole(html("b", {}, it.name), html("small", { title: it.version }, `version ${it.version.slice(0, 8)}`))],
+  ["Species", (it) => whole(link("birds", { species: it.species }, it.species))],
   ["State", (it) => state(it.state)],
   ["Missing birds", progress],
   ["On a nest", (it) => (it.in_use ? "yes" : "no")],
