@@ -29,19 +29,19 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "No nest of {{ $labels.job }} is alive."
+          summary: "No nest of {{ $labels.job }} is alive, so no call is answered. Read the last lines of a nest's log, and restart the nests."
       - alert: FlockNestNotReady
         expr: flock_ready == 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} isn't ready. Its path /ready says why."
+          summary: "{{ $labels.instance }} isn't ready, so it gets no requests. Its path /ready says why, and what to do."
       - alert: FlockNestAlone
         expr: flock_alone == 1
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} reaches none of its seeds, and may run its own copy of each bird."
+          summary: "{{ $labels.instance }} reaches none of its seeds, and may run its own copy of each bird. Check its network and its key, or stop it."
       - alert: FlockPartitioned
         expr: sum by (job) (flock_ring_share_ratio) > 1.5
         for: 1m
@@ -59,25 +59,25 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "More than 1 % of the calls in {{ $labels.job }} fail."
+          summary: "More than 1 % of the calls in {{ $labels.job }} fail. Run `flockctl status` to see the messages and their errors."
       - alert: FlockCallsSlow
         expr: histogram_quantile(0.99, sum by (job, le) (rate(flock_call_seconds_bucket[5m]))) > 1
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "More than 1 % of the calls in {{ $labels.job }} take longer than a second."
+          summary: "More than 1 % of the calls in {{ $labels.job }} take longer than a second. Check how long commits take, and the busiest birds in `flockctl status`."
       - alert: FlockOverloaded
         expr: rate(flock_overloaded_total[2m]) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} rejects messages because queues are full. The live page lists the busiest birds."
+          summary: "{{ $labels.instance }} rejects messages because queues are full. `flockctl status` names the busiest birds. Slow their callers down, or add nests."
       - alert: FlockBirdsGrounded
         expr: flock_birds{state="grounded"} > 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "Birds of species {{ $labels.species }} crashed too often. Fix the cause and revive them."
+          summary: "Birds of species {{ $labels.species }} have crashed too often. `flockctl birds --state grounded` names them. Fix the cause, and run `flockctl revive NAME`."
       - alert: FlockBirdsUnplaced
         expr: sum by (job) (flock_unplaced_birds) > 0
         for: 2m
@@ -89,78 +89,78 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "Birds of species {{ $labels.species }} can't hatch on {{ $labels.instance }}. The log has the reason."
+          summary: "Birds of species {{ $labels.species }} can't hatch on {{ $labels.instance }}. `flockctl birds --state retrying` names them. Remove the cause that `flockctl bird NAME` shows."
       - alert: FlockBirdsNotHatched
         expr: sum by (job, species) (increase(flock_failed_hatches_total[10m])) > 0
         labels: { severity: warning }
         annotations:
-          summary: "Calls can't start or wake some birds of species {{ $labels.species }}. The log has their names and the reason."
+          summary: "Calls can't start or wake some birds of species {{ $labels.species }}. The log has their names and the cause. After a rollback, deploy the newer build again."
       - alert: FlockLabelMissing
         expr: flock_missing_labels > 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "Birds need a label that no nest has. The path /ready of {{ $labels.instance }} names it."
+          summary: "Birds need a label that no nest has. The path /ready of {{ $labels.instance }} names it. Correct FLOCK_LABELS."
       - alert: FlockStoreFails
         expr: flock_store_up == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "The store of {{ $labels.instance }} fails, so calls to durable birds fail. The log has the reason."
+          summary: "The store of {{ $labels.instance }} fails, so calls to durable birds fail. Check the database; the nest's log has its error."
       - alert: FlockCommitsHeldUp
         expr: flock_store_held_up_birds > 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "Some birds of {{ $labels.instance }} can't commit, although the store works. The log names them."
+          summary: "Some birds of {{ $labels.instance }} can't commit, although the store works. `flockctl status` names one, and the cause. End any transaction that locks their rows."
       - alert: FlockStoreWentBack
         expr: increase(flock_store_rollbacks_total[1h]) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "The store of {{ $labels.instance }} has lost commits that it had confirmed. Answered changes are gone."
+          summary: "The store of {{ $labels.instance }} has lost commits that it had confirmed, so answered changes are gone. Keep the old database's disk, which has them."
       - alert: FlockOutboxStuck
         expr: flock_outbox_age_seconds > 60
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "A message in an outbox on {{ $labels.instance }} isn't delivered. Look for a receiver that is grounded or can't hatch."
+          summary: "A message in an outbox on {{ $labels.instance }} isn't delivered. `flockctl status` names its sender and its receiver. Repair the receiver."
       - alert: FlockWorkFails
         expr: sum by (job, species) (flock_failing_birds) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Jobs or reminders of {{ $value }} birds of {{ $labels.species }} keep failing. `flockctl failing` lists them."
+          summary: "Jobs or reminders of {{ $value }} birds of {{ $labels.species }} keep failing. `flockctl failing` names them. Remove the cause, and run `flockctl retry --all`."
       - alert: FlockInboxStuck
         expr: max by (job) (flock_inbox_rows{state="failing"}) > 0 or max by (job) (flock_oldest_inbox_row_seconds) > 900
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Rows in the inbox of {{ $labels.job }} fail, or have waited for more than 15 minutes. `flockctl inbox` counts them."
+          summary: "Rows in the inbox of {{ $labels.job }} fail, or have waited for more than 15 minutes. `flockctl failing` names those that fail; retry or drop them. `flockctl inbox` shows the progress of the others."
       - alert: FlockBirdsFlagged
         expr: max by (job, flag) (flock_flagged_birds{flag!="stranded"}) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} birds are flagged as {{ $labels.flag }}. `flockctl flagged` lists them."
+          summary: "{{ $value }} birds are flagged as {{ $labels.flag }}. `flockctl flagged` names them, and `flockctl status` says what to do."
       - alert: FlockViewNeedsAttention
         expr: max by (job, view) (flock_view_problems) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The view {{ $labels.view }} needs attention. `flockctl status` says why."
+          summary: "Queries of the view {{ $labels.view }} may fail or return old rows. `flockctl status` says why, and what to do."
       - alert: FlockViewIncomplete
         expr: max by (job, view) (flock_view_missing_birds) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "The view {{ $labels.view }} lacks {{ $value }} birds, so its queries fail. `flockctl views` shows the progress."
+          summary: "The view {{ $labels.view }} lacks {{ $value }} birds, so its queries fail. Wait if that number falls in `flockctl views`. Otherwise mend the bird that it names."
       - alert: FlockThreadBlocked
         expr: flock_blocked_threads > 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "A worker thread of {{ $labels.instance }} is blocked. The log names the bird."
+          summary: "A worker thread of {{ $labels.instance }} is blocked, so its birds wait. The log names the bird. Restart the nest, and move that code to spawn_blocking."
       - alert: FlockFalseSuspicions
         expr: increase(flock_false_suspicions_total[15m]) > 3
         for: 1m
@@ -178,10 +178,10 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} keeps refusing peers ({{ $labels.reason }}). The log has their addresses."
+          summary: "{{ $labels.instance }} keeps refusing peers ({{ $labels.reason }}). The log has their addresses. Correct their key, flock name or store."
       - alert: FlockRegistryRepaired
         expr: increase(flock_registry_repairs_total[1h]) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "The registry of {{ $labels.instance }} diverged and was repaired. This is a bug in Flock or a hardware fault."
+          summary: "The registry of {{ $labels.instance }} diverged and was repaired. This is a bug in Flock or a hardware fault. Keep the logs, and report it."

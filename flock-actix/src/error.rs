@@ -3,6 +3,7 @@
 //! An error that has a source doesn't repeat the source's text. Print errors with their sources, as
 //! anyhow does with `{error:#}`.
 //!
+//! - `amounts`: sizes and counts as the texts show them.
 //! - `cron`: why a schedule is refused.
 //! - `feeds`: the errors of followers and of publishing.
 //! - `http`: the status and the text that a web client gets for an error.
@@ -11,6 +12,7 @@
 //! - `method`: the error that a method returns to its caller.
 //! - `views`: why a query has failed.
 
+pub(crate) mod amounts;
 #[cfg(feature = "cron")]
 mod cron;
 mod feeds;
@@ -27,6 +29,7 @@ use std::net::SocketAddr;
 
 use flock_proto::{BirdName, CheckpointFailure, NameError, NestName, Shown};
 
+use crate::error::amounts::Size;
 #[cfg(feature = "cron")]
 pub use crate::error::cron::CronError;
 pub use crate::error::feeds::{FollowError, PublishError};
@@ -37,6 +40,14 @@ pub use crate::error::logs::LogError;
 pub use crate::error::method::MethodError;
 pub use crate::error::views::ViewError;
 use crate::store::StoreError;
+
+/// Every reason why a turn can't be stored contains these words.
+pub(crate) const UNDONE: &str = "the change is undone";
+
+/// A turn that can't be stored has no error of its own on the wire, and its reason needs no introduction.
+fn what_is_not_encodable(why: &str) -> &'static str {
+    if why.contains(UNDONE) { "" } else { "the message or its answer can't be encoded: " }
+}
 
 /// Why a nest didn't start. A failed start leaves no threads or open sockets behind.
 #[derive(Debug, thiserror::Error)]
@@ -441,7 +452,7 @@ pub enum CallError {
     /// This nest can't encode the message, or the bird's nest can't encode the answer. In the
     /// second case, the bird has handled the call. Also returned if the call has left a
     /// [`Stored`](crate::Stored) state that can't be stored; that change is undone.
-    #[error("the message or its answer can't be encoded: {}", Shown(.0))]
+    #[error("{}{}", what_is_not_encodable(.0), Shown(.0))]
     NotEncodable(String),
     /// The [`BirdRef`](crate::BirdRef) isn't bound to a flock, because it was deserialized outside
     /// Flock. Nothing was sent.
@@ -609,7 +620,9 @@ pub enum CheckpointError {
     /// The snapshot is larger than [`Builder::snapshot_bytes`](crate::Builder::snapshot_bytes)
     /// allows.
     #[error(
-        "the snapshot has {bytes} bytes, more than the {most} that `Builder::snapshot_bytes` allows"
+        "the snapshot has {}, more than the {} that `Builder::snapshot_bytes` allows",
+        Size(*.bytes),
+        Size(*.most)
     )]
     TooLarge {
         /// The size of the snapshot, in bytes.

@@ -2,6 +2,7 @@
 //! `inspector` and `monitor`.
 //!
 //! - `routes`: the paths, and the handlers that only read.
+//! - `public_problems`: what `/ready` says of each problem.
 //! - `access`: who may read and who may act.
 //! - `hosts`: under which names the page may be opened.
 //! - `actions`: the requests that change the flock.
@@ -16,6 +17,7 @@ mod actions;
 mod calls;
 mod event_stream;
 pub(crate) mod hosts;
+mod public_problems;
 mod restores;
 mod routes;
 pub(crate) mod server;

@@ -17,6 +17,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
+use crate::error::amounts::Size;
 pub(crate) use crate::memory::idle_birds::Candidacy;
 use crate::memory::idle_birds::{Candidates, Requests};
 use crate::runtime::lock;
@@ -143,8 +144,10 @@ impl Budget {
 
 pub(crate) fn describe_excess(used: usize, budget: usize) -> String {
     format!(
-        "this nest holds about {used} bytes, more than its budget of {budget}, and no bird can sleep; \
-         raise `Builder::memory_bytes`, add nests, or give durable species an idle time"
+        "this nest holds about {}, more than its budget of {}, and no bird can sleep. \
+         Raise `Builder::memory_bytes`, add nests, or give durable species an idle time",
+        Size(used),
+        Size(budget)
     )
 }
 

@@ -308,7 +308,7 @@ async fn a_state_that_is_too_large_is_lost_in_a_move() {
     let (name, bird) = start_on::<Tally>(&flock, 0, || ()).await;
     bird.send(Grow(100_001)).await.expect("it grows");
     let why = moved_without(&flock, &name).await;
-    assert!(why.contains("the limit of 100000"), "{why}");
+    assert!(why.contains("the limit of 97.7 KiB"), "{why}");
     assert_eq!(one(flock.nest(1), &name).await, 1, "the bird runs with a new state");
 }
 

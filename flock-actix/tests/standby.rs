@@ -385,7 +385,7 @@ async fn a_failed_checkpoint_reports_why_no_other_nest_holds_the_state() {
     let bird = ledger(flock.nest(0), &name);
     bird.send(Grow(150_000)).await.expect("an answer");
     let why = bird.send(Keep(1)).await.expect("an answer").expect_err("too large");
-    assert!(why.contains("more than the 100000"), "{why}");
+    assert!(why.contains("more than the 97.7 KiB"), "{why}");
     let told = until(&mut events, |event| match event {
         Event::NotCheckpointed { bird, why } => Some((bird.to_string(), why.clone())),
         _ => None,

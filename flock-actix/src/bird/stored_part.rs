@@ -14,6 +14,7 @@ use crate::durable::format::record::State;
 use crate::durable::logs::handle::read_item;
 use crate::durable::logs::stored::position_of;
 use crate::durable::state::stored_map;
+use crate::error::amounts::Size;
 
 /// The name of a field's map or log, and what the field keeps in the store.
 pub type StoredField = (Option<&'static str>, Option<StoredPart>);
@@ -137,7 +138,9 @@ pub(crate) fn read_state<T: Serialize + DeserializeOwned + 'static>(
     let size = value.len();
     ensure!(
         size <= limit,
-        "the upgraded state has {size} bytes, more than the limit of {limit}; raise `snapshot_bytes`"
+        "the upgraded state has {}, more than the limit of {}; raise `snapshot_bytes`",
+        Size(size),
+        Size(limit)
     );
     Ok((Rollback::of(&state, (stored, &bytes), version), Some(State { version, value })))
 }

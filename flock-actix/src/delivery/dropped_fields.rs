@@ -23,7 +23,7 @@ impl DroppedFields {
             let has_room = known.len() < MAX_FIELDS || known.contains_key(field);
             if has_room && known.insert(field.clone(), bird.clone()).is_none() {
                 drop(all);
-                tracing::warn!(bird = %Shown(bird.as_str()), "{}", describe_drop(species, field));
+                tracing::warn!(bird = %Shown(bird.as_str()), "{}", describe_drop(species, field, bird));
             }
         }
     }
@@ -38,10 +38,11 @@ impl DroppedFields {
     }
 }
 
-pub(crate) fn describe_drop(species: &str, field: &str) -> String {
+pub(crate) fn describe_drop(species: &str, field: &str, bird: &BirdName) -> String {
     format!(
-        "birds of species {species} have a stored field `{field}` that this build doesn't know, and \
-         lose it when they write; deploy a build that has the field, or add {field:?} to the \
-         species' `DROPPED_FIELDS`"
+        "birds of species {species}, such as {}, have a stored field `{field}` that this build \
+         doesn't know, and lose it when they write. Deploy a build that has the field, or add \
+         {field:?} to the species' `DROPPED_FIELDS`",
+        Shown(bird.as_str())
     )
 }

@@ -23,7 +23,7 @@ impl Upkeep {
     pub(super) fn on_renewal(&mut self, error: Option<&StoreError>) {
         self.is_away = error.is_some_and(StoreError::may_pass);
         self.renewal.set(error.filter(|_| !self.is_away).map(|error| {
-            format!("this nest can't renew its row, so new nests may not find it: {error}")
+            format!("this nest can't renew its row, so new nests may not find it. Check its rights in the database. Last error: {error}")
         }));
     }
 
@@ -32,7 +32,7 @@ impl Upkeep {
         let error = error.filter(|_| !self.is_away);
         let is_repeated = std::mem::replace(&mut self.has_expiry_failed, error.is_some());
         self.expiry.set(error.filter(|error| is_repeated || !error.may_pass()).map(|error| {
-            format!("expiry fails, so old receipts and deletion markers pile up: {error}")
+            format!("expiry fails, so old receipts and deletion markers pile up. Check the nest's rights and the database's time limits. Last error: {error}")
         }));
     }
 
@@ -48,7 +48,9 @@ struct Trouble(Option<String>);
 impl Trouble {
     fn set(&mut self, now: Option<String>) {
         match (&self.0, &now) {
-            (None, Some(why)) => tracing::warn!("the store needs attention: {}", Shown(why)),
+            (None, Some(why)) => {
+                tracing::warn!("the store needs attention, because {}", Shown(why))
+            }
             (Some(why), None) => tracing::info!("no longer reported: {}", Shown(why)),
             _ => {}
         }

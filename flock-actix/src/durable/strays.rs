@@ -51,13 +51,13 @@ impl fmt::Display for Strays {
             Cause::UnknownSpecies => write!(
                 f,
                 "the store has birds of the species {species}, such as {example}, but no nest runs it, \
-                 so their reminders, jobs and messages wait; start a nest with it, add \
+                 so their reminders, jobs and messages wait. Start a nest with it, add \
                  `formerly = \"{species}\"` to a species that was renamed, or delete these birds"
             ),
             Cause::NoId => write!(
                 f,
                 "the store has birds of the species {species} that no id reaches, such as {example}, \
-                 so their ids get new birds; restore the former `prefix` and type of id. If both \
+                 so their ids get new birds. Restore the former `prefix` and type of id. If both \
                  names have birds, carry the `stored_state` of these over, and then delete them"
             ),
         }

@@ -3,6 +3,7 @@
 use flock_proto::Shown;
 use serde::{Serialize, Serializer};
 
+use crate::error::amounts::Size;
 use crate::error::{CallError, ForClient as _};
 
 /// Why a follower was refused, or why it has ended. It is serialized as its text, for a browser.
@@ -58,7 +59,7 @@ impl Serialize for FollowError {
 #[non_exhaustive]
 pub enum PublishError {
     /// The encoded event is larger than 1 MiB.
-    #[error("the event has {bytes} bytes, more than the {most} that a feed allows; split it")]
+    #[error("the event has {}, more than the {} that a feed allows; split it", Size(*.bytes), Size(*.most))]
     TooLarge {
         /// The size of the encoded event.
         bytes: usize,

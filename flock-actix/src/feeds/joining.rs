@@ -17,6 +17,7 @@ use crate::delivery::call_info::CallInfo;
 use crate::delivery::envelope::{EncodedCall, Envelope};
 use crate::delivery::reply::ReplyTo;
 use crate::error::CallError;
+use crate::error::amounts::Size;
 use crate::feeds::Feeds;
 use crate::feeds::joining::admission::Admission;
 use crate::feeds::publisher::Publisher;
@@ -129,8 +130,10 @@ fn check_size(snapshot: Bytes) -> Result<Bytes, CallError> {
     match snapshot.len() {
         ..=MAX_SNAPSHOT => Ok(snapshot),
         bytes => Err(CallError::NotEncodable(format!(
-            "the snapshot has {bytes} bytes, more than the {MAX_SNAPSHOT} that a feed allows; \
-             answer with the latest part only"
+            "the snapshot has {}, more than the {} that a feed allows; \
+             answer with the latest part only",
+            Size(bytes),
+            Size(MAX_SNAPSHOT)
         ))),
     }
 }

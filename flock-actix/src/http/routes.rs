@@ -13,6 +13,7 @@ use serde_json::Value;
 use std::time::{Duration, Instant};
 
 use crate::http::access::Content;
+use crate::http::public_problems::without_names;
 use crate::http::{Context, access, actions, calls, error, event_stream, restores};
 use crate::inspector::birds::Search;
 
@@ -135,49 +136,7 @@ async fn alive(state: State) -> HttpResponse {
 
 async fn ready(state: State) -> HttpResponse {
     let health = state.inspector.flock.health();
-    let lines = health.problems.iter().map(|problem| match problem {
-        // Omit names of birds, which may identify users, and of database hosts. This endpoint is
-        // unauthenticated.
-        crate::Problem::Blocked { .. } => "a worker thread is blocked; see the log\n".to_owned(),
-        crate::Problem::StoreFails { .. } => "the store fails; see the log\n".to_owned(),
-        crate::Problem::StoreNeedsAttention { .. } => {
-            "the store needs attention; see the log\n".to_owned()
-        }
-        crate::Problem::CommitsHeldUp { birds, .. } => {
-            format!("birds whose commits are held up: {birds}; see the log\n")
-        }
-        crate::Problem::NotHatched { species, .. } => {
-            format!("birds of species {species} couldn't hatch; see the log\n")
-        }
-        crate::Problem::FieldDropped { species, .. } => {
-            format!("birds of species {species} drop a stored field; see `flockctl status`\n")
-        }
-        crate::Problem::WorkFails { species, .. } => {
-            format!("work of the species {species} keeps failing; see `flockctl failing`\n")
-        }
-        crate::Problem::InboxFails { rows, .. } => {
-            format!("rows of the inbox that aren't delivered: {rows}; see `flockctl status`\n")
-        }
-        crate::Problem::JobsWait { species, .. } => {
-            format!("jobs of the species {species} wait long to begin; see `flockctl status`\n")
-        }
-        crate::Problem::UnknownStoredSpecies { species, .. }
-        | crate::Problem::BirdsWithoutId { species, .. } => {
-            let species = flock_proto::Shown(species);
-            format!("no call reaches some stored birds of the species {species}; see the log\n")
-        }
-        crate::Problem::ViewNeedsAttention { view, .. } => {
-            format!("the view {view} needs attention; see `flockctl status`\n")
-        }
-        crate::Problem::BirdsFlagged { flag, species, .. } => {
-            let species = flock_proto::Shown(species);
-            format!(
-                "birds of species {species} are flagged as {}; see `flockctl flagged`\n",
-                flag.as_str()
-            )
-        }
-        problem => format!("{problem}\n"),
-    });
+    let lines = health.problems.iter().map(without_names);
     probe("ready", health.ready, &lines.collect::<String>())
 }
 

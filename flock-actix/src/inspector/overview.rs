@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use tokio::sync::MutexGuard;
 use tokio::time::Instant;
 
+use crate::error::amounts::Count;
 use crate::inspector::report::{Figures, LISTED, Report};
 use crate::inspector::species::AllSpecies;
 use crate::inspector::{Absent, Inspector, Query};
@@ -25,7 +26,10 @@ const RECOUNT_EVERY: Duration = Duration::from_secs(10);
 /// The number of evenly spaced positions at which `ring` reports the owner.
 const RING_SLOTS: u64 = 720;
 
-const DOWN: &str = "this nest is down; restart it, or run `flockctl forget` if it is gone for good";
+const DOWN: &str = "this nest is down. Restart it, or run `flockctl forget` if it is gone for good";
+
+const SILENT: &str =
+    "this nest doesn't answer, so its figures are stale. Check its load and its log";
 
 #[derive(Default)]
 pub(super) struct Reports {
@@ -66,15 +70,19 @@ impl Reports {
         for (nest, report) in self.fresh() {
             problems.extend(report.problems.iter().map(|text| (nest, text.clone())));
             if my_view.is_some_and(|view| view != report.view) {
-                problems.push((nest, format!("this nest disagrees with {me} about the members")));
+                problems.push((nest, format!("this nest disagrees with {me} about the members. If that lasts, check the network between them")));
             }
         }
         for (nest, Known { grounded, .. }) in self.nests.iter().filter(|(_, it)| it.grounded > 0) {
-            let advice = "they have crashed too often, so fix the cause and revive them";
-            problems.push((nest, format!("grounded birds: {grounded}; {advice}")));
+            let text = format!(
+                "crashes have grounded {}, which `flockctl birds --state grounded` lists. Fix the \
+                 cause, and run `flockctl revive NAME`",
+                Count(*grounded, "bird")
+            );
+            problems.push((nest, text));
         }
         for (nest, _) in self.nests.iter().filter(|(_, it)| it.absent == Some(Absent::Silent)) {
-            problems.push((nest, "this nest doesn't answer, so its figures are stale".to_owned()));
+            problems.push((nest, SILENT.to_owned()));
         }
         problems.into_iter().map(|(nest, text)| json!({ "nest": nest, "text": text })).collect()
     }

@@ -1,12 +1,13 @@
-//! Liveness and readiness of a nest, and the problems that an operator should know about.
+//! Liveness and readiness of a nest, and the problems that an operator should know about. `texts` says
+//! what the operator reads.
 
-use std::fmt;
+mod texts;
+
 use std::time::Duration;
 
-use flock_proto::{BirdName, Event, NestName, Shown, SpeciesId};
+use flock_proto::{BirdName, NestName, SpeciesId};
 
 use crate::delivery::DataPlane;
-use crate::delivery::dropped_fields::describe_drop;
 use crate::delivery::failed_hatches::RecentFailures;
 use crate::delivery::missing_labels::MissingLabel;
 use crate::delivery::species::shown;
@@ -18,7 +19,6 @@ use crate::durable::outbox::backlog::Stall;
 use crate::durable::storage::Storage;
 use crate::durable::strays::{Cause, Strays};
 use crate::flock::Flock;
-use crate::memory::describe_excess;
 use crate::runtime::lock;
 
 /// The control thread updates the nest's status every second. After this time without an update,
@@ -43,7 +43,7 @@ pub struct Health {
     pub problems: Vec<Problem>,
 }
 
-/// A problem of a nest. `Display` gives a sentence for operators.
+/// A problem of a nest. `Display` tells an operator what is wrong, for which bird, and what to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Problem {
@@ -141,6 +141,10 @@ pub enum Problem {
         birds: usize,
         /// Describes the oldest such work that this nest has read, with its last error.
         example: String,
+        /// That work and its bird, such as "the job charge of order-7".
+        work: String,
+        /// That work's last error.
+        error: String,
     },
     /// Rows of the [inbox](crate::inbox) have failed three times or wait for an operator, or no nest has
     /// inbox methods. `flockctl failing` lists the rows that fail.
@@ -409,11 +413,12 @@ fn stalled(stalls: &[Stall]) -> Option<Problem> {
 fn fails(species: &'static str, found: &Found) -> Option<Problem> {
     let FailingWork { bird, kind, name, error, .. } =
         found.work.first().filter(|_| found.lasting > 0)?;
-    let example = match kind {
-        WorkKind::Return => format!("{bird} can't take back its message to {name}: {error}"),
-        _ => format!("the {} {name} of {bird}: {error}", kind.as_str()),
+    let work = match kind {
+        WorkKind::Return => format!("the returned message from {bird} to {name}"),
+        _ => format!("the {} {name} of {bird}", kind.as_str()),
     };
-    Some(Problem::WorkFails { species, birds: found.lasting, example })
+    let example = format!("{work}: {error}");
+    Some(Problem::WorkFails { species, birds: found.lasting, example, work, error: error.clone() })
 }
 
 fn of_job_types(plane: &DataPlane, storage: &Storage) -> Vec<Problem> {
@@ -432,159 +437,4 @@ fn of_job_types(plane: &DataPlane, storage: &Storage) -> Vec<Problem> {
 fn waits(species: &'static str, found: &Found) -> Option<Problem> {
     let waits = found.long_waits.as_ref()?;
     Some(Problem::JobsWait { species, birds: waits.birds, example: waits.example.text.clone() })
-}
-
-impl fmt::Display for Problem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::ShutDown => write!(f, "this nest is shut down"),
-            Self::Stuck => write!(f, "the control thread is stuck; restart the process"),
-            Self::Joining => write!(f, "this nest is still joining the flock"),
-            Self::Leaving => write!(f, "this nest is leaving the flock"),
-            Self::Alone { seeds } => {
-                write!(f, "this nest is alone although it has seeds")?;
-                seeds.iter().try_for_each(|(seed, why)| write!(f, "; {seed}: {}", Shown(why)))
-            }
-            Self::CutOff(nests) => {
-                let names = nests.iter().map(NestName::as_str).collect::<Vec<_>>().join(", ");
-                write!(
-                    f,
-                    "this nest is cut off from {}; either the network is partitioned, or the \
-                     machines are down",
-                    Shown(&names)
-                )
-            }
-            Self::Refused { by } => {
-                write!(f, "the nests that run on this nest's store refuse it")?;
-                by.iter().try_for_each(|(at, why)| write!(f, "; {}: {}", Shown(at), Shown(why)))
-            }
-            Self::UnprovenStore(nests) => {
-                let names = nests.iter().map(NestName::as_str).collect::<Vec<_>>().join(", ");
-                write!(
-                    f,
-                    "this nest ignores members that may not have its store: {}; stop them if they \
-                     use another store or a copy",
-                    Shown(&names)
-                )
-            }
-            Self::NoQuorum => write!(f, "too few nests are up for the flock's policy"),
-            Self::UnknownSpecies => write!(
-                f,
-                "this nest can't run its share of a species that it doesn't know; register the \
-                 species with `.species::<B>()`, or give the nest weight 0"
-            ),
-            Self::NoEligibleNest { birds } => write!(
-                f,
-                "birds without an eligible nest: {birds}; start a nest with their species and labels"
-            ),
-            Self::MissingLabel { species, label, similar } => {
-                let (species, label, similar) = (species.clone(), label.clone(), similar.clone());
-                Event::MissingLabel { species, label, similar }.fmt(f)
-            }
-            Self::NotHatched { species, birds, last, reason } => write!(
-                f,
-                "birds of species {species} that couldn't hatch in the last minute: {birds}; {} \
-                 failed last: {}",
-                Shown(last.as_str()),
-                Shown(reason)
-            ),
-            Self::FieldDropped { species, field, last } => {
-                write!(
-                    f,
-                    "{}; {} hatched last",
-                    describe_drop(species, field),
-                    Shown(last.as_str())
-                )
-            }
-            Self::HatchesFail { species, birds } => {
-                write!(f, "birds of species {species} can't hatch and keep retrying: {birds}")
-            }
-            Self::StoreFails { why } => {
-                write!(f, "the store fails, so calls to durable birds wait or fail: {}", Shown(why))
-            }
-            Self::StoreLost { species } => write!(
-                f,
-                "this nest has lost the store while other nests had it, and leaves these species to \
-                 them until the store has worked for a while: {}",
-                species.join(", ")
-            ),
-            Self::StoreNeedsAttention { why } => {
-                write!(f, "the store needs attention: {}", Shown(why))
-            }
-            Self::CommitsHeldUp { birds, first, why } => write!(
-                f,
-                "birds whose commits are held up: {birds}; {} has waited longest: {}",
-                Shown(first.as_str()),
-                Shown(why)
-            ),
-            Self::OverBudget { used, budget } => f.write_str(&describe_excess(*used, *budget)),
-            Self::StoreWentBack => write!(
-                f,
-                "the store has lost commits in the last hour, so answered changes are gone; check \
-                 what happened before the failover or restore"
-            ),
-            Self::OutboxStalled { messages, parked, from, to, number, why } => write!(
-                f,
-                "stalled messages in outboxes: {messages}, parked: {parked}; message {number} from \
-                 {} to {} waits: {}",
-                Shown(from.as_str()),
-                Shown(to.as_str()),
-                Shown(why)
-            ),
-            Self::WorkFails { species, birds, example } => write!(
-                f,
-                "birds of species {species} with work that keeps failing: {birds}; for example {}",
-                Shown(example)
-            ),
-            Self::InboxFails { rows, why } => {
-                write!(f, "rows of the inbox that aren't delivered: {rows}; {}", Shown(why))
-            }
-            Self::JobsWait { species, birds, example } => write!(
-                f,
-                "birds of species {species} with jobs that wait long to begin: {birds}; for example {}",
-                Shown(example)
-            ),
-            Self::JobsPaused { job_type, ignored_by } => {
-                write!(
-                    f,
-                    "jobs of the type {job_type} are paused; `flockctl jobs resume {job_type}` lets them begin"
-                )?;
-                ignored_by.iter().try_for_each(|nest| {
-                    write!(
-                        f,
-                        ". The nest {} runs an older version of Flock, and ignores the pause",
-                        Shown(nest.as_str())
-                    )
-                })
-            }
-            Self::JobLimitsIgnored { job_type, nest } => write!(
-                f,
-                "the nest {} ignores the limits of the jobs {}, because it runs another build; finish the deploy",
-                Shown(nest.as_str()),
-                Shown(job_type)
-            ),
-            Self::UnknownStoredSpecies { species, example } => {
-                let (species, example) = (species.clone(), example.clone());
-                Strays { species, example, cause: Cause::UnknownSpecies }.fmt(f)
-            }
-            Self::BirdsWithoutId { species, example } => {
-                let (species, example) = (species.clone(), example.clone());
-                Strays { species, example, cause: Cause::NoId }.fmt(f)
-            }
-            Self::BirdsFlagged { flag, species, subject, birds, examples } => Group {
-                flag: *flag,
-                species: species.clone(),
-                subject: subject.clone(),
-                birds: *birds,
-                examples: examples.clone(),
-            }
-            .fmt(f),
-            Self::ViewNeedsAttention { view, why } => {
-                write!(f, "the view {view} needs attention: {}", Shown(why))
-            }
-            Self::Blocked { by, time } => {
-                write!(f, "{} has blocked its thread for {} s", Shown(by), time.as_secs())
-            }
-        }
-    }
 }

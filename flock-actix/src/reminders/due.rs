@@ -14,6 +14,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::codec::{self, Format};
 use crate::delivery::species::Species;
 use crate::error::RequestError;
+use crate::error::amounts::Size;
 
 /// The message that a bird receives when a reminder with a value of type `T` is due. Write a
 /// [method](macro@crate::species) that takes it, or list its `Handler` in [`bird!`](crate::bird!).
@@ -103,8 +104,9 @@ pub(crate) fn encode_value<T: Serialize + DeserializeOwned + 'static>(
     match value.map_err(RequestError::BadReminderValue)? {
         value if value.len() <= MAX_REMINDER_VALUE => Ok((message, value)),
         value => Err(RequestError::BadReminderValue(format!(
-            "it has {} bytes, more than the limit of {MAX_REMINDER_VALUE}; keep it in the bird's state",
-            value.len()
+            "it has {}, more than the limit of {}; keep it in the bird's state",
+            Size(value.len()),
+            Size(MAX_REMINDER_VALUE)
         ))),
     }
 }

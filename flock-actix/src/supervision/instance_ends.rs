@@ -15,6 +15,7 @@ use crate::delivery::ending::Ending;
 use crate::delivery::orders::InstanceEnd;
 use crate::delivery::species::Restart;
 use crate::durable::life::stored_bird::StoredBird;
+use crate::error::amounts::Size;
 use crate::feeds::Feeds;
 use crate::supervision::bird_task::Restarter;
 use crate::supervision::drain::Drain;
@@ -238,7 +239,11 @@ impl Restarter {
         let why = match state {
             Ok(state) if state.len() <= most => return Some(state),
             Ok(state) => {
-                format!("its snapshot has {} bytes, more than the limit of {most}", state.len())
+                format!(
+                    "its snapshot has {}, more than the limit of {}",
+                    Size(state.len()),
+                    Size(most)
+                )
             }
             Err(why) => why,
         };

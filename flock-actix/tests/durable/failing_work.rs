@@ -114,7 +114,7 @@ async fn a_return_without_a_handler_names_its_receiver_and_a_wire_name_that_mend
     bench.flock.advance(Duration::from_secs(600)).await;
     assert_eq!(
         example(&bench, 1).await,
-        "payer-1 can't take back its message to payer-2: the species has no handler with the wire \
+        "the returned message from payer-1 to payer-2: the species has no handler with the wire \
          name \"Undelivered<Deposit>\"; if that was renamed, add it as an `alias`"
     );
     bench.flock.restart_all().await;
@@ -128,7 +128,7 @@ async fn a_message_is_not_shown_as_stalled_once_it_has_left_its_outbox() {
     bench.diary.note("2 is ill");
     let sender = bench.clerk(0, 1);
     tell(&sender, [clerk::Op::Send(2, vec![clerk::Op::Push(1)]), clerk::Op::Stop]).await;
-    eventually(async || bench.problems().contains("stalled messages")).await;
+    eventually(async || bench.problems().contains("outboxes are stalled")).await;
     // As if another nest had delivered it.
     let mut row = bench.store.row("clerk-1").await.unwrap();
     row.status = Status::Deleted;
@@ -136,7 +136,7 @@ async fn a_message_is_not_shown_as_stalled_once_it_has_left_its_outbox() {
     row.wake_at = None;
     bench.store.overwrite(row).await;
     tokio::time::sleep(Duration::from_secs(15)).await;
-    assert!(!bench.problems().contains("stalled messages"), "{}", bench.problems());
+    assert!(!bench.problems().contains("outboxes are stalled"), "{}", bench.problems());
 }
 
 #[simulated::test]

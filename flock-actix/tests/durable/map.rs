@@ -78,8 +78,8 @@ async fn a_turn_that_exceeds_a_limit_of_the_map_is_undone() {
         (put(&"k".repeat(512), ""), "a key has 515 bytes"),
         (Fill(0..1, 1 << 20), "a value has"),
         (Fill(100..50_101, 0), "one turn can change 50000 entries"),
-        (Fill(0..17, 1_000_000), "one turn can change 16777216 bytes"),
-        (Fill(60..68, 1_000_000), "the limits are 500000 and 67108864"),
+        (Fill(0..17, 1_000_000), "one turn can change 16 MiB"),
+        (Fill(60..68, 1_000_000), "MiB, more than the limit of 64 MiB. Remove entries"),
     ] {
         let refused = order(&clerk, [Push(1), step]).await;
         assert!(

@@ -171,7 +171,7 @@ async fn all_work_waits<From: Bird, Stuck: Bird, Mended: Bird>(remedy: fn(&str) 
         ["the reminder rent of account-1", "\"Due<"],
         ["the job charge of account-1", "Done<"],
         ["account-1", "account-2"],
-        ["account-1 can't take back its message to account-9", "\"Undelivered<"],
+        ["the returned message from account-1 to account-9", "\"Undelivered<"],
     ];
     for (work, [what, wire_name]) in ALL.into_iter().zip(names) {
         let mut flock = planned::<From>(work).await;

@@ -237,7 +237,7 @@ async fn a_change_that_the_version_does_not_show_is_reported(site: &Site) {
     FEE.store(30, Ordering::Relaxed);
     until_reported(
         &site.nest(|it| it.view::<Gross>()).await,
-        &["gross", "order-1", "raise `version`"],
+        &["gross", "order-1", "Raise `version`"],
     )
     .await;
 }

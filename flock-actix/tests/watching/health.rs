@@ -25,7 +25,7 @@ async fn a_nest_stays_ready_whatever_happens_to_its_peers() {
         assert_eq!(status, 200, "{text}");
         text
     };
-    poll(ready, |text| text.contains("cut off from nest-1;"));
+    poll(ready, |text| text.contains("cut off from nest-1."));
 }
 
 #[tokio::test]
@@ -56,7 +56,7 @@ async fn a_nest_that_is_alone_says_so_and_can_count_as_not_ready() {
         let nest = lone("alone").seeds([&address]).ready_when_alone(is_ready);
         let nest = nest.http("localhost:0").join().await.unwrap();
         let seen = poll(|| probe(&nest, "/ready"), |(_, text)| !text.contains("joining"));
-        assert!(seen.0 == status && seen.1.contains(&format!("has seeds; {address}")), "{seen:?}");
+        assert!(seen.0 == status && seen.1.contains(&format!("has tried {address}")), "{seen:?}");
         let _second = lone("alone").seeds([seed(&nest)]).join().await.unwrap();
         poll(|| probe(&nest, "/ready"), |seen| *seen == (200, "ready\n".into()));
     }

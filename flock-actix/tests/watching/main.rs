@@ -13,6 +13,7 @@ mod directions;
 mod fixtures;
 mod health;
 mod inbox;
+mod many_failures;
 mod metrics;
 #[allow(dead_code, reason = "the tests of views use the rest")]
 #[path = "../views/shop.rs"]

@@ -80,7 +80,7 @@ async fn the_page_shows_an_outage_of_a_provider_and_retries_its_jobs() {
     }
     browser.emulate(DESKTOP, "light");
     visit(&browser, flock.nest(0));
-    browser.wait_for("#banners", "with work that keeps failing");
+    browser.wait_for("#banners", "work keeps failing in");
     browser.wait_for("#species", "8 with failing work");
     browser.screenshot("overview");
     browser.click("#species a[href^='#failing']");

@@ -40,7 +40,7 @@ async fn an_operator_follows_the_flock_in_a_browser() {
     visit(&browser, flock.nest(1));
     flock.partition(&[1], &[0, 3]);
     browser.wait_for("#banners", "this nest is cut off from nest-0, nest-2");
-    browser.wait_for("#banners", "alone although it has seeds");
+    browser.wait_for("#banners", "this nest is alone");
     browser.wait_for("#totals", "1,000");
     browser.screenshot("cut");
     flock.kill(1).await;
@@ -63,7 +63,7 @@ async fn the_page_shows_sleeping_birds_and_birds_without_an_eligible_nest() {
 
     browser.emulate(DESKTOP, "light");
     visit(&browser, nest);
-    browser.wait_for("#banners", "birds without an eligible nest: 1");
+    browser.wait_for("#banners", "no nest is eligible for 1 bird");
     browser.wait_for("#totals", "Idle ends");
     browser.screenshot("unplaced");
     for (state, bird) in [("asleep", "dozer"), ("unplaced", "render")] {
@@ -274,7 +274,7 @@ async fn shows_names_as_text(browser: &Browser, nest: &Flock) {
     browser.click("#found td a");
     browser.wait_for("#bird-view h2", HOSTILE);
     browser.wait_for("#bird-view", "somebody to revive it");
-    browser.wait_for("#banners", "grounded birds: 1");
+    browser.wait_for("#banners", "grounded 1 bird");
     browser.screenshot("bird");
     act("Revive");
     browser.wait_for("#notice", &format!("Revive {HOSTILE}: done"));

@@ -44,7 +44,7 @@ async fn grounded_birds_are_a_problem_of_their_nest_until_they_are_revived() {
     let (nest, (name, _)) = (flock.nest(0), start_on::<Counter>(&flock, 1, || 0).await);
     ground(nest, &name).await;
     let problems = || api(nest, "cluster")["problems"].clone();
-    let seen = poll(problems, |it| it.to_string().contains("grounded birds: 1;"));
+    let seen = poll(problems, |it| it.to_string().contains("grounded 1 bird,"));
     assert_eq!(seen[0]["nest"], "nest-1");
     nest.revive(&name).await.unwrap();
     poll(problems, |it| *it == json!([]));

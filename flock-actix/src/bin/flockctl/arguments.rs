@@ -200,7 +200,7 @@ pub(crate) struct Work {
     /// Only work of this kind
     #[arg(long, value_parser = ["job", "reminder", "message", "return", "inbox"])]
     pub(crate) kind: Option<String>,
-    /// Only work with this name, type or id, such as charge, Charge or a job's key
+    /// Only work with this name, type or id, such as charge, Charge or a job's UUID
     #[arg(long, value_name = "NAME")]
     pub(crate) work: Option<String>,
     /// All work that fails

@@ -20,6 +20,7 @@ use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
 use crate::durable::turns::receipts::Known;
 use crate::error::CallError;
+use crate::error::amounts::Size;
 use crate::runtime::bugs::{Bug, planted};
 use crate::store::Receipt;
 use crate::store::inbox::RowId;
@@ -244,8 +245,10 @@ impl KeyRules {
         match (encoded.len(), self.max_answer) {
             (length, limit) if length <= limit => Ok(encoded),
             (length, limit) => Err(CallError::NotEncodable(format!(
-                "{effect} its answer has {length} bytes, more than the {limit} that \
-                 `Builder::snapshot_bytes` allows a keyed call to store"
+                "{effect} its answer has {}, more than the {} that \
+                 `Builder::snapshot_bytes` allows a keyed call to store",
+                Size(length),
+                Size(limit)
             ))),
         }
     }

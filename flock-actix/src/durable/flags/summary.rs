@@ -8,6 +8,7 @@ use flock_proto::{BirdName, Shown, SpeciesId};
 use crate::delivery::DataPlane;
 use crate::durable::flags::{Flag, Flagged, Known};
 use crate::durable::storage::Storage;
+use crate::error::amounts::Count;
 
 /// How many birds a [`Group`] names.
 const EXAMPLES: usize = 3;
@@ -81,8 +82,8 @@ impl fmt::Display for Group {
         let species = Shown(&self.species);
         write!(
             f,
-            "birds of species {species} that {what}: {} ({}{more}). {remedy}",
-            self.birds,
+            "birds of species {species} {what}. This concerns {} ({}{more}). {remedy}",
+            Count(self.birds, "bird"),
             Shown(&names)
         )
     }

@@ -42,7 +42,7 @@ impl NestInbox {
         let Survey { rows, problem, .. } = self.survey();
         let unreadable =
             lock(&self.unreadable).clone().filter(|(since, _)| since.elapsed() >= UNREADABLE_AFTER);
-        unreadable.map(|(_, why)| (rows, format!("the inbox can't be read: {why}"))).or(problem)
+        unreadable.map(|(_, why)| (rows, format!("It can't be read. Check its table and the nest's rights on it. Last error: {why}"))).or(problem)
     }
 
     pub(super) fn note_reading(&self, error: Option<&StoreError>) {

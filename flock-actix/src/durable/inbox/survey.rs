@@ -58,9 +58,10 @@ async fn take(inbox: &dyn InboxStore, flock: &str, has_reader: bool) -> Result<S
     let rows = methods.iter().map(|it| it.rows).sum();
     let failing = methods.iter().map(|it| it.failing).sum();
     let problem = match (rows, failing) {
-        (1.., _) if !has_reader => {
-            Some((rows, "no nest has a method with `#[message(inbox)]`".into()))
-        }
+        (1.., _) if !has_reader => Some((
+            rows,
+            "No nest has a method with `#[message(inbox)]`. Deploy a build that has one".into(),
+        )),
         (_, 1..) => {
             inbox.failing(flock, LISTED).await?.iter().find_map(describe).map(|why| (failing, why))
         }
@@ -73,7 +74,11 @@ async fn take(inbox: &dyn InboxStore, flock: &str, has_reader: bool) -> Result<S
 fn describe(row: &InboxRow) -> Option<String> {
     let failure =
         row.failure().filter(|it| it.retry_at.is_none() || it.failures >= LASTING_FAILURES)?;
-    Some(format!("the call {} to {} fails: {}", row.method, row.bird, failure.error))
+    Some(format!(
+        "The call {} to {} fails. List the rows with `flockctl failing`, remove the cause, and retry or \
+         drop them. Last error: {}",
+        row.method, row.bird, failure.error
+    ))
 }
 
 fn log(before: &Survey, now: &Survey) {
@@ -82,6 +87,6 @@ fn log(before: &Survey, now: &Survey) {
         tracing::info!(rows, failing, "rows wait in the inbox");
     }
     if let (None, Some((_, why))) = (&before.problem, &now.problem) {
-        tracing::warn!("rows of the inbox aren't delivered: {}", flock_proto::Shown(why));
+        tracing::warn!("rows of the inbox aren't delivered. {}", flock_proto::Shown(why));
     }
 }

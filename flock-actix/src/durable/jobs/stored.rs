@@ -14,6 +14,7 @@ use crate::durable::format::wake_at::{Queue, WakeAt};
 use crate::durable::jobs::cuts::Cuts;
 use crate::durable::jobs::policy::JobPolicy;
 use crate::durable::retry::Remedy;
+use crate::error::amounts::Size;
 use crate::store::Status;
 
 /// How many jobs a bird can have.
@@ -120,9 +121,9 @@ pub struct JobFailure {
     pub kind: FailureKind,
     /// The last error, as a text of up to 1,000 bytes.
     pub why: String,
-    /// `false` only if no attempt has begun, or if the job itself has returned a
-    /// [final error](crate::jobs::AttemptError::permanent). Otherwise an attempt may have had its
-    /// effect: a request that fails can still have arrived.
+    /// `false` only if no attempt has begun, if all were [put off](crate::jobs::AttemptError::not_now),
+    /// or if the job itself has returned a [final error](crate::jobs::AttemptError::permanent).
+    /// Otherwise an attempt may have had its effect: a request that fails can still have arrived.
     pub may_have_run: bool,
 }
 
@@ -164,7 +165,9 @@ pub(super) fn encode<T: Serialize + DeserializeOwned>(
     codec::refuse_versions(value)?;
     match codec::encode_args("a job", Format::Extended, value)? {
         bytes if bytes.len() <= limit => Ok(bytes),
-        bytes => Err(format!("it has {} bytes, more than the limit of {limit}", bytes.len())),
+        bytes => {
+            Err(format!("it has {}, more than the limit of {}", Size(bytes.len()), Size(limit)))
+        }
     }
 }
 

@@ -20,6 +20,7 @@ use crate::durable::format::key_space::KeySpace;
 use crate::durable::logs::participant::{LogId, LogPart};
 use crate::durable::state::stored_map::StoredMap;
 use crate::durable::turns::Turns;
+use crate::error::amounts::Size;
 use crate::store::Capabilities;
 
 /// How much of a map one call of [`StoredLog::move_from`] takes.
@@ -155,7 +156,7 @@ impl<T: Serialize + DeserializeOwned + 'static> StoredLog<T> {
         match (encoded.len(), self.max_item) {
             (length, limit) if length <= limit => Ok(encoded),
             (length, limit) => {
-                Err(format!("an item has {length} bytes, more than the limit of {limit}"))
+                Err(format!("an item has {}, more than the limit of {}", Size(length), Size(limit)))
             }
         }
     }

@@ -17,6 +17,8 @@ use crate::durable::storage::gate::Gate;
 use crate::durable::turns::entries::Visit;
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
 use crate::durable::warnings;
+use crate::error::UNDONE;
+use crate::error::amounts::Size;
 use crate::runtime::bugs::{Bug, planted};
 use crate::store::Changes;
 
@@ -139,7 +141,8 @@ impl Logs {
         let bytes: usize = open().flat_map(|it| &it.pushed).map(|(it, _)| it.len()).sum();
         if items > MAX_ITEMS_PER_TURN || bytes > MAX_BYTES_PER_TURN {
             return Err(format!(
-                "one turn can add 50,000 items with 16 MiB, not {items} items with {bytes} bytes"
+                "one turn can add 50,000 items with 16 MiB, not {items} items with {}",
+                Size(bytes)
             ));
         }
         let is_first = !self.0.iter().any(|it| it.is_stored);
@@ -258,7 +261,7 @@ impl Participant for Logs {
         }
         self.check(turn.gate).map_err(|why| {
             Unsealed::Unstorable(format!(
-                "the bird's log can't be stored, and the change is undone: {why}"
+                "the bird's log can't be stored, and {UNDONE}, because {why}"
             ))
         })
     }

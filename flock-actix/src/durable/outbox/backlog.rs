@@ -82,7 +82,7 @@ impl fmt::Display for Obstacle {
         f.write_str(match self {
             Self::Error(why) => why,
             Self::Parked => {
-                "it is parked, because its receiver may have forgotten whether it has arrived; find \
+                "it is parked, because its receiver may have forgotten whether it has arrived. Find \
                  that out, and then use `flockctl resume`"
             }
         })

@@ -12,6 +12,7 @@ use crate::durable::outbox::stored::{MAX_MESSAGE, OutboxMessage};
 use crate::durable::outbox::undelivered::Undelivered;
 use crate::durable::state::stored::Stored;
 use crate::error::OutboxError;
+use crate::error::amounts::Size;
 
 /// The result of a message that an outbox can take.
 #[diagnostic::on_unimplemented(
@@ -105,7 +106,11 @@ impl<T> Stored<T> {
         let body = codec::encode_args(B::NAME, Format::Extended, message);
         let body = body.map_err(OutboxError::NotEncodable)?;
         if body.len() > MAX_MESSAGE {
-            let why = format!("it has {} bytes, more than the limit of {MAX_MESSAGE}", body.len());
+            let why = format!(
+                "it has {}, more than the limit of {}",
+                Size(body.len()),
+                Size(MAX_MESSAGE)
+            );
             return Err(OutboxError::NotEncodable(why));
         }
         let message = OutboxMessage {

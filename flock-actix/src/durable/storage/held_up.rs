@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use bytesize::ByteSize;
 use flock_proto::{BirdName, Shown, Time};
 
 use crate::durable::storage::client::PATIENCE;
+use crate::error::amounts::Size;
 use crate::runtime::lock;
 use crate::store::StoreError;
 
@@ -113,7 +113,7 @@ impl Bird {
             Cause::Error(error) => error.to_string(),
             Cause::Size(bytes) => format!(
                 "a commit of {} takes long. Change less in one turn, or use a faster link or disk",
-                ByteSize(*bytes as u64)
+                Size(*bytes)
             ),
         }
     }

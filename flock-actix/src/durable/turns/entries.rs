@@ -16,6 +16,8 @@ use crate::durable::storage::gate::Gate;
 use crate::durable::turns::participant::Unsealed;
 use crate::durable::turns::state::Decode;
 use crate::error::CallError;
+use crate::error::UNDONE;
+use crate::error::amounts::Size;
 use crate::store::Changes;
 
 const MAX_KEY: usize = 512;
@@ -205,7 +207,7 @@ where
 }
 
 pub(super) fn unstorable(why: String) -> Unsealed {
-    Unsealed::Unstorable(format!("the bird's map can't be stored, and the change is undone: {why}"))
+    Unsealed::Unstorable(format!("the bird's map can't be stored, and {UNDONE}, because {why}"))
 }
 
 pub(crate) fn encode_key<K: Serialize + DeserializeOwned>(key: &K) -> Result<Bytes, String> {
@@ -216,6 +218,8 @@ pub(crate) fn encode_key<K: Serialize + DeserializeOwned>(key: &K) -> Result<Byt
 fn within(limit: usize, bytes: Bytes, what: &str) -> Result<Bytes, String> {
     match bytes.len() {
         length if length <= limit => Ok(bytes),
-        length => Err(format!("{what} has {length} bytes, more than the limit of {limit}")),
+        length => {
+            Err(format!("{what} has {}, more than the limit of {}", Size(length), Size(limit)))
+        }
     }
 }

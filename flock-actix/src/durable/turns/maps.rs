@@ -1,6 +1,7 @@
 //! The bird's maps as a participant of turns. They share the bird's entries in the store, and their limits.
 
 use std::collections::{BTreeMap, HashMap};
+use std::fmt::Display;
 use std::rc::Rc;
 
 use bytes::Bytes;
@@ -16,6 +17,7 @@ use crate::durable::turns::entries::{AnyEntries, Visit, unstorable};
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
 use crate::durable::turns::stranded_entries::StrandedEntries;
 use crate::durable::warnings;
+use crate::error::amounts::Size;
 use crate::runtime::bugs::{Bug, planted};
 use crate::store::{Capabilities, Changes};
 
@@ -292,14 +294,24 @@ impl Usage {
             ));
         }
         if bytes > MAX_BYTES_PER_TURN {
-            return Err(format!("one turn can change {MAX_BYTES_PER_TURN} bytes, not {bytes}"));
+            return Err(format!(
+                "one turn can change {}, not {}",
+                Size(MAX_BYTES_PER_TURN),
+                Size(bytes)
+            ));
         }
         let Self { entries, bytes } = self;
-        if entries > MAX_ENTRIES || bytes > MAX_BYTES {
-            return Err(format!(
-                "it would have {entries} entries and {bytes} bytes, but the limits are {MAX_ENTRIES} \
-                 and {MAX_BYTES} for all maps of a bird"
-            ));
+        let too_much = |have: &dyn Display, limit: &dyn Display| {
+            format!(
+                "its maps would have {have}, more than the limit of {limit}. Remove entries, or keep \
+                 a history in a log"
+            )
+        };
+        if entries > MAX_ENTRIES {
+            return Err(too_much(&format_args!("{entries} entries"), &MAX_ENTRIES));
+        }
+        if bytes > MAX_BYTES {
+            return Err(too_much(&Size(bytes), &Size(MAX_BYTES)));
         }
         Limit::Entries.watch(gate, entries, MAX_ENTRIES);
         Limit::MapBytes.watch(gate, bytes, MAX_BYTES);

@@ -17,6 +17,8 @@ use crate::durable::headroom::Limit;
 use crate::durable::storage::gate::Gate;
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
 use crate::error::CallError;
+use crate::error::UNDONE;
+use crate::error::amounts::Size;
 use crate::store::Changes;
 
 /// Decodes a value when a turn is undone. Only a species with methods needs one.
@@ -186,12 +188,13 @@ impl<T: Serialize + DeserializeOwned + 'static> Value for Typed<T> {
                 return Ok(State { version: self.version, value: bytes });
             }
             Ok(Kept { bytes, flaw: None }) => format!(
-                "the bird's state would have {} bytes, more than the {limit} that \
-                 `Builder::snapshot_bytes` allows; the change is undone",
-                bytes.len()
+                "the bird's state would have {}, more than the {} that \
+                 `Builder::snapshot_bytes` allows; {UNDONE}",
+                Size(bytes.len()),
+                Size(limit)
             ),
             Ok(Kept { flaw: Some(why), .. }) | Err(why) => {
-                format!("the bird's state can't be stored, and the change is undone: {why}")
+                format!("the bird's state can't be stored, and {UNDONE}: {why}")
             }
         }))
     }

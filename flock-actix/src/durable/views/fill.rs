@@ -18,6 +18,7 @@ use crate::durable::views::kept::Trouble;
 use crate::durable::views::recompute::Recompute;
 use crate::durable::views::throttle::Throttle;
 use crate::durable::views::{left_out, sample};
+use crate::error::amounts::Count;
 use crate::runtime::watched::Watched;
 use crate::store::views::{
     Basis, BirdFill, EntriesFill, EntryFill, Filled, ScanStep, Sources, StoredRow, ViewId,
@@ -94,7 +95,7 @@ impl Fill {
             let error = self.pass().await.err();
             self.failures = error.as_ref().map_or(0, |_| self.failures.saturating_add(1));
             let lasting = error.filter(|_| self.failures >= FAILURES_TO_REPORT);
-            self.report(Trouble::FillFails, lasting.map(|it| format!("it can't be filled: {it}")));
+            self.report(Trouble::FillFails, lasting.map(|it| format!("it can't be filled. Remove the error's cause, and the fill goes on. Last error: {it}")));
             sleep(LOOK_EVERY).await;
         }
     }
@@ -366,10 +367,10 @@ impl Fill {
             .await?
             .unwrap_or_default();
         let why = progress.first_failure.map(|(bird, why)| {
-            let remedy = "mend its function, or change or delete them";
             format!(
-                "birds that it can't take in: {}; {remedy}; the first is {bird}: {why}",
-                progress.failing
+                "it can't take in {}, such as {bird}. Mend its function, or change or delete these \
+                 birds. Last error: {why}",
+                Count(progress.failing, "bird")
             )
         });
         self.has_failing_birds = why.is_some();

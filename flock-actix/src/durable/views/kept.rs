@@ -134,7 +134,7 @@ impl NestViews {
     pub(crate) fn report(&self, view: &'static str, trouble: Trouble, why: Option<String>) {
         let Some(why) = why else { return drop(lock(&self.troubles).remove(&(view, trouble))) };
         if lock(&self.troubles).insert((view, trouble), why.clone()).is_none() {
-            tracing::warn!("the view {view} needs attention: {}", flock_proto::Shown(&why));
+            tracing::warn!("the view {view} needs attention, because {}", flock_proto::Shown(&why));
         }
     }
 

@@ -14,6 +14,8 @@ use crate::durable::turns::maps::Maps;
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
 use crate::durable::turns::state::StatePart;
 use crate::durable::views::kept::{Digest, Input, KeptView, Source, SpeciesViews};
+use crate::error::UNDONE;
+use crate::error::amounts::Size;
 use crate::runtime::bugs::{Bug, planted};
 use crate::store::Changes;
 use crate::store::views::{Kept, RowChanges, StoredRow, ViewChanges};
@@ -81,9 +83,7 @@ impl Views {
             };
             let rows = rows.map_err(|why| {
                 let name = view.declaration.name;
-                Unsealed::Unstorable(format!(
-                    "the view {name} fails, and the change is undone: {why}"
-                ))
+                Unsealed::Unstorable(format!("the view {name} fails, and {UNDONE}: {why}"))
             })?;
             if let Source::Entries(space) = &view.source
                 && rows.as_ref().is_some_and(|it| it.is_whole)
@@ -143,7 +143,8 @@ impl Run<'_> {
         match *self.weight <= MAX_WEIGHT_PER_TURN {
             true => Ok(()),
             false => Err(format!(
-                "one turn can change {MAX_WEIGHT_PER_TURN} bytes of rows; change less at a time"
+                "one turn can change {} of rows; change less at a time",
+                Size(MAX_WEIGHT_PER_TURN)
             )),
         }
     }

@@ -35,7 +35,7 @@ pub(super) async fn compare(
     for (name, positions) in birds {
         if throttle.step(differs(source, &name, positions)).await? {
             return Ok(Some(Err(format!(
-                "the stored rows of {name} aren't those that its function returns now; raise `version` \
+                "the stored rows of {name} aren't those that its function returns now. Raise `version` \
                  in `#[view]`, and let the function depend on nothing but its arguments"
             ))));
         }

@@ -159,7 +159,7 @@ impl Upkeep {
         if error.is_some() && listed.is_none() {
             self.add_at.insert(own.id, Instant::now() + DECLARE_AGAIN_AFTER);
         }
-        let why = error.map(|it| format!("it can't be declared: {it}"));
+        let why = error.map(|it| format!("it can't be declared. Remove the error's cause, and the nest tries again. Last error: {it}"));
         self.storage.views.report(own.name, Trouble::NotDeclared, why);
     }
 
@@ -200,7 +200,7 @@ impl Upkeep {
             let error = views.show(flock, declaration).await.err();
             duty.has_shown = error.is_none();
             duty.show_at = Instant::now() + SHOW_AGAIN_AFTER;
-            let why = error.map(|it| format!("SQL doesn't have it yet: {it}"));
+            let why = error.map(|it| format!("SQL doesn't have it yet. Remove the error's cause, and the nest tries again. Last error: {it}"));
             storage.views.report(declaration.name, Trouble::NotInSql, why);
         }
         Ok(())

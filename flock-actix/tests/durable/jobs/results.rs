@@ -141,7 +141,7 @@ async fn what_exceeds_a_limit_is_refused_with_the_cause() {
     let many = |count, acts| vec![Op::Run(Kind::Usual, "a".into(), acts, Vec::new()); count];
     assert!(refusal(many(65, vec![Act::Succeed])).await.contains("64 jobs"));
     assert!(refusal(many(20, vec![Act::Succeed; 7000])).await.contains("1 MiB"));
-    assert!(refusal(many(1, vec![Act::Succeed; 9000])).await.contains("limit of 65536"));
+    assert!(refusal(many(1, vec![Act::Succeed; 9000])).await.contains("limit of 64 KiB"));
     assert!(refusal(vec![job(Kind::Usual, "", [Act::Succeed])]).await.contains("name is invalid"));
     bench.tell(1, [job(Kind::Usual, "large", [Act::Bloat])]).await;
     let [taken] = bench.taken(1).await;

@@ -130,7 +130,7 @@ async fn a_job_that_waits_long_for_a_slot_is_shown_also_while_its_bird_sleeps() 
     }
     tokio::time::sleep(Duration::from_secs(25)).await;
     assert_eq!(bench.problems(), "");
-    eventually(async || bench.problems().contains("wait long to begin: 4;")).await;
+    eventually(async || bench.problems().contains("wait long to begin in 4 birds")).await;
     let problems = bench.problems();
     assert!(problems.contains("the job single of buyer-2 has waited 3"), "{problems}");
     assert!(problems.contains("for a slot"), "{problems}");

@@ -117,7 +117,7 @@ async fn the_handler_sees_why_a_message_is_refused() {
     };
     let large = |to, bytes| Send(to, vec![Remove("x".repeat(bytes))]);
     assert!(refusal(1, vec![SendChirp(2)]).await.contains("NoReturnHandler(\"flock_actix"));
-    assert!(refusal(1, vec![large(2, 64 << 10)]).await.contains("more than the limit of 65536"));
+    assert!(refusal(1, vec![large(2, 64 << 10)]).await.contains("more than the limit of 64 KiB"));
     assert!(refusal(1, vec![large(2, 60 << 10); 5]).await.starts_with("FullFor"));
     assert_eq!(refusal(3, (10..28).map(|to| large(to, 60 << 10)).collect()).await, "Full");
     assert_eq!(refusal(4, (10..15).flat_map(|to| pushes(to, 0..1000)).collect()).await, "Full");

@@ -139,7 +139,7 @@ async fn failing_jobs_of_sleeping_birds_are_seen_after_a_restart_and_can_be_retr
     assert!(
         text.contains("down") && text.contains("its bird is stopped") && !text.contains('\x1b')
     );
-    ctl.until("status", |run| run.code == 7 && run.out.contains("with work that keeps failing"));
+    ctl.until("status", |run| run.code == 7 && run.out.contains("work keeps failing in"));
     let mut failing = 0;
     for nest in flock.nests() {
         let metrics = nest.metrics().await;

@@ -47,7 +47,7 @@ async fn a_bird_that_fails_can_be_found_looked_at_and_revived() {
     scream(nest, "a&b=ü", "out of ink").await;
 
     let status = ctl.until("status", |run| run.code == 7);
-    assert!(status.out.contains("grounded birds: 1") && status.err.is_empty(), "{status:?}");
+    assert!(status.out.contains("grounded 1 bird") && status.err.is_empty(), "{status:?}");
     let status = ctl.until("status", |run| run.out.contains("Scream")).out;
     assert_eq!(row(&status, "diary "), ["diary", "Scream", "1", "1", "crashed"]);
     ctl.until("status", |run| {
