@@ -12,15 +12,19 @@ use crate::server::{RELEASE_1, RELEASE_2, Server, check};
 
 const NESTS: [&str; 2] = ["nest-1", "nest-2"];
 const ACCOUNTS: usize = 10;
+/// The check can compare a view's rows only for an account that doesn't change meanwhile.
+const QUIET_ACCOUNT: usize = ACCOUNTS;
 const CLIENTS: usize = 4;
 
 on_both_stores!(a_deploy_and_a_rollback_fail_no_call_and_lose_no_change);
 fn a_deploy_and_a_rollback_fail_no_call_and_lose_no_change(database: &Database) -> Result<()> {
     let servers = NESTS.into_iter().map(|name| Server::start(RELEASE_1, name, database));
     let bank = Bank { database, servers: RwLock::new(servers.collect::<Result<_>>()?) };
+    retry(|| database.credit(QUIET_ACCOUNT, r#"{"cents": 1}"#))?;
+    database.wait_for("SELECT count(*) FROM bank_ledger", &["1"])?;
     retry(|| database.ensure_ledger_agrees())?;
 
-    let load = Load::default();
+    let load = Load { lines: vec![(QUIET_ACCOUNT, 1)].into(), ..Load::default() };
     thread::scope(|scope| {
         for _ in 0..CLIENTS {
             scope.spawn(|| load.repeat(|| load.transfer(&bank)));
@@ -36,7 +40,7 @@ fn a_deploy_and_a_rollback_fail_no_call_and_lose_no_change(database: &Database) 
     let change = |account| lines.iter().filter(move |it| it.0 == account).map(|it| it.1);
     let row = |account| format!("{account}|{}", 10_000 + change(account).sum::<i64>());
     database.wait_for("SELECT count(*) FROM bank_ledger", &[lines.len().to_string()])?;
-    assert_eq!(database.query(BALANCES)?, Vec::from_iter((0..ACCOUNTS).map(row)));
+    assert_eq!(database.query(BALANCES)?, Vec::from_iter((0..=QUIET_ACCOUNT).map(row)));
     database.ensure_ledger_agrees()
 }
 
