@@ -138,6 +138,8 @@ impl ForClient for CallError {
 impl ForClient for FollowError {
     fn for_client(&self) -> HttpError {
         match self {
+            // Following again is always safe.
+            Self::Call(CallError::Overloaded | CallError::Leaving) => HttpError::UNAVAILABLE,
             Self::Call(error) => error.for_client(),
             Self::BadPresence(_) => HttpError::fixed(400, "the name or its value is invalid"),
             Self::Refused => HttpError::fixed(403, "refused"),

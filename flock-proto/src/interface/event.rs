@@ -525,7 +525,7 @@ impl Event {
             Self::NameTaken(n) => write!(f, "a second nest with the name {n} was refused"),
             Self::Refused { peer, why } => write!(f, "no connection with {peer}: {why}"),
             Self::Alone { why } => {
-                write!(f, "no seed accepted this nest, and no other is connected; {why}")
+                write!(f, "this nest has no connection to another nest; {why}")
             }
             Self::ClockSkew { nest, ahead_ms } => {
                 write!(f, "the clock of {nest} is off by {ahead_ms} ms; check that NTP runs there")

@@ -67,7 +67,10 @@ fn the_messages_have_their_names_and_shapes() {
         B::HANDLERS.iter().map(|it| it.name()).filter(|it| !it.starts_with("flock.")).collect()
     }
     assert_eq!(names::<bank::Account>(), ["Pay", "Show", "Deposit", "refund", "Credit"]);
-    assert_eq!(names::<chat::Room>(), ["History", "Say", "JobProgress<Answer, String>", "Done<Answer>"]);
+    assert_eq!(
+        names::<chat::Room>(),
+        ["History", "Say", "JobProgress<Answer, String>", "Done<Answer>"]
+    );
     assert_eq!(names::<starter::Room>(), ["Join"]);
     assert_eq!(json!([bank::AccountShowMessage {}, chat::History {}]), json!([null, null]));
     assert_eq!(json!(bank::Deposit { cents: 5 }), 5);
