@@ -48,7 +48,7 @@ pub enum FollowError {
 impl Serialize for FollowError {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
-            Self::Call(error) => serializer.collect_str(&error.for_client()),
+            Self::Call(_) => serializer.collect_str(&self.for_client()),
             _ => serializer.collect_str(self),
         }
     }

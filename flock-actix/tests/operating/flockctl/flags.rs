@@ -44,7 +44,9 @@ async fn birds_that_lose_answered_changes_are_named_before_and_until_they_are_un
 
         let nest = nest(&store, "first").await;
         let ctl = Ctl::of(&nest);
-        ctl.until("status", |it| it.out.contains("have lost answered changes in a restore: 3"));
+        ctl.until("status", |it| {
+            it.out.contains("have lost answered changes in a restore. This concerns 3")
+        });
         let flagged = ctl.run("flagged");
         assert_eq!(flagged.code, 7);
         assert_eq!(row(&flagged.out, "purse-2"), ["purse-2", "purse", "lost", "changes", "-"]);

@@ -45,7 +45,7 @@ async fn status_shows_a_stalled_outbox_and_resume_drops_its_first_message() {
     }
     clock.set_ahead(Duration::from_secs(40));
 
-    let status = ctl.until("status", |run| run.out.contains("from depot-1 to depot-2 waits"));
+    let status = ctl.until("status", |run| run.out.contains("from depot-1 to depot-2. Repair"));
     assert!(status.code == 7 && !status.out.contains('\x1b'), "{}", status.out);
     let shown = ctl.ok("bird depot-1");
     assert!(shown.contains("Map \"bins\"") && shown.contains("Map \"sent\""), "{shown}");
