@@ -82,7 +82,8 @@ async fn calls_and_birds_share_commits() {
     for (n, call) in (0..).zip(calls) {
         assert_eq!(call.await.unwrap().last(), Some(&n));
     }
-    assert!(bench.store.memory.commits() <= 2, "{}", bench.store.memory.commits());
+    // Two commits may overlap, and each is followed by one for what its birds have done meanwhile.
+    assert!(bench.store.memory.commits() <= 4, "{}", bench.store.memory.commits());
 }
 
 #[simulated::test]
