@@ -78,6 +78,11 @@ impl Deaths {
         least + least / 2048 * random.cast_signed()
     }
 
+    /// When the pause of a mark that is made now ends. A system clock that is ahead doesn't prolong it.
+    pub(crate) fn end_of_pause(&self, deaths: u32) -> i64 {
+        self.clocks.earliest_time().saturating_add(self.pause(deaths))
+    }
+
     /// Judges work that has been due since this time, and may have a mark.
     pub(crate) fn judge(&self, due: i64, mark: Option<Suspicion>) -> Verdict {
         let now = self.clocks.system_time();

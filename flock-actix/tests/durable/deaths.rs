@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flock_actix::jobs::{Attempt, AttemptError, Done, FailureKind, Job, JobPolicy};
-use flock_actix::testing::TestFlock;
+use flock_actix::testing::{TestClock, TestFlock};
 use flock_actix::{Due, Flock, Hatch, Hatching, MethodError, Stored, species};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
@@ -25,14 +25,23 @@ enum Place {
 struct Fuse {
     store: Valve,
     diary: Diary,
+    clock: TestClock,
 }
 
 impl Fuse {
+    /// The clock stays an hour ahead until the nest dies.
+    fn set_clock_wrong_in(&self, place: Place) {
+        if !self.diary.lines(&format!("the clock jumps in {place:?}")).is_empty() {
+            self.clock.set_ahead(Duration::from_secs(3600));
+        }
+    }
+
     /// Nothing more is committed, and [`Site::supervise`] restarts the nest.
     fn die_if(&self, is_deadly: bool) {
         if is_deadly && self.diary.lines("mended").is_empty() {
             self.store.set(Commits::Fail);
             self.diary.note("died");
+            self.clock.set_ahead(Duration::ZERO);
         }
     }
 }
@@ -47,7 +56,9 @@ impl Job for Import {
 
     async fn run(self, attempt: Attempt) -> Result<(), AttemptError> {
         sleep(Duration::from_millis(if self.0 == Place::Nowhere { 3000 } else { 300 })).await;
-        attempt.data::<Fuse>()?.die_if(self.0 == Place::Job);
+        let fuse = attempt.data::<Fuse>()?;
+        fuse.die_if(self.0 == Place::Job);
+        fuse.set_clock_wrong_in(self.0);
         Ok(())
     }
 }
@@ -67,6 +78,9 @@ impl Mine {
     async fn hatch(id: u64, bird: &Hatching) -> anyhow::Result<Self> {
         let fuse = bird.data::<Fuse>()?;
         fuse.die_if(id == 0 && !fuse.diary.lines("hatch is deadly").is_empty());
+        if id == 0 {
+            fuse.set_clock_wrong_in(Place::Hatch);
+        }
         let mut mine = Self::fill(id, bird)?;
         if id == 0
             && !fuse.diary.lines("hatch reminds").is_empty()
@@ -130,9 +144,9 @@ impl Site {
     async fn new(place: Place) -> Self {
         let store = Valve::default();
         let diary = Diary::default();
-        let fuse = Fuse { store: store.clone(), diary: diary.clone() };
+        let fuse = Fuse { store: store.clone(), diary: diary.clone(), clock: TestClock::default() };
         let flock = TestFlock::with(1, move |nest| {
-            nest.store(fuse.store.clone()).data(fuse.clone()).species::<Mine>()
+            nest.store(fuse.store.clone()).clock(&fuse.clock).data(fuse.clone()).species::<Mine>()
         });
         let mut bench = Bench { flock: flock.await, store, diary };
         for id in (0..=10).rev() {
@@ -222,6 +236,24 @@ async fn a_deadly_reminder_pauses_also_if_each_hatch_sets_it_anew() {
     site.bench.diary.note("hatch reminds");
     let deaths = site.supervise(60).await;
     assert!((3..=8).contains(&deaths), "{deaths} deaths in the first minute");
+}
+
+/// The work in one place is marked by a clock that has jumped in another.
+async fn is_tried_again_soon(place: Place, jump: Place) {
+    let mut site = Site::new(place).await;
+    site.bench.diary.note(format!("the clock jumps in {jump:?}"));
+    let deaths = site.supervise(60).await;
+    assert!((3..=8).contains(&deaths), "{deaths} deaths in the first minute");
+}
+
+#[simulated::test]
+async fn a_clock_that_is_ahead_does_not_prolong_the_pause_of_a_reminder() {
+    is_tried_again_soon(Place::Reminder, Place::Hatch).await;
+}
+
+#[simulated::test]
+async fn a_clock_that_is_ahead_does_not_prolong_the_pause_of_a_result() {
+    is_tried_again_soon(Place::Result, Place::Result).await;
 }
 
 #[simulated::test]

@@ -153,7 +153,7 @@ impl Moment<'_> {
         };
         (job.is_marked() || deaths.suspects(due)).then(|| {
             let failures = failed_offers(job).saturating_add(1);
-            let until = self.now.saturating_add(deaths.pause(failures));
+            let until = deaths.end_of_pause(failures);
             let stage = Stage::Ended { result: result.clone(), failures, until };
             failed(job, format!("{NOT_TAKEN}: {DIED}"), stage, self.now)
         })

@@ -219,7 +219,7 @@ impl Reminders {
             let reminder = suspect.name.clone();
             storage.report(Event::ReminderFailed { bird, reminder, why: DIED.into() });
         }
-        let mark = suspect.marked(now, &storage.deaths);
+        let mark = suspect.marked(&storage.deaths);
         self.set(&suspect.name, successor.chain([mark]));
         self.marked = Some(Marked::new(suspect, turn).into());
     }

@@ -206,9 +206,9 @@ impl StoredReminder {
     }
 
     /// What stands in the record while this reminder fires as a suspect of [`Deaths`].
-    pub(super) fn marked(&self, now: i64, deaths: &Deaths) -> Self {
+    pub(super) fn marked(&self, deaths: &Deaths) -> Self {
         let failures = self.failures().saturating_add(1);
-        let at = now.saturating_add(deaths.pause(failures));
+        let at = deaths.end_of_pause(failures);
         Self { retry: Some(Backoff { failures, at }), error: Some(DIED.into()), ..self.clone() }
     }
 
