@@ -126,9 +126,8 @@ impl<'a> Examination<'a> {
     fn work(&mut self, reader: &Reader, record: &Record) {
         // A build removes the declared schedules that it lacks.
         for reminder in record.reminders.all().iter().filter(|it| it.declared_by().is_none()) {
-            // A declared schedule takes over the cron reminder that has its method's name.
-            let is_named = reader.scheduled.contains(&reminder.name.as_str());
-            if is_named && reminder.cron.is_some() && self.bird.as_str() == reader.stored_as[0] {
+            let is_taken_over = reader.scheduled.iter().any(|method| reminder.passes_to(method));
+            if is_taken_over && self.bird.as_str() == reader.stored_as[0] {
                 continue;
             }
             let message = reminder.value.as_ref().map_or("Reminder", |it| &it.message);

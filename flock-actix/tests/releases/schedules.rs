@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use flock_actix::check::Verdict;
 use flock_actix::reminders::Cron;
 use flock_actix::testing::MemoryStore;
 use flock_actix::{Bird, Clock, Flock, Hatch, Hatching, Reminder, StartError, Stored, species};
@@ -64,6 +65,18 @@ build!(Later { digest: "0 5 * * *" });
 build!(Empty {});
 build!(InHatch {} hatch sets "digest": "0 3 * * *");
 build!(Wrong { digest: "0 25 * * *" });
+
+/// Has no method for reminders.
+#[derive(Hatch)]
+struct OnlyDigest(Stored<Runs>);
+
+#[species("nightly")]
+impl OnlyDigest {
+    #[schedule("0 3 * * *", zone = "UTC")]
+    fn digest(&mut self) {
+        self.0.write().clear();
+    }
+}
 
 struct Nights(Deploys);
 
@@ -157,6 +170,16 @@ async fn a_method_takes_over_the_schedule_that_hatch_has_set_under_its_name_and_
     assert_eq!(nights.0.nest().health().problems, []);
     nights.deploy::<InHatch>().await;
     assert_eq!(nights.night().await, "reminder digest 3");
+}
+
+#[simulated::test]
+async fn a_check_asks_for_a_handler_only_for_the_schedules_that_no_method_takes_over() {
+    let nights = Nights::of::<InHatch>(true).await;
+    let next = || Flock::builder("test").store(nights.0.flock.store().clone());
+    let check = async || next().species::<OnlyDigest>().check().await.unwrap();
+    assert_eq!(check().await.birds_with(Verdict::Unreadable), 0);
+    nights.bird().remind("tea".into()).once(new_key()).await.unwrap().unwrap();
+    assert_eq!(check().await.birds_with(Verdict::Unreadable), 1);
 }
 
 #[simulated::test]

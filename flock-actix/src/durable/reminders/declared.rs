@@ -130,12 +130,11 @@ impl Schedule {
         Ok(Self { declared, name, cron: Cron::unchecked(declared.expression, declared.zone) })
     }
 
-    /// Whether this is the method's reminder from any build. One that the bird has set itself counts if it
-    /// has the method's name, so that a schedule can move from `hatch` to the attribute.
+    /// Whether this is the method's reminder from any build, or one that passes to the method.
     fn continues(&self, reminder: &StoredReminder) -> bool {
         match reminder.declared_by() {
             Some(wire_name) => self.declared.wire_names.contains(&wire_name),
-            None => reminder.cron.is_some() && reminder.name == self.name,
+            None => reminder.passes_to(self.declared.method),
         }
     }
 

@@ -133,6 +133,12 @@ impl StoredReminder {
         self.value.as_ref()?.message.strip_prefix(DECLARED)
     }
 
+    /// Whether the bird has set this schedule itself, under the name of a method that now declares one. The
+    /// method then continues it, so that a schedule can move from `hatch` to the attribute.
+    pub(crate) fn passes_to(&self, method: &str) -> bool {
+        self.declared_by().is_none() && self.cron.is_some() && self.name.as_str() == method
+    }
+
     /// The error says why this nest can't follow the schedule.
     pub(crate) fn of_cron(
         name: BirdName,
