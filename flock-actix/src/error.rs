@@ -44,6 +44,15 @@ use crate::store::StoreError;
 /// Every reason why a turn can't be stored contains these words.
 pub(crate) const UNDONE: &str = "the change is undone";
 
+/// The end of a text for operators. The live page finds these words, and gives the error a line of its own.
+pub(crate) struct LastError<E>(pub(crate) E);
+
+impl<E: std::fmt::Display> std::fmt::Display for LastError<E> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Last error: {}", self.0)
+    }
+}
+
 /// A turn that can't be stored has no error of its own on the wire, and its reason needs no introduction.
 fn what_is_not_encodable(why: &str) -> &'static str {
     if why.contains(UNDONE) { "" } else { "the message or its answer can't be encoded: " }

@@ -14,7 +14,7 @@ use crate::durable::format::record::State;
 use crate::durable::logs::handle::read_item;
 use crate::durable::logs::stored::position_of;
 use crate::durable::state::stored_map;
-use crate::error::amounts::Size;
+use crate::error::amounts::check_size;
 
 /// The name of a field's map or log, and what the field keeps in the store.
 pub type StoredField = (Option<&'static str>, Option<StoredPart>);
@@ -135,13 +135,8 @@ pub(crate) fn read_state<T: Serialize + DeserializeOwned + 'static>(
     let encoded = codec::encode_versioned("the upgraded state", Format::Extended, &state);
     let encoded = encoded.map_err(Error::msg)?;
     let value = encoded.slice_ref(codec::split_version(&encoded).1);
-    let size = value.len();
-    ensure!(
-        size <= limit,
-        "the upgraded state has {}, more than the limit of {}; raise `snapshot_bytes`",
-        Size(size),
-        Size(limit)
-    );
+    check_size("the upgraded state", value.len(), limit)
+        .map_err(|why| Error::msg(format!("{why}; raise `snapshot_bytes`")))?;
     Ok((Rollback::of(&state, (stored, &bytes), version), Some(State { version, value })))
 }
 

@@ -20,7 +20,7 @@ use crate::codec::write::parts::{
     BIN, Kind, Parts, write_head, write_len, write_number, write_text,
 };
 use crate::error::CallError;
-use crate::error::amounts::Size;
+use crate::error::amounts::Excess;
 use crate::older;
 use crate::runtime::panics::caught;
 
@@ -109,11 +109,7 @@ pub(super) fn write_value<T: Serialize>(
 fn why_not_written<T>(written: Result<Result<Notes, Error>, String>, length: usize) -> String {
     of_type::<T>(&match written {
         Ok(Ok(_)) => {
-            format!(
-                "it has {} when encoded, more than the limit of {}",
-                Size(length),
-                Size(MAX_PAYLOAD)
-            )
+            format!("when encoded, it has {}", Excess { size: length, limit: MAX_PAYLOAD })
         }
         Ok(Err(error)) => error.to_string(),
         Err(panic) => panic,

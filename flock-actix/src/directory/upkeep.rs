@@ -2,6 +2,7 @@
 
 use flock_proto::Shown;
 
+use crate::error::LastError;
 use crate::store::StoreError;
 
 #[derive(Debug, Default)]
@@ -23,7 +24,11 @@ impl Upkeep {
     pub(super) fn on_renewal(&mut self, error: Option<&StoreError>) {
         self.is_away = error.is_some_and(StoreError::may_pass);
         self.renewal.set(error.filter(|_| !self.is_away).map(|error| {
-            format!("this nest can't renew its row, so new nests may not find it. Check its rights in the database. Last error: {error}")
+            format!(
+                "this nest can't renew its row, so new nests may not find it. Check its rights in \
+                 the database. {}",
+                LastError(error)
+            )
         }));
     }
 
@@ -32,7 +37,11 @@ impl Upkeep {
         let error = error.filter(|_| !self.is_away);
         let is_repeated = std::mem::replace(&mut self.has_expiry_failed, error.is_some());
         self.expiry.set(error.filter(|error| is_repeated || !error.may_pass()).map(|error| {
-            format!("expiry fails, so old receipts and deletion markers pile up. Check the nest's rights and the database's time limits. Last error: {error}")
+            format!(
+                "expiry fails, so old receipts and deletion markers pile up. Check the nest's \
+                 rights and the database's time limits. {}",
+                LastError(error)
+            )
         }));
     }
 

@@ -24,6 +24,23 @@ impl fmt::Display for Size {
     }
 }
 
+/// A size and the limit that it exceeds, such as "64.4 MiB, more than the limit of 64 MiB".
+pub(crate) struct Excess {
+    pub(crate) size: usize,
+    pub(crate) limit: usize,
+}
+
+impl fmt::Display for Excess {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}, more than the limit of {}", Size(self.size), Size(self.limit))
+    }
+}
+
+/// Fails if `size` exceeds `limit`. The error is a sentence that begins with `what`.
+pub(crate) fn check_size(what: &str, size: usize, limit: usize) -> Result<(), String> {
+    if size <= limit { Ok(()) } else { Err(format!("{what} has {}", Excess { size, limit })) }
+}
+
 /// A number with a noun whose plural ends in "s", such as "1 bird" or "8 birds".
 pub(crate) struct Count<N>(pub(crate) N, pub(crate) &'static str);
 

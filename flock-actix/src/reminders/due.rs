@@ -14,7 +14,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::codec::{self, Format};
 use crate::delivery::species::Species;
 use crate::error::RequestError;
-use crate::error::amounts::Size;
+use crate::error::amounts::check_size;
 
 /// The message that a bird receives when a reminder with a value of type `T` is due. Write a
 /// [method](macro@crate::species) that takes it, or list its `Handler` in [`bird!`](crate::bird!).
@@ -101,12 +101,9 @@ pub(crate) fn encode_value<T: Serialize + DeserializeOwned + 'static>(
     let message = message.ok_or(RequestError::NoReminderHandler)?;
     codec::refuse_versions(value).map_err(RequestError::BadReminderValue)?;
     let value = codec::encode_args(species.name, Format::Extended, value);
-    match value.map_err(RequestError::BadReminderValue)? {
-        value if value.len() <= MAX_REMINDER_VALUE => Ok((message, value)),
-        value => Err(RequestError::BadReminderValue(format!(
-            "it has {}, more than the limit of {}; keep it in the bird's state",
-            Size(value.len()),
-            Size(MAX_REMINDER_VALUE)
-        ))),
-    }
+    let value = value.map_err(RequestError::BadReminderValue)?;
+    check_size("it", value.len(), MAX_REMINDER_VALUE).map_err(|why| {
+        RequestError::BadReminderValue(format!("{why}; keep it in the bird's state"))
+    })?;
+    Ok((message, value))
 }

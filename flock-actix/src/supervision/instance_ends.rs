@@ -15,7 +15,7 @@ use crate::delivery::ending::Ending;
 use crate::delivery::orders::InstanceEnd;
 use crate::delivery::species::Restart;
 use crate::durable::life::stored_bird::StoredBird;
-use crate::error::amounts::Size;
+use crate::error::amounts::Excess;
 use crate::feeds::Feeds;
 use crate::supervision::bird_task::Restarter;
 use crate::supervision::drain::Drain;
@@ -235,16 +235,10 @@ impl Restarter {
     /// Returns the snapshot, if it was taken and isn't larger than the limit. Otherwise reports
     /// that the bird's state is lost.
     fn check_size(&self, state: Result<Bytes, String>) -> Option<Bytes> {
-        let most = self.plane().settings.snapshot_bytes;
+        let limit = self.plane().settings.snapshot_bytes;
         let why = match state {
-            Ok(state) if state.len() <= most => return Some(state),
-            Ok(state) => {
-                format!(
-                    "its snapshot has {}, more than the limit of {}",
-                    Size(state.len()),
-                    Size(most)
-                )
-            }
+            Ok(state) if state.len() <= limit => return Some(state),
+            Ok(state) => format!("its snapshot has {}", Excess { size: state.len(), limit }),
             Err(why) => why,
         };
         self.plane().nest.event(Event::StateLost { bird: self.name().clone(), why });

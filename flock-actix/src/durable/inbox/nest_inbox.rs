@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::error::LastError;
 use crate::runtime::lock;
 use crate::store::StoreError;
 
@@ -42,7 +43,9 @@ impl NestInbox {
         let Survey { rows, problem, .. } = self.survey();
         let unreadable =
             lock(&self.unreadable).clone().filter(|(since, _)| since.elapsed() >= UNREADABLE_AFTER);
-        unreadable.map(|(_, why)| (rows, format!("It can't be read. Check its table and the nest's rights on it. Last error: {why}"))).or(problem)
+        let Some((_, why)) = unreadable else { return problem };
+        let advice = "It can't be read. Check its table and the nest's rights on it.";
+        Some((rows, format!("{advice} {}", LastError(why))))
     }
 
     pub(super) fn note_reading(&self, error: Option<&StoreError>) {

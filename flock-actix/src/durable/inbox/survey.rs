@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::durable::inbox::nest_inbox::Survey;
 use crate::durable::storage::Storage;
+use crate::error::LastError;
 use crate::runtime::lock;
 use crate::store::StoreError;
 use crate::store::inbox::{InboxRow, InboxStore};
@@ -76,8 +77,10 @@ fn describe(row: &InboxRow) -> Option<String> {
         row.failure().filter(|it| it.retry_at.is_none() || it.failures >= LASTING_FAILURES)?;
     Some(format!(
         "The call {} to {} fails. List the rows with `flockctl failing`, remove the cause, and retry or \
-         drop them. Last error: {}",
-        row.method, row.bird, failure.error
+         drop them. {}",
+        row.method,
+        row.bird,
+        LastError(&failure.error)
     ))
 }
 

@@ -14,7 +14,7 @@ use crate::durable::format::wake_at::{Queue, WakeAt};
 use crate::durable::jobs::cuts::Cuts;
 use crate::durable::jobs::policy::JobPolicy;
 use crate::durable::retry::Remedy;
-use crate::error::amounts::Size;
+use crate::error::amounts::check_size;
 use crate::store::Status;
 
 /// How many jobs a bird can have.
@@ -163,12 +163,9 @@ pub(super) fn encode<T: Serialize + DeserializeOwned>(
     limit: usize,
 ) -> Result<Bytes, String> {
     codec::refuse_versions(value)?;
-    match codec::encode_args("a job", Format::Extended, value)? {
-        bytes if bytes.len() <= limit => Ok(bytes),
-        bytes => {
-            Err(format!("it has {}, more than the limit of {}", Size(bytes.len()), Size(limit)))
-        }
-    }
+    let bytes = codec::encode_args("a job", Format::Extended, value)?;
+    check_size("it", bytes.len(), limit)?;
+    Ok(bytes)
 }
 
 impl StoredJob {

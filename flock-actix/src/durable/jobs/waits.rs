@@ -31,7 +31,9 @@ impl LongWait {
         let waited = Some(now.saturating_sub(since)).filter(|it| *it >= LONG_WAIT)?;
         let reason = match job.waits_for_move {
             true => {
-                "its bird to move to another nest, which waits for the attempts that run. Let them finish, or end them with `flockctl restart NAME --job JOB`".into()
+                "its bird to move to another nest, which waits for the attempts that run. Let them \
+                 finish, or end them with `flockctl restart NAME --job JOB`"
+                    .into()
             }
             false => format!(
                 "a slot. If the provider can take more, raise `at_once` or the limits in the policy of {}",

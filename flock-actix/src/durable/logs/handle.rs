@@ -20,7 +20,7 @@ use crate::durable::format::key_space::KeySpace;
 use crate::durable::logs::participant::{LogId, LogPart};
 use crate::durable::state::stored_map::StoredMap;
 use crate::durable::turns::Turns;
-use crate::error::amounts::Size;
+use crate::error::amounts::check_size;
 use crate::store::Capabilities;
 
 /// How much of a map one call of [`StoredLog::move_from`] takes.
@@ -153,12 +153,8 @@ impl<T: Serialize + DeserializeOwned + 'static> StoredLog<T> {
 
     fn encode(&self, item: &T) -> Result<Bytes, String> {
         let encoded = way_back::encode("an item", Format::Extended, item)?;
-        match (encoded.len(), self.max_item) {
-            (length, limit) if length <= limit => Ok(encoded),
-            (length, limit) => {
-                Err(format!("an item has {}, more than the limit of {}", Size(length), Size(limit)))
-            }
-        }
+        check_size("an item", encoded.len(), self.max_item)?;
+        Ok(encoded)
     }
 }
 

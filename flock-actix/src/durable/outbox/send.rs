@@ -12,7 +12,7 @@ use crate::durable::outbox::stored::{MAX_MESSAGE, OutboxMessage};
 use crate::durable::outbox::undelivered::Undelivered;
 use crate::durable::state::stored::Stored;
 use crate::error::OutboxError;
-use crate::error::amounts::Size;
+use crate::error::amounts::check_size;
 
 /// The result of a message that an outbox can take.
 #[diagnostic::on_unimplemented(
@@ -105,14 +105,7 @@ impl<T> Stored<T> {
         codec::refuse_versions(message).map_err(OutboxError::NotEncodable)?;
         let body = codec::encode_args(B::NAME, Format::Extended, message);
         let body = body.map_err(OutboxError::NotEncodable)?;
-        if body.len() > MAX_MESSAGE {
-            let why = format!(
-                "it has {}, more than the limit of {}",
-                Size(body.len()),
-                Size(MAX_MESSAGE)
-            );
-            return Err(OutboxError::NotEncodable(why));
-        }
+        check_size("it", body.len(), MAX_MESSAGE).map_err(OutboxError::NotEncodable)?;
         let message = OutboxMessage {
             number: 0,
             species: B::SPECIES.into(),

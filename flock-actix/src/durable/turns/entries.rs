@@ -17,7 +17,7 @@ use crate::durable::turns::participant::Unsealed;
 use crate::durable::turns::state::Decode;
 use crate::error::CallError;
 use crate::error::UNDONE;
-use crate::error::amounts::Size;
+use crate::error::amounts::check_size;
 use crate::store::Changes;
 
 const MAX_KEY: usize = 512;
@@ -216,10 +216,5 @@ pub(crate) fn encode_key<K: Serialize + DeserializeOwned>(key: &K) -> Result<Byt
 }
 
 fn within(limit: usize, bytes: Bytes, what: &str) -> Result<Bytes, String> {
-    match bytes.len() {
-        length if length <= limit => Ok(bytes),
-        length => {
-            Err(format!("{what} has {}, more than the limit of {}", Size(length), Size(limit)))
-        }
-    }
+    check_size(what, bytes.len(), limit).map(|()| bytes)
 }

@@ -18,6 +18,7 @@ use crate::durable::views::kept::Trouble;
 use crate::durable::views::recompute::Recompute;
 use crate::durable::views::throttle::Throttle;
 use crate::durable::views::{left_out, sample};
+use crate::error::LastError;
 use crate::error::amounts::Count;
 use crate::runtime::watched::Watched;
 use crate::store::views::{
@@ -95,7 +96,11 @@ impl Fill {
             let error = self.pass().await.err();
             self.failures = error.as_ref().map_or(0, |_| self.failures.saturating_add(1));
             let lasting = error.filter(|_| self.failures >= FAILURES_TO_REPORT);
-            self.report(Trouble::FillFails, lasting.map(|it| format!("it can't be filled. Remove the error's cause, and the fill goes on. Last error: {it}")));
+            let advice = "it can't be filled. Remove the error's cause, and the fill goes on.";
+            self.report(
+                Trouble::FillFails,
+                lasting.map(|it| format!("{advice} {}", LastError(it))),
+            );
             sleep(LOOK_EVERY).await;
         }
     }
@@ -369,8 +374,9 @@ impl Fill {
         let why = progress.first_failure.map(|(bird, why)| {
             format!(
                 "it can't take in {}, such as {bird}. Mend its function, or change or delete these \
-                 birds. Last error: {why}",
-                Count(progress.failing, "bird")
+                 birds. {}",
+                Count(progress.failing, "bird"),
+                LastError(why)
             )
         });
         self.has_failing_birds = why.is_some();

@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
 use crate::codec::{self, Format};
 use crate::durable::views::field::Json;
 use crate::durable::views::kept::{Digest, Input};
-use crate::error::amounts::Size;
+use crate::error::amounts::check_size;
 use crate::store::views::{Column, StoredRow};
 
 const MAX_KEY: usize = 1 << 10;
@@ -127,11 +127,4 @@ fn json(row: &impl ViewRow, keys: &[String]) -> Result<String, String> {
     }
     json.push(b'}');
     String::from_utf8(json).map_err(|why| why.to_string())
-}
-
-fn check_size(what: &str, bytes: usize, limit: usize) -> Result<(), String> {
-    match bytes <= limit {
-        true => Ok(()),
-        false => Err(format!("{what} has {}, more than the limit of {}", Size(bytes), Size(limit))),
-    }
 }

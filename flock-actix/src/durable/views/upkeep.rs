@@ -18,9 +18,12 @@ use crate::durable::views::fill::{Fill, Situation};
 use crate::durable::views::kept::Trouble;
 use crate::durable::views::recompute::{Recompute, views_of};
 use crate::durable::views::throttle::Throttle;
+use crate::error::LastError;
 use crate::runtime::watched::Watched;
 use crate::store::views::{Declaration, LEASE, ListedView, ViewId, ViewStore};
 use crate::store::{Store, StoreError};
+
+const TRIES_AGAIN: &str = "Remove the error's cause, and the nest tries again.";
 
 const HAS_RIVAL: &str = "nests run two versions of it, so its queries fail while birds change. Finish the deploy, \
                          or take it back. With `continues`, both builds could share the rows";
@@ -159,7 +162,7 @@ impl Upkeep {
         if error.is_some() && listed.is_none() {
             self.add_at.insert(own.id, Instant::now() + DECLARE_AGAIN_AFTER);
         }
-        let why = error.map(|it| format!("it can't be declared. Remove the error's cause, and the nest tries again. Last error: {it}"));
+        let why = error.map(|it| format!("it can't be declared. {TRIES_AGAIN} {}", LastError(it)));
         self.storage.views.report(own.name, Trouble::NotDeclared, why);
     }
 
@@ -200,7 +203,8 @@ impl Upkeep {
             let error = views.show(flock, declaration).await.err();
             duty.has_shown = error.is_none();
             duty.show_at = Instant::now() + SHOW_AGAIN_AFTER;
-            let why = error.map(|it| format!("SQL doesn't have it yet. Remove the error's cause, and the nest tries again. Last error: {it}"));
+            let why =
+                error.map(|it| format!("SQL doesn't have it yet. {TRIES_AGAIN} {}", LastError(it)));
             storage.views.report(declaration.name, Trouble::NotInSql, why);
         }
         Ok(())

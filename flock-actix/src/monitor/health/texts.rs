@@ -8,18 +8,10 @@ use flock_proto::{Event, NestName, Shown};
 use crate::delivery::dropped_fields::describe_drop;
 use crate::durable::flags::summary::Group;
 use crate::durable::strays::{Cause, Strays};
+use crate::error::LastError;
 use crate::error::amounts::Count;
 use crate::memory::describe_excess;
 use crate::monitor::health::Problem;
-
-/// The end of a text. The live page finds these words, and gives the error a line of its own.
-struct LastError<'a>(&'a str);
-
-impl fmt::Display for LastError<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Last error: {}", Shown(self.0))
-    }
-}
 
 fn names(nests: &[NestName]) -> String {
     Shown(&nests.iter().map(NestName::as_str).collect::<Vec<_>>().join(", ")).to_string()
@@ -90,7 +82,7 @@ impl fmt::Display for Problem {
                  fail until you remove the cause. After a rollback, deploy the newer build again. {}",
                 Count(*birds, "bird"),
                 Shown(last.as_str()),
-                LastError(reason)
+                LastError(Shown(reason))
             ),
             Self::FieldDropped { species, field, last } => {
                 f.write_str(&describe_drop(species, field, last))
@@ -105,7 +97,7 @@ impl fmt::Display for Problem {
                 f,
                 "the store fails, so calls to durable birds wait or fail. Check the database and the \
                  way to it. The nest needs no restart. {}",
-                LastError(why)
+                LastError(Shown(why))
             ),
             Self::StoreLost { species } => write!(
                 f,
@@ -123,7 +115,7 @@ impl fmt::Display for Problem {
                  locks their rows, or remove the error's cause. {}",
                 Count(*birds, "bird"),
                 Shown(first.as_str()),
-                LastError(why)
+                LastError(Shown(why))
             ),
             Self::OverBudget { used, budget } => f.write_str(&describe_excess(*used, *budget)),
             Self::StoreWentBack => write!(
@@ -142,7 +134,7 @@ impl fmt::Display for Problem {
                     Count(*messages, "message"),
                     Shown(from.as_str()),
                     Shown(to.as_str()),
-                    LastError(why)
+                    LastError(Shown(why))
                 )
             }
             Self::WorkFails { species, birds, work, error, .. } => write!(
@@ -151,7 +143,7 @@ impl fmt::Display for Problem {
                  `flockctl failing`, remove the cause, and run `flockctl retry --all`. {}",
                 Count(*birds, "bird"),
                 Shown(work),
-                LastError(error)
+                LastError(Shown(error))
             ),
             Self::InboxFails { rows, why } => {
                 write!(f, "the inbox can't deliver {}. {}", Count(*rows, "row"), Shown(why))

@@ -16,7 +16,7 @@ use crate::durable::jobs::progress::channel::{Channel, Item};
 use crate::durable::jobs::stored::{Stage, StoredJob};
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
-use crate::error::amounts::Size;
+use crate::error::amounts::Excess;
 use crate::in_flight::InFlight;
 use crate::runtime::bugs::{Bug, planted};
 
@@ -82,11 +82,8 @@ impl Delivery<'_> {
         };
         let bytes = value.len() + turns.parts().jobs.all().list.iter().map(length).sum::<usize>();
         if bytes > limit {
-            let why = format!(
-                "the bird's checkpoints would have {}, more than the limit of {}",
-                Size(bytes),
-                Size(limit)
-            );
+            let why =
+                format!("the bird's checkpoints would have {}", Excess { size: bytes, limit });
             return drop(stored.send(Err(why)));
         }
         let since = turns.version();
