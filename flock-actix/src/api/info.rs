@@ -92,7 +92,8 @@ pub struct Counters {
     pub lost_casts: u64,
     /// Answers that couldn't be sent to other nests, because a buffer was full or no link was open.
     /// The callers get [`CallError::Overloaded`](crate::CallError::Overloaded) or
-    /// [`CallError::OutcomeUnknown`](crate::CallError::OutcomeUnknown) instead.
+    /// [`CallError::OutcomeUnknown`](crate::CallError::OutcomeUnknown) instead. Answers to nests that
+    /// are no longer members don't count.
     pub lost_answers: u64,
     /// Calls made on this nest that are still waiting for an answer. While this nest
     /// [follows](crate::BirdRef::follow) birds of another nest, one call waits for their events.

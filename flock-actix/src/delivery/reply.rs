@@ -189,7 +189,10 @@ impl DataPlane {
 
     #[cold]
     fn lose_answer(&self, back: Option<&Arc<dyn DataLink>>, head: ReplyHead, why: LinkError) {
-        self.losses.count_lost_answer();
+        // Nobody misses the answer to a nest that has gone, such as one that a bird kept back for `until_some`.
+        if why == LinkError::Full || self.members.load().member(head.dest).is_some() {
+            self.losses.count_lost_answer();
+        }
         let error = match why {
             LinkError::Full => CallError::Overloaded,
             LinkError::Closed => CallError::OutcomeUnknown,

@@ -273,6 +273,19 @@ async fn a_waiter_is_answered_with_the_change_does_not_poll_and_holds_up_no_leav
 }
 
 #[simulated::test]
+async fn the_answer_to_a_waiter_whose_nest_has_left_does_not_count_as_lost() {
+    let (bench, chat) = remote_chat().await;
+    assert_eq!(chat.outcome().until_some().deadline(SECOND).await, Err(CallError::TimedOut));
+    bench.nest(0).leave().await.unwrap();
+    let home = bench.nest(1);
+    eventually(async || home.nests().await.len() == 1).await;
+    let chat = home.bird::<Chat>(chat.name().as_str()).unwrap();
+    chat.overwrite().await.unwrap();
+    assert_eq!(outcome(&chat).await, "overwritten");
+    assert_eq!(home.counters().await.lost_answers, 0);
+}
+
+#[simulated::test]
 async fn a_method_that_writes_is_refused_and_undone() {
     let (_bench, chat) = remote_chat().await;
     let error = chat.overwrite().until_some().await.unwrap_err();
