@@ -10,8 +10,8 @@ use crate::codec::{self, Format};
 use crate::durable::outbox::stored::EncodedUndelivered;
 
 /// The message that a bird receives if a message `M` in its [outbox](crate::Stored::send) can't be
-/// delivered. Write a [method](macro@crate::species) that takes it, or list its `Handler` in
-/// [`bird!`](crate::bird!).
+/// delivered, or if the receiver's method fails. Write a [method](macro@crate::species) that takes it,
+/// or list its `Handler` in [`bird!`](crate::bird!).
 ///
 /// It arrives as a [reminder](crate::Stored::remind) does, so the changes of its handler take effect
 /// once.
