@@ -1,5 +1,6 @@
 //! The PostgreSQL store: settings that it refuses or overrides, and what it costs the server.
 
+use flock_actix::store::NestRow;
 use flock_actix::store::StoreErrorKind::{Misconfigured, Unavailable};
 use harness::Postgres;
 use tokio::task::JoinSet;
@@ -155,9 +156,13 @@ async fn no_operation_reads_much_of_a_large_table() {
     use_a_large_store(&store).await;
     store.open().await.unwrap();
 
-    // A session reports its counters when it ends.
+    // A session reports its counters when it ends. Before version 15, they show up to 500 ms later,
+    // and so does the reset. This last insert tells when they have.
+    store.announce(FLOCK, &NestRow { id: 1, name: "last".into(), address: None }).await.unwrap();
     drop(store);
     until("the connections are closed", async || sessions(&server, "true") == 0).await;
+    let inserts = "SELECT n_tup_ins FROM pg_stat_user_tables WHERE relname = 'flock_nests'";
+    until("the last insert is counted", async || server.query(inserts).unwrap() == "1").await;
     let read: u64 = server.query(READ).unwrap().parse().unwrap();
     assert!((60..1000).contains(&read), "{read} rows");
 }
