@@ -31,8 +31,14 @@ impl Birds {
         let is_idle = cause == Some(Cause::Idle);
         // `ended` is the bird that this change has ended for good, if any. An idle bird hasn't
         // ended for good. If the cause is unknown, assume that the bird was stopped, unless there
-        // is a name conflict.
-        let ended = before.filter(|_| !is_idle && (cause.is_some() || conflict.is_none()));
+        // is a name conflict. Other nests may have settled that already. An instance that still
+        // runs here then ends as the loser, and its reminders must follow its state to the winner.
+        let runs_here = |birth| {
+            let bird = self.instances.bird(&name);
+            bird.is_some_and(|it| it.birth == birth && it.is_alive() && !it.ends_here)
+        };
+        let has_lost = |birth| cause.is_none() && (conflict.is_some() || runs_here(birth));
+        let ended = before.filter(|(birth, _)| !is_idle && !has_lost(*birth));
         if let Some(at) = stopped_at {
             self.demand.note_stopped(io.now(), &io.config, &name, at);
         }
