@@ -189,7 +189,8 @@ impl DataPlane {
 
     #[cold]
     fn lose_answer(&self, back: Option<&Arc<dyn DataLink>>, head: ReplyHead, why: LinkError) {
-        // Nobody misses the answer to a nest that has gone, such as one that a bird kept back for `until_some`.
+        // An answer doesn't count as lost if its caller's nest is no longer a member. That is normal
+        // in a deploy, because a bird delays its answers to `until_some` until it changes.
         if why == LinkError::Full || self.members.load().member(head.dest).is_some() {
             self.losses.count_lost_answer();
         }

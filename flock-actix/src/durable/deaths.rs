@@ -78,7 +78,7 @@ impl Deaths {
         least + least / 2048 * random.cast_signed()
     }
 
-    /// When the pause of a mark that is made now ends. A system clock that is ahead doesn't prolong it.
+    /// When work that is marked now may run again. A system clock that is ahead doesn't delay that.
     pub(crate) fn end_of_pause(&self, deaths: u32) -> i64 {
         self.clocks.earliest_time().saturating_add(self.pause(deaths))
     }

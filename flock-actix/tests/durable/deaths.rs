@@ -238,7 +238,7 @@ async fn a_deadly_reminder_pauses_also_if_each_hatch_sets_it_anew() {
     assert!((3..=8).contains(&deaths), "{deaths} deaths in the first minute");
 }
 
-/// The work in one place is marked by a clock that has jumped in another.
+/// The work in `place` kills its nest, after the clock has jumped an hour ahead in `jump`.
 async fn is_tried_again_soon(place: Place, jump: Place) {
     let mut site = Site::new(place).await;
     site.bench.diary.note(format!("the clock jumps in {jump:?}"));

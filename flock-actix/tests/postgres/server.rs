@@ -157,7 +157,7 @@ async fn no_operation_reads_much_of_a_large_table() {
     store.open().await.unwrap();
 
     // A session reports its counters when it ends. Before version 15, they show up to 500 ms later,
-    // and so does the reset. This last insert tells when they have.
+    // and so does the reset. Once this last insert is counted, the counters are current.
     store.announce(FLOCK, &NestRow { id: 1, name: "last".into(), address: None }).await.unwrap();
     drop(store);
     until("the connections are closed", async || sessions(&server, "true") == 0).await;

@@ -31,8 +31,8 @@ impl Birds {
         let is_idle = cause == Some(Cause::Idle);
         // `ended` is the bird that this change has ended for good, if any. An idle bird hasn't
         // ended for good. If the cause is unknown, assume that the bird was stopped, unless there
-        // is a name conflict. Other nests may have settled that already. An instance that still
-        // runs here then ends as the loser, and its reminders must follow its state to the winner.
+        // is a name conflict. Also assume a conflict if the bird still runs here, because other
+        // nests may have resolved one. The winner then inherits the bird's reminders.
         let runs_here = |birth| {
             let bird = self.instances.bird(&name);
             bird.is_some_and(|it| it.birth == birth && it.is_alive() && !it.ends_here)
