@@ -15,7 +15,7 @@ use crate::delivery::ending::Ending;
 use crate::delivery::orders::InstanceEnd;
 use crate::delivery::species::Restart;
 use crate::durable::life::stored_bird::StoredBird;
-use crate::error::amounts::Excess;
+use crate::error::amounts::check_size;
 use crate::feeds::Feeds;
 use crate::supervision::bird_task::Restarter;
 use crate::supervision::drain::Drain;
@@ -175,7 +175,7 @@ impl Restarter {
         if let Some(Fault::Panic(reason)) = fault {
             self.record_crash(reason);
         }
-        let state = state.and_then(|state| self.check_size(state));
+        let state = state.and_then(|state| self.usable_snapshot(state));
         match end {
             InstanceEnd::Stopped(why, _) => InstanceEnd::Stopped(why, state),
             InstanceEnd::Departed(why, _) => InstanceEnd::Departed(why, state),
@@ -234,11 +234,11 @@ impl Restarter {
 
     /// Returns the snapshot, if it was taken and isn't larger than the limit. Otherwise reports
     /// that the bird's state is lost.
-    fn check_size(&self, state: Result<Bytes, String>) -> Option<Bytes> {
+    fn usable_snapshot(&self, state: Result<Bytes, String>) -> Option<Bytes> {
         let limit = self.plane().settings.snapshot_bytes;
-        let why = match state {
-            Ok(state) if state.len() <= limit => return Some(state),
-            Ok(state) => format!("its snapshot has {}", Excess { size: state.len(), limit }),
+        let checked = state.and_then(|it| check_size("its snapshot", it.len(), limit).map(|()| it));
+        let why = match checked {
+            Ok(state) => return Some(state),
             Err(why) => why,
         };
         self.plane().nest.event(Event::StateLost { bird: self.name().clone(), why });
