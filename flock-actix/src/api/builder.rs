@@ -457,6 +457,7 @@ impl Builder {
     /// The other errors indicate an invalid setting or an operating system failure: see
     /// [`StartError`]. A failed join leaves no threads or sockets behind.
     pub async fn join(self) -> Result<Flock, StartError> {
+        self.warn_of_unused_variables();
         let span = spans::join(&self.flock, self.chosen.nest.as_deref());
         let joined = self.start(true).instrument(span.clone()).await;
         spans::finish(&span, joined.is_err().then_some("failed"));
@@ -468,6 +469,7 @@ impl Builder {
     /// # Errors
     /// A setting is wrong, or the operating system can't start a thread: see [`StartError`].
     pub async fn local(mut self) -> Result<Flock, StartError> {
+        self.warn_of_unused_variables();
         self.chosen.seeds = None;
         self.chosen.form_after = Some(Duration::ZERO);
         self.start(false).await

@@ -24,7 +24,7 @@ pub(super) enum Input {
 }
 
 /// A value as it is shown. Reading it gives the same value again, unless it is a secret.
-#[derive(Serialize)]
+#[derive(PartialEq, Serialize)]
 #[serde(untagged)]
 pub(super) enum Output {
     Text(String),

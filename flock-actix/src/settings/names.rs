@@ -7,7 +7,7 @@ use crate::settings::field::{Field, Input};
 use crate::settings::{FEATURES, FIELDS, Settings, secrets, text};
 
 /// With this ending, the name of a secret stands for the path of a file that holds the secret.
-const FILE: &str = "_file";
+pub(super) const FILE: &str = "_file";
 
 /// What users may write who know the builder's methods, or other programs.
 const SYNONYMS: [(&str, &str); 11] = [

@@ -16,8 +16,8 @@ const PREFIX: &str = "FLOCK_";
 const CLIENT_URL: &str = "FLOCK_URL";
 
 impl Settings {
-    /// Reads the variables of this process whose names begin with `FLOCK_`. Nothing else in Flock
-    /// reads them.
+    /// Reads the variables of this process whose names begin with `FLOCK_`. They take effect only
+    /// through [`Builder::settings`](crate::Builder::settings). A nest warns of each that it doesn't use.
     ///
     /// A variable that is unknown, and isn't similar to a known one, is logged as a warning. The
     /// variables that Kubernetes sets for a service called `flock` or `flock-…` are skipped.
@@ -66,7 +66,7 @@ fn read(variables: BTreeMap<String, OsString>) -> Result<Settings, SettingsError
     if faults.is_empty() { Ok(reader.settings) } else { Err(SettingsError { faults }) }
 }
 
-fn variable(setting: &str) -> String {
+pub(super) fn variable(setting: &str) -> String {
     format!("{PREFIX}{}", setting.to_ascii_uppercase())
 }
 

@@ -64,6 +64,19 @@ impl StoreSource {
         }
     }
 
+    /// Whether the two are written differently. A [`Store`] never differs, because it may have been
+    /// made from any URL.
+    pub(crate) fn differs_from(&self, other: &Self) -> bool {
+        match (&self.0, &other.0) {
+            (Source::Url(one, _), Source::Url(other, _)) => unwrapped(one) != unwrapped(other),
+            (Source::Store(_), _) | (_, Source::Store(_)) => false,
+            #[cfg(feature = "sqlite-system")]
+            (Source::SqliteFile(one), Source::SqliteFile(other)) => one != other,
+            #[cfg(feature = "sqlite-system")]
+            _ => true,
+        }
+    }
+
     /// Returns the store, without connecting to it.
     ///
     /// # Errors

@@ -10,7 +10,10 @@ mod flockctl;
 #[allow(dead_code, reason = "the tests of views use the rest")]
 #[path = "../views/shop.rs"]
 mod orders;
+#[path = "../common/own_process.rs"]
+mod own_process;
 mod settings;
+mod unused_variables;
 #[allow(dead_code, reason = "the tests of logs use the rest")]
 #[path = "../views/wallets.rs"]
 mod wallets;

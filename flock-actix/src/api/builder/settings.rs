@@ -57,6 +57,15 @@ impl Builder {
         self
     }
 
+    pub(super) fn warn_of_unused_variables(&self) {
+        // A test should ignore the variables of a developer's shell.
+        #[cfg(feature = "testing")]
+        if self.settings.system_clock.test.is_some() {
+            return;
+        }
+        self.chosen.warn_of_unused_variables();
+    }
+
     /// Gives the core and the data plane the chosen values, and fills in their defaults for the
     /// others. Afterwards `self.chosen` describes the nest.
     pub(super) fn apply_settings(&mut self) {
