@@ -209,6 +209,13 @@ impl NestId {
     pub(crate) fn draw(rng: &mut Rng, now: Time) -> Self {
         Self((now.as_micros() / 1000) << Self::RANDOM_BITS | rng.below(1 << Self::RANDOM_BITS))
     }
+
+    /// Like [`Self::draw`], but the result is greater than `above`, even if that came from a clock
+    /// that is ahead. Every nest that joins then draws above the same ID, so all random bits are needed.
+    pub(crate) fn draw_above(rng: &mut Rng, now: Time, above: Self) -> Self {
+        let drawn = Self::draw(rng, now);
+        drawn.max(Self(above.0.saturating_add(1 + rng.below(1 << Self::RANDOM_BITS))))
+    }
 }
 
 number! {
@@ -289,6 +296,15 @@ mod tests {
         assert_eq!(BirdName::new("a\nb"), Err(NameError::Control('\n')));
         assert!(BirdName::new(&"x".repeat(255)).is_ok());
         assert!(BirdName::new("ein Rotkehlchen 🐦").is_ok());
+    }
+
+    #[test]
+    fn nests_that_draw_above_the_same_id_from_the_future_get_different_ids() {
+        let above = NestId(1 << 62);
+        let draw = |seed| NestId::draw_above(&mut Rng::new(seed), Time::default(), above);
+        let ids: std::collections::BTreeSet<_> = (0..300).map(draw).collect();
+        assert_eq!(ids.len(), 300);
+        assert!(ids.iter().all(|id| *id > above));
     }
 
     #[test]

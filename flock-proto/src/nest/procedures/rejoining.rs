@@ -73,8 +73,7 @@ impl Nest {
     /// Generates a nest ID greater than `above`.
     fn draw_above(&mut self, above: NestId) -> NestId {
         let now = self.io.wall_time();
-        let drawn = NestId::draw(&mut self.io.rng, now);
-        drawn.max(NestId(above.0.saturating_add(1 + self.io.rng.below(1 << 12))))
+        NestId::draw_above(&mut self.io.rng, now, above)
     }
 
     /// Clears all state that depends on the view, before this nest rejoins the flock.
