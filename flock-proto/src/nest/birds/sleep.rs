@@ -14,7 +14,7 @@ impl Birds {
         let Some(mut bird) = self.take_bird(io, &name, fence) else { return };
         io.counters.idle_ends += 1;
         self.merges.keep_after_idle(io, &name, &mut bird.lineage);
-        self.standby.repeat_forgets(io.now(), &io.config, &name);
+        self.standby.repeat_forgets(io, &name);
         if io.now() < self.demand.healed_at
             || Demand::is_cut(io.peers(), &self.registry, &self.replication)
         {

@@ -184,7 +184,7 @@ impl Birds {
         }
         self.resend_departs(io, id);
         self.standby.resend_checkpoints(io, &self.instances, id);
-        self.standby.resend_forgets(io, id);
+        self.standby.forgets.resend(io, id);
         self.report_lost(io, Some(id));
         self.requests.resend_asks(
             io,

@@ -10,7 +10,7 @@
 //! This file sends the checkpoints of birds that run here. `checkpoint_store.rs` stores those of
 //! other nests' birds.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -23,10 +23,9 @@ use crate::nest::instances::Instances;
 use crate::nest::instances::instance::InstancePhase;
 use crate::nest::io::Io;
 use crate::nest::io::peers::Peers;
+use crate::nest::snapshots::forgets::RecentForgets;
 use crate::wire::{Checkpoint, Checkpointed, Forget, Frame, InstanceKey};
-use crate::{
-    BirdName, CheckpointFailure, Config, Effect, Event, Fence, Me, NestId, NestState, Time,
-};
+use crate::{BirdName, CheckpointFailure, Effect, Event, Fence, Me, NestId, NestState, Time};
 
 /// How many birds are asked for a checkpoint at the same time. After a change of the ring, half of
 /// all birds may need a copy on another nest, and each checkpoint takes memory here until it is
@@ -49,9 +48,7 @@ pub(crate) struct Standby {
     lanes: NestMap<Lane>,
     asked: NameMap<Time>,
     to_ask: NameSet,
-    /// Instances that recently ended because they were idle, as
-    /// `(expiry time, instance, nests that stored its checkpoints)`.
-    idled: VecDeque<(Time, InstanceKey, BTreeSet<NestId>)>,
+    pub(crate) forgets: RecentForgets,
 }
 
 /// A bird here that must have a copy on another nest.
@@ -323,7 +320,9 @@ impl Standby {
             if let Some(fence) = instances.bird(&name).map(|bird| bird.fence) {
                 io.emit(Effect::Checkpointed { name: name.clone(), fence, number, by });
             }
-            io.send_to_all(outdated, &Frame::Forget(Forget { instance, number }));
+            let forget = Forget { instance, number };
+            io.send_to_all(outdated.iter().copied(), &Frame::Forget(forget.clone()));
+            self.forgets.add(io, forget, outdated);
             self.ensure_copy(io, instances, &name);
         }
         self.send_queued(io, instances, from);
@@ -356,22 +355,12 @@ impl Standby {
         self.request_queued(io, instances);
     }
 
-    /// Remembers an instance that ended because it was idle, so that its `Forget` frames can be
-    /// resent after a link breaks. These frames tell other nests to drop the instance's
-    /// checkpoints. A leftover checkpoint could later replace the newer state that the bird has
-    /// saved.
-    pub(crate) fn repeat_forgets(&mut self, now: Time, config: &Config, name: &BirdName) {
+    /// Remembers the `Forget` frames of an instance that ends because it is idle, so that they can
+    /// be resent.
+    pub(crate) fn repeat_forgets(&mut self, io: &Io, name: &BirdName) {
         if let Some(kept) = self.kept.get(name) {
-            let until = now + config.aftermath;
-            self.idled.push_back((until, kept.instance.clone(), kept.holders.clone()));
-        }
-    }
-
-    /// Repeats the `Forget` frames that nest `to` may have missed. Called when a link to it opens.
-    pub(crate) fn resend_forgets(&self, io: &mut Io, to: NestId) {
-        let idled = self.idled.iter().filter(|(.., nests)| nests.contains(&to));
-        for instance in idled.map(|(_, instance, _)| instance.clone()).collect::<Vec<_>>() {
-            io.send(to, &Frame::Forget(Forget { instance, number: u64::MAX }));
+            let forget = Forget { instance: kept.instance.clone(), number: u64::MAX };
+            self.forgets.add(io, forget, kept.holders.clone());
         }
     }
 
@@ -405,7 +394,7 @@ impl Standby {
             self.resend_checkpoints(io, instances, to);
         }
 
-        while self.idled.pop_front_if(|(until, ..)| *until <= now).is_some() {}
+        self.forgets.expire(now);
         let silent = self.asked.iter().filter(|(_, at)| **at + ASK_FOR <= now);
         for name in silent.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
             self.asked.remove(&name);
@@ -442,7 +431,7 @@ mod tests {
     use crate::nest::snapshots::checkpoint_sender::*;
     use crate::registry::StartedBy;
     use crate::wire::InstanceId;
-    use crate::{Arguments, Dot, NestName, SpeciesId};
+    use crate::{Arguments, Config, Dot, NestName, SpeciesId};
 
     const FENCE: Fence = Fence(1);
 
@@ -551,6 +540,21 @@ mod tests {
             it.act(|it, io, all| it.stop_keeping(io, all, &bird("a"))),
             [Did::Forget { to: 1, number: u64::MAX }]
         );
+    }
+
+    #[test]
+    fn a_former_holder_is_told_again_over_a_new_link_for_some_time() {
+        let mut it = Runner::new(Config::default());
+        it.io.change_card(2, |card| card.weight = 0);
+        it.io.see(2);
+        it.act(|it, io, all| it.note_givers(io, all, &bird("a"), BTreeSet::from([NestId(2)])));
+        it.on_taken("a", 1);
+        it.on_answer("a", 1, false);
+        let relink = |it: &mut Runner, to| it.act(|it, io, _| it.forgets.resend(io, NestId(to)));
+        assert_eq!(relink(&mut it, 1), []);
+        assert_eq!(relink(&mut it, 2), [Did::Forget { to: 2, number: 1 }]);
+        it.retry_after(Config::default().aftermath);
+        assert_eq!(relink(&mut it, 2), []);
     }
 
     #[test]
