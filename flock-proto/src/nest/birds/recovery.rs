@@ -1,10 +1,11 @@
 //! Continues birds from the checkpoints that this nest holds, after their nests are gone.
 
-use crate::BirdName;
 use crate::nest::birds::Birds;
 use crate::nest::instances::in_transit::Handover;
 use crate::nest::io::Io;
 use crate::nest::snapshots::checkpoint_store::HeldCopy;
+use crate::nest::snapshots::merge::Merges;
+use crate::{BirdName, Why};
 
 impl Birds {
     /// Handles a change of the hash ring: recovers birds from stored checkpoints, and replicates
@@ -33,12 +34,29 @@ impl Birds {
             copies.into_iter().for_each(|held| {
                 self.merges.merge(io, &mut self.instances, &mut self.standby, name, held.snapshot)
             });
-        } else if self.instances.handover(name).is_none()
-            && let Some(HeldCopy { birth, fence, snapshot, .. }) = copies.pop()
-        {
+        } else if let Some(waiting) = self.instances.handover(name) {
+            let state = waiting.carried.snapshot.as_ref();
+            let is_new = |held: &HeldCopy| state.is_none_or(|it| !it.has(&held.snapshot.moment()));
+            copies.retain(|held| held.birth == waiting.birth && is_new(held));
+            self.add_to_handover(io, name, copies);
+        } else if let Some(HeldCopy { birth, fence, snapshot, .. }) = copies.pop() {
             let mut handover = Handover::of_copy(birth, fence, snapshot);
             handover.carried.others.extend(copies.into_iter().map(|held| held.snapshot));
             self.instances.suspended.insert(name.clone(), handover);
         }
+    }
+
+    /// Adds checkpoints to a bird that already waits here for its owner, and offers the bird anew.
+    /// This happens if its nest was taken for dead, returned, and then died.
+    fn add_to_handover(&mut self, io: &mut Io, name: &BirdName, copies: Vec<HeldCopy>) {
+        if copies.is_empty() {
+            return;
+        }
+        let Some(mut handover) = self.instances.suspended.remove(name) else { return };
+        for held in copies.into_iter().rev() {
+            held.add_to(&mut handover, Why::NestLost);
+        }
+        Merges::cap(io, name, &mut handover.carried);
+        self.instances.suspended.insert(name.clone(), handover);
     }
 }

@@ -33,6 +33,23 @@ impl HeldCopy {
     pub(crate) const fn rank(&self) -> (Fence, u64) {
         (self.fence, self.number)
     }
+
+    /// Lets the bird continue from this copy if it is newer than the state in `handover`. If neither
+    /// includes the other, the bird will merge this copy.
+    pub(crate) fn add_to(self, handover: &mut Handover, why: Why) {
+        let Self { fence, snapshot, .. } = self;
+        handover.fence = handover.fence.max(fence);
+        let carried = &mut handover.carried;
+        carried.standby = true;
+        match &carried.snapshot {
+            Some(present) if present.has(&snapshot.moment()) => {}
+            Some(present) if !snapshot.has(&present.moment()) => carried.others.push(snapshot),
+            _ => {
+                carried.snapshot = Some(snapshot);
+                carried.copy |= why == Why::NestLost;
+            }
+        }
+    }
 }
 
 /// All copies that this nest holds for other nests.
@@ -181,19 +198,8 @@ impl Copies {
         if matches!(why, Why::Revive) {
             copies.clear();
         }
-        let carried = &mut handover.carried;
-        for HeldCopy { fence, snapshot, .. } in copies.into_iter().rev() {
-            handover.fence = handover.fence.max(fence);
-            carried.standby = true;
-            let moment = snapshot.moment();
-            match &carried.snapshot {
-                Some(present) if present.has(&moment) => {}
-                Some(present) if !snapshot.has(&present.moment()) => carried.others.push(snapshot),
-                _ => {
-                    carried.snapshot = Some(snapshot);
-                    carried.copy |= why == Why::NestLost;
-                }
-            }
+        for held in copies.into_iter().rev() {
+            held.add_to(&mut handover, why);
         }
         handover
     }
