@@ -188,6 +188,7 @@ impl World {
             Event::Ended(name, _) if self.has_short_log() => {
                 self.checks.may_be_freed.note_idle_end(name);
             }
+            Event::Alone { .. } => self.on_alone(host),
             Event::RemindersLost { .. } => self.checks.reminders.on_loss(),
             _ => {}
         }

@@ -13,7 +13,8 @@ impl World {
     /// Kills the process on a host. The nest can't notify its peers, and its state is lost.
     pub fn kill(&mut self, host: usize) {
         let Some(nest) = &self.hosts[host].nest else { return };
-        let stays = |it: &Member| it.id != nest.id() && it.state != NestState::Leaving;
+        // A new nest gets the reminders only when the others see it up. Its join ends then, too.
+        let stays = |it: &Member| it.id != nest.id() && it.state == NestState::Up;
         if !nest.view().members().iter().any(stays) {
             self.checks.reminders.on_loss();
         }
@@ -56,6 +57,17 @@ impl World {
         }
         self.note_torn();
         self.checks.forget_crashes();
+    }
+
+    /// A nest whose seeds have all died founds a second flock, which has the effect of a partition.
+    pub(super) fn on_alone(&mut self, host: usize) {
+        let is_up = |host: usize| {
+            let Some(nest) = &self.hosts[host].nest else { return false };
+            nest.view().member(nest.id()).is_some_and(|me| me.state == NestState::Up)
+        };
+        let has_rival = (0..self.hosts.len()).any(|other| other != host && is_up(other));
+        let is_split = self.checks.is_rough() && is_up(host) && has_rival;
+        self.checks.torn |= is_split;
     }
 
     /// Tells the checks that live nests may be declared dead from now on.

@@ -211,7 +211,10 @@ impl World {
             config.features = crate::Features::PAYLOADS_2.and(crate::Features::PROFILES);
         }
         let nest = Nest::new(me, config, seed, now);
-        self.by_id.insert(nest.id(), host);
+        if self.by_id.insert(nest.id(), host).is_some() {
+            // Two nests have drawn the same ID by chance, so they may have to rejoin.
+            self.checks.on_fault();
+        }
         let it = &mut self.hosts[host];
         it.boots += 1;
         it.armed = Time::NEVER;
