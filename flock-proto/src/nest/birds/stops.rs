@@ -60,12 +60,14 @@ impl Birds {
     /// somebody may have reused the name since. The registry keeps no trace of the first attempt,
     /// so only the timestamps can tell.
     pub(super) fn is_younger(&self, io: &Io, name: &BirdName, made: Hlc) -> bool {
-        // Trust `record.hlc` as the bird's start time only if the record was never overwritten, and
-        // the time is at most `max_clock_skew` ahead of this nest's clock.
+        // Trust `record.hlc` as the bird's start time only if it is at most `max_clock_skew` ahead of
+        // this nest's clock, and the record is the original. The copy of a dead nest's record counts
+        // too, because it keeps the timestamp.
         let latest = Hlc::at(io.wall_time() + io.config.max_clock_skew);
         self.registry.winner(name).is_some_and(|record| {
             let started = record.hlc.before_yielding();
-            record.dot == record.birth && started > made && started <= latest
+            let is_inherited = record.anew && io.view().member(record.birth.origin).is_none();
+            (record.dot == record.birth || is_inherited) && started > made && started <= latest
         })
     }
 

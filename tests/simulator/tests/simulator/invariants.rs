@@ -63,8 +63,9 @@ fn no_scenario_violates_an_invariant() {
 fn no_scenario_with_a_key_violates_an_invariant_and_traces_are_reproducible() {
     let mut all = Tally::default();
     let mut one = None;
-    // In the last one, a call waits for a deleted bird whose name is reused beyond a partition.
-    for seed in seeds(3).chain([1_356_012]) {
+    // In the last two, the name of a deleted bird is reused beyond a partition, while a call or the
+    // deletion is still open.
+    for seed in seeds(3).chain([1_356_012, 435_615_463]) {
         let result = run_with_key(seed);
         assert_holds(seed, &["--keyed"], &result);
         all.add(&result.did);
