@@ -78,7 +78,8 @@ impl Deaths {
         least + least / 2048 * random.cast_signed()
     }
 
-    /// When work that is marked now may run again. A system clock that is ahead doesn't delay that.
+    /// Returns when to retry work that is suspected of killing its process. The pause starts now, and
+    /// doesn't get longer if the system clock is ahead.
     pub(crate) fn end_of_pause(&self, deaths: u32) -> i64 {
         self.clocks.earliest_time().saturating_add(self.pause(deaths))
     }

@@ -9,7 +9,7 @@ use crate::settings::variables::variable;
 use crate::settings::{FIELDS, Settings, names, text};
 
 impl Settings {
-    /// Logs a warning for each variable of this process that asks for something else than these
+    /// Logs a warning for each `FLOCK_*` variable whose value differs from these
     /// settings. No value is logged, because it may be a secret.
     pub(crate) fn warn_of_unused_variables(&self) {
         for setting in names::all() {
@@ -40,7 +40,8 @@ impl Settings {
                 let stores = self.store.as_ref().zip(read(setting, value).store);
                 stores.is_none_or(|(used, asked)| used.differs_from(&asked))
             }
-            // A program that has a key, a token or certificates has probably read the variable itself.
+            // Keys, tokens and certificates aren't compared. If one is set, assume that it came from
+            // the variable.
             _ if *is_secret || setting == "tls" => false,
             _ => show(self) != show(&read(setting, value)),
         }

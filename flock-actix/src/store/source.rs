@@ -64,8 +64,8 @@ impl StoreSource {
         }
     }
 
-    /// Whether the two are written differently. A [`Store`] never differs, because it may have been
-    /// made from any URL.
+    /// Whether the two sources have different URLs or paths. A [`Store`] never differs, because it may
+    /// have been made from any URL.
     pub(crate) fn differs_from(&self, other: &Self) -> bool {
         match (&self.0, &other.0) {
             (Source::Url(one, _), Source::Url(other, _)) => unwrapped(one) != unwrapped(other),

@@ -8,7 +8,7 @@ use crate::common::{Warnings, lone};
 use crate::fixtures::{TOKEN, file};
 use crate::own_process::is_own_process;
 
-/// Returns the variables of which the log warns while `start` runs.
+/// Awaits `start`, and returns the names of the variables that were logged as unused meanwhile.
 async fn unused_in(start: impl Future) -> Vec<String> {
     let log = Warnings::install();
     let before = log.lines().len();

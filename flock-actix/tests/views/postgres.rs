@@ -177,7 +177,7 @@ async fn no_operation_reads_through_a_large_view(site: &Site) {
     drop(nest);
     // A session reports its statistics when it ends.
     site.until_sql("SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()", "0").await;
-    // Before version 15, they show up to 500 ms later. This last insert tells when they have.
+    // Before version 15, the statistics lag by up to 500 ms. They are current once they count this insert.
     site.sql("CREATE TABLE last AS SELECT 1").unwrap();
     site.until_sql("SELECT n_tup_ins FROM pg_stat_user_tables WHERE relname = 'last'", "1").await;
     let read = site.sql("SELECT max(seq_tup_read) + sum(idx_tup_read) FROM pg_stat_user_tables AS t JOIN pg_stat_user_indexes USING (relid) WHERE t.relname = 'flock_view_rows'");

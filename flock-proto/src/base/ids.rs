@@ -210,8 +210,9 @@ impl NestId {
         Self((now.as_micros() / 1000) << Self::RANDOM_BITS | rng.below(1 << Self::RANDOM_BITS))
     }
 
-    /// Like [`Self::draw`], but the result is greater than `above`, even if that came from a clock
-    /// that is ahead. Every nest that joins then draws above the same ID, so all random bits are needed.
+    /// Generates an ID greater than `above`. If the timestamp in `above` lies in the future, the ID is
+    /// `above` plus a random offset. Many nests may pass the same `above`, so the offset has 22 bits to
+    /// make a collision unlikely.
     pub(crate) fn draw_above(rng: &mut Rng, now: Time, above: Self) -> Self {
         let drawn = Self::draw(rng, now);
         drawn.max(Self(above.0.saturating_add(1 + rng.below(1 << Self::RANDOM_BITS))))

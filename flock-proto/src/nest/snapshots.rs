@@ -4,7 +4,7 @@
 //! - `saved.rs`: which states an idle bird had merged.
 //! - `checkpoint_sender.rs`: copies of this nest's birds on other nests.
 //! - `checkpoint_store.rs`: copies of other nests' birds on this one.
-//! - `forgets.rs`: repeats the orders to drop outdated copies.
+//! - `forgets.rs`: resends the messages that tell other nests to drop outdated copies.
 
 pub(super) mod checkpoint_sender;
 pub(super) mod checkpoint_store;

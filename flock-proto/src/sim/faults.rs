@@ -13,7 +13,7 @@ impl World {
     /// Kills the process on a host. The nest can't notify its peers, and its state is lost.
     pub fn kill(&mut self, host: usize) {
         let Some(nest) = &self.hosts[host].nest else { return };
-        // A new nest gets the reminders only when the others see it up. Its join ends then, too.
+        // Joining nests don't count, because a nest receives the reminders only once its peers see it as `Up`.
         let stays = |it: &Member| it.id != nest.id() && it.state == NestState::Up;
         if !nest.view().members().iter().any(stays) {
             self.checks.reminders.on_loss();
@@ -59,7 +59,8 @@ impl World {
         self.checks.forget_crashes();
     }
 
-    /// A nest whose seeds have all died founds a second flock, which has the effect of a partition.
+    /// Tells the checks of a partition if a fault has left this nest `Up` without links, while another
+    /// nest is `Up` too. For example, a nest founds a second flock if all its seeds have died.
     pub(super) fn on_alone(&mut self, host: usize) {
         let is_up = |host: usize| {
             let Some(nest) = &self.hosts[host].nest else { return false };

@@ -16,7 +16,7 @@ struct Recent {
     until: Time,
 }
 
-/// The frames of the last `Config::aftermath`. The oldest comes first.
+/// Recently sent `Forget` frames, oldest first. Each is kept for `Config::aftermath`.
 #[derive(Debug, Default)]
 pub(crate) struct RecentForgets(VecDeque<Recent>);
 
