@@ -94,6 +94,23 @@ impl HttpSite for Site {
     }
 }
 
+/// Tells apart errors that have the same status.
+///
+/// A flockctl of version 0.1.4 or older goes by the first words of their texts, so those must stay.
+#[derive(serde::Serialize)]
+#[serde(rename_all = "snake_case")]
+enum ErrorKind {
+    UnknownPath,
+    UnknownAction,
+    Other,
+}
+
+impl ErrorKind {
+    fn response(self, status: StatusCode, text: impl std::fmt::Display) -> HttpResponse {
+        HttpResponse::build(status).json(json!({ "error": text.to_string(), "kind": self }))
+    }
+}
+
 fn error(status: StatusCode, text: impl std::fmt::Display) -> HttpResponse {
-    HttpResponse::build(status).json(json!({ "error": text.to_string() }))
+    ErrorKind::Other.response(status, text)
 }

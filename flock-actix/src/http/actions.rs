@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::durable::retry::Remedy;
 use crate::error::RequestError;
-use crate::http::{Context, access, error};
+use crate::http::{Context, ErrorKind, access, error};
 use crate::inspector::{Absent, Inspector, Query};
 use crate::repair::remedy::Selection;
 use crate::repair::restore::request::Refusal;
@@ -128,7 +128,12 @@ pub(super) async fn respond(
         };
         let asked = [action].into_iter().chain(words.into_iter().flatten()).collect::<Vec<_>>();
         log(&context.inspector, &request, asked.join(" ").trim_end(), &describe(&outcome));
-        answer(outcome)
+        match outcome {
+            Err((status, why)) if !NAMES.contains(&action) => {
+                ErrorKind::UnknownAction.response(status, why)
+            }
+            outcome => answer(outcome),
+        }
     })
     .await
 }

@@ -11,7 +11,7 @@ use actix_web::{App, HttpRequest, HttpResponse, HttpServer, web};
 use flock_proto::Shown;
 
 use crate::flock::Flock;
-use crate::http::{Site, error};
+use crate::http::{ErrorKind, Site};
 
 /// Limits HTTP connections, so that they can't use up the file descriptors needed for links between
 /// nests.
@@ -64,5 +64,5 @@ async fn not_found(request: HttpRequest) -> HttpResponse {
          `proxy_pass` with a slash)",
         Shown(request.path())
     );
-    error(StatusCode::NOT_FOUND, why)
+    ErrorKind::UnknownPath.response(StatusCode::NOT_FOUND, why)
 }

@@ -11,6 +11,7 @@ use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use ureq::{Agent, Body, BodyReader, Error, RequestBuilder, Timeout};
 
 use crate::failure::{Code, Failure, Result};
+use crate::refusal::{Kind, Refusal};
 
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 
@@ -112,8 +113,9 @@ impl Client {
         if status.is_success() {
             return Ok(response);
         }
-        let text = self.json(response).ok().and_then(|it| Some(it["error"].as_str()?.to_owned()));
-        Err(match (status, text) {
+        let refusal = self.json(response).and_then(|it| self.read::<Refusal>(&it)).ok();
+        let kind = refusal.as_ref().map_or(Kind::Other, Refusal::kind);
+        Err(match (status, refusal.map(|it| it.error)) {
             (StatusCode::UNAUTHORIZED, _) => {
                 let why = if self.token.is_some() { "refuses the token" } else { "needs a token" };
                 let hint = "set FLOCK_TOKEN or --token-file to the token of that nest";
@@ -123,10 +125,10 @@ impl Client {
                 Code::Unknown.because(text.unwrap_or_else(|| format!("a proxy answers {status}")))
             }
             (_, None) => self.foreign(format_args!("its status is {status}")),
-            (StatusCode::NOT_FOUND, Some(text)) if text.starts_with("nothing is at") => {
+            (StatusCode::NOT_FOUND, _) if kind == Kind::UnknownPath => {
                 self.foreign("nothing is at this path")
             }
-            (StatusCode::NOT_FOUND, Some(text)) if text.starts_with("POST one of") => {
+            (StatusCode::NOT_FOUND, _) if kind == Kind::UnknownAction => {
                 let hint = "set --url to a nest with a newer version of Flock";
                 Code::Refused.because("this nest doesn't know the action").hint(hint)
             }
