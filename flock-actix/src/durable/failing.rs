@@ -21,9 +21,6 @@ use crate::store::{Row, Status};
 const LASTING_FAILURES: u32 = 3;
 const LASTING_AGE: i64 = 30_000_000;
 
-/// What work waits for whose bird can't wake.
-const ITS_BIRD: &str = "its bird";
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum WorkKind {
@@ -35,6 +32,32 @@ pub(crate) enum WorkKind {
     Return,
     /// A row of the inbox. Nests never send each other this kind, which older ones don't know.
     Inbox,
+}
+
+/// What work waits for, if not for a time. Released nests and their pages compare these spellings.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Awaited {
+    /// The bird can't wake.
+    #[serde(rename = "its bird")]
+    Bird,
+    #[serde(rename = "the next bird of this name")]
+    NextBird,
+    #[serde(rename = "a slot")]
+    Slot,
+    #[serde(rename = "the attempt that runs")]
+    Attempt,
+    /// The outbox tries again by itself.
+    #[serde(rename = "a few seconds")]
+    Repeat,
+    #[serde(rename = "`flockctl drop`")]
+    Drop,
+    #[serde(rename = "`flockctl resume`")]
+    Resume,
+    #[serde(rename = "an operator")]
+    Operator,
+    /// From a nest of a later version.
+    #[serde(untagged)]
+    Other(String),
 }
 
 /// One piece of work that fails. This is also its form in the JSON API.
@@ -56,7 +79,7 @@ pub(crate) struct FailingWork {
     pub(crate) since_ms: i64,
     /// Set if the work waits for a time. Otherwise `waits_for` says what it waits for.
     pub(crate) next_attempt_ms: Option<i64>,
-    pub(crate) waits_for: Option<String>,
+    pub(crate) waits_for: Option<Awaited>,
 }
 
 /// The wake-ups of one bird that have failed in a row.
@@ -80,7 +103,6 @@ pub(crate) struct Found {
     /// Some of that work, with what is lasting first.
     pub(crate) work: Vec<FailingWork>,
     pub(crate) long_waits: Option<LongWaits>,
-    #[cfg_attr(not(any(feature = "http", feature = "metrics")), expect(dead_code))]
     pub(crate) backlogs: Backlogs,
 }
 
@@ -119,11 +141,11 @@ impl FailingWork {
     pub(crate) fn of_job(row: &Row, job: &StoredJob) -> Self {
         let is_stopped = row.status != Status::Live;
         let next = match job.stage {
-            _ if is_stopped => Err("the next bird of this name"),
-            _ if job.is_parked() => Err("`flockctl drop`"),
+            _ if is_stopped => Err(Awaited::NextBird),
+            _ if job.is_parked() => Err(Awaited::Drop),
             Stage::Pausing { until } | Stage::Ended { until, .. } => Ok(until / 1000),
-            Stage::Ready { .. } => Err("a slot"),
-            Stage::Running { .. } => Err("the attempt that runs"),
+            Stage::Ready { .. } => Err(Awaited::Slot),
+            Stage::Running { .. } => Err(Awaited::Attempt),
         };
         Self {
             bird: row.name.clone(),
@@ -140,8 +162,8 @@ impl FailingWork {
                 false => job.error.clone().unwrap_or_default(),
             },
             since_ms: job.started_at / 1000,
-            next_attempt_ms: next.ok(),
-            waits_for: next.err().map(Into::into),
+            next_attempt_ms: next.as_ref().ok().copied(),
+            waits_for: next.err(),
         }
     }
 
@@ -167,14 +189,14 @@ impl FailingWork {
             attempts: self.attempts.max(Some(*count)),
             error: format!("its bird can't wake: {why}"),
             next_attempt_ms: None,
-            waits_for: Some(ITS_BIRD.into()),
+            waits_for: Some(Awaited::Bird),
             ..self
         }
     }
 
     #[cfg(feature = "http")]
     pub(crate) fn waits_for_its_bird(&self) -> bool {
-        self.waits_for.as_deref() == Some(ITS_BIRD)
+        self.waits_for == Some(Awaited::Bird)
     }
 
     /// Whether this is more than the occasional error that a retry mends.
@@ -215,7 +237,7 @@ impl Findings {
         lock(&self.0).insert(species, found);
     }
 
-    /// The jobs that wait for a slot, in all species.
+    /// The jobs that wait for a slot or a time, in all species.
     #[cfg(any(feature = "http", feature = "metrics"))]
     pub(crate) fn backlogs(&self) -> Backlogs {
         let mut all = Backlogs::new();

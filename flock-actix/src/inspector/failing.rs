@@ -6,7 +6,7 @@ use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::durable::failing::{FailingWork, WorkKind};
+use crate::durable::failing::{Awaited, FailingWork, WorkKind};
 use crate::durable::inbox::survey::LISTED;
 use crate::durable::outbox::backlog::Stall;
 use crate::durable::storage::Storage;
@@ -49,7 +49,7 @@ impl Share {
 }
 
 fn of_stall(stall: Stall) -> FailingWork {
-    let waits_for = if stall.is_parked() { "`flockctl resume`" } else { "a few seconds" };
+    let waits_for = if stall.is_parked() { Awaited::Resume } else { Awaited::Repeat };
     FailingWork {
         bird: stall.from,
         kind: WorkKind::Message,
@@ -60,7 +60,32 @@ fn of_stall(stall: Stall) -> FailingWork {
         error: stall.why.to_string(),
         since_ms: stall.sent_at / 1000,
         next_attempt_ms: None,
-        waits_for: Some(waits_for.into()),
+        waits_for: Some(waits_for),
+    }
+}
+
+/// Which actions would change a piece of work.
+struct Remedies {
+    can_retry: bool,
+    can_drop: bool,
+}
+
+impl Remedies {
+    const BOTH: Self = Self { can_retry: true, can_drop: true };
+
+    const fn of(work: &FailingWork) -> Self {
+        Self {
+            can_retry: matches!(work.waits_for, None | Some(Awaited::Repeat)),
+            can_drop: !matches!(work.waits_for, Some(Awaited::Bird)),
+        }
+    }
+
+    fn beside(self, mut work: Value) -> Value {
+        if let Some(fields) = work.as_object_mut() {
+            fields.insert("can_retry".into(), self.can_retry.into());
+            fields.insert("can_drop".into(), self.can_drop.into());
+        }
+        work
     }
 }
 
@@ -93,8 +118,33 @@ impl Inspector {
         // A store that fails is a problem of its own, and an older nest has no inbox.
         let rows: Vec<Value> = self.ask_store(Query::FailingRows).await.unwrap_or_default();
         let more = has_more || work.len() > MAX_LISTED || rows.len() >= LISTED;
-        let work: Value = work.iter().take(MAX_LISTED).map(|it| json!(it)).chain(rows).collect();
+        let rows = rows.into_iter().map(|it| Remedies::BOTH.beside(it));
+        let work = work.iter().take(MAX_LISTED).map(|it| Remedies::of(it).beside(json!(it)));
+        let work: Value = work.chain(rows).collect();
         let birds = birds.into_iter().map(|(name, birds)| json!({ "name": name, "birds": birds }));
         json!({ "species": birds.collect::<Value>(), "work": work, "more": more, "silent": silent })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::inspector::failing::*;
+
+    #[test]
+    fn what_work_waits_for_keeps_its_released_spelling() {
+        for (awaited, text) in [
+            (Awaited::Bird, "its bird"),
+            (Awaited::NextBird, "the next bird of this name"),
+            (Awaited::Slot, "a slot"),
+            (Awaited::Attempt, "the attempt that runs"),
+            (Awaited::Repeat, "a few seconds"),
+            (Awaited::Drop, "`flockctl drop`"),
+            (Awaited::Resume, "`flockctl resume`"),
+            (Awaited::Operator, "an operator"),
+            (Awaited::Other("the tide".into()), "the tide"),
+        ] {
+            assert_eq!(json!(awaited), text);
+            assert_eq!(serde_json::from_value(json!(text)).ok(), Some(awaited));
+        }
     }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::durable::failing::WorkKind;
+use crate::durable::failing::{Awaited, WorkKind};
 use crate::durable::inbox::survey::LISTED;
 use crate::durable::storage::Storage;
 use crate::durable::views::progress::within;
@@ -36,7 +36,7 @@ impl Inspector {
                 "bird": row.bird, "kind": WorkKind::Inbox, "name": row.method, "type": row.method,
                 "id": row.id.number.to_string(), "attempts": failure.failures, "error": failure.error,
                 "since_ms": row.inserted_at / 1000, "next_attempt_ms": failure.retry_at.map(|it| it / 1000),
-                "waits_for": failure.retry_at.is_none().then_some("an operator"),
+                "waits_for": failure.retry_at.is_none().then_some(Awaited::Operator),
             }))
         };
         Ok(rows.iter().filter_map(shown).collect())

@@ -22,13 +22,11 @@ function next({ next_attempt_ms: time, waits_for }) {
   return html("span", { title: new Date(time).toLocaleString() }, seconds > 0 ? `in ${duration(seconds)}` : "now");
 }
 
-function buttons({ bird, kind, name, id, next_attempt_ms, waits_for }) {
-  if (waits_for === "its bird") return [];
-  const canRetry = next_attempt_ms !== null || waits_for === "a few seconds" || kind === "inbox";
+function buttons({ bird, kind, name, id, can_retry, can_drop }) {
   const what = `${title(kind, name)} of ${bird}`;
   // A row of the inbox may have a name that no bird can have.
   const body = kind === "inbox" ? { kind, work: id } : { bird, kind, work: id };
-  return [canRetry && actionButton("Retry", what, "It is tried now.", body), actionButton("Drop", what, DROPS[kind], body)];
+  return [can_retry && actionButton("Retry", what, "It is tried now.", body), can_drop && actionButton("Drop", what, DROPS[kind], body)];
 }
 
 const COLUMNS = [
