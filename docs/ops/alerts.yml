@@ -131,6 +131,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Jobs or reminders of {{ $value }} birds of {{ $labels.species }} keep failing. `flockctl failing` names them. Remove the cause, and run `flockctl retry --all`."
+      - alert: FlockJobsFail
+        expr: sum by (job, type) (flock_job_attempts_without_success) >= 3 unless sum by (job, type) (rate(flock_job_attempts_total{outcome="succeeded"}[5m])) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Jobs of the type {{ $labels.type }} have had {{ $value }} attempts and no success. `flockctl jobs` shows the last error. Check the service that they call."
       - alert: FlockInboxStuck
         expr: max by (job) (flock_inbox_rows{state="failing"}) > 0 or max by (job) (flock_oldest_inbox_row_seconds) > 900
         for: 5m

@@ -3,6 +3,7 @@
 //! An error that has a source doesn't repeat the source's text. Print errors with their sources, as
 //! anyhow does with `{error:#}`.
 //!
+//! - `advice`: a text for operators, with the error that it quotes.
 //! - `amounts`: sizes and counts as the texts show them.
 //! - `cron`: why a schedule is refused.
 //! - `feeds`: the errors of followers and of publishing.
@@ -12,6 +13,7 @@
 //! - `method`: the error that a method returns to its caller.
 //! - `views`: why a query has failed.
 
+pub(crate) mod advice;
 pub(crate) mod amounts;
 #[cfg(feature = "cron")]
 mod cron;
@@ -43,15 +45,6 @@ use crate::store::StoreError;
 
 /// Every reason why a turn can't be stored contains these words.
 pub(crate) const UNDONE: &str = "the change is undone";
-
-/// The end of a text for operators. The live page finds these words, and gives the error a line of its own.
-pub(crate) struct LastError<E>(pub(crate) E);
-
-impl<E: std::fmt::Display> std::fmt::Display for LastError<E> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Last error: {}", self.0)
-    }
-}
 
 /// A turn that can't be stored has no error of its own on the wire, and its reason needs no introduction.
 fn what_is_not_encodable(why: &str) -> &'static str {

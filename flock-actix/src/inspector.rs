@@ -4,6 +4,7 @@
 //!
 //! - `report`: the figures of this nest.
 //! - `overview`: combines the reports of all nests.
+//! - `symptom`: a problem as a report has it. `causes` combines those of all nests.
 //! - `birds`: searches birds, and describes one bird.
 //! - `reminders`: lists the reminders of one bird.
 //! - `stored`: what the store keeps about one bird. `as_json` shows its state.
@@ -18,6 +19,7 @@
 
 mod as_json;
 pub(crate) mod birds;
+mod causes;
 pub(crate) mod copies;
 pub(crate) mod failing;
 mod inbox;
@@ -32,6 +34,7 @@ mod sleepers;
 mod species;
 pub(crate) mod stored;
 mod stored_counts;
+mod symptom;
 mod views;
 pub(crate) mod walk;
 

@@ -23,6 +23,7 @@
 //! - `limits`: limits for the whole flock. `pauses`: the types that an operator has paused.
 //! - `nest_jobs`: what the jobs of one nest share.
 //! - `waits`: the jobs that wait long for a slot or a move. `backlog`: how many wait.
+//! - `streak`: the attempts at a type since its last success.
 //! - `search`: where a nest looks for sleeping birds with jobs.
 //! - `test_attempt` (feature `testing`): how an attempt follows the time of a test.
 //!
@@ -48,6 +49,7 @@ pub(crate) mod search;
 pub(crate) mod slots;
 mod steps;
 pub(crate) mod stored;
+pub(crate) mod streak;
 mod supervised;
 #[cfg(feature = "testing")]
 mod test_attempt;

@@ -42,9 +42,9 @@ pub(crate) fn check_size(what: &str, size: usize, limit: usize) -> Result<(), St
 }
 
 /// A number with a noun whose plural ends in "s", such as "1 bird" or "8 birds".
-pub(crate) struct Count<N>(pub(crate) N, pub(crate) &'static str);
+pub(crate) struct Count<'a, N>(pub(crate) N, pub(crate) &'a str);
 
-impl<N: fmt::Display + PartialEq + From<u8>> fmt::Display for Count<N> {
+impl<N: fmt::Display + PartialEq + From<u8>> fmt::Display for Count<'_, N> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self(number, noun) = self;
         write!(f, "{number} {noun}{}", if *number == N::from(1) { "" } else { "s" })

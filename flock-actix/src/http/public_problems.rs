@@ -29,6 +29,9 @@ pub(super) fn without_names(problem: &Problem) -> String {
         Problem::InboxFails { rows, .. } => {
             format!("rows of the inbox that aren't delivered: {rows}; see `flockctl status`\n")
         }
+        Problem::JobsFail { job_type, .. } => {
+            format!("jobs of the type {job_type} don't succeed; see `flockctl status`\n")
+        }
         Problem::JobsWait { species, .. } => {
             format!("jobs of the species {species} wait long to begin; see `flockctl status`\n")
         }

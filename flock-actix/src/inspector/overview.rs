@@ -12,8 +12,10 @@ use tokio::time::Instant;
 use crate::error::amounts::Count;
 use crate::inspector::report::{Figures, LISTED, Report};
 use crate::inspector::species::AllSpecies;
-use crate::inspector::{Absent, Inspector, Query};
+use crate::inspector::symptom::{Kind, Symptom};
+use crate::inspector::{Absent, Inspector, Query, causes};
 use crate::monitor::census;
+use crate::monitor::health::wording::Wording;
 use crate::runtime::lock;
 
 /// Requests that arrive within this time share one round of queries.
@@ -61,30 +63,35 @@ impl Reports {
         self.nests.values().map(|known| known.owned).fold(0, usize::saturating_add)
     }
 
-    fn problems(&self, me: &NestName, lost: &[LostNest]) -> Vec<Value> {
+    fn problems<'a>(&'a self, me: &NestName, lost: &'a [LostNest]) -> Vec<(&'a NestName, Symptom)> {
         let my_view = self.fresh().find(|(name, _)| *name == me).map(|(_, it)| it.view);
         // The other lost nests may still run, and each nest reports that it is cut off from them.
         let dead = lost.iter().filter(|it| it.has_ended);
-        let mut problems: Vec<_> = dead.map(|it| (&it.name, DOWN.to_owned())).collect();
-        problems.sort();
+        let mut problems: Vec<_> = dead.map(|it| (&it.name, Symptom::plain(DOWN))).collect();
+        problems.sort_by_key(|(nest, _)| *nest);
         for (nest, report) in self.fresh() {
-            problems.extend(report.problems.iter().map(|text| (nest, text.clone())));
+            problems.extend(report.symptoms().into_iter().map(|it| (nest, it)));
             if my_view.is_some_and(|view| view != report.view) {
-                problems.push((nest, format!("this nest disagrees with {me} about the members. If that lasts, check the network between them")));
+                let text = format!(
+                    "this nest disagrees with {me} about the members. If that lasts, check the \
+                     network between them"
+                );
+                problems.push((nest, Symptom::plain(&text)));
             }
         }
         for (nest, Known { grounded, .. }) in self.nests.iter().filter(|(_, it)| it.grounded > 0) {
-            let text = format!(
-                "crashes have grounded {}, which `flockctl birds --state grounded` lists. Fix the \
-                 cause, and run `flockctl revive NAME`",
-                Count(*grounded, "bird")
+            let wording = Wording::counted(
+                "crashes have grounded ",
+                Count(*grounded, "bird"),
+                ", which `flockctl birds --state grounded` lists. Fix the cause, and run \
+                 `flockctl revive NAME`",
             );
-            problems.push((nest, text));
+            problems.push((nest, Symptom::new(Kind::BirdsGrounded.about(""), wording)));
         }
         for (nest, _) in self.nests.iter().filter(|(_, it)| it.absent == Some(Absent::Silent)) {
-            problems.push((nest, SILENT.to_owned()));
+            problems.push((nest, Symptom::plain(SILENT)));
         }
-        problems.into_iter().map(|(nest, text)| json!({ "nest": nest, "text": text })).collect()
+        problems
     }
 }
 
@@ -141,12 +148,17 @@ impl Inspector {
         busiest.sort_by(|a, b| b.handled_per_second.total_cmp(&a.handled_per_second));
         busiest.truncate(LISTED);
         let lost = lock(&self.flock.core().status).lost.clone();
+        let problems = reports.problems(&plane.name, &lost);
+        let texts = problems
+            .iter()
+            .map(|(nest, it)| json!({ "nest": nest, "text": it.wording.advice().to_string() }));
         Some(json!({
             "nest": plane.name,
             "view": format!("{:016x}", plane.view().fingerprint().0),
             "birds": self.flock.count().await,
             "species": species,
-            "problems": reports.problems(&plane.name, &lost),
+            "problems": texts.collect::<Value>(),
+            "causes": causes::document(&problems),
             "busiest": busiest,
         }))
     }

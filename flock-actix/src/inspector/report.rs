@@ -14,6 +14,7 @@ use crate::feeds::Feeds;
 use crate::flock::Flock;
 use crate::inspector::rates::{Tally, WINDOW, Window};
 use crate::inspector::species::{self, AllSpecies};
+use crate::inspector::symptom::Symptom;
 use crate::monitor::census::{Calls, Census};
 use crate::runtime::{lock, process};
 
@@ -36,9 +37,18 @@ pub(super) struct Report {
     pub(super) owned: usize,
     pub(super) species: Vec<String>,
     pub(super) by_species: AllSpecies,
-    pub(super) problems: Vec<String>,
+    /// The whole text of each problem. Nests of version 0.1.4 and older send and read only these.
+    problems: Vec<String>,
+    symptoms: Option<Vec<Symptom>>,
     pub(super) busiest: Vec<Busy>,
     pub(super) moves: Vec<Move>,
+}
+
+impl Report {
+    pub(super) fn symptoms(&self) -> Vec<Symptom> {
+        let from_texts = || self.problems.iter().map(|it| Symptom::of_older_nest(it)).collect();
+        self.symptoms.clone().unwrap_or_else(from_texts)
+    }
 }
 
 /// The part of a report that the API shows unchanged. Rates are `None` in the first report.
@@ -150,7 +160,9 @@ impl Reporter {
                 self.last.insert((report, expires)).0.clone()
             }
         };
-        report.problems = flock.health().problems.iter().map(ToString::to_string).collect();
+        let problems = flock.health().problems;
+        report.symptoms = Some(problems.iter().map(Symptom::of).collect());
+        report.problems = problems.iter().map(ToString::to_string).collect();
         let me = flock.plane().name.clone();
         flock.core().inspect_blocking(move |nest| with_moves(report, nest, &me))
     }

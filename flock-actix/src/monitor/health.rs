@@ -1,7 +1,8 @@
 //! Liveness and readiness of a nest, and the problems that an operator should know about. `texts` says
-//! what the operator reads.
+//! what the operator reads, and `wording` has the parts of such a text.
 
 mod texts;
+pub(crate) mod wording;
 
 use std::time::Duration;
 
@@ -145,6 +146,20 @@ pub enum Problem {
         work: String,
         /// That work's last error.
         error: String,
+        /// Set if all such work that this nest has read consists of jobs of this type.
+        job_type: Option<String>,
+    },
+    /// A type of job has attempts on this nest, and no success: at least three in a row have failed or were
+    /// put off, the first of them 5 s ago or earlier. The problem ends with a success on this nest, or once
+    /// the type has had neither an attempt nor a job that is put off for ten minutes.
+    #[non_exhaustive]
+    JobsFail {
+        /// The name of the type.
+        job_type: &'static str,
+        /// How many attempts have ended since the last success.
+        attempts: u64,
+        /// The error of the last one.
+        error: String,
     },
     /// Rows of the [inbox](crate::inbox) have failed three times or wait for an operator, or no nest has
     /// inbox methods. `flockctl failing` lists the rows that fail.
@@ -154,6 +169,10 @@ pub enum Problem {
         rows: u64,
         /// Why one of them isn't delivered.
         why: String,
+        /// `why` without the error that it quotes.
+        advice: String,
+        /// That error, if there is one.
+        error: Option<String>,
     },
     /// Jobs have waited for 30 s to begin, for a slot or for their bird's move. Each nest reports a share
     /// of the birds, whether they are awake or asleep.
@@ -165,6 +184,8 @@ pub enum Problem {
         birds: usize,
         /// Describes the longest wait that this nest has read, with its reason.
         example: String,
+        /// Set if all waiting jobs that this nest has read are of this type.
+        job_type: Option<String>,
     },
     /// An operator has paused a type of job. All nests that have the type report it.
     #[non_exhaustive]
@@ -209,6 +230,10 @@ pub enum Problem {
         view: &'static str,
         /// What is wrong, and what to do.
         why: String,
+        /// `why` without the error that it quotes.
+        advice: String,
+        /// That error, if there is one.
+        error: Option<String>,
     },
     /// A worker thread has been blocked for at least a second.
     Blocked {
@@ -233,6 +258,10 @@ pub enum Problem {
     StoreNeedsAttention {
         /// What is wrong, and what to do.
         why: String,
+        /// `why` without the error that it quotes.
+        advice: String,
+        /// That error, if there is one.
+        error: Option<String>,
     },
     /// The commits of some birds have been failing or waiting for 2 s, apart from the others. For
     /// example, another transaction has locked their rows. The nest keeps trying.
@@ -360,14 +389,28 @@ impl Flock {
             problems.extend(found.into_iter().flatten().flatten());
         }
         let inbox = Storage::of(plane).and_then(|it| it.inbox.problem());
-        problems.extend(inbox.map(|(rows, why)| Problem::InboxFails { rows, why }));
+        problems.extend(inbox.map(|(rows, why)| Problem::InboxFails {
+            rows,
+            why: why.to_string(),
+            advice: why.text,
+            error: why.error,
+        }));
         problems.extend(strays(plane));
         problems.extend(flagged(plane));
         problems.extend(Storage::of(plane).into_iter().flat_map(|it| of_job_types(plane, it)));
         let views = Storage::of(plane).into_iter().flat_map(|it| it.views.troubles());
-        problems.extend(views.map(|(view, why)| Problem::ViewNeedsAttention { view, why }));
+        problems.extend(views.map(|(view, why)| Problem::ViewNeedsAttention {
+            view,
+            why: why.to_string(),
+            advice: why.text,
+            error: why.error,
+        }));
         let troubles = directory.map(|it| lock(&it.upkeep).troubles()).unwrap_or_default();
-        problems.extend(troubles.into_iter().map(|why| Problem::StoreNeedsAttention { why }));
+        problems.extend(troubles.into_iter().map(|why| Problem::StoreNeedsAttention {
+            why: why.to_string(),
+            advice: why.text,
+            error: why.error,
+        }));
         let (excess, budget) = (plane.memory.lasting_excess(), plane.memory.limit);
         problems.extend(excess.map(|used| Problem::OverBudget { used, budget }));
         let blocked = lock(&plane.stats.blocked).clone();
@@ -418,7 +461,16 @@ fn fails(species: &'static str, found: &Found) -> Option<Problem> {
         _ => format!("the {} {name} of {bird}", kind.as_str()),
     };
     let example = format!("{work}: {error}");
-    Some(Problem::WorkFails { species, birds: found.lasting, example, work, error: error.clone() })
+    let types = found.work.iter().map(|it| (it.kind == WorkKind::Job).then_some(&it.type_name));
+    let job_type = sole(types).flatten().cloned();
+    Some(Problem::WorkFails {
+        species,
+        birds: found.lasting,
+        example,
+        work,
+        error: error.clone(),
+        job_type,
+    })
 }
 
 fn of_job_types(plane: &DataPlane, storage: &Storage) -> Vec<Problem> {
@@ -431,10 +483,30 @@ fn of_job_types(plane: &DataPlane, storage: &Storage) -> Vec<Problem> {
     let ignored = storage.jobs.granter.ignored().into_iter().filter_map(|(job_type, nest)| {
         Some(Problem::JobLimitsIgnored { job_type, nest: view.member(nest)?.name.clone() })
     });
-    paused.chain(ignored).collect()
+    let failing = storage.jobs.types().iter().filter_map(|it| {
+        let outage = it.counts.streak.outage(storage.clocks.system_time())?;
+        Some(Problem::JobsFail {
+            job_type: it.name,
+            attempts: outage.attempts,
+            error: outage.last_error,
+        })
+    });
+    failing.chain(paused).chain(ignored).collect()
 }
 
 fn waits(species: &'static str, found: &Found) -> Option<Problem> {
     let waits = found.long_waits.as_ref()?;
-    Some(Problem::JobsWait { species, birds: waits.birds, example: waits.example.text.clone() })
+    let types = found.backlogs.iter().filter(|(_, it)| it.waiting.oldest.is_some());
+    let job_type = sole(types.map(|(name, _)| name)).cloned();
+    Some(Problem::JobsWait {
+        species,
+        birds: waits.birds,
+        example: waits.example.text.clone(),
+        job_type,
+    })
+}
+
+/// The first item, if all are equal.
+fn sole<T: PartialEq>(mut items: impl Iterator<Item = T>) -> Option<T> {
+    items.next().filter(|first| items.all(|it| it == *first))
 }

@@ -7,6 +7,8 @@ mod common;
 mod deployment;
 mod fixtures;
 mod flockctl;
+#[path = "../watching/mails.rs"]
+mod mails;
 #[allow(dead_code, reason = "the tests of views use the rest")]
 #[path = "../views/shop.rs"]
 mod orders;

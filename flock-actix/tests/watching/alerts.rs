@@ -11,6 +11,7 @@ use crate::birds::Room;
 use crate::client::{is_installed, poll};
 use crate::common::PATIENCE;
 use crate::fixtures::{docs, scratch};
+use crate::mails::Reader;
 use crate::orders::ByCustomer;
 
 /// A gauge that is 1, but 0 from minute 20 to minute 40.
@@ -71,6 +72,14 @@ const FAULTS: &[(&str, &[Series])] = &[
     ("FlockStoreWentBack", &[("flock_store_rollbacks_total{}", COUNTS)]),
     ("FlockOutboxStuck", &[("flock_outbox_age_seconds{}", "0x19 60+60x20 0x100")]),
     ("FlockWorkFails", &[("flock_failing_birds{species='room'}", RISES)]),
+    (
+        "FlockJobsFail",
+        &[
+            ("flock_job_attempts_without_success{type='Mail'}", "0x19 2x20 0x100"),
+            ("flock_job_attempts_without_success{type='Mail',instance='b'}", RISES),
+            ("flock_job_attempts_total{type='Mail',outcome='succeeded'}", "0+1x19 19x20 20+1x100"),
+        ],
+    ),
     ("FlockBirdsFlagged", &[("flock_flagged_birds{flag='lost_changes'}", RISES)]),
     ("FlockViewNeedsAttention", &[("flock_view_problems{view='orders'}", RISES)]),
     ("FlockViewIncomplete", &[("flock_view_missing_birds{view='orders'}", RISES)]),
@@ -123,9 +132,27 @@ fn a_rolling_deploy_and_other_jobs_raise_no_alert() {
     run("deploy", [scenario(&series, &[("61m", &[]), ("90m", &[]), ("3h", &[])])]);
 }
 
+#[test]
+fn jobs_raise_no_alert_after_two_failures_or_while_some_of_their_type_succeed() {
+    let few = ("flock_job_attempts_without_success{type='Mail'}", "2x60");
+    let many = ("flock_job_attempts_without_success{type='Mail'}", "9x60");
+    let own = ("flock_job_attempts_total{type='Mail',outcome='succeeded',instance='b'}", STEADY);
+    let other = ("flock_job_attempts_total{type='Charge',outcome='succeeded'}", STEADY);
+    run(
+        "jobs",
+        [
+            scenario(&[few], &[("30m", &[])]),
+            scenario(&[many, own], &[("30m", &[])]),
+            scenario(&[many, other], &[("30m", &["FlockJobsFail"])]),
+        ],
+    );
+}
+
 #[tokio::test]
 async fn nests_export_the_made_up_series_from_their_start() {
-    let flock = TestFlock::with(2, |nest| nest.species::<Room>().view::<ByCustomer>()).await;
+    let flock =
+        TestFlock::with(2, |nest| nest.species::<Room>().species::<Reader>().view::<ByCustomer>())
+            .await;
     let nest = flock.nest(0);
     // A clock offset needs a ping.
     flock.eventually(PATIENCE, async || nest.metrics().await.contains("peer=")).await;

@@ -13,6 +13,7 @@ mod directions;
 mod fixtures;
 mod health;
 mod inbox;
+mod mails;
 mod many_failures;
 mod metrics;
 #[allow(dead_code, reason = "the tests of views use the rest")]
@@ -22,6 +23,7 @@ mod outage;
 mod page;
 mod problems;
 mod proxy;
+mod refusals;
 mod shop;
 mod views;
 #[allow(dead_code, reason = "the tests of logs use the rest")]

@@ -80,7 +80,7 @@ pub(crate) enum Command {
         #[command(subcommand)]
         action: Option<Views>,
     },
-    /// Show how many jobs of each type run and wait, or pause a type
+    /// Show how many jobs of each type run, wait and fail, or pause a type
     Jobs {
         #[command(subcommand)]
         action: Option<Jobs>,

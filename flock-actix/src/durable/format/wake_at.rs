@@ -93,7 +93,7 @@ impl WakeAt {
 }
 
 impl Queue {
-    /// The rows with a job that has failed, unless one of their jobs waits for a slot.
+    /// The rows with a job that has failed or is put off, unless one of their jobs waits for a slot.
     pub(crate) const FAILING: Self = Self(0);
 
     pub(crate) const ALL: RangeInclusive<Self> = Self(0)..=Self(QUEUES - 1);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::error::LastError;
+use crate::error::advice::Advice;
 use crate::runtime::lock;
 use crate::store::StoreError;
 
@@ -30,7 +30,7 @@ pub(crate) struct Survey {
     #[cfg_attr(not(feature = "metrics"), expect(dead_code))]
     pub(crate) oldest: Option<i64>,
     /// How many rows need an operator, and why one of them does.
-    pub(super) problem: Option<(u64, String)>,
+    pub(super) problem: Option<(u64, Advice)>,
 }
 
 impl NestInbox {
@@ -39,13 +39,13 @@ impl NestInbox {
     }
 
     /// How many rows need an operator, and why.
-    pub(crate) fn problem(&self) -> Option<(u64, String)> {
+    pub(crate) fn problem(&self) -> Option<(u64, Advice)> {
         let Survey { rows, problem, .. } = self.survey();
         let unreadable =
             lock(&self.unreadable).clone().filter(|(since, _)| since.elapsed() >= UNREADABLE_AFTER);
         let Some((_, why)) = unreadable else { return problem };
         let advice = "It can't be read. Check its table and the nest's rights on it.";
-        Some((rows, format!("{advice} {}", LastError(why))))
+        Some((rows, Advice::with_error(advice, why)))
     }
 
     pub(super) fn note_reading(&self, error: Option<&StoreError>) {

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::durable::inbox::nest_inbox::Survey;
 use crate::durable::storage::Storage;
-use crate::error::LastError;
+use crate::error::advice::Advice;
 use crate::runtime::lock;
 use crate::store::StoreError;
 use crate::store::inbox::{InboxRow, InboxStore};
@@ -61,7 +61,9 @@ async fn take(inbox: &dyn InboxStore, flock: &str, has_reader: bool) -> Result<S
     let problem = match (rows, failing) {
         (1.., _) if !has_reader => Some((
             rows,
-            "No nest has a method with `#[message(inbox)]`. Deploy a build that has one".into(),
+            Advice::new(
+                "No nest has a method with `#[message(inbox)]`. Deploy a build that has one",
+            ),
         )),
         (_, 1..) => {
             inbox.failing(flock, LISTED).await?.iter().find_map(describe).map(|why| (failing, why))
@@ -72,16 +74,15 @@ async fn take(inbox: &dyn InboxStore, flock: &str, has_reader: bool) -> Result<S
 }
 
 /// `None` unless the row's failure is lasting.
-fn describe(row: &InboxRow) -> Option<String> {
+fn describe(row: &InboxRow) -> Option<Advice> {
     let failure =
         row.failure().filter(|it| it.retry_at.is_none() || it.failures >= LASTING_FAILURES)?;
-    Some(format!(
+    let text = format!(
         "The call {} to {} fails. List the rows with `flockctl failing`, remove the cause, and retry or \
-         drop them. {}",
-        row.method,
-        row.bird,
-        LastError(&failure.error)
-    ))
+         drop them.",
+        row.method, row.bird,
+    );
+    Some(Advice::with_error(text, &failure.error))
 }
 
 fn log(before: &Survey, now: &Survey) {
@@ -90,6 +91,7 @@ fn log(before: &Survey, now: &Survey) {
         tracing::info!(rows, failing, "rows wait in the inbox");
     }
     if let (None, Some((_, why))) = (&before.problem, &now.problem) {
-        tracing::warn!("rows of the inbox aren't delivered. {}", flock_proto::Shown(why));
+        let why = why.to_string();
+        tracing::warn!("rows of the inbox aren't delivered. {}", flock_proto::Shown(&why));
     }
 }

@@ -1,15 +1,26 @@
-//! How many jobs of each type wait for a slot, for operators. There can be millions, so a nest estimates
-//! that from the index of `wake_at` and a sample of the rows.
+//! How many jobs of each type wait for a slot or a time, for operators. There can be millions, so a nest
+//! estimates that from the index of `wake_at` and a sample of the rows.
 
 use std::collections::BTreeMap;
 
 use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 
-use crate::durable::jobs::stored::{JobList, type_name};
+use crate::durable::jobs::stored::{JobList, Stage, type_name};
 
 /// By the name of each type.
-pub(crate) type Backlogs = BTreeMap<String, Backlog>;
+pub(crate) type Backlogs = BTreeMap<String, Pending>;
+
+/// The jobs of one type whose next attempt hasn't begun.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Pending {
+    /// Those that wait for a slot.
+    pub(crate) waiting: Backlog,
+    pub(crate) put_off: usize,
+    /// Those that pause after an error.
+    pub(crate) retrying: usize,
+}
 
 /// Some jobs of one type: those that wait, or those that run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -39,10 +50,25 @@ impl Backlog {
     }
 }
 
-/// Adds the waiting jobs of a bird that stands for `weight` birds.
+impl Pending {
+    #[cfg(any(feature = "http", feature = "metrics"))]
+    pub(crate) fn merge(&mut self, other: Self) {
+        self.waiting.merge(other.waiting);
+        self.put_off = self.put_off.saturating_add(other.put_off);
+        self.retrying = self.retrying.saturating_add(other.retrying);
+    }
+}
+
+/// Adds the pending jobs of a bird that stands for `weight` birds.
 pub(crate) fn add_bird(all: &mut Backlogs, bird: &BirdName, jobs: &JobList, weight: usize) {
-    for (job, since) in jobs.ready() {
-        let backlog = all.entry(type_name(&job.message).into()).or_default();
-        backlog.add(bird, job.key_or(bird), since, weight);
+    for job in &jobs.list {
+        let pending = all.entry(type_name(&job.message).into()).or_default();
+        match job.stage {
+            Stage::Ready { since } => pending.waiting.add(bird, job.key_or(bird), since, weight),
+            _ if job.ends_as.is_some() || job.is_parked() => {}
+            Stage::Pausing { .. } if job.error.is_some() => pending.retrying += weight,
+            Stage::Pausing { .. } if job.put_off_because.is_some() => pending.put_off += weight,
+            _ => {}
+        }
     }
 }

@@ -20,6 +20,7 @@ use crate::durable::jobs::limits::limit::Limits;
 use crate::durable::jobs::limits::wire::Share;
 use crate::durable::jobs::slots::rota::{Applicant, Key, Rota, Ticket};
 use crate::durable::jobs::stored::type_name;
+use crate::durable::jobs::streak::Streak;
 use crate::runtime::lock;
 
 /// How long a slot rests after many failures.
@@ -56,7 +57,7 @@ pub(crate) struct Slots {
     pub(crate) counts: Counts,
 }
 
-/// The figures for metrics.
+/// The figures for metrics and health.
 #[derive(Debug, Default)]
 pub(crate) struct Counts {
     pub(crate) succeeded: AtomicU64,
@@ -65,6 +66,7 @@ pub(crate) struct Counts {
     pub(crate) given_up: AtomicU64,
     /// Counted where the job goes on, because nobody reads the metrics of a nest that has ended.
     pub(crate) cut_off: AtomicU64,
+    pub(crate) streak: Streak,
 }
 
 /// A place in the rota. Once it [is granted](Self::is_granted), it lets one attempt run until it is dropped.

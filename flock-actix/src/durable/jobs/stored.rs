@@ -280,6 +280,10 @@ impl JobList {
                 Some(WakeAt { time, queue, may_fail })
             }
             None if has_failed => time.map(failing),
+            // Outside the queues, the count of such jobs couldn't tell them from reminders.
+            None if self.list.iter().any(|job| job.put_off_because.is_some()) => {
+                time.map(|time| WakeAt { may_fail, ..failing(time) })
+            }
             None => time.map(|time| WakeAt { time, queue: None, may_fail }),
         }
     }

@@ -161,6 +161,7 @@ impl Supervised {
         if !matches!(outcome, Outcome::Interrupted(_)) {
             running.end();
         }
+        slots.counts.streak.note(&outcome, storage.clocks.system_time());
         finish(outcome, &slots, &span)
     }
 }

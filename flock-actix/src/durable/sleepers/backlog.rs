@@ -14,15 +14,23 @@ use crate::durable::sleepers::sample::{Sample, read_all};
 use crate::durable::storage::Storage;
 use crate::store::{Status, StoreError};
 
-/// How many rows are read for each type.
+/// How many rows of each group are read.
 const READ: usize = 100;
 
-/// By the first queue of each type, so that one type's backlog hides no other.
 #[derive(Default)]
-pub(super) struct Waiting(BTreeMap<Queue, OfType>);
+pub(super) struct Waiting(BTreeMap<Group, Rows>);
+
+/// Each group has its own sample, so that one's backlog hides no other.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Group {
+    /// The rows that wait for a slot, by the first queue of their type.
+    OfType(Queue),
+    PutOff,
+    Retrying,
+}
 
 #[derive(Default)]
-struct OfType {
+struct Rows {
     sample: Sample,
     /// The row that has waited longest, as far as the index tells.
     first: Option<(i64, BirdName)>,
@@ -30,8 +38,13 @@ struct OfType {
 
 impl Waiting {
     pub(super) fn add(&mut self, name: &BirdName, wake_at: WakeAt) {
-        let Some(queue) = wake_at.queue.filter(|it| *it != Queue::FAILING) else { return };
-        let own = self.0.entry(*queue.with_those_of_keys().start()).or_default();
+        let group = match wake_at.queue {
+            None => return,
+            Some(Queue::FAILING) if wake_at.may_fail => Group::Retrying,
+            Some(Queue::FAILING) => Group::PutOff,
+            Some(queue) => Group::OfType(*queue.with_those_of_keys().start()),
+        };
+        let own = self.0.entry(group).or_default();
         own.sample.add(name.clone());
         if let Some(since) = JobList::waits_since(wake_at)
             .filter(|it| own.first.as_ref().is_none_or(|(first, _)| it < first))
@@ -47,7 +60,7 @@ impl Waiting {
         let now = storage.clocks.system_time();
         let mut backlogs = Backlogs::new();
         let mut waits = Vec::new();
-        for OfType { sample, first } in self.0.into_values() {
+        for Rows { sample, first } in self.0.into_values() {
             let names: Vec<_> = sample.names().into_iter().take(READ).cloned().collect();
             let rows =
                 read_all(storage, names.iter().cloned().chain(first.map(|(_, it)| it))).await?;

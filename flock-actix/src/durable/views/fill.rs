@@ -18,7 +18,7 @@ use crate::durable::views::kept::Trouble;
 use crate::durable::views::recompute::Recompute;
 use crate::durable::views::throttle::Throttle;
 use crate::durable::views::{left_out, sample};
-use crate::error::LastError;
+use crate::error::advice::Advice;
 use crate::error::amounts::Count;
 use crate::runtime::watched::Watched;
 use crate::store::views::{
@@ -97,10 +97,7 @@ impl Fill {
             self.failures = error.as_ref().map_or(0, |_| self.failures.saturating_add(1));
             let lasting = error.filter(|_| self.failures >= FAILURES_TO_REPORT);
             let advice = "it can't be filled. Remove the error's cause, and the fill goes on.";
-            self.report(
-                Trouble::FillFails,
-                lasting.map(|it| format!("{advice} {}", LastError(it))),
-            );
+            self.report(Trouble::FillFails, lasting.map(|it| Advice::with_error(advice, it)));
             sleep(LOOK_EVERY).await;
         }
     }
@@ -122,7 +119,7 @@ impl Fill {
         if !has_gaps && !self.is_sampled {
             let verdict = sample::compare(&self.source, &self.throttle).await?;
             self.is_sampled = verdict.is_some();
-            self.report(Trouble::RowsDiffer, verdict.and_then(Result::err));
+            self.report(Trouble::RowsDiffer, verdict.and_then(Result::err).map(Advice::new));
         }
         Ok(())
     }
@@ -372,19 +369,19 @@ impl Fill {
             .await?
             .unwrap_or_default();
         let why = progress.first_failure.map(|(bird, why)| {
-            format!(
+            let text = format!(
                 "it can't take in {}, such as {bird}. Mend its function, or change or delete these \
-                 birds. {}",
+                 birds.",
                 Count(progress.failing, "bird"),
-                LastError(why)
-            )
+            );
+            Advice::with_error(text, why)
         });
         self.has_failing_birds = why.is_some();
         self.report(Trouble::BirdsFail, why);
         Ok(())
     }
 
-    fn report(&self, trouble: Trouble, why: Option<String>) {
+    fn report(&self, trouble: Trouble, why: Option<Advice>) {
         self.source.storage.views.report(self.source.declaration().name, trouble, why);
     }
 

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use flock_proto::BirdName;
 
 use crate::durable::format::key_space::KeySpace;
+use crate::error::advice::Advice;
 #[cfg(feature = "metrics")]
 use crate::runtime::cached::Cached;
 use crate::runtime::lock;
@@ -60,7 +61,7 @@ pub(crate) struct SpeciesViews {
 #[derive(Default)]
 pub(crate) struct NestViews {
     species: OnceLock<BTreeMap<&'static str, Arc<SpeciesViews>>>,
-    troubles: Mutex<BTreeMap<(&'static str, Trouble), String>>,
+    troubles: Mutex<BTreeMap<(&'static str, Trouble), Advice>>,
     /// Of all views of the flock, for operators.
     #[cfg(feature = "metrics")]
     pub(crate) progress: Cached<BTreeMap<ViewId, Progress>>,
@@ -131,9 +132,10 @@ impl NestViews {
     }
 
     /// Notes a trouble for the nest's health, or its end. Logs a new one.
-    pub(crate) fn report(&self, view: &'static str, trouble: Trouble, why: Option<String>) {
+    pub(crate) fn report(&self, view: &'static str, trouble: Trouble, why: Option<Advice>) {
         let Some(why) = why else { return drop(lock(&self.troubles).remove(&(view, trouble))) };
         if lock(&self.troubles).insert((view, trouble), why.clone()).is_none() {
+            let why = why.to_string();
             tracing::warn!("the view {view} needs attention, because {}", flock_proto::Shown(&why));
         }
     }
@@ -142,7 +144,7 @@ impl NestViews {
         lock(&self.troubles).retain(|(name, _), _| *name != view);
     }
 
-    pub(crate) fn troubles(&self) -> Vec<(&'static str, String)> {
+    pub(crate) fn troubles(&self) -> Vec<(&'static str, Advice)> {
         lock(&self.troubles).iter().map(|((view, _), why)| (*view, why.clone())).collect()
     }
 }

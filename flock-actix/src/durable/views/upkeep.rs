@@ -18,7 +18,7 @@ use crate::durable::views::fill::{Fill, Situation};
 use crate::durable::views::kept::Trouble;
 use crate::durable::views::recompute::{Recompute, views_of};
 use crate::durable::views::throttle::Throttle;
-use crate::error::LastError;
+use crate::error::advice::Advice;
 use crate::runtime::watched::Watched;
 use crate::store::views::{Declaration, LEASE, ListedView, ViewId, ViewStore};
 use crate::store::{Store, StoreError};
@@ -162,7 +162,8 @@ impl Upkeep {
         if error.is_some() && listed.is_none() {
             self.add_at.insert(own.id, Instant::now() + DECLARE_AGAIN_AFTER);
         }
-        let why = error.map(|it| format!("it can't be declared. {TRIES_AGAIN} {}", LastError(it)));
+        let why =
+            error.map(|it| Advice::with_error(format!("it can't be declared. {TRIES_AGAIN}"), it));
         self.storage.views.report(own.name, Trouble::NotDeclared, why);
     }
 
@@ -183,7 +184,7 @@ impl Upkeep {
         storage.views.report(
             declaration.name,
             Trouble::HasRival,
-            situation.has_rival.then(|| HAS_RIVAL.into()),
+            situation.has_rival.then(|| Advice::new(HAS_RIVAL)),
         );
         // A fill ends only if a store of the user's panics.
         duty.fill.try_join_next();
@@ -203,8 +204,9 @@ impl Upkeep {
             let error = views.show(flock, declaration).await.err();
             duty.has_shown = error.is_none();
             duty.show_at = Instant::now() + SHOW_AGAIN_AFTER;
-            let why =
-                error.map(|it| format!("SQL doesn't have it yet. {TRIES_AGAIN} {}", LastError(it)));
+            let why = error.map(|it| {
+                Advice::with_error(format!("SQL doesn't have it yet. {TRIES_AGAIN}"), it)
+            });
             storage.views.report(declaration.name, Trouble::NotInSql, why);
         }
         Ok(())

@@ -24,8 +24,17 @@ const TYPES = [
   ["Type", (it) => whole(it.name, it.paused && html("small", {}, "paused"))],
   ["Running", (it) => number(it.running), "number"],
   ["Waiting", (it) => number(it.waiting), "number"],
+  ["Put off", (it) => number(it.put_off), "number"],
+  ["Retrying", (it) => number(it.retrying), "number"],
+  ["Given up", (it) => number(it.given_up), "number"],
   ["Runs longest", (it) => oldest(it.oldest_running)],
   ["Waits longest", (it) => oldest(it.oldest_waiting)],
+];
+
+const ERRORS = [
+  ["Type", (it) => whole(it.name)],
+  ["When", (it) => whole(`${age(it.last_error.time_ms)} ago`)],
+  ["Last error", (it) => it.last_error.text, "error"],
 ];
 
 const KEYS = [
@@ -38,13 +47,16 @@ const KEYS = [
 export async function jobsView({ read_only }) {
   const { types, silent } = await request("jobs");
   const keys = types.flatMap(({ name, keys }) => keys.map((it) => ({ ...it, type: name })));
+  const failing = types.filter((it) => it.last_error);
   return [
     html("h2", {}, "Jobs"),
     types.length ? jobTable(read_only ? TYPES : [...TYPES, ["Actions", pauseButton]], types) : remark("No nest has a type of job."),
+    failing.length > 0 && html("h2", {}, "Errors since the last success"),
+    failing.length > 0 && jobTable(ERRORS, failing),
     keys.length > 0 && html("h2", {}, "Busiest keys"),
     keys.length > 0 && jobTable(KEYS, keys),
     silent.length > 0 && remark(`The jobs of these nests are missing: ${silent.join(", ")}.`),
-    remark("Waiting jobs are counted every 5 s, and estimated if there are many. Those that pause after an error are under Failing."),
+    remark("Jobs that wait, are put off or retry are counted every 5 s, and estimated if there are many. Those that have given up are counted since each nest began."),
   ];
 }
 

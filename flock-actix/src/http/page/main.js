@@ -62,20 +62,19 @@ async function showIfCurrent(id, loading) {
   if (hash === location.hash) show(byId(id), content);
 }
 
-/** Commands are set as code. An error stands last in a problem's text, and gets a line of its own. */
-function banner(nests, text) {
-  const [advice, error] = text.split(/ (Last error: .*)/s);
-  const parts = advice.split("`").map((part, at) => (at % 2 ? html("code", {}, part) : part));
-  return html("p", {}, html("b", {}, `${nests}: `), parts, advice.endsWith(".") ? "" : ".", error && html("span", { class: "cause" }, ` ${error}`));
+/** Sets what stands in backticks as code. */
+const sentence = (text) => [...text.split("`").map((part, at) => (at % 2 ? html("code", {}, part) : part)), text.endsWith(".") ? "" : "."];
+
+function banner({ nests, text, error, effects = [] }) {
+  const named = nests.length > MAX_NAMED_NESTS ? `${nests.length} nests` : nests.join(", ");
+  const detail = (...words) => html("span", { class: "detail" }, words);
+  const results = effects.map((it) => detail(" As a result, ", sentence(it)));
+  return html("p", {}, html("b", {}, `${named}: `), sentence(text), error && detail(` Last error: ${error}`), results);
 }
 
-/** Nests that have the same problem share a banner. */
-function showBanners(problems) {
-  const nestsByText = new Map();
-  for (const { nest, text } of problems) nestsByText.set(text, [...(nestsByText.get(text) ?? []), nest]);
-  const named = (nests) => (nests.length > MAX_NAMED_NESTS ? `${nests.length} nests` : nests.join(", "));
-  const banners = [...nestsByText].slice(0, MAX_BANNERS).map(([text, nests]) => banner(named(nests), text));
-  const more = nestsByText.size - banners.length;
+function showBanners(causes) {
+  const banners = causes.slice(0, MAX_BANNERS).map(banner);
+  const more = causes.length - banners.length;
   show(byId("banners"), banners, more > 0 && html("p", {}, `${more} more problems, which `, html("code", {}, "flockctl status"), " lists."));
 }
 
@@ -88,7 +87,8 @@ async function load() {
   document.title = `${cluster.problems.length ? "⚠ " : ""}${visible(config.flock)} · Flock`;
   show(byId("flock"), config.flock);
   show(byId("source"), `seen from ${cluster.nest}${config.read_only ? " · read-only" : ""}`);
-  showBanners(cluster.problems);
+  // Behind a load balancer, a nest of version 0.1.4 or older may answer.
+  showBanners(cluster.causes ?? cluster.problems.map(({ nest, text }) => ({ nests: [nest], text })));
   addSample(nests);
 }
 
@@ -98,7 +98,7 @@ async function poll() {
   if (!document.hidden) {
     await load().then(showView).catch((error) => {
       const age = flock ? ` The figures below are from ${flock.time.toLocaleTimeString("en-GB")}.` : "";
-      showBanners([{ nest: flock?.cluster.nest ?? "This nest", text: `no connection (${error.message}). Check that it runs, or open the page of another nest.${age}` }]);
+      showBanners([{ nests: [flock?.cluster.nest ?? "This nest"], text: `no connection (${error.message}). Check that it runs, or open the page of another nest.${age}` }]);
     });
   }
   pause.then(poll);

@@ -33,7 +33,8 @@ pub(super) fn write(out: &mut Writer<'_>, plane: &DataPlane, storage: &Storage) 
         rows,
     )?;
     let backlogs = storage.failing.backlogs();
-    let rows = types.keys().map(|name| ([*name], backlogs.get(*name).map_or(0, |it| it.jobs)));
+    let rows =
+        types.keys().map(|name| ([*name], backlogs.get(*name).map_or(0, |it| it.waiting.jobs)));
     out.gauges("waiting_jobs", "Jobs in this nest's share that wait for a slot.", ["type"], rows)?;
     let now = storage.clocks.system_time();
     let age = |since: Option<i64>| since.map_or(0.0, |it| span(now - it).as_secs_f64());
@@ -56,7 +57,7 @@ pub(super) fn write(out: &mut Writer<'_>, plane: &DataPlane, storage: &Storage) 
     )?;
     let rows = types.iter().flat_map(|(name, all)| {
         let running = all.iter().flat_map(|it| it.running()).map(|(_, since)| since).min();
-        let waiting = backlogs.get(*name).and_then(|it| Some(it.oldest.as_ref()?.0));
+        let waiting = backlogs.get(*name).and_then(|it| Some(it.waiting.oldest.as_ref()?.0));
         [([*name, "running"], age(running)), ([*name, "waiting"], age(waiting))]
     });
     let help = "How long the oldest attempt has run, and the oldest job has waited for a slot.";
@@ -72,6 +73,12 @@ pub(super) fn write(out: &mut Writer<'_>, plane: &DataPlane, storage: &Storage) 
         ]
     });
     out.counters("job_attempts", "Attempts at jobs that have ended.", ["type", "outcome"], rows)?;
+    let rows = types.iter().map(|(name, all)| {
+        let streaks = all.iter().filter_map(|it| it.counts.streak.recent(now));
+        ([*name], streaks.map(|it| it.attempts).sum::<u64>())
+    });
+    let help = "Attempts that have failed or were put off since the last success on this nest.";
+    out.gauges("job_attempts_without_success", help, ["type"], rows)?;
     let rows = types.iter().map(|(name, all)| {
         ([*name], all.iter().map(|it| it.counts.cut_off.load(Relaxed)).sum::<u64>())
     });

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job, JobPolicy};
+use flock_actix::testing::TestFlock;
 use flock_actix::{Flock, Hatch, Reminder, Stored, species};
 use harness::TempDir;
 use serde::{Deserialize, Serialize};
@@ -12,6 +13,7 @@ use crate::common::{PATIENCE, wait_until};
 use crate::fixtures::TOKEN;
 use crate::flockctl::program::{Ctl, Run, row};
 use crate::flockctl::stores::{both, on, postgres, sqlite};
+use crate::mails::{Mail, Reader, send};
 
 #[derive(Serialize, Deserialize)]
 struct Webhook {
@@ -156,4 +158,18 @@ async fn pauses_of_format_1_are_read() {
     ));
     let nest = nest(&store).await;
     assert_eq!(figures(&Ctl::of(&nest).run("jobs --json"))["paused"], true);
+}
+
+#[tokio::test]
+async fn the_status_names_an_outage_once_and_the_list_counts_its_jobs() {
+    let flock =
+        TestFlock::with(2, |it| it.http("127.0.0.1:0").http_token(TOKEN).species::<Reader>()).await;
+    let ctl = Ctl::of(flock.nest(0));
+    send(flock.nest(0), 0..30, Mail::Throttled("no\x1b[2J".into())).await;
+    send(flock.nest(0), 30..34, Mail::Refused("no\x1b[2J".into())).await;
+    let status = ctl.until("status", |it| it.out.contains("34 attempts"));
+    assert_eq!((status.code, status.out.matches("Last error: no").count()), (7, 1), "{status:?}");
+    assert!(status.out.contains("nest-0, nest-1") && !status.out.contains('\x1b'), "{status:?}");
+    let list = ctl.until("jobs", |it| row(&it.out, "Mail").ends_with(&["30", "0", "4"]));
+    assert!(list.out.contains("LAST ERROR") && !list.out.contains('\x1b'), "{list:?}");
 }

@@ -20,9 +20,20 @@ struct Type {
     paused: bool,
     running: u64,
     waiting: u64,
+    /// This and the next two are `None` from version 0.1.4.
+    put_off: Option<u64>,
+    retrying: Option<u64>,
+    given_up: Option<u64>,
+    last_error: Option<LastError>,
     oldest_running: Option<Oldest>,
     oldest_waiting: Option<Oldest>,
     keys: Vec<Key>,
+}
+
+#[derive(Deserialize)]
+struct LastError {
+    text: String,
+    time_ms: u64,
 }
 
 #[derive(Deserialize)]
@@ -56,10 +67,32 @@ pub(super) fn list(client: &Client, output: &Output) -> Result {
         let name =
             Field::text(if it.paused { format!("{} (paused)", it.name) } else { it.name.clone() });
         let [running, waiting] = [it.running, it.waiting].map(Field::number);
-        vec![name, running, waiting, oldest(&it.oldest_running), oldest(&it.oldest_waiting)]
+        let mut row =
+            vec![name, running, waiting, oldest(&it.oldest_running), oldest(&it.oldest_waiting)];
+        let count = |it: Option<u64>| Field::number(it.map_or("-".into(), |it| it.to_string()));
+        row.extend([it.put_off, it.retrying, it.given_up].map(count));
+        row
     });
-    output
-        .table(&["TYPE", "RUNNING", "WAITING", "RUNS LONGEST", "WAITS LONGEST"], rows.collect())?;
+    let heads = [
+        "TYPE",
+        "RUNNING",
+        "WAITING",
+        "RUNS LONGEST",
+        "WAITS LONGEST",
+        "PUT OFF",
+        "RETRYING",
+        "GIVEN UP",
+    ];
+    output.table(&heads, rows.collect())?;
+    let errors = types.iter().filter_map(|it| {
+        let LastError { text, time_ms } = it.last_error.as_ref()?;
+        Some(vec![Field::text(&it.name), Field::text(time(*time_ms)), Field::text(text)])
+    });
+    output.section(
+        "Errors since the last success",
+        &["TYPE", "TIME", "LAST ERROR"],
+        errors.collect(),
+    )?;
     let keys = types.iter().flat_map(|of| of.keys.iter().map(move |it| (of, it)));
     let rows = keys.map(|(of, it)| {
         vec![

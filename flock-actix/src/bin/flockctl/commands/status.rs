@@ -16,11 +16,16 @@ use crate::output::{Field, Output, tally, time};
 /// How many of the birds that have crashed last are listed.
 const MAX_CRASHES: usize = 5;
 
+/// If more nests have a problem, only their number is shown.
+const MAX_NAMED_NESTS: usize = 3;
+
 #[derive(Deserialize)]
 struct Cluster {
     nest: String,
     species: Vec<String>,
     problems: Vec<Problem>,
+    /// `None` from version 0.1.4 or older.
+    causes: Option<Vec<Cause>>,
     busiest: Vec<Busy>,
 }
 
@@ -28,6 +33,14 @@ struct Cluster {
 struct Problem {
     nest: String,
     text: String,
+}
+
+#[derive(Deserialize)]
+struct Cause {
+    nests: Vec<String>,
+    text: String,
+    error: Option<String>,
+    effects: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -87,8 +100,7 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
             ("species", Field::text(cluster.species.join(", "))),
             ("problems", Field::text(if cluster.problems.is_empty() { "none" } else { "" })),
         ])?;
-        let problem = |it: &Problem| vec![Field::text(&it.nest), Field::text(&it.text)];
-        output.section("Problems", &[], cluster.problems.iter().map(problem).collect())?;
+        output.section("Problems", &[], problem_rows(&cluster))?;
         species::show_failures(output, &all_species)?;
         show_crashes(client, output)?;
         let stored: Option<Counts> = client.read(&sleepers::fetch(client, output))?;
@@ -101,6 +113,25 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
         output.section("Busiest birds", &heads, busiest.collect())?;
     }
     if cluster.problems.is_empty() { Ok(()) } else { Err(Code::Problems.because("")) }
+}
+
+fn problem_rows(cluster: &Cluster) -> Vec<Vec<Field>> {
+    let row = |nests: &str, text: &str| vec![Field::text(nests), Field::text(text)];
+    let Some(causes) = &cluster.causes else {
+        return cluster.problems.iter().map(|it| row(&it.nest, &it.text)).collect();
+    };
+    let rows = causes.iter().map(|Cause { nests, text, error, effects }| {
+        let nests = match nests.len() {
+            ..=MAX_NAMED_NESTS => nests.join(", "),
+            many => format!("{many} nests"),
+        };
+        let mut sentences = vec![text.clone()];
+        sentences.extend(effects.iter().map(|it| format!("As a result, {it}")));
+        sentences.extend(error.iter().map(|it| format!("Last error: {it}")));
+        let join = |all: String, next| format!("{}. {next}", all.trim_end_matches('.'));
+        row(&nests, &sentences.into_iter().reduce(join).unwrap_or_default())
+    });
+    rows.collect()
 }
 
 fn show_crashes(client: &Client, output: &Output) -> Result {

@@ -1,0 +1,80 @@
+//! The attempts at one type of job since its last success on this nest.
+//!
+//! The store can't tell of every outage: a job that has given up is gone, and one that is put off has no error.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use crate::durable::format::time::micros;
+use crate::durable::jobs::attempt::{AttemptError, Next};
+use crate::durable::jobs::supervised::Outcome;
+use crate::runtime::lock;
+
+/// A streak is an outage from this many attempts on. Fewer may be declined cards or wrong addresses.
+const OUTAGE_ATTEMPTS: u64 = 3;
+
+/// It must also be this old, because refusals often come back sooner than the successes beside them.
+const OUTAGE_AFTER: Duration = Duration::from_secs(5);
+
+/// How long a streak is reported after its last attempt, or after the pause of a job that was put off.
+const REPORTED_FOR: Duration = Duration::from_mins(10);
+
+/// A longer pause counts as this long. Its job may have been cancelled since.
+const LONGEST_PAUSE: Duration = Duration::from_hours(24);
+
+#[derive(Debug, Default)]
+pub(crate) struct Streak(Mutex<Option<Failures>>);
+
+/// Attempts in a row that have failed or were put off. Times are in microseconds since 1970.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Failures {
+    pub(crate) attempts: u64,
+    pub(crate) last_error: String,
+    pub(crate) last_at: i64,
+    first_at: i64,
+    /// When the last of the jobs that were put off is due.
+    put_off_until: i64,
+}
+
+impl Streak {
+    /// An attempt that was interrupted says nothing about its provider, and doesn't count.
+    pub(super) fn note(&self, outcome: &Outcome, now: i64) {
+        let mut streak = lock(&self.0);
+        match outcome {
+            Outcome::Succeeded(_) => *streak = None,
+            Outcome::Failed(error) => {
+                let first = || Failures { first_at: now, ..Failures::default() };
+                streak.get_or_insert_with(first).add(error, now);
+            }
+            _ => {}
+        }
+    }
+
+    /// `None` after a success, and while the type has no further attempts. The next failure continues the
+    /// count, so that rare jobs can have an outage, too.
+    pub(crate) fn recent(&self, now: i64) -> Option<Failures> {
+        let quiet_for = |it: &Failures| now.saturating_sub(it.last_at.max(it.put_off_until));
+        lock(&self.0).clone().filter(|it| quiet_for(it) < micros(REPORTED_FOR))
+    }
+
+    pub(crate) fn outage(&self, now: i64) -> Option<Failures> {
+        self.recent(now).filter(|it| {
+            it.attempts >= OUTAGE_ATTEMPTS
+                && now.saturating_sub(it.first_at) >= micros(OUTAGE_AFTER)
+        })
+    }
+}
+
+impl Failures {
+    fn add(&mut self, error: &AttemptError, now: i64) {
+        self.attempts += 1;
+        self.last_error.clone_from(&error.why);
+        self.last_at = now;
+        // The clock may have been set back.
+        self.first_at = self.first_at.min(now);
+        if let Next::PutOff { after, .. } = error.next {
+            let due = now.saturating_add(micros(after.min(LONGEST_PAUSE)));
+            self.put_off_until = self.put_off_until.max(due);
+        }
+    }
+}
