@@ -212,8 +212,8 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     ///
     /// A refused state, entry or argument keeps the bird from hatching, and stays in the store. A refused
     /// message or answer fails with [`NotDecodable`](crate::CallError::NotDecodable). Reminders, outbox
-    /// messages and jobs are tried again. [`Builder::allow_renames`](crate::Builder::allow_renames) lifts
-    /// the refusal.
+    /// messages and jobs are tried again, also if a job's checkpoint is refused. A refused row of a view fails
+    /// its query. [`Builder::allow_renames`](crate::Builder::allow_renames) lifts the refusal.
     const REFUSES_RENAMES: bool = false;
 
     /// Builds the actor for a new instance: the first one, or a later one after a crash or a move.

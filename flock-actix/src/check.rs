@@ -36,6 +36,8 @@ use crate::store::{StoreError, StoreErrorKind, StoreSource};
 /// from `#[derive(Hatch)]`. For a species without that, name them with [`state`](Self::state),
 /// [`map`](Self::map) and [`log`](Self::log).
 ///
+/// It also decodes the checkpoints of each job that [declares their type](crate::jobs::Job::CHECKPOINT).
+///
 /// The flock may keep running. The check then sees each bird at another moment.
 #[must_use = "a check does nothing until it is awaited"]
 pub struct Check {

@@ -6,6 +6,7 @@
 
 pub use crate::durable::jobs::ask::Ask;
 pub use crate::durable::jobs::attempt::{Attempt, AttemptError};
+pub use crate::durable::jobs::checkpoint::CheckpointType;
 pub use crate::durable::jobs::done::Done;
 pub use crate::durable::jobs::job::{Job, JobInfo};
 pub use crate::durable::jobs::leave::CutOffAttempt;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flock_actix::jobs::{Attempt, AttemptError, Job, JobPolicy};
+use flock_actix::jobs::{Attempt, AttemptError, CheckpointType, Job, JobPolicy};
 use serde::{Deserialize, Serialize};
 
 use super::model::Completion;
@@ -17,6 +17,7 @@ pub(crate) struct Answer {
 impl Job for Answer {
     type Output = String;
 
+    const CHECKPOINT: CheckpointType = CheckpointType::of::<String>();
     const POLICY: JobPolicy = JobPolicy::new()
         .at_once_in_flock(4)
         .at_once_per_key(1) // without a `limit_key`, each room is a key

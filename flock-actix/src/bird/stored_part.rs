@@ -144,8 +144,7 @@ pub(super) fn read_message<M: Serialize + DeserializeOwned>(
     decoder: &Decoder,
     bytes: &[u8],
 ) -> Result<Loss, String> {
-    let (message, loss) = decoder.read::<M>(bytes).map_err(|why| why.to_string())?;
-    codec::refuse_versions(&message).map(|()| loss)
+    decoder.read_work::<M>(bytes).map(|(_, loss)| loss).map_err(|why| why.to_string())
 }
 
 /// Encodes a message again, with the fields that it has in this build.

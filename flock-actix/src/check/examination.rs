@@ -14,7 +14,7 @@ use crate::check::report::{SpeciesReport, Verdict};
 use crate::codec::{self, Loss};
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::{Birth, Record, State};
-use crate::durable::jobs::stored::type_name;
+use crate::durable::jobs::stored::{StoredJob, type_name};
 use crate::durable::outbox::stored::OutboxMessage;
 use crate::runtime::panics::caught;
 use crate::store::{LOG_KEYS, Row, Status};
@@ -137,6 +137,23 @@ impl<'a> Examination<'a> {
         for job in record.jobs.iter().flat_map(|it| &it.list) {
             let read = guarded(|| (reader.job)(&reader.decoder, job));
             self.settle(&format!("a job {}", type_name(&job.message)), read);
+            self.checkpoint(reader, job);
+        }
+    }
+
+    fn checkpoint(&mut self, reader: &Reader, job: &StoredJob) {
+        let Some(bytes) = &job.checkpoint else { return };
+        // A job of an unknown type is reported already.
+        let Some(job_type) = (reader.job_type)(&job.message) else { return };
+        let what = format!("the checkpoint of a job {}", type_name(&job.message));
+        let read = guarded(|| job_type.checkpoint.try_read(&reader.decoder, bytes).transpose());
+        match read.transpose() {
+            Some(read) => self.settle(&what, read),
+            None => self.note(Verdict::Unchecked, &what, || {
+                "name its type in `impl Job`: `const CHECKPOINT: CheckpointType = \
+                 CheckpointType::of::<T>();`"
+                    .into()
+            }),
         }
     }
 

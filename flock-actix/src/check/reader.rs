@@ -10,6 +10,7 @@ use crate::codec::{Format, Loss};
 use crate::delivery::field_rules::Decoder;
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::State;
+use crate::durable::jobs::job::JobType;
 use crate::durable::jobs::stored::{FailureKind, JobFailure, Stage, StoredJob};
 use crate::durable::outbox::stored::OutboxMessage;
 use crate::durable::reminders::stored::StoredReminder;
@@ -47,6 +48,8 @@ pub(crate) struct Reader {
     pub(super) scheduled: Vec<&'static str>,
     pub(super) reminder: ReadWork<StoredReminder>,
     pub(super) job: ReadWork<StoredJob>,
+    /// Takes the wire name of the job's `Done`.
+    pub(super) job_type: fn(&str) -> Option<JobType>,
     pub(super) message: ReadWork<OutboxMessage>,
 }
 
@@ -89,6 +92,7 @@ impl Reader {
                 (handler.read)(decoder, &body)
             },
             job: read_job::<B>,
+            job_type: |name| message_handler::of::<B>().named(name)?.job,
             message: read_message::<B>,
         };
         for (name, part) in B::STORED_FIELDS {

@@ -15,10 +15,17 @@ const OTHERS: &str = "other values";
 /// How many birds a finding names.
 const MAX_NAMED: usize = 20;
 
+const NEVER_CHECKED: &str = "\
+    Never checked: keyed calls and their answers, rows of the inbox, rows of unchanged views, kept \
+    copies, and the code of `hatch`.\n\
+    Nor can the check see a method's new required argument, which fails the old build's calls. Make \
+    it an `Option`.";
+
 /// The result of a [check](super::Check). Its `Display` is a text for people.
 ///
-/// No check covers keyed calls and their stored answers, what `hatch` does besides
-/// reading, or the calls between this build and another.
+/// No check covers keyed calls and their stored answers, rows of the inbox or of unchanged views, kept
+/// copies, or what `hatch` does besides reading. Nor does it cover the calls between this build and
+/// another, so it can't see that a method has a new required argument.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Report {
@@ -170,7 +177,7 @@ impl fmt::Display for Report {
         self.species.iter().try_for_each(|it| it.fmt(f))?;
         self.views.iter().try_for_each(|it| it.fmt(f))?;
         self.gaps.iter().try_for_each(|it| writeln!(f, "unchecked: {}", Shown(it)))?;
-        writeln!(f, "Never checked: keyed calls and their answers, and the code of `hatch`.")?;
+        writeln!(f, "{NEVER_CHECKED}")?;
         f.write_str(self.outcome().1)
     }
 }

@@ -71,6 +71,13 @@ pub(crate) fn refuse_versions<T: Serialize>(value: &T) -> Result<(), String> {
     search(value, None)
 }
 
+/// Fails if this type has a version. Unlike [`refuse_versions`], it needs no value, and sees no parts.
+pub(crate) fn refuse_version_of<T>() -> Result<(), String> {
+    let mut search = Search { allowed: None, found: None };
+    search.on_type::<T>();
+    refuse(search.found)
+}
+
 /// Fails if a part of the value has a version.
 pub(crate) fn refuse_inner_versions<T: Serialize + 'static>(value: &T) -> Result<(), String> {
     search(value, own_version::<T>().map(|_| type_name::<T>()))
@@ -89,11 +96,15 @@ fn search<T: Serialize>(value: &T, allowed: Option<&'static str>) -> Result<(), 
     let mut search = Walk(Search { allowed, found: None });
     // A value that can't be encoded fails elsewhere.
     let _ = caught(|| search.visit(value));
-    search.0.found.map_or(Ok(()), |name| {
+    refuse(search.0.found)
+}
+
+fn refuse(found: Option<&str>) -> Result<(), String> {
+    found.map_or(Ok(()), |name| {
         Err(format!(
             "the version of `{name}` doesn't apply here, so it would never be upgraded; only a whole \
-             state, a map's value or a bird's arguments can be `Versioned`. Move the impl to that \
-             type, or to a struct that wraps `{name}` in one unnamed field"
+             state, a map's value, a log's item or a bird's arguments can be `Versioned`. Move the \
+             impl to that type, or to a struct that wraps `{name}` in one unnamed field"
         ))
     })
 }

@@ -1,6 +1,10 @@
 //! Decodes a species' values by its rules for fields that a type drops or seems to have renamed.
+//!
+//! Each value that one build stores and another reads must be decoded here. `docs/reference/releases.md`
+//! lists them.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::sync::Arc;
 
 use serde::Serialize;
@@ -92,6 +96,17 @@ impl Decoder {
         self.read_with(bytes, |doubted, value| doubted.loss(value))
     }
 
+    /// Like [`Self::read`], for a part of a reminder, a job or an outbox message. Nothing upgrades these,
+    /// so a type with a version is refused.
+    pub(crate) fn read_work<T: Serialize + DeserializeOwned>(
+        &self,
+        bytes: &[u8],
+    ) -> Result<(T, Loss), Unfit> {
+        let (value, loss) = self.read(bytes)?;
+        codec::refuse_versions(&value).map_err(Unfit::Unreadable)?;
+        Ok((value, loss))
+    }
+
     /// Like [`Self::read`], but blind to what `flatten`, `tag` and `untagged` drop.
     pub(crate) fn read_unencodable<T: DeserializeOwned>(
         &self,
@@ -112,6 +127,12 @@ impl Decoder {
         let value = value.map_err(|error| Unfit::Unreadable(error.text().to_owned()))?;
         let loss = self.rules.judge(doubted.map(|it| loss(&it, &value)).unwrap_or_default())?;
         Ok((value, loss))
+    }
+}
+
+impl fmt::Debug for Decoder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Decoder").field("rules", &self.rules).finish_non_exhaustive()
     }
 }
 

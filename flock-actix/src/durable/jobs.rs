@@ -19,7 +19,7 @@
 //! - `attempts`: the attempts of one bird, which outlive its instances. `delayed_move`: how a move waits
 //!   for them.
 //! - `leave`: what attempts know of their nest's leave, and which it has cut off.
-//! - `progress`: an attempt's reports and checkpoints.
+//! - `progress`: an attempt's reports and checkpoints. `checkpoint`: decodes the latter.
 //! - `limits`: limits for the whole flock. `pauses`: the types that an operator has paused.
 //! - `nest_jobs`: what the jobs of one nest share.
 //! - `waits`: the jobs that wait long for a slot or a move. `backlog`: how many wait.
@@ -33,6 +33,7 @@ pub(crate) mod ask;
 pub(crate) mod attempt;
 pub(crate) mod attempts;
 pub(crate) mod backlog;
+pub(crate) mod checkpoint;
 pub(crate) mod cuts;
 mod delayed_move;
 pub(crate) mod done;

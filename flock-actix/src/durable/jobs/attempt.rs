@@ -13,7 +13,9 @@ use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use crate::delivery::field_rules::Decoder;
 use crate::durable::format::time::system_time;
+use crate::durable::jobs::checkpoint;
 use crate::durable::jobs::progress::channel::{Channel, Item};
 use crate::durable::jobs::stored::{StoredJob, encode};
 use crate::durable::reminders::schedule::Schedule;
@@ -33,6 +35,7 @@ pub struct Attempt {
     bird: BirdName,
     flock: Flock,
     checkpoint: Option<Bytes>,
+    pub(super) decoder: Decoder,
     pub(super) channel: Arc<Channel>,
     /// Whether the bird has a method for reports.
     is_heard: bool,
@@ -40,7 +43,13 @@ pub struct Attempt {
 
 impl Attempt {
     /// The next attempt at this job.
-    pub(crate) fn new(job: &StoredJob, bird: BirdName, flock: Flock, is_heard: bool) -> Self {
+    pub(crate) fn new(
+        job: &StoredJob,
+        bird: BirdName,
+        flock: Flock,
+        decoder: Decoder,
+        is_heard: bool,
+    ) -> Self {
         Self {
             key: job.key.clone(),
             number: job.number().saturating_add(1),
@@ -48,6 +57,7 @@ impl Attempt {
             bird,
             flock,
             checkpoint: job.checkpoint.clone(),
+            decoder,
             channel: Arc::default(),
             is_heard,
         }
@@ -125,10 +135,10 @@ impl Attempt {
     /// Returns the last [checkpoint](Self::checkpoint) of an earlier attempt, if there is one.
     ///
     /// # Errors
-    /// The checkpoint has another type.
+    /// The checkpoint isn't a `T`, or seems to have a [renamed](crate::Bird::REFUSES_RENAMES) field. Pass the
+    /// error on with `?`. The job then waits for a build that can read the checkpoint, and loses no attempt.
     pub fn last_checkpoint<T: DeserializeOwned>(&self) -> anyhow::Result<Option<T>> {
-        let value = self.checkpoint.as_ref().map(|it| self.flock.plane().decode(it));
-        value.transpose().context("the job's checkpoint can't be read")
+        self.checkpoint.as_ref().map(|it| checkpoint::read(&self.decoder, it)).transpose()
     }
 
     /// Resolves when this nest begins to [leave](Flock::leave), as in a deploy. Returns the time that the
@@ -174,6 +184,8 @@ pub(crate) enum Next {
     },
     /// An ask can't be repeated safely.
     TooOld,
+    /// This build can't read the checkpoint. The job waits for another, and this attempt doesn't count.
+    OtherBuild,
 }
 
 impl AttemptError {
@@ -232,7 +244,10 @@ impl AttemptError {
 // `AttemptError` itself must not implement `Error`, or this impl would overlap with `From<T> for T`.
 impl<E: Into<anyhow::Error>> From<E> for AttemptError {
     fn from(error: E) -> Self {
-        Self::passing(error.into())
+        let error = error.into();
+        let next =
+            if checkpoint::has_caused(&error) { Next::OtherBuild } else { Next::Retry(None) };
+        Self::new(error, next)
     }
 }
 

@@ -3,22 +3,23 @@
 use std::any::{TypeId, type_name};
 use std::pin::Pin;
 
+use anyhow::{Context as _, anyhow};
 use bytes::Bytes;
 use flock_proto::BirdName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::codec;
-use crate::delivery::field_rules::FieldRules;
+use crate::delivery::field_rules::{Decoder, Unfit};
 use crate::durable::format::receipts::ASK_PREFIX;
 use crate::durable::format::record::{WITH_JOBS, WITH_LIMITS};
 use crate::durable::jobs::attempt::{Attempt, AttemptError};
+use crate::durable::jobs::checkpoint::{self, CheckpointType};
 use crate::durable::jobs::cuts::Cuts;
 use crate::durable::jobs::policy::JobPolicy;
 use crate::durable::jobs::slots::JobKind;
 use crate::durable::jobs::stored::{MAX_KEY, MAX_VALUE, Stage, StoredJob, encode};
 use crate::durable::state::stored::Stored;
-use crate::error::{CallError, JobError};
+use crate::error::JobError;
 use crate::spans;
 
 /// Work in the outside world, such as a payment or a mail. The value holds its arguments.
@@ -66,6 +67,12 @@ pub trait Job: Serialize + DeserializeOwned + Send + 'static {
     /// How long an attempt may take, how often it is repeated, and how many run at a time.
     const POLICY: JobPolicy = JobPolicy::new();
 
+    /// The type of the job's [checkpoints](Attempt::checkpoint), as in `CheckpointType::of::<Cursor>()`.
+    ///
+    /// If it is declared, the [check](crate::Builder::check) reads the stored checkpoints, and no attempt begins
+    /// in a build that can't read the last one. Otherwise the check reports them as unchecked.
+    const CHECKPOINT: CheckpointType = CheckpointType::UNDECLARED;
+
     /// Returns whose job this is, such as a tenant or a host, in up to 255 bytes. The keys take turns at the
     /// slots, and [the policy](JobPolicy::at_once_per_key) can limit each. Without a key, the bird is the key.
     fn limit_key(&self) -> Option<String> {
@@ -91,9 +98,10 @@ pub(crate) type Work = Pin<Box<dyn Future<Output = Result<Bytes, AttemptError>> 
 pub struct JobType {
     pub(crate) type_id: TypeId,
     pub(crate) policy: JobPolicy,
-    pub(crate) prepare: fn(&FieldRules, &[u8], Attempt) -> Result<Work, CallError>,
-    pub(crate) can_read: fn(&[u8]) -> bool,
-    pub(crate) limit_key: fn(&[u8]) -> Option<String>,
+    pub(crate) checkpoint: CheckpointType,
+    pub(crate) prepare: fn(&[u8], Attempt) -> Result<Work, String>,
+    pub(crate) can_read: fn(&Decoder, &[u8]) -> bool,
+    pub(crate) limit_key: fn(&Decoder, &[u8]) -> Option<String>,
 }
 
 impl JobType {
@@ -101,13 +109,13 @@ impl JobType {
         Self {
             type_id: TypeId::of::<J>(),
             policy: J::POLICY,
+            checkpoint: J::CHECKPOINT,
             prepare: prepare::<J>,
-            limit_key: |input| {
-                codec::decode::<J>(input).ok()?.limit_key().filter(|it| it.len() <= MAX_KEY)
+            limit_key: |decoder, input| {
+                let (job, _) = decoder.read_work::<J>(input).ok()?;
+                job.limit_key().filter(|it| it.len() <= MAX_KEY)
             },
-            can_read: |input| {
-                codec::decode::<J>(input).is_ok_and(|it| codec::refuse_versions(&it).is_ok())
-            },
+            can_read: |decoder, input| decoder.read_work::<J>(input).is_ok(),
         }
     }
 
@@ -121,9 +129,11 @@ impl JobType {
     }
 }
 
-fn prepare<J: Job>(rules: &FieldRules, input: &[u8], attempt: Attempt) -> Result<Work, CallError> {
-    let job: J = attempt.flock().plane().decode_by(rules, "the job is refused", input)?;
-    codec::refuse_versions(&job).map_err(CallError::NotDecodable)?;
+fn prepare<J: Job>(input: &[u8], attempt: Attempt) -> Result<Work, String> {
+    let (job, _) = attempt.decoder.read_work::<J>(input).map_err(|unfit| match unfit {
+        Unfit::Renamed(why) => format!("the job is refused: {why}"),
+        Unfit::Unreadable(why) => why,
+    })?;
     let limit = attempt.flock().plane().settings.snapshot_bytes;
     Ok(Box::pin(async move {
         let output = job.run(attempt).await?;
@@ -240,17 +250,17 @@ impl<T> Stored<T> {
     }
 
     /// Returns the last [checkpoint](Attempt::checkpoint) of the oldest job with this name. A bird that has
-    /// moved can show it to its followers until the next attempt reports. A [`BirdRef`](crate::BirdRef) in the
-    /// value is [unbound](crate::CallError::Unbound).
+    /// moved can show it to its followers until the next attempt reports.
     ///
     /// # Errors
-    /// The checkpoint has another type.
+    /// The checkpoint isn't a `V`, or seems to have a [renamed](crate::Bird::REFUSES_RENAMES) field.
     pub fn job_checkpoint<V: DeserializeOwned>(&self, name: &str) -> anyhow::Result<Option<V>> {
         let parts = self.turns.parts();
         let job = parts.jobs.all().list.iter().find(|it| it.name.as_str() == name);
-        let value = job.and_then(|it| it.checkpoint.as_ref()).map(|it| codec::decode(it));
-        value
-            .transpose()
-            .map_err(|why| anyhow::anyhow!("the job's checkpoint can't be read: {why}"))
+        let Some(bytes) = job.and_then(|it| it.checkpoint.as_ref()) else { return Ok(None) };
+        let species = self.entry.species().context("this nest doesn't know the bird's species")?;
+        let value = checkpoint::read(&self.entry.home.decoder(species.fields), bytes);
+        // One text, because a method's error may show no sources.
+        value.map(Some).map_err(|error| anyhow!("{error:#}"))
     }
 }

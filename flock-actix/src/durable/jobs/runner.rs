@@ -16,6 +16,7 @@ use crate::bird::any_actor::{AnyActor, Fired};
 use crate::bird::handlers::{Accepted, Handlers};
 use crate::codec::{self, Format};
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
+use crate::delivery::field_rules::Decoder;
 use crate::durable::alarm::Alarm;
 use crate::durable::calls::methods::end_notice;
 use crate::durable::deaths::marked::Marked;
@@ -199,7 +200,7 @@ impl JobRunner {
             match step {
                 Err(until) => next = next.min(until),
                 Ok(Step::Begin) if let Some((_, job_type)) = job_type => {
-                    if let Some(keyed) = steps::with_key(job, &job_type) {
+                    if let Some(keyed) = steps::with_key(job, &job_type, || self.decoder()) {
                         return Some((job.clone(), Step::Update(keyed.into()), None));
                     }
                     let bird = &self.entry.name;
@@ -315,11 +316,20 @@ impl JobRunner {
     fn prepare(&self, job: &StoredJob, slot: Option<Slot>) -> Result<Prepared, String> {
         let ((_, job_type), slot) = self.job_type(job).zip(slot).ok_or_else(|| no_method(job))?;
         let is_heard = self.handlers.for_progress_of(job_type.type_id).is_some();
-        let attempt =
-            Attempt::new(job, self.entry.name.clone(), Flock::clone(&self.flock), is_heard);
+        let decoder = self.decoder();
+        if let Some(bytes) = &job.checkpoint {
+            job_type.checkpoint.try_read(&decoder, bytes).transpose()?;
+        }
+        let attempt = Attempt::new(
+            job,
+            self.entry.name.clone(),
+            Flock::clone(&self.flock),
+            decoder,
+            is_heard,
+        );
         let channel = attempt.channel.clone();
-        let work = (job_type.prepare)(&self.handlers.fields, &job.input, attempt)
-            .map_err(|error| unreadable("the job", &job.message, error.text()))?;
+        let work = (job_type.prepare)(&job.input, attempt)
+            .map_err(|why| unreadable("the job", &job.message, &why))?;
         Ok(Prepared { job_type, work, slot, channel })
     }
 
@@ -441,6 +451,10 @@ impl JobRunner {
     /// The type of a job, with the wire name of its `Done`.
     fn job_type(&self, job: &StoredJob) -> Option<(&'static str, JobType)> {
         handler(self.handlers, job).and_then(|it| Some((it.name, it.job?)))
+    }
+
+    fn decoder(&self) -> Decoder {
+        self.entry.home.decoder(self.handlers.fields)
     }
 
     fn storage(&self) -> &Arc<Storage> {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use flock_proto::reminder_backoff;
 
+use crate::delivery::field_rules::Decoder;
 use crate::durable::deaths::{DIED, Deaths};
 use crate::durable::format::time::micros;
 use crate::durable::jobs::attempt::{AttemptError, Next};
@@ -173,6 +174,10 @@ impl Moment<'_> {
                     may_have_run: true,
                 }));
             }
+            Next::OtherBuild => {
+                let job = StoredJob { attempts: job.attempts.saturating_sub(1), ..job.clone() };
+                return Step::Update(not_runnable(&job, why, self.now).into());
+            }
             Next::PutOff { after, .. } => return self.put_off(job, why, after),
             Next::Retry(Some(time)) => {
                 let until = time.first_time(self.now);
@@ -233,9 +238,14 @@ pub(super) fn behind_probation(job: &StoredJob, now: i64, deaths: &Deaths) -> Op
 }
 
 /// Adds the `limit_key` to a job that an older build has stored without one. `None` unless the policy limits keys.
-pub(super) fn with_key(job: &StoredJob, job_type: &JobType) -> Option<StoredJob> {
+pub(super) fn with_key(
+    job: &StoredJob,
+    job_type: &JobType,
+    decoder: impl FnOnce() -> Decoder,
+) -> Option<StoredJob> {
     let lacks_key = job.limit_key.is_none() && job_type.policy.limits.key.has_any();
-    let key = lacks_key.then(|| caught(|| (job_type.limit_key)(&job.input)).ok()?)??;
+    let key =
+        lacks_key.then(|| caught(|| (job_type.limit_key)(&decoder(), &job.input)).ok()?)??;
     Some(StoredJob { limit_key: Some(key), ..job.clone() })
 }
 

@@ -71,7 +71,7 @@ pub struct Definition {
     continues: &'static [Continuation],
     source: Result<Source, String>,
     function: Box<dyn FnOnce() -> Box<Function> + Send + Sync>,
-    decoders: Decoders,
+    pub(super) decoders: Decoders,
 }
 
 /// A view of this nest.

@@ -192,12 +192,13 @@ impl<V: View, Keys> Query<V, Keys> {
         let take = if self.selection.descends { Take::Last } else { Take::First };
         let Found { rows, missing, .. } = self.read(take(limit + 1)).await?;
         let next = (rows.len() > limit).then(|| Cursor::at::<V>(&rows[limit - 1].position));
+        let decoder = self.selection.plane.decoder(V::definition().decoders.rules);
         let decode = |FoundRow { name, value, .. }| {
-            let row = self.selection.plane.decode(&value);
+            let row = decoder.read::<V>(&value).map(|(row, _)| row);
             row.map_err(|it| ViewError::UnreadableRow {
                 view: V::NAME,
                 bird: name,
-                why: it.text().into(),
+                why: it.to_string(),
             })
         };
         Ok(Page {
