@@ -20,6 +20,13 @@ const LENIENT: FieldRules =
 #[derive(Clone, Copy)]
 pub(crate) struct WayBack(&'static StateType);
 
+/// One version of a type, as all builds of a program name it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct NamedVersion {
+    pub(crate) name: String,
+    pub(crate) number: u32,
+}
+
 /// What becomes of a value of the previous version that is upgraded and downgraded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RoundTrip {
@@ -70,24 +77,22 @@ impl WayBack {
         })
     }
 
-    /// Names the type and its version for operators. Flags store this text.
-    pub(crate) fn subject(self) -> String {
-        format!("version {} of {}", self.0.version, short_name(self.0))
-    }
-
-    /// Whether this build has removed the way back that a [`Self::subject`] names.
-    pub(crate) fn is_given_up(subject: &str) -> bool {
-        let parts = subject.strip_prefix("version ").and_then(|it| it.split_once(" of "));
-        let Some((Ok(version), name)) = parts.map(|(it, name)| (it.parse::<u32>(), name)) else {
-            return false;
-        };
-        let named = || inventory::iter::<StateType>().filter(|it| short_name(it) == name);
-        named().any(|it| it.version >= version)
-            && !named().any(|it| it.version == version && it.downgrade.is_some())
+    /// The version from which this is the way back.
+    pub(crate) fn version(self) -> NamedVersion {
+        NamedVersion { name: short_name(self.0).into(), number: self.0.version }
     }
 
     const fn downgrade(self) -> Option<Downgrade> {
         self.0.downgrade
+    }
+}
+
+impl NamedVersion {
+    /// Whether this build has removed the way back from this version.
+    pub(crate) fn is_given_up(&self) -> bool {
+        let named = || inventory::iter::<StateType>().filter(|it| short_name(it) == self.name);
+        named().any(|it| it.version >= self.number)
+            && !named().any(|it| it.version == self.number && it.downgrade.is_some())
     }
 }
 

@@ -5,10 +5,12 @@
 //!
 //! - `stored`: reads and writes them. `upkeep`: the task that does so.
 //! - `own`: the flags that an instance raises and lowers for its bird.
+//! - `subject`: what a flag is about.
 //! - `summary`: the flags as operators see them.
 
 pub(crate) mod own;
 pub(crate) mod stored;
+pub(crate) mod subject;
 pub(crate) mod summary;
 pub(crate) mod upkeep;
 
@@ -18,6 +20,7 @@ use std::sync::Mutex;
 use flock_proto::BirdName;
 use tokio::sync::Notify;
 
+use crate::durable::flags::subject::Subject;
 use crate::runtime::lock;
 
 /// How many flags of each kind a nest knows. Birds raise no further ones, but restores and views do.
@@ -48,8 +51,7 @@ pub enum Flag {
 pub(crate) struct Flagged {
     pub(crate) flag: Flag,
     pub(crate) bird: BirdName,
-    /// The type, the view or the reminder that the flag is about. May be empty.
-    pub(crate) subject: String,
+    pub(crate) subject: Subject,
 }
 
 /// Each flag with the wire name of its bird's species.
@@ -94,8 +96,8 @@ impl Flag {
 }
 
 impl Flagged {
-    pub(crate) fn new(flag: Flag, bird: &BirdName, subject: impl Into<String>) -> Self {
-        Self { flag, bird: bird.clone(), subject: subject.into() }
+    pub(crate) fn new(flag: Flag, bird: &BirdName, subject: Subject) -> Self {
+        Self { flag, bird: bird.clone(), subject }
     }
 }
 
@@ -112,14 +114,20 @@ impl Flags {
     }
 
     /// Makes these the bird's only flags of this kind.
-    pub(crate) fn set(&self, flag: Flag, bird: &BirdName, species: &str, subjects: &[String]) {
+    pub(crate) fn set(&self, flag: Flag, bird: &BirdName, species: &str, subjects: &[Subject]) {
+        self.retain(flag, bird, |it| subjects.contains(it));
+        subjects.iter().for_each(|it| self.raise(Flagged::new(flag, bird, it.clone()), species));
+    }
+
+    /// Lowers the bird's flags of this kind, except those that still hold.
+    pub(crate) fn retain(&self, flag: Flag, bird: &BirdName, holds: impl Fn(&Subject) -> bool) {
         let state = lock(&self.state);
-        let from_bird = state.known.range(Flagged::new(flag, bird, "")..).map(|(it, _)| it);
+        let first = Flagged::new(flag, bird, Subject::Bird);
+        let from_bird = state.known.range(first..).map(|(it, _)| it);
         let own = from_bird.take_while(|it| it.flag == flag && it.bird == *bird);
-        let outdated: Vec<_> = own.filter(|it| !subjects.contains(&it.subject)).cloned().collect();
+        let outdated: Vec<_> = own.filter(|it| !holds(&it.subject)).cloned().collect();
         drop(state);
         self.lower(outdated);
-        subjects.iter().for_each(|it| self.raise(Flagged::new(flag, bird, it), species));
     }
 
     pub(crate) fn lower(&self, flags: impl IntoIterator<Item = Flagged>) {

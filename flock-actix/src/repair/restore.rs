@@ -21,6 +21,7 @@ use std::time::Duration;
 use flock_proto::{BirdName, SpeciesId, Time};
 
 use crate::delivery::DataPlane;
+use crate::durable::flags::subject::Subject;
 use crate::durable::flags::{self, Flag, Flagged};
 use crate::durable::format::copies::{CopyId, Head, Reason};
 use crate::durable::format::effects::Since;
@@ -145,7 +146,7 @@ impl Restore {
         if !target.loses_changes {
             return Ok(());
         }
-        let flagged = Flagged::new(Flag::LostChanges, &self.name, "");
+        let flagged = Flagged::new(Flag::LostChanges, &self.name, Subject::Bird);
         flags::stored::raise(&self.storage, flagged, &target.species).await
     }
 

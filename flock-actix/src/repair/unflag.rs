@@ -29,6 +29,7 @@ impl Inspector {
             let flags = summary::shown(&plane, &storage);
             let is_full = |flag| flags.keys().filter(|it| it.flag == flag).count() >= MAX_KNOWN;
             let birds = flags.iter().map(|(Flagged { flag, bird, subject }, species)| {
+                let subject = subject.to_string();
                 json!({ "name": bird, "species": species, "flag": flag.as_str(), "subject": subject })
             });
             Ok(json!({ "birds": birds.collect::<Value>(), "more": Flag::ALL.into_iter().any(is_full) }))

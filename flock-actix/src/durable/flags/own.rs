@@ -2,6 +2,7 @@
 
 use crate::bird::way_back::WayBack;
 use crate::durable::flags::Flag;
+use crate::durable::flags::subject::Subject;
 use crate::durable::turns::Turns;
 
 #[derive(Default)]
@@ -14,8 +15,8 @@ pub(crate) struct OwnFlags {
 
 #[derive(Clone, Default, PartialEq, Eq)]
 struct Subjects {
-    stranded: Vec<String>,
-    leftovers: Vec<String>,
+    stranded: Vec<Subject>,
+    leftovers: Vec<Subject>,
 }
 
 impl OwnFlags {
@@ -58,8 +59,9 @@ impl Subjects {
             .into_iter()
             .chain(parts.maps.stranded())
             .chain(parts.logs.stranded());
-        let stranded: Vec<_> = ways_back.map(WayBack::subject).collect();
-        let leftovers: Vec<_> = parts.reminders.leftovers().map(ToString::to_string).collect();
+        let stranded: Vec<_> = ways_back.map(WayBack::version).map(Subject::Version).collect();
+        let leftovers: Vec<_> =
+            parts.reminders.leftovers().cloned().map(Subject::Reminder).collect();
         (!stranded.is_empty() || !leftovers.is_empty()).then(|| Self { stranded, leftovers }.into())
     }
 }

@@ -5,6 +5,7 @@
 use bytes::Bytes;
 use flock_proto::BirdName;
 
+use crate::durable::flags::subject::Subject;
 use crate::durable::flags::{Flag, Flagged, Known, MAX_KNOWN, Unwritten};
 use crate::durable::storage::Storage;
 use crate::durable::storage::notes::{self, Note};
@@ -30,6 +31,16 @@ impl Flag {
             Self::LeftOutOfView => b'v',
             Self::LeftoverSchedule => b'r',
         }
+    }
+
+    fn read_subject(self, text: &str) -> Subject {
+        let parse = match self {
+            Self::LostChanges => Subject::parse_bird,
+            Self::LossyUpgrade | Self::Stranded => Subject::parse_version,
+            Self::LeftOutOfView => Subject::parse_view,
+            Self::LeftoverSchedule => Subject::parse_reminder,
+        };
+        Subject::read(text, parse)
     }
 }
 
@@ -113,6 +124,7 @@ fn note_of((flagged, species): (&Flagged, &Option<String>)) -> Note {
 }
 
 fn key_of(Flagged { flag, bird, subject }: &Flagged) -> Bytes {
+    let subject = subject.to_string();
     [&[FIRST, flag.byte()], bird.as_str().as_bytes(), &[0], subject.as_bytes()].concat().into()
 }
 
@@ -122,9 +134,42 @@ fn decode(key: &[u8], value: &[u8]) -> Option<(Flagged, String)> {
     let flag = Flag::ALL.into_iter().find(|it| it.byte() == *kind)?;
     let (bird, subject) = str::from_utf8(names).ok()?.split_once('\0')?;
     let species = str::from_utf8(species).ok().filter(|it| !it.is_empty())?;
-    Some((Flagged::new(flag, &BirdName::new(bird).ok()?, subject), species.into()))
+    Some((
+        Flagged::new(flag, &BirdName::new(bird).ok()?, flag.read_subject(subject)),
+        species.into(),
+    ))
 }
 
 fn is_kept(storage: &Storage) -> bool {
     storage.store.capabilities().contains(Capabilities::COPIES)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::bird::way_back::NamedVersion;
+    use crate::durable::flags::stored::*;
+    use crate::store::views::ViewId;
+
+    #[test]
+    fn flags_keep_their_released_spellings() {
+        let name = |text: &str| BirdName::new(text).unwrap();
+        let cents = || Subject::Version(NamedVersion { name: "Cents".into(), number: 2 });
+        let view = |id| Subject::View { name: "orders".into(), id: ViewId(id) };
+        let unknown = |text: &str| Subject::Unknown(text.into());
+        let all = [
+            (Flag::LostChanges, Subject::Bird, "fca-1\0"),
+            (Flag::LossyUpgrade, cents(), "fua-1\0version 2 of Cents"),
+            (Flag::Stranded, cents(), "fsa-1\0version 2 of Cents"),
+            (Flag::LeftOutOfView, view(26), "fva-1\0the view orders (000000000000001a)"),
+            (Flag::LeftOutOfView, view(-2), "fva-1\0the view orders (fffffffffffffffe)"),
+            (Flag::LeftoverSchedule, Subject::Reminder(name("purge")), "fra-1\0purge"),
+            (Flag::Stranded, unknown("version 02 of Cents"), "fsa-1\0version 02 of Cents"),
+            (Flag::LostChanges, unknown("a map"), "fca-1\0a map"),
+        ];
+        for (flag, subject, key) in all {
+            let flagged = Flagged::new(flag, &name("a-1"), subject);
+            assert_eq!(key_of(&flagged), key);
+            assert_eq!(decode(key.as_bytes(), b"\x01a"), Some((flagged, "a".into())));
+        }
+    }
 }

@@ -6,6 +6,7 @@ use std::fmt;
 use flock_proto::{BirdName, Shown, SpeciesId};
 
 use crate::delivery::DataPlane;
+use crate::durable::flags::subject::Subject;
 use crate::durable::flags::{Flag, Flagged, Known};
 use crate::durable::storage::Storage;
 use crate::error::amounts::Count;
@@ -30,7 +31,7 @@ pub(crate) fn shown(plane: &DataPlane, storage: &Storage) -> Known {
             *species = own.shown_as.into();
         }
         *flag != Flag::LeftOutOfView
-            || storage.views.declarations().any(|it| it.title() == *subject)
+            || storage.views.declarations().any(|it| Subject::of_view(it) == *subject)
     });
     known
 }
@@ -43,7 +44,7 @@ pub(crate) fn groups(plane: &DataPlane, storage: &Storage) -> impl Iterator<Item
     groups.into_iter().map(|((flag, species, subject), mut examples)| {
         let birds = examples.len();
         examples.truncate(EXAMPLES);
-        Group { flag, species, subject, birds, examples }
+        Group { flag, species, subject: subject.to_string(), birds, examples }
     })
 }
 

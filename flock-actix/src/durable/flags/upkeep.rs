@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 
-use crate::bird::way_back::WayBack;
 use crate::delivery::DataPlane;
+use crate::durable::flags::subject::Subject;
 use crate::durable::flags::{Flag, Flagged, stored, summary};
 use crate::durable::storage::Storage;
 use crate::store::{Status, StoreError};
@@ -47,8 +47,10 @@ pub(crate) async fn run(plane: Arc<DataPlane>, storage: Arc<Storage>) {
 async fn refresh(storage: &Storage, looked_up: &mut Option<Flagged>) -> Result<(), StoreError> {
     stored::read(storage).await?;
     let known = storage.flags.known();
-    let is_given_up =
-        |it: &&Flagged| it.flag == Flag::Stranded && WayBack::is_given_up(&it.subject);
+    let is_given_up = |it: &&Flagged| {
+        it.flag == Flag::Stranded
+            && matches!(&it.subject, Subject::Version(version) if version.is_given_up())
+    };
     storage.flags.lower(known.keys().filter(is_given_up).cloned());
     let after = looked_up.take();
     let next = known.into_keys().filter(|it| Some(it) > after.as_ref());

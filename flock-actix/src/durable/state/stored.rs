@@ -16,6 +16,7 @@ use crate::bird::way_back::{RoundTrip, WayBack};
 use crate::codec::{self, Loss};
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::field_rules::Decoder;
+use crate::durable::flags::subject::Subject;
 use crate::durable::flags::{Flag, Flagged};
 use crate::durable::format::record::State;
 use crate::durable::storage::Storage;
@@ -187,7 +188,8 @@ impl Hatching {
         let way_back = way_back?;
         let round_trip = way_back.round_trip(value, stored)?;
         if round_trip == RoundTrip::Changed {
-            let flagged = Flagged::new(Flag::LossyUpgrade, self.name(), way_back.subject());
+            let subject = Subject::Version(way_back.version());
+            let flagged = Flagged::new(Flag::LossyUpgrade, self.name(), subject);
             Storage::of(&self.entry.home)?.flags.raise(flagged, self.entry.species()?.name);
         }
         Some(round_trip)

@@ -9,6 +9,7 @@ use flock_proto::BirdName;
 
 use crate::bird::OldState;
 use crate::codec;
+use crate::durable::flags::subject::Subject;
 use crate::durable::flags::{self, Flag, Flagged};
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::{FORMAT, Record};
@@ -44,16 +45,16 @@ pub(super) async fn leave_out(
     };
     let view = source.declaration();
     // First, so that no crash leaves a view that lacks a bird in silence.
-    let flagged = Flagged::new(Flag::LeftOutOfView, name, view.title());
+    let flagged = Flagged::new(Flag::LeftOutOfView, name, Subject::of_view(view));
     flags::stored::raise(&source.storage, flagged, view.species).await?;
     fill(source, &bird.row, Ok(Sources::new())).await
 }
 
 /// The flags of the birds that this view has left out.
 pub(super) fn flagged(source: &Recompute) -> Vec<Flagged> {
-    let title = source.declaration().title();
+    let view = Subject::of_view(source.declaration());
     let known = source.storage.flags.known().into_keys();
-    known.filter(|it| it.flag == Flag::LeftOutOfView && it.subject == title).collect()
+    known.filter(|it| it.flag == Flag::LeftOutOfView && it.subject == view).collect()
 }
 
 /// Gives a bird its rows and lowers its flag, if this build can read it now.

@@ -27,13 +27,6 @@ pub struct Declaration {
     pub is_of_log: bool,
 }
 
-impl Declaration {
-    /// Names this version for operators. Flags store this text.
-    pub(crate) fn title(&self) -> String {
-        format!("the view {} ({:016x})", self.name, self.id.0)
-    }
-}
-
 /// A column of a view in SQL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Column {
