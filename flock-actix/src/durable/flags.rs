@@ -36,7 +36,8 @@ pub enum Flag {
     /// stays until `flockctl unflag`.
     LossyUpgrade,
     /// A value doesn't fit the previous version, so the previous build can't run the bird. The flag goes
-    /// when the value fits again, or when a release removes `downgrade`.
+    /// when the value fits again, or when a release removes `downgrade`. For an item of a log, which never
+    /// changes, it also goes when the item is trimmed.
     Stranded,
     /// A view goes on without the bird, because only a build that was taken back can read it. The flag
     /// goes when the view has the bird again.

@@ -3,9 +3,10 @@
 //! - `stored`: the head of a log in the record, and the keys of its items.
 //! - `handle`: [`StoredLog`](handle::StoredLog), through which a bird appends. `participant`: its part in turns.
 //! - `items`: reads items from the store. `reader`: does so for callers.
+//! - `stranded`: remembers the items that the previous build can't read.
 //! - `orphans`: finds the items that no record names.
 //!
-//! The tests are in `tests/views/logs.rs`.
+//! The tests are in `tests/views/logs.rs` and `tests/releases/items.rs`.
 
 pub(crate) mod handle;
 pub(crate) mod items;
@@ -13,3 +14,4 @@ pub(crate) mod orphans;
 pub(crate) mod participant;
 pub(crate) mod reader;
 pub(crate) mod stored;
+pub(crate) mod stranded;

@@ -128,8 +128,7 @@ impl Restore {
             match rewrite.commit(gate, id, target.version(now, changes)).await {
                 Ok(false) => {}
                 committed => {
-                    // The bird's next instance raises this again if it still holds.
-                    self.storage.flags.set(Flag::Stranded, &self.name, &target.species, &[]);
+                    self.lower_stranded(now);
                     let rehatched = self.end_old_instance(id, deadline).await;
                     committed.and(rehatched)?;
                     if !now.exists() {
@@ -140,6 +139,14 @@ impl Restore {
                 }
             }
         }
+    }
+
+    /// The bird's next instance raises these flags again if they still hold. Those of its logs stay, as the
+    /// logs do.
+    fn lower_stranded(&self, bird: &Bird) {
+        self.storage.flags.retain(Flag::Stranded, &self.name, |subject| {
+            matches!(subject, Subject::Version(version) if bird.may_have_items_of(version))
+        });
     }
 
     async fn flag_loss(&self, Plan { target, .. }: &Plan) -> Result<(), StoreError> {

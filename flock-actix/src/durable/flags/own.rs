@@ -53,13 +53,9 @@ impl OwnFlags {
 impl Subjects {
     fn of(turns: &Turns) -> Option<Box<Self>> {
         let parts = turns.parts();
-        let ways_back = parts
-            .state
-            .stranded()
-            .into_iter()
-            .chain(parts.maps.stranded())
-            .chain(parts.logs.stranded());
-        let stranded: Vec<_> = ways_back.map(WayBack::version).map(Subject::Version).collect();
+        let ways_back = parts.state.stranded().into_iter().chain(parts.maps.stranded());
+        let versions = ways_back.map(WayBack::version).chain(parts.logs.stranded());
+        let stranded: Vec<_> = versions.map(Subject::Version).collect();
         let leftovers: Vec<_> =
             parts.reminders.leftovers().cloned().map(Subject::Reminder).collect();
         (!stranded.is_empty() || !leftovers.is_empty()).then(|| Self { stranded, leftovers }.into())

@@ -65,8 +65,9 @@ impl fmt::Display for Group {
             ),
             Flag::Stranded => (
                 format!("are stranded without {subject}"),
-                "A build with the older version can't run them. Keep the newer build, or before a rollback let it \
-                 change their values so that they fit",
+                "A build with the older version can't run them, or can't read all of their logs. Keep the newer \
+                 build, or before a rollback let it change their values so that they fit. A log's items can only \
+                 be trimmed",
             ),
             Flag::LeftOutOfView => (
                 format!("are left out of {subject}, as this build can't read them"),

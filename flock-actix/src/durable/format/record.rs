@@ -127,12 +127,12 @@ impl Record {
 
     pub(crate) fn stored_logs(&self) -> impl Iterator<Item = Log> {
         self.logs.iter().filter_map(|(name, head)| {
-            Some(Log { space: KeySpace::of_log(name).ok()?, head: *head })
+            Some(Log { space: KeySpace::of_log(name).ok()?, head: head.clone() })
         })
     }
 
     pub(crate) fn stored_log(&self, space: &KeySpace) -> Option<Log> {
-        let head = *self.logs.get(space.name().filter(|_| space.is_log())?)?;
+        let head = self.logs.get(space.name().filter(|_| space.is_log())?)?.clone();
         Some(Log { space: space.clone(), head })
     }
 

@@ -13,11 +13,12 @@ use serde::de::DeserializeOwned;
 
 use crate::bird::hatching::Hatching;
 use crate::bird::versioned;
-use crate::bird::way_back::{self, WayBack};
+use crate::bird::way_back;
 use crate::codec::{Format, Loss};
 use crate::delivery::field_rules::{Decoder, Unfit};
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::logs::participant::{LogId, LogPart};
+use crate::durable::logs::stranded::ItemType;
 use crate::durable::state::stored_map::StoredMap;
 use crate::durable::turns::Turns;
 use crate::error::amounts::check_size;
@@ -70,7 +71,7 @@ impl Hatching {
         storage.store.capabilities().require(Capabilities::LOGS).map_err(Error::msg)?;
         let space = KeySpace::of_log(name).map_err(Error::msg)?;
         let attached =
-            turns.parts().logs.attach(space.clone(), || storage.random(), WayBack::of::<T>());
+            turns.parts().logs.attach(space.clone(), || storage.random(), ItemType::of::<T>());
         let id = attached.map_err(Error::msg)?;
         let decoder = self.decoder()?;
         let positions = turns.parts().logs.get(id).positions();

@@ -68,7 +68,9 @@ pub(crate) async fn recover(
                 false => unknown.start = middle + 1,
             }
         }
-        *head = LogHead { end: unknown.end, newest: 1, ..log.head };
+        let mut stranded = std::mem::take(&mut head.stranded);
+        stranded.trim_before(log.head.first);
+        *head = LogHead { end: unknown.end, newest: 1, stranded, ..log.head };
     }
     Ok(())
 }

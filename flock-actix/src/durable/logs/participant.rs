@@ -7,12 +7,12 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use crate::bird::way_back::WayBack;
-use crate::codec;
+use crate::bird::way_back::NamedVersion;
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::{Record, WITH_LOGS};
 use crate::durable::logs::items::PAGE_BYTES;
 use crate::durable::logs::stored::{Log, LogHead};
+use crate::durable::logs::stranded::ItemType;
 use crate::durable::storage::gate::Gate;
 use crate::durable::turns::entries::Visit;
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
@@ -45,8 +45,8 @@ pub(crate) struct LogPart {
     is_stored: bool,
     /// The last sealed items, oldest first.
     newest: VecDeque<Bytes>,
-    is_attached: bool,
-    way_back: Option<WayBack>,
+    /// `None` until `hatch` has asked for the log.
+    item_type: Option<ItemType>,
     open: Option<Box<OpenTurn>>,
 }
 
@@ -65,10 +65,10 @@ impl Logs {
         &mut self,
         space: KeySpace,
         id: impl FnOnce() -> u64,
-        way_back: Option<WayBack>,
+        item_type: ItemType,
     ) -> Result<LogId, String> {
         let place = match self.0.iter().position(|it| it.sealed.space == space) {
-            Some(place) if self.0[place].is_attached => {
+            Some(place) if self.0[place].is_attached() => {
                 return Err(format!(
                     "the bird has {space} already; give each log a name of its own"
                 ));
@@ -85,8 +85,7 @@ impl Logs {
                 self.0.len() - 1
             }
         };
-        self.0[place].is_attached = true;
-        self.0[place].way_back = way_back;
+        self.0[place].attach(item_type);
         Ok(LogId(place))
     }
 
@@ -95,7 +94,7 @@ impl Logs {
     }
 
     pub(crate) fn on_hatched(&self, gate: &Gate) {
-        for log in self.0.iter().filter(|it| !it.is_attached && !it.positions().is_empty()) {
+        for log in self.0.iter().filter(|it| !it.is_attached() && !it.positions().is_empty()) {
             warnings::of_unused(gate, log.sealed.space.clone());
         }
     }
@@ -105,12 +104,11 @@ impl Logs {
         self.0.iter().flat_map(|it| &it.newest).map(|it| it.len() + 64).sum()
     }
 
-    /// The ways back that the newest items don't fit.
-    pub(crate) fn stranded(&self) -> impl Iterator<Item = WayBack> {
-        self.0.iter().filter_map(|log| {
-            let strands =
-                |way: &WayBack| log.newest.iter().any(|it| way.strands(codec::split_version(it).0));
-            log.way_back.filter(strands)
+    /// The versions of the items that a rollback would strand, or has stranded.
+    pub(crate) fn stranded(&self) -> impl Iterator<Item = NamedVersion> {
+        self.0.iter().flat_map(|log| {
+            let versions = log.sealed.head.stranded.versions();
+            versions.filter(|version| log.item_type.is_some_and(|it| it.flags(version.number)))
         })
     }
 
@@ -120,7 +118,7 @@ impl Logs {
         space: &KeySpace,
         visit: &mut Visit<'_>,
     ) -> Result<(), String> {
-        let log = self.0.iter().find(|it| it.sealed.space == *space && it.is_attached);
+        let log = self.0.iter().find(|it| it.sealed.space == *space && it.is_attached());
         let log =
             log.ok_or_else(|| format!("the bird doesn't have {space}; check `log` in `#[view]`"))?;
         let Some(open) = &log.open else { return Ok(()) };
@@ -157,19 +155,24 @@ impl Logs {
 
 impl LogPart {
     const fn new(sealed: Log) -> Self {
-        Self {
-            sealed,
-            is_stored: false,
-            newest: VecDeque::new(),
-            is_attached: false,
-            way_back: None,
-            open: None,
-        }
+        Self { sealed, is_stored: false, newest: VecDeque::new(), item_type: None, open: None }
+    }
+
+    fn attach(&mut self, item_type: ItemType) {
+        self.item_type = Some(item_type);
+        // The build that has stored these may not have noted them.
+        let head = &mut self.sealed.head;
+        let newest = head.positions().rev().zip(self.newest.iter().rev().map(|it| &it[..]));
+        head.stranded.note(item_type, newest);
+    }
+
+    const fn is_attached(&self) -> bool {
+        self.item_type.is_some()
     }
 
     /// With the open turn.
     pub(crate) fn positions(&self) -> Range<u64> {
-        let head = self.sealed.head;
+        let head = &self.sealed.head;
         self.open
             .as_ref()
             .map_or(head.positions(), |it| it.first..head.end + it.pushed.len() as u64)
@@ -223,15 +226,27 @@ impl LogPart {
         let Range { start: first, end } = self.positions();
         let newest = self.newest();
         let Some(open) = self.open.take() else { return };
-        let before = self.sealed.head;
+        let mut stranded = take(&mut self.sealed.head.stranded);
+        let before = &self.sealed.head;
+        if let Some(item_type) = self.item_type {
+            let pushed = open.pushed.iter().rev().map(|(it, _)| &it[..]);
+            stranded.note(item_type, (before.end..end).rev().zip(pushed));
+        }
+        stranded.trim_before(first);
         changes.trash(self.sealed.keys(before.first..first.min(before.end)));
         let items = (before.end..).zip(open.pushed).filter(|(position, _)| *position >= first);
         changes
             .entries
             .extend(items.map(|(position, (it, _))| (self.sealed.key(position), Some(it))));
         let count = newest.len().try_into().unwrap_or(u8::MAX);
-        self.sealed.head =
-            LogHead { first, end, newest: count, is_moving: open.is_moving, ..before };
+        self.sealed.head = LogHead {
+            id: before.id,
+            first,
+            end,
+            newest: count,
+            is_moving: open.is_moving,
+            stranded,
+        };
         self.newest = newest.into_iter().rev().collect();
         self.is_stored = true;
     }
@@ -281,7 +296,7 @@ impl Participant for Logs {
 
     fn record(&self, record: &mut Record) {
         let stored = self.0.iter().filter(|it| it.is_stored);
-        record.logs = stored.map(|it| (it.sealed.name().into(), it.sealed.head)).collect();
+        record.logs = stored.map(|it| (it.sealed.name().into(), it.sealed.head.clone())).collect();
     }
 
     fn close(&mut self, _: &Gate) {

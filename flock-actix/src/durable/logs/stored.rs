@@ -6,9 +6,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::durable::format::key_space::KeySpace;
+use crate::durable::logs::stranded::StrandedItems;
 
 /// What the record has of one log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LogHead {
     /// A random number in each key. So the next bird of the name never meets the items of this one.
     pub(crate) id: u64,
@@ -20,6 +21,9 @@ pub(crate) struct LogHead {
     /// Whether a map has moved into the log in part.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_moving: bool,
+    /// Version 0.1.4 drops this.
+    #[serde(default, skip_serializing_if = "StrandedItems::is_empty")]
+    pub(crate) stranded: StrandedItems,
 }
 
 /// A log with its place among the bird's entries.
@@ -31,15 +35,15 @@ pub(crate) struct Log {
 
 impl LogHead {
     pub(crate) const fn empty(id: u64) -> Self {
-        Self { id, first: 0, end: 0, newest: 0, is_moving: false }
+        Self { id, first: 0, end: 0, newest: 0, is_moving: false, stranded: StrandedItems::NONE }
     }
 
-    pub(crate) const fn positions(self) -> Range<u64> {
+    pub(crate) const fn positions(&self) -> Range<u64> {
         self.first..self.end
     }
 
     /// The positions of the last `count` items.
-    pub(crate) fn last(self, count: u64) -> Range<u64> {
+    pub(crate) fn last(&self, count: u64) -> Range<u64> {
         self.end.saturating_sub(count).max(self.first)..self.end
     }
 }
@@ -69,5 +73,23 @@ pub(crate) fn just_before(key: &[u8]) -> Bytes {
         [] => Bytes::new(),
         [rest @ .., 0] => Bytes::copy_from_slice(rest),
         [rest @ .., last] => [rest, &[last - 1]].concat().into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use crate::durable::logs::stored::*;
+
+    #[test]
+    fn a_head_keeps_its_stored_form_with_and_without_stranded_items() {
+        let released = json!({ "id": 7, "first": 0, "end": 90, "newest": 64 });
+        let mut extended = released.clone();
+        extended["stranded"] = json!([{ "type": "Line", "version": 2, "position": 3 }]);
+        for stored in [released, extended] {
+            let head: LogHead = serde_json::from_value(stored.clone()).unwrap();
+            assert_eq!(json!(head), stored);
+        }
     }
 }

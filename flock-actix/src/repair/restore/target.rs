@@ -5,12 +5,15 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use flock_proto::{BirdName, SpeciesId};
 
+use crate::bird::way_back::NamedVersion;
+use crate::codec;
 use crate::durable::format::copies::read::Copies;
 use crate::durable::format::copies::{Content, Head, Part, Reason};
 use crate::durable::format::effects::{Effects, Since};
 use crate::durable::format::key_space::{KeySpace, is_item};
 use crate::durable::format::receipts::FROM_BIRDS;
 use crate::durable::format::record::{FORMAT, Record, WITH_NAMED_MAPS};
+use crate::durable::logs::items::{self, Items};
 use crate::durable::logs::orphans;
 use crate::durable::signals::rewrite::Rewrite;
 use crate::durable::storage::Storage;
@@ -42,6 +45,8 @@ pub(super) struct Bird {
     /// `None` if the bird doesn't exist, or its record is damaged.
     pub(super) record: Option<Record>,
     pub(super) content: Content,
+    /// The newest items of its logs.
+    pub(super) items: Items,
 }
 
 pub(super) enum Source {
@@ -77,8 +82,15 @@ impl Bird {
             let FirstRead { row, entries, .. } =
                 storage.client.patiently(|| storage.reads.bird(name, None)).await?;
             let Some(own) = row.as_ref().filter(|it| it.status != Status::Deleted) else {
-                return Ok(Self { row, record: None, content: Content::default() });
+                return Ok(Self {
+                    row,
+                    record: None,
+                    content: Content::default(),
+                    items: Items::new(),
+                });
             };
+            let items =
+                storage.client.patiently(|| items::newest(storage, own, entries.as_ref())).await?;
             let (record, entries) = match Record::decode(&own.record) {
                 Ok(record) => (Some(record), storage.reads.map(own, entries).await?),
                 Err(why) if own.record.first() > Some(&FORMAT) => {
@@ -87,10 +99,10 @@ impl Bird {
                 // No instance can write such a row.
                 Err(_) => (None, Some(storage.reads.pages(name).await?)),
             };
-            if let Some(entries) = entries {
+            if let Some((entries, items)) = entries.zip(items) {
                 let state = record.as_ref().and_then(|it| it.state.clone());
                 let content = Content { state, entries: entries.into_iter().collect() };
-                return Ok(Self { row, record, content });
+                return Ok(Self { row, record, content, items });
             }
             rewrite.pause_bird(SpeciesId::of(&own.species)).await?;
         }
@@ -106,6 +118,17 @@ impl Bird {
 
     pub(super) fn effects(&self) -> Option<Effects> {
         self.record.as_ref().map(Effects::of)
+    }
+
+    /// A record that version 0.1.4 has written names no stranded items. Then only the version of the newest
+    /// items can tell, without their type.
+    pub(super) fn may_have_items_of(&self, version: &NamedVersion) -> bool {
+        let heads = self.record.iter().flat_map(|it| it.logs.values());
+        let named: Vec<_> = heads.flat_map(|it| it.stranded.versions()).collect();
+        match named.is_empty() {
+            true => self.items.iter().any(|(_, it)| codec::split_version(it).0 == version.number),
+            false => named.contains(version),
+        }
     }
 
     pub(super) fn damage(&self) -> Option<Part> {
