@@ -50,6 +50,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
+use crate::check::reader::Reader;
 use crate::durable::storage::Storage;
 use crate::flock::Flock;
 use crate::runtime::cached::Cached;
@@ -141,10 +142,12 @@ pub(crate) struct State {
     /// The nest's weight before the API drained it, or 0 if the API hasn't drained it.
     /// `Query::Undrain` restores this weight.
     weight: AtomicU32,
+    /// The types of each durable species.
+    pub(crate) readers: Vec<Arc<Reader>>,
 }
 
 impl State {
-    pub(crate) fn new() -> Arc<Self> {
+    pub(crate) fn new(readers: Vec<Reader>) -> Arc<Self> {
         Arc::new(Self {
             next_query: AtomicU64::new(0),
             waiting: Mutex::default(),
@@ -155,6 +158,7 @@ impl State {
             reporter: Arc::default(),
             reports: tokio::sync::Mutex::default(),
             weight: AtomicU32::new(0),
+            readers: readers.into_iter().map(Arc::new).collect(),
         })
     }
 }

@@ -9,14 +9,13 @@ use flock_proto::BirdName;
 use crate::bird::OldState;
 use crate::bird::stored_part::{Reading, Rollback};
 use crate::bird::way_back::RoundTrip;
-use crate::check::reader::{Build, Reader};
+use crate::check::reader::{Build, Reader, guarded};
 use crate::check::report::{SpeciesReport, Verdict};
 use crate::codec::{self, Loss};
 use crate::durable::format::key_space::KeySpace;
-use crate::durable::format::record::{Birth, Record, State};
+use crate::durable::format::record::{Record, State};
 use crate::durable::jobs::stored::{StoredJob, type_name};
 use crate::durable::outbox::stored::OutboxMessage;
-use crate::runtime::panics::caught;
 use crate::store::{LOG_KEYS, Row, Status};
 
 /// How much the report shows of a state before and after its upgrade.
@@ -69,10 +68,11 @@ impl<'a> Examination<'a> {
     }
 
     pub(super) fn entry(&mut self, key: &Bytes, value: &[u8]) {
-        let (Some(reader), (space, key)) = (self.reader, KeySpace::split(key)) else { return };
+        let Some(reader) = self.reader else { return };
+        let (space, _) = KeySpace::split(key);
         let (part, kind) = if space.is_log() { ("item", "log") } else { ("entry", "map") };
         let what = format!("an {part} of {space}");
-        let Some(read) = reader.maps.get(&space) else {
+        let Some(read) = reader.read_entry(self.bird, key, value) else {
             return self.note(Verdict::Unchecked, &what, || {
                 format!(
                     "no field that Flock knows has this {kind}. If it was renamed or removed, the bird \
@@ -80,9 +80,6 @@ impl<'a> Examination<'a> {
                 )
             });
         };
-        let read = guarded(|| {
-            read(&reader.decoder, self.bird, &space, &key, value).map_err(|why| why.to_string())
-        });
         self.versioned(&what, codec::split_version(value).0, read);
     }
 
@@ -108,16 +105,12 @@ impl<'a> Examination<'a> {
     }
 
     fn arguments(&mut self, reader: &Reader, record: &Record) {
-        let was_called = matches!(record.birth, Birth::Call(_));
-        let has_id = (reader.accepts_name)(self.bird).filter(|_| was_called);
-        if has_id == Some(false) {
+        if reader.has_id(self.bird, record) == Some(false) {
             let why = "no id of the species leads to it; give the species its old `prefix` and type of \
                        id, or if both names have birds, carry this one's `stored_state` over";
             self.note(Verdict::Unreadable, "the name", || why.into());
         }
-        let read = guarded(|| (reader.args)(&reader.decoder, &record.args));
-        // A bird with an id takes unreadable arguments from its name.
-        if read.is_ok() || has_id.is_none() {
+        if let Some(read) = reader.read_args(self.bird, record) {
             let stored = codec::split_version(&record.args).0;
             self.versioned("the arguments", stored, read);
         }
@@ -226,11 +219,6 @@ impl<'a> Examination<'a> {
         }
         self.report.add(verdict, what, self.bird, why);
     }
-}
-
-/// Upgrades and serde's traits are the user's code.
-fn guarded<T>(read: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
-    caught(read).unwrap_or_else(|panic| Err(format!("reading it {panic}")))
 }
 
 fn no_species(name: &str) -> String {

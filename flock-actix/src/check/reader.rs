@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use flock_proto::BirdName;
 
 use crate::bird::stored_part::{Read, ReadEntry, Reading, Rollback, StoredPart};
@@ -9,7 +10,7 @@ use crate::bird::{Bird, OldState, field_rules, message_handler, versioned};
 use crate::codec::{Format, Loss};
 use crate::delivery::field_rules::Decoder;
 use crate::durable::format::key_space::KeySpace;
-use crate::durable::format::record::State;
+use crate::durable::format::record::{Birth, Record, State};
 use crate::durable::jobs::job::JobType;
 use crate::durable::jobs::stored::{FailureKind, JobFailure, Stage, StoredJob};
 use crate::durable::outbox::stored::OutboxMessage;
@@ -40,10 +41,10 @@ pub(crate) struct Reader {
     pub(super) decoder: Decoder,
     pub(super) state: Option<ReadState>,
     /// With the logs.
-    pub(super) maps: BTreeMap<KeySpace, ReadEntry>,
+    maps: BTreeMap<KeySpace, ReadEntry>,
     /// Whether a call can start a bird of this name. `None` if the species isn't on demand.
-    pub(super) accepts_name: fn(&BirdName) -> Option<bool>,
-    pub(super) args: fn(&Decoder, &[u8]) -> Result<Reading, String>,
+    accepts_name: fn(&BirdName) -> Option<bool>,
+    args: fn(&Decoder, &[u8]) -> Result<Reading, String>,
     /// The methods that declare a schedule.
     pub(super) scheduled: Vec<&'static str>,
     pub(super) reminder: ReadWork<StoredReminder>,
@@ -55,7 +56,7 @@ pub(crate) struct Reader {
 
 impl Build {
     pub(super) fn reader(&self, stored_as: &str) -> Option<&Reader> {
-        self.readers.iter().find(|it| it.stored_as.contains(&stored_as))
+        self.readers.iter().find(|it| it.is_for(stored_as))
     }
 
     pub(super) fn skips(&self, stored_as: &str) -> bool {
@@ -102,6 +103,47 @@ impl Reader {
         reader
     }
 
+    pub(crate) fn is_for(&self, stored_as: &str) -> bool {
+        self.stored_as.contains(&stored_as)
+    }
+
+    /// Whether an id leads to this name. `None` unless a call has created the bird on demand.
+    pub(super) fn has_id(&self, bird: &BirdName, record: &Record) -> Option<bool> {
+        (self.accepts_name)(bird).filter(|_| matches!(record.birth, Birth::Call(_)))
+    }
+
+    /// `None` if the arguments are unreadable, and the bird takes them from its name instead.
+    pub(crate) fn read_args(
+        &self,
+        bird: &BirdName,
+        record: &Record,
+    ) -> Option<Result<Reading, String>> {
+        let read = guarded(|| (self.args)(&self.decoder, &record.args));
+        (read.is_ok() || self.has_id(bird, record).is_none()).then_some(read)
+    }
+
+    /// Reads an entry of a map, or an item of a log. `None` if its type is unknown.
+    pub(crate) fn read_entry(
+        &self,
+        bird: &BirdName,
+        key: &Bytes,
+        value: &[u8],
+    ) -> Option<Result<Reading, String>> {
+        let (space, key) = KeySpace::split(key);
+        let read = self.maps.get(&space)?;
+        Some(guarded(|| {
+            read(&self.decoder, bird, &space, &key, value).map_err(|why| why.to_string())
+        }))
+    }
+
+    #[cfg(feature = "http")]
+    pub(crate) fn reads_state(&self, state: &State) -> bool {
+        let old = OldState::new(state.clone(), self.decoder.clone());
+        self.state
+            .as_ref()
+            .is_some_and(|read| matches!(caught(|| read(old, usize::MAX)), Ok(Ok(_))))
+    }
+
     pub(super) fn add(&mut self, name: Option<&str>, part: StoredPart) -> Result<(), String> {
         match part.0 {
             Read::State(read) => self.state = Some(Box::new(read)),
@@ -114,6 +156,11 @@ impl Reader {
         }
         Ok(())
     }
+}
+
+/// Upgrades and serde's traits are the user's code.
+pub(super) fn guarded<T>(read: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+    caught(read).unwrap_or_else(|panic| Err(format!("reading it {panic}")))
 }
 
 /// The `Done` of a job holds its input, and its output if it has one.

@@ -61,9 +61,13 @@ pub(super) async fn undo_upgrade(
         Ok(request) => request,
         Err(response) => return response,
     };
-    let undo::Request { species, apply, changed, force, .. } = request.clone();
+    let undo::Request { species, apply, changed, force, stranded, .. } = request.clone();
     let versions = request.versions();
-    let options = [(changed, ", with changed birds"), (force, ", by force")];
+    let options = [
+        (changed, ", with changed birds"),
+        (stranded, ", with stranded birds"),
+        (force, ", by force"),
+    ];
     let options: String =
         options.into_iter().filter_map(|(is_set, text)| is_set.then_some(text)).collect();
     actions::to_the_end(async move {

@@ -7,9 +7,11 @@
 //! - `target`: what the bird is, and what it shall become. `differences`: shows that.
 //! - `discarded_keys`: the keyed calls whose effects it discards.
 //! - `undo`: takes back the upgrades of a species. `old_entries`: finds the old values of upgraded entries.
+//! - `old_build`: finds the birds for which that would be in vain.
 
 mod differences;
 mod discarded_keys;
+mod old_build;
 mod old_entries;
 pub(crate) mod request;
 mod target;
@@ -34,6 +36,7 @@ use crate::durable::storage::version::Version;
 use crate::error::{CallError, RequestError};
 use crate::inspector::{Inspector, stored};
 use crate::repair::restore::differences::Differences;
+use crate::repair::restore::old_build::OldBuild;
 use crate::repair::restore::request::{Refusal, Report, Request};
 use crate::repair::restore::target::{Bird, Source, Target};
 use crate::store::{Capabilities, Changes, StoreError};
@@ -54,6 +57,8 @@ struct Restore {
     expects: Option<u64>,
     /// Whether to go on although effects may repeat, or although the restore can't be undone.
     is_forced: bool,
+    /// The build that must be able to hatch the bird afterwards.
+    old_build: Option<OldBuild>,
 }
 
 /// What a restore would do to the bird as it was read.
@@ -71,7 +76,15 @@ impl Inspector {
             let expects = expect.map(|it| u64::from_str_radix(&it, 16)).transpose();
             let expects =
                 expects.map_err(|_| Refusal::Invalid("`expect` isn't a digest".into()))?;
-            let restore = Restore { plane, storage, name, source, expects, is_forced: force };
+            let restore = Restore {
+                plane,
+                storage,
+                name,
+                source,
+                expects,
+                is_forced: force,
+                old_build: None,
+            };
             match apply {
                 true => restore.apply().await.map(|(plan, undo)| restore.report(&plan, true, undo)),
                 false => restore.plan().await.map(|plan| restore.report(&plan, false, None)),
@@ -92,6 +105,9 @@ impl Restore {
 
     async fn plan_by(&self, rewrite: &mut Rewrite<'_>) -> Result<Plan, Refusal> {
         let now = Bird::read(&self.storage, &self.name, rewrite).await?;
+        if let Some(old_build) = &self.old_build {
+            old_build.check(&self.name, &now)?;
+        }
         if self.expects.is_some_and(|digest| digest != now.content.digest()) {
             return Err(Refusal::Changed);
         }

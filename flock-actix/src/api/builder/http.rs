@@ -70,7 +70,8 @@ impl Builder {
             .map(|address| bind(&address).map_err(|source| StartError::Bind { address, source }))
             .transpose()?;
         let address = listener.as_ref().and_then(|listener| listener.local_addr().ok());
-        let (inspector, scrape) = (inspector::State::new(), Default::default());
+        let inspector = inspector::State::new(self.readers());
+        let scrape = Default::default();
         let site = Site { access, address, config, scrape, streams: Arc::default(), inspector };
         Ok(Prepared { site: Arc::new(site), listener })
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use flock_proto::NestName;
 
 use crate::check::Check;
-use crate::check::reader::Build;
+use crate::check::reader::{Build, Reader};
 use crate::control::core_handle::Core;
 use crate::delivery::DataPlane;
 use crate::delivery::species::Species;
@@ -87,12 +87,16 @@ impl Builder {
     /// The check fails if the store doesn't exist, or is away for 10 s.
     pub fn check(mut self) -> Check {
         self.apply_settings();
-        let readers = self.readers.iter().map(|of| of(&self.settings.allow_renames)).collect();
+        let readers = self.readers();
         let max_state_bytes = self.settings.snapshot_bytes;
         let views = self.check_schedules().and_then(|()| self.check_views());
         let build =
             views.map(|views| Build { readers, views, max_state_bytes, ..Build::default() });
         Check::new(self.flock, self.chosen.store, build.map_err(|why| why.to_string()))
+    }
+
+    pub(super) fn readers(&self) -> Vec<Reader> {
+        self.readers.iter().map(|of| of(&self.settings.allow_renames)).collect()
     }
 
     /// Sets the store if the nest needs one and has none.

@@ -266,6 +266,9 @@ pub(crate) struct UndoUpgrade {
     /// Also the birds that have changed since; the upgraded values lose these changes
     #[arg(long)]
     pub(crate) changed: bool,
+    /// Also the birds whose logs or arguments the old build may be unable to read
+    #[arg(long)]
+    pub(crate) stranded: bool,
     /// Also the birds whose jobs or messages may have begun or ended since; removes new entries
     #[arg(long)]
     pub(crate) force: bool,

@@ -73,7 +73,10 @@ impl OldEntries {
     }
 }
 
-fn upgraded<'a>(now: &'a Content, new: &'a MapVersions) -> impl Iterator<Item = &'a Bytes> {
+pub(super) fn upgraded<'a>(
+    now: &'a Content,
+    new: &'a MapVersions,
+) -> impl Iterator<Item = &'a Bytes> {
     now.entries.iter().filter_map(|(key, value)| {
         let (map, version) = version_of(key, value);
         (new.get(&map) == Some(&version)).then_some(key)

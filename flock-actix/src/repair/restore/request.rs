@@ -67,6 +67,8 @@ pub(crate) enum Refusal {
     NoSuchCopy,
     #[error("{0} of its entries were added with this version, or their copies have expired")]
     EntriesWithoutCopy(usize),
+    #[error("{}, which no restore changes", Shown(.0))]
+    Stranded(String),
     #[error("the bird has changed since")]
     Changed,
     #[error("{}", match .0 {

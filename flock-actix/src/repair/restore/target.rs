@@ -40,6 +40,7 @@ const LOGS_STAY: &str = "The bird's logs stay as they are, because a restore rew
 const DAMAGED_AGAIN: &str = "The bird's record becomes the damaged one again.";
 
 /// What the store has under the name.
+#[derive(Default)]
 pub(super) struct Bird {
     pub(super) row: Option<Row>,
     /// `None` if the bird doesn't exist, or its record is damaged.
@@ -82,12 +83,7 @@ impl Bird {
             let FirstRead { row, entries, .. } =
                 storage.client.patiently(|| storage.reads.bird(name, None)).await?;
             let Some(own) = row.as_ref().filter(|it| it.status != Status::Deleted) else {
-                return Ok(Self {
-                    row,
-                    record: None,
-                    content: Content::default(),
-                    items: Items::new(),
-                });
+                return Ok(Self { row, ..Self::default() });
             };
             let items =
                 storage.client.patiently(|| items::newest(storage, own, entries.as_ref())).await?;

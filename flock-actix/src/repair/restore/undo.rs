@@ -5,20 +5,23 @@ use std::sync::{Arc, Mutex};
 use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 
+use crate::check::reader::Reader;
 use crate::delivery::DataPlane;
 use crate::delivery::species::wire_name;
 use crate::durable::format::copies::read::Copies;
 use crate::durable::format::copies::{Content, Head, Part, Reason};
 use crate::durable::format::key_space::is_item;
 use crate::durable::format::record::Record;
+use crate::durable::logs::items;
 use crate::durable::storage::Storage;
 use crate::durable::storage::reads::FirstRead;
 use crate::error::RequestError;
 use crate::inspector::{Inspector, walk};
 use crate::repair::restore::Restore;
-use crate::repair::restore::old_entries::{MapVersions, OldEntries, version_of};
+use crate::repair::restore::old_build::OldBuild;
+use crate::repair::restore::old_entries::{MapVersions, OldEntries, upgraded, version_of};
 use crate::repair::restore::request::Refusal;
-use crate::repair::restore::target::Source;
+use crate::repair::restore::target::{Bird, Source};
 use crate::runtime::lock;
 use crate::store::Capabilities;
 
@@ -44,6 +47,9 @@ pub(crate) struct Request {
     pub(crate) changed: bool,
     #[serde(default)]
     pub(crate) force: bool,
+    /// Whether to include the birds that the old build may still be unable to hatch.
+    #[serde(default)]
+    pub(crate) stranded: bool,
 }
 
 #[derive(Default, Serialize)]
@@ -72,6 +78,8 @@ struct Undo {
     plane: Arc<DataPlane>,
     storage: Arc<Storage>,
     request: Request,
+    /// `None` if this nest lacks the species.
+    reader: Option<Arc<Reader>>,
     other_maps: Mutex<MapVersions>,
 }
 
@@ -99,8 +107,10 @@ impl Inspector {
     pub(crate) async fn undo_upgrade(&self, mut request: Request) -> Result<Page, Refusal> {
         request.species = wire_name(self.flock.plane(), &request.species).into();
         request.check()?;
+        let reader = self.state.readers.iter().find(|it| it.is_for(&request.species)).cloned();
         let other_maps = Mutex::default();
-        self.beside(|plane, storage| Undo { plane, storage, request, other_maps }.page()).await
+        self.beside(|plane, storage| Undo { plane, storage, request, reader, other_maps }.page())
+            .await
     }
 }
 
@@ -136,13 +146,25 @@ impl Undo {
     /// Returns whether the bird loses changes, or `None` if it has none of the versions.
     async fn undo(&self, name: BirdName) -> Result<Option<bool>, Refusal> {
         let mut bird = self.read(&name).await?;
-        let source = self.source(&name, &mut bird).await;
-        self.note_other_maps(&bird);
+        let old_build = (!self.request.stranded).then(|| self.old_build(&name, &bird.content));
+        let source = self.source(&name, &mut bird.content).await;
+        self.note_other_maps(&bird.content);
+        // The restore checks again, on the row that it overwrites. This also finds the birds that need none.
+        if let Some(old_build) = &old_build {
+            old_build.check(&name, &bird)?;
+        }
         let Some((source, expects)) = source? else { return Ok(None) };
         let plane = self.plane.clone();
         let storage = self.storage.clone();
-        let restore =
-            Restore { plane, storage, name, source, expects, is_forced: self.request.force };
+        let restore = Restore {
+            plane,
+            storage,
+            name,
+            source,
+            expects,
+            is_forced: self.request.force,
+            old_build,
+        };
         let plan = match self.request.apply {
             true => restore.apply().await?.0,
             false => restore.plan().await.and_then(|plan| restore.check(&plan).map(|()| plan))?,
@@ -150,21 +172,37 @@ impl Undo {
         Ok(Some(plan.loses_changes()))
     }
 
-    /// Reads a bird's state and entries without pausing it, so the entries may be newer than the state.
-    async fn read(&self, name: &BirdName) -> Result<Content, Refusal> {
+    /// A nest that can read one of the values to take back doesn't run the old build.
+    fn old_build(&self, name: &BirdName, bird: &Content) -> OldBuild {
+        let Request { version, maps, .. } = &self.request;
+        let new_state = bird.state.as_ref().filter(|it| Some(it.version) == *version);
+        let is_new = |reader: &Reader| {
+            let read = |key| reader.read_entry(name, key, &bird.entries[key]);
+            new_state.is_some_and(|it| reader.reads_state(it))
+                || upgraded(bird, maps).filter_map(read).any(|it| it.is_ok())
+        };
+        OldBuild(self.reader.clone().filter(|it| !is_new(it)))
+    }
+
+    /// Reads a bird without pausing it, so the entries may be newer than the state.
+    async fn read(&self, name: &BirdName) -> Result<Bird, Refusal> {
         let storage = &self.storage;
         let FirstRead { row, entries, .. } =
             storage.client.patiently(|| storage.reads.bird(name, None)).await?;
         let Some(row) = row.filter(|it| !it.record.is_empty()) else {
-            return Ok(Content::default());
+            return Ok(Bird::default());
         };
         let record = Record::decode(&row.record).map_err(Refusal::Impossible)?;
+        let newest = || items::newest(storage, &row, entries.as_ref());
+        let items = storage.client.patiently(newest).await?.unwrap_or_default();
         let entries = match entries {
             _ if !record.has_map => Vec::new(),
             Some(entries) => entries.into_iter().filter(|(key, _)| !is_item(key)).collect(),
             None => storage.reads.pages(name).await?,
         };
-        Ok(Content { state: record.state, entries: entries.into_iter().collect() })
+        let content =
+            Content { state: record.state.clone(), entries: entries.into_iter().collect() };
+        Ok(Bird { row: Some(row), record: Some(record), content, items })
     }
 
     fn note_other_maps(&self, bird: &Content) {
@@ -243,6 +281,10 @@ impl Left {
             Refusal::Changed => ("changed", "it has changed since its upgrade".into()),
             Refusal::Effects(_) => ("effects", refusal.to_string()),
             Refusal::EntriesWithoutCopy(_) => ("new_entries", refusal.to_string()),
+            // Items and arguments have no copies. An older flockctl would take a new cause for a success.
+            Refusal::Stranded(_) => {
+                ("no_copy", format!("{refusal}; --stranded includes such birds"))
+            }
             Refusal::NoSuchCopy => {
                 ("no_copy", "it was created with this version, or its copy has expired".into())
             }

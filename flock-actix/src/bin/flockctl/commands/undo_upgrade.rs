@@ -89,9 +89,12 @@ fn pass(
             "species": species, "version": version, "after": all.next,
             "apply": apply, "changed": changed, "force": force,
         });
-        // After a rollback, the nest may be older than this program, and refuse the field.
+        // After a rollback, the nest may be older than this program, and refuse these fields.
         if !maps.is_empty() {
             body["maps"] = json!(maps);
+        }
+        if wanted.stranded {
+            body["stranded"] = json!(true);
         }
         let hint = "run the command again: it skips the birds that are undone";
         let answer = client

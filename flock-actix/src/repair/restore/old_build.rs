@@ -1,0 +1,54 @@
+//! Tells whether the old build can hatch a bird once its upgrade is taken back.
+//!
+//! No restore changes a bird's arguments or the items of its logs. If the old build can't read those, the
+//! bird would lose its changes for nothing.
+
+use std::sync::Arc;
+
+use flock_proto::BirdName;
+
+use crate::check::reader::Reader;
+use crate::codec;
+use crate::durable::format::key_space::KeySpace;
+use crate::durable::logs::stored::position_of;
+use crate::repair::restore::request::Refusal;
+use crate::repair::restore::target::Bird;
+use crate::store::Status;
+
+/// The types of the species on this nest. `None` unless the nest runs the old build.
+pub(super) struct OldBuild(pub(super) Option<Arc<Reader>>);
+
+impl OldBuild {
+    pub(super) fn check(&self, name: &BirdName, bird: &Bird) -> Result<(), Refusal> {
+        let reader = self.0.as_deref();
+        // A stopped bird has no arguments.
+        let is_live = bird.row.as_ref().is_some_and(|it| it.status == Status::Live);
+        if let Some(record) = bird.record.as_ref().filter(|_| is_live) {
+            let reads = reader.map(|it| it.read_args(name, record).is_none_or(|it| it.is_ok()));
+            judge(&record.args, reads, || "its arguments".into())?;
+        }
+        bird.items.iter().try_for_each(|(key, item)| {
+            let reads = reader.and_then(|it| it.read_entry(name, key, item)).map(|it| it.is_ok());
+            judge(item, reads, || {
+                format!("the item {} in {}", position_of(key), KeySpace::split(key).0)
+            })
+        })
+    }
+}
+
+/// `reads` is `None` if the value's old type is unknown. The refusal doesn't quote the decoder's error,
+/// which may show what the species hides.
+fn judge(value: &[u8], reads: Option<bool>, what: impl Fn() -> String) -> Result<(), Refusal> {
+    let why = match (reads, codec::split_version(value).0) {
+        (Some(true), _) | (None, 1) => return Ok(()),
+        (Some(false), version) => format!(
+            "it still wouldn't hatch, because this build can't read {} (version {version})",
+            what()
+        ),
+        (None, version) => format!(
+            "this nest can't tell whether the old build reads {} (version {version})",
+            what()
+        ),
+    };
+    Err(Refusal::Stranded(why))
+}
