@@ -29,7 +29,7 @@ pub(crate) fn copies(nest: &Flock) -> Vec<Value> {
     api(nest, "copies?name=wallet-1", "")["copies"].as_array().unwrap().clone()
 }
 
-fn restore(nest: &Flock, copy: &Value) {
+pub(crate) fn restore(nest: &Flock, copy: &Value) {
     let body = json!({ "name": "wallet-1", "copy": copy["id"], "apply": true });
     api(nest, "restore", &body.to_string());
 }

@@ -5,18 +5,23 @@
 //! - `kept`: the copies of what a build overwrites.
 //! - `deploys`: a flock that goes from build to build.
 //! - `values`: states, entries and arguments. `work`: reminders, jobs and outbox messages.
-//! - `rollbacks`: types with a way back. `schedules`: schedules that builds declare.
+//! - `checkpoints`: those of jobs. `renames`: renamed fields that no bird reads.
+//! - `rollbacks`: types with a way back. `items`: such types in logs.
+//! - `schedules`: schedules that builds declare.
 //! - `keys`: keyed calls and their answers. `species`: species that are renamed or removed.
 //! - `check`: a build reads a store before it is deployed.
 
 #[macro_use]
 mod site;
 
+mod checkpoints;
 mod deploys;
 #[macro_use]
 mod fields;
+mod items;
 mod kept;
 mod keys;
+mod renames;
 mod rollbacks;
 mod schedules;
 mod species;

@@ -117,7 +117,7 @@ async fn check<B: Bird>(site: &Site) -> Report {
 }
 
 /// Waits until exactly these birds have the flag.
-async fn flagged(nest: &Flock, wanted: Flag, names: &[&str]) {
+pub(crate) async fn flagged(nest: &Flock, wanted: Flag, names: &[&str]) {
     let birds = |problem| match problem {
         Problem::BirdsFlagged { flag, examples, .. } if flag == wanted => examples,
         _ => Vec::new(),
@@ -299,4 +299,15 @@ async fn the_old_build_reads_arguments_that_fit() {
     flock.deploy::<OldDeposit>().await;
     let deposit = flock.nest().bird::<OldDeposit>("a").unwrap();
     eventually(async || deposit.units().await == Ok(5)).await;
+}
+
+on!(sqlite: an_undo_lists_a_bird_whose_arguments_do_not_fit);
+async fn an_undo_lists_a_bird_whose_arguments_do_not_fit(site: &Site) {
+    let nest = site.nest::<NewDeposit>().await;
+    let args = Cents { units: 550, ..Cents::default() };
+    nest.start_or_get::<NewDeposit>("a", args).await.unwrap().0.units().await.unwrap();
+    nest.leave().await.unwrap();
+    let nest = kept::nest::<OldDeposit>(site).await;
+    let page = kept::api(&nest, "undo-upgrade", r#"{ "species": "deposit", "version": 2 }"#);
+    assert_says(&page["left"], &["its arguments", "version 2"]);
 }
