@@ -2,6 +2,7 @@
 //!
 //! - `remind`: how a bird sets and cancels them. `schedule`, `cron`: when they fire.
 //! - `declared`: the schedules that methods declare.
+//! - `changed_times`: when one of those fires next, after a build has changed its times.
 //! - `stored`: their form in the record.
 //! - `participant`: how turns change and fire them. `firing`: the reminder that is being handled.
 //! - `at_risk`: the handlers that nothing repeats.
@@ -11,6 +12,7 @@
 //! `sleepers` wakes all due rows. The tests are in `tests/durable/reminders`.
 
 mod at_risk;
+mod changed_times;
 pub(crate) mod cron;
 pub(crate) mod declared;
 pub(crate) mod firing;

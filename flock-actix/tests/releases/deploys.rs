@@ -32,7 +32,11 @@ impl Deploys {
     }
 
     pub(crate) async fn deploy<B: Bird>(&mut self) {
-        *self.build.lock().unwrap() = |nest| nest.species::<B>().data(IsFirstBuild(false));
+        self.deploy_as(|nest| nest.species::<B>().data(IsFirstBuild(false))).await;
+    }
+
+    pub(crate) async fn deploy_as(&mut self, build: Build) {
+        *self.build.lock().unwrap() = build;
         self.flock.restart_all().await;
     }
 

@@ -5,7 +5,9 @@ use std::time::{Duration, SystemTime};
 use flock_actix::check::Verdict;
 use flock_actix::reminders::Cron;
 use flock_actix::testing::MemoryStore;
-use flock_actix::{Bird, Clock, Flock, Hatch, Hatching, Reminder, StartError, Stored, species};
+use flock_actix::{
+    Bird, Builder, Clock, Flock, Hatch, Hatching, Reminder, StartError, Stored, species,
+};
 
 use crate::deploys::{Deploys, has_problem, new_key};
 use crate::fields::assert_says;
@@ -62,6 +64,8 @@ build!(Both { digest: "0 3 * * *", invoices: "0 4 * * *" });
 build!(One { digest: "0 3 * * *" });
 build!(Renamed { summary: "0 3 * * *" });
 build!(Later { digest: "0 5 * * *" });
+build!(Twice { digest: "0 3,9 * * *" });
+build!(Purge { purge: "0 5 * * *" });
 build!(Empty {});
 build!(InHatch {} hatch sets "digest": "0 3 * * *");
 build!(Wrong { digest: "0 25 * * *" });
@@ -75,6 +79,21 @@ impl OnlyDigest {
     #[schedule("0 3 * * *", zone = "UTC")]
     fn digest(&mut self) {
         self.0.write().clear();
+    }
+}
+
+#[derive(Hatch)]
+struct Broken(Stored<Runs>, Clock);
+
+#[species("nightly")]
+impl Broken {
+    #[schedule("0 3 * * *", zone = "UTC")]
+    fn digest(&self) -> Result<(), String> {
+        Err("a bug".into())
+    }
+
+    fn take_runs(&self) -> (Runs, u64) {
+        (self.0.read().clone(), minutes(self.1.now()))
     }
 }
 
@@ -208,4 +227,45 @@ async fn a_nest_and_a_check_refuse_a_schedule_that_they_can_not_follow() {
     assert_says(builder().species::<Wrong>().check().await.unwrap_err(), &["`digest`"]);
     let sleepy = builder().species::<One>().idle_after::<One>(Duration::from_secs(1));
     assert_says(sleepy.local().await.unwrap_err(), &["remove `idle_after`"]);
+}
+
+#[simulated::test]
+async fn an_added_time_fires_on_the_day_of_its_deploy_and_not_after_a_rollback() {
+    let mut nights = Nights::of::<One>(false).await;
+    assert_eq!(nights.until(4 * 60).await, "digest 3");
+    nights.deploy::<Twice>().await;
+    assert_eq!(nights.night().await, "digest 9");
+    assert_eq!(nights.until(4 * 60).await, "digest 3");
+    nights.deploy::<One>().await;
+    assert_eq!(nights.night().await, "");
+    nights.deploy::<Twice>().await;
+    assert_eq!(nights.night().await, "digest 3, digest 9");
+}
+
+/// What `B` fires in its first day, if it is deployed at noon after the digest has failed.
+async fn after_a_failed_night<B: Bird>() -> String {
+    let mut nights = Nights::of::<Broken>(false).await;
+    nights.night().await;
+    nights.deploy::<B>().await;
+    nights.night().await
+}
+
+#[simulated::test]
+async fn only_the_same_method_makes_up_for_a_run_that_has_failed() {
+    assert_eq!(after_a_failed_night::<Purge>().await, "purge 5");
+    assert_eq!(after_a_failed_night::<Renamed>().await, "summary 3");
+    assert_eq!(after_a_failed_night::<One>().await, "digest 3, digest 3");
+    assert_eq!(after_a_failed_night::<Later>().await, "digest 5, digest 5");
+}
+
+#[simulated::test]
+async fn a_sleeping_bird_gets_the_schedule_that_a_deploy_adds() {
+    let mut nights = Nights::of::<One>(false).await;
+    let sleepy =
+        |nest: Builder| nest.species::<Empty>().idle_after::<Empty>(Duration::from_secs(1));
+    nights.0.deploy_as(sleepy).await;
+    assert_eq!(nights.night().await, "");
+    eventually(async || nights.0.nest().count().await == 0).await;
+    nights.deploy::<Purge>().await;
+    assert_eq!(nights.night().await, "purge 5");
 }

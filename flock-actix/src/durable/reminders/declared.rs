@@ -6,8 +6,9 @@
 //! | the bird has | the next firing |
 //! |---|---|
 //! | this method's schedule with the same times | stays |
-//! | this method's schedule with other times | moves to the new times: see [`moved`] |
-//! | none of this method | is the first time that no removed schedule has served, so a rename skips none |
+//! | this method's schedule with other times | is the next new time, unless a time has moved: see [`Change`] |
+//! | a removed method's schedule with the same times | stays, because that is a rename |
+//! | none of these | is its first time from now on |
 
 use std::time::SystemTime;
 
@@ -20,10 +21,15 @@ use crate::bird::schedule::DeclaredSchedule;
 use crate::codec::{self, Format};
 use crate::delivery::bird_entry::BirdEntry;
 use crate::durable::format::record::WITH_JOBS;
+use crate::durable::reminders::changed_times::Change;
 use crate::durable::reminders::cron::Cron;
 use crate::durable::reminders::stored::{DECLARED, ReminderList, StoredReminder, Value};
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
+
+/// For this many microseconds after its time, a run that has failed still passes to a method with another name.
+/// The deploy itself may have interrupted it.
+const STILL_ON_TIME: i64 = 60_000_000;
 
 /// The schedules of one bird. Most birds have none.
 pub(super) struct Schedules(Vec<Schedule>);
@@ -100,9 +106,6 @@ impl Schedules {
     fn changes(&self, list: &ReminderList, now: i64) -> Vec<(BirdName, Option<StoredReminder>)> {
         let declared = || list.own().filter(|it| it.declared_by().is_some());
         let removed = || declared().filter(|it| !self.0.iter().any(|own| own.continues(it)));
-        let fired_at = removed().filter_map(|it| it.fired_at).max();
-        let unserved = removed().map(|it| it.due.saturating_sub(1)).fold(now, i64::min);
-        let served = fired_at.map_or(unserved, |it| it.max(unserved));
         let mut changes = Vec::new();
         for old in declared().filter(|it| !self.0.iter().any(|own| own.name == it.name)) {
             let other = list.named(&old.name).find(|it| it.declared_by().is_none());
@@ -110,9 +113,12 @@ impl Schedules {
         }
         for own in &self.0 {
             let next = match list.own().filter(|it| own.continues(it)).min_by_key(|it| it.due) {
-                Some(old) if old.cron.as_deref() == Some(&own.cron) => Ok(own.relabelled(old)),
-                Some(old) => moved(old, &own.cron, now).and_then(|it| own.after(it, old.fired_at)),
-                None => own.after(served, fired_at),
+                Some(old) if own.has_times_of(old) => Ok(own.relabelled(old)),
+                Some(old) => own.with_new_times(old, now),
+                None => {
+                    let renamed = removed().filter(|it| own.has_times_of(it));
+                    own.first(renamed.max_by_key(|it| it.due), now)
+                }
             };
             // A schedule without a further time has no reminder.
             let next = next.ok();
@@ -148,26 +154,32 @@ impl Schedule {
         StoredReminder { name, value: Some(self.value()), from_hatch: false, ..old.clone() }
     }
 
-    fn after(&self, time: i64, fired_at: Option<i64>) -> Result<StoredReminder, String> {
-        let value = Some(self.value());
-        let first = StoredReminder::of_cron(self.name.clone(), self.cron.clone(), value, time)?;
-        Ok(StoredReminder { fired_at, ..first })
+    fn has_times_of(&self, reminder: &StoredReminder) -> bool {
+        reminder.cron.as_deref() == Some(&self.cron)
     }
-}
 
-/// The time after which a schedule with new times fires first.
-///
-/// If a nightly job moves from 3:00 to 4:00 and is deployed at 3:30, it must not run again that night. In
-/// the other direction it must run at once. So it fires no sooner than half a period after its last firing,
-/// and catches up with a new time that is less than half a period ago.
-fn moved(old: &StoredReminder, new: &Cron, now: i64) -> Result<i64, String> {
-    let next = new.after(now)?;
-    let period = new.after(next)? - next;
-    let half = old.fired_at.map_or(period, |it| period.min(old.due - it)) / 2;
-    let catches_up_from = now.min(old.due) - half;
-    Ok(match old.fired_at {
-        Some(last) => catches_up_from.max(last + half),
-        None if old.due <= now => catches_up_from,
-        None => now,
-    })
+    fn with_new_times(&self, old: &StoredReminder, now: i64) -> Result<StoredReminder, String> {
+        let change = Change { old: old.cron.as_deref().unwrap_or(&self.cron), new: &self.cron };
+        let due = change.next_firing(old.due, old.fired_at, now)?;
+        Ok(match due == old.due {
+            true => StoredReminder { cron: Some(self.cron.clone().into()), ..self.relabelled(old) },
+            false => StoredReminder { due, fired_at: old.fired_at, ..self.after(now)? },
+        })
+    }
+
+    /// The reminder of a new method. It may do something else than the `renamed` one, so it doesn't make up for
+    /// a run at which that has failed.
+    fn first(&self, renamed: Option<&StoredReminder>, now: i64) -> Result<StoredReminder, String> {
+        let first = self.after(now)?;
+        Ok(match renamed {
+            Some(old) if old.retry.is_none() || now.saturating_sub(old.due) < STILL_ON_TIME => {
+                StoredReminder { due: old.due, fired_at: old.fired_at, ..first }
+            }
+            _ => first,
+        })
+    }
+
+    fn after(&self, time: i64) -> Result<StoredReminder, String> {
+        StoredReminder::of_cron(self.name.clone(), self.cron.clone(), Some(self.value()), time)
+    }
 }

@@ -1,0 +1,118 @@
+//! When a declared schedule fires next, after a build has changed its times.
+//!
+//! An old time has *moved* to a new one if each is the other's nearest. The two are one run, which happens once.
+//! Each other new time is added, and fires from now on. Times are in microseconds since 1970.
+
+use std::cmp::Ordering;
+
+use crate::durable::reminders::cron::Cron;
+
+const SECOND: i64 = 1_000_000;
+
+pub(super) struct Change<'a> {
+    pub(super) old: &'a Cron,
+    pub(super) new: &'a Cron,
+}
+
+impl Change<'_> {
+    /// `due` is the first old time that hasn't had its run. A result in the past fires at once.
+    pub(super) fn next_firing(
+        &self,
+        due: i64,
+        fired_at: Option<i64>,
+        now: i64,
+    ) -> Result<i64, String> {
+        // A method that has never run may be younger than any time in the past.
+        let served_until = fired_at.unwrap_or(if due <= now { 0 } else { now });
+        let mut next = self.new.after(now.min(due).max(served_until))?;
+        let last_run = fired_at.and_then(|it| self.time_of_run(it, due));
+        if last_run.and_then(|it| self.moved(it)) == Some(next) {
+            next = self.new.after(next)?;
+        }
+        let owed = self.moved(due).filter(|it| *it > served_until);
+        Ok(owed.map_or(next, |it| it.min(next)))
+    }
+
+    /// The old time for which the last firing stands. After an earlier change, the firing can be before it.
+    fn time_of_run(&self, fired_at: i64, due: i64) -> Option<i64> {
+        let time = latest(self.old, due.saturating_sub(1))?;
+        (time <= fired_at || nearest(self.old, fired_at) == Some(time)).then_some(time)
+    }
+
+    /// The new time for an old one. `None` if that is removed.
+    fn moved(&self, time: i64) -> Option<i64> {
+        nearest(self.new, time).filter(|it| nearest(self.old, *it) == Some(time))
+    }
+}
+
+/// `None` if two times are equally near.
+fn nearest(cron: &Cron, time: i64) -> Option<i64> {
+    let before = latest(cron, time)?;
+    let after = cron.after(time).ok()?;
+    match (time - before).cmp(&(after - time)) {
+        Ordering::Less => Some(before),
+        Ordering::Equal => None,
+        Ordering::Greater => Some(after),
+    }
+}
+
+/// The last time up to `limit`. It bisects with [`Cron::after`], so that both agree when the clocks change.
+fn latest(cron: &Cron, limit: i64) -> Option<i64> {
+    let mut found = None;
+    let mut seconds = 0..limit / SECOND;
+    while !seconds.is_empty() {
+        let middle = seconds.start.midpoint(seconds.end);
+        match cron.after(middle * SECOND).ok()? {
+            time if time <= limit => {
+                found = Some(time);
+                seconds.start = middle + 1;
+            }
+            _ => seconds.end = middle,
+        }
+    }
+    found
+}
+
+#[cfg(all(test, feature = "cron"))]
+mod tests {
+    use crate::durable::reminders::changed_times::*;
+
+    const HOUR: i64 = 3600 * SECOND;
+    const MONDAY: i64 = 1_704_067_200 * SECOND;
+
+    /// The first schedule has last fired at the hour `fired` of a week. The others are deployed at `now`, one
+    /// after the other. Returns the hour of the next firing.
+    fn next(schedules: &[&str], fired: i64, now: i64) -> i64 {
+        let [fired, now] = [fired, now].map(|it| MONDAY + it * HOUR);
+        let crons: Vec<_> = schedules.iter().map(|it| Cron::unchecked(it, "UTC")).collect();
+        let due = crons.windows(2).fold(crons[0].after(fired).unwrap(), |due, pair| {
+            Change { old: &pair[0], new: &pair[1] }.next_firing(due, Some(fired), now).unwrap()
+        });
+        (due - MONDAY) / HOUR
+    }
+
+    #[test]
+    fn an_added_time_fires_from_its_deploy_on_and_a_removed_one_does_not() {
+        assert_eq!(next(&["0 13 * * TUE", "0 13 * * TUE,THU"], 37, 61), 85);
+        assert_eq!(next(&["0 13 * * TUE", "0 13 * * TUE,THU", "0 13 * * TUE"], 37, 61), 168 + 37);
+        assert_eq!(next(&["0 9 * * *", "0 9,15 * * *"], 9, 11), 15);
+        assert_eq!(next(&["0 9 * * *", "0 8,15 * * *"], 9, 11), 15);
+        assert_eq!(next(&["0 15 * * *", "0 9,15 * * *"], 15, 24 + 11), 24 + 15);
+        assert_eq!(next(&["0 9,15 * * *", "0 15 * * *"], 9, 11), 15);
+    }
+
+    #[test]
+    fn a_moved_time_runs_once_however_often_the_builds_alternate() {
+        let [three, five, six] = ["0 3 * * *", "0 5 * * *", "0 6 * * *"];
+        assert_eq!(next(&[three, five, three, five, six], 3, 4), 24 + 6);
+        assert_eq!(next(&[five, three], 5, 24 + 4), 24 + 3);
+        assert_eq!(next(&[five, three, five], 5, 24 + 4), 24 + 5);
+        assert_eq!(next(&["0 13 * * TUE", "0 13 * * WED"], 37, 85), 168 + 61);
+    }
+
+    #[test]
+    fn a_run_that_an_outage_has_missed_is_made_up_unless_its_time_is_removed() {
+        assert_eq!(next(&["0 9 * * *", "0 9,15 * * *"], 9, 24 + 11), 24 + 9);
+        assert_eq!(next(&["0 9,15 * * *", "0 9 * * *"], 9, 17), 24 + 9);
+    }
+}
