@@ -43,13 +43,8 @@ pub use crate::error::method::MethodError;
 pub use crate::error::views::ViewError;
 use crate::store::StoreError;
 
-/// Every reason why a turn can't be stored contains these words.
+/// What the reasons why a turn can't be stored say about its effect.
 pub(crate) const UNDONE: &str = "the change is undone";
-
-/// A turn that can't be stored has no error of its own on the wire, and its reason needs no introduction.
-fn what_is_not_encodable(why: &str) -> &'static str {
-    if why.contains(UNDONE) { "" } else { "the message or its answer can't be encoded: " }
-}
 
 /// Why a nest didn't start. A failed start leaves no threads or open sockets behind.
 #[derive(Debug, thiserror::Error)]
@@ -454,7 +449,7 @@ pub enum CallError {
     /// This nest can't encode the message, or the bird's nest can't encode the answer. In the
     /// second case, the bird has handled the call. Also returned if the call has left a
     /// [`Stored`](crate::Stored) state that can't be stored; that change is undone.
-    #[error("{}{}", what_is_not_encodable(.0), Shown(.0))]
+    #[error("a value can't be sent or stored: {}", Shown(.0))]
     NotEncodable(String),
     /// The [`BirdRef`](crate::BirdRef) isn't bound to a flock, because it was deserialized outside
     /// Flock. Nothing was sent.
