@@ -30,6 +30,7 @@ mod walk;
 mod weight;
 mod write;
 
+pub(crate) use crate::codec::digest::defaults::MessageType;
 pub(crate) use crate::codec::digest::digest;
 pub(crate) use crate::codec::digest::earlier::{digest_without, had_digest};
 pub(crate) use crate::codec::format::{Format, is_own_error, is_readable};

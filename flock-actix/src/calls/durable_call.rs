@@ -18,9 +18,9 @@ use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::pending_calls::DecodeAnswer;
 use crate::delivery::send::Target;
-use crate::durable::calls::claims;
+use crate::durable::calls::repeats::KeyedMessage;
 use crate::durable::calls::terms::{MAX_KEY, TERMS, Terms, Wrapped, is_in_repeated_job};
-use crate::durable::format::receipts::CallReceipt;
+use crate::durable::format::receipts::{CallReceipt, ShortForms};
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
@@ -96,6 +96,7 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
                 decode,
                 handlers: message_handler::of::<B>(),
                 key,
+                is_compared: true,
                 deadline,
                 wait,
             })
@@ -123,11 +124,22 @@ struct Call<R> {
     handlers: &'static Handlers,
     /// `None` for a fresh read.
     key: Option<Box<[u8]>>,
+    /// Whether the key may have been used for another message.
+    is_compared: bool,
     deadline: Option<Duration>,
     wait: bool,
 }
 
 impl<R> DurableCall<R> {
+    /// For a key that Flock has made for this one message. The call gets the answer in the key's receipt,
+    /// however another build has written the message.
+    pub(crate) fn known_by_its_key(mut self) -> Self {
+        if let State::Ready(Ok(call)) = &mut self.0 {
+            call.is_compared = false;
+        }
+        self
+    }
+
     /// Sets how long to wait for the answer, over all attempts.
     pub fn deadline(mut self, within: Duration) -> Self {
         if let State::Ready(Ok(call)) = &mut self.0 {
@@ -214,6 +226,9 @@ impl<R: Send + 'static> Call<R> {
                     let stored = self.stored_outcome(plane, key).await;
                     return (self.decode)(plane, &stored.unwrap_or(Err(error))?);
                 }
+                CallError::KeyReused if !self.is_compared => {
+                    return (self.decode)(plane, &self.first_answer(plane, key).await?);
+                }
                 _ => return Err(error),
             }
             let left = deadline.since(plane.now());
@@ -246,6 +261,15 @@ impl<R: Send + 'static> Call<R> {
         Wrapped { terms, message: self.message, payload: &self.payload }
     }
 
+    /// Reads the receipt of a key that the bird has refused. The bird does so only after the receipt's commit, and
+    /// not while the key's handler runs.
+    async fn first_answer(&self, plane: &DataPlane, key: &[u8]) -> Result<bytes::Bytes, CallError> {
+        let storage = Storage::of(plane).ok_or(CallError::OutcomeUnknown)?;
+        let receipt = storage.reads.receipt(self.to.name(), CallReceipt::key(key)).await;
+        let receipt = receipt.ok().flatten().ok_or(CallError::OutcomeUnknown)?;
+        CallReceipt::decode(&receipt)?.outcome.unwrap_or(Err(CallError::Unfinished))
+    }
+
     /// Looks for the key in this nest's store. The bird may have handled the call before it ended.
     async fn stored_outcome(
         &self,
@@ -254,16 +278,26 @@ impl<R: Send + 'static> Call<R> {
     ) -> Option<Result<bytes::Bytes, CallError>> {
         let storage = Storage::of(plane)?;
         let name = self.to.name();
-        let (Ok(row), Ok(receipt)) = (
-            storage.reads.load(name).await,
-            storage.reads.receipt(name, CallReceipt::key(key)).await,
-        ) else {
+        let key = CallReceipt::key(key);
+        let (Ok(row), Ok(receipt)) =
+            (storage.reads.load(name).await, storage.reads.receipt(name, key.clone()).await)
+        else {
             return Some(Err(CallError::OutcomeUnknown));
         };
         // A handler that has begun can store its answer only while its bird exists.
         let is_live = row.is_some_and(|row| row.status == Status::Live);
         let begun = if is_live { CallError::OutcomeUnknown } else { CallError::Unfinished };
-        let digest = claims::digest(&self.wrapped(Terms::Fresh), self.handlers, receipt.as_ref());
-        Some(claims::first_outcome(&receipt?, digest).unwrap_or(Err(begun)))
+        let outcome = match CallReceipt::decode(&receipt?) {
+            Ok(first) if self.is_compared => {
+                let Ok(forms) = storage.reads.receipt(name, ShortForms::key(&key)).await else {
+                    return Some(Err(CallError::OutcomeUnknown));
+                };
+                KeyedMessage::new(&self.wrapped(Terms::Fresh), self.handlers)
+                    .outcome(first, forms.as_deref())
+            }
+            Ok(first) => first.outcome,
+            Err(error) => Some(Err(error)),
+        };
+        Some(outcome.unwrap_or(Err(begun)))
     }
 }

@@ -3,8 +3,10 @@
 //! It doesn't hash the raw bytes, because equal `HashMap`s encode their entries in different orders.
 //! Digests are stored, so they must never change.
 //!
+//! - `defaults`: a message without the fields that have their defaults.
 //! - `earlier`: the digests that a message had before it gained fields.
 
+pub(super) mod defaults;
 pub(super) mod earlier;
 
 use std::fmt;

@@ -1,5 +1,7 @@
 //! A keyed call is repeated after a release.
 
+use std::collections::BTreeMap;
+
 use actix::prelude::*;
 use flock_actix::{Bird, ById, CallError, Hatch, Hatching, Stored, bird, species};
 use serde::{Deserialize, Serialize};
@@ -129,7 +131,7 @@ async fn a_retry_gets_the_first_answer_after_message_and_answer_have_gained_fiel
 
     flock.deploy::<First>().await;
     assert_eq!(till!(flock, First).pay(500).once("a").await, PAID_ONCE);
-    assert_eq!(till!(flock, First).pay(1).once("b").await, Err(CallError::KeyReused));
+    assert_eq!(till!(flock, First).pay(1).once("b").await, Ok(Receipt { total: 501 }));
     assert_eq!(till!(flock, First).pay(0).await, Ok(Receipt { total: 501 }));
 }
 
@@ -172,4 +174,125 @@ async fn a_stored_answer_of_another_type_stays_and_its_call_has_no_second_effect
     assert_eq!(till!(flock, Retyped).pay(0).await.as_deref(), Ok("500"));
     flock.deploy::<First>().await;
     assert_eq!(till!(flock, First).pay(500).once("a").await, PAID_ONCE);
+}
+
+#[simulated::test]
+async fn a_retry_is_recognised_after_the_rollback_of_a_new_name_until_its_bird_is_erased() {
+    let mut flock = Deploys::of::<Renamed>().await;
+    assert_eq!(till!(flock, Renamed).charge(500, None).once("a").await, PAID_ONCE);
+    flock.deploy::<First>().await;
+    assert_eq!(till!(flock, First).pay(500).once("a").await, PAID_ONCE);
+    assert_eq!(till!(flock, First).pay(501).once("a").await, Err(CallError::KeyReused));
+    flock.nest().erase("till-1").await.unwrap();
+    assert_eq!(till!(flock, First).pay(500).once("a").await, Err(CallError::Erased));
+}
+
+#[simulated::test]
+async fn an_old_nest_recognises_the_retry_of_a_call_that_it_got_from_a_new_one() {
+    let flock = Deploys::of::<First>().await;
+    till!(flock, Wider).pay(500, None, 0).once("a").await.unwrap();
+    assert_eq!(till!(flock, First).pay(500).once("a").await, PAID_ONCE);
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Line {
+    article: String,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+enum Speed {
+    #[default]
+    Usual,
+    Express,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct WiderLine {
+    article: String,
+    #[serde(default = "one")]
+    count: u32,
+    #[serde(default)]
+    speed: Speed,
+    limit: Option<u32>,
+}
+
+const fn one() -> u32 {
+    1
+}
+
+#[derive(Hatch)]
+struct Cart(Stored<u64>);
+
+#[species("cart")]
+impl Cart {
+    fn order(&mut self, lines: Vec<Line>) -> u64 {
+        add(&mut self.0, lines.len() as u64)
+    }
+
+    fn bump(&mut self) -> u64 {
+        add(&mut self.0, 1)
+    }
+}
+
+#[derive(Hatch)]
+struct WiderCart(Stored<u64>);
+
+type Notes = BTreeMap<String, Option<u8>>;
+
+#[species("cart")]
+impl WiderCart {
+    fn order(&mut self, lines: Vec<WiderLine>, #[serde(default)] notes: Notes) -> u64 {
+        add(&mut self.0, (lines.len() + notes.len()) as u64)
+    }
+
+    fn bump(&mut self, #[serde(default = "one")] by: u32) -> u64 {
+        add(&mut self.0, by.into())
+    }
+}
+
+fn wider_line(article: &str) -> WiderLine {
+    WiderLine { article: article.into(), count: 1, speed: Speed::Usual, limit: None }
+}
+
+#[simulated::test]
+async fn a_field_at_any_default_does_not_count_in_either_direction_also_in_a_large_message() {
+    let article = "x".repeat(100_000);
+    let old = async |flock: &Deploys, key: &str| {
+        let cart = flock.nest().bird::<Cart>("cart").unwrap();
+        let order = cart.order(vec![Line { article: article.clone() }; 3]);
+        [order.once(key).await, cart.bump().once(key.repeat(2)).await]
+    };
+    let new = async |flock: &Deploys, key: &str| {
+        let cart = flock.nest().bird::<WiderCart>("cart").unwrap();
+        let order = cart.order(vec![wider_line(&article); 3], Notes::new());
+        [order.once(key).await, cart.bump(1).once(key.repeat(2)).await]
+    };
+    let mut flock = Deploys::of::<Cart>().await;
+    flock.nest().start::<Cart>("cart", ()).await.unwrap();
+    assert_eq!(old(&flock, "a").await, [Ok(3), Ok(4)]);
+    flock.deploy::<WiderCart>().await;
+    assert_eq!(new(&flock, "a").await, [Ok(3), Ok(4)]);
+    assert_eq!(new(&flock, "b").await, [Ok(7), Ok(8)]);
+    flock.deploy::<Cart>().await;
+    assert_eq!(old(&flock, "b").await, [Ok(7), Ok(8)]);
+    // Without a bird, the caller's nest compares.
+    flock.nest().stop("cart").await.unwrap();
+    assert_eq!(old(&flock, "b").await, [Ok(7), Ok(8)]);
+}
+
+#[simulated::test]
+async fn a_value_that_is_not_the_default_counts_even_if_it_is_empty() {
+    let flock = Deploys::of::<WiderCart>().await;
+    let cart = flock.nest().start::<WiderCart>("cart", ()).await.unwrap();
+    let pen = || wider_line("pen");
+    let order = |line, note: &str| cart.order(vec![line], [(note.into(), None)].into()).once("a");
+    assert_eq!(order(pen(), "gift").await, Ok(2));
+    for other in [
+        order(WiderLine { count: 0, ..pen() }, "gift"),
+        order(WiderLine { limit: Some(0), ..pen() }, "gift"),
+        order(WiderLine { speed: Speed::Express, ..pen() }, "gift"),
+        order(pen(), "fragile"),
+    ] {
+        assert_eq!(other.await, Err(CallError::KeyReused));
+    }
 }

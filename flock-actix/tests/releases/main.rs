@@ -8,12 +8,14 @@
 //! - `checkpoints`: those of jobs. `renames`: renamed fields that no bird reads.
 //! - `rollbacks`: types with a way back. `items`: such types in logs.
 //! - `schedules`: schedules that builds declare.
-//! - `keys`: keyed calls and their answers. `species`: species that are renamed or removed.
+//! - `keys`: keyed calls and their answers. `asks`: asks that another build repeats.
+//! - `species`: species that are renamed or removed.
 //! - `check`: a build reads a store before it is deployed.
 
 #[macro_use]
 mod site;
 
+mod asks;
 mod checkpoints;
 mod deploys;
 #[macro_use]

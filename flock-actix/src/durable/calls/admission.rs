@@ -18,7 +18,9 @@ use tokio::time::{Sleep, sleep};
 
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::envelope::{Envelope, fail_all};
+use crate::durable::calls::repeats;
 use crate::durable::calls::terms::{Terms, Wrapped};
+use crate::durable::format::receipts::ShortForms;
 use crate::durable::signals::rewrite::{self, PAUSE};
 use crate::durable::signals::wake::CHECK;
 use crate::durable::storage::client::READ_AGAIN_AFTER;
@@ -181,8 +183,8 @@ impl Admission {
         // Flock's own messages are always encoded, so typed ones need no look at their ids.
         let demands_check =
             matches!(envelope, Envelope::Encoded(call) if call.info.message == CHECK);
-        let terms = Wrapped::of(envelope).map(|it| it.terms);
-        if terms.is_some_and(|it| !self.knows_receipt(it, turns)) {
+        let wrapped = Wrapped::of(envelope);
+        if wrapped.is_some_and(|it| !self.knows_receipts(&it, turns)) {
             return Some(Need::Receipts);
         }
         if self.covered > 0 && self.take_cover(inbox) {
@@ -191,12 +193,16 @@ impl Admission {
         if demands_check || !self.is_trusted(turns, now) {
             return Some(Need::Row);
         }
-        (terms == Some(Terms::Fresh)).then_some(Need::FreshRow)
+        wrapped.is_some_and(|it| it.terms == Terms::Fresh).then_some(Need::FreshRow)
     }
 
-    fn knows_receipt(&mut self, terms: Terms<'_>, turns: &Turns) -> bool {
+    fn knows_receipts(&mut self, wrapped: &Wrapped<'_>, turns: &Turns) -> bool {
+        let terms = wrapped.terms;
         let Some(key) = terms.receipt_key() else { return true };
         self.has_receipts = true;
+        if let Some(second) = second_receipt(wrapped, &key, turns) {
+            return turns.parts().receipts.knows(&second);
+        }
         let receipts = &mut turns.parts().receipts;
         receipts.knows(&key)
             || (terms.runs_without_receipt() && receipts.rule_out(&key, turns.gate()))
@@ -293,9 +299,21 @@ impl Admission {
     }
 }
 
+/// The key of a call's [`ShortForms`], once its own receipt has shown that they are needed.
+fn second_receipt(wrapped: &Wrapped<'_>, key: &[u8], turns: &Turns) -> Option<Bytes> {
+    let Terms::Once { .. } = wrapped.terms else { return None };
+    let receipt = turns.parts().receipts.value(key)?;
+    (!repeats::is_exact(wrapped, &receipt)).then(|| ShortForms::key(key))
+}
+
 fn look_up_receipts(turns: &Turns, inbox: &BirdEntry) -> Check {
-    let key_of = |envelope: &Envelope| Wrapped::of(envelope)?.terms.receipt_key();
-    let keys: BTreeSet<_> = inbox.with(|state| state.inbox.iter().filter_map(key_of).collect());
+    let keys_of = |envelope: &Envelope| {
+        let wrapped = Wrapped::of(envelope)?;
+        let key = wrapped.terms.receipt_key()?;
+        Some(second_receipt(&wrapped, &key, turns).into_iter().chain([key]))
+    };
+    let keys: BTreeSet<_> =
+        inbox.with(|state| state.inbox.iter().filter_map(keys_of).flatten().collect());
     let receipts = &mut turns.parts().receipts;
     receipts.begin_look_up(turns.gate().storage().clocks.now());
     let keys: Vec<_> = keys.into_iter().filter(|key| !receipts.knows(key)).collect();

@@ -13,9 +13,9 @@ use serde::de::DeserializeOwned;
 use crate::bird::handlers::Handlers;
 use crate::codec::{self, Format};
 use crate::delivery::reply::ReplyTo;
-use crate::durable::calls::repeats::was_sent_as;
+use crate::durable::calls::repeats::KeyedMessage;
 use crate::durable::calls::terms::{Refusal, Terms, Wrapped};
-use crate::durable::format::receipts::{CallReceipt, OutboxReceipt};
+use crate::durable::format::receipts::{CallReceipt, OutboxReceipt, ShortForms};
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
 use crate::durable::turns::receipts::Known;
@@ -49,9 +49,16 @@ pub(crate) struct KeyRules {
 
 /// The receipt that a handler must leave.
 pub(crate) enum Claim {
-    Call { key: Bytes, digest: u64, rules: KeyRules },
+    Call(CallClaim),
     Outbox { key: Bytes, number: u64 },
     Inbox(RowId),
+}
+
+pub(crate) struct CallClaim {
+    key: Bytes,
+    digest: u64,
+    short_forms: Option<Box<ShortForms>>,
+    rules: KeyRules,
 }
 
 /// What becomes of a wrapped message.
@@ -85,12 +92,17 @@ pub(crate) fn judge(
             return Ok(Ruling::Answer(Ok(fate(true))));
         }
         Terms::Once { .. } | Terms::Fresh | Terms::Reading => {
-            let digest = digest(wrapped, handlers, receipt.as_ref());
+            let message = KeyedMessage::new(wrapped, handlers);
             let Some(receipt) = receipt else {
-                return Ok(Ruling::Handle(Some(Claim::Call { key, digest, rules })));
+                let short_forms = message.short_forms().map(Box::new);
+                let claim = CallClaim { key, digest: message.digest, short_forms, rules };
+                return Ok(Ruling::Handle(Some(Claim::Call(claim))));
             };
             counters.repeated_calls.fetch_add(1, Ordering::Relaxed);
-            let outcome = first_outcome(&receipt, digest).unwrap_or_else(|| {
+            let first = CallReceipt::decode(&receipt)?;
+            let digest = first.digest;
+            let short_forms = turns.parts().receipts.value(&ShortForms::key(&key));
+            let outcome = message.outcome(first, short_forms.as_deref()).unwrap_or_else(|| {
                 // A rival may still run the handler. This commit keeps it from storing its answer.
                 let receipt = CallReceipt { digest, outcome: Some(Err(CallError::Unfinished)) };
                 put(turns, key, receipt.encode(rules.life));
@@ -113,28 +125,6 @@ pub(crate) fn judge(
             put(turns, key, OutboxReceipt { number, is_withdrawn: true }.encode());
             Ok(Ruling::Answer(Ok(fate(false))))
         }
-    }
-}
-
-/// Tells this message from all others, whatever its terms. It is the digest in the `receipt` of its key,
-/// if that is from the same message in another build.
-pub(crate) fn digest(wrapped: &Wrapped<'_>, handlers: &Handlers, receipt: Option<&Bytes>) -> u64 {
-    let skipped = handlers.with_id(wrapped.message).map_or(&[][..], |it| it.not_compared);
-    let own = codec::digest_without(wrapped.payload, skipped) ^ wrapped.message.0;
-    let stored = receipt.and_then(|it| CallReceipt::decode(it).ok()).map(|it| it.digest);
-    stored.filter(|stored| *stored != own && was_sent_as(handlers, wrapped, *stored)).unwrap_or(own)
-}
-
-/// What a repeat of a keyed call gets. `None` if the handler has begun, and not finished.
-pub(crate) fn first_outcome(receipt: &Bytes, digest: u64) -> Option<Result<Bytes, CallError>> {
-    match CallReceipt::decode(receipt) {
-        Ok(receipt) if receipt.digest == digest => receipt.outcome,
-        Ok(CallReceipt {
-            outcome: gone @ Some(Err(CallError::Erased | CallError::Discarded)),
-            ..
-        }) => gone,
-        Ok(_) => Some(Err(CallError::KeyReused)),
-        Err(error) => Some(Err(error)),
     }
 }
 
@@ -165,16 +155,16 @@ pub(crate) struct Claimed {
 impl Claimed {
     /// Ends the first turn of a handler that takes several. An outbox message is delivered with this turn.
     pub(crate) fn begin(self, turns: &Turns) -> Option<Self> {
-        let Claim::Call { key, digest, rules } = &self.claim else {
+        let Claim::Call(call) = &self.claim else {
             self.finish(turns, None);
             return None;
         };
-        put(turns, key.clone(), CallReceipt { digest: *digest, outcome: None }.encode(rules.life));
+        call.write(turns, None);
         if let Err(error) = turns.end_call(End::Keep) {
             self.reply.send(Err(error));
             return None;
         }
-        turns.parts().receipts.set_running(key, true);
+        turns.parts().receipts.set_running(&call.key, true);
         Some(self)
     }
 
@@ -186,8 +176,8 @@ impl Claimed {
         }
         let outcome = match (&self.claim, result) {
             (Claim::Outbox { .. } | Claim::Inbox(_), _) => Ok(fate(true)),
-            (Claim::Call { rules, .. }, Some(it)) => rules.encode(it, "the call was handled, but"),
-            (Claim::Call { .. }, None) => Err(CallError::Unfinished),
+            (Claim::Call(call), Some(it)) => call.rules.encode(it, "the call was handled, but"),
+            (Claim::Call(_), None) => Err(CallError::Unfinished),
         };
         self.claim.redeem(turns, outcome.clone());
         answer(turns, self.since, self.reply, outcome);
@@ -204,7 +194,7 @@ impl Claimed {
     ) -> bool {
         let has_failed = error.is_some();
         let mut outcome = match (&self.claim, error) {
-            (Claim::Call { rules, .. }, _) => rules.encode(result, "the call is undone, because"),
+            (Claim::Call(call), _) => call.rules.encode(result, "the call is undone, because"),
             (Claim::Outbox { .. } | Claim::Inbox(_), None) => Ok(fate(true)),
             (Claim::Outbox { .. } | Claim::Inbox(_), Some(why)) => Err(Refusal::Undone(why).into()),
         };
@@ -226,14 +216,24 @@ impl Claim {
     /// Writes the receipt in the open turn.
     fn redeem(self, turns: &Turns, outcome: Result<Bytes, CallError>) {
         match self {
-            Self::Call { key, digest, rules } => {
-                turns.parts().receipts.set_running(&key, false);
-                put(turns, key, CallReceipt { digest, outcome: Some(outcome) }.encode(rules.life));
+            Self::Call(call) => {
+                turns.parts().receipts.set_running(&call.key, false);
+                call.write(turns, Some(outcome));
             }
             Self::Outbox { key, number } => {
                 put(turns, key, OutboxReceipt { number, is_withdrawn: false }.encode());
             }
             Self::Inbox(row) => turns.change(|parts, _| parts.receipts.take_row(row)),
+        }
+    }
+}
+
+impl CallClaim {
+    fn write(&self, turns: &Turns, outcome: Option<Result<Bytes, CallError>>) {
+        let life = self.rules.life;
+        put(turns, self.key.clone(), CallReceipt { digest: self.digest, outcome }.encode(life));
+        if let Some(forms) = &self.short_forms {
+            put(turns, ShortForms::key(&self.key), forms.encode(life));
         }
     }
 }

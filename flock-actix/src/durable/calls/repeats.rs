@@ -1,21 +1,90 @@
-//! Recognises the repeat of a keyed call that another build has sent or handled first.
+//! Tells whether a keyed call repeats the first call with its key, which another build may have sent or
+//! handled.
 
-use crate::bird::handlers::Handlers;
-use crate::codec;
+use bytes::Bytes;
+
+use crate::bird::handlers::{Accepted, Handlers};
+use crate::codec::{self, MessageType};
 use crate::durable::calls::terms::Wrapped;
+use crate::durable::format::receipts::{CallReceipt, ShortForms};
+use crate::error::CallError;
 
-/// Whether a message with the `stored` digest was this one: under any of its wire names, before it had
-/// some of its fields, before some were left out of the comparison, or as this build would write it.
-#[cold]
-pub(crate) fn was_sent_as(handlers: &Handlers, call: &Wrapped<'_>, stored: u64) -> bool {
-    let Some(own) = handlers.with_id(call.message) else { return false };
-    let names = || handlers.all().filter(|it| it.message_type == own.message_type);
-    let is_stored = |digest: u64| names().any(|it| digest ^ it.id.0 == stored);
-    let had_it_without = |payload: &[u8], skipped| {
-        is_stored(codec::digest_without(payload, skipped))
-            || codec::had_digest(payload, skipped, is_stored)
-    };
-    let had_it =
-        |payload: &[u8]| had_it_without(payload, &[]) || had_it_without(payload, own.not_compared);
-    had_it(call.payload) || (own.rewrite)(call.payload).is_some_and(|it| had_it(&it))
+/// The message of a keyed call, as this build sees it.
+pub(crate) struct KeyedMessage<'a> {
+    payload: &'a [u8],
+    handlers: &'a Handlers,
+    accepted: Option<&'static Accepted>,
+    /// What its receipt gets. All versions of Flock compare this.
+    pub(super) digest: u64,
+}
+
+/// Whether the call is exactly the one in this receipt. If not, the comparison may need the [`ShortForms`].
+pub(super) fn is_exact(call: &Wrapped<'_>, receipt: &Bytes) -> bool {
+    CallReceipt::decode(receipt)
+        .is_ok_and(|it| it.digest == codec::digest(call.payload) ^ call.message.0)
+}
+
+impl<'a> KeyedMessage<'a> {
+    pub(crate) fn new(call: &Wrapped<'a>, handlers: &'a Handlers) -> Self {
+        let accepted = handlers.with_id(call.message);
+        let skipped = accepted.map_or(&[][..], |it| it.not_compared);
+        let digest = codec::digest_without(call.payload, skipped) ^ call.message.0;
+        Self { payload: call.payload, handlers, accepted, digest }
+    }
+
+    /// `None` if they would add nothing to the digest.
+    pub(super) fn short_forms(&self) -> Option<ShortForms> {
+        let digests = self.short_digests(self.accepted?);
+        let are_needed = digests.iter().any(|it| *it != self.digest);
+        are_needed.then_some(ShortForms { of: self.digest, digests })
+    }
+
+    /// What this call gets, given the receipts of the first. `None` if the handler has begun, and not finished.
+    pub(crate) fn outcome(
+        &self,
+        first: CallReceipt,
+        short_forms: Option<&[u8]>,
+    ) -> Option<Result<Bytes, CallError>> {
+        let is_gone = matches!(first.outcome, Some(Err(CallError::Erased | CallError::Discarded)));
+        let is_repeat = is_gone
+            || first.digest == self.digest
+            || self.accepted.is_some_and(|own| {
+                self.shares_short_form(own, first.digest, short_forms)
+                    || self.was_sent_as(own, first.digest)
+            });
+        if is_repeat { first.outcome } else { Some(Err(CallError::KeyReused)) }
+    }
+
+    fn shares_short_form(&self, own: &Accepted, stored: u64, short_forms: Option<&[u8]>) -> bool {
+        let forms = short_forms.and_then(ShortForms::decode).filter(|it| it.of == stored);
+        let first = forms.map(|it| it.digests).unwrap_or_default();
+        self.short_digests(own).iter().any(|it| *it == stored || first.contains(it))
+    }
+
+    fn short_digests(&self, own: &Accepted) -> Vec<u64> {
+        let message = MessageType { id: own.message_type, rewrite: own.rewrite };
+        let Some(short) = message.short_form(self.payload) else { return Vec::new() };
+        self.under_each_name(own, codec::digest_without(&short, own.not_compared)).collect()
+    }
+
+    /// Whether a message with the `stored` digest was this one: before it had some of its fields, before some
+    /// were left out of the comparison, or as this build would write it. Version 0.1.4 stores no short forms,
+    /// so its receipts need this search.
+    #[cold]
+    fn was_sent_as(&self, own: &Accepted, stored: u64) -> bool {
+        let is_stored = |digest: u64| self.under_each_name(own, digest).any(|it| it == stored);
+        let had_it_without = |payload: &[u8], skipped| {
+            is_stored(codec::digest_without(payload, skipped))
+                || codec::had_digest(payload, skipped, is_stored)
+        };
+        let had_it = |payload: &[u8]| {
+            had_it_without(payload, &[]) || had_it_without(payload, own.not_compared)
+        };
+        had_it(self.payload) || (own.rewrite)(self.payload).is_some_and(|it| had_it(&it))
+    }
+
+    fn under_each_name(&self, own: &Accepted, digest: u64) -> impl Iterator<Item = u64> {
+        let names = self.handlers.all().filter(|it| it.message_type == own.message_type);
+        names.map(move |it| digest ^ it.id.0)
+    }
 }

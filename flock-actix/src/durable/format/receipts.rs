@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_128;
 
 use crate::error::CallError;
 use crate::store::inbox::RowId;
@@ -42,6 +43,18 @@ pub(crate) struct CallReceipt {
     pub(crate) digest: u64,
     /// The encoded answer, or the error that all repeats get. `None` until the handler has finished.
     pub(crate) outcome: Option<Result<Bytes, CallError>>,
+}
+
+/// A second receipt of a keyed call, by which builds with other fields or wire names recognise its message.
+///
+/// To older versions it looks like the receipt of an erased call. So their erasures blank its digests, too,
+/// and their restores don't count it.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct ShortForms {
+    /// The digest in the call's own receipt.
+    pub(crate) of: u64,
+    /// The digest of the message's short form, under each of its wire names.
+    pub(crate) digests: Vec<u64>,
 }
 
 /// The receipt for the messages from one outbox. All earlier messages have met their fate, too.
@@ -128,6 +141,32 @@ impl CallReceipt {
     }
 }
 
+impl ShortForms {
+    const PREFIX: &[u8] = b"k\xff\0short";
+
+    /// The code of the outcome, and the format.
+    const MARK: [u8; 2] = [21, 1];
+
+    /// `call` is the key of the call's own receipt.
+    pub(crate) fn key(call: &[u8]) -> Bytes {
+        [Self::PREFIX, &xxh3_128(call).to_le_bytes()].concat().into()
+    }
+
+    pub(crate) fn encode(&self, life: Duration) -> Receipt {
+        let digests = self.digests.iter().flat_map(|it| it.to_le_bytes());
+        let value = self.of.to_le_bytes().into_iter().chain(Self::MARK).chain(digests).collect();
+        Receipt { value, life }
+    }
+
+    /// `None` if it was erased, or has another format.
+    pub(crate) fn decode(value: &[u8]) -> Option<Self> {
+        let (of, rest) = value.split_first_chunk()?;
+        let (digests, _) = rest.strip_prefix(&Self::MARK)?.as_chunks();
+        let digests = digests.iter().copied().map(u64::from_le_bytes).collect();
+        Some(Self { of: u64::from_le_bytes(*of), digests })
+    }
+}
+
 impl OutboxReceipt {
     /// The keys of all such receipts lie between these two.
     pub(crate) const KEYS: (&[u8], &[u8]) = (b"o", b"p");
@@ -179,6 +218,18 @@ mod tests {
         let value = OutboxReceipt { number: 5, is_withdrawn: true }.encode().value;
         assert_eq!(value, &b"\x05\0\0\0\0\0\0\0\x01"[..]);
         assert!(OutboxReceipt::decode(Some(&value.slice(..8))).is_err());
+    }
+
+    #[test]
+    fn short_forms_have_their_stored_form_and_pass_for_an_erased_call() {
+        let forms = ShortForms { of: 5, digests: vec![7] };
+        let value = forms.encode(Duration::ZERO).value;
+        assert_eq!(value, &b"\x05\0\0\0\0\0\0\0\x15\x01\x07\0\0\0\0\0\0\0"[..]);
+        assert_eq!(ShortForms::decode(&value), Some(forms));
+        assert_eq!(CallReceipt::decode(&value).unwrap().outcome, Some(Err(CallError::Erased)));
+        assert_eq!(ShortForms::decode(&CallReceipt::ERASED.encode(Duration::ZERO).value), None);
+        let hash = 0x99aa_06d3_0147_98d8_6001_c324_468d_497f_u128.to_le_bytes();
+        assert_eq!(ShortForms::key(b""), [&b"k\xff\0short"[..], &hash].concat());
     }
 
     #[test]

@@ -105,13 +105,13 @@ impl<B: Hears<M> + Durable, M: Wire> Job for Ask<B, M> {
             return Err(AttemptError::too_old(why));
         }
         let bird = flock.bird::<B>(self.to.as_str()).map_err(AttemptError::permanent)?;
-        bird.send(self.message).once(attempt.key()).await.map_err(|error| match error {
+        let call = bird.send(self.message).once(attempt.key()).known_by_its_key();
+        call.await.map_err(|error| match error {
             // A keyed call looks for its receipt before it says so.
             CallError::NoSuchBird | CallError::WrongSpecies { .. } => {
                 AttemptError::permanent(error)
             }
             CallError::Unfinished
-            | CallError::KeyReused
             | CallError::Erased
             | CallError::Discarded
             | CallError::NotEncodable(_) => AttemptError::in_doubt(error),

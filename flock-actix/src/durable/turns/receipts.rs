@@ -84,6 +84,14 @@ impl Receipts {
         written.or_else(|| self.found.get(key).cloned()).map(Known::Value)
     }
 
+    /// The receipt, if it is known to exist and its handler doesn't run.
+    pub(crate) fn value(&self, key: &[u8]) -> Option<Bytes> {
+        match self.get(key)? {
+            Known::Value(value) => value,
+            Known::Running => None,
+        }
+    }
+
     pub(crate) fn set_running(&mut self, key: &Bytes, is_running: bool) {
         match is_running {
             true => self.running.insert(key.clone()),
