@@ -16,7 +16,8 @@
 //! has no receipt, and a fresh read makes `admission` check the row.
 //!
 //! `repeats` recognises a keyed call that another build has sent first. `methods` ends the turns of methods
-//! that no caller waits for. `parked` keeps back the answers for `until_some`.
+//! that no caller waits for. `parked` keeps back the answers for `until_some`. `refusal` says why a bird
+//! hasn't taken a message.
 
 pub(crate) mod admission;
 pub(crate) mod answers;
@@ -24,5 +25,6 @@ pub(crate) mod claims;
 pub(crate) mod dispatch;
 pub(crate) mod methods;
 pub(crate) mod parked;
+pub(crate) mod refusal;
 pub(crate) mod repeats;
 pub(crate) mod terms;

@@ -13,8 +13,9 @@ use serde::de::DeserializeOwned;
 use crate::bird::handlers::Handlers;
 use crate::codec::{self, Format};
 use crate::delivery::reply::ReplyTo;
+use crate::durable::calls::refusal::Refusal;
 use crate::durable::calls::repeats::KeyedMessage;
-use crate::durable::calls::terms::{Refusal, Terms, Wrapped};
+use crate::durable::calls::terms::{Terms, Wrapped};
 use crate::durable::format::receipts::{CallReceipt, OutboxReceipt, ShortForms};
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
@@ -77,7 +78,7 @@ pub(crate) fn judge(
 ) -> Result<Ruling, CallError> {
     let Some(key) = wrapped.terms.receipt_key() else { return Ok(Ruling::Handle(None)) };
     let Some(Known::Value(receipt)) = turns.parts().receipts.get(&key) else {
-        return Err(Refusal::StillRunning.into());
+        return Err(Refusal::NotYet.into());
     };
     let counters = &turns.gate().storage().client.counters;
     let (number, after) = match wrapped.terms {
@@ -120,7 +121,7 @@ pub(crate) fn judge(
         (None, Some(after)) if receipt.allows(after) => {
             Ok(Ruling::Handle(Some(Claim::Outbox { key, number })))
         }
-        (None, Some(_)) => Err(Refusal::OutOfOrder.into()),
+        (None, Some(_)) => Err(Refusal::NotYet.into()),
         (None, None) => {
             put(turns, key, OutboxReceipt { number, is_withdrawn: true }.encode());
             Ok(Ruling::Answer(Ok(fate(false))))

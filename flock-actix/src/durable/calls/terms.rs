@@ -7,16 +7,12 @@ use flock_proto::MessageId;
 
 use crate::delivery::envelope::Envelope;
 use crate::durable::format::receipts::{CallReceipt, OutboxReceipt, of_inbox_row};
-use crate::error::CallError;
 use crate::store::inbox::RowId;
 
 pub(crate) const TERMS: MessageId = MessageId::of("flock.terms");
 
 /// The longest key of a call, in bytes.
 pub(crate) const MAX_KEY: usize = u8::MAX as usize;
-
-/// The text of a method's error is cut to this many bytes, because its sender may store it.
-const MAX_REASON: usize = 1000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Terms<'a> {
@@ -130,48 +126,6 @@ impl Terms<'_> {
             Self::Inbox(row) => Some(of_inbox_row(&row).0),
             Self::Outbox { outbox, .. } | Self::Withdrawal { outbox, .. } => {
                 Some(OutboxReceipt::key(outbox))
-            }
-        }
-    }
-}
-
-/// Why a bird hasn't taken a wrapped message. On the wire, each is an error to which nests of version
-/// 0.1.2 react in the right way.
-#[derive(Debug)]
-pub(crate) enum Refusal {
-    /// The handler of an earlier attempt still runs. The caller asks again.
-    StillRunning,
-    /// The message before it in its outbox hasn't arrived. The sender tries again.
-    OutOfOrder,
-    /// The method for a message from an outbox or the inbox has returned this error. The sender may give up.
-    Undone(String),
-}
-
-impl Refusal {
-    const UNDONE: &str = "its method has returned an error: ";
-
-    /// Also true if the receiver is overloaded.
-    pub(crate) fn may_be_out_of_order(error: &CallError) -> bool {
-        *error == Self::OutOfOrder.into()
-    }
-
-    pub(crate) fn is_undone(error: &CallError) -> bool {
-        matches!(error, CallError::NotEncodable(text) if text.starts_with(Self::UNDONE))
-    }
-
-    /// The text of an error, which may stand for a refusal.
-    pub(crate) fn explain(error: &CallError) -> String {
-        if Self::is_undone(error) { error.text().into() } else { error.to_string() }
-    }
-}
-
-impl From<Refusal> for CallError {
-    fn from(refusal: Refusal) -> Self {
-        match refusal {
-            Refusal::StillRunning | Refusal::OutOfOrder => Self::Overloaded,
-            Refusal::Undone(why) => {
-                let why = &why[..why.floor_char_boundary(MAX_REASON)];
-                Self::NotEncodable([Refusal::UNDONE, why].concat())
             }
         }
     }

@@ -10,7 +10,8 @@ use crate::codec::Format;
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::species::Species;
-use crate::durable::calls::terms::{Refusal, TERMS};
+use crate::durable::calls::refusal::Refusal;
+use crate::durable::calls::terms::TERMS;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
 use crate::runtime::panics::caught;
@@ -81,6 +82,6 @@ pub(crate) fn explain(error: &CallError) -> String {
             "the bird runs on a nest of version 0.1.3 or older; finish the deploy".into()
         }
         CallError::NotDecodable(why) => why.clone(),
-        error => Refusal::explain(error),
+        error => Refusal::of(error).to_string(),
     }
 }

@@ -13,7 +13,8 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::delivery::DataPlane;
-use crate::durable::calls::terms::{Refusal, Terms};
+use crate::durable::calls::refusal::Refusal;
+use crate::durable::calls::terms::Terms;
 use crate::durable::deaths::DIED;
 use crate::durable::format::time::micros;
 use crate::durable::inbox::{call, json};
@@ -217,10 +218,10 @@ async fn deliver(plane: &Arc<DataPlane>, row: &InboxRow) -> Result<(), Failure> 
     let bird = BirdName::new(&row.bird)
         .map_err(|why| Failure::Final(format!("no bird can have this name: {why}")))?;
     let body = json::wrap(Terms::Inbox(row.id), &row.method, &row.args);
-    call::send(plane, &bird, &body).await.map(drop).map_err(|error| match error {
-        CallError::NoQuorum => Failure::NotHere,
-        CallError::Leaving if plane.is_closed() => Failure::NotHere,
-        _ if Refusal::is_undone(&error) => Failure::Final(call::explain(&error)),
+    call::send(plane, &bird, &body).await.map(drop).map_err(|error| match Refusal::of(&error) {
+        Refusal::Other(CallError::NoQuorum) => Failure::NotHere,
+        Refusal::Other(CallError::Leaving) if plane.is_closed() => Failure::NotHere,
+        Refusal::Undone(_) => Failure::Final(call::explain(&error)),
         _ => Failure::MayPass(call::explain(&error)),
     })
 }

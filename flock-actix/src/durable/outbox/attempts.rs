@@ -14,7 +14,8 @@ use flock_proto::{BirdName, Event, MessageId, SpeciesId};
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::species::Species;
-use crate::durable::calls::terms::{Refusal, TERMS, Terms, Wrapped};
+use crate::durable::calls::refusal::Refusal;
+use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
 use crate::durable::deaths::{DIED, Verdict};
 use crate::durable::format::receipts::{OUTBOX_RECEIPT_LIFE, OutboxReceipt};
 use crate::durable::format::time::micros;
@@ -167,7 +168,7 @@ impl Route<'_> {
         let mut answer = answer.await;
         let mut attempts = 1;
         if let Some(before) = before
-            && answer.as_ref().is_err_and(Refusal::may_be_out_of_order)
+            && answer.as_ref().is_err_and(|it| Refusal::of(it) == Refusal::NotYet)
         {
             match self.receipt().await {
                 Some(receipt) if receipt.number < before => {
@@ -345,6 +346,6 @@ fn explain(message: &OutboxMessage, error: &CallError) -> String {
             format!("{error}; if {:?} was renamed, add that as an `alias`", compact(&message.name))
         }
         CallError::NotDecodable(why) => unreadable("the message", &message.name, why),
-        error => Refusal::explain(error),
+        error => Refusal::of(error).to_string(),
     }
 }

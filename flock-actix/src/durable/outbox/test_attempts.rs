@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flock_proto::Time;
 
-use crate::durable::calls::terms;
+use crate::durable::calls::refusal;
 use crate::durable::format::receipts::OUTBOX_RECEIPT_LIFE;
 use crate::durable::outbox::attempts::Route;
 use crate::durable::outbox::stored::OutboxMessage;
@@ -51,7 +51,7 @@ impl<'a> TestAttempt<'a> {
         let grown = (age * if is_slow { GROWTH_IF_SLOW } else { GROWTH }).max(age + FIRST_PAUSE);
         let limits = [self.route.plane.settings.deliver_within, OUTBOX_RECEIPT_LIFE / 2];
         let next = limits.into_iter().filter(|limit| *limit > age).fold(grown, Duration::min);
-        self.note(terms::Refusal::explain(error), now + next.saturating_sub(age), is_slow);
+        self.note(refusal::Refusal::of(error).to_string(), now + next.saturating_sub(age), is_slow);
     }
 
     pub(super) fn on_parked(&self) {

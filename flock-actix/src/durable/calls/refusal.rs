@@ -1,0 +1,82 @@
+//! Why a bird hasn't taken a wrapped message.
+//!
+//! On the wire, each refusal is a [`CallError`] to which nests of version 0.1.2 react in the right way. Only this
+//! file knows which.
+
+use std::fmt;
+
+use crate::error::CallError;
+
+/// The text of a method's error is cut to this many bytes, because its sender may store it.
+const MAX_REASON: usize = 1000;
+
+/// Marks a `NotEncodable` as [`Refusal::Undone`]. Released nests look for these bytes, so they must stay.
+const UNDONE_ON_THE_WIRE: &str = "its method has returned an error: ";
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Refusal {
+    /// The handler of an earlier attempt still runs, or the message before it in its outbox hasn't arrived, or
+    /// the receiver is overloaded. The sender tries again.
+    NotYet,
+    /// The method for a message from an outbox or the inbox has returned this error. The sender may give up.
+    Undone(String),
+    Other(CallError),
+}
+
+impl Refusal {
+    pub(crate) fn of(error: &CallError) -> Self {
+        match error {
+            CallError::Overloaded => Self::NotYet,
+            CallError::NotEncodable(text)
+                if let Some(why) = text.strip_prefix(UNDONE_ON_THE_WIRE) =>
+            {
+                Self::Undone(why.into())
+            }
+            error => Self::Other(error.clone()),
+        }
+    }
+}
+
+impl From<Refusal> for CallError {
+    fn from(refusal: Refusal) -> Self {
+        match refusal {
+            Refusal::NotYet => Self::Overloaded,
+            Refusal::Undone(why) => {
+                let why = &why[..why.floor_char_boundary(MAX_REASON)];
+                Self::NotEncodable([UNDONE_ON_THE_WIRE, why].concat())
+            }
+            Refusal::Other(error) => error,
+        }
+    }
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NotYet => CallError::Overloaded.fmt(f),
+            Self::Undone(why) => write!(f, "its method has returned an error: {why}"),
+            Self::Other(error) => error.fmt(f),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::durable::calls::refusal::*;
+
+    #[test]
+    fn each_refusal_has_its_released_code_and_text() {
+        let quoted = "till: its method has returned an error: no";
+        for (refusal, code, text) in [
+            (Refusal::NotYet, 9, ""),
+            (Refusal::Undone("no".into()), 12, "its method has returned an error: no"),
+            (Refusal::Other(CallError::NotEncodable(quoted.into())), 12, quoted),
+            (Refusal::Other(CallError::Erased), 21, ""),
+            (Refusal::Other(CallError::Discarded), 21, "discarded"),
+        ] {
+            assert_eq!(Refusal::of(&CallError::from_code(code, text)), refusal);
+            let error = CallError::from(refusal);
+            assert_eq!((error.code(), error.text()), (code, text));
+        }
+    }
+}
