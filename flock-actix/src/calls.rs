@@ -28,6 +28,6 @@ pub use crate::calls::durable_call::DurableCall;
 pub use crate::calls::recipient::{BirdRecipient, RecipientRequest};
 pub use crate::calls::request::{Outgoing, Reply};
 pub use crate::calls::router::{Call, Cast};
-pub use crate::calls::until_some::UntilSome;
+pub use crate::calls::until_some::{MaybeOutcome, UntilSome};
 pub use crate::error::CallError;
 pub use crate::flock::router::Router;

@@ -63,6 +63,16 @@ pub(super) fn failed(
     }
 }
 
+/// Counts a wait for an outcome as one call. It is slow on purpose, so its time isn't recorded.
+pub(super) fn waited(to: &Target, kind: &CallKind, error: Option<&CallError>) {
+    if let Some(error) = error {
+        failed(to, kind, CallId::default(), error.label(), None);
+    } else if let Some(plane) = to.home() {
+        let answered = &plane.stats.calls.of(kind, CallId::default()).answered;
+        answered[route_of(plane, to) as usize].fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+    }
+}
+
 /// Records a call that wasn't sent because too many calls are waiting.
 #[cold]
 pub(super) fn rejected(to: &Target, kind: &CallKind) {

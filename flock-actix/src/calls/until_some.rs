@@ -2,21 +2,24 @@
 
 use std::fmt;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use flock_proto::{MessageId, SpeciesId};
+use flock_proto::{Hlc, MessageId, Time};
 
 use crate::bird::field_rules::decode_answer;
 use crate::bird::{Durable, Hears, Wire};
 use crate::calls::durable_call::KEYED_DEADLINE;
-use crate::calls::request::{Deferred, Outgoing, Unsent};
+use crate::calls::measurement;
+use crate::calls::request::{Callee, Deferred, Outgoing, Unsent};
 use crate::codec::{self, Format};
+use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::pending_calls::DecodeAnswer;
 use crate::delivery::send::Target;
-use crate::durable::calls::parked::ASK_EVERY;
-use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
+use crate::durable::calls::parked::{ASK_EVERY, OVERLAP};
+use crate::durable::calls::terms::{Pending, TERMS, Terms, Wrapped};
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
 use crate::error::CallError;
 use crate::runtime::bugs::{Bug, planted};
@@ -25,31 +28,83 @@ use crate::runtime::bugs::{Bug, planted};
 const FIRST_PAUSE: Duration = Duration::from_millis(5);
 const LAST_PAUSE: Duration = Duration::from_millis(500);
 
+/// What a method returns for [`until_some`](Outgoing::until_some): an `Option<T>`, or a `Result<Option<T>, E>`.
+#[diagnostic::on_unimplemented(
+    message = "`until_some` can't wait for a `{Self}`",
+    label = "the method must return an `Option<T>` or a `Result<Option<T>, E>`"
+)]
+pub trait MaybeOutcome: sealed::Sealed {
+    /// What the wait ends with: the `T`, or a `Result<T, E>`.
+    type Outcome;
+
+    /// Returns `None` if the wait goes on.
+    fn into_outcome(self) -> Option<Self::Outcome>;
+}
+
+mod sealed {
+    pub trait Sealed {
+        const IS_RESULT: bool;
+    }
+
+    impl<T> Sealed for Option<T> {
+        const IS_RESULT: bool = false;
+    }
+
+    impl<T, E> Sealed for Result<Option<T>, E> {
+        const IS_RESULT: bool = true;
+    }
+}
+
+impl<T> MaybeOutcome for Option<T> {
+    type Outcome = T;
+
+    fn into_outcome(self) -> Self {
+        self
+    }
+}
+
+impl<T, E> MaybeOutcome for Result<Option<T>, E> {
+    type Outcome = Result<T, E>;
+
+    fn into_outcome(self) -> Option<Result<T, E>> {
+        self.transpose()
+    }
+}
+
 impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
     /// Waits until a method that only reads returns `Some`. The method runs now, and again after each change
     /// of the bird. For example, `order.outcome().until_some().await` waits for a payment that a job makes.
+    /// The method may also return a `Result<Option<T>, E>`. Its `Err` then ends the wait, too.
     ///
     /// The wait goes on through moves and the death of the bird's nest, and holds up neither the bird nor its
-    /// move. A value that is there only for a moment may be missed, so let the outcome stay.
+    /// move. A value that is there only for a moment may be missed, so let the outcome stay. If the bird
+    /// deletes itself during the wait, the method still sees its last state.
     ///
     /// # Errors
     /// [`TimedOut`](CallError::TimedOut) after the deadline, which is 30 s by default. That cancels nothing,
     /// so you can wait again. [`NotEncodable`](CallError::NotEncodable) if the method writes; its turn is
-    /// undone then. Those of any call that a repeat wouldn't change.
+    /// undone then. [`NoSuchBird`](CallError::NoSuchBird) if the bird deletes itself without an outcome.
+    /// Those of any call that a repeat wouldn't change.
     pub fn until_some<T: Send + 'static>(self) -> UntilSome<T>
     where
-        M: actix::Message<Result = Option<T>>,
-        Option<T>: serde::Serialize + serde::de::DeserializeOwned,
+        M::Result: MaybeOutcome<Outcome = T>,
     {
         let Deferred::Unsent(Some(Unsent { to, message, deadline, .. })) = self.0 else {
             return UntilSome(State::Ready(Err(CallError::Interrupted)));
         };
         let wait = codec::encode_for(B::SPECIES, Format::Extended, &message).map(|payload| Wait {
             to: to.to,
-            species: SpeciesId::of(B::SPECIES),
+            callee: &const { Callee::of::<B, M>() },
+            pending: if <M::Result as sealed::Sealed>::IS_RESULT {
+                Pending::OkNone
+            } else {
+                Pending::None
+            },
             message: B::ID,
             payload: payload.0.clone(),
-            decode: decode_answer::<B, Option<T>>,
+            decode: |plane, bytes| {
+                decode_answer::<B, M::Result>(plane, bytes).map(MaybeOutcome::into_outcome)
+            },
             within: deadline.unwrap_or(KEYED_DEADLINE),
         });
         UntilSome(State::Ready(wait))
@@ -67,7 +122,8 @@ enum State<T> {
 
 struct Wait<T> {
     to: Target,
-    species: SpeciesId,
+    callee: &'static Callee,
+    pending: Pending,
     message: MessageId,
     payload: Vec<u8>,
     decode: DecodeAnswer<Option<T>>,
@@ -106,27 +162,76 @@ impl<T> fmt::Debug for UntilSome<T> {
     }
 }
 
+/// A wait that has begun.
+struct Waiting<'a, T> {
+    wait: &'a Wait<T>,
+    plane: &'a Arc<DataPlane>,
+    /// All its calls count as made at this time, so that none starts a bird that is stopped meanwhile.
+    made: Hlc,
+    deadline: Time,
+}
+
 impl<T: Send + 'static> Wait<T> {
     async fn run(self) -> Result<T, CallError> {
         let plane = self.to.home().ok_or(CallError::Unbound)?;
-        // All attempts count as made now, so that none starts a bird that is stopped meanwhile.
-        let info = CallInfo { made: plane.hlc(), ..CallInfo::new(plane.me(), self.species, TERMS) };
         let deadline = plane.now() + self.within;
-        // These calls are slow on purpose, so they stay out of the metrics.
-        let ask = |terms| {
-            let body = Wrapped { terms, message: self.message, payload: &self.payload }.write();
-            let info = CallInfo { origin: plane.me(), ..info };
-            let within = deadline.since(plane.now()).min(ASK_EVERY);
-            plane.call_decoding(self.to.name().as_str(), info, &body, within, self.decode)
-        };
+        let outcome = Waiting { wait: &self, plane, made: plane.hlc(), deadline }.insist().await;
+        measurement::waited(&self.to, &self.callee.kind, outcome.as_ref().err());
+        outcome
+    }
+}
+
+impl<T: Send + 'static> Waiting<'_, T> {
+    /// Sends one call, at once.
+    fn ask(&self, terms: Terms<'_>) -> impl Future<Output = Result<Option<T>, CallError>> + use<T> {
+        let Self { wait, plane, made, deadline } = *self;
+        let body = Wrapped { terms, message: wait.message, payload: &wait.payload }.write();
+        let info = CallInfo { made, ..CallInfo::new(plane.me(), wait.callee.id, TERMS) };
+        let within = deadline.since(plane.now()).min(ASK_EVERY + OVERLAP);
+        plane.call_decoding(wait.to.name().as_str(), info, &body, within, wait.decode)
+    }
+
+    /// Keeps a call at the bird, until the newest is answered, or the one before it ends the wait.
+    async fn watch(&self) -> Result<Option<T>, CallError> {
+        let ask = || Box::pin(self.ask(Terms::Reading(self.wait.pending)));
+        let mut newest = ask();
+        let mut previous = None;
+        loop {
+            let earlier = previous.take();
+            tokio::select! {
+                biased;
+                Some(last) = last_word(earlier) => return last,
+                answer = &mut newest => return answer,
+                () = self.plane.side.pause(ASK_EVERY) => {}
+            }
+            if self.plane.is_closed() {
+                return Err(CallError::Leaving);
+            }
+            previous = Some(std::mem::replace(&mut newest, ask()));
+        }
+    }
+
+    /// Asks an older nest, which answers at once. Version 0.1.4 doesn't wait for a `Result`, but refuses a method
+    /// that writes. Version 0.1.3 does neither.
+    async fn ask_older_nest(&self) -> Result<Option<T>, CallError> {
+        if self.wait.pending == Pending::OkNone {
+            match self.ask(Terms::Reading(Pending::None)).await {
+                Err(CallError::NotHeard) => {}
+                answer => return answer,
+            }
+        }
+        self.ask(Terms::Fresh).await
+    }
+
+    async fn insist(&self) -> Result<T, CallError> {
+        let Self { plane, deadline, .. } = *self;
         let mut pause = FIRST_PAUSE;
         let mut crashes = 0;
         loop {
-            let error = match ask(Terms::Reading).await {
+            let error = match self.watch().await {
                 Ok(Some(outcome)) => return Ok(outcome),
                 Ok(None) | Err(CallError::TimedOut) => None,
-                // A nest of version 0.1.3 keeps no answer back, so it is asked again after a pause.
-                Err(CallError::NotHeard) => match ask(Terms::Fresh).await {
+                Err(CallError::NotHeard) => match self.ask_older_nest().await {
                     Ok(Some(outcome)) => return Ok(outcome),
                     outcome => Some(outcome.err().unwrap_or(CallError::TimedOut)),
                 },
@@ -158,6 +263,13 @@ impl<T: Send + 'static> Wait<T> {
             }
         }
     }
+}
+
+/// The answer to a call that has been renewed, if a deleted bird may have given it. The next call wouldn't get that.
+async fn last_word<T>(
+    call: Option<impl Future<Output = Result<Option<T>, CallError>>>,
+) -> Option<Result<Option<T>, CallError>> {
+    Some(call?.await).filter(|it| matches!(it, Ok(Some(_)) | Err(CallError::NoSuchBird)))
 }
 
 fn may_pass(error: &CallError) -> bool {

@@ -24,7 +24,7 @@ pub(crate) struct BoxedCall(Slot);
 impl BoxedCall {
     /// `make` runs once there is a box, so that the call is built in its place.
     #[inline(always)]
-    pub(super) fn new(make: impl FnOnce() -> EncodedCall) -> Self {
+    pub(crate) fn new(make: impl FnOnce() -> EncodedCall) -> Self {
         let spare = SPARE.try_with(|spare| spare.borrow_mut().pop());
         let mut slot = spare.ok().flatten().unwrap_or_default();
         // The check tells the compiler that there is no old call to drop.

@@ -13,7 +13,7 @@ use std::task::{Context, Waker};
 
 use flock_proto::{MessageId, Time};
 
-use crate::bird::any_actor::{AnyActor, Polled};
+use crate::bird::any_actor::{AnyActor, Polled, Script};
 use crate::bird::handlers::Handlers;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::envelope::Envelope;
@@ -148,7 +148,7 @@ impl Engine {
             Polled::Stopped { has_panicked } => turns.on_stopped(has_panicked),
             Polled::Crashed(_) => self.end(),
         }
-        self.answers.parked.release(turns.version());
+        self.answers.parked.release(turns);
         if turns.is_halted() && self.in_flight.calls() > turns.parts().reminders.is_firing().into()
         {
             // The turn may be a later one of a call in progress, which fails now.
@@ -200,6 +200,9 @@ impl Engine {
             }
         } else if let Some(jobs) = &mut work.jobs {
             jobs.hold_back(task);
+        }
+        if !self.answers.parked.is_empty() {
+            self.answers.parked.review(turns, actor);
         }
         work.flags.update(turns);
         Driven {
@@ -326,7 +329,19 @@ impl Engine {
 
     /// Discards the open turn, because the actor is gone. No turn follows.
     pub(crate) fn end(&self) {
+        self.answers.parked.close(&self.turns);
         self.turns.end(End::Close { stops_bird: false });
+    }
+
+    /// A script that shows the last state of a deleted bird to the callers of `until_some`, if there are any. It
+    /// never ends, so the actor runs nothing else until it is stopped.
+    pub(crate) fn last_review(&self) -> Option<Script> {
+        let parked = Some(self.answers.parked.clone()).filter(|it| !it.is_empty())?;
+        let turns = self.turns.clone();
+        Some(Script::act(move |actor| {
+            parked.review(&turns, actor);
+            Script::after(std::future::pending())
+        }))
     }
 
     /// Whether this instance creates a bird for a start request, and a future still keeps its first turn

@@ -157,7 +157,13 @@ impl Actor {
 
     /// Ends the actor of a durable bird that can't go on.
     #[cold]
-    fn halt(&mut self, why: Halted, shared: &Shared, cx: &mut Context<'_>) -> Ended {
+    fn halt(&mut self, why: Halted, shared: &Rc<Shared>, cx: &mut Context<'_>) -> Ended {
+        if let (Halted::Deleted, Some(context)) = (&why, &mut self.context)
+            && let Some(review) = shared.engine.as_ref().and_then(|it| it.last_review())
+        {
+            context.run_alone(review, shared.clone());
+            self.poll(shared, cx);
+        }
         shared.in_flight().ended();
         if let (Halted::Deleted, Some(context)) = (&why, &mut self.context) {
             // Runs the actor's hooks. It ends even if they refuse or panic.

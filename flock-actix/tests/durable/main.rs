@@ -20,6 +20,7 @@
 //! - `failover`: a store that loses commits.
 //! - `budget`: birds that sleep early, because memory has a budget.
 //! - `buyer`: a bird with jobs. `jobs`: their tests.
+//! - `until_some`: how a wait for an outcome ends.
 //! - `deaths`: work that kills its process. `unborn`: calls that change nothing create no bird.
 //! - `failing_work`: what health says about work that a build can't do.
 //! - `guide`: the test that the manual quotes.
@@ -69,6 +70,7 @@ mod time;
 mod timers;
 mod unborn;
 mod undo;
+mod until_some;
 #[path = "../common/waiting.rs"]
 mod waiting;
 

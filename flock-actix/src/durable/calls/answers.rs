@@ -34,8 +34,6 @@ pub(crate) struct Answers {
     since: Cell<u64>,
     /// Set if the handler must leave a receipt.
     claim: RefCell<Option<Claim>>,
-    /// Set if the call waits for its method to return `Some`.
-    pub(super) is_reading: Cell<bool>,
     pub(crate) parked: Rc<Parked>,
 }
 
@@ -50,13 +48,7 @@ pub(crate) struct Later<R> {
 
 impl Answers {
     pub(crate) fn new(turns: Rc<Turns>) -> Self {
-        Self {
-            turns,
-            since: Cell::new(0),
-            claim: RefCell::new(None),
-            is_reading: Cell::new(false),
-            parked: Rc::default(),
-        }
+        Self { turns, since: Cell::new(0), claim: RefCell::new(None), parked: Rc::default() }
     }
 
     #[inline]
@@ -105,10 +97,10 @@ impl Answers {
         error: Option<String>,
         is_stopping: bool,
     ) {
-        if self.is_reading.get()
+        if let Some(question) = self.parked.take_question()
             && let AnswerTo::Nest(reply, _) = &mut to
         {
-            return self.parked.finish(&self.turns, reply.take(), &answer, is_stopping);
+            return self.parked.finish(&self.turns, question, reply.take(), &answer, is_stopping);
         }
         if self.ends_as_read(is_stopping) {
             return to.finish(Ok(answer));
@@ -189,7 +181,7 @@ impl Answers {
             });
             pass(&turns, outcome);
             turns.publish();
-            parked.release(turns.version());
+            parked.release(&turns);
         });
     }
 }

@@ -92,7 +92,7 @@ pub(crate) fn judge(
             Claim::Inbox(row).redeem(turns, Ok(fate(true)));
             return Ok(Ruling::Answer(Ok(fate(true))));
         }
-        Terms::Once { .. } | Terms::Fresh | Terms::Reading => {
+        Terms::Once { .. } | Terms::Fresh | Terms::Reading(_) => {
             let message = KeyedMessage::new(wrapped, handlers);
             let Some(receipt) = receipt else {
                 let short_forms = message.short_forms().map(Box::new);

@@ -8,7 +8,7 @@ use crate::delivery::call_info::WAKE;
 use crate::delivery::envelope::Envelope;
 use crate::durable::calls::answers::Answers;
 use crate::durable::calls::claims::{self, KeyRules, Ruling};
-use crate::durable::calls::parked::ONLY_READS;
+use crate::durable::calls::parked::{ONLY_READS, Question};
 use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
 use crate::durable::format::receipts::ASK_PREFIX;
 use crate::durable::inbox::json;
@@ -56,8 +56,8 @@ impl Dispatch<'_> {
         let Some(wrapped) = Wrapped::read(&call.body) else {
             return call.into_reply().fail(CallError::NotHeard);
         };
-        let is_reading = wrapped.terms == Terms::Reading;
-        if is_reading && handlers.with_id(wrapped.message).is_some_and(|it| !it.is_method) {
+        let pending = if let Terms::Reading(it) = wrapped.terms { Some(it) } else { None };
+        if pending.is_some() && handlers.with_id(wrapped.message).is_some_and(|it| !it.is_method) {
             return call.into_reply().fail(CallError::NotEncodable(ONLY_READS.into()));
         }
         let settings = &call.reply.plane.settings;
@@ -77,15 +77,16 @@ impl Dispatch<'_> {
             Terms::Outbox { .. } | Terms::Inbox(_) => true,
             // A nest of version 0.1.3 doesn't flag each repeat of an ask.
             Terms::Once { key, is_repeat } => is_repeat || key.starts_with(ASK_PREFIX.as_bytes()),
-            Terms::Fresh | Terms::Reading | Terms::Withdrawal { .. } => false,
+            Terms::Fresh | Terms::Reading(_) | Terms::Withdrawal { .. } => false,
         };
         let _excuse = is_excused.then(|| in_flight.excuses.begin());
         let head = call.body.len() - wrapped.payload.len();
         call.info.message = wrapped.message;
         call.body.drain(..head);
-        answers.is_reading.set(is_reading);
-        answers.with_claim(claim, || actor.handle(Envelope::Encoded(call)));
-        answers.is_reading.set(false);
+        match pending {
+            Some(pending) => answers.parked.ask(Question::new(&call, pending), call, actor),
+            None => answers.with_claim(claim, || actor.handle(Envelope::Encoded(call))),
+        }
     }
 }
 

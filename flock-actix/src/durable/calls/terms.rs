@@ -26,10 +26,18 @@ pub(crate) enum Terms<'a> {
     Outbox { outbox: u64, number: u64, after: u64 },
     /// The bird will never handle this outbox message. The answer is `true` if it already has.
     Withdrawal { outbox: u64, number: u64 },
-    /// The message goes to a method that only reads. If that returns `None`, the bird answers once it has changed.
-    Reading,
+    /// The message goes to a method that only reads. While that has no outcome, the bird keeps the call.
+    Reading(Pending),
     /// The bird handles a row of the store's inbox unless it has done so, and removes the row in that commit.
     Inbox(RowId),
+}
+
+/// The answer with which a method says that it has no outcome yet. The caller must name it, because `Ok(None)`
+/// has the same bytes as `Some(Ok(()))`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Pending {
+    None,
+    OkNone,
 }
 
 tokio::task_local! {
@@ -70,7 +78,8 @@ impl<'a> Wrapped<'a> {
             Terms::Once { is_repeat, .. } => (1 + u8::from(is_repeat), &[]),
             Terms::Outbox { outbox, number, after } => (3, &[outbox, number, after]),
             Terms::Withdrawal { outbox, number } => (4, &[outbox, number]),
-            Terms::Reading => (5, &[]),
+            Terms::Reading(Pending::None) => (5, &[]),
+            Terms::Reading(Pending::OkNone) => (7, &[]),
             Terms::Inbox(row) => (6, &[row.number.cast_unsigned()]),
         };
         body.push(kind);
@@ -100,11 +109,12 @@ impl<'a> Wrapped<'a> {
             }
             3 => Terms::Outbox { outbox: next()?, number: next()?, after: next()? },
             4 => Terms::Withdrawal { outbox: next()?, number: next()? },
-            5 => Terms::Reading,
+            5 => Terms::Reading(Pending::None),
             6 => {
                 let number = next()?.cast_signed();
                 Terms::Inbox(RowId { number, key: *rest.split_off(..16)?.as_array()? })
             }
+            7 => Terms::Reading(Pending::OkNone),
             _ => return None,
         };
         Some(Self { terms, message, payload: rest })
@@ -121,7 +131,7 @@ impl Terms<'_> {
     /// The key of the receipt that decides whether the bird handles the message.
     pub(crate) fn receipt_key(&self) -> Option<Bytes> {
         match *self {
-            Self::Fresh | Self::Reading => None,
+            Self::Fresh | Self::Reading(_) => None,
             Self::Once { key, .. } => Some(CallReceipt::key(key)),
             Self::Inbox(row) => Some(of_inbox_row(&row).0),
             Self::Outbox { outbox, .. } | Self::Withdrawal { outbox, .. } => {
@@ -140,7 +150,8 @@ mod tests {
         let number = |n: u64| n.to_le_bytes().to_vec();
         for (terms, kind, fields) in [
             (Terms::Fresh, 0, vec![]),
-            (Terms::Reading, 5, vec![]),
+            (Terms::Reading(Pending::None), 5, vec![]),
+            (Terms::Reading(Pending::OkNone), 7, vec![]),
             (Terms::Once { key: b"ab", is_repeat: false }, 1, b"\x02ab".to_vec()),
             (Terms::Once { key: b"ab", is_repeat: true }, 2, b"\x02ab".to_vec()),
             (Terms::Outbox { outbox: 1, number: 3, after: 2 }, 3, [1, 3, 2].map(number).concat()),
@@ -153,6 +164,6 @@ mod tests {
             assert_eq!(Wrapped::read(&body), Some(wrapped));
             assert!((0..body.len() - 3).all(|length| Wrapped::read(&body[..length]).is_none()));
         }
-        assert_eq!(Wrapped::read(&[7; 40]), None);
+        assert_eq!(Wrapped::read(&[8; 40]), None);
     }
 }

@@ -57,6 +57,8 @@ struct OpenTurn {
     is_moving: bool,
     /// Why the turn can't be stored.
     flaw: Option<String>,
+    /// Set once the turn has deleted the bird. Its items are never stored, but waiters still read them.
+    is_last: bool,
 }
 
 impl Logs {
@@ -218,7 +220,7 @@ impl LogPart {
     fn open_turn(&mut self) -> &mut OpenTurn {
         let LogHead { first, is_moving, .. } = self.sealed.head;
         self.open.get_or_insert_with(|| {
-            OpenTurn { pushed: Vec::new(), first, is_moving, flaw: None }.into()
+            OpenTurn { pushed: Vec::new(), first, is_moving, flaw: None, is_last: false }.into()
         })
     }
 
@@ -267,7 +269,7 @@ impl Participant for Logs {
     }
 
     fn has_changes(&self) -> bool {
-        self.0.iter().any(|it| it.open.is_some())
+        self.0.iter().any(|it| it.open.as_ref().is_some_and(|open| !open.is_last))
     }
 
     fn prepare(&mut self, turn: Turn<'_>) -> Result<(), Unsealed> {
@@ -283,7 +285,11 @@ impl Participant for Logs {
 
     fn seal(&mut self, turn: Turn<'_>, changes: &mut Changes) {
         for log in self.0.iter_mut().filter(|it| it.open.is_some()) {
-            if turn.deletes { log.open = None } else { log.seal(changes) }
+            if turn.deletes {
+                log.open.iter_mut().for_each(|it| it.is_last = true)
+            } else {
+                log.seal(changes)
+            }
         }
     }
 
