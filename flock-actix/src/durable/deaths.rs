@@ -23,9 +23,9 @@ use crate::durable::deaths::probations::Probations;
 use crate::durable::format::time::micros;
 use crate::durable::storage::clocks::Clocks;
 
-/// The error of marked work. Builds also recognise a mark by this text, so it must not change.
-pub(crate) const DIED: &str = "its nest has died while it ran; it may end its process, for example by \
-                               running out of memory";
+/// What operators see for [`Verdict::Pause`]. A nest can't tell whether its start follows a death.
+pub(crate) const PAUSE_REASON: &str = "nests have started or died several times while it was unfinished; \
+    if its nest has died each time, it may end its process, for example by running out of memory";
 
 /// What one nest knows about the deaths of nests.
 pub(crate) struct Deaths {

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec;
 use crate::durable::format::record::Record;
+use crate::durable::format::spellings::Cause;
 use crate::durable::jobs::backlog::Backlogs;
 use crate::durable::jobs::stored::{FailureKind, Stage, StoredJob, type_name};
 use crate::durable::jobs::waits::LongWaits;
@@ -120,6 +121,7 @@ impl FailingWork {
             let due = match job.stage {
                 Stage::Pausing { until } | Stage::Ended { until, .. } => until,
                 Stage::Ready { since } | Stage::Running { since, .. } => since,
+                Stage::Parked => i64::MAX,
             };
             match missed(due) {
                 // Only its bird has yet to learn of that.
@@ -142,7 +144,7 @@ impl FailingWork {
         let is_stopped = row.status != Status::Live;
         let next = match job.stage {
             _ if is_stopped => Err(Awaited::NextBird),
-            _ if job.is_parked() => Err(Awaited::Drop),
+            Stage::Parked => Err(Awaited::Drop),
             Stage::Pausing { until } | Stage::Ended { until, .. } => Ok(until / 1000),
             Stage::Ready { .. } => Err(Awaited::Slot),
             Stage::Running { .. } => Err(Awaited::Attempt),
@@ -159,7 +161,7 @@ impl FailingWork {
             }),
             error: match is_stopped {
                 true => "its bird is stopped".into(),
-                false => job.error.clone().unwrap_or_default(),
+                false => job.error_text().unwrap_or_default().into(),
             },
             since_ms: job.started_at / 1000,
             next_attempt_ms: next.as_ref().ok().copied(),
@@ -177,7 +179,11 @@ impl FailingWork {
             id: reminder.name.as_str().into(),
             type_name: compact(reminder.value.as_ref().map_or("Reminder", |it| &it.message)),
             attempts: Some(reminder.failures()),
-            error: reminder.error.as_deref().unwrap_or("an older nest hasn't stored why").into(),
+            error: reminder
+                .error
+                .as_ref()
+                .map_or("an older nest hasn't stored why", Cause::text)
+                .into(),
             since_ms: reminder.due / 1000,
             next_attempt_ms: Some(reminder.fires_at() / 1000),
             waits_for: None,

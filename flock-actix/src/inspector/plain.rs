@@ -59,7 +59,7 @@ fn of_bird(Row { name, species, status, record, .. }: &Row) -> Result<Vec<Value>
     for it in record.jobs.iter().flat_map(|it| &it.list) {
         all.push(json!({
             "type": "job", "bird": name, "name": it.name, "job": type_name(&it.message), "key": it.key,
-            "input": whole(&it.input)?, "started_at": time(it.started_at), "attempts": it.number(), "error": it.error,
+            "input": whole(&it.input)?, "started_at": time(it.started_at), "attempts": it.number(), "error": it.error_text(),
         }));
     }
     if let Some(outbox) = &record.outbox {

@@ -215,14 +215,14 @@ fn job(job: &StoredJob) -> Value {
     let (stage, time) = match job.stage {
         Stage::Ready { since } => ("waiting", since),
         Stage::Running { since, .. } => ("running", since),
-        _ if job.is_parked() => ("parked", job.failed_at),
+        Stage::Parked => ("parked", job.failed_at),
         Stage::Pausing { until } if job.put_off_because.is_some() => ("put off", until),
         Stage::Pausing { until } => ("pausing", until),
         Stage::Ended { until, .. } => ("result not taken", until),
     };
     json!({
         "name": job.name, "type": type_name(&job.message), "id": job.key, "limit_key": job.limit_key, "stage": stage,
-        "time_ms": time / 1000, "attempts": job.number(), "error": job.error.as_ref().or(job.put_off_because.as_ref()),
+        "time_ms": time / 1000, "attempts": job.number(), "error": job.error_text().or(job.put_off_because.as_deref()),
     })
 }
 

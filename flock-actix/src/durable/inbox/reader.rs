@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 use crate::delivery::DataPlane;
 use crate::durable::calls::refusal::Refusal;
 use crate::durable::calls::terms::Terms;
-use crate::durable::deaths::DIED;
+use crate::durable::format::spellings::Cause;
 use crate::durable::format::time::micros;
 use crate::durable::inbox::{call, json};
 use crate::durable::retry::shortened;
@@ -166,16 +166,13 @@ impl Reader<'_> {
     async fn mark_suspects(&mut self, rows: &[InboxRow]) -> Result<(), StoreError> {
         for row in rows {
             let last = row.setback.as_ref();
-            let has_mark = last.is_some_and(|it| it.error.is_empty() || it.error == DIED);
+            let cause = row.failure().map(|it| Cause::from(it.error.clone()));
+            let has_mark = last.is_some() && matches!(cause, None | Some(Cause::Mark));
             let due = last.and_then(|it| it.retry_at).unwrap_or(row.inserted_at);
             if has_mark || self.storage.deaths.suspects(due) {
                 // Each row that waits through a restart gets a first mark, so that one counts as no failure.
-                let error = if has_mark {
-                    DIED.into()
-                } else {
-                    last.map(|it| it.error.clone()).unwrap_or_default()
-                };
-                self.setbacks.push((row.id, self.setback(row, error)));
+                let cause = if has_mark { Some(Cause::Mark) } else { cause };
+                self.setbacks.push((row.id, self.setback(row, cause)));
             }
         }
         self.store_setbacks().await
@@ -191,18 +188,31 @@ impl Reader<'_> {
         match outcome {
             Ok(()) => _ = self.storage.inbox.delivered.fetch_add(1, Ordering::Relaxed),
             Err(Failure::NotHere) => sleep(POLL_EVERY).await,
-            Err(Failure::MayPass(why)) => self.setbacks.push((row.id, self.setback(&row, why))),
+            Err(Failure::MayPass(why)) => {
+                self.setbacks.push((row.id, self.after_error(&row, &why)))
+            }
             Err(Failure::Final(why)) => {
-                self.setbacks.push((row.id, Setback { retry_at: None, ..self.setback(&row, why) }));
+                self.setbacks
+                    .push((row.id, Setback { retry_at: None, ..self.after_error(&row, &why) }));
             }
         }
     }
 
-    fn setback(&self, row: &InboxRow, error: String) -> Setback {
+    fn after_error(&self, row: &InboxRow, why: &str) -> Setback {
+        self.setback(row, Some(Cause::Error(shortened(why.replace('\0', "\\0")).into())))
+    }
+
+    /// A first mark has no cause.
+    fn setback(&self, row: &InboxRow, cause: Option<Cause>) -> Setback {
         let failures = row.setback.as_ref().map_or(0, |it| it.failures).saturating_add(1);
         let failed_at = self.storage.clocks.system_time();
         let retry_at = Some(failed_at + self.storage.deaths.pause(failures));
-        Setback { error: shortened(error.replace('\0', "\\0")), failures, failed_at, retry_at }
+        Setback {
+            error: cause.map(String::from).unwrap_or_default(),
+            failures,
+            failed_at,
+            retry_at,
+        }
     }
 
     async fn store_setbacks(&mut self) -> Result<(), StoreError> {

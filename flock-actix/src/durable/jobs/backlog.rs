@@ -65,7 +65,7 @@ pub(crate) fn add_bird(all: &mut Backlogs, bird: &BirdName, jobs: &JobList, weig
         let pending = all.entry(type_name(&job.message).into()).or_default();
         match job.stage {
             Stage::Ready { since } => pending.waiting.add(bird, job.key_or(bird), since, weight),
-            _ if job.ends_as.is_some() || job.is_parked() => {}
+            _ if job.ends_as.is_some() => {}
             Stage::Pausing { .. } if job.error.is_some() => pending.retrying += weight,
             Stage::Pausing { .. } if job.put_off_because.is_some() => pending.put_off += weight,
             _ => {}

@@ -244,7 +244,7 @@ impl<T> Stored<T> {
             key: job.key.clone(),
             attempts: job.number(),
             is_running: matches!(job.stage, Stage::Running { .. }),
-            error: job.error.clone(),
+            error: job.error_text().map(String::from),
         };
         self.turns.parts().jobs.all().list.iter().map(describe).collect()
     }

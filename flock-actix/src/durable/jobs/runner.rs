@@ -248,7 +248,7 @@ impl JobRunner {
     /// Stores a job's next stage, and with it the outcome of its attempt.
     fn update(&self, job: StoredJob) {
         let key = job.key.clone();
-        if matches!(job.stage, Stage::Pausing { .. } | Stage::Ended { .. }) {
+        if matches!(job.stage, Stage::Pausing { .. } | Stage::Parked | Stage::Ended { .. }) {
             self.report_error(&job);
         }
         self.turns.change(|parts, _| parts.jobs.replace(job));
@@ -406,7 +406,7 @@ impl JobRunner {
     }
 
     fn report_error(&self, job: &StoredJob) {
-        if let Some(why) = job.error.clone() {
+        if let Some(why) = job.error_text().map(String::from) {
             let bird = self.entry.name.clone();
             self.storage().report(Event::JobFailed { bird, job: job.name.clone(), why });
         }

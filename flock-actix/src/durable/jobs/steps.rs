@@ -5,13 +5,14 @@ use std::time::Duration;
 use flock_proto::reminder_backoff;
 
 use crate::delivery::field_rules::Decoder;
-use crate::durable::deaths::{DIED, Deaths};
+use crate::durable::deaths::Deaths;
+use crate::durable::format::spellings::Cause;
 use crate::durable::format::time::micros;
 use crate::durable::jobs::attempt::{AttemptError, Next};
 use crate::durable::jobs::attempts::Own;
 use crate::durable::jobs::job::JobType;
 use crate::durable::jobs::policy::JobPolicy;
-use crate::durable::jobs::stored::{CENTURY, FailureKind, JobFailure, JobResult, Stage, StoredJob};
+use crate::durable::jobs::stored::{FailureKind, JobFailure, JobResult, Stage, StoredJob};
 use crate::durable::jobs::supervised::Outcome;
 use crate::durable::retry::shortened;
 use crate::durable::storage::Storage;
@@ -86,6 +87,7 @@ impl Moment<'_> {
             }
             (Stage::Running { nest, .. }, None) => Ok(self.after_death(job, nest)),
             _ if let Some(failure) = self.reason_to_end(job) => Ok(Step::Offer(Err(failure))),
+            (Stage::Parked, None) => Err(i64::MAX),
             (Stage::Pausing { until }, None) if *until > self.now => Err(*until),
             (Stage::Pausing { .. } | Stage::Ready { .. }, None) => Ok(Step::Begin),
         }
@@ -105,7 +107,8 @@ impl Moment<'_> {
                 });
                 let mut again = StoredJob { cuts: job.cuts.after_leave(), stage, ..job.clone() };
                 again.cuts.is_uncounted = !job.is_restarting;
-                let cut = StoredJob { error: Some(INTERRUPTED.into()), ..again.clone() };
+                let cut =
+                    StoredJob { error: Some(Cause::Error(INTERRUPTED.into())), ..again.clone() };
                 self.reason_to_end(&cut)
                     .map_or(Step::Update(again.into()), |it| Step::Offer(Err(it)))
             }
@@ -115,8 +118,11 @@ impl Moment<'_> {
     /// The record names an attempt that this nest doesn't know.
     fn after_death(&self, job: &StoredJob, nest: &str) -> Step {
         let why = format!("{INTERRUPTED} on the nest {nest}");
-        let mut job =
-            StoredJob { cuts: job.cuts.after_death(), error: Some(why.clone()), ..job.clone() };
+        let mut job = StoredJob {
+            cuts: job.cuts.after_death(),
+            error: Some(Cause::Error(why.as_str().into())),
+            ..job.clone()
+        };
         if let Some(failure) = self.reason_to_end(&job) {
             return Step::Offer(Err(failure));
         }
@@ -156,17 +162,17 @@ impl Moment<'_> {
             let failures = failed_offers(job).saturating_add(1);
             let until = deaths.end_of_pause(failures);
             let stage = Stage::Ended { result: result.clone(), failures, until };
-            failed(job, format!("{NOT_TAKEN}: {DIED}"), stage, self.now)
+            StoredJob { error: Some(Cause::Mark), failed_at: self.now, stage, ..job.clone() }
         })
     }
 
     fn after_error(&self, job: &StoredJob, AttemptError { why, next }: AttemptError) -> Step {
-        let until = match next {
+        let stage = match next {
             Next::GiveUp { may_have_run } => {
                 let kind = FailureKind::Permanent;
                 return Step::Offer(Err(JobFailure { kind, why, may_have_run }));
             }
-            Next::TooOld if job.never_gives_up => self.now.saturating_add(CENTURY),
+            Next::TooOld if job.never_gives_up => Stage::Parked,
             Next::TooOld => {
                 return Step::Offer(Err(JobFailure {
                     kind: FailureKind::Permanent,
@@ -182,11 +188,11 @@ impl Moment<'_> {
             Next::Retry(Some(time)) => {
                 let until = time.first_time(self.now);
                 warn_of_long_pause(job, until.saturating_sub(self.now));
-                until
+                Stage::Pausing { until }
             }
-            Next::Retry(None) => self.end_of_pause(job),
+            Next::Retry(None) => Stage::Pausing { until: self.end_of_pause(job) },
         };
-        let job = failed(job, why, Stage::Pausing { until }, self.now);
+        let job = failed(job, why, stage, self.now);
         self.reason_to_end(&job).map_or(Step::Update(job.into()), |it| Step::Offer(Err(it)))
     }
 
@@ -222,7 +228,7 @@ impl Moment<'_> {
         let why = match kind {
             FailureKind::Cancelled => "the bird has cancelled it",
             FailureKind::Dropped => "an operator has dropped it",
-            _ => job.error.as_deref().unwrap_or(INTERRUPTED),
+            _ => job.error_text().unwrap_or(INTERRUPTED),
         };
         Some(JobFailure { kind, why: why.into(), may_have_run: job.attempts > 0 })
     }
@@ -289,7 +295,13 @@ fn off_probation(job: &StoredJob) -> StoredJob {
 
 fn failed(job: &StoredJob, why: String, stage: Stage, now: i64) -> StoredJob {
     let checkpoint = job.checkpoint.clone().filter(|_| !matches!(stage, Stage::Ended { .. }));
-    StoredJob { error: Some(shortened(why)), failed_at: now, stage, checkpoint, ..job.clone() }
+    StoredJob {
+        error: Some(Cause::Error(shortened(why).into())),
+        failed_at: now,
+        stage,
+        checkpoint,
+        ..job.clone()
+    }
 }
 
 /// `pause` is in microseconds.

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::codec::{self, Format};
-use crate::durable::deaths::DIED;
+use crate::durable::format::spellings::{self, Cause};
 use crate::durable::format::wake_at::{Queue, WakeAt};
 use crate::durable::jobs::cuts::Cuts;
 use crate::durable::jobs::policy::JobPolicy;
@@ -30,7 +30,7 @@ pub(crate) const MAX_INPUTS: usize = 1 << 20;
 pub(crate) const MAX_KEY: usize = 255;
 
 /// A hundred years, in microseconds.
-pub(super) const CENTURY: i64 = 36_525 * 86_400 * 1_000_000;
+pub(crate) const CENTURY: i64 = 36_525 * 86_400 * 1_000_000;
 
 /// The jobs of a bird, in the order in which it has started them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,6 +43,8 @@ pub(crate) struct JobList {
 
 /// One job. Times are in microseconds since 1970, by the system's clock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+// `spellings` implements the two traits with the derived functions.
+#[serde(remote = "Self")]
 pub(crate) struct StoredJob {
     pub(crate) name: BirdName,
     /// A random UUID.
@@ -57,7 +59,9 @@ pub(crate) struct StoredJob {
     /// How many attempts may have begun.
     pub(crate) attempts: u32,
     /// Why the last attempt, or the last offer of the result, has failed.
-    pub(crate) error: Option<String>,
+    #[serde(serialize_with = "spellings::write_job_error")]
+    #[serde(default, deserialize_with = "spellings::read_job_error")]
+    pub(crate) error: Option<Cause>,
     /// The time of that error, or 0.
     pub(crate) failed_at: i64,
     /// Set once the job must end without a further attempt.
@@ -108,6 +112,9 @@ pub(crate) enum Stage {
     Pausing { until: i64 },
     /// The bird's method has failed this often to take the result, and gets it again at `until`.
     Ended { result: JobResult, failures: u32, until: i64 },
+    /// An ask is too old to be repeated, and waits for an operator.
+    #[serde(skip)]
+    Parked,
 }
 
 /// The encoded output of a job, or why it has none.
@@ -201,15 +208,14 @@ impl StoredJob {
         !self.never_gives_up && self.cuts.counted(self.attempts, policy) >= policy.attempts
     }
 
-    /// Whether the job waits for an operator.
-    pub(crate) const fn is_parked(&self) -> bool {
-        matches!(self.stage, Stage::Pausing { until } if until.saturating_sub(self.failed_at) == CENTURY)
+    /// The last error, as users see it.
+    pub(crate) fn error_text(&self) -> Option<&str> {
+        self.error.as_ref().map(Cause::text_for_job)
     }
 
     /// Whether the job's result is stored with the mark of [`Deaths`](crate::durable::deaths::Deaths).
     pub(crate) fn is_marked(&self) -> bool {
-        matches!(self.stage, Stage::Ended { .. })
-            && self.error.as_ref().is_some_and(|it| it.ends_with(DIED))
+        self.error == Some(Cause::Mark)
     }
 
     /// Whether operators should see the job as failing.
@@ -230,6 +236,7 @@ impl StoredJob {
             Stage::Ended { until, .. } => Some(until),
             _ if self.ends_as.is_some() => Some(now),
             Stage::Pausing { until } => Some(until),
+            Stage::Parked => Some(spellings::parked_until(self)),
             Stage::Ready { .. } => None,
         }
     }
@@ -302,6 +309,7 @@ impl JobList {
         let is_taken = is_taken(job);
         match (remedy, &mut job.stage) {
             (Remedy::Retry, Stage::Pausing { until } | Stage::Ended { until, .. }) => *until = now,
+            (Remedy::Retry, Stage::Parked) => job.stage = Stage::Pausing { until: now },
             (Remedy::Retry, Stage::Ready { .. } | Stage::Running { .. }) => return false,
             (Remedy::Drop, Stage::Ended { .. }) => _ = self.list.remove(at),
             (Remedy::Drop, _) if !is_taken => _ = self.list.remove(at),

@@ -20,7 +20,7 @@ use crate::delivery::envelope::fail_all;
 use crate::delivery::orders::InstanceEnd;
 use crate::delivery::species::Species;
 use crate::durable::calls::admission::{Need, fail_calls};
-use crate::durable::deaths::DIED;
+use crate::durable::deaths::PAUSE_REASON;
 use crate::durable::door::Engine;
 use crate::durable::format::receipts::RequestReceipt;
 use crate::durable::format::record::{Birth, Record, State};
@@ -124,7 +124,7 @@ impl StoredBird {
                             && !wake_ups::may_hatch(&storage, &entry, row).await
                         {
                             return Err(InstanceEnd::NotHatched(format!(
-                                "its hatch pauses: {DIED}"
+                                "its hatch pauses: {PAUSE_REASON}"
                             )));
                         }
                         return Ok(found);

@@ -16,7 +16,7 @@ use crate::delivery::call_info::CallInfo;
 use crate::delivery::species::Species;
 use crate::durable::calls::refusal::Refusal;
 use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
-use crate::durable::deaths::{DIED, Verdict};
+use crate::durable::deaths::{PAUSE_REASON, Verdict};
 use crate::durable::format::receipts::{OUTBOX_RECEIPT_LIFE, OutboxReceipt};
 use crate::durable::format::time::micros;
 use crate::durable::outbox::backlog::{Obstacle, STALLED_AFTER, Stall};
@@ -82,7 +82,7 @@ impl Route<'_> {
                 let last = others.last().filter(|_| suspicion.deaths == 1).unwrap_or(first);
                 return Round::Suspected(Mark { through: last.number, suspicion });
             }
-            Verdict::Pause => Some(Round::Failed(Obstacle::Error(DIED.into()))),
+            Verdict::Pause => Some(Round::Failed(Obstacle::Error(PAUSE_REASON.into()))),
             Verdict::Run => self.check_age(batch).await,
         };
         let round = match early {

@@ -6,9 +6,9 @@ use std::task::{Poll, Waker};
 use flock_proto::{BirdName, Event, MAX_REMINDERS};
 
 use crate::bird::any_actor::{NotHandled, PollResult};
-use crate::durable::deaths::DIED;
 use crate::durable::deaths::marked::Marked;
 use crate::durable::format::record::Record;
+use crate::durable::format::spellings::Cause;
 use crate::durable::headroom::Limit;
 use crate::durable::reminders::at_risk::AtRisk;
 use crate::durable::reminders::firing::{Firing, Overruled};
@@ -217,7 +217,11 @@ impl Reminders {
             }
             let bird = turn.gate.name().clone();
             let reminder = suspect.name.clone();
-            storage.report(Event::ReminderFailed { bird, reminder, why: DIED.into() });
+            storage.report(Event::ReminderFailed {
+                bird,
+                reminder,
+                why: Cause::Mark.text().into(),
+            });
         }
         let mark = suspect.marked(&storage.deaths);
         self.set(&suspect.name, successor.chain([mark]));

@@ -9,7 +9,8 @@ use flock_proto::{BirdName, MAX_REMINDERS, reminder_backoff};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
-use crate::durable::deaths::{DIED, Deaths};
+use crate::durable::deaths::Deaths;
+use crate::durable::format::spellings::Cause;
 use crate::durable::format::time::{micros, span, system_time};
 use crate::durable::reminders::cron::Cron;
 use crate::durable::reminders::schedule::{First, MIN_PERIOD, Schedule};
@@ -44,7 +45,7 @@ pub(crate) struct StoredReminder {
     pub(crate) cron: Option<Box<Cron>>,
     /// The error that has set `retry`. It needs no format of its own, because an older build may drop it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) error: Option<Box<str>>,
+    pub(crate) error: Option<Cause>,
     /// Set if `hatch` or `started` has set this repeating reminder. An older build may drop this.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) from_hatch: bool,
@@ -207,7 +208,7 @@ impl StoredReminder {
     pub(crate) fn again(&self, now: i64, why: &str) -> Self {
         let failures = self.failures().saturating_add(1);
         let at = now.saturating_add(micros(reminder_backoff(failures)));
-        let error = Some(shortened(why.into()).into());
+        let error = Some(Cause::Error(shortened(why.into()).into()));
         Self { retry: Some(Backoff { failures, at }), error, ..self.clone() }
     }
 
@@ -215,17 +216,17 @@ impl StoredReminder {
     pub(super) fn marked(&self, deaths: &Deaths) -> Self {
         let failures = self.failures().saturating_add(1);
         let at = deaths.end_of_pause(failures);
-        Self { retry: Some(Backoff { failures, at }), error: Some(DIED.into()), ..self.clone() }
+        Self { retry: Some(Backoff { failures, at }), error: Some(Cause::Mark), ..self.clone() }
     }
 
     /// This reminder as the heir of a suspect that `hatch` has replaced, with its deaths and its pause.
     pub(super) fn suspected_as(self, old: &Self) -> Self {
         let retry = old.retry.filter(|_| old.is_marked());
-        Self { retry, error: Some(DIED.into()), ..self }
+        Self { retry, error: Some(Cause::Mark), ..self }
     }
 
     pub(crate) fn is_marked(&self) -> bool {
-        self.error.as_deref() == Some(DIED)
+        self.error == Some(Cause::Mark)
     }
 
     /// Whether this is the other reminder, or its mark.

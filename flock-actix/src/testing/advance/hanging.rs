@@ -64,6 +64,7 @@ impl<'a> Hanging<'a> {
             Stage::Ready { .. } => {
                 self.0.iter().any(|it| it.runs(&row.name) && it.lacks_slot(row, job))
             }
+            Stage::Parked => true,
             Stage::Pausing { .. } | Stage::Ended { .. } => false,
         }
     }

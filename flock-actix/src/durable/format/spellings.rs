@@ -1,0 +1,146 @@
+//! The states that have no stored field of their own. Released builds know them by a text or a time, so
+//! these spellings must not change. Only this file reads and writes them.
+//!
+//! | state | spelling |
+//! |---|---|
+//! | the [mark](crate::durable::deaths) of a reminder, or of a row of the inbox | its error is [`DIED`] |
+//! | the mark of a job's result | its error is [`DIED_IN_RESULT`] |
+//! | a parked job | it pauses for exactly a century |
+//!
+//! An ordinary error or pause that would read as one of these is stored with a slight change.
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::durable::jobs::stored::{CENTURY, Stage, StoredJob};
+
+const DIED: &str = "its nest has died while it ran; it may end its process, for example by running \
+                    out of memory";
+
+const DIED_IN_RESULT: &str = "the method that takes its result has failed: its nest has died while it \
+                              ran; it may end its process, for example by running out of memory";
+
+/// Why work is stored as failed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+pub(crate) enum Cause {
+    Error(Box<str>),
+    /// The work was about to run as a suspect. Whoever finds this knows that it hasn't finished.
+    Mark,
+}
+
+impl Cause {
+    /// What operators see for a reminder, or a row of the inbox.
+    pub(crate) fn text(&self) -> &str {
+        match self {
+            Self::Error(why) => why,
+            Self::Mark => DIED,
+        }
+    }
+
+    /// What they see for a job.
+    pub(crate) fn text_for_job(&self) -> &str {
+        if *self == Self::Mark { DIED_IN_RESULT } else { self.text() }
+    }
+}
+
+impl From<String> for Cause {
+    fn from(stored: String) -> Self {
+        if stored == DIED { Self::Mark } else { Self::Error(stored.into()) }
+    }
+}
+
+impl From<Cause> for String {
+    fn from(cause: Cause) -> Self {
+        match cause {
+            Cause::Error(why) if why.ends_with(DIED) => format!("{why}."),
+            cause => cause.text().into(),
+        }
+    }
+}
+
+/// Writes a job's `error`.
+pub(crate) fn write_job_error<S: Serializer>(
+    cause: &Option<Cause>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    match cause {
+        Some(Cause::Mark) => Some(DIED_IN_RESULT).serialize(serializer),
+        cause => cause.serialize(serializer),
+    }
+}
+
+/// Reads a job's `error`.
+pub(crate) fn read_job_error<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<Cause>, D::Error> {
+    let stored = Option::<Box<str>>::deserialize(deserializer)?;
+    Ok(stored.map(|it| if *it == *DIED_IN_RESULT { Cause::Mark } else { Cause::Error(it) }))
+}
+
+// In these two, `Self::serialize` and `Self::deserialize` are the derived functions.
+impl Serialize for StoredJob {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let until = match self.stage {
+            Stage::Parked => parked_until(self),
+            Stage::Pausing { until } if until == parked_until(self) => until.saturating_add(1),
+            _ => return Self::serialize(self, serializer),
+        };
+        Self::serialize(&Self { stage: Stage::Pausing { until }, ..self.clone() }, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for StoredJob {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let job = Self::deserialize(deserializer)?;
+        let is_parked = job.stage == Stage::Pausing { until: parked_until(&job) };
+        Ok(if is_parked { Self { stage: Stage::Parked, ..job } } else { job })
+    }
+}
+
+/// The time that a parked job has in its record, and in its row's `wake_at`.
+pub(crate) const fn parked_until(job: &StoredJob) -> i64 {
+    job.failed_at.saturating_add(CENTURY)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, from_value, json};
+
+    use crate::durable::format::spellings::*;
+
+    const RELEASED: &str = "its nest has died while it ran; it may end its process, for example by running out of memory";
+
+    /// Reads a job as version 0.1.4 has stored it, and checks that it is stored alike.
+    fn released_job(error: &str, stage: &Value) -> StoredJob {
+        let stored = json!({
+            "name": "hold", "key": "k", "message": "Done<Hold>", "input": [], "started_at": 1, "trace": null,
+            "attempts": 1, "error": error, "failed_at": 7, "ends_as": null, "stage": stage,
+        });
+        let job: StoredJob = from_value(stored.clone()).unwrap();
+        assert_eq!(json!(job), stored);
+        job
+    }
+
+    #[test]
+    fn marks_have_their_released_spellings_and_no_error_passes_for_one() {
+        assert_eq!(json!(Cause::Mark), RELEASED);
+        assert_eq!(from_value::<Cause>(json!(RELEASED)).unwrap(), Cause::Mark);
+        assert_ne!(from_value::<Cause>(json!(Cause::Error(RELEASED.into()))).unwrap(), Cause::Mark);
+
+        let error = format!("the method that takes its result has failed: {RELEASED}");
+        let stage = json!({ "ended": { "result": { "Ok": [] }, "failures": 1, "until": 9 } });
+        let job = released_job(&error, &stage);
+        assert!(job.is_marked());
+        let failed = StoredJob { error: Some(Cause::Error(error.into())), ..job };
+        assert!(!from_value::<StoredJob>(json!(failed)).unwrap().is_marked());
+    }
+
+    #[test]
+    fn a_parked_job_has_its_released_spelling_and_no_pause_passes_for_it() {
+        let until = 3_155_760_000_000_007_i64;
+        let job = released_job("too old", &json!({ "pausing": { "until": until } }));
+        assert_eq!(job.stage, Stage::Parked);
+        let pausing = StoredJob { stage: Stage::Pausing { until }, ..job };
+        assert_ne!(from_value::<StoredJob>(json!(pausing)).unwrap().stage, Stage::Parked);
+    }
+}
