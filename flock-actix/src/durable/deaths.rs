@@ -6,6 +6,7 @@
 //! and the next mark has a longer pause. Other work costs no additional commit.
 //!
 //! - A reminder or a job's result is marked as failed. `marked` keeps the original until it has run.
+//!   An instance that ends in order before that withdraws the mark.
 //! - An outbox message or a wake-up gets a [`Suspicion`].
 //! - An attempt at a job is committed in any case. `jobs/cuts` counts its deaths, with the help of
 //!   `probations`.

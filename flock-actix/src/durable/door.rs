@@ -325,6 +325,13 @@ impl Engine {
     /// Keeps the actor's coming stop from ending the bird. It moves, sleeps or is stopped from outside.
     pub(crate) fn end_only_the_instance(&self) {
         self.turns.outlive_instance();
+        // The next instance would take a mark that stays for the trace of a death.
+        if self.turns.parts().reminders.has_mark() {
+            self.turns.change(|parts, _| parts.reminders.withdraw_mark());
+        }
+        if let Some(OwnWork { jobs: Some(jobs), .. }) = &mut *self.own_work.borrow_mut() {
+            jobs.withdraw_marks();
+        }
     }
 
     /// Discards the open turn, because the actor is gone. No turn follows.

@@ -275,3 +275,41 @@ async fn a_deadly_message_pauses_until_it_is_mended() {
 async fn a_bird_with_a_deadly_hatch_is_woken_ever_less_often_until_it_is_mended() {
     pauses_until_mended(Place::Hatch, "mine-0", 0, 1).await;
 }
+
+/// After a death, the work in `place` gets a mark. Its nest leaves before that is committed.
+async fn a_leave_is_no_death(place: Place) {
+    let store = Valve::default();
+    let diary = Diary::default();
+    diary.note("mended");
+    let fuse = Fuse { store: store.clone(), diary, clock: TestClock::default() };
+    let mut flock = TestFlock::with(1, move |nest| {
+        nest.store(fuse.store.clone()).data(fuse.clone()).species::<Mine>()
+    })
+    .await;
+    flock.nest(0).by_id::<Mine>(0).unwrap().lay(place).await.unwrap().unwrap();
+    flock.kill(0).await;
+    sleep(Duration::from_secs(1)).await;
+    store.memory.set_delay(Duration::from_millis(200));
+    flock.start_nest("nest-0").await;
+    let has_mark = |record: &[u8]| String::from_utf8_lossy(record).contains("its nest has died");
+    eventually(async || store.last.lock().unwrap().iter().any(|it| has_mark(&it.row.record))).await;
+    flock.nest(1).leave().await.unwrap();
+    flock.kill(1).await;
+    assert!(!has_mark(&store.row("mine-0").await.unwrap().record));
+    store.memory.set_delay(Duration::ZERO);
+    flock.start_nest("nest-0").await;
+    let nest = flock.nest(2);
+    let mine = nest.by_id::<Mine>(0).unwrap();
+    let outcomes = async || -> Option<Vec<Outcome>> { nest.stored_state(&mine).await.unwrap() };
+    eventually(async || outcomes().await == Some(vec![Ok(())])).await;
+}
+
+#[simulated::test]
+async fn a_leave_does_not_count_as_a_death_of_a_reminder() {
+    a_leave_is_no_death(Place::Reminder).await;
+}
+
+#[simulated::test]
+async fn a_leave_does_not_count_as_a_death_of_a_result() {
+    a_leave_is_no_death(Place::Result).await;
+}

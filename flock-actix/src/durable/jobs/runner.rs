@@ -405,6 +405,19 @@ impl JobRunner {
         true
     }
 
+    /// Takes the marks off the results that this instance hasn't offered yet, in the open turn.
+    pub(crate) fn withdraw_marks(&mut self) {
+        let now = self.storage().clocks.earliest_time();
+        for Marked { original, .. } in std::mem::take(&mut self.marked) {
+            self.turns.change(|parts, _| {
+                let marked = parts.jobs.all().list.iter().find(|it| it.key == original.key);
+                if let Some(job) = marked.and_then(|it| steps::unmarked(it, original, now)) {
+                    parts.jobs.replace(job);
+                }
+            });
+        }
+    }
+
     fn report_error(&self, job: &StoredJob) {
         if let Some(why) = job.error_text().map(String::from) {
             let bird = self.entry.name.clone();

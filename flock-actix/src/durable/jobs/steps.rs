@@ -280,6 +280,18 @@ pub(super) fn not_taken(job: &StoredJob, result: JobResult, why: &str, now: i64)
     failed(job, why, Stage::Ended { result, failures, until }, now)
 }
 
+/// The job with its result, but without the mark that `original` has got. The result is due at once.
+pub(super) fn unmarked(job: &StoredJob, original: StoredJob, now: i64) -> Option<StoredJob> {
+    let Stage::Ended { result, .. } = job.stage.clone() else { return None };
+    let failures = failed_offers(&original);
+    Some(StoredJob {
+        stage: Stage::Ended { result, failures, until: now },
+        error: original.error.filter(|_| failures > 0),
+        failed_at: original.failed_at,
+        ..job.clone()
+    })
+}
+
 const fn failed_offers(job: &StoredJob) -> u32 {
     match job.stage {
         Stage::Ended { failures, .. } => failures,

@@ -222,7 +222,7 @@ impl StoredJob {
     pub(crate) fn fails(&self) -> bool {
         match self.stage {
             // Each result of a job from before a restart gets a first mark.
-            Stage::Ended { failures, .. } => failures > 1 || !self.is_marked(),
+            Stage::Ended { failures, .. } => failures > u32::from(self.is_marked()),
             // A job that was dropped or cancelled gets no further attempt.
             _ => self.error.is_some() && self.ends_as.is_none(),
         }

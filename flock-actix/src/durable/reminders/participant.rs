@@ -228,6 +228,15 @@ impl Reminders {
         self.marked = Some(Marked::new(suspect, turn).into());
     }
 
+    /// Puts the reminder back as it was before this instance has marked it.
+    pub(crate) fn withdraw_mark(&mut self) {
+        let Some(original) = self.marked.take().map(|it| it.original) else { return };
+        let named = self.list().named(&original.name);
+        let restored = named.map(|it| if it.stands_for(&original) { &original } else { it });
+        let restored: Vec<_> = restored.cloned().collect();
+        self.set(&original.name, restored);
+    }
+
     /// Begins to fire the next reminder, if one is due. Pending until the turn that has set or marked it
     /// is committed.
     pub(crate) fn begin_firing(&mut self, gate: &Gate) -> Poll<Option<StoredReminder>> {
