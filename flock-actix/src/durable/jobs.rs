@@ -8,7 +8,8 @@
 //!    the stage `Running`. Once that is confirmed, `supervised.rs` runs the job's code on a thread for jobs.
 //! 3. **It is retried.** `steps.rs` decides what follows from the attempt's outcome, by `policy.rs`. After
 //!    an error that may pass, or the death of its nest, the job is `Pausing`, and then runs again. An attempt
-//!    that a death has cut off usually doesn't count towards the policy's limit (`cuts.rs`).
+//!    that a death has cut off usually doesn't count towards the policy's limit (`cuts.rs`), and
+//!    progress starts the count anew (`patience.rs`).
 //! 4. **It ends.** The runner passes the result to the bird's method as `Done` (`done.rs`), and removes the
 //!    job in the same turn. Only a result that the method hasn't taken is stored, in the stage `Ended`. It
 //!    is offered again later.
@@ -42,6 +43,7 @@ pub(crate) mod leave;
 pub(crate) mod limits;
 pub(crate) mod nest_jobs;
 pub(crate) mod participant;
+mod patience;
 pub(crate) mod pauses;
 pub(crate) mod policy;
 pub(crate) mod progress;

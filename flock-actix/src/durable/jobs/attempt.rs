@@ -32,6 +32,7 @@ pub struct Attempt {
     key: String,
     number: u32,
     started_at: i64,
+    first_wait: i64,
     bird: BirdName,
     flock: Flock,
     checkpoint: Option<Bytes>,
@@ -54,6 +55,7 @@ impl Attempt {
             key: job.key.clone(),
             number: job.number().saturating_add(1),
             started_at: job.started_at,
+            first_wait: job.patience.first_wait,
             bird,
             flock,
             checkpoint: job.checkpoint.clone(),
@@ -78,6 +80,11 @@ impl Attempt {
     /// so an older job may have to look up what its earlier attempts have done.
     pub fn started_at(&self) -> SystemTime {
         system_time(self.started_at)
+    }
+
+    /// No attempt at this job has begun before this time.
+    pub(super) fn first_began_at(&self) -> SystemTime {
+        system_time(self.started_at.saturating_add(self.first_wait))
     }
 
     /// Returns the name of the bird that has started the job.
@@ -112,6 +119,9 @@ impl Attempt {
     /// Stores a value with the job, and returns once that is committed. The next attempt gets it from
     /// [`last_checkpoint`](Self::last_checkpoint), also after a kill or a deploy. It starts the time-out anew.
     ///
+    /// An attempt that changes the checkpoint has made progress, so the job's earlier failures no longer
+    /// [count](crate::jobs::JobPolicy::attempts). Store only how far the job is, and no time or counter of tries.
+    ///
     /// # Errors
     /// The attempt is over for its bird, the store fails, or the checkpoints of all the bird's jobs together
     /// would be larger than a state may be.
@@ -128,7 +138,7 @@ impl Attempt {
                 channel.send(Item { value: value.map_err(unstored)?, stored: Some(stored) }).await,
                 IS_OVER
             );
-            outcome.await.context(IS_OVER)?.map_err(unstored)
+            channel.wait_for_bird(outcome).await.context(IS_OVER)?.map_err(unstored)
         }
     }
 
@@ -208,7 +218,7 @@ impl AttemptError {
     /// The provider has refused the request without any effect, as with the status 429. The job is tried
     /// again after this time, and up to a quarter more. That uses no attempt, and doesn't set `may_have_run`.
     ///
-    /// A job is put off only [up to an age](crate::jobs::JobPolicy::put_off_for), and for at least 100 ms.
+    /// A job is put off only [for a limited time](crate::jobs::JobPolicy::put_off_for), and for at least 100 ms.
     pub fn not_now(time: Duration, why: impl Display) -> Self {
         Self::new(why, Next::PutOff { after: time, is_for_key: false })
     }

@@ -19,7 +19,7 @@ const EXCUSED_DEATHS: u32 = 8;
 #[serde(default)]
 pub(crate) struct Cuts {
     deaths: u32,
-    /// Also counts the attempts that a leave has interrupted.
+    /// Also counts the attempts that a leave has interrupted, or that their bird has held up.
     excused: u32,
     /// Set until the next attempt has outlasted its probation.
     pub(super) on_probation: bool,
@@ -39,12 +39,11 @@ impl Cuts {
     }
 
     pub(super) const fn after_leave(self) -> Self {
-        Self {
-            excused: self.excused.saturating_add(1),
-            on_probation: false,
-            is_uncounted: true,
-            ..self
-        }
+        Self { on_probation: false, is_uncounted: true, ..self.with_excuse() }
+    }
+
+    pub(super) const fn with_excuse(self) -> Self {
+        Self { excused: self.excused.saturating_add(1), ..self }
     }
 
     pub(super) fn after_death(self) -> Self {

@@ -15,6 +15,7 @@ use crate::durable::format::record::{WITH_JOBS, WITH_LIMITS};
 use crate::durable::jobs::attempt::{Attempt, AttemptError};
 use crate::durable::jobs::checkpoint::{self, CheckpointType};
 use crate::durable::jobs::cuts::Cuts;
+use crate::durable::jobs::patience::Patience;
 use crate::durable::jobs::policy::JobPolicy;
 use crate::durable::jobs::slots::JobKind;
 use crate::durable::jobs::stored::{MAX_KEY, MAX_VALUE, Stage, StoredJob, encode};
@@ -224,6 +225,7 @@ impl<T> Stored<T> {
             checkpoint: None,
             never_gives_up: role == Kind::EndlessAsk,
             is_restarting: false,
+            patience: Patience::default(),
         };
         self.turns.change(|parts, turn| parts.jobs.start(turn, job)).map(|()| key)
     }
@@ -252,11 +254,13 @@ impl<T> Stored<T> {
     /// Returns the last [checkpoint](Attempt::checkpoint) of the oldest job with this name. A bird that has
     /// moved can show it to its followers until the next attempt reports.
     ///
+    /// In the method that takes a job's [`Done`](crate::jobs::Done), the name means that job.
+    ///
     /// # Errors
     /// The checkpoint isn't a `V`, or seems to have a [renamed](crate::Bird::REFUSES_RENAMES) field.
     pub fn job_checkpoint<V: DeserializeOwned>(&self, name: &str) -> anyhow::Result<Option<V>> {
         let parts = self.turns.parts();
-        let job = parts.jobs.all().list.iter().find(|it| it.name.as_str() == name);
+        let job = parts.jobs.named(name);
         let Some(bytes) = job.and_then(|it| it.checkpoint.as_ref()) else { return Ok(None) };
         let species = self.entry.species().context("this nest doesn't know the bird's species")?;
         let value = checkpoint::read(&self.entry.home.decoder(species.fields), bytes);

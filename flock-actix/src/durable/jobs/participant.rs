@@ -16,6 +16,8 @@ pub(crate) struct Jobs {
     sealed: Option<Box<JobList>>,
     /// Set if the open turn has changed the list.
     open: Option<Box<JobList>>,
+    /// The job whose result the open turn takes.
+    ending: Option<Box<StoredJob>>,
     /// Whether the open turn is that of a method which has stopped the actor.
     stops: bool,
 }
@@ -65,8 +67,19 @@ impl Jobs {
         }
     }
 
-    pub(crate) fn remove(&mut self, key: &str) {
-        self.edit().list.retain(|it| it.key != key);
+    /// Removes a job whose result this turn takes.
+    pub(crate) fn end(&mut self, key: &str) {
+        let job = self.edit().list.extract_if(.., |it| it.key == key).next();
+        self.ending = job.map(Box::new);
+    }
+
+    /// The job of this name that the open turn ends, or else the oldest.
+    pub(crate) fn named(&self, name: &str) -> Option<&StoredJob> {
+        self.ending
+            .as_deref()
+            .into_iter()
+            .chain(&self.all().list)
+            .find(|it| it.name.as_str() == name)
     }
 
     /// See [`JobList::mend`].
@@ -103,7 +116,7 @@ impl Jobs {
 
 impl Participant for Jobs {
     fn load(bird: &mut Committed) -> Self {
-        Self { sealed: bird.record.jobs.take(), open: None, stops: false }
+        Self { sealed: bird.record.jobs.take(), open: None, ending: None, stops: false }
     }
 
     fn has_changes(&self) -> bool {
@@ -122,6 +135,7 @@ impl Participant for Jobs {
     }
 
     fn seal(&mut self, _: Turn<'_>, _: &mut Changes) {
+        self.ending = None;
         self.stops = false;
         if let Some(jobs) = self.open.take() {
             self.sealed = Some(jobs).filter(|it| !it.list.is_empty());
@@ -130,6 +144,7 @@ impl Participant for Jobs {
 
     fn discard(&mut self) -> Result<(), String> {
         self.open = None;
+        self.ending = None;
         self.stops = false;
         Ok(())
     }

@@ -16,6 +16,8 @@ use crate::durable::jobs::limits::limit::{Limits, Rate};
 pub struct JobPolicy {
     pub(crate) timeout: Duration,
     pub(crate) attempts: u32,
+    /// Otherwise `attempts` limits only those since the job last got further.
+    pub(crate) counts_all_attempts: bool,
     first_pause: Duration,
     longest_pause: Duration,
     pub(crate) at_once: usize,
@@ -26,11 +28,12 @@ pub struct JobPolicy {
 }
 
 impl JobPolicy {
-    /// Returns the defaults, with which a job gives up after about ten hours.
+    /// Returns the defaults, with which a job gives up after about ten hours without progress.
     pub const fn new() -> Self {
         Self {
             timeout: Duration::from_secs(60),
             attempts: 25,
+            counts_all_attempts: false,
             first_pause: Duration::from_secs(1),
             longest_pause: Duration::from_secs(3600),
             at_once: 64,
@@ -51,7 +54,8 @@ impl JobPolicy {
         self
     }
 
-    /// Sets how many attempts are made at most. Default: 25.
+    /// Sets how many attempts are made at most, whatever progress they make. Without this, a job gives up
+    /// after 25 attempts in a row that don't change its [checkpoint](crate::jobs::Attempt::checkpoint).
     ///
     /// An attempt that the end of its nest interrupts doesn't count, unless the job seems to kill its
     /// process. A job with one attempt has no such excuse, and so never runs twice.
@@ -61,11 +65,13 @@ impl JobPolicy {
     pub const fn attempts(mut self, count: u32) -> Self {
         assert!(count > 0, "a job needs an attempt; for no limit, write `u32::MAX`");
         self.attempts = count;
+        self.counts_all_attempts = true;
         self
     }
 
     /// Sets the pause after the first failed attempt, and the longest. The pause doubles with each
-    /// attempt, and a random part of up to half is taken off. Default: 1 s and 1 h.
+    /// attempt, and a random part of up to half is taken off. A new checkpoint takes it back to
+    /// the first. Default: 1 s and 1 h.
     ///
     /// # Panics
     /// If `first` is zero, or longer than `longest`.
@@ -128,10 +134,10 @@ impl JobPolicy {
         self
     }
 
-    /// Sets up to which age a job can be [put off](crate::jobs::AttemptError::not_now). An older one gives up
-    /// instead. Default: 24 h.
-    pub const fn put_off_for(mut self, age: Duration) -> Self {
-        self.put_off_for = age;
+    /// Sets for how long a job can be [put off](crate::jobs::AttemptError::not_now) in all, before it gives
+    /// up. Waits for limits don't count, and a new checkpoint starts the sum anew. Default: 24 h.
+    pub const fn put_off_for(mut self, time: Duration) -> Self {
+        self.put_off_for = time;
         self
     }
 

@@ -4,9 +4,11 @@
 //!
 //! - `channel`: carries both from the attempt's thread to the bird's.
 //! - `delivery`: passes reports to the bird's method, and commits checkpoints.
+//! - `watchdog`: ends an attempt that is silent, or whose bird takes nothing from it.
 
 pub(super) mod channel;
 pub(super) mod delivery;
+pub(super) mod watchdog;
 
 use std::fmt;
 use std::marker::PhantomData;

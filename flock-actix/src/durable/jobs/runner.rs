@@ -282,6 +282,11 @@ impl JobRunner {
             put_off_because: None,
             ..job
         };
+        if job.number() == 1 {
+            job.patience.note_first_wait(
+                self.storage().clocks.earliest_time().saturating_sub(job.started_at),
+            );
+        }
         let was_cut_off = std::mem::take(&mut job.cuts.is_uncounted);
         slot.of.counts.cut_off.fetch_add(was_cut_off.into(), Ordering::Relaxed);
         let span = spans::attempt(job.trace.as_ref(), &self.entry.name, slot.of.name, job.number());
@@ -361,7 +366,7 @@ impl JobRunner {
         let error = if self.attempts.begin_offer(&job.key) {
             // A panic here must not ground the bird, because Flock itself repeats the message.
             let _excuse = in_flight.excuses.begin();
-            self.turns.change(|parts, _| parts.jobs.remove(&job.key));
+            self.turns.change(|parts, _| parts.jobs.end(&job.key));
             let place = (&self.entry.home.name, &self.entry.name);
             let span =
                 spans::result(job.trace.as_ref(), place, self.handlers.shown_as, &job.message);

@@ -83,9 +83,11 @@ impl Moment<'_> {
                 if job.cuts.on_probation {
                     self.storage.deaths.probations.end_early(self.now);
                 }
-                Ok(self.after_attempt(&off_probation(job), outcome))
+                Ok(self.after_attempt(&self.credited(off_probation(job)), outcome))
             }
-            (Stage::Running { nest, .. }, None) => Ok(self.after_death(job, nest)),
+            (Stage::Running { nest, .. }, None) => {
+                Ok(self.after_death(&self.credited(job.clone()), nest))
+            }
             _ if let Some(failure) = self.reason_to_end(job) => Ok(Step::Offer(Err(failure))),
             (Stage::Parked, None) => Err(i64::MAX),
             (Stage::Pausing { until }, None) if *until > self.now => Err(*until),
@@ -93,11 +95,21 @@ impl Moment<'_> {
         }
     }
 
+    /// The job with credit for the progress of the attempt that has ended.
+    fn credited(&self, mut job: StoredJob) -> StoredJob {
+        let counted = job.cuts.counted(job.attempts, &self.policy.unwrap_or_default());
+        job.patience.note_end(job.checkpoint.as_deref(), counted);
+        job
+    }
+
     fn after_attempt(&self, job: &StoredJob, outcome: Outcome) -> Step {
         let ready = || StoredJob { stage: Stage::Ready { since: self.now }, ..job.clone() };
         match outcome {
             Outcome::Succeeded(output) => Step::Offer(Ok(output)),
             Outcome::Failed(error) => self.after_error(job, error),
+            Outcome::HeldUp(error) => {
+                self.after_error(&StoredJob { cuts: job.cuts.with_excuse(), ..job.clone() }, error)
+            }
             Outcome::NotBegun => Step::Update(
                 StoredJob { attempts: job.attempts.saturating_sub(1), ..ready() }.into(),
             ),
@@ -134,7 +146,7 @@ impl Moment<'_> {
     /// When the pause ends that the policy makes after the job's last attempt.
     fn end_of_pause(&self, job: &StoredJob) -> i64 {
         let policy = self.policy.unwrap_or_default();
-        let pause = policy.pause(job.cuts.counted(job.attempts, &policy), self.storage.random());
+        let pause = policy.pause(job.attempts_in_vain(&policy), self.storage.random());
         self.now.saturating_add(micros(pause))
     }
 
@@ -198,25 +210,26 @@ impl Moment<'_> {
 
     /// The attempt has had no effect, so the job goes on as if it hadn't begun.
     fn put_off(&self, job: &StoredJob, why: String, after: Duration) -> Step {
-        let attempts = job.attempts.saturating_sub(1);
-        let pause = micros(after.max(SHORTEST_PUT_OFF));
-        let oldest = self.policy.unwrap_or_default().put_off_for;
-        if self.now.saturating_sub(job.started_at).saturating_add(pause) > micros(oldest) {
-            let why = shortened(format!("it can't be put off beyond the age of {oldest:?}: {why}"));
+        let mut job = StoredJob { attempts: job.attempts.saturating_sub(1), ..job.clone() };
+        let asked = micros(after.max(SHORTEST_PUT_OFF));
+        let longest = self.policy.unwrap_or_default().put_off_for;
+        if job.patience.put_off_for.saturating_add(asked) > micros(longest) {
+            let why = format!("it can't be put off for more than {longest:?} in all: {why}");
             return Step::Offer(Err(JobFailure {
                 kind: FailureKind::OutOfAttempts,
-                why,
-                may_have_run: attempts > 0,
+                why: shortened(why),
+                may_have_run: job.may_have_run(),
             }));
         }
-        let jitter = pause / 4096 * (self.storage.random() % 1024).cast_signed();
+        let jitter = asked / 4096 * (self.storage.random() % 1024).cast_signed();
+        let pause = asked.saturating_add(jitter);
+        job.patience.put_off_for = job.patience.put_off_for.saturating_add(pause);
         let put_off = StoredJob {
-            attempts,
             put_offs: Some(job.put_offs.unwrap_or(0).saturating_add(1)),
             put_off_because: Some(why),
             error: None,
-            stage: Stage::Pausing { until: self.now.saturating_add(pause).saturating_add(jitter) },
-            ..job.clone()
+            stage: Stage::Pausing { until: self.now.saturating_add(pause) },
+            ..job
         };
         Step::Update(put_off.into())
     }
@@ -230,7 +243,7 @@ impl Moment<'_> {
             FailureKind::Dropped => "an operator has dropped it",
             _ => job.error_text().unwrap_or(INTERRUPTED),
         };
-        Some(JobFailure { kind, why: why.into(), may_have_run: job.attempts > 0 })
+        Some(JobFailure { kind, why: why.into(), may_have_run: job.may_have_run() })
     }
 }
 
@@ -306,14 +319,8 @@ fn off_probation(job: &StoredJob) -> StoredJob {
 }
 
 fn failed(job: &StoredJob, why: String, stage: Stage, now: i64) -> StoredJob {
-    let checkpoint = job.checkpoint.clone().filter(|_| !matches!(stage, Stage::Ended { .. }));
-    StoredJob {
-        error: Some(Cause::Error(shortened(why).into())),
-        failed_at: now,
-        stage,
-        checkpoint,
-        ..job.clone()
-    }
+    let error = Some(Cause::Error(shortened(why).into()));
+    StoredJob { error, failed_at: now, stage, ..job.clone() }
 }
 
 /// `pause` is in microseconds.

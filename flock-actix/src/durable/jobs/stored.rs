@@ -12,6 +12,7 @@ use crate::codec::{self, Format};
 use crate::durable::format::spellings::{self, Cause};
 use crate::durable::format::wake_at::{Queue, WakeAt};
 use crate::durable::jobs::cuts::Cuts;
+use crate::durable::jobs::patience::Patience;
 use crate::durable::jobs::policy::JobPolicy;
 use crate::durable::retry::Remedy;
 use crate::error::amounts::check_size;
@@ -93,6 +94,8 @@ pub(crate) struct StoredJob {
     /// Set while the running attempt must end, because an operator wants a new one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_restarting: bool,
+    #[serde(default, skip_serializing_if = "Patience::is_empty")]
+    pub(crate) patience: Patience,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -128,9 +131,10 @@ pub struct JobFailure {
     pub kind: FailureKind,
     /// The last error, as a text of up to 1,000 bytes.
     pub why: String,
-    /// `false` only if no attempt has begun, if all were [put off](crate::jobs::AttemptError::not_now),
-    /// or if the job itself has returned a [final error](crate::jobs::AttemptError::permanent).
-    /// Otherwise an attempt may have had its effect: a request that fails can still have arrived.
+    /// `false` only if no attempt has begun, if all were [put off](crate::jobs::AttemptError::not_now)
+    /// and none has stored a checkpoint, or if the job itself has returned a
+    /// [final error](crate::jobs::AttemptError::permanent). Otherwise an attempt may have had its effect: a
+    /// request that fails can still have arrived.
     pub may_have_run: bool,
 }
 
@@ -205,7 +209,21 @@ impl StoredJob {
 
     /// Whether the policy allows no attempt beyond those that have begun.
     pub(crate) fn is_spent(&self, policy: &JobPolicy) -> bool {
-        !self.never_gives_up && self.cuts.counted(self.attempts, policy) >= policy.attempts
+        let used = match policy.counts_all_attempts {
+            true => self.cuts.counted(self.attempts, policy),
+            false => self.attempts_in_vain(policy),
+        };
+        !self.never_gives_up && used >= policy.attempts
+    }
+
+    /// How many attempts count against the job since it last got further.
+    pub(super) const fn attempts_in_vain(&self, policy: &JobPolicy) -> u32 {
+        self.cuts.counted(self.attempts, policy).saturating_sub(self.patience.forgiven)
+    }
+
+    /// An attempt that is put off may have had effects before its checkpoint.
+    pub(super) const fn may_have_run(&self) -> bool {
+        self.attempts > 0 || self.checkpoint.is_some()
     }
 
     /// The last error, as users see it.

@@ -19,6 +19,7 @@ use crate::durable::jobs::job::Work;
 use crate::durable::jobs::leave::CutOffAttempt;
 use crate::durable::jobs::policy::JobPolicy;
 use crate::durable::jobs::progress::channel::Channel;
+use crate::durable::jobs::progress::watchdog::Watchdog;
 use crate::durable::jobs::slots::rota::Applicant;
 use crate::durable::jobs::slots::{SLOT_WAITS_FOR, Slot, Slots};
 use crate::durable::reminders::schedule::Schedule;
@@ -53,6 +54,8 @@ pub(super) struct Supervised {
 pub(super) enum Outcome {
     Succeeded(Bytes),
     Failed(AttemptError),
+    /// The attempt has failed because its bird or the store didn't take what it sent.
+    HeldUp(AttemptError),
     /// The job was cancelled, or the nest leaves. The attempt may have asked for a time for the next.
     Interrupted(Option<Schedule>),
     /// The commit wasn't confirmed, so none of the job's code has run.
@@ -110,24 +113,14 @@ impl Supervised {
                 sleep_until(at).await;
             }
         };
-        let time_out = async {
+        let time_out = async || {
             #[cfg(feature = "testing")]
             if let Some(test) = &self.test {
-                loop {
-                    tokio::select! {
-                        biased;
-                        () = channel.activity.notified() => {}
-                        () = test.time_out(policy.timeout) => return,
-                    }
-                }
+                return test.time_out(policy.timeout).await;
             }
-            let mut left = policy.timeout;
-            while !left.is_zero() {
-                sleep(left).await;
-                left =
-                    policy.timeout.saturating_sub(channel.silent_for().unwrap_or(policy.timeout));
-            }
+            sleep(policy.timeout).await;
         };
+        let watchdog = Watchdog { channel: &channel, policy: &policy, store: &storage.client };
         let outcome = tokio::select! {
             biased;
             result = result => result.map_or_else(Outcome::Failed, Outcome::Succeeded),
@@ -141,13 +134,7 @@ impl Supervised {
                 channel.discard();
                 Outcome::Failed(AttemptError::passing("its bird has restarted, and has lost the reports"))
             }
-            () = time_out => {
-                let why = match channel.silent_for() {
-                    None => format!("it took longer than {:?}", policy.timeout),
-                    Some(_) => format!("it reported nothing for {:?}", policy.timeout),
-                };
-                Outcome::Failed(AttemptError::passing(why))
-            }
+            outcome = watchdog.watch(time_out) => outcome,
         };
         channel.close();
         // The leave may have caused the error, so it must not make the job give up.
@@ -155,6 +142,11 @@ impl Supervised {
         let outcome = match outcome {
             Outcome::Failed(AttemptError { next: Next::Retry(at), .. }) if is_excused => {
                 Outcome::Interrupted(at)
+            }
+            Outcome::Failed(error @ AttemptError { next: Next::Retry(_), .. })
+                if channel.has_failed_commit() =>
+            {
+                Outcome::HeldUp(error)
             }
             outcome => outcome,
         };
@@ -171,7 +163,9 @@ fn finish(outcome: Outcome, slots: &Slots, span: &Span) -> Outcome {
     let (counter, failure) = match &outcome {
         Outcome::Failed(AttemptError { next: Next::PutOff { .. }, .. }) => (&slots.put_off, None),
         Outcome::Succeeded(_) => (&slots.succeeded, None),
-        Outcome::Failed(error) => (&slots.failed, Some(error.why.as_str())),
+        Outcome::Failed(error) | Outcome::HeldUp(error) => {
+            (&slots.failed, Some(error.why.as_str()))
+        }
         Outcome::Interrupted(_) | Outcome::NotBegun => (&slots.failed, Some("interrupted")),
     };
     counter.fetch_add(1, Ordering::Relaxed);

@@ -3,11 +3,9 @@
 use std::collections::VecDeque;
 use std::sync::Mutex;
 use std::task::Waker;
-use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::{Notify, oneshot};
-use tokio::time::Instant;
 
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::lock;
@@ -22,8 +20,7 @@ pub(crate) struct Channel {
     room: Notify,
     /// Tells the attempt's supervisor that the bird has lost what was reported.
     pub(crate) lost: Notify,
-    /// Tells a test's clock that the attempt has sent something.
-    #[cfg(feature = "testing")]
+    /// Tells the supervisor that the attempt has sent something, or that its [`Pulse`] has changed.
     pub(crate) activity: Notify,
 }
 
@@ -34,9 +31,22 @@ struct State {
     bird: Option<Waker>,
     is_closed: bool,
     has_reported: bool,
-    /// When the bird has last taken an item, by the clock of its thread.
-    taken_at: Option<Instant>,
+    has_sent: bool,
+    /// How many of the attempt's reports and checkpoints keep it waiting.
+    waits: usize,
+    has_failed_commit: bool,
 }
+
+/// What an attempt does, as far as its channel shows.
+#[derive(Clone, Copy)]
+pub(crate) enum Pulse {
+    HasSentNothing,
+    HasSent,
+    WaitsForBird,
+}
+
+/// Counts as one of [`State::waits`] until it is dropped.
+struct Wait<'a>(&'a Channel);
 
 #[derive(Debug)]
 pub(crate) struct Item {
@@ -59,13 +69,21 @@ impl Channel {
                     state.bytes += item.value.len();
                     state.items.push_back(item);
                     state.bird.take().into_iter().for_each(Waker::wake);
-                    #[cfg(feature = "testing")]
+                    state.has_sent = true;
                     self.activity.notify_one();
                     return true;
                 }
             }
-            room.await;
+            self.wait_for_bird(room).await;
         }
+    }
+
+    /// The time until the bird's answer doesn't count as the attempt's silence.
+    pub(crate) async fn wait_for_bird<T>(&self, answer: impl Future<Output = T>) -> T {
+        lock(&self.state).waits += 1;
+        let _wait = Wait(self);
+        self.activity.notify_one();
+        answer.await
     }
 
     /// Whether an item waits. If not, this task is woken by the next.
@@ -86,7 +104,6 @@ impl Channel {
             state.items.pop_front()
         }?;
         state.bytes -= item.value.len();
-        state.taken_at = Some(Instant::now());
         let is_first = !state.has_reported;
         state.has_reported |= item.stored.is_none();
         self.room.notify_waiters();
@@ -101,15 +118,21 @@ impl Channel {
         lock(&self.state).has_reported
     }
 
-    /// The time since the bird took the last report or checkpoint. `None` if the attempt has sent none.
-    pub(crate) fn silent_for(&self) -> Option<Duration> {
-        let state = lock(&self.state);
-        // While items wait, the bird is slow and not the attempt, so the attempt must not time out.
-        if state.items.is_empty() {
-            state.taken_at.map(|it| it.elapsed())
-        } else {
-            Some(Duration::ZERO)
+    pub(crate) fn pulse(&self) -> Pulse {
+        match *lock(&self.state) {
+            State { waits: 1.., .. } => Pulse::WaitsForBird,
+            State { has_sent: true, .. } => Pulse::HasSent,
+            _ => Pulse::HasSentNothing,
         }
+    }
+
+    pub(crate) fn note_failed_commit(&self) {
+        lock(&self.state).has_failed_commit = true;
+    }
+
+    /// Whether the commit of one of the attempt's checkpoints has failed.
+    pub(crate) fn has_failed_commit(&self) -> bool {
+        lock(&self.state).has_failed_commit
     }
 
     /// Takes no further item. Those that were sent still arrive.
@@ -122,5 +145,12 @@ impl Channel {
     pub(crate) fn discard(&self) {
         self.close();
         lock(&self.state).items.clear();
+    }
+}
+
+impl Drop for Wait<'_> {
+    fn drop(&mut self) {
+        lock(&self.0.state).waits -= 1;
+        self.0.activity.notify_one();
     }
 }

@@ -55,7 +55,9 @@ impl Delivery<'_> {
                 break;
             };
             match sender.channel.take() {
-                Some((Item { value, stored: Some(stored) }, _)) => self.store(job, value, stored),
+                Some((Item { value, stored: Some(stored) }, _)) => {
+                    self.store(sender, job, value, stored)
+                }
                 Some((Item { value, .. }, is_first)) => self.report(job, value, is_first, actor),
                 None => break,
             }
@@ -74,7 +76,13 @@ impl Delivery<'_> {
         job.filter(|it| is_own(it) || planted(Bug::StaleReports)).cloned()
     }
 
-    fn store(&self, job: &StoredJob, value: Bytes, stored: oneshot::Sender<Result<(), String>>) {
+    fn store(
+        &self,
+        sender: &Sender,
+        job: &StoredJob,
+        value: Bytes,
+        stored: oneshot::Sender<Result<(), String>>,
+    ) {
         let turns = self.turns;
         let limit = self.plane.settings.snapshot_bytes;
         let length = |it: &StoredJob| {
@@ -91,9 +99,13 @@ impl Delivery<'_> {
             parts.jobs.replace(StoredJob { checkpoint: Some(value), ..job.clone() })
         });
         turns.end(End::Keep);
+        let channel = sender.channel.clone();
         turns.hold(
             since,
-            Box::new(move |committed| _ = stored.send(committed.map_err(|it| it.to_string()))),
+            Box::new(move |committed| {
+                let committed = committed.inspect_err(|_| channel.note_failed_commit());
+                let _ = stored.send(committed.map_err(|it| it.to_string()));
+            }),
         );
     }
 

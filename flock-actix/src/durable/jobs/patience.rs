@@ -1,0 +1,43 @@
+//! How much of its policy's patience a job has used.
+//!
+//! A job gives up for what has gone wrong since it last *got further*: since an attempt last ended with
+//! another checkpoint than it began with. Waiting for a slot, a rate or a nest uses no patience.
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+/// A shorter wait for the first attempt isn't worth its bytes in the record.
+const NOTABLE_WAIT: i64 = 60_000_000;
+
+/// Times are in microseconds. An older build drops all this.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Patience {
+    /// The hash of the checkpoint with which the last attempt has ended.
+    checkpoint: Option<u64>,
+    /// How many counted attempts came before the last one that got further.
+    pub(super) forgiven: u32,
+    /// The sum of the pauses for which the job was put off since then.
+    pub(super) put_off_for: i64,
+    /// How long the job has waited for its first attempt, at least.
+    pub(super) first_wait: i64,
+}
+
+impl Patience {
+    pub(super) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    pub(super) const fn note_first_wait(&mut self, wait: i64) {
+        self.first_wait = if wait < NOTABLE_WAIT { 0 } else { wait };
+    }
+
+    /// Call this when an attempt has ended with this checkpoint. `counted` includes that attempt.
+    pub(super) fn note_end(&mut self, checkpoint: Option<&[u8]>, counted: u32) {
+        let checkpoint = checkpoint.map(xxh3_64);
+        if std::mem::replace(&mut self.checkpoint, checkpoint) != checkpoint {
+            self.forgiven = counted.saturating_sub(1);
+            self.put_off_for = 0;
+        }
+    }
+}

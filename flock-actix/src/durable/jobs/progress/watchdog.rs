@@ -1,0 +1,64 @@
+//! Ends an attempt that is silent for too long, or whose bird takes nothing from it.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use crate::durable::jobs::attempt::AttemptError;
+use crate::durable::jobs::policy::JobPolicy;
+use crate::durable::jobs::progress::channel::{Channel, Pulse};
+use crate::durable::jobs::supervised::Outcome;
+use crate::durable::storage::client::Client;
+
+/// How long an attempt keeps its slot while it waits for its bird.
+const WAITS_FOR_BIRD: Duration = Duration::from_secs(10);
+
+const LOOK_AT_STORE_EVERY: Duration = Duration::from_secs(1);
+
+pub(in crate::durable::jobs) struct Watchdog<'a> {
+    pub(crate) channel: &'a Channel,
+    pub(crate) policy: &'a JobPolicy,
+    pub(crate) store: &'a Client,
+}
+
+impl Watchdog<'_> {
+    /// Resolves when the attempt must end. `time_out` waits for the policy's time-out.
+    pub(in crate::durable::jobs) async fn watch(&self, time_out: impl AsyncFn()) -> Outcome {
+        loop {
+            tokio::select! {
+                biased;
+                () = self.channel.activity.notified() => {}
+                outcome = self.after_silence(&time_out) => return outcome,
+            }
+        }
+    }
+
+    async fn after_silence(&self, time_out: &impl AsyncFn()) -> Outcome {
+        let what = match self.channel.pulse() {
+            Pulse::WaitsForBird => return self.after_wait().await,
+            Pulse::HasSentNothing => "took longer than",
+            Pulse::HasSent => "reported nothing for",
+        };
+        time_out().await;
+        Outcome::Failed(AttemptError::passing(format!("it {what} {:?}", self.policy.timeout)))
+    }
+
+    async fn after_wait(&self) -> Outcome {
+        // The end of its only attempt would be the end of the job.
+        let limit = match self.policy.attempts {
+            1 => self.policy.timeout.max(WAITS_FOR_BIRD),
+            _ => WAITS_FOR_BIRD,
+        };
+        let mut waited = Duration::ZERO;
+        while waited < limit {
+            sleep(LOOK_AT_STORE_EVERY).await;
+            // While the store fails or is slow for all birds, no other job could use the slot.
+            waited = self.store.problem().map_or(waited + LOOK_AT_STORE_EVERY, |_| Duration::ZERO);
+        }
+        self.channel.discard();
+        Outcome::HeldUp(AttemptError::passing(format!(
+            "its bird has taken no report or checkpoint for {limit:?}; look for a lock on the \
+             bird's row, a hatch that fails, or a handler that keeps the bird waiting"
+        )))
+    }
+}
