@@ -12,10 +12,12 @@ use std::sync::Arc;
 use std::task::{Context, Waker};
 
 use flock_proto::{MessageId, Time};
+use tokio::time::Instant;
 
 use crate::bird::any_actor::{AnyActor, Polled, Script};
 use crate::bird::handlers::Handlers;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
+use crate::delivery::call_info::WAKE;
 use crate::delivery::envelope::Envelope;
 use crate::delivery::reply::AnswerTo;
 use crate::durable::calls::admission::{Admission, Need};
@@ -30,6 +32,7 @@ use crate::durable::life::footprint::Footprint;
 use crate::durable::life::loaded::Loaded;
 use crate::durable::outbox::dispatcher;
 use crate::durable::reminders::runner::ReminderRunner;
+use crate::durable::sleepers::due::WOKEN_AGAIN_WITHIN;
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::{End, Halt};
 use crate::error::CallError;
@@ -273,6 +276,11 @@ impl Engine {
         answers.begin_call();
         match envelope {
             Envelope::Encoded(call) => {
+                if call.info.message == WAKE
+                    && let Some(attempts) = &self.loaded.attempts
+                {
+                    attempts.woken_at.set(Some(Instant::now()));
+                }
                 Dispatch { turns, handlers, in_flight, answers }.run(call, actor)
             }
             typed => actor.handle(typed),
@@ -384,6 +392,15 @@ impl Engine {
     /// Whether something still has to be committed, delivered or run.
     pub(crate) fn has_work(&self) -> bool {
         !self.turns.is_committed() || self.turns.machine().has_work()
+    }
+
+    /// Whether the bird was woken for a slot that it hasn't got yet. If it fell asleep now, the slot would
+    /// lie unused until the search repeats its wake-up.
+    pub(crate) fn awaits_slot(&self) -> bool {
+        let woken_at = self.loaded.attempts.as_ref().and_then(|it| it.woken_at.get());
+        let waits = |work: &OwnWork| work.jobs.as_ref().is_some_and(|it| it.awaits_slot());
+        woken_at.is_some_and(|it| it.elapsed() < WOKEN_AGAIN_WITHIN)
+            && self.own_work.borrow().as_ref().is_some_and(waits)
     }
 
     /// Whether the end of the instance has interrupted the handler of a reminder.

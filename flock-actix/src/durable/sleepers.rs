@@ -4,6 +4,7 @@
 //! - `due`: wakes the birds whose rows are due. `search`: one part of the index in which it looks.
 //! - `failing`: finds the work that fails, for operators. `sample`: the rows that it reads.
 //! - `backlog`: counts the jobs that wait for a slot.
+//! - `paused`: wakes the birds that a paused type of job would hide.
 //! - `unwoken`: the birds whose wake-ups fail.
 //! - `residents`: starts the birds without an idle time again after all nests were down.
 //! - `scheduled`: starts the birds that follow declared schedules.
@@ -12,10 +13,11 @@
 //! - `pace`: limits the wake-ups, so that callers go first.
 
 mod backlog;
-mod due;
+pub(super) mod due;
 pub(crate) mod failing;
 mod look_up;
 mod pace;
+mod paused;
 mod residents;
 mod sample;
 mod scheduled;
@@ -46,6 +48,9 @@ pub(crate) fn start(
     for species in plane.all_species().filter(|species| species.rules.durable) {
         if !species.schedules.is_empty() {
             thread.spawn(scheduled::keep_running(plane.clone(), species.name));
+        }
+        if storage.jobs.kinds_of(species.name).len() > 1 {
+            thread.spawn(paused::follow_pauses(pace.clone(), species.name));
         }
         if species.rules.idle_after.is_none() {
             thread.spawn(residents::keep_running(pace.clone(), core.clone(), species.name));

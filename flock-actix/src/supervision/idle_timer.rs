@@ -136,7 +136,8 @@ impl IdleTimer {
         if !entry.may_sleep() || shared.has_work() || older::may_include_0_1_0(&entry.home.view()) {
             self.touch();
         }
-        self.quiet_ticks > TICKS || self.is_asked()
+        let awaits_slot = || shared.engine.as_ref().is_some_and(|it| it.awaits_slot());
+        (self.quiet_ticks > TICKS && !awaits_slot()) || self.is_asked()
     }
 
     #[inline]

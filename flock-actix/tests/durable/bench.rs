@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use flock_actix::store::{
-    Bounds, Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, PreviewsWithKeys, Row,
-    Store, StoreError, StoreErrorKind, StoreFuture, WakeUp, Write,
+    Bounds, Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, PreviewsWithKeys,
+    Receipt, Row, Status, Store, StoreError, StoreErrorKind, StoreFuture, WakeUp, Write,
 };
 use flock_actix::testing::{MemoryStore, TestFlock};
 use flock_actix::{BirdName, BirdRef, Builder, CallError, Event, Events, Flock};
@@ -112,6 +112,23 @@ impl Valve {
         self.memory.load("test", &[BirdName::new(name).unwrap()]).await.unwrap().pop()
     }
 
+    /// Writes a note for the whole flock, as another nest would.
+    pub(crate) async fn note(&self, key: &[u8], value: &[u8]) {
+        let name = BirdName::new("flock.flags").unwrap();
+        let seen = self.row(name.as_str()).await.map(|row| row.stamp);
+        let row = Row::new(name, "flock.flags".into(), 1, Status::Deleted, None, Bytes::new());
+        let mut write = Write::new(seen, row);
+        let receipt = Receipt { value: value.to_vec().into(), life: 1000 * HOUR };
+        write.changes.receipts.insert(key.to_vec().into(), receipt);
+        assert_eq!(self.memory.commit("test", &[write]).await, Ok(vec![true]));
+    }
+
+    /// Pauses or resumes a type of job, and waits until the nests have read that.
+    pub(crate) async fn set_paused(&self, job_type: &str, is_paused: bool) {
+        self.note(format!("p{job_type}").as_bytes(), &[1, is_paused.into()]).await;
+        tokio::time::sleep(Duration::from_secs(6)).await;
+    }
+
     /// Writes a row again with another stamp, as another instance would.
     pub(crate) async fn overwrite(&self, mut row: Row) {
         let seen = self.row(row.name.as_str()).await.map(|row| row.stamp);
@@ -185,6 +202,16 @@ impl Store for Valve {
         wanted: &'a [(BirdName, Bytes)],
     ) -> StoreFuture<'a, Vec<Option<Bytes>>> {
         self.memory.receipts(flock, wanted)
+    }
+
+    fn list_receipts<'a>(
+        &'a self,
+        flock: &'a str,
+        name: &'a BirdName,
+        keys: (&'a [u8], &'a [u8]),
+        bounds: Bounds,
+    ) -> StoreFuture<'a, Vec<(Bytes, Receipt)>> {
+        self.memory.list_receipts(flock, name, keys, bounds)
     }
 
     fn due<'a>(&'a self, flock: &'a str, query: &'a DueQuery) -> StoreFuture<'a, Vec<WakeUp>> {

@@ -28,6 +28,8 @@ pub(crate) struct Attempts {
     /// The key of the job whose result the bird's method is taking. It stays set after a crash.
     offered: Cell<Option<String>>,
     delayed_move: RefCell<Option<DelayedMove>>,
+    /// When a search of the store has last woken the bird.
+    pub(crate) woken_at: Cell<Option<Instant>>,
 }
 
 struct Entry {

@@ -9,7 +9,7 @@ use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed}
 use crate::error::JobError;
 use crate::store::Changes;
 
-static NO_JOBS: JobList = JobList { list: Vec::new(), look_again: 0 };
+static NO_JOBS: JobList = JobList { list: Vec::new(), look_again: 0, queues_for: None };
 
 pub(crate) struct Jobs {
     /// `None` if the bird has no job.
@@ -94,8 +94,11 @@ impl Jobs {
             && self.edit().mend(key, remedy, now, is_taken)
     }
 
-    pub(crate) fn look_again_at(&mut self, time: i64) {
-        self.edit().look_again = time;
+    /// Sets in the queue of which job the row waits, and until when.
+    pub(crate) fn queue_for(&mut self, key: Option<String>, until: i64) {
+        let jobs = self.edit();
+        jobs.queues_for = key;
+        jobs.look_again = until;
     }
 
     pub(crate) const fn note_stop(&mut self) {

@@ -27,11 +27,13 @@ use crate::durable::jobs::job::{JobType, Work};
 use crate::durable::jobs::leave::CutOffAttempt;
 use crate::durable::jobs::progress::channel::Channel;
 use crate::durable::jobs::progress::delivery::Delivery;
-use crate::durable::jobs::slots::Slot;
 use crate::durable::jobs::slots::rota::Applicant;
 use crate::durable::jobs::slots::waiters::Waiters;
+use crate::durable::jobs::slots::{Slot, Slots};
 use crate::durable::jobs::steps::{self, Moment, Step};
-use crate::durable::jobs::stored::{FailureKind, JobResult, Stage, StoredJob, type_name};
+use crate::durable::jobs::stored::{
+    FailureKind, JobResult, LOOK_AGAIN_AFTER, Stage, StoredJob, type_name,
+};
 use crate::durable::jobs::supervised::Supervised;
 use crate::durable::life::loaded::Loaded;
 use crate::durable::retry::unreadable;
@@ -44,9 +46,6 @@ use crate::spans;
 
 /// How many steps the bird takes before it yields. A method can start and cancel jobs without end.
 const STEPS_PER_POLL: usize = 128;
-
-/// How long a bird sleeps at most while jobs of several types wait for slots, in microseconds.
-const LOOK_AGAIN_AFTER: i64 = 300_000_000;
 
 /// The jobs of one instance.
 pub(crate) struct JobRunner {
@@ -229,16 +228,32 @@ impl JobRunner {
             }
         }
         self.waiters.end_round();
-        let must_look_again = jobs.waits_in_several_queues() && jobs.look_again <= now;
         drop(parts);
-        if must_look_again {
-            turns.change(|parts, _| parts.jobs.look_again_at(now + LOOK_AGAIN_AFTER));
-            turns.end(End::Keep);
-        }
+        self.choose_queue(now);
         if next < i64::MAX && self.alarm.poll(next, &turns, task) {
             task.waker().wake_by_ref();
         }
         None
+    }
+
+    /// Decides where the row waits if its jobs lack the slots of several types or keys.
+    fn choose_queue(&self, now: i64) {
+        let parts = self.turns.parts();
+        let jobs = parts.jobs.all();
+        if !jobs.waits_in_several_queues() {
+            return;
+        }
+        let chosen = jobs.choose_queue(|job| self.slots_of(job).is_some_and(|it| it.is_paused()));
+        if chosen != jobs.queues_for || jobs.look_again <= now {
+            drop(parts);
+            self.turns.change(|parts, _| parts.jobs.queue_for(chosen, now + LOOK_AGAIN_AFTER));
+            self.turns.end(End::Keep);
+        }
+    }
+
+    /// See [`Waiters::are_worth_keeping`].
+    pub(crate) fn awaits_slot(&self) -> bool {
+        self.waiters.are_worth_keeping()
     }
 
     fn may_begin(&self, job: &StoredJob) -> bool {
@@ -456,9 +471,7 @@ impl JobRunner {
         else {
             return;
         };
-        if let Some(slots) =
-            self.job_type(job).and_then(|(_, it)| self.storage().jobs.slots(it.type_id))
-        {
+        if let Some(slots) = self.slots_of(job) {
             slots.counts.given_up.fetch_add(1, Ordering::Relaxed);
         }
         let bird = self.entry.name.clone();
@@ -473,6 +486,10 @@ impl JobRunner {
 
     fn decoder(&self) -> Decoder {
         self.entry.home.decoder(self.handlers.fields)
+    }
+
+    fn slots_of(&self, job: &StoredJob) -> Option<&Arc<Slots>> {
+        self.job_type(job).and_then(|(_, it)| self.storage().jobs.slots(it.type_id))
     }
 
     fn storage(&self) -> &Arc<Storage> {

@@ -30,6 +30,9 @@ pub(crate) const MAX_INPUTS: usize = 1 << 20;
 /// The most bytes that a job's `limit_key` may have.
 pub(crate) const MAX_KEY: usize = 255;
 
+/// How long a bird sleeps at most while jobs of several types wait for slots, in microseconds.
+pub(crate) const LOOK_AGAIN_AFTER: i64 = 300_000_000;
+
 /// A hundred years, in microseconds.
 pub(crate) const CENTURY: i64 = 36_525 * 86_400 * 1_000_000;
 
@@ -38,8 +41,11 @@ pub(crate) const CENTURY: i64 = 36_525 * 86_400 * 1_000_000;
 pub(crate) struct JobList {
     pub(crate) list: Vec<StoredJob>,
     /// When a bird whose jobs wait for slots of several types wakes in any case. Its row is in the queue
-    /// of the oldest job's type, so a free slot of another type wouldn't wake it.
+    /// of one job's type, so a free slot of another type wouldn't wake it.
     pub(crate) look_again: i64,
+    /// The key of that job, if it isn't the oldest that waits. An older build drops this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) queues_for: Option<String>,
 }
 
 /// One job. Times are in microseconds since 1970, by the system's clock.
@@ -274,6 +280,13 @@ impl JobList {
         ready.next().is_some_and(|first| ready.any(|it| it != first))
     }
 
+    /// What [`Self::queues_for`] should be. No search takes rows from the queue of a paused type.
+    pub(super) fn choose_queue(&self, is_paused: impl Fn(&StoredJob) -> bool) -> Option<String> {
+        let mut ready = self.ready().map(|(job, _)| job);
+        ready.next().filter(|oldest| is_paused(oldest))?;
+        ready.find(|job| !is_paused(job)).map(|job| job.key.clone())
+    }
+
     /// Since when a row in a queue waits, unless it has a time of its own.
     pub(crate) fn waits_since(wake_at: WakeAt) -> Option<i64> {
         Some(wake_at.time - CENTURY).filter(|it| *it > 0)
@@ -296,7 +309,8 @@ impl JobList {
         let time = own.chain(look_again).chain(other_time).min();
         let has_failed = self.list.iter().any(|job| job.error.is_some());
         let may_fail = has_failed || other.is_some_and(|it| it.may_fail);
-        match self.ready().next() {
+        let chosen = self.ready().find(|(job, _)| self.queues_for.as_ref() == Some(&job.key));
+        match chosen.or_else(|| self.ready().next()) {
             Some((job, since)) => {
                 let (queue, with_time) = job.queues();
                 let queue = time.and(with_time).or(Some(queue));

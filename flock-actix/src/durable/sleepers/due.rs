@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flock_proto::{BirdName, SpeciesId, Time, reminder_backoff};
+use flock_proto::{BirdName, Fingerprint, SpeciesId, Time, reminder_backoff};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -18,7 +18,7 @@ use crate::runtime::bugs::{Bug, planted};
 use crate::store::WakeUp;
 
 /// The pause between two searches for due rows.
-const POLL_EVERY: Duration = Duration::from_millis(250);
+pub(super) const POLL_EVERY: Duration = Duration::from_millis(250);
 
 /// How many wake-ups a nest remembers for each species. Further birds that stay due are woken in
 /// every pass, as fast as the pace allows.
@@ -27,12 +27,17 @@ const MAX_REMEMBERED: usize = 16_384;
 /// The longest pause between two wake-ups of a bird that stays due.
 const LAST_PAUSE: Duration = Duration::from_secs(30);
 
+/// The same, with time for the pass.
+pub(crate) const WOKEN_AGAIN_WITHIN: Duration = LAST_PAUSE.saturating_add(Duration::from_secs(5));
+
 /// The birds that were woken and were still due in the last pass, for example because they can't
 /// hatch. Their wake-ups back off.
 #[derive(Default)]
 struct Woken {
     birds: HashMap<BirdName, Attempts>,
     pass: u64,
+    /// The fingerprint of the members during the last pass.
+    view: Option<Fingerprint>,
     /// Set if the nest had no room for the rest of the last pass: the last queue that had its turn.
     resumes_after: Option<Queue>,
     /// For each queue that this pass hasn't read to its end: the first row that it has left out.
@@ -87,6 +92,11 @@ pub(super) async fn wake_when_due(pace: Arc<Pace>) {
     }
 }
 
+/// Wakes each bird that a search finds, once. Returns `false` if the store fails.
+pub(super) async fn wake_all(pace: &Pace, search: &Search) -> bool {
+    pass(pace, search, &mut Woken::default()).await.is_some()
+}
+
 /// Wakes the birds that a search finds, page by page. A search for jobs that lack a slot takes a page of
 /// each queue, and ends early once enough birds wait in memory.
 ///
@@ -95,6 +105,11 @@ async fn pass(pace: &Pace, search: &Search, woken: &mut Woken) -> Option<bool> {
     let Pace { plane, storage, .. } = pace;
     let id = SpeciesId::of(search.species);
     let mut query = search.first_page(pace);
+    let view = plane.view().fingerprint();
+    // A bird that has moved no longer knows that it should stay awake for its slot.
+    if woken.view.replace(view) != Some(view) && search.takes_turns() {
+        woken.birds.clear();
+    }
     // The last queue in which a bird was woken, and how many were.
     let mut turn = (woken.resumes_after.take(), 0);
     let begins_midway = turn.0.is_some();

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use flock_proto::SpeciesId;
 
-use crate::durable::format::wake_at::{Queue, Rows, WakeAt};
+use crate::durable::format::wake_at::{Queue, Rows, WAKE_AFTER, WakeAt};
 use crate::durable::jobs::slots::Slots;
+use crate::durable::jobs::stored::LOOK_AGAIN_AFTER;
 use crate::durable::sleepers::pace::{INTERVAL, INTERVAL_FOR_SLOTS, Pace};
 use crate::durable::sleepers::share;
 use crate::store::DueQuery;
@@ -31,6 +32,8 @@ pub(crate) enum Wanted {
     Due,
     DueIn(Queue),
     DueInEach(RangeInclusive<Queue>),
+    /// Those that may also wait in other queues, because they are due so soon.
+    LookingAgainIn(RangeInclusive<Queue>),
     /// Those whose jobs wait for these slots, as long as the nest has room for them. The queues take turns.
     ForSlots(RangeInclusive<Queue>, Arc<Slots>),
     AllIn(RangeInclusive<Queue>),
@@ -56,6 +59,10 @@ impl Search {
     pub(super) fn skips_from(&self, row: WakeAt, pace: &Pace) -> bool {
         match (&self.wanted, row.queue) {
             (Wanted::DueInEach(_), _) => row.time > pace.storage.clocks.system_time(),
+            (Wanted::LookingAgainIn(_), _) => {
+                // A row's time is rounded up, and comes from another clock.
+                row.time > pace.storage.clocks.system_time() + LOOK_AGAIN_AFTER + WAKE_AFTER
+            }
             (Wanted::ForSlots(..), Some(queue)) => pace.storage.jobs.has_enough_of(queue),
             _ => false,
         }
@@ -85,9 +92,10 @@ impl Search {
         let rows = match &self.wanted {
             Wanted::Due => Rows::Due(now),
             Wanted::DueIn(queue) => Rows::DueIn(*queue, now),
-            Wanted::ForSlots(queues, _) | Wanted::DueInEach(queues) | Wanted::AllIn(queues) => {
-                Rows::In(queues.clone())
-            }
+            Wanted::ForSlots(queues, _)
+            | Wanted::DueInEach(queues)
+            | Wanted::LookingAgainIn(queues)
+            | Wanted::AllIn(queues) => Rows::In(queues.clone()),
         };
         rows.query(self.species, self.slots(pace), PAGE)
     }

@@ -187,3 +187,17 @@ async fn an_ask_is_repeated_if_the_store_has_lost_its_effect_before_its_answer_w
     assert_eq!(answer(&fan, 0).await, Ok(Ok(4)));
     assert_eq!(show.seats().await, Ok(4));
 }
+
+#[simulated::test]
+async fn the_wait_for_its_first_attempt_does_not_make_an_ask_too_old() {
+    let bench = Bench::with(1, |nest| nest.species::<Show>().species::<Fan>()).await;
+    bench.nest(0).start::<Show>("hamlet", ()).await.unwrap();
+    let fan = bench.nest(0).by_id::<Fan>(1).unwrap();
+    bench.store.set_paused("Ask<Show, Hold>", true).await;
+    fan.book("hamlet".into(), 13).await.unwrap().unwrap();
+    bench.flock.advance(13 * HOUR).await;
+    assert_eq!(bench.diary.lines("hold").len(), 0);
+    bench.store.set_paused("Ask<Show, Hold>", false).await;
+    bench.flock.advance(2 * HOUR).await;
+    assert_eq!(answer(&fan, 0).await.unwrap_err().kind, FailureKind::OutOfAttempts);
+}

@@ -9,7 +9,7 @@ use flock_actix::{Flock, Hatch, StartError, Stored, species};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use crate::bench::{Bench, HOUR, eventually};
+use crate::bench::{Bench, HOUR, SOON, eventually};
 use crate::jobs::assistant::{Act, Assistant, AssistantCalls as _, HANG, MINUTE, Policy, SUCCEED};
 
 #[simulated::test]
@@ -141,7 +141,7 @@ async fn a_job_that_is_put_off_uses_no_attempt_and_casts_no_doubt_until_it_is_to
     );
     let failure = bench.assistant(2).results().await.unwrap().remove(0).1.unwrap_err();
     assert_eq!((failure.kind, failure.may_have_run), (FailureKind::OutOfAttempts, false));
-    assert!(failure.why.contains("beyond the age of 3600s: 429"), "{failure}");
+    assert!(failure.why.contains("for more than 3600s in all: 429"), "{failure}");
 }
 
 #[simulated::test]
@@ -156,6 +156,21 @@ async fn a_job_can_put_off_its_key_on_all_nests_and_no_other_key() {
     assert_eq!([bench.starts("a").len(), bench.starts("b").len()], [1, 10]);
     bench.flock.advance(MINUTE).await;
     assert_eq!(bench.starts("a").len(), 12);
+}
+
+#[simulated::test]
+async fn a_short_idle_time_leaves_no_slot_unused() {
+    let takes = Duration::from_secs(35);
+    let bench =
+        Bench::with(3, |nest| nest.species::<Assistant>().idle_after::<Assistant>(SOON)).await;
+    for id in 0..6 {
+        bench.request(id, Policy::Limited, "a", Act::Take(takes)).await;
+    }
+    bench.diary.has("request begins", 3).await;
+    bench.diary.has("request begins", 6).await;
+    let gaps: Vec<_> = bench.starts("a").windows(3).map(|it| it[2] - it[0] - takes).collect();
+    assert!(gaps.iter().all(|it| *it < Duration::from_secs(2)), "{gaps:?}");
+    bench.all_asleep().await;
 }
 
 /// A build in which the type has no limits.

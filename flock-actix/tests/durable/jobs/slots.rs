@@ -155,3 +155,25 @@ async fn a_store_that_is_slow_for_all_birds_lets_no_more_attempts_begin_than_the
     // The death has cut one attempt off.
     assert_eq!(attempts, 5);
 }
+
+#[simulated::test]
+async fn a_paused_type_holds_up_no_other_type_of_a_sleeping_bird() {
+    for is_paused_first in [true, false] {
+        let bench = crowded(&TestClock::default()).await;
+        bench.store.set_paused("Narrow", is_paused_first).await;
+        for id in 5..=7 {
+            bench.tell(id, [job(Kind::Single, "first", [Act::Wait]), Op::StayAwake]).await;
+        }
+        let both = [job(Kind::Narrow, "a", [Act::Succeed]), job(Kind::Single, "b", [Act::Succeed])];
+        bench.tell(8, both).await;
+        eventually(async || bench.nest(0).count().await == 7).await;
+        bench.store.set_paused("Narrow", true).await;
+        eventually(async || bench.nest(0).count().await == 7).await;
+        bench.diary.note("go narrow");
+        bench.diary.note("go first");
+        bench.diary.has("offer b", 1).await;
+        assert_eq!(bench.runs("a"), 0);
+        bench.store.set_paused("Narrow", false).await;
+        bench.diary.has("offer a", 1).await;
+    }
+}

@@ -9,6 +9,9 @@ use tokio::time::{Sleep, sleep};
 use crate::durable::jobs::slots::rota::Applicant;
 use crate::durable::jobs::slots::{SLOT_WAITS_FOR, Slot, Slots};
 
+/// If more birds than this wait for a type on a nest, none stays awake for that.
+const MAX_KEPT_AWAKE: usize = 16_384;
+
 /// Has one place for each type and key of which a job waits.
 #[derive(Default)]
 pub(crate) struct Waiters {
@@ -45,6 +48,11 @@ impl Waiters {
     /// Gives up the places that no job has asked for in this round.
     pub(crate) fn end_round(&mut self) {
         self.all.retain(|(_, is_needed)| *is_needed);
+    }
+
+    /// Whether the bird has a place for which it should stay awake.
+    pub(crate) fn are_worth_keeping(&self) -> bool {
+        self.all.iter().any(|(it, _)| !it.of.is_paused() && it.of.waiting() <= MAX_KEPT_AWAKE)
     }
 
     pub(crate) fn clear(&mut self) {
