@@ -94,12 +94,15 @@ impl NestParts {
             // The rest of the time is for the birds' calls, their last commits and their moves.
             storage.jobs.leave.begin(self.plane.settings.leave_timeout / 3 * 2);
         }
+        self.hand_over_rates().await;
         let answer = self.core.ask(ANSWER_DEADLINE, |req, _| Input::Leave { req }).await?;
         let left_behind = match answer {
             Answer::Left { left_behind } => left_behind,
             _ => return Err(RequestError::Leaving),
         };
         self.plane.shutdown.note_left();
+        // An attempt may have been on the way to its thread when the leave began.
+        self.hand_over_rates().await;
         if let Some(links) = self.links.upgrade() {
             let plane = self.plane.clone();
             links.wait_to_leave(CLOSING_TIMEOUT, move || plane.has_waiting_messages()).await;
@@ -115,6 +118,18 @@ impl NestParts {
              cut_off the unfinished attempts at jobs)"
         );
         Ok(Departure { left_behind, cut_off })
+    }
+
+    /// Stores when this nest's attempts have begun. A store that fails doesn't delay the leave.
+    async fn hand_over_rates(&self) {
+        let Some(storage) = Storage::of(&self.plane) else { return };
+        for slots in storage.jobs.types() {
+            if let Some(journal) = &slots.journal
+                && storage.client.problem().is_none()
+            {
+                journal.hand_over(&self.plane, storage).await;
+            }
+        }
     }
 
     /// Resolves if the nest shuts down without leaving the flock first. Never resolves if the nest

@@ -5,6 +5,7 @@
 //! - `leaves`: what attempts learn of a leave, and what it says of them.
 //! - `limits`: limits, fairness and jobs that are put off. `assistant`: their species.
 //! - `progress`: reports, checkpoints, and calls that wait for an outcome.
+//! - `patience`: what counts against a job, and what doesn't. `rates`: rates through deploys.
 //! - `hanging`: a test's time passes while attempts hang.
 
 mod asks;
@@ -13,6 +14,8 @@ mod hanging;
 mod leaves;
 mod limits;
 mod moves;
+mod patience;
 mod progress;
+mod rates;
 mod results;
 mod slots;

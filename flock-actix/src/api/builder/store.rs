@@ -225,6 +225,11 @@ pub(super) fn start(
     for slots in storage.jobs.types() {
         let reporter = reporter::run(plane.clone(), storage.clone(), slots.clone());
         threads.at(None).spawn(core.clone().until_closed(reporter));
+        if let Some(journal) = slots.journal.clone() {
+            threads
+                .at(None)
+                .spawn(core.clone().until_closed(journal.keep_writing(storage.clone())));
+        }
     }
     if !storage.jobs.types().is_empty() {
         threads.at(None).spawn(core.clone().until_closed(pauses::keep_reading(storage.clone())));

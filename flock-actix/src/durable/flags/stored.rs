@@ -120,7 +120,7 @@ async fn page(storage: &Storage, after: &[u8]) -> Result<(Known, Option<Bytes>),
 
 fn note_of((flagged, species): (&Flagged, &Option<String>)) -> Note {
     let value = [&[FORMAT], species.as_deref().unwrap_or_default().as_bytes()].concat().into();
-    Note { key: key_of(flagged), value, is_kept: species.is_some() }
+    Note::new(key_of(flagged), value, species.is_some())
 }
 
 fn key_of(Flagged { flag, bird, subject }: &Flagged) -> Bytes {

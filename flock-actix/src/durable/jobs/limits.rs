@@ -1,4 +1,4 @@
-//! Limits for the whole flock. No counter is stored, so no slot can leak.
+//! Limits for the whole flock. No slot is stored, so none can leak.
 //!
 //! For each type with limits, one nest is the *granter*. The others report to it how many slots each key
 //! holds and wants, and get their slots in its answers. It grants nothing until all members have reported
@@ -8,10 +8,13 @@
 //! - `limit`: the limits of a policy, and the rule that keeps some slots for other keys.
 //! - `wire`: the messages. `service`: sends and answers them.
 //! - `reporter`: the task of one type on each nest.
+//! - `journal`: when attempts have begun, in the store. `past`: what a granter has read of that.
 //! - `granter`: the tables of the types that this nest grants. `table`: one of them. `tally`: one limit in it.
 
 pub(crate) mod granter;
+pub(crate) mod journal;
 pub(crate) mod limit;
+mod past;
 pub(crate) mod reporter;
 pub(crate) mod service;
 mod table;

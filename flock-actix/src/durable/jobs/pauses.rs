@@ -52,7 +52,6 @@ pub(crate) async fn write(
     is_paused: bool,
 ) -> Result<(), StoreError> {
     let key = [FIRST, job_type.as_bytes()].concat().into();
-    let note =
-        notes::Note { key, value: vec![FORMAT, is_paused.into()].into(), is_kept: is_paused };
+    let note = notes::Note::new(key, vec![FORMAT, is_paused.into()].into(), is_paused);
     storage.client.patiently(|| notes::commit(storage, vec![note.clone()])).await
 }

@@ -16,6 +16,7 @@ use tokio::sync::Notify;
 use tokio::time::sleep;
 
 use crate::durable::format::wake_at::Queue;
+use crate::durable::jobs::limits::journal::Journal;
 use crate::durable::jobs::limits::limit::Limits;
 use crate::durable::jobs::limits::wire::Share;
 use crate::durable::jobs::slots::rota::{Applicant, Key, Rota, Ticket};
@@ -46,6 +47,7 @@ pub(crate) struct Slots {
     pub(crate) name: &'static str,
     pub(crate) kind: JobKind,
     rota: Mutex<Rota>,
+    pub(crate) journal: Option<Arc<Journal>>,
     /// The keys that an attempt has put off, until the other nests are told.
     announcements: Mutex<Vec<(Key, i64)>>,
     /// Wakes the task that talks to the other nests.
@@ -82,6 +84,7 @@ impl Slots {
             name: type_name(kind.message),
             kind,
             rota: Rota::new(kind.at_once, kind.limits).into(),
+            journal: Journal::new(type_name(kind.message), kind.limits),
             announcements: Mutex::default(),
             news: Notify::new(),
             must_report: AtomicBool::new(false),
@@ -196,6 +199,7 @@ impl Slot {
 
     /// Call this just before the job's code runs.
     pub(super) fn begin(&self, now: i64) {
+        self.of.journal.iter().for_each(|it| it.note_start(&self.key, now));
         self.of.change(|rota| rota.begin(self.ticket, now));
     }
 

@@ -26,12 +26,18 @@ const LIFE: Duration = Duration::from_hours(24 * 365 * 100);
 const PAGE: Bounds = Bounds::new(1000, 1 << 20);
 const READ_WITHIN: Duration = Duration::from_secs(30);
 
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub(crate) struct Note {
     pub(crate) key: Bytes,
     pub(crate) value: Bytes,
-    /// Otherwise the note expires at once.
-    pub(crate) is_kept: bool,
+    pub(crate) life: Duration,
+}
+
+impl Note {
+    /// A note that stays until it is replaced. Unless it `is_kept`, it expires at once.
+    pub(crate) const fn new(key: Bytes, value: Bytes, is_kept: bool) -> Self {
+        Self { key, value, life: if is_kept { LIFE } else { Duration::ZERO } }
+    }
 }
 
 pub(crate) async fn commit(storage: &Storage, notes: Vec<Note>) -> Result<(), StoreError> {
@@ -39,11 +45,8 @@ pub(crate) async fn commit(storage: &Storage, notes: Vec<Note>) -> Result<(), St
     let marker = storage.reads.load(&name).await?.filter(|it| it.status == Status::Deleted);
     let row = Row::new(name, OWNER.into(), STAMP, Status::Deleted, None, Bytes::new());
     let mut write = Write::new(marker.map(|it| it.stamp), row);
-    for Note { key, value, is_kept } in notes {
-        write
-            .changes
-            .receipts
-            .insert(key, Receipt { value, life: if is_kept { LIFE } else { Duration::ZERO } });
+    for Note { key, value, life } in notes {
+        write.changes.receipts.insert(key, Receipt { value, life });
     }
     let writes = [write];
     let commit = storage.client.run(Operation::Commit, |store, flock| store.commit(flock, &writes));

@@ -6,7 +6,7 @@ use flock_actix::jobs::{Attempt, AttemptError, Done, Job, JobFailure, JobPolicy}
 use flock_actix::{BirdRef, Due, Hatch, MethodError, Stored, species};
 use serde::{Deserialize, Serialize};
 
-use crate::bench::{Bench, Diary, PATIENCE};
+use crate::bench::{Bench, Diary, HOUR, PATIENCE};
 
 pub(super) const MINUTE: Duration = Duration::from_secs(60);
 
@@ -34,6 +34,8 @@ pub(super) enum Policy {
     Paced,
     /// One attempt, which can be put off for an hour.
     Once,
+    /// Three an hour for each tenant.
+    Hourly,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -47,6 +49,7 @@ type Narrow = Request<1>;
 pub(super) type Limited = Request<2>;
 type Paced = Request<3>;
 type Once = Request<4>;
+type Hourly = Request<5>;
 
 /// Notes in the diary that an attempt has ended, also if its future is dropped.
 struct End<'a>(&'a Diary, &'a str);
@@ -68,6 +71,7 @@ impl<const POLICY: usize> Job for Request<POLICY> {
             patient.at_once_per_key(2).at_once_in_flock(5),
             patient.rate(10, MINUTE).rate_per_key(4, MINUTE),
             patient.attempts(1).put_off_for(Duration::from_secs(3600)),
+            patient.rate_per_key(3, HOUR),
         ][POLICY]
     };
 
@@ -104,7 +108,7 @@ pub(super) struct Assistant {
     diary: Diary,
 }
 
-#[species("assistant", id = u64, jobs(Plain, Narrow, Limited, Paced))]
+#[species("assistant", id = u64, jobs(Plain, Narrow, Limited, Paced, Hourly))]
 impl Assistant {
     pub(super) fn request(
         &mut self,
@@ -119,6 +123,7 @@ impl Assistant {
             Policy::Limited => state.run("request", Limited { tenant, act }),
             Policy::Paced => state.run("request", Paced { tenant, act }),
             Policy::Once => state.run("request", Once { tenant, act }),
+            Policy::Hourly => state.run("request", Hourly { tenant, act }),
         }?;
         Ok(())
     }

@@ -8,6 +8,8 @@ use flock_proto::NestId;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use crate::durable::jobs::limits::journal::Start;
+use crate::durable::jobs::limits::past::Epoch;
 use crate::durable::jobs::limits::table::Table;
 pub(super) use crate::durable::jobs::limits::table::{Members, Standing};
 use crate::durable::jobs::limits::wire::{Answer, Report};
@@ -43,6 +45,8 @@ struct Kept {
 pub(crate) struct Duties {
     /// The type and the nest of each nudge to send.
     pub(super) nudges: Vec<(String, NestId)>,
+    /// The types whose journals to read.
+    pub(super) readings: Vec<(String, Epoch)>,
     /// When to look again for a rate, in microseconds since 1970.
     pub(crate) next_time: Option<i64>,
     pub(super) has_tables: bool,
@@ -55,7 +59,7 @@ impl Granter {
             return Answer::NeedsAll;
         }
         let kept = tables.entry(report.job_type.clone()).or_insert_with(|| Kept {
-            table: Table::new(now),
+            table: Table::default(),
             reported_at: Instant::now(),
             tidied_at: Instant::now(),
             nudged: BTreeSet::new(),
@@ -78,6 +82,20 @@ impl Granter {
         self.news.notify_one();
     }
 
+    /// See [`Table::end_reading`].
+    pub(super) fn end_reading(
+        &self,
+        job_type: &str,
+        epoch: Epoch,
+        starts: Option<&[Start]>,
+        now: i64,
+    ) {
+        if let Some(kept) = lock(&self.tables).get_mut(job_type) {
+            kept.table.end_reading(epoch, starts, now);
+        }
+        self.news.notify_one();
+    }
+
     pub(super) fn take_duties(&self, members: &Members, now: i64) -> Duties {
         let mut tables = lock(&self.tables);
         tables.retain(|_, it| {
@@ -92,6 +110,7 @@ impl Granter {
                 kept.nudged.clear();
                 kept.table.forget_unused_keys(now);
             }
+            duties.readings.extend(kept.table.begin_reading().map(|it| (job_type.clone(), it)));
             kept.table.grant(now);
             let nests = kept.table.to_nudge().into_iter().filter(|it| kept.nudged.insert(*it));
             duties.nudges.extend(nests.map(|it| (job_type.clone(), it)));

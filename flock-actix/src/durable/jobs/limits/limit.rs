@@ -32,6 +32,11 @@ impl Limits {
         self.flock.rate.is_some() || self.key.rate.is_some()
     }
 
+    /// In microseconds. `None` without a rate.
+    pub(super) fn longest_period(&self) -> Option<i64> {
+        self.flock.rate.into_iter().chain(self.key.rate).map(|it| it.period.into()).max()
+    }
+
     /// What holds while two builds have different limits.
     pub(super) fn stricter(self, other: Self) -> Self {
         Self { flock: self.flock.stricter(other.flock), key: self.key.stricter(other.key) }

@@ -12,6 +12,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::delivery::DataPlane;
 use crate::durable::format::time::span;
+use crate::durable::jobs::limits::journal;
 use crate::durable::jobs::limits::service::{self, LOOK_EVERY};
 use crate::durable::jobs::limits::wire::{Answer, Report, Request};
 use crate::durable::jobs::slots::Slots;
@@ -25,6 +26,7 @@ const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(100);
 
 struct Reporter {
     plane: Arc<DataPlane>,
+    storage: Arc<Storage>,
     slots: Arc<Slots>,
     number: u64,
     /// The granter that has answered last, and the hash of the members in that report.
@@ -39,6 +41,7 @@ struct Reporter {
 pub(crate) async fn run(plane: Arc<DataPlane>, storage: Arc<Storage>, slots: Arc<Slots>) {
     let mut reporter = Reporter {
         plane: plane.clone(),
+        storage: storage.clone(),
         slots: slots.clone(),
         number: 0,
         last: None,
@@ -100,12 +103,17 @@ impl Reporter {
             at_once: slots.kind.at_once,
             has_all,
             has_switched,
+            has_journal: journal::is_kept(&self.storage),
             shares: slots
                 .take_shares(has_all)
                 .into_iter()
                 .map(|(key, it)| (key.to_string(), it))
                 .collect(),
         };
+        // The shares were taken first, so they count each attempt that begins after this.
+        if let Some(journal) = slots.journal.as_ref().filter(|_| !is_current) {
+            journal.hand_over(&self.plane, &self.storage).await;
+        }
         match service::ask(&self.plane, granter, Request::Report(report)).await {
             Ok(Answer::Granted(keys)) => {
                 slots.grant(&keys.into_iter().map(Into::into).collect::<Vec<_>>());

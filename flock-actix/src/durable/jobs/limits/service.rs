@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
-use flock_proto::{Member, NestId, View};
+use flock_proto::{Member, NestId, Shown, View};
 use tokio::time::timeout;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -15,6 +15,8 @@ use crate::delivery::service::JOBS;
 use crate::durable::format::record::WITH_LIMITS;
 use crate::durable::format::time::span;
 use crate::durable::jobs::limits::granter::{Members, Standing};
+use crate::durable::jobs::limits::journal;
+use crate::durable::jobs::limits::past::Epoch;
 use crate::durable::jobs::limits::wire::{Answer, Request};
 use crate::durable::jobs::pauses;
 use crate::durable::storage::Storage;
@@ -123,6 +125,9 @@ pub(crate) async fn grant(plane: Arc<DataPlane>, storage: Arc<Storage>) {
         for (job_type, nest) in duties.nudges {
             plane.spawn(nudge(plane.clone(), storage.clone(), job_type, nest));
         }
+        for (job_type, epoch) in duties.readings {
+            plane.spawn(read_journal(storage.clone(), job_type, epoch));
+        }
         let pause = duties
             .next_time
             .map_or(LOOK_EVERY, |it| span(it - now).clamp(Duration::from_millis(1), LOOK_EVERY));
@@ -131,6 +136,18 @@ pub(crate) async fn grant(plane: Arc<DataPlane>, storage: Arc<Storage>) {
             false => granter.news.notified().await,
         }
     }
+}
+
+async fn read_journal(storage: Arc<Storage>, job_type: String, epoch: Epoch) {
+    let starts = journal::read(&storage, &job_type).await.inspect_err(|why| {
+        tracing::warn!(
+            r#type = %Shown(&job_type),
+            "a rate is spread evenly for one period, because the times of its earlier attempts \
+             can't be read: {why}"
+        );
+    });
+    let now = storage.clocks.system_time();
+    storage.jobs.granter.end_reading(&job_type, epoch, starts.as_deref().ok(), now);
 }
 
 async fn nudge(plane: Arc<DataPlane>, storage: Arc<Storage>, job_type: String, nest: NestId) {

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use flock_proto::NestId;
 
+use crate::durable::jobs::limits::journal::Start;
 use crate::durable::jobs::limits::limit::{Limits, is_fair};
+use crate::durable::jobs::limits::past::{Epoch, Past};
 use crate::durable::jobs::limits::tally::{Room, Tally, Times};
 use crate::durable::jobs::limits::wire::{Answer, Report, Share};
 use crate::durable::jobs::slots::rota::Key;
@@ -30,6 +32,8 @@ pub(super) struct Table {
     timers: BTreeSet<(i64, Key)>,
     /// The same for the flock's rate.
     flock_timer: Option<i64>,
+    past: Past,
+    /// 0 if the journal had all earlier starts.
     knows_since: i64,
 }
 
@@ -41,6 +45,7 @@ struct Account {
     number: Option<u64>,
     limits: Limits,
     at_once: usize,
+    lacks_journal: bool,
     /// Includes the promised slots.
     taken: usize,
     entries: BTreeMap<Key, Entry>,
@@ -70,10 +75,6 @@ struct Entry {
 }
 
 impl Table {
-    pub(super) fn new(now: i64) -> Self {
-        Self { knows_since: now, ..Self::default() }
-    }
-
     /// Forgets the slots of nests that are gone, and waits for new reports of all others. Returns whether
     /// the members have changed.
     pub(super) fn set_members(&mut self, members: &Members, now: i64) -> bool {
@@ -95,6 +96,7 @@ impl Table {
         }
         self.nest_turns = members.ids.iter().copied().collect();
         self.members = members.clone();
+        self.past.begin_epoch(Epoch { members: members.hash, since: now });
         true
     }
 
@@ -109,13 +111,14 @@ impl Table {
         account.number = Some(report.number);
         account.limits = report.limits;
         account.at_once = report.at_once;
+        account.lacks_journal = !report.has_journal;
         let limits =
             self.accounts.values().map(|it| it.limits).fold(Limits::NONE, Limits::stricter);
         if std::mem::replace(&mut self.limits, limits) != limits {
             self.keys.keys().cloned().collect::<Vec<_>>().iter().for_each(|it| self.give_turns(it));
         }
         if report.has_switched {
-            self.knows_since = now;
+            self.past.doubt();
         }
         if report.has_all {
             self.clear(nest, &report.shares.iter().map(|(key, _)| &**key).collect(), now);
@@ -132,6 +135,35 @@ impl Table {
         self.accounts.get_mut(&nest).into_iter().for_each(|it| it.standing = standing);
     }
 
+    /// Returns the epoch for which the journal must be read now, if it must. Each nest has written its
+    /// starts before its report.
+    pub(super) fn begin_reading(&mut self) -> Option<Epoch> {
+        (self.lacks_past() && !self.lacks_reports()).then(|| self.past.begin_reading())?
+    }
+
+    /// Takes the starts in the journal, or `None` if it couldn't be read.
+    pub(super) fn end_reading(&mut self, epoch: Epoch, starts: Option<&[Start]>, now: i64) {
+        if !self.past.end_reading(epoch) {
+            return;
+        }
+        let is_whole = starts.is_some() && !self.accounts.values().any(|it| it.lacks_journal);
+        self.knows_since = if is_whole { 0 } else { now };
+        let Some(starts) = starts.filter(|it| !it.is_empty()) else { return };
+        self.flock.recall(starts.iter().map(|it| it.at.min(now)), epoch.since);
+        self.past.keep_for_keys(starts, self.limits.key.rate, now);
+        for (key, tally) in &mut self.keys {
+            tally.recall(self.past.take_starts_of(key), epoch.since);
+        }
+    }
+
+    const fn lacks_past(&self) -> bool {
+        self.limits.has_rate() && !self.past.is_known()
+    }
+
+    fn lacks_reports(&self) -> bool {
+        self.with(Standing::Awaited).next().is_some()
+    }
+
     /// Promises all slots that are free.
     pub(super) fn grant(&mut self, now: i64) {
         self.knows_since = self.knows_since.min(now);
@@ -139,7 +171,7 @@ impl Table {
             self.timers.pop_first().into_iter().for_each(|(_, key)| self.give_turns(&key));
         }
         self.flock_timer = None;
-        if self.with(Standing::Awaited).next().is_some() && !planted(Bug::HastyGranter) {
+        if (self.lacks_reports() || self.lacks_past()) && !planted(Bug::HastyGranter) {
             return;
         }
         let times = Times { now, knows_since: self.knows_since };
@@ -169,7 +201,7 @@ impl Table {
             .accounts
             .values()
             .any(|it| it.standing == Standing::Reported && !it.turns.is_empty());
-        (is_wanted && self.with(Standing::Awaited).next().is_some())
+        (is_wanted && (self.lacks_reports() || self.lacks_past()))
             || self.accounts.values().any(|it| !it.promised.is_empty())
     }
 
@@ -185,6 +217,7 @@ impl Table {
     }
 
     pub(super) fn forget_unused_keys(&mut self, now: i64) {
+        self.past.forget_old_starts(now);
         let is_wanted = |key: &Key| self.accounts.values().any(|it| it.entries.contains_key(key));
         self.keys.retain(|key, tally| !tally.is_unused(self.limits.key, now) || is_wanted(key));
     }
@@ -268,7 +301,8 @@ impl Table {
             account.entries.remove(key);
         }
         account.taken = account.taken + is_held - was_held;
-        let own = self.keys.entry(key.clone()).or_default();
+        let recalled = || Tally::with_starts(self.past.take_starts_of(key));
+        let own = self.keys.entry(key.clone()).or_insert_with(recalled);
         for (tally, limit) in [(own, self.limits.key), (&mut self.flock, self.limits.flock)] {
             tally.held = tally.held + is_held - was_held;
             tally.starting = tally.starting + is_starting - was_starting;

@@ -30,6 +30,17 @@ pub(super) struct Times {
 }
 
 impl Tally {
+    pub(super) fn with_starts(starts: Vec<i64>) -> Self {
+        Self { starts: starts.into(), ..Self::default() }
+    }
+
+    /// Puts the journal's starts in place of those that were noted before this time.
+    pub(super) fn recall(&mut self, starts: impl IntoIterator<Item = i64>, before: i64) {
+        self.starts.retain(|it| *it >= before);
+        self.starts.extend(starts);
+        self.starts.make_contiguous().sort_unstable();
+    }
+
     pub(super) fn note_starts(&mut self, count: usize, limit: Limit, now: i64) {
         let count = limit.rate.map_or(0, |it| count.min(it.count as usize));
         self.starts.extend(std::iter::repeat_n(now, count));
@@ -45,7 +56,7 @@ impl Tally {
         let used = self.starts.len() + self.starting;
         let time = match used.checked_sub(count as usize) {
             Some(excess) => self.starts.get(excess).map(|it| it + i64::from(period)),
-            // In its first period, a granter spreads the attempts evenly.
+            // A granter that may lack starts spreads the attempts of its first period evenly.
             None => Some(knows_since + used as i64 * i64::from(period) / i64::from(count)),
         };
         time.map_or(Room::Taken, |it| if it > now { Room::At(it) } else { Room::Free })
@@ -70,7 +81,7 @@ mod tests {
     use crate::durable::jobs::limits::tally::*;
 
     #[test]
-    fn a_rate_allows_a_burst_except_in_the_first_period_of_its_granter() {
+    fn a_rate_allows_a_burst_unless_earlier_starts_are_unknown() {
         let limit = Limit { at_once: None, rate: Some(Rate { count: 3, period: 60 }) };
         let starts = |knows_since| {
             let mut tally = Tally::default();

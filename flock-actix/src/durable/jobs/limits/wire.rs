@@ -55,6 +55,9 @@ pub(crate) struct Report {
     pub(crate) has_all: bool,
     /// Whether the nest's last report went to another granter.
     pub(crate) has_switched: bool,
+    /// Whether the nest writes its starts to the store. Version 0.1.4 doesn't.
+    #[serde(default)]
+    pub(crate) has_journal: bool,
     pub(crate) shares: Vec<(String, Share)>,
 }
 
