@@ -121,11 +121,11 @@ impl TenantScenario<'_> {
         let is_spare = world.up().len() > 2;
         match world.rng.below(100) {
             0..=1 if is_spare => {
-                self.model.on_change(|did| did.kills += 1);
+                self.model.on_kill();
                 world.crash(host);
             }
             2..=3 if is_spare => {
-                self.model.on_change(|did| did.leaves += 1);
+                self.model.state().did.leaves += 1;
                 world.leave(host);
             }
             4 => {
@@ -133,7 +133,7 @@ impl TenantScenario<'_> {
                 self.model.on_freeze(post.name(), millis);
                 post.freeze(millis);
             }
-            5..=10 if world.come_back() => self.model.on_change(|_| ()),
+            5..=10 if world.come_back() => {}
             11..=20 => {
                 let chat = world.rng.below(CHATS);
                 post.with_handle(async move |nest| {

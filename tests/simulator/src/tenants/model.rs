@@ -2,7 +2,7 @@
 //! that the manual states:
 //!
 //! - A nest that was frozen may have been declared dead, so its attempts don't count.
-//! - Around a change of the members, a new granter may allow a rate once more.
+//! - A nest that dies takes its last starts with it, so a new granter may allow a rate once more.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -49,10 +49,10 @@ impl Model {
         self.0.lock().expect("no panic happens under this lock")
     }
 
-    pub(super) fn on_change(&self, count: impl FnOnce(&mut TenantTally)) {
+    pub(super) fn on_kill(&self) {
         let mut state = self.state();
         state.unsettled_until = state.unsettled_until.max(ledger::now() + AFTERMATH);
-        count(&mut state.did);
+        state.did.kills += 1;
     }
 
     pub(super) fn on_freeze(&self, host: &str, millis: u64) {
