@@ -170,7 +170,8 @@ fn read_job<B: Bird>(decoder: &Decoder, job: &StoredJob) -> Result<Loss, String>
         Stage::Ended { result, .. } => result.clone(),
         _ => Err(none),
     };
-    let (handler, body) = jobs::runner::message_of(message_handler::of::<B>(), job, result)?;
+    let (handler, body) =
+        jobs::runner::results::message_of(message_handler::of::<B>(), job, result)?;
     (handler.read)(decoder, &body)
 }
 

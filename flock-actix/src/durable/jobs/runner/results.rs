@@ -1,0 +1,148 @@
+//! Passes the result of a job to its bird's method, and stores one that the method doesn't take.
+
+use std::sync::atomic::Ordering;
+
+use flock_proto::Event;
+
+use crate::bird::any_actor::{AnyActor, Fired};
+use crate::bird::handlers::{Accepted, Handlers};
+use crate::codec::{self, Format};
+use crate::durable::calls::methods::end_notice;
+use crate::durable::deaths::marked::Marked;
+use crate::durable::jobs::done::EncodedDone;
+use crate::durable::jobs::runner::{JobRunner, handler, no_method};
+use crate::durable::jobs::steps::{self, Moment};
+use crate::durable::jobs::stored::{FailureKind, JobResult, Stage, StoredJob};
+use crate::durable::retry::unreadable;
+use crate::durable::turns::machine::End;
+use crate::in_flight::InFlight;
+use crate::spans;
+
+impl JobRunner {
+    /// Passes a result to the bird's method, in a turn that also removes the job. If that turn is
+    /// undone, stores the result instead.
+    pub(super) fn offer(
+        &mut self,
+        actor: &mut dyn AnyActor,
+        in_flight: &InFlight,
+        job: StoredJob,
+        result: JobResult,
+    ) {
+        let marked = self.marked.extract_if(.., |it| it.original.key == job.key).next();
+        if marked.is_none() && self.mark(&job, &result) {
+            return;
+        }
+        let is_reported = matches!(job.stage, Stage::Ended { .. });
+        let stage = marked.as_ref().map_or(&job.stage, |it| &it.original.stage).clone();
+        let job = StoredJob { stage, ..job };
+        let error = if self.attempts.begin_offer(&job.key) {
+            // A panic here must not ground the bird, because Flock itself repeats the message.
+            let _excuse = in_flight.excuses.begin();
+            self.turns.change(|parts, _| parts.jobs.end(&job.key));
+            let place = (&self.entry.home.name, &self.entry.name);
+            let span =
+                spans::result(job.trace.as_ref(), place, self.handlers.shown_as, &job.message);
+            let error = span.in_scope(|| self.call_method(actor, &job, &result));
+            if error.is_some() && self.turns.is_halted() {
+                return;
+            }
+            error
+        } else {
+            Some("the bird has crashed in it".into())
+        };
+        self.attempts.end_offer();
+        if !is_reported {
+            self.report_result(&job, &result);
+        }
+        match error {
+            None => self.attempts.on_recorded(&job.key, self.turns.version()),
+            Some(why) => {
+                let now = self.storage().clocks.system_time();
+                self.update(steps::not_taken(&job, result, &why, now));
+            }
+        }
+    }
+
+    /// Stores the result with a mark, if its method may have killed a nest. Returns whether it has.
+    fn mark(&mut self, job: &StoredJob, result: &JobResult) -> bool {
+        let storage = self.turns.gate().storage();
+        let moment = Moment { now: storage.clocks.system_time(), policy: None, storage };
+        let Some(mark) = moment.marked(job, result) else { return false };
+        if job.is_marked() {
+            self.report_error(job);
+        } else if !matches!(job.stage, Stage::Ended { .. }) {
+            self.report_result(job, result);
+        }
+        self.marked.push(self.turns.change(|parts, turn| {
+            parts.jobs.replace(mark);
+            Marked::new(job.clone(), turn)
+        }));
+        self.turns.end(End::Keep);
+        self.attempts.on_recorded(&job.key, self.turns.version());
+        true
+    }
+
+    /// Takes the marks off the results that this instance hasn't offered yet, in the open turn.
+    pub(crate) fn withdraw_marks(&mut self) {
+        let now = self.storage().clocks.earliest_time();
+        for Marked { original, .. } in std::mem::take(&mut self.marked) {
+            self.turns.change(|parts, _| {
+                let marked = parts.jobs.all().list.iter().find(|it| it.key == original.key);
+                if let Some(job) = marked.and_then(|it| steps::unmarked(it, original, now)) {
+                    parts.jobs.replace(job);
+                }
+            });
+        }
+    }
+
+    /// Ends the open turn. Returns why it was undone, if it was.
+    fn call_method(
+        &self,
+        actor: &mut dyn AnyActor,
+        job: &StoredJob,
+        result: &JobResult,
+    ) -> Option<String> {
+        let fired = message_of(self.handlers, job, result.clone()).and_then(|(handler, body)| {
+            self.handlers.count(&self.entry.home, || handler.id);
+            actor
+                .fire(handler.id, &self.entry.home, &body)
+                .map_err(|error| unreadable("the job or its output", &job.message, error.text()))
+        });
+        let error = match fired {
+            Ok(Fired::Method(error)) => error,
+            Ok(Fired::Handler(_)) => Some(no_method(job)),
+            Err(why) => Some(why),
+        };
+        end_notice(&self.turns, error, actor.is_stopping())
+    }
+
+    fn report_result(&self, job: &StoredJob, result: &JobResult) {
+        let Some(failure) = result.as_ref().err().filter(|it| it.kind != FailureKind::Cancelled)
+        else {
+            return;
+        };
+        if let Some(slots) = self.slots_of(job) {
+            slots.counts.given_up.fetch_add(1, Ordering::Relaxed);
+        }
+        let bird = self.entry.name.clone();
+        let why = failure.to_string();
+        self.storage().report(Event::JobGaveUp { bird, job: job.name.clone(), why });
+    }
+}
+
+/// The handler of a job's result, and the encoded message for it.
+pub(crate) fn message_of(
+    handlers: &Handlers,
+    job: &StoredJob,
+    result: JobResult,
+) -> Result<(&'static Accepted, bytes::Bytes), String> {
+    let handler = handler(handlers, job).ok_or_else(|| no_method(job))?;
+    let done = EncodedDone {
+        name: job.name.as_str().into(),
+        key: job.key.clone(),
+        attempts: job.number(),
+        job: job.input.clone(),
+        result,
+    };
+    Ok((handler, codec::encode_args(handlers.species, Format::Extended, &done)?))
+}
