@@ -14,6 +14,7 @@
 //!   cover version 0.1.0.
 //! - `v0_1_2`: what version 0.1.2 has added, including the trait `Store` and the `FLOCK_*` variables.
 //! - `v0_1_3`: what version 0.1.3 has added, including the macros, `ViewStore` and the views in SQL.
+//! - `v0_1_4`: what version 0.1.4 has added, including limits, logs, the inbox and `InboxStore`.
 //!
 //! An assignment to a function pointer (`let _: fn(&Flock) -> &str = Flock::name;`) checks the
 //! exact signature. A `match` names all fields of a variant, because an additional field would
@@ -36,6 +37,25 @@ macro_rules! implement {
     };
 }
 
+/// Checks the types of these fields of variants that may get more.
+macro_rules! fields {
+    ($value:ident: $($variant:path { $($field:ident: $type:ty),+ })+) => {
+        match $value {
+            $($variant { $($field,)+ .. } => { $(let _: $type = $field;)+ })+
+            _ => {}
+        }
+    };
+}
+
+/// Implements each named method by calling the same method of the wrapped store.
+macro_rules! pass_on {
+    ($($method:ident($($argument:ident: $type:ty),*) -> $output:ty;)+) => {$(
+        fn $method<'a>(&'a self, $($argument: $type),*) -> StoreFuture<'a, $output> {
+            self.base.$method($($argument),*)
+        }
+    )+};
+}
+
 mod birds;
 mod calls;
 #[cfg(feature = "tls")]
@@ -53,6 +73,7 @@ mod traits;
 mod v0_1_1;
 mod v0_1_2;
 mod v0_1_3;
+mod v0_1_4;
 mod works;
 
 /// Checks the type of an expression, and returns its value.

@@ -12,7 +12,7 @@ mod book;
 #[path = "../../../../examples/chat/src/room.rs"]
 pub(crate) mod chat;
 #[path = "../../../../examples/bank/src/ledger.rs"]
-mod ledger;
+pub(crate) mod ledger;
 #[path = "../../../../examples/chat/src/model.rs"]
 mod model;
 #[allow(unreachable_pub, reason = "the starter doesn't use the workspace's lints")]

@@ -5,16 +5,6 @@ use flock_actix::{
     StartError,
 };
 
-/// Checks the types of these fields of variants that may get more.
-macro_rules! fields {
-    ($value:ident: $($variant:path { $($field:ident: $type:ty),+ })+) => {
-        match $value {
-            $($variant { $($field,)+ .. } => { $(let _: $type = $field;)+ })+
-            _ => {}
-        }
-    };
-}
-
 /// Constructs each new variant, which checks the names and types of all its fields.
 fn variants(text: fn() -> String, bird: fn() -> BirdName, nest: fn() -> NestName) {
     let _ = (CallError::Erased, FollowError::Refused, OutboxError::OldNest(nest()));

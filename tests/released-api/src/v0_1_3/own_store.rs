@@ -60,15 +60,6 @@ fn write(tables: &mut Tables, views: &mut Views, write: &Write) -> bool {
     true
 }
 
-/// Implements each named method by calling the same method of the wrapped store.
-macro_rules! pass_on {
-    ($($method:ident($($argument:ident: $type:ty),*) -> $output:ty;)+) => {$(
-        fn $method<'a>(&'a self, $($argument: $type),*) -> StoreFuture<'a, $output> {
-            self.base.$method($($argument),*)
-        }
-    )+};
-}
-
 impl Store for FullStore {
     pass_on! {
         open() -> ();

@@ -46,7 +46,7 @@ async fn a_script_for_the_release_gets_its_json_and_exit_codes() {
 }
 
 /// The purses 0 to 2 are upgraded, and purse 1 changes afterwards. Purse 3 is stopped.
-async fn deploy_and_upgrade(store: &str) {
+pub(super) async fn deploy_and_upgrade(store: &str) {
     let first = builder(store, "first").view::<Coin>().local().await.unwrap();
     for (id, coin) in (0..4).flat_map(|id| [(id, "a"), (id, "b")]) {
         purse(&first, id).put(coin.into(), 1).deadline(PATIENCE).await.unwrap();
