@@ -26,19 +26,19 @@ const STUBBORN: JobPolicy = JobPolicy::new()
 impl Job for Errand {
     type Output = String;
 
-    #[cfg(not(feature = "unreleased"))]
+    #[cfg(not(feature = "since-0-1-4"))]
     const POLICY: JobPolicy = STUBBORN;
 
-    #[cfg(feature = "unreleased")]
+    #[cfg(feature = "since-0-1-4")]
     const POLICY: JobPolicy = STUBBORN.at_once_per_key(3);
 
-    #[cfg(feature = "unreleased")]
+    #[cfg(feature = "since-0-1-4")]
     fn limit_key(&self) -> Option<String> {
         Some("errands".into())
     }
 
     async fn run(self, attempt: Attempt) -> Result<String, AttemptError> {
-        #[cfg(feature = "unreleased")]
+        #[cfg(feature = "since-0-1-4")]
         attempt.checkpoint(&attempt.number()).await?;
         let here = attempt.flock().name();
         match self.elsewhere {

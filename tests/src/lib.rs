@@ -6,6 +6,7 @@
 //! - `room_bird`: a bird that starts on demand, ends when it is idle, and has reminders.
 //! - `journal_bird`: a durable bird with a map, an outbox, a reminder and a feed.
 //!   `journal_jobs`, `journal_views`: its jobs and its views.
+//! - `meter_bird`: a durable bird with logs, a method for the inbox, and jobs with limits.
 //! - `protocol`: the messages between a test and its nests, which are child processes.
 //! - `nest_program`: what runs in such a process.
 //! - `nest`: one nest, seen from the test. `nests`: several nests, with checks of flock-wide
@@ -38,6 +39,8 @@ mod journal_jobs;
 mod journal_views;
 mod key;
 mod latency_proxy;
+#[cfg(feature = "since-0-1-4")]
+mod meter_bird;
 mod nest;
 pub mod nest_program;
 mod nests;

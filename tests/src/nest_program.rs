@@ -163,6 +163,10 @@ async fn serve(
     if orders.has_views {
         builder = crate::journal_views::host(builder);
     }
+    #[cfg(feature = "since-0-1-4")]
+    if orders.has_meters {
+        builder = builder.species::<crate::meter_bird::MeterBird>();
+    }
     #[cfg(feature = "http")]
     if orders.serves_http {
         builder = builder.http("127.0.0.1:0");
@@ -338,6 +342,10 @@ async fn answer(flock: &Flock, state: &Arc<State>, command: Command) -> Value {
         Command::JournalViews => json!(crate::journal_views::query(flock).await),
         #[cfg(not(feature = "since-0-1-3"))]
         Command::JournalViews => Value::Null,
+        #[cfg(feature = "since-0-1-4")]
+        Command::Meter(id, command) => crate::meter_bird::answer(flock, id, command).await,
+        #[cfg(not(feature = "since-0-1-4"))]
+        Command::Meter(..) => Value::Null,
         #[cfg(feature = "http")]
         Command::HttpAddress => json!(flock.http_address()),
         #[cfg(not(feature = "http"))]

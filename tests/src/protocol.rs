@@ -2,7 +2,8 @@
 //! each child process.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::ops::Range;
+use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -37,6 +38,8 @@ pub struct Orders {
     pub store: Option<String>,
     /// Whether the nest keeps the views of `JournalBird`s up. Needs version 0.1.3 or later.
     pub has_views: bool,
+    /// Whether the nest runs `MeterBird`s. Needs a store, and version 0.1.4 or later.
+    pub has_meters: bool,
     /// Whether the nest serves HTTP on a free port of the loopback. Needs the feature `http`.
     pub serves_http: bool,
 }
@@ -71,6 +74,7 @@ impl Orders {
             rooms: None,
             store: None,
             has_views: false,
+            has_meters: false,
             serves_http: false,
         }
     }
@@ -218,6 +222,8 @@ pub enum Command {
     /// Query the views of all `JournalBird`s: their numbers of lines, and their lines. Needs version
     /// 0.1.3 or later. Answer: `Result<[Viewed; 2], String>`.
     JournalViews,
+    /// A command for the `MeterBird` with this id. Needs version 0.1.4 or later.
+    Meter(u32, MeterCommand),
     /// Where the nest serves HTTP. Needs the feature `http`. Answer: `String`.
     HttpAddress,
 }
@@ -316,6 +322,32 @@ pub enum JournalCommand {
     Follow(String),
     /// What this nest has got from the bird's feed. Result: `Followed`.
     Followed,
+}
+
+/// A command for a `MeterBird`. The answer is a `Result<_, String>`, of `()` unless stated.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum MeterCommand {
+    /// Append this reading to the log, as the method `note` does for the inbox. A negative one is undone.
+    Note(i64),
+    /// Remove the readings before this position.
+    Trim(u64),
+    /// Start a job of which two run at once in the flock, and one of which ten begin in a second.
+    Work,
+    /// Wait until the bird has no job, and read its logs. Result: `Metered`.
+    Read,
+}
+
+/// What a `MeterBird` has in its logs.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Metered {
+    /// The nest that runs the bird.
+    pub nest: String,
+    /// The readings, the oldest first.
+    pub readings: Vec<i64>,
+    /// When each of the jobs with two slots has run.
+    pub narrow: Vec<Range<SystemTime>>,
+    /// When each of the jobs with a rate has begun.
+    pub paced: Vec<SystemTime>,
 }
 
 /// A job that only one nest can finish.

@@ -27,10 +27,12 @@ pub enum Release {
     V0_1_2,
     /// Version 0.1.3.
     V0_1_3,
+    /// Version 0.1.4.
+    V0_1_4,
 }
 
 impl Release {
-    const ALL: [Self; 4] = [Self::V0_1_0, Self::V0_1_1, Self::V0_1_2, Self::V0_1_3];
+    const ALL: [Self; 5] = [Self::V0_1_0, Self::V0_1_1, Self::V0_1_2, Self::V0_1_3, Self::V0_1_4];
     const NEWEST: Self = Self::ALL[Self::ALL.len() - 1];
 
     /// The version in the environment variable `FLOCK_RELEASE`, or else the newest.
@@ -66,7 +68,7 @@ impl Release {
     /// The program `tenant-nest` of the benches, built with this version and optimised.
     ///
     /// # Errors
-    /// If the program can't be built, as with a version before 0.1.3.
+    /// If the program can't be built, as with any version but 0.1.3.
     pub fn tenant_nest(self) -> anyhow::Result<PathBuf> {
         let own =
             ["--release", "--features", "bench", "--bin", "tenant-nest-0-1-3"].map(String::from);
@@ -80,6 +82,7 @@ impl Release {
             Self::V0_1_1 => "0.1.1",
             Self::V0_1_2 => "0.1.2",
             Self::V0_1_3 => "0.1.3",
+            Self::V0_1_4 => "0.1.4",
         }
     }
 
@@ -90,6 +93,7 @@ impl Release {
             Self::V0_1_1 => "de0757b9",
             Self::V0_1_2 => "fded7f6c",
             Self::V0_1_3 => "349623b9",
+            Self::V0_1_4 => "3138b4ef",
         }
     }
 

@@ -184,7 +184,7 @@ fn assert_both_run_some(homes: impl Iterator<Item = impl Ord + Debug>) {
 
 /// Polls a route of a nest's JSON API until its response is `wanted`.
 #[track_caller]
-fn await_json(address: &str, route: &str, wanted: impl Fn(&Value) -> bool) {
+pub(crate) fn await_json(address: &str, route: &str, wanted: impl Fn(&Value) -> bool) {
     let client = ureq::Agent::config_builder().proxy(None).build().new_agent();
     eventually(SOON, || {
         let response = client.get(format!("http://{address}/api/{route}")).call();

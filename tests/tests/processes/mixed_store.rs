@@ -3,9 +3,10 @@
 //!
 //! - `pair`: the two nests.
 //! - `since_0_1_3`: methods, named maps, `deliver`, jobs, cron and views, on both nests.
+//! - `since_0_1_4`: limits, logs and the inbox, on both nests.
 //! - `format_3`: what version 0.1.2 can't read, and methods that fail.
 //! - `jobs`: jobs, which it can't read either.
-//! - `ledgers`: logs and the inbox, which only the current nest has.
+//! - `ledgers`: logs and the inbox beside version 0.1.3, which lacks them.
 //! - `lost_store`: the current nest's packets to PostgreSQL vanish.
 //! - `views`: views, which only the current nest has.
 
@@ -15,6 +16,7 @@ mod ledgers;
 mod lost_store;
 mod pair;
 mod since_0_1_3;
+mod since_0_1_4;
 mod views;
 
 use flock_actix::{CallError, FollowError};

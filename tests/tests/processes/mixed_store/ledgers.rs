@@ -7,25 +7,17 @@ use flock_workloads::ledgers::{self, Books, Statement};
 use tokio::runtime::Runtime;
 
 use crate::NEST;
-use crate::mixed_store::pair::{Pair, SOON, on_each_store_with};
+use crate::mixed_store::pair::{Pair, SOON, execute, on_each_store_with};
 
 const FLOCK: &str = "flock-tests";
 
 fn commit(store: &str, books: &Books, statement: Statement) {
-    let sql = statement.to_sql(FLOCK);
-    match store.strip_prefix("sqlite:") {
-        Some(path) => rusqlite::Connection::open(path).unwrap().execute_batch(&sql).unwrap(),
-        None => Runtime::new().unwrap().block_on(async {
-            let (client, link) =
-                tokio_postgres::connect(store, tokio_postgres::NoTls).await.unwrap();
-            tokio::spawn(link);
-            client.batch_execute(&sql).await.unwrap();
-        }),
-    }
+    execute(store, &statement.to_sql(FLOCK));
     books.on_commit(statement);
 }
 
 #[test]
+#[ignore = "builds version 0.1.3; .ci/long runs it"]
 fn logs_and_waiting_rows_outlast_a_rollback_and_go_on_beside_the_old_nest() {
     on_each_store_with(Release::V0_1_3, |pair| {
         let mut pair = Pair { nests: Nests::of(NEST, 0), has_views: true, ..pair };

@@ -10,6 +10,7 @@ use flock_tests::protocol::{Command, Journal, JournalCommand, Orders, Viewed};
 use flock_tests::{Build, Nests, Release, eventually};
 use harness::{Postgres, TempDir};
 use serde::de::DeserializeOwned;
+use tokio::runtime::Runtime;
 
 use crate::NEST;
 
@@ -58,6 +59,19 @@ fn in_orders(release: Release, orders: &[[&str; 2]], test: impl Fn(Pair, &str, &
                 other,
             );
         }
+    }
+}
+
+/// Runs SQL in the store of this URL.
+pub(super) fn execute(store: &str, sql: &str) {
+    match store.strip_prefix("sqlite:") {
+        Some(path) => rusqlite::Connection::open(path).unwrap().execute_batch(sql).unwrap(),
+        None => Runtime::new().unwrap().block_on(async {
+            let (client, link) =
+                tokio_postgres::connect(store, tokio_postgres::NoTls).await.unwrap();
+            tokio::spawn(link);
+            client.batch_execute(sql).await.unwrap();
+        }),
     }
 }
 

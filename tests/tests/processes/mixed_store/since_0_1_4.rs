@@ -1,0 +1,171 @@
+//! Limits, logs and the inbox, which both nests use. Needs version 0.1.4 or later.
+
+use std::time::{Duration, SystemTime};
+
+use flock_tests::protocol::MeterCommand::{self, Note, Read, Trim, Work};
+use flock_tests::protocol::{Command, Health, Metered, Orders};
+use flock_tests::{Build, Nests, eventually};
+use harness::TempDir;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::NEST;
+use crate::mixed_flock::await_json;
+use crate::mixed_store::pair::{SOON, both_ways_on_each_store, execute};
+
+/// Two nests with three meters each.
+struct Meters {
+    nests: Nests,
+    store: String,
+    /// The name of the nest that runs the release.
+    released: &'static str,
+    ids: Vec<u32>,
+}
+
+/// The nests' names decide which one grants the slots of a type. So between them, this test and the next
+/// have each build as the granter, and as its successor.
+#[test]
+fn limits_hold_across_both_builds_and_a_deploy_with_the_release_in_the_east() {
+    check_limits("east", ["east", "west"]);
+    check_limits("east", ["west", "east"]);
+}
+
+#[test]
+fn limits_hold_across_both_builds_and_a_deploy_with_the_release_in_the_west() {
+    check_limits("west", ["east", "west"]);
+    check_limits("west", ["west", "east"]);
+}
+
+fn check_limits(released: &'static str, [leaver, heir]: [&str; 2]) {
+    let folder = TempDir::new().unwrap();
+    let store = format!("sqlite:{}", folder.path().join("meters").display());
+    let mut meters = Meters::start(store, released, [leaver, heir]);
+    let begun = SystemTime::now();
+    (0..10).for_each(|_| meters.tell_all(heir, &Work));
+    let last = meters.read(heir).into_iter().flat_map(|it| it.paced).max().unwrap();
+    // Sixty jobs need six periods. Nests that each counted alone would need three.
+    let took = last.duration_since(begun).unwrap();
+    assert!(took > Duration::from_millis(4500), "{took:?}");
+
+    (0..5).for_each(|_| meters.tell_all(leaver, &Work));
+    meters.nests.leave(leaver);
+    meters.join(leaver);
+    meters.tell_all(leaver, &Work);
+    let all = meters.read(heir);
+    assert!(all.iter().all(|it| [it.narrow.len(), it.paced.len()] == [16; 2]), "{all:?}");
+    let runs = || all.iter().flat_map(|it| &it.narrow);
+    let at_once = runs().map(|run| runs().filter(|it| it.contains(&run.start)).count());
+    assert!(at_once.max() <= Some(2), "{all:?}");
+    for nest in meters.nests.all() {
+        let Health { panics, noticed, .. } = nest.ask(Command::Health);
+        assert_eq!((panics, noticed), (0, 0), "{}", nest.name());
+        meters.await_json(nest.name(), "jobs", |it| {
+            it["types"][0].is_object() && it["silent"][0].is_null()
+        });
+    }
+}
+
+#[test]
+fn calls_and_rows_of_the_inbox_reach_the_logs_of_both_builds_once_and_in_order_across_a_kill() {
+    both_ways_on_each_store(|pair, victim, heir| {
+        let mut meters = Meters::start(pair.store, "released", [victim, heir]);
+        meters.tell_all(victim, &Note(0));
+        meters.tell_all(heir, &Note(1));
+        meters.insert(2..10);
+        meters.await_readings(victim, 0..10);
+        meters.tell_all(heir, &Trim(3));
+
+        meters.insert(10..30);
+        meters.nests.kill(victim);
+        meters.insert(30..35);
+        meters.await_readings(heir, 3..35);
+
+        // The other build reads the inbox by now. A row that fails holds up the rows behind it.
+        meters.join(victim);
+        meters.insert([35, -1, 36]);
+        for nest in [victim, heir] {
+            meters.await_json(nest, "failing", |it| {
+                it.to_string().matches("it is negative").count() == meters.ids.len()
+            });
+            meters.await_readings(nest, 3..36);
+            meters.await_json(nest, "cluster", |it| {
+                it["problems"].to_string().contains("Last error: ")
+            });
+        }
+    });
+}
+
+impl Meters {
+    fn start(store: String, released: &'static str, names: [&str; 2]) -> Self {
+        let mut meters = Self { nests: Nests::keyed(NEST, 0), store, released, ids: Vec::new() };
+        names.iter().for_each(|nest| meters.join(nest));
+        let mut id = 0;
+        for nest in names.repeat(3) {
+            eventually(SOON, || {
+                id += 1;
+                let home = meters.ask::<Metered>(nest, id, Read)?.nest;
+                if home == nest { Ok(()) } else { Err(format!("no meter runs on {nest}")) }
+            });
+            meters.ids.push(id);
+        }
+        meters
+    }
+
+    fn join(&mut self, nest: &str) {
+        let build = if nest == self.released { Build::Released } else { Build::Current };
+        let store = Some(self.store.clone());
+        self.nests.join_of(build, nest, |it| Orders {
+            store,
+            has_meters: true,
+            serves_http: true,
+            ..it
+        });
+        self.nests.agree();
+    }
+
+    fn ask<T: DeserializeOwned>(
+        &self,
+        nest: &str,
+        id: u32,
+        command: MeterCommand,
+    ) -> Result<T, String> {
+        self.nests.nest(nest).ask(Command::Meter(id, command))
+    }
+
+    #[track_caller]
+    fn tell_all(&self, nest: &str, command: &MeterCommand) {
+        for id in &self.ids {
+            assert_eq!(self.ask(nest, *id, command.clone()), Ok(()), "{nest} to meter {id}");
+        }
+    }
+
+    fn read(&self, nest: &str) -> Vec<Metered> {
+        self.ids.iter().map(|id| self.ask(nest, *id, Read).unwrap()).collect()
+    }
+
+    /// Inserts these readings into the inbox, for each meter.
+    fn insert(&self, readings: impl IntoIterator<Item = i64>) {
+        let rows = readings.into_iter().flat_map(|it| {
+            self.ids
+                .iter()
+                .map(move |id| format!(r#"('meter-{id}', 'note', '{{"reading": {it}}}')"#))
+        });
+        let rows = rows.collect::<Vec<_>>().join(", ");
+        execute(&self.store, &format!("INSERT INTO flock_inbox_flock_tests VALUES {rows}"));
+    }
+
+    #[track_caller]
+    fn await_readings(&self, nest: &str, wanted: std::ops::Range<i64>) {
+        for id in &self.ids {
+            eventually(SOON, || match self.ask::<Metered>(nest, *id, Read)? {
+                seen if wanted.clone().eq(seen.readings.clone()) => Ok(()),
+                seen => Err(format!("{nest} sees meter {id} as {seen:?}")),
+            });
+        }
+    }
+
+    #[track_caller]
+    fn await_json(&self, nest: &str, route: &str, is_wanted: impl Fn(&Value) -> bool) {
+        await_json(&self.nests.nest(nest).ask::<String>(Command::HttpAddress), route, is_wanted);
+    }
+}
