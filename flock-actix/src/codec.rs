@@ -40,8 +40,8 @@ pub(crate) use crate::codec::read::decode;
 pub(crate) use crate::codec::read::notes::{Doubts, Watch};
 pub use crate::codec::versions::TypeVersion;
 pub(crate) use crate::codec::versions::{
-    encode_versioned, is_search, own_version, refuse_inner_versions, refuse_version_of,
-    refuse_versions, split_version, with_version,
+    NamedVersion, encode_versioned, is_search, own_version, refuse_inner_versions,
+    refuse_version_of, refuse_versions, split_version, with_version,
 };
 pub(crate) use crate::codec::weight::weigh;
 #[cfg(any(test, all(feature = "testing", feature = "noise")))]

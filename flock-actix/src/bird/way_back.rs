@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 
 use crate::bird::old_state::OldState;
 use crate::bird::versioned::{Downgrade, StateType};
-use crate::codec::{self, Format};
+use crate::codec::{self, Format, NamedVersion};
 use crate::delivery::field_rules::{Decoder, FieldRules};
 use crate::durable::format::record::State;
 use crate::runtime::panics::caught;
@@ -19,13 +19,6 @@ const LENIENT: FieldRules =
 /// A type that has `downgrade`.
 #[derive(Clone, Copy)]
 pub(crate) struct WayBack(&'static StateType);
-
-/// One version of a type, as all builds of a program name it.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct NamedVersion {
-    pub(crate) name: String,
-    pub(crate) number: u32,
-}
 
 /// What becomes of a value of the previous version that is upgraded and downgraded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,17 +75,15 @@ impl WayBack {
         NamedVersion { name: short_name(self.0).into(), number: self.0.version }
     }
 
+    /// Whether this build has removed the way back from this version.
+    pub(crate) fn is_given_up(NamedVersion { name, number }: &NamedVersion) -> bool {
+        let named = || inventory::iter::<StateType>().filter(|it| short_name(it) == name);
+        named().any(|it| it.version >= *number)
+            && !named().any(|it| it.version == *number && it.downgrade.is_some())
+    }
+
     const fn downgrade(self) -> Option<Downgrade> {
         self.0.downgrade
-    }
-}
-
-impl NamedVersion {
-    /// Whether this build has removed the way back from this version.
-    pub(crate) fn is_given_up(&self) -> bool {
-        let named = || inventory::iter::<StateType>().filter(|it| short_name(it) == self.name);
-        named().any(|it| it.version >= self.number)
-            && !named().any(|it| it.version == self.number && it.downgrade.is_some())
     }
 }
 

@@ -25,6 +25,13 @@ pub struct TypeVersion {
 
 inventory::collect!(TypeVersion);
 
+/// One version of a type, as all builds of a program name it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct NamedVersion {
+    pub(crate) name: String,
+    pub(crate) number: u32,
+}
+
 static NAMES: LazyLock<Vec<&str>> =
     LazyLock::new(|| inventory::iter::<TypeVersion>().map(|it| (it.name)()).collect());
 

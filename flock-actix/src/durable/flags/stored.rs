@@ -146,7 +146,7 @@ fn is_kept(storage: &Storage) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::bird::way_back::NamedVersion;
+    use crate::codec::NamedVersion;
     use crate::durable::flags::stored::*;
     use crate::store::views::ViewId;
 

@@ -7,7 +7,7 @@ use std::fmt;
 
 use flock_proto::BirdName;
 
-use crate::bird::way_back::NamedVersion;
+use crate::codec::NamedVersion;
 use crate::store::views::{Declaration, ViewId};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

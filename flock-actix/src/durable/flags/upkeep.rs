@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 
+use crate::bird::way_back::WayBack;
 use crate::delivery::DataPlane;
 use crate::durable::flags::subject::Subject;
 use crate::durable::flags::{Flag, Flagged, stored, summary};
@@ -49,7 +50,7 @@ async fn refresh(storage: &Storage, looked_up: &mut Option<Flagged>) -> Result<(
     let known = storage.flags.known();
     let is_given_up = |it: &&Flagged| {
         it.flag == Flag::Stranded
-            && matches!(&it.subject, Subject::Version(version) if version.is_given_up())
+            && matches!(&it.subject, Subject::Version(version) if WayBack::is_given_up(version))
     };
     storage.flags.lower(known.keys().filter(is_given_up).cloned());
     let after = looked_up.take();

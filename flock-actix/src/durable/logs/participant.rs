@@ -7,12 +7,12 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use crate::bird::way_back::NamedVersion;
+use crate::codec::NamedVersion;
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::{Record, WITH_LOGS};
+use crate::durable::logs::item_type::ItemType;
 use crate::durable::logs::items::PAGE_BYTES;
 use crate::durable::logs::stored::{Log, LogHead};
-use crate::durable::logs::stranded::ItemType;
 use crate::durable::storage::gate::Gate;
 use crate::durable::turns::entries::Visit;
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
@@ -165,7 +165,7 @@ impl LogPart {
         // The build that has stored these may not have noted them.
         let head = &mut self.sealed.head;
         let newest = head.positions().rev().zip(self.newest.iter().rev().map(|it| &it[..]));
-        head.stranded.note(item_type, newest);
+        item_type.note_stranded(newest, &mut head.stranded);
     }
 
     const fn is_attached(&self) -> bool {
@@ -232,7 +232,7 @@ impl LogPart {
         let before = &self.sealed.head;
         if let Some(item_type) = self.item_type {
             let pushed = open.pushed.iter().rev().map(|(it, _)| &it[..]);
-            stranded.note(item_type, (before.end..end).rev().zip(pushed));
+            item_type.note_stranded((before.end..end).rev().zip(pushed), &mut stranded);
         }
         stranded.trim_before(first);
         changes.trash(self.sealed.keys(before.first..first.min(before.end)));

@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use flock_proto::{BirdName, SpeciesId};
 
-use crate::bird::way_back::NamedVersion;
-use crate::codec;
+use crate::codec::{self, NamedVersion};
 use crate::durable::format::copies::read::Copies;
 use crate::durable::format::copies::{Content, Head, Part, Reason};
 use crate::durable::format::effects::{Effects, Since};
