@@ -116,7 +116,7 @@ async fn entries_come_back_from_several_copies_and_new_ones_go_only_by_force() {
 
         let nest = nest::<first::Till>(&store).await;
         let ctl = Ctl::of(&nest);
-        assert_eq!(undo(&ctl, "--map pots=3 --changed"), json!([1, []]));
+        assert_eq!(undo(&ctl, "--map pots=3 --changed --stranded"), json!([1, []]));
         assert!(ctl.run("undo-upgrade till 2 --yes").err.contains("--map pots=2"));
         ctl.fails("undo-upgrade till --map pots=1", 2, "above 1");
         assert_eq!(undo(&ctl, "--map pots=2"), json!([0, ["changed", "changed"]]));
