@@ -6,7 +6,7 @@
 //!    in the bird's record, in the stage `Ready`. `stored.rs` has the stages.
 //! 2. **An attempt begins.** After the bird's messages, `runner.rs` takes a slot (`slots.rs`), and commits
 //!    the stage `Running`. Once that is confirmed, `supervised.rs` runs the job's code on a thread for jobs.
-//! 3. **It is retried.** `steps.rs` decides what follows from the attempt's outcome, by `policy.rs`. After
+//! 3. **It is retried.** `steps.rs` decides what follows from the attempt's `outcome`, by `policy.rs`. After
 //!    an error that may pass, or the death of its nest, the job is `Pausing`, and then runs again. An attempt
 //!    that a death has cut off usually doesn't count towards the policy's limit (`cuts.rs`), and
 //!    progress starts the count anew (`patience.rs`).
@@ -42,6 +42,7 @@ pub(crate) mod job;
 pub(crate) mod leave;
 pub(crate) mod limits;
 pub(crate) mod nest_jobs;
+mod outcome;
 pub(crate) mod participant;
 mod patience;
 pub(crate) mod pauses;

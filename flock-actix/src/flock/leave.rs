@@ -10,6 +10,7 @@ use flock_proto::{Answer, BirdName, Input};
 use tokio::sync::watch;
 
 use crate::durable::jobs::leave::CutOffAttempt;
+use crate::durable::jobs::limits::recorder;
 use crate::durable::storage::Storage;
 use crate::error::RequestError;
 use crate::flock::parts::NestParts;
@@ -127,7 +128,7 @@ impl NestParts {
             if let Some(journal) = &slots.journal
                 && storage.client.problem().is_none()
             {
-                journal.hand_over(&self.plane, storage).await;
+                recorder::hand_over(journal, &self.plane, storage).await;
             }
         }
     }

@@ -13,7 +13,7 @@ use crate::delivery::DataPlane;
 use crate::delivery::species::Species;
 use crate::directory::{Directory, row_id};
 use crate::durable::format::record;
-use crate::durable::jobs::limits::{reporter, service};
+use crate::durable::jobs::limits::{recorder, reporter, service};
 use crate::durable::jobs::pauses;
 use crate::durable::storage::Storage;
 use crate::durable::views::upkeep::OwnViews;
@@ -228,7 +228,7 @@ pub(super) fn start(
         if let Some(journal) = slots.journal.clone() {
             threads
                 .at(None)
-                .spawn(core.clone().until_closed(journal.keep_writing(storage.clone())));
+                .spawn(core.clone().until_closed(recorder::keep_writing(journal, storage.clone())));
         }
     }
     if !storage.jobs.types().is_empty() {

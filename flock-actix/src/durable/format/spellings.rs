@@ -1,5 +1,5 @@
 //! The states that have no stored field of their own. Released builds know them by a text or a time, so
-//! these spellings must not change. Only this file reads and writes them.
+//! these spellings must not change. They are translated when a record is read or written.
 //!
 //! | state | spelling |
 //! |---|---|
@@ -11,7 +11,8 @@
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::durable::jobs::stored::{CENTURY, Stage, StoredJob};
+/// A hundred years, in microseconds.
+pub(crate) const CENTURY: i64 = 36_525 * 86_400 * 1_000_000;
 
 const DIED: &str = "its nest has died while it ran; it may end its process, for example by running \
                     out of memory";
@@ -77,29 +78,9 @@ pub(crate) fn read_job_error<'de, D: Deserializer<'de>>(
     Ok(stored.map(|it| if *it == *DIED_IN_RESULT { Cause::Mark } else { Cause::Error(it) }))
 }
 
-// In these two, `Self::serialize` and `Self::deserialize` are the derived functions.
-impl Serialize for StoredJob {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let until = match self.stage {
-            Stage::Parked => parked_until(self),
-            Stage::Pausing { until } if until == parked_until(self) => until.saturating_add(1),
-            _ => return Self::serialize(self, serializer),
-        };
-        Self::serialize(&Self { stage: Stage::Pausing { until }, ..self.clone() }, serializer)
-    }
-}
-
-impl<'de> Deserialize<'de> for StoredJob {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let job = Self::deserialize(deserializer)?;
-        let is_parked = job.stage == Stage::Pausing { until: parked_until(&job) };
-        Ok(if is_parked { Self { stage: Stage::Parked, ..job } } else { job })
-    }
-}
-
 /// The time that a parked job has in its record, and in its row's `wake_at`.
-pub(crate) const fn parked_until(job: &StoredJob) -> i64 {
-    job.failed_at.saturating_add(CENTURY)
+pub(crate) const fn parked_until(failed_at: i64) -> i64 {
+    failed_at.saturating_add(CENTURY)
 }
 
 #[cfg(test)]
@@ -107,6 +88,7 @@ mod tests {
     use serde_json::{Value, from_value, json};
 
     use crate::durable::format::spellings::*;
+    use crate::durable::jobs::stored::{Stage, StoredJob};
 
     const RELEASED: &str = "its nest has died while it ran; it may end its process, for example by running out of memory";
 

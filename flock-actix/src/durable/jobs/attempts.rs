@@ -15,10 +15,11 @@ use tokio::time::Instant;
 
 use crate::durable::format::receipts::ASK_PREFIX;
 use crate::durable::jobs::delayed_move::{Begun, DelayedMove};
+use crate::durable::jobs::outcome::Outcome;
 use crate::durable::jobs::progress::channel::Channel;
 use crate::durable::jobs::progress::delivery::Sender;
 use crate::durable::jobs::stored::{JobList, Stage, StoredJob};
-use crate::durable::jobs::supervised::{Outcome, Supervised};
+use crate::durable::jobs::supervised::Supervised;
 use crate::durable::turns::Turns;
 
 #[derive(Default)]

@@ -8,13 +8,14 @@
 //! - `limit`: the limits of a policy, and the rule that keeps some slots for other keys.
 //! - `wire`: the messages. `service`: sends and answers them.
 //! - `reporter`: the task of one type on each nest.
-//! - `journal`: when attempts have begun, in the store. `past`: what a granter has read of that.
+//! - `journal`: when attempts have begun. `recorder`: stores that. `past`: what a granter has read of it.
 //! - `granter`: the tables of the types that this nest grants. `table`: one of them. `tally`: one limit in it.
 
 pub(crate) mod granter;
 pub(crate) mod journal;
 pub(crate) mod limit;
 mod past;
+pub(crate) mod recorder;
 pub(crate) mod reporter;
 pub(crate) mod service;
 mod table;

@@ -6,10 +6,10 @@ use std::fmt;
 use bytes::Bytes;
 use flock_proto::{BirdName, Event, Shown};
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::codec::{self, Format};
-use crate::durable::format::spellings::{self, Cause};
+use crate::durable::format::spellings::{self, CENTURY, Cause, parked_until};
 use crate::durable::format::wake_at::{Queue, WakeAt};
 use crate::durable::jobs::cuts::Cuts;
 use crate::durable::jobs::patience::Patience;
@@ -33,9 +33,6 @@ pub(crate) const MAX_KEY: usize = 255;
 /// How long a bird sleeps at most while jobs of several types wait for slots, in microseconds.
 pub(crate) const LOOK_AGAIN_AFTER: i64 = 300_000_000;
 
-/// A hundred years, in microseconds.
-pub(crate) const CENTURY: i64 = 36_525 * 86_400 * 1_000_000;
-
 /// The jobs of a bird, in the order in which it has started them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct JobList {
@@ -50,7 +47,7 @@ pub(crate) struct JobList {
 
 /// One job. Times are in microseconds since 1970, by the system's clock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-// `spellings` implements the two traits with the derived functions.
+// The two traits are implemented below, because the stage `Parked` has no stored form of its own.
 #[serde(remote = "Self")]
 pub(crate) struct StoredJob {
     pub(crate) name: BirdName,
@@ -260,9 +257,31 @@ impl StoredJob {
             Stage::Ended { until, .. } => Some(until),
             _ if self.ends_as.is_some() => Some(now),
             Stage::Pausing { until } => Some(until),
-            Stage::Parked => Some(spellings::parked_until(self)),
+            Stage::Parked => Some(parked_until(self.failed_at)),
             Stage::Ready { .. } => None,
         }
+    }
+}
+
+// In these two, `Self::serialize` and `Self::deserialize` are the derived functions.
+impl Serialize for StoredJob {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let until = match self.stage {
+            Stage::Parked => parked_until(self.failed_at),
+            Stage::Pausing { until } if until == parked_until(self.failed_at) => {
+                until.saturating_add(1)
+            }
+            _ => return Self::serialize(self, serializer),
+        };
+        Self::serialize(&Self { stage: Stage::Pausing { until }, ..self.clone() }, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for StoredJob {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let job = Self::deserialize(deserializer)?;
+        let is_parked = job.stage == Stage::Pausing { until: parked_until(job.failed_at) };
+        Ok(if is_parked { Self { stage: Stage::Parked, ..job } } else { job })
     }
 }
 

@@ -6,8 +6,6 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use crate::durable::format::time::micros;
-use crate::durable::jobs::attempt::{AttemptError, Next};
-use crate::durable::jobs::supervised::Outcome;
 use crate::runtime::lock;
 
 /// A streak is an outage from this many attempts on. Fewer may be declined cards or wrong addresses.
@@ -37,17 +35,13 @@ pub(crate) struct Failures {
 }
 
 impl Streak {
-    /// An attempt that was interrupted says nothing about its provider, and doesn't count.
-    pub(super) fn note(&self, outcome: &Outcome, now: i64) {
-        let mut streak = lock(&self.0);
-        match outcome {
-            Outcome::Succeeded(_) => *streak = None,
-            Outcome::Failed(error) => {
-                let first = || Failures { first_at: now, ..Failures::default() };
-                streak.get_or_insert_with(first).add(error, now);
-            }
-            _ => {}
-        }
+    pub(super) fn end(&self) {
+        *lock(&self.0) = None;
+    }
+
+    pub(super) fn add(&self, why: &str, put_off_for: Option<Duration>, now: i64) {
+        let first = || Failures { first_at: now, ..Failures::default() };
+        lock(&self.0).get_or_insert_with(first).add(why, put_off_for, now);
     }
 
     /// `None` after a success, and while the type has no further attempts. The next failure continues the
@@ -66,13 +60,13 @@ impl Streak {
 }
 
 impl Failures {
-    fn add(&mut self, error: &AttemptError, now: i64) {
+    fn add(&mut self, why: &str, put_off_for: Option<Duration>, now: i64) {
         self.attempts += 1;
-        self.last_error.clone_from(&error.why);
+        why.clone_into(&mut self.last_error);
         self.last_at = now;
         // The clock may have been set back.
         self.first_at = self.first_at.min(now);
-        if let Next::PutOff { after, .. } = error.next {
+        if let Some(after) = put_off_for {
             let due = now.saturating_add(micros(after.min(LONGEST_PAUSE)));
             self.put_off_until = self.put_off_until.max(due);
         }

@@ -17,12 +17,12 @@ use crate::durable::format::time::micros;
 use crate::durable::jobs::attempt::{AttemptError, Next};
 use crate::durable::jobs::job::Work;
 use crate::durable::jobs::leave::CutOffAttempt;
+use crate::durable::jobs::outcome::Outcome;
 use crate::durable::jobs::policy::JobPolicy;
 use crate::durable::jobs::progress::channel::Channel;
 use crate::durable::jobs::progress::watchdog::Watchdog;
 use crate::durable::jobs::slots::rota::Applicant;
 use crate::durable::jobs::slots::{SLOT_WAITS_FOR, Slot, Slots};
-use crate::durable::reminders::schedule::Schedule;
 use crate::durable::storage::gate::Gate;
 use crate::error::CallError;
 use crate::runtime::bugs::{Bug, planted};
@@ -48,18 +48,6 @@ pub(super) struct Supervised {
     pub(super) identity: CutOffAttempt,
     #[cfg(feature = "testing")]
     pub(super) test: Option<super::test_attempt::TestAttempt>,
-}
-
-#[derive(Clone)]
-pub(super) enum Outcome {
-    Succeeded(Bytes),
-    Failed(AttemptError),
-    /// The attempt has failed because its bird or the store didn't take what it sent.
-    HeldUp(AttemptError),
-    /// The job was cancelled, or the nest leaves. The attempt may have asked for a time for the next.
-    Interrupted(Option<Schedule>),
-    /// The commit wasn't confirmed, so none of the job's code has run.
-    NotBegun,
 }
 
 impl Supervised {
@@ -153,7 +141,7 @@ impl Supervised {
         if !matches!(outcome, Outcome::Interrupted(_)) {
             running.end();
         }
-        slots.counts.streak.note(&outcome, storage.clocks.system_time());
+        outcome.add_to(&slots.counts.streak, storage.clocks.system_time());
         finish(outcome, &slots, &span)
     }
 }

@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::delivery::DataPlane;
 use crate::durable::format::time::span;
-use crate::durable::jobs::limits::journal;
+use crate::durable::jobs::limits::recorder;
 use crate::durable::jobs::limits::service::{self, LOOK_EVERY};
 use crate::durable::jobs::limits::wire::{Answer, Report, Request};
 use crate::durable::jobs::slots::Slots;
@@ -103,7 +103,7 @@ impl Reporter {
             at_once: slots.kind.at_once,
             has_all,
             has_switched,
-            has_journal: journal::is_kept(&self.storage),
+            has_journal: recorder::is_kept(&self.storage),
             shares: slots
                 .take_shares(has_all)
                 .into_iter()
@@ -112,7 +112,7 @@ impl Reporter {
         };
         // The shares were taken first, so they count each attempt that begins after this.
         if let Some(journal) = slots.journal.as_ref().filter(|_| !is_current) {
-            journal.hand_over(&self.plane, &self.storage).await;
+            recorder::hand_over(journal, &self.plane, &self.storage).await;
         }
         match service::ask(&self.plane, granter, Request::Report(report)).await {
             Ok(Answer::Granted(keys)) => {

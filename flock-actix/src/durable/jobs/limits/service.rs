@@ -15,8 +15,8 @@ use crate::delivery::service::JOBS;
 use crate::durable::format::record::WITH_LIMITS;
 use crate::durable::format::time::span;
 use crate::durable::jobs::limits::granter::{Members, Standing};
-use crate::durable::jobs::limits::journal;
 use crate::durable::jobs::limits::past::Epoch;
+use crate::durable::jobs::limits::recorder;
 use crate::durable::jobs::limits::wire::{Answer, Request};
 use crate::durable::jobs::pauses;
 use crate::durable::storage::Storage;
@@ -139,7 +139,7 @@ pub(crate) async fn grant(plane: Arc<DataPlane>, storage: Arc<Storage>) {
 }
 
 async fn read_journal(storage: Arc<Storage>, job_type: String, epoch: Epoch) {
-    let starts = journal::read(&storage, &job_type).await.inspect_err(|why| {
+    let starts = recorder::read(&storage, &job_type).await.inspect_err(|why| {
         tracing::warn!(
             r#type = %Shown(&job_type),
             "a rate is spread evenly for one period, because the times of its earlier attempts \

@@ -5,9 +5,9 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use crate::durable::jobs::attempt::AttemptError;
+use crate::durable::jobs::outcome::Outcome;
 use crate::durable::jobs::policy::JobPolicy;
 use crate::durable::jobs::progress::channel::{Channel, Pulse};
-use crate::durable::jobs::supervised::Outcome;
 use crate::durable::storage::client::Client;
 
 /// How long an attempt keeps its slot while it waits for its bird.

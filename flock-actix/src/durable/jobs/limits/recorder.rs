@@ -1,0 +1,110 @@
+//! Writes and reads the journals of rates, as `notes` that expire with the rate's period.
+//!
+//! A nest writes its own starts before it reports to a new granter, and when it leaves. So only a death
+//! loses any.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{sleep, timeout};
+
+use crate::delivery::DataPlane;
+use crate::durable::format::time::span;
+use crate::durable::jobs::limits::journal::{Journal, Part, Start, decode, key_bounds};
+use crate::durable::storage::Storage;
+use crate::durable::storage::notes::{self, Note};
+use crate::store::{Capabilities, StoreError};
+
+/// How many starts a granter reads.
+const MAX_STARTS: usize = 1_000_000;
+
+/// A death loses the starts of about this time.
+const WRITE_EVERY: Duration = Duration::from_secs(1);
+
+/// A period of up to this many microseconds is about over when a death is noticed, so it gets no regular
+/// writes.
+const SHORT_PERIOD: i64 = 5_000_000;
+
+/// How long a report or a leave waits for the store.
+const WRITE_WITHIN: Duration = Duration::from_secs(2);
+
+/// Why a granter doesn't learn of the earlier starts.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Unread {
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error("they are damaged, or a newer version of Flock has stored them")]
+    Format,
+    #[error("they are more than {MAX_STARTS}")]
+    TooMany,
+}
+
+/// Runs for as long as the nest does, unless the period is short.
+pub(crate) async fn keep_writing(journal: Arc<Journal>, storage: Arc<Storage>) {
+    if journal.period <= SHORT_PERIOD {
+        return;
+    }
+    loop {
+        journal.news.notified().await;
+        // Health reports a store that fails.
+        if write(&journal, &storage).await.is_err() {
+            journal.news.notify_one();
+        }
+        sleep(WRITE_EVERY).await;
+    }
+}
+
+/// Writes the starts for another granter, unless the store keeps this nest waiting.
+pub(crate) async fn hand_over(journal: &Arc<Journal>, plane: &DataPlane, storage: &Arc<Storage>) {
+    let own = journal.clone();
+    let storage = storage.clone();
+    let (written, outcome) = tokio::sync::oneshot::channel();
+    // An operation of the store must run to its end.
+    plane.spawn(async move { _ = written.send(write(&own, &storage).await) });
+    if !matches!(timeout(WRITE_WITHIN, outcome).await, Ok(Ok(Ok(())))) {
+        tracing::warn!(
+            r#type = journal.job_type,
+            "the store hasn't taken the times of this nest's last attempts, so they may not \
+             count against their rate"
+        );
+    }
+}
+
+async fn write(journal: &Journal, storage: &Storage) -> Result<(), StoreError> {
+    if !is_kept(storage) {
+        return Ok(());
+    }
+    let mut unconfirmed = journal.unconfirmed.lock().await;
+    let count = journal.parts_left();
+    for _ in 0..count + usize::from(unconfirmed.is_some()) {
+        let Part { key, value } =
+            unconfirmed.get_or_insert_with(|| journal.next_part(storage.random())).clone();
+        notes::commit(storage, vec![Note { key, value, life: span(journal.period) }]).await?;
+        *unconfirmed = None;
+    }
+    Ok(())
+}
+
+/// Whether this store can have journals.
+pub(super) fn is_kept(storage: &Storage) -> bool {
+    storage.store.capabilities().contains(Capabilities::COPIES)
+}
+
+/// Returns the starts that all nests have written, the oldest first.
+pub(super) async fn read(storage: &Storage, job_type: &str) -> Result<Vec<Start>, Unread> {
+    let [mut after, end] = key_bounds(job_type);
+    let mut starts = Vec::new();
+    while starts.len() <= MAX_STARTS {
+        let read = || notes::page(&*storage.store, &storage.flock, (&after, &end));
+        let page = storage.client.patiently(read).await?;
+        if page.is_empty() {
+            starts.sort_unstable();
+            return Ok(starts);
+        }
+        for (key, receipt) in page {
+            starts.extend(decode(&receipt.value).ok_or(Unread::Format)?);
+            after = key;
+        }
+    }
+    Err(Unread::TooMany)
+}
