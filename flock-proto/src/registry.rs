@@ -184,7 +184,7 @@ impl Registry {
     }
 
     /// Returns the record of this name. If there are several after concurrent operations, returns
-    /// the one with the greatest timestamp.
+    /// the one with the greatest timestamp, or the one that marks the same bird as being stopped.
     pub fn winner(&self, name: &BirdName) -> Option<Record> {
         self.winner_at(name.hash64(), name)
     }
@@ -218,14 +218,23 @@ impl Registry {
     }
 
     /// Marks a bird as being stopped, by overwriting its record. The new record has timestamp 0, so
-    /// it loses against any record that is written concurrently.
+    /// it loses against any other bird that is started concurrently.
     pub(crate) fn mark_stopping(&mut self, name: &BirdName) -> Option<Change> {
         self.overwrite(name, Hlc(0), Some(Halt::Stopping))
     }
 
+    /// The greatest timestamp chooses the bird. The mark of a stop outranks that bird's other records.
+    /// Nothing may lift a mark, because peers that fetch it from the log later take it for a removal.
     fn winning<'a>(&'a self, hash: u64, name: &'a BirdName) -> Option<Entry<'a>> {
-        let siblings = self.live.siblings(hash, name.as_str());
-        siblings.reduce(|a, b| if (a.hlc, a.dot) > (b.hlc, b.dot) { a } else { b })
+        let siblings = || self.live.siblings(hash, name.as_str());
+        let rank = |entry: &Entry<'_>| (entry.hlc, entry.dot);
+        let mut has_mark = false;
+        let latest = siblings().inspect(|it| has_mark |= it.is_stopping()).max_by_key(rank)?;
+        if !has_mark {
+            return Some(latest);
+        }
+        let marks = siblings().filter(|it| it.birth == latest.birth && it.is_stopping());
+        marks.max_by_key(rank).or(Some(latest))
     }
 
     /// Returns all records of this name. There can be several after concurrent operations.

@@ -227,7 +227,8 @@ impl Registry {
         let mut lives = Vec::new();
         for (birth, grounded) in siblings.iter().map(Entry::life) {
             if !lives.iter().any(|(other, _)| *other == birth) {
-                lives.push((birth, grounded));
+                let is_stopping = siblings.iter().any(|it| it.birth == birth && it.is_stopping());
+                lives.push((birth, grounded || is_stopping));
             }
         }
         lives

@@ -226,3 +226,20 @@ fn a_batch_reports_the_stop_of_a_bird_whose_record_was_replaced_or_restored_befo
         assert_eq!(causes, [Some(Cause::Stopped)]);
     }
 }
+
+#[test]
+fn the_mark_of_a_stop_outranks_a_concurrent_copy_but_not_another_bird() {
+    let bird = name("a");
+    let [mut stopper, mut copier, mut rival] = [1, 2, 3].map(registry);
+    start(&mut stopper, "a", 5);
+    let birth = stopper.last_dot();
+    sync(&stopper, &mut copier);
+    stopper.mark_stopping(&bird);
+    copier.rewrite(&bird, birth);
+    assert_eq!(sync(&stopper, &mut copier)[0].after, Some((birth, true)));
+    assert!(copier.is_stopping(bird.hash64(), &bird));
+
+    start(&mut rival, "a", 1);
+    sync(&rival, &mut stopper);
+    assert!(!stopper.is_stopping(bird.hash64(), &bird));
+}
