@@ -111,6 +111,16 @@ impl Carried {
         self.snapshot.iter().chain(&self.others).map(|snapshot| snapshot.state.len()).sum()
     }
 
+    /// Whether a bird whose nest is gone should continue from `other`, and only merge this state.
+    ///
+    /// That is so if this is the backup of a hand-over, and lacks the checkpoint `other`. The bird
+    /// then ran twice, and the instance that has handed its state over is the one that gave way.
+    /// Fencing tokens can't tell, because the checkpoint may be older than the last raise.
+    pub(crate) fn yields_to(&self, other: &Snapshot) -> bool {
+        let gave_way = |state: &Snapshot| state.number.is_none() && !state.has(&other.moment());
+        self.copy && other.number.is_some() && self.snapshot.as_ref().is_some_and(gave_way)
+    }
+
     /// Returns all states, for merging into an instance that already has its own state.
     pub fn into_all(self) -> impl Iterator<Item = Snapshot> {
         self.snapshot.into_iter().chain(self.others)

@@ -282,7 +282,16 @@ impl Birds {
         // After a partition, the bird counts as unhatched only if it is unhatched on both sides.
         let unhatched = winners().all(|(_, offer)| offer.unhatched);
         let latest = offers.pop_if(|(_, offer)| wins(offer));
-        let latest = latest.map(|(_, offer)| Handover { unhatched, ..offer });
+        let mut latest = latest.map(|(_, offer)| Handover { unhatched, ..offer });
+        if let Some(Handover { carried, .. }) = &mut latest {
+            let earlier = offers.iter_mut().rev().filter(|(_, offer)| wins(offer));
+            let mut states = earlier.map(|(_, offer)| &mut offer.carried.snapshot);
+            if let Some(state) =
+                states.find(|it| it.as_ref().is_some_and(|it| carried.yields_to(it)))
+            {
+                std::mem::swap(&mut carried.snapshot, state);
+            }
+        }
         if winner.is_some() {
             let others = offers.into_iter().flat_map(|(_, offer)| offer.carried.into_all());
             others.for_each(|state| {

@@ -41,7 +41,13 @@ impl Birds {
             self.add_to_handover(io, name, copies);
         } else if let Some(HeldCopy { birth, fence, snapshot, .. }) = copies.pop() {
             let mut handover = Handover::of_copy(birth, fence, snapshot);
-            handover.carried.others.extend(copies.into_iter().map(|held| held.snapshot));
+            for held in copies {
+                if held.birth == birth {
+                    held.add_to(&mut handover, Why::NestLost);
+                } else {
+                    handover.carried.others.push(held.snapshot);
+                }
+            }
             self.instances.suspended.insert(name.clone(), handover);
         }
     }
@@ -58,5 +64,49 @@ impl Birds {
         }
         Merges::cap(io, name, &mut handover.carried);
         self.instances.suspended.insert(name.clone(), handover);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::collections::nest_map::NestMap;
+    use crate::nest::birds::recovery::*;
+    use crate::nest::io::testing::bird;
+    use crate::nest::requests::Requests;
+    use crate::wire::{Checkpoint, InstanceId, InstanceKey, Snapshot};
+    use crate::{Config, Fence, Hlc, NestId, SpeciesId};
+
+    fn state(nest: u64, number: Option<u64>) -> Snapshot {
+        let instance = InstanceId(NestId(nest), Fence(nest));
+        Snapshot { species: SpeciesId(1), instance, number, past: Vec::new(), state: "".into() }
+    }
+
+    #[test]
+    fn a_bird_continues_from_its_checkpoint_and_merges_the_backup_of_an_instance_that_gave_way() {
+        for is_standby in [false, true] {
+            let mut io = Io::with_peers(2, Config::default());
+            io.see(2);
+            let mut birds = Birds::new(io.registry(), Requests::new(1));
+            let name = bird("a");
+            birds.registry.start(&name, SpeciesId(1), b"", 1, Hlc(1));
+            let record = birds.registry.winner(&name).expect("a record");
+            let birth = record.birth;
+            let confirmed = state(1, Some(7));
+            let backup = state(2, None);
+            let offers = birds.instances.offers.get_or_insert_with(&name, NestMap::new);
+            offers.insert(NestId(2), Handover::of_copy(birth, Fence(2), backup.clone()));
+            if is_standby {
+                let instance = InstanceKey { name: name.clone(), birth, fence: Fence(1) };
+                let checkpoint = Checkpoint { instance, number: 7, snapshot: confirmed.clone() };
+                birds.copies.on_checkpoint(&mut io, &birds.registry, NestId(1), checkpoint);
+            } else {
+                offers.insert(NestId(1), Handover::of_copy(birth, Fence(1), confirmed.clone()));
+            }
+            let offer = birds.take_offers(&mut io, &name, Some(birth)).0.expect("an offer");
+            let mut carried = birds.copies.with_copy(&record, Why::Move, offer).carried;
+            carried.others.extend(birds.merges.take_leftovers(&name));
+            assert_eq!(carried.snapshot, Some(confirmed), "{is_standby}");
+            assert_eq!(carried.others, [backup], "{is_standby}");
+        }
     }
 }

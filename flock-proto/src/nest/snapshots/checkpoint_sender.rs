@@ -25,7 +25,10 @@ use crate::nest::io::Io;
 use crate::nest::io::peers::Peers;
 use crate::nest::snapshots::forgets::RecentForgets;
 use crate::wire::{Checkpoint, Checkpointed, Forget, Frame, InstanceKey};
-use crate::{BirdName, CheckpointFailure, Effect, Event, Fence, Me, NestId, NestState, Time};
+use crate::{
+    BirdName, CheckpointFailure, Effect, Event, Fence, Me, NestId, NestState, Time,
+    reminder_backoff,
+};
 
 /// How many birds are asked for a checkpoint at the same time. After a change of the ring, half of
 /// all birds may need a copy on another nest, and each checkpoint takes memory here until it is
@@ -48,6 +51,8 @@ pub(crate) struct Standby {
     lanes: NestMap<Lane>,
     asked: NameMap<Time>,
     to_ask: NameSet,
+    /// The birds that couldn't take a checkpoint, and when they are asked again if a copy is missing.
+    failed: NameMap<Time>,
     pub(crate) forgets: RecentForgets,
 }
 
@@ -68,6 +73,8 @@ struct Kept {
     /// True if a new checkpoint is needed, because the bird has merged a state that earlier
     /// checkpoints lack.
     due: bool,
+    /// How often in a row the bird couldn't take a checkpoint.
+    failures: u32,
 }
 
 impl Standby {
@@ -81,6 +88,7 @@ impl Standby {
             holders: BTreeSet::new(),
             refused_by: None,
             due: false,
+            failures: 0,
         };
         self.kept.get_or_insert_with(&name, new)
     }
@@ -93,6 +101,7 @@ impl Standby {
             lane.waiting.remove(name);
         }
         self.to_ask.remove(name);
+        self.failed.remove(name);
     }
 }
 
@@ -207,7 +216,11 @@ impl Standby {
             kept.instance = instance.clone();
             kept.latest = Some(Checkpoint { instance, number, snapshot });
             kept.due = false;
+            kept.failures = 0;
             self.ensure_copy(io, instances, &name);
+        } else if let Some(kept) = self.kept.get_mut(&name) {
+            kept.failures = kept.failures.saturating_add(1);
+            self.failed.insert(name, io.now() + reminder_backoff(kept.failures));
         }
         self.request_queued(io, instances);
     }
@@ -385,7 +398,7 @@ impl Standby {
     }
 
     /// Resends checkpoints that weren't acknowledged in time. If a bird hasn't delivered a
-    /// requested checkpoint in time, repeats the request. Runs once a second.
+    /// requested checkpoint in time, or couldn't take it, repeats the request. Runs once a second.
     pub(crate) fn retry_checkpoints(&mut self, io: &mut Io, instances: &Instances) {
         let now = io.now();
         let is_late = |lane: &Lane| lane.under_way.values().any(|s| s.at + ANSWER_WITHIN <= now);
@@ -398,6 +411,11 @@ impl Standby {
         let silent = self.asked.iter().filter(|(_, at)| **at + ASK_FOR <= now);
         for name in silent.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
             self.asked.remove(&name);
+            self.ensure_copy(io, instances, &name);
+        }
+        let due = self.failed.iter().filter(|(_, at)| **at <= now);
+        for name in due.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            self.failed.remove(&name);
             self.ensure_copy(io, instances, &name);
         }
     }
@@ -540,6 +558,21 @@ mod tests {
             it.act(|it, io, all| it.stop_keeping(io, all, &bird("a"))),
             [Did::Forget { to: 1, number: u64::MAX }]
         );
+    }
+
+    #[test]
+    fn a_bird_that_cannot_take_a_missing_checkpoint_is_asked_again_less_and_less_often() {
+        let mut it = Runner::new(Config::default());
+        it.act(|it, io, all| it.note_givers(io, all, &bird("a"), BTreeSet::from([NestId(1)])));
+        for (number, seconds) in [(1, 1), (2, 2), (3, 4)] {
+            it.act(|it, io, all| it.on_checkpoint_taken(io, all, bird("a"), FENCE, number, None));
+            let half = Duration::from_secs(seconds) / 2;
+            assert_eq!(it.retry_after(half), []);
+            assert_eq!(it.retry_after(half), [Did::Ask]);
+        }
+        it.on_taken("a", 4);
+        assert_eq!(it.on_answer("a", 4, false), [stored()]);
+        assert_eq!(it.retry_after(Duration::from_secs(600)), []);
     }
 
     #[test]

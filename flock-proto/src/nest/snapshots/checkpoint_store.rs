@@ -35,7 +35,7 @@ impl HeldCopy {
     }
 
     /// Lets the bird continue from this copy if it is newer than the state in `handover`. If neither
-    /// includes the other, the bird will merge this copy.
+    /// includes the other, the bird will merge one of the two.
     pub(crate) fn add_to(self, handover: &mut Handover, why: Why) {
         let Self { fence, snapshot, .. } = self;
         handover.fence = handover.fence.max(fence);
@@ -43,7 +43,14 @@ impl HeldCopy {
         carried.standby = true;
         match &carried.snapshot {
             Some(present) if present.has(&snapshot.moment()) => {}
-            Some(present) if !snapshot.has(&present.moment()) => carried.others.push(snapshot),
+            Some(present) if !snapshot.has(&present.moment()) => {
+                let merged = if carried.yields_to(&snapshot) {
+                    carried.snapshot.replace(snapshot)
+                } else {
+                    Some(snapshot)
+                };
+                carried.others.extend(merged);
+            }
             _ => {
                 carried.snapshot = Some(snapshot);
                 carried.copy |= why == Why::NestLost;
