@@ -9,6 +9,7 @@ mod direct;
 mod features;
 mod fences;
 mod groundings;
+mod heirs;
 mod hints;
 mod leaving;
 mod many;

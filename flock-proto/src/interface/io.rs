@@ -415,7 +415,7 @@ pub enum EndWhy {
     /// once, even in the middle of a call.
     LeftBehind,
     /// The record of a durable bird is gone, but no stop is known. Another nest may have removed
-    /// the record because the bird was idle there. The bird stays in its store.
+    /// the record because the bird was idle there, or failed to hatch. The bird stays in its store.
     Unregistered,
 }
 

@@ -4,7 +4,7 @@
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::registry::{Change, Grounding, Halt, Record, StartedBy};
-use crate::{BirdName, Cause, Effect, Event, Fence, Route};
+use crate::{BirdName, Cause, Dot, Effect, Event, Fence, Route};
 
 impl Birds {
     /// Handles changes that were caused by other nests' operations.
@@ -30,14 +30,9 @@ impl Birds {
         let Change { name, hash, before, after, cause, fence, stopped_at, conflict } = change;
         let is_idle = cause == Some(Cause::Idle);
         // `ended` is the bird that this change has ended for good, if any. An idle bird hasn't
-        // ended for good. If the cause is unknown, assume that the bird was stopped, unless there
-        // is a name conflict. Also assume a conflict if the bird still runs here, because other
-        // nests may have resolved one. The winner then inherits the bird's reminders.
-        let runs_here = |birth| {
-            let bird = self.instances.bird(&name);
-            bird.is_some_and(|it| it.birth == birth && it.is_alive() && !it.ends_here)
-        };
-        let has_lost = |birth| cause.is_none() && (conflict.is_some() || runs_here(birth));
+        // ended for good, and neither has the loser of a conflict.
+        let has_lost =
+            |birth| cause.is_none() && (conflict.is_some() || self.may_have_heir(&name, birth));
         let ended = before.filter(|(birth, _)| !is_idle && !has_lost(*birth));
         if let Some(at) = stopped_at {
             self.demand.note_stopped(io.now(), &io.config, &name, at);
@@ -52,7 +47,10 @@ impl Birds {
         if let Some((birth, _)) = before.filter(|_| cause.is_some() && !is_idle) {
             let bird = self.instances.bird_mut(&name);
             if let Some(bird) = bird.filter(|bird| bird.birth == birth) {
-                bird.ends_here = true;
+                // This would end a durable bird in its store, too. What has happened to another
+                // instance, such as a failed hatch, is no reason for that.
+                let is_durable = io.me.hosting.rules(bird.species).durable;
+                bird.ends_here |= cause == Some(Cause::Stopped) || !is_durable;
             }
             self.instances.suspended.note_end(&name, birth);
             self.requests.note_start_stopped(&name, birth);
@@ -138,6 +136,22 @@ impl Birds {
         if self.concerns(io, &name, hash) {
             self.dirty.insert_at(hash, name);
         }
+    }
+
+    /// Whether the name's present bird may have replaced the bird `birth` without a stop, and so
+    /// inherits its reminders. A nest that compares registries doesn't learn why a record is gone.
+    fn may_have_heir(&self, name: &BirdName, birth: Dot) -> bool {
+        let Some(heir) = self.registry.winner(name) else { return false };
+        let instance = self.instances.bird(name).filter(|it| it.birth == birth);
+        if instance.is_some_and(|it| it.ends_here) {
+            return false;
+        }
+        // The nest that settles a conflict rewrites the winner's record. A start after a stop doesn't.
+        let may_have_won = heir.dot != heir.birth;
+        // A nest that lacked the reminders may have removed the record as idle.
+        let former = instance.map(|it| it.record(name)).or_else(|| self.demand.backup_of(name));
+        may_have_won
+            || former.is_some_and(|it| it.birth == birth && it.started_by == StartedBy::Call)
     }
 
     /// Invalidates the driver's cached route for a name, because the owner may have changed.
@@ -259,5 +273,52 @@ impl Birds {
         let stamp = io.stamp();
         let change = self.registry.overwrite(name, stamp, halt);
         self.on_own_change(io, change);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::nest::birds::registry_changes::*;
+    use crate::nest::instances::instance::{Instance, InstancePhase};
+    use crate::nest::instances::lineage::Lineage;
+    use crate::nest::io::testing::bird;
+    use crate::nest::requests::Requests;
+    use crate::wire::InstanceId;
+    use crate::{Arguments, Config, EndWhy, Hlc, SpeciesId, SpeciesRules};
+
+    /// How a durable bird ends if another nest removes its record while it hatches here.
+    fn end_after(cause: Cause) -> Option<EndWhy> {
+        let species = SpeciesId(1);
+        let mut io = Io::with_peers(1, Config::default());
+        io.me.hosting.species.insert(species, SpeciesRules { durable: true, ..Default::default() });
+        let mut birds = Birds::new(io.registry(), Requests::new(1));
+        let name = bird("a");
+        birds.registry.start(&name, species, b"", 1, Hlc(1));
+        let instance = Instance {
+            birth: birds.registry.last_dot(),
+            species,
+            started_by: StartedBy::Request(1),
+            args: Arguments::default(),
+            fence: Fence(1),
+            lineage: Lineage::new(InstanceId(io.id(), Fence(1))),
+            phase: InstancePhase::Hatching,
+            born: false,
+            first: false,
+            ends_here: false,
+        };
+        birds.instances.birds.insert(name.clone(), Box::new(instance));
+        let change = birds.registry.remove(&name, cause);
+        birds.on_changes(&mut io, change);
+        birds.consider(&mut io, &name, name.hash64());
+        io.effects().iter().find_map(|effect| match effect {
+            Effect::End { why, .. } => Some(*why),
+            _ => None,
+        })
+    }
+
+    #[test]
+    fn a_hatch_that_fails_on_another_nest_leaves_a_durable_bird_in_its_store() {
+        assert_eq!(end_after(Cause::HatchFailed), Some(EndWhy::Unregistered));
+        assert_eq!(end_after(Cause::Stopped), Some(EndWhy::Stopped));
     }
 }

@@ -26,7 +26,9 @@ fn a_scenario_with_work_and_little_memory_violates_no_invariant() {
 #[test]
 #[ignore = "the bulk of the seeds"]
 fn no_scenario_with_work_violates_an_invariant() {
-    let did = check_all(seeds(8), OPTIONS, |seed| run_work_scenario(seed, None));
+    // In the last one, a hatch that had failed beyond a partition once stopped its bird in the store.
+    let did =
+        check_all(seeds(8).chain([1_659_260_952]), OPTIONS, |seed| run_work_scenario(seed, None));
     assert_eq!(did.missing(), [""; 0], "these kinds of events never happened");
 }
 
