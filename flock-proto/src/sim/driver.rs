@@ -137,6 +137,7 @@ impl World {
                 self.check_up(host, before.as_deref(), &view);
                 self.check_share(host, before.as_deref(), &view);
                 self.on_met(host, before.as_deref(), &view);
+                self.note_second_flock(host, before.as_deref(), &view);
                 // A large simulation has hundreds of view changes that only add a joining nest.
                 // Skip them, because `hosts_seen_by` ignores joining nests anyway.
                 let same = before.as_ref().is_some_and(|it| it.fingerprint() == view.fingerprint());
@@ -188,7 +189,6 @@ impl World {
             Event::Ended(name, _) if self.has_short_log() => {
                 self.checks.may_be_freed.note_idle_end(name);
             }
-            Event::Alone { .. } => self.on_alone(host),
             Event::RemindersLost { .. } => self.checks.reminders.on_loss(),
             _ => {}
         }

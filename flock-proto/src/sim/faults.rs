@@ -7,7 +7,7 @@ use crate::sim::host::Later;
 use crate::sim::net::{LinkId, LinkKind};
 use crate::sim::queue::QueuedEvent;
 use crate::sim::world::World;
-use crate::{Input, Member, NestState, Time};
+use crate::{Input, Member, NestState, Time, View};
 
 impl World {
     /// Kills the process on a host. The nest can't notify its peers, and its state is lost.
@@ -59,16 +59,16 @@ impl World {
         self.checks.forget_crashes();
     }
 
-    /// Tells the checks of a partition if a fault has left this nest `Up` without links, while another
-    /// nest is `Up` too. For example, a nest founds a second flock if all its seeds have died.
-    pub(super) fn on_alone(&mut self, host: usize) {
-        let is_up = |host: usize| {
-            let Some(nest) = &self.hosts[host].nest else { return false };
-            nest.view().member(nest.id()).is_some_and(|me| me.state == NestState::Up)
-        };
-        let has_rival = (0..self.hosts.len()).any(|other| other != host && is_up(other));
-        let is_split = self.checks.is_rough() && is_up(host) && has_rival;
-        self.checks.torn |= is_split;
+    /// Tells the checks of a partition if this nest founds a second flock because a fault has taken
+    /// all its seeds. A nest that is alone for any other reason must keep all invariants.
+    pub(super) fn note_second_flock(&mut self, host: usize, before: Option<&View>, after: &View) {
+        let is_up = |view: &View| view.my_state() == Some(NestState::Up);
+        let founds = after.members().len() == 1 && is_up(after) && !before.is_some_and(is_up);
+        if founds && self.checks.is_rough() {
+            let has_seed = self.hosts[host].seeds.iter().any(|&seed| self.is_up(seed));
+            let has_rival = self.up().iter().any(|&other| other != host);
+            self.checks.torn |= has_rival && !has_seed;
+        }
     }
 
     /// Tells the checks that live nests may be declared dead from now on.
@@ -270,5 +270,45 @@ impl World {
     /// Whether this host's process is frozen at this moment.
     pub fn is_frozen(&self, host: usize) -> bool {
         self.hosts.get(host).is_some_and(|host| host.frozen_until > self.now)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::sim::faults::*;
+
+    const A_WHILE: Duration = Duration::from_secs(20);
+
+    /// Four nests, of which both seeds have died.
+    fn without_seeds() -> World {
+        let mut world = World::new(1);
+        world.set_seeds(Vec::new());
+        (0..4).for_each(|_| _ = world.add_host());
+        world.run(A_WHILE);
+        (0..2).for_each(|seed| world.kill(seed));
+        world.run(A_WHILE);
+        world
+    }
+
+    #[test]
+    fn a_second_flock_counts_as_a_partition_only_if_its_founder_has_no_seed() {
+        for has_seed in [false, true] {
+            let mut world = without_seeds();
+            world.set_seeds(Vec::from_iter(has_seed.then_some(2)));
+            let founder = world.add_empty_host(0);
+            world.wall_pair(2, founder);
+            world.boot(founder);
+            world.run(A_WHILE);
+            assert!(world.is_up(founder));
+            assert_eq!(world.checks.torn, !has_seed);
+        }
+    }
+
+    #[test]
+    fn a_member_that_loses_its_links_is_not_excused() {
+        let mut world = without_seeds();
+        world.wall_pair(2, 3);
+        world.run(A_WHILE);
+        assert!(!world.checks.torn);
     }
 }
