@@ -1,5 +1,7 @@
-//! Runs one random scenario for real nests on simulated hosts, and prints its trace. The exit status is 1
-//! if an invariant was violated.
+//! Runs one random scenario. It prints the trace of real nests, or the script of the core simulator.
+//! The exit status is 1 if an invariant was violated.
+
+mod of_core;
 
 use std::io::Write as _;
 use std::process::ExitCode;
@@ -12,12 +14,15 @@ use serde_json::json;
 
 const USAGE: &str = "\
 usage: story SEED [--keyed | --work [BUG] | --deploys | --tenants | --ledgers] [--json]
+       story SEED --core KIND [--shrink]
   --keyed    the nests have a key, so their links are encrypted
   --work     a scenario with methods, jobs, views and deploys; the nests have the planted bug BUG
   --deploys  a scenario in which no call and no query may fail in a deploy or a rollback
   --tenants  a scenario with limits, reports and waiters
   --ledgers  a scenario with logs and an inbox
-  --json     prints the results and a digest of the trace as one line of JSON";
+  --json     prints the results and a digest of the trace as one line of JSON
+  --core     a scenario of the core simulator: mixed, restless, thawing, demand or releases
+  --shrink   reduces its script to the lines that the failure needs";
 
 fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
@@ -35,6 +40,13 @@ fn main() -> ExitCode {
         (Some(seed), ["--work", name]) if let Some(bug) = bug_named(name) => {
             tell(&run_work_scenario(seed, Some(bug)), in_json)
         }
+        (Some(seed), ["--core", kind, rest @ ..])
+            if !in_json
+                && matches!(rest, [] | ["--shrink"])
+                && let Some(story) = of_core::story(kind, seed) =>
+        {
+            of_core::tell(story, !rest.is_empty())
+        }
         _ => {
             eprintln!("{USAGE}\nbugs: {:?}", BUGS.map(|it| it.bug));
             ExitCode::from(2)
@@ -48,11 +60,15 @@ fn tell(result: &ScenarioResult<impl Counts>, in_json: bool) -> ExitCode {
         let trace = format!("{:016x}", result.digest());
         println!("{}", json!({ "did": did, "broken": broken, "millis": millis, "trace": trace }));
     } else {
-        // Ignore write errors: a reader such as `head` may have closed the pipe.
-        let _ = std::io::stdout().write_all(trace.as_bytes());
+        print(trace);
     }
     broken.as_ref().map_or(ExitCode::SUCCESS, |broken| {
         eprintln!("{broken}");
         ExitCode::FAILURE
     })
+}
+
+fn print(text: &str) {
+    // Ignore write errors: a reader such as `head` may have closed the pipe.
+    let _ = std::io::stdout().write_all(text.as_bytes());
 }
