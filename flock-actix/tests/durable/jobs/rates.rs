@@ -80,3 +80,20 @@ async fn a_job_that_has_waited_a_day_for_its_rate_can_still_be_put_off() {
     bench.flock.advance(40 * HOUR).await;
     assert_eq!(bench.starts("a").len(), 90);
 }
+
+#[simulated::test]
+async fn a_new_granter_waits_for_a_store_that_is_away() {
+    for dying in 0..2 {
+        let mut bench = Bench::with_assistants(2).await;
+        for id in 0..12 {
+            bench.request(id, Policy::Hourly, "a", SUCCEED).await;
+        }
+        sleep(MOMENT).await;
+        bench.store.memory.set_away(true);
+        bench.flock.kill(dying).await;
+        sleep(5 * MOMENT).await;
+        bench.store.memory.set_away(false);
+        bench.flock.advance(MINUTE).await;
+        assert_eq!(bench.starts("a").len(), 3);
+    }
+}

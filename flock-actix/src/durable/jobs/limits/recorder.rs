@@ -1,7 +1,7 @@
 //! Writes and reads the journals of rates, as `notes` that expire with the rate's period.
 //!
-//! A nest writes its own starts before it reports to a new granter, and when it leaves. So only a death
-//! loses any.
+//! A nest writes its own starts before it reports to a new granter, and when it leaves. So only a death,
+//! or a store that fails just then, loses any.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,8 +12,9 @@ use crate::delivery::DataPlane;
 use crate::durable::format::time::span;
 use crate::durable::jobs::limits::journal::{Journal, Part, Start, decode, key_bounds};
 use crate::durable::storage::Storage;
+use crate::durable::storage::client::READ_AGAIN_AFTER;
 use crate::durable::storage::notes::{self, Note};
-use crate::store::{Capabilities, StoreError};
+use crate::store::{Capabilities, StoreError, StoreErrorKind};
 
 /// How many starts a granter reads.
 const MAX_STARTS: usize = 1_000_000;
@@ -27,6 +28,9 @@ const SHORT_PERIOD: i64 = 5_000_000;
 
 /// How long a report or a leave waits for the store.
 const WRITE_WITHIN: Duration = Duration::from_secs(2);
+
+/// How long a granter tries to read a journal while the store works otherwise.
+const READ_WITHIN: Duration = Duration::from_secs(10);
 
 /// Why a granter doesn't learn of the earlier starts.
 #[derive(Debug, thiserror::Error)]
@@ -54,20 +58,26 @@ pub(crate) async fn keep_writing(journal: Arc<Journal>, storage: Arc<Storage>) {
     }
 }
 
-/// Writes the starts for another granter, unless the store keeps this nest waiting.
-pub(crate) async fn hand_over(journal: &Arc<Journal>, plane: &DataPlane, storage: &Arc<Storage>) {
+/// Writes the starts for another granter, unless the store keeps this nest waiting. Returns whether it has.
+pub(crate) async fn hand_over(
+    journal: &Arc<Journal>,
+    plane: &DataPlane,
+    storage: &Arc<Storage>,
+) -> bool {
     let own = journal.clone();
     let storage = storage.clone();
     let (written, outcome) = tokio::sync::oneshot::channel();
     // An operation of the store must run to its end.
     plane.spawn(async move { _ = written.send(write(&own, &storage).await) });
-    if !matches!(timeout(WRITE_WITHIN, outcome).await, Ok(Ok(Ok(())))) {
+    let is_written = matches!(timeout(WRITE_WITHIN, outcome).await, Ok(Ok(Ok(()))));
+    if !is_written {
         tracing::warn!(
             r#type = journal.job_type,
             "the store hasn't taken the times of this nest's last attempts, so they may not \
              count against their rate"
         );
     }
+    is_written
 }
 
 async fn write(journal: &Journal, storage: &Storage) -> Result<(), StoreError> {
@@ -90,13 +100,36 @@ pub(super) fn is_kept(storage: &Storage) -> bool {
     storage.store.capabilities().contains(Capabilities::COPIES)
 }
 
-/// Returns the starts that all nests have written, the oldest first.
-pub(super) async fn read(storage: &Storage, job_type: &str) -> Result<Vec<Start>, Unread> {
+/// Returns the starts that all nests have written, the oldest first. Waits through an outage of the store,
+/// in which no attempt could begin anyway.
+pub(super) async fn read(
+    plane: &DataPlane,
+    storage: &Storage,
+    job_type: &str,
+) -> Result<Vec<Start>, Unread> {
+    let mut until = plane.now() + READ_WITHIN;
+    loop {
+        if storage.client.problem().is_some() {
+            until = plane.now() + READ_WITHIN;
+        }
+        match read_once(storage, job_type).await {
+            Err(Unread::Store(error))
+                if error.kind() != StoreErrorKind::Misconfigured
+                    && plane.now() < until
+                    && !plane.is_closed() =>
+            {
+                sleep(READ_AGAIN_AFTER).await
+            }
+            read => return read,
+        }
+    }
+}
+
+async fn read_once(storage: &Storage, job_type: &str) -> Result<Vec<Start>, Unread> {
     let [mut after, end] = key_bounds(job_type);
     let mut starts = Vec::new();
     while starts.len() <= MAX_STARTS {
-        let read = || notes::page(&*storage.store, &storage.flock, (&after, &end));
-        let page = storage.client.patiently(read).await?;
+        let page = notes::page(&*storage.store, &storage.flock, (&after, &end)).await?;
         if page.is_empty() {
             starts.sort_unstable();
             return Ok(starts);

@@ -33,6 +33,8 @@ struct Reporter {
     last: Option<(NestId, u64)>,
     /// Whether that granter knows all shares, apart from those that the slots list as changed.
     is_in_step: bool,
+    /// Whether the store had all starts when this nest began to report about these members.
+    has_journal: bool,
     reported_at: Instant,
     /// The nests of an older version, which can't grant.
     unable: BTreeSet<NestId>,
@@ -46,6 +48,7 @@ pub(crate) async fn run(plane: Arc<DataPlane>, storage: Arc<Storage>, slots: Arc
         number: 0,
         last: None,
         is_in_step: false,
+        has_journal: true,
         reported_at: Instant::now(),
         unable: BTreeSet::new(),
     };
@@ -94,6 +97,12 @@ impl Reporter {
         let has_all = !std::mem::take(&mut self.is_in_step) || has_switched;
         self.number += 1;
         self.reported_at = Instant::now();
+        let shares = slots.take_shares(has_all);
+        // The shares were taken first, so they count each attempt that begins after this.
+        if let Some(journal) = slots.journal.as_ref().filter(|_| !is_current) {
+            self.has_journal = recorder::is_kept(&self.storage)
+                && recorder::hand_over(journal, &self.plane, &self.storage).await;
+        }
         let report = Report {
             job_type: slots.name.into(),
             nest: view.me().0,
@@ -103,17 +112,9 @@ impl Reporter {
             at_once: slots.kind.at_once,
             has_all,
             has_switched,
-            has_journal: recorder::is_kept(&self.storage),
-            shares: slots
-                .take_shares(has_all)
-                .into_iter()
-                .map(|(key, it)| (key.to_string(), it))
-                .collect(),
+            has_journal: self.has_journal,
+            shares: shares.into_iter().map(|(key, it)| (key.to_string(), it)).collect(),
         };
-        // The shares were taken first, so they count each attempt that begins after this.
-        if let Some(journal) = slots.journal.as_ref().filter(|_| !is_current) {
-            recorder::hand_over(journal, &self.plane, &self.storage).await;
-        }
         match service::ask(&self.plane, granter, Request::Report(report)).await {
             Ok(Answer::Granted(keys)) => {
                 slots.grant(&keys.into_iter().map(Into::into).collect::<Vec<_>>());

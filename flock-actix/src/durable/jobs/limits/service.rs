@@ -126,7 +126,7 @@ pub(crate) async fn grant(plane: Arc<DataPlane>, storage: Arc<Storage>) {
             plane.spawn(nudge(plane.clone(), storage.clone(), job_type, nest));
         }
         for (job_type, epoch) in duties.readings {
-            plane.spawn(read_journal(storage.clone(), job_type, epoch));
+            plane.spawn(read_journal(plane.clone(), storage.clone(), job_type, epoch));
         }
         let pause = duties
             .next_time
@@ -138,8 +138,13 @@ pub(crate) async fn grant(plane: Arc<DataPlane>, storage: Arc<Storage>) {
     }
 }
 
-async fn read_journal(storage: Arc<Storage>, job_type: String, epoch: Epoch) {
-    let starts = recorder::read(&storage, &job_type).await.inspect_err(|why| {
+async fn read_journal(
+    plane: Arc<DataPlane>,
+    storage: Arc<Storage>,
+    job_type: String,
+    epoch: Epoch,
+) {
+    let starts = recorder::read(&plane, &storage, &job_type).await.inspect_err(|why| {
         tracing::warn!(
             r#type = %Shown(&job_type),
             "a rate is spread evenly for one period, because the times of its earlier attempts \

@@ -55,7 +55,7 @@ pub(crate) struct Report {
     pub(crate) has_all: bool,
     /// Whether the nest's last report went to another granter.
     pub(crate) has_switched: bool,
-    /// Whether the nest writes its starts to the store. Version 0.1.4 doesn't.
+    /// Whether the nest has written its starts to the store. Version 0.1.4 never has.
     #[serde(default)]
     pub(crate) has_journal: bool,
     pub(crate) shares: Vec<(String, Share)>,
