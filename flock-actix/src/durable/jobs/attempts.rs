@@ -18,6 +18,7 @@ use crate::durable::jobs::delayed_move::{Begun, DelayedMove};
 use crate::durable::jobs::outcome::Outcome;
 use crate::durable::jobs::progress::channel::Channel;
 use crate::durable::jobs::progress::delivery::Sender;
+use crate::durable::jobs::progress::watchdog::CurrentInstance;
 use crate::durable::jobs::stored::{JobList, Stage, StoredJob};
 use crate::durable::jobs::supervised::Supervised;
 use crate::durable::turns::Turns;
@@ -29,6 +30,7 @@ pub(crate) struct Attempts {
     /// The key of the job whose result the bird's method is taking. It stays set after a crash.
     offered: Cell<Option<String>>,
     delayed_move: RefCell<Option<DelayedMove>>,
+    pub(super) instance: CurrentInstance,
     /// When a search of the store has last woken the bird.
     pub(crate) woken_at: Cell<Option<Instant>>,
 }

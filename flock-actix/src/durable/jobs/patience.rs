@@ -9,6 +9,9 @@ use xxhash_rust::xxh3::xxh3_64;
 /// A shorter wait for the first attempt isn't worth its bytes in the record.
 const NOTABLE_WAIT: i64 = 60_000_000;
 
+/// A job that is held up more often without getting further may be the cause itself.
+const EXCUSED_HOLD_UPS: u32 = 8;
+
 /// Times are in microseconds. An older build drops all this.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -19,6 +22,8 @@ pub(crate) struct Patience {
     pub(super) forgiven: u32,
     /// The sum of the pauses for which the job was put off since then.
     pub(super) put_off_for: i64,
+    /// How many attempts its bird or the store has held up since then.
+    hold_ups: u32,
     /// How long the job has waited for its first attempt, at least.
     pub(super) first_wait: i64,
 }
@@ -32,12 +37,19 @@ impl Patience {
         self.first_wait = if wait < NOTABLE_WAIT { 0 } else { wait };
     }
 
+    /// Returns whether the attempt is excused.
+    pub(super) const fn note_hold_up(&mut self) -> bool {
+        self.hold_ups = self.hold_ups.saturating_add(1);
+        self.hold_ups <= EXCUSED_HOLD_UPS
+    }
+
     /// Call this when an attempt has ended with this checkpoint. `counted` includes that attempt.
     pub(super) fn note_end(&mut self, checkpoint: Option<&[u8]>, counted: u32) {
         let checkpoint = checkpoint.map(xxh3_64);
         if std::mem::replace(&mut self.checkpoint, checkpoint) != checkpoint {
             self.forgiven = counted.saturating_sub(1);
             self.put_off_for = 0;
+            self.hold_ups = 0;
         }
     }
 }

@@ -55,7 +55,7 @@ impl JobPolicy {
     }
 
     /// Sets how many attempts are made at most, whatever progress they make. Without this, a job gives up
-    /// after 25 attempts in a row that don't change its [checkpoint](crate::jobs::Attempt::checkpoint).
+    /// after 25 failures without a change of its [checkpoint](crate::jobs::Attempt::checkpoint).
     ///
     /// An attempt that the end of its nest interrupts doesn't count, unless the job seems to kill its
     /// process. A job with one attempt has no such excuse, and so never runs twice.

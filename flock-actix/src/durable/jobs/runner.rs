@@ -28,6 +28,7 @@ use crate::durable::jobs::job::{JobType, Work};
 use crate::durable::jobs::leave::CutOffAttempt;
 use crate::durable::jobs::progress::channel::Channel;
 use crate::durable::jobs::progress::delivery::Delivery;
+use crate::durable::jobs::progress::watchdog::Presence;
 use crate::durable::jobs::slots::rota::Applicant;
 use crate::durable::jobs::slots::waiters::Waiters;
 use crate::durable::jobs::slots::{Slot, Slots};
@@ -57,6 +58,7 @@ pub(crate) struct JobRunner {
     /// The jobs whose results are offered once their marks are committed.
     marked: Vec<Marked<StoredJob>>,
     alarm: Alarm,
+    _presence: Rc<Presence>,
 }
 
 /// An attempt whose job this build has read.
@@ -79,6 +81,7 @@ impl JobRunner {
         let rollbacks = loaded.turns.gate().storage().history.rollbacks();
         attempts.on_hatch(loaded.turns.parts().jobs.all(), rollbacks);
         Some(Box::new(Self {
+            _presence: attempts.instance.enter(loaded.turns.gate()),
             turns: loaded.turns.clone(),
             attempts,
             entry: entry.clone(),
@@ -309,6 +312,7 @@ impl JobRunner {
             slot,
             applicant: applicant(&self.entry.name, &job, true),
             channel,
+            bird: self.attempts.instance.clone(),
             span,
             policy: job_type.policy,
             is_last: job.is_spent(&job_type.policy),

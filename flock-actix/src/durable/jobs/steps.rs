@@ -108,7 +108,11 @@ impl Moment<'_> {
             Outcome::Succeeded(output) => Step::Offer(Ok(output)),
             Outcome::Failed(error) => self.after_error(job, error),
             Outcome::HeldUp(error) => {
-                self.after_error(&StoredJob { cuts: job.cuts.with_excuse(), ..job.clone() }, error)
+                let mut job = job.clone();
+                if job.patience.note_hold_up() {
+                    job.cuts = job.cuts.with_excuse();
+                }
+                self.after_error(&job, error)
             }
             Outcome::NotBegun => Step::Update(
                 StoredJob { attempts: job.attempts.saturating_sub(1), ..ready() }.into(),

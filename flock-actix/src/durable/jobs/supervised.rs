@@ -20,7 +20,7 @@ use crate::durable::jobs::leave::CutOffAttempt;
 use crate::durable::jobs::outcome::Outcome;
 use crate::durable::jobs::policy::JobPolicy;
 use crate::durable::jobs::progress::channel::Channel;
-use crate::durable::jobs::progress::watchdog::Watchdog;
+use crate::durable::jobs::progress::watchdog::{CurrentInstance, Watchdog};
 use crate::durable::jobs::slots::rota::Applicant;
 use crate::durable::jobs::slots::{SLOT_WAITS_FOR, Slot, Slots};
 use crate::durable::storage::gate::Gate;
@@ -40,6 +40,7 @@ pub(super) struct Supervised {
     /// Asks for another slot, if this one was given away during a long commit.
     pub(super) applicant: Applicant,
     pub(super) channel: Arc<Channel>,
+    pub(super) bird: CurrentInstance,
     pub(super) span: Span,
     pub(super) policy: JobPolicy,
     /// Whether the job gives up if this attempt fails.
@@ -108,7 +109,12 @@ impl Supervised {
             }
             sleep(policy.timeout).await;
         };
-        let watchdog = Watchdog { channel: &channel, policy: &policy, store: &storage.client };
+        let watchdog = Watchdog {
+            bird: &self.bird,
+            channel: &channel,
+            policy: &policy,
+            store: &storage.client,
+        };
         let outcome = tokio::select! {
             biased;
             result = result => result.map_or_else(Outcome::Failed, Outcome::Succeeded),

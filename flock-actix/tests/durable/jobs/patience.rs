@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use actix::{AsyncContext as _, Context, WrapFuture as _};
 use flock_actix::jobs::{
     Attempt, AttemptError, Done, FailureKind, Job, JobFailure, JobPolicy, JobProgress,
 };
@@ -105,6 +106,10 @@ impl Importer {
     fn cancel(&mut self) -> Option<u32> {
         self.outcome.cancel_job("import");
         self.outcome.job_checkpoint("import").unwrap()
+    }
+
+    fn doze(&mut self, ctx: &mut Context<Self>) {
+        ctx.wait(sleep(15 * SECOND).into_actor(self));
     }
 
     fn crash(&self) {
@@ -233,4 +238,13 @@ async fn an_attempt_whose_bird_cannot_hatch_gives_up_its_slot_and_is_not_blamed(
     }
     bench.diary.has("begins importer-1", 3).await;
     assert_eq!(outcome(&broken).await.result, Ok(()));
+}
+
+#[simulated::test]
+async fn an_attempt_waits_for_a_bird_that_is_only_busy() {
+    let (_bench, [bird, _]) = importers().await;
+    bird.import_strictly(Provider::Streams).await.unwrap();
+    bird.doze().deadline(PATIENCE).await.unwrap();
+    let outcome = outcome(&bird).await;
+    assert_eq!((outcome.attempts, outcome.result), (1, Ok(())));
 }

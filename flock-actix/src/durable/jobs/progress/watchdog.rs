@@ -1,5 +1,8 @@
 //! Ends an attempt that is silent for too long, or whose bird takes nothing from it.
 
+use std::cell::RefCell;
+use std::rc::{Rc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::sleep;
@@ -9,13 +12,35 @@ use crate::durable::jobs::outcome::Outcome;
 use crate::durable::jobs::policy::JobPolicy;
 use crate::durable::jobs::progress::channel::{Channel, Pulse};
 use crate::durable::storage::client::Client;
+use crate::durable::storage::gate::Gate;
 
-/// How long an attempt keeps its slot while it waits for its bird.
+/// How long an attempt keeps its slot while it waits for a bird that is stuck.
 const WAITS_FOR_BIRD: Duration = Duration::from_secs(10);
 
-const LOOK_AT_STORE_EVERY: Duration = Duration::from_secs(1);
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// The instance of a bird that runs now, if any. An attempt outlives the one that has begun it.
+#[derive(Clone, Default)]
+pub(crate) struct CurrentInstance(Rc<RefCell<Weak<Presence>>>);
+
+/// An instance counts as running until this is dropped.
+pub(crate) struct Presence(Arc<Gate>);
+
+impl CurrentInstance {
+    pub(crate) fn enter(&self, gate: &Arc<Gate>) -> Rc<Presence> {
+        let presence = Rc::new(Presence(gate.clone()));
+        self.0.replace(Rc::downgrade(&presence));
+        presence
+    }
+
+    /// A bird that is only busy isn't stuck.
+    fn is_stuck(&self) -> bool {
+        self.0.borrow().upgrade().is_none_or(|it| it.0.is_held_up())
+    }
+}
 
 pub(in crate::durable::jobs) struct Watchdog<'a> {
+    pub(crate) bird: &'a CurrentInstance,
     pub(crate) channel: &'a Channel,
     pub(crate) policy: &'a JobPolicy,
     pub(crate) store: &'a Client,
@@ -51,14 +76,15 @@ impl Watchdog<'_> {
         };
         let mut waited = Duration::ZERO;
         while waited < limit {
-            sleep(LOOK_AT_STORE_EVERY).await;
+            sleep(LOOK_EVERY).await;
             // While the store fails or is slow for all birds, no other job could use the slot.
-            waited = self.store.problem().map_or(waited + LOOK_AT_STORE_EVERY, |_| Duration::ZERO);
+            let is_in_vain = self.bird.is_stuck() && self.store.problem().is_none();
+            waited = if is_in_vain { waited + LOOK_EVERY } else { Duration::ZERO };
         }
         self.channel.discard();
         Outcome::HeldUp(AttemptError::passing(format!(
             "its bird has taken no report or checkpoint for {limit:?}; look for a lock on the \
-             bird's row, a hatch that fails, or a handler that keeps the bird waiting"
+             bird's row, or a hatch that fails"
         )))
     }
 }
