@@ -6,7 +6,7 @@
 
 use std::any::TypeId;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use crate::codec::digest::{Digest, digest};
@@ -65,19 +65,40 @@ struct Search<'a> {
     /// Leads to the value that is being visited.
     route: Vec<Step<'a>>,
     trials_left: usize,
+    /// The positions whose trial has proved nothing. The other items of a list would fare no better.
+    undecided: BTreeSet<u64>,
     edits: Vec<Edit>,
 }
 
 impl MessageType {
     /// The short form also lacks the fields that this build doesn't know. `None` if it can't read the message.
     pub(crate) fn short_form(self, payload: &[u8]) -> Option<Vec<u8>> {
-        let payload = &(self.rewrite)(payload)?;
+        let payload = (self.rewrite)(payload)?;
+        let short = self.shorten(&payload).or_else(|| {
+            FINDINGS.with_borrow_mut(|all| all.retain(|(id, _), _| *id != self.id));
+            self.shorten(&payload)
+        });
+        Some(short.unwrap_or(payload))
+    }
+
+    /// `None` if the result would be another message. Two structs with the same names of fields, such as variants
+    /// of a tagged enum, share their findings although their defaults may differ.
+    fn shorten(self, payload: &[u8]) -> Option<Vec<u8>> {
         let trials_left = MAX_TRIALS.min(MAX_TRIAL_BYTES / payload.len());
-        let mut search =
-            Search { message: self, payload, route: Vec::new(), trials_left, edits: Vec::new() };
+        let mut search = Search {
+            message: self,
+            payload,
+            route: Vec::new(),
+            trials_left,
+            undecided: BTreeSet::new(),
+            edits: Vec::new(),
+        };
         search.visit(Raw::root(payload), Digest::NIL);
         let is_shortened = !search.edits.is_empty();
         let short = edited(payload, search.edits);
+        if is_shortened && digest(&(self.rewrite)(&short)?) != digest(payload) {
+            return None;
+        }
         // A message without fields is nil, unless nil is another value of its type.
         let is_unit = is_shortened
             && Raw::root(&short).is_empty()
@@ -138,8 +159,14 @@ impl<'a> Search<'a> {
         if let Some(known) = FINDINGS.with_borrow(|it| it.get(&key).copied()) {
             return Some(known);
         }
+        if self.undecided.contains(&position.0) {
+            return None;
+        }
         self.trials_left = self.trials_left.checked_sub(1)?;
-        let finding = trial(self)?;
+        let Some(finding) = trial(self) else {
+            self.undecided.insert(position.0);
+            return None;
+        };
         FINDINGS.with_borrow_mut(|findings| {
             if findings.len() >= MAX_FINDINGS {
                 findings.clear();
@@ -258,6 +285,19 @@ mod tests {
             json!({"a": {"by": "Cash", "cents": 0, "tip": null}, "b": {"by": "Card", "n": 0}});
         let expected = json!({"a": {"by": "Cash", "cents": 0}, "b": {"by": "Card"}});
         assert_eq!(short::<HashMap<String, Payment>>(full), expected);
+    }
+
+    #[test]
+    fn the_default_of_one_variant_is_not_taken_for_that_of_another() {
+        #[derive(Serialize, Deserialize)]
+        #[serde(tag = "by")]
+        enum Amount {
+            Optional(Count),
+            Required { n: u8 },
+        }
+        assert_eq!(short::<Amount>(json!({"by": "Optional", "n": 0})), json!({"by": "Optional"}));
+        let required = json!({"by": "Required", "n": 0});
+        assert_eq!(short::<Amount>(required.clone()), required);
     }
 
     #[test]
