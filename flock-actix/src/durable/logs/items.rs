@@ -5,7 +5,6 @@ use std::ops::Range;
 use bytes::Bytes;
 use flock_proto::BirdName;
 
-use crate::durable::format::key_space::is_item;
 use crate::durable::format::record::{Record, WITH_LOGS};
 use crate::durable::logs::stored::{Log, just_before};
 use crate::durable::storage::Storage;
@@ -53,7 +52,12 @@ pub(crate) async fn newest(
         return Ok(Some(Vec::new()));
     };
     if let Some(known) = known {
-        return Ok(Some(known.iter().filter(|(key, _)| is_item(key)).cloned().collect()));
+        let ranges: Vec<_> = record
+            .stored_logs()
+            .map(|log| log.keys(log.head.last(log.head.newest.into())))
+            .collect();
+        let newest = known.iter().filter(|(key, _)| ranges.iter().any(|it| it.contains(key)));
+        return Ok(Some(newest.cloned().collect()));
     }
     let mut all = Vec::new();
     let mut is_whole = true;

@@ -19,17 +19,32 @@ use crate::store::Status;
 pub(super) struct OldBuild(pub(super) Option<Arc<Reader>>);
 
 impl OldBuild {
+    /// For a bird that would lose changes. A value that the old build may not read is reason enough.
     pub(super) fn check(&self, name: &BirdName, bird: &Bird) -> Result<(), Refusal> {
+        self.check_assuming(None, name, bird)
+    }
+
+    /// For a bird with nothing to take back. Refuses only one that surely wouldn't hatch.
+    pub(super) fn check_untouched(&self, name: &BirdName, bird: &Bird) -> Result<(), Refusal> {
+        self.check_assuming(Some(true), name, bird)
+    }
+
+    fn check_assuming(
+        &self,
+        reads_unknown: Option<bool>,
+        name: &BirdName,
+        bird: &Bird,
+    ) -> Result<(), Refusal> {
         let reader = self.0.as_deref();
         // A stopped bird has no arguments.
         let is_live = bird.row.as_ref().is_some_and(|it| it.status == Status::Live);
         if let Some(record) = bird.record.as_ref().filter(|_| is_live) {
             let reads = reader.map(|it| it.read_args(name, record).is_none_or(|it| it.is_ok()));
-            judge(&record.args, reads, || "its arguments".into())?;
+            judge(&record.args, reads.or(reads_unknown), || "its arguments".into())?;
         }
         bird.items.iter().try_for_each(|(key, item)| {
             let reads = reader.and_then(|it| it.read_entry(name, key, item)).map(|it| it.is_ok());
-            judge(item, reads, || {
+            judge(item, reads.or(reads_unknown), || {
                 format!("the item {} in {}", position_of(key), KeySpace::split(key).0)
             })
         })

@@ -151,7 +151,10 @@ impl Undo {
         self.note_other_maps(&bird.content);
         // The restore checks again, on the row that it overwrites. This also finds the birds that need none.
         if let Some(old_build) = &old_build {
-            old_build.check(&name, &bird)?;
+            match source {
+                Ok(None) => old_build.check_untouched(&name, &bird)?,
+                _ => old_build.check(&name, &bird)?,
+            }
         }
         let Some((source, expects)) = source? else { return Ok(None) };
         let plane = self.plane.clone();
