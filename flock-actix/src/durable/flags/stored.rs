@@ -10,7 +10,7 @@ use crate::durable::flags::{Flag, Flagged, Known, MAX_KNOWN, Unwritten};
 use crate::durable::storage::Storage;
 use crate::durable::storage::notes::{self, Note};
 use crate::runtime::lock;
-use crate::store::{Capabilities, StoreError};
+use crate::store::StoreError;
 
 /// The first byte of each value.
 const FORMAT: u8 = 1;
@@ -61,7 +61,7 @@ pub(crate) async fn lower(
     is_meant: impl Fn(&Flagged, &str) -> bool,
 ) -> Result<usize, StoreError> {
     let mut flags = storage.flags.known();
-    let mut after = Some(Bytes::from_static(&[FIRST])).filter(|_| is_kept(storage));
+    let mut after = Some(Bytes::from_static(&[FIRST])).filter(|_| notes::are_kept(&*storage.store));
     let mut lowered = 0;
     while !flags.is_empty() || after.is_some() {
         flags.retain(|flagged, species| is_meant(flagged, species));
@@ -77,7 +77,7 @@ pub(crate) async fn lower(
 
 /// Reads the first flags of each kind.
 pub(crate) async fn read(storage: &Storage) -> Result<(), StoreError> {
-    if !is_kept(storage) {
+    if !notes::are_kept(&*storage.store) {
         return Ok(());
     }
     let _turn = storage.flags.turn.lock().await;
@@ -104,7 +104,7 @@ pub(super) async fn write(storage: &Storage) -> Result<(), StoreError> {
         if batch.is_empty() {
             return Ok(());
         }
-        if is_kept(storage) {
+        if notes::are_kept(&*storage.store) {
             notes::commit(storage, batch.iter().map(note_of).collect()).await?;
         }
         lock(&storage.flags.state).unwritten.retain(|it, to| batch.get(it) != Some(to));
@@ -138,10 +138,6 @@ fn decode(key: &[u8], value: &[u8]) -> Option<(Flagged, String)> {
         Flagged::new(flag, &BirdName::new(bird).ok()?, flag.read_subject(subject)),
         species.into(),
     ))
-}
-
-fn is_kept(storage: &Storage) -> bool {
-    storage.store.capabilities().contains(Capabilities::COPIES)
 }
 
 #[cfg(test)]

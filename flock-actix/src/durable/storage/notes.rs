@@ -40,6 +40,11 @@ impl Note {
     }
 }
 
+/// Whether this store can have notes.
+pub(crate) fn are_kept(store: &dyn Store) -> bool {
+    store.capabilities().contains(Capabilities::COPIES)
+}
+
 pub(crate) async fn commit(storage: &Storage, notes: Vec<Note>) -> Result<(), StoreError> {
     let name = owner();
     let marker = storage.reads.load(&name).await?.filter(|it| it.status == Status::Deleted);
@@ -65,7 +70,7 @@ pub(crate) async fn page(
     flock: &str,
     keys: (&[u8], &[u8]),
 ) -> Result<Vec<(Bytes, Receipt)>, StoreError> {
-    if !store.capabilities().contains(Capabilities::COPIES) {
+    if !are_kept(store) {
         return Ok(Vec::new());
     }
     let late = |_| StoreError::new(StoreErrorKind::Unavailable, "the store doesn't answer");

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use flock_actix::testing::TestClock;
 use tokio::time::sleep;
 
 use crate::bench::{Bench, HOUR};
-use crate::jobs::assistant::{Act, MINUTE, Policy, SUCCEED};
+use crate::jobs::assistant::{Act, Assistant, MINUTE, Policy, SUCCEED};
 
 const MOMENT: Duration = Duration::from_secs(3);
 
@@ -50,6 +51,26 @@ async fn a_lone_nest_that_leaves_right_after_an_attempt_keeps_the_rate_of_the_fl
 }
 
 #[simulated::test]
+async fn a_rate_holds_if_the_next_granters_clock_is_ahead() {
+    let clock = TestClock::default();
+    let shared = clock.clone();
+    let mut bench = Bench::with(1, move |nest| nest.species::<Assistant>().clock(&shared)).await;
+    for id in 0..16 {
+        bench.request(id, Policy::Paced, "", SUCCEED).await;
+    }
+    sleep(MOMENT).await;
+    bench.nest(0).leave().await.unwrap();
+    bench.flock.kill(0).await;
+    clock.set_ahead(2 * MINUTE);
+    bench.flock.start_nest("nest-0").await;
+    bench.request(16, Policy::Paced, "", SUCCEED).await;
+    sleep(MOMENT).await;
+    assert_eq!(bench.starts("").len(), 10);
+    bench.flock.advance(MINUTE).await;
+    assert_eq!(bench.starts("").len(), 17);
+}
+
+#[simulated::test]
 async fn a_rate_outlasts_the_death_of_all_nests() {
     let mut bench = Bench::with_assistants(2).await;
     for id in 0..6 {
@@ -63,7 +84,7 @@ async fn a_rate_outlasts_the_death_of_all_nests() {
 #[simulated::test]
 async fn a_granter_that_cannot_read_the_earlier_starts_spreads_the_rate() {
     let bench = Bench::with_assistants(1).await;
-    bench.store.note(b"rHourly\0later", b"\x02a later format").await;
+    bench.store.note(b"rHourly\0later", b"\x03a later format").await;
     for id in 0..3 {
         bench.request(id, Policy::Hourly, "a", SUCCEED).await;
     }

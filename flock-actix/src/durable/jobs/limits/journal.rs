@@ -1,5 +1,8 @@
 //! When the attempts of a type with a rate have begun, so that the rate outlasts its granter.
 //! `docs/internals/durable.md` specifies the stored format.
+//!
+//! The clocks of the writer and the reader may differ. So a part says when it expires by the writer's clock,
+//! and the store tells the reader how long that is from now. The reader shifts all times by the difference.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
@@ -8,14 +11,19 @@ use bytes::{BufMut as _, Bytes};
 use tokio::sync::Notify;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::durable::format::time::micros;
 use crate::durable::jobs::limits::limit::Limits;
 use crate::runtime::lock;
+use crate::store::Receipt;
 
 /// The first byte of each key.
 const FIRST: &[u8] = b"r";
 
 /// The first byte of each value.
-const FORMAT: u8 = 1;
+const FORMAT: u8 = 2;
+
+/// The format whose parts don't say when they expire.
+const WITHOUT_EXPIRY: u8 = 1;
 
 const STARTS_PER_PART: usize = 4096;
 
@@ -36,6 +44,8 @@ pub(super) struct KeyHash(u64);
 pub(super) struct Part {
     pub(super) key: Bytes,
     pub(super) value: Bytes,
+    /// In microseconds since 1970.
+    pub(super) expires_at: i64,
 }
 
 /// The starts of one type on this nest that the store lacks.
@@ -79,15 +89,17 @@ impl Journal {
         lock(&self.starts).len().div_ceil(STARTS_PER_PART)
     }
 
-    pub(super) fn next_part(&self, id: u64) -> Part {
+    pub(super) fn next_part(&self, id: u64, now: i64) -> Part {
         let mut starts = lock(&self.starts);
+        let expires_at = now + self.period;
         let mut value = vec![FORMAT];
+        value.put_i64_le(expires_at);
         for start in std::iter::from_fn(|| starts.pop_front()).take(STARTS_PER_PART) {
             value.put_i64_le(start.at);
             value.put_u64_le(start.key.0);
         }
         let key = [FIRST, self.job_type.as_bytes(), &[0], &id.to_le_bytes()].concat();
-        Part { key: key.into(), value: value.into() }
+        Part { key: key.into(), value: value.into(), expires_at }
     }
 }
 
@@ -96,11 +108,21 @@ pub(super) fn key_bounds(job_type: &str) -> [Bytes; 2] {
     [0, 1].map(|last| [FIRST, job_type.as_bytes(), &[last]].concat().into())
 }
 
-pub(super) fn decode(value: &[u8]) -> Option<impl Iterator<Item = Start>> {
-    let (numbers, []) = value.strip_prefix(&[FORMAT])?.as_chunks::<8>() else { return None };
+/// Returns the starts of a part that was read just before `now`, by the same clock as that.
+pub(super) fn decode(part: &Receipt, now: i64) -> Option<impl Iterator<Item = Start>> {
+    let (format, rest) = part.value.split_first()?;
+    let (numbers, []) = rest.as_chunks::<8>() else { return None };
+    let (shift, numbers) = match (*format, numbers) {
+        (WITHOUT_EXPIRY, _) => (0, numbers),
+        (FORMAT, [expires_at, numbers @ ..]) => {
+            let expires_here_at = now.saturating_add(micros(part.life));
+            (expires_here_at.saturating_sub(i64::from_le_bytes(*expires_at)), numbers)
+        }
+        _ => return None,
+    };
     let (pairs, []) = numbers.as_chunks::<2>() else { return None };
-    Some(pairs.iter().map(|[at, key]| Start {
-        at: i64::from_le_bytes(*at),
+    Some(pairs.iter().map(move |[at, key]| Start {
+        at: i64::from_le_bytes(*at).saturating_add(shift),
         key: KeyHash(u64::from_le_bytes(*key)),
     }))
 }
@@ -115,15 +137,31 @@ mod tests {
     /// One start at the time 258, with the empty key.
     const FORMAT_1: &[u8] = b"\x01\x02\x01\0\0\0\0\0\0\xc2\x94\xd3\x38\x05\x80\x06\x2d";
 
+    /// The same start, in a part that expires at the time 60,001,000.
+    const FORMAT_2: &[u8] =
+        b"\x02\xe8\x8a\x93\x03\0\0\0\0\x02\x01\0\0\0\0\0\0\xc2\x94\xd3\x38\x05\x80\x06\x2d";
+
+    /// Reads a part that has 50 s left, at the time 70 s.
+    fn read(value: &'static [u8]) -> Option<Vec<Start>> {
+        let part = Receipt { value: value.into(), life: Duration::from_secs(50) };
+        decode(&part, 70_000_000).map(Iterator::collect)
+    }
+
     #[test]
-    fn a_part_has_format_1() {
+    fn a_part_has_format_2_and_its_times_follow_the_readers_clock() {
         let limits = JobPolicy::new().rate(1, Duration::from_secs(60)).limits;
         let journal = Journal::new("Mail", limits).unwrap();
         journal.note_start("", 258);
-        let Part { key, value } = journal.next_part(7);
+        let Part { key, value, .. } = journal.next_part(7, 1000);
         assert_eq!(*key, *b"rMail\0\x07\0\0\0\0\0\0\0");
-        assert_eq!(value, FORMAT_1);
-        assert!(decode(FORMAT_1).unwrap().eq([Start { at: 258, key: KeyHash::of("") }]));
-        assert!(decode(&FORMAT_1[..9]).is_none());
+        assert_eq!(value, FORMAT_2);
+        assert_eq!(read(FORMAT_2), Some(vec![Start { at: 59_999_258, key: KeyHash::of("") }]));
+        assert_eq!(read(&FORMAT_2[..17]), None);
+    }
+
+    #[test]
+    fn a_part_of_format_1_keeps_its_times() {
+        assert_eq!(read(FORMAT_1), Some(vec![Start { at: 258, key: KeyHash::of("") }]));
+        assert_eq!(read(&FORMAT_1[..9]), None);
     }
 }

@@ -14,7 +14,7 @@ use crate::durable::jobs::limits::journal::{Journal, Part, Start, decode, key_bo
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::READ_AGAIN_AFTER;
 use crate::durable::storage::notes::{self, Note};
-use crate::store::{Capabilities, StoreError, StoreErrorKind};
+use crate::store::{StoreError, StoreErrorKind};
 
 /// How many starts a granter reads.
 const MAX_STARTS: usize = 1_000_000;
@@ -81,23 +81,20 @@ pub(crate) async fn hand_over(
 }
 
 async fn write(journal: &Journal, storage: &Storage) -> Result<(), StoreError> {
-    if !is_kept(storage) {
+    if !notes::are_kept(&*storage.store) {
         return Ok(());
     }
     let mut unconfirmed = journal.unconfirmed.lock().await;
     let count = journal.parts_left();
     for _ in 0..count + usize::from(unconfirmed.is_some()) {
-        let Part { key, value } =
-            unconfirmed.get_or_insert_with(|| journal.next_part(storage.random())).clone();
-        notes::commit(storage, vec![Note { key, value, life: span(journal.period) }]).await?;
+        let now = storage.clocks.system_time();
+        let Part { key, value, expires_at } =
+            unconfirmed.get_or_insert_with(|| journal.next_part(storage.random(), now)).clone();
+        let life = span((expires_at - now).clamp(0, journal.period));
+        notes::commit(storage, vec![Note { key, value, life }]).await?;
         *unconfirmed = None;
     }
     Ok(())
-}
-
-/// Whether this store can have journals.
-pub(super) fn is_kept(storage: &Storage) -> bool {
-    storage.store.capabilities().contains(Capabilities::COPIES)
 }
 
 /// Returns the starts that all nests have written, the oldest first. Waits through an outage of the store,
@@ -134,8 +131,9 @@ async fn read_once(storage: &Storage, job_type: &str) -> Result<Vec<Start>, Unre
             starts.sort_unstable();
             return Ok(starts);
         }
+        let now = storage.clocks.system_time();
         for (key, receipt) in page {
-            starts.extend(decode(&receipt.value).ok_or(Unread::Format)?);
+            starts.extend(decode(&receipt, now).ok_or(Unread::Format)?);
             after = key;
         }
     }

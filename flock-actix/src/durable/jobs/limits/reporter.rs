@@ -16,7 +16,7 @@ use crate::durable::jobs::limits::recorder;
 use crate::durable::jobs::limits::service::{self, LOOK_EVERY};
 use crate::durable::jobs::limits::wire::{Answer, Report, Request};
 use crate::durable::jobs::slots::Slots;
-use crate::durable::storage::Storage;
+use crate::durable::storage::{Storage, notes};
 use crate::error::CallError;
 
 /// A nest with waiting jobs reports at least this often, in case a nudge was lost.
@@ -100,7 +100,7 @@ impl Reporter {
         let shares = slots.take_shares(has_all);
         // The shares were taken first, so they count each attempt that begins after this.
         if let Some(journal) = slots.journal.as_ref().filter(|_| !is_current) {
-            self.has_journal = recorder::is_kept(&self.storage)
+            self.has_journal = notes::are_kept(&*self.storage.store)
                 && recorder::hand_over(journal, &self.plane, &self.storage).await;
         }
         let report = Report {
