@@ -60,7 +60,7 @@ async fn a_store_that_is_split_over_two_schemas_gets_no_second_tables() {
     server.query(include_str!("../stores/fixtures/format-1.sql")).unwrap();
     // What version 0.1.2 does for a user with a schema of their own.
     server.query("CREATE SCHEMA postgres").unwrap();
-    server.query(include_str!("../../src/store/postgres/schema-2.sql")).unwrap();
+    server.query(include_str!("../../src/store/postgres/migrations/02-maps.sql")).unwrap();
     assert_refused(&format!("{}?schema=public", server.url()), "in the schema postgres").await;
     let store = open(&server.url()).await;
     assert_eq!(store.commit(FLOCK, &[with_changes(write("a", None, 1))]).await, Ok(vec![true]));

@@ -1,4 +1,4 @@
-//! The inbox in PostgreSQL. The functions are in `schema-inbox.sql`.
+//! The inbox in PostgreSQL. The functions are in `migrations/10-inbox.sql`.
 
 use std::time::Duration;
 
@@ -145,7 +145,7 @@ impl InboxStore for PostgresStore {
 /// A rule runs with the rights of the view's owner, so an `INSERT` needs a right only on the view.
 pub(super) async fn create(db: &Client, flock: &str) -> Result<(), Failure> {
     let view = sql::view_name(flock)?;
-    let tables = [BESIDE_THE_FIRST, include_str!("schema-inbox.sql")];
+    let tables = [BESIDE_THE_FIRST, include_str!("migrations/10-inbox.sql")];
     schema::create(db, tables, || exists(db, "flock_inboxes")).await?;
     let name = literal(flock);
     let own = format!(

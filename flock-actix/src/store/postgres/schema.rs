@@ -108,13 +108,13 @@ pub(super) async fn open(db: &Client, settings: &Settings) -> Result<(Place, Fun
     let url_names_schema =
         settings.schema.is_some() || db.query_typed_one(sql, &[]).await?.try_get(0)?;
     let guard = if url_names_schema { "" } else { ONLY_THE_FIRST };
-    let created = create(db, [guard, include_str!("schema.sql")], || has_tables(db)).await;
+    let created = create(db, [guard, include_str!("migrations/01-birds.sql")], || has_tables(db)).await;
     let place = Place::find(db).await?;
     if !url_names_schema {
         place.check_no_second_store()?;
     }
     let is_new = created?;
-    create(db, [BESIDE_THE_FIRST, include_str!("schema-2.sql")], || has_entries(db, is_new))
+    create(db, [BESIDE_THE_FIRST, include_str!("migrations/02-maps.sql")], || has_entries(db, is_new))
         .await?;
     db.batch_execute(TRY_PERMISSIONS).await?;
     let functions = extend(db).await?;
@@ -154,16 +154,16 @@ pub(super) async fn can_read(db: &Client, table: &str) -> Result<bool, Failure> 
 /// Creates what is optional. A user who may not do so keeps all that version 0.1.2 can do.
 async fn extend(db: &Client) -> Result<Functions, Failure> {
     let steps = [
-        (Functions::ForNamedMaps, include_str!("schema-3.sql"), "flock_clear", TRY_CLEARING),
-        (Functions::ForBatches, include_str!("schema-batches.sql"), "flock_preview", TRY_BATCHES),
+        (Functions::ForNamedMaps, include_str!("migrations/03-named-maps.sql"), "flock_clear", TRY_CLEARING),
+        (Functions::ForBatches, include_str!("migrations/04-batches.sql"), "flock_preview", TRY_BATCHES),
         (
             Functions::ForCopies,
-            include_str!("schema-copies.sql"),
+            include_str!("migrations/05-copies.sql"),
             "flock_list_receipts",
             TRY_LISTING,
         ),
-        (Functions::ForLogs, include_str!("schema-trash.sql"), "flock_sweep", TRY_TRASHING),
-        (Functions::ForWakes, include_str!("schema-wakes.sql"), "flock_wake", TRY_WAKING),
+        (Functions::ForLogs, include_str!("migrations/08-logs.sql"), "flock_sweep", TRY_TRASHING),
+        (Functions::ForWakes, include_str!("migrations/09-wakes.sql"), "flock_wake", TRY_WAKING),
     ];
     let mut found = Functions::Required;
     for (functions, sql, name, trial) in steps {

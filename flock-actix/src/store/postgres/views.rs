@@ -1,4 +1,4 @@
-//! Views in PostgreSQL. The functions are in `schema-views.sql`.
+//! Views in PostgreSQL. The functions are in `migrations/06-views.sql`.
 //!
 //! - `catalog`: creates the tables, and reads the list of views.
 //! - `database_views`: shows a view in SQL.

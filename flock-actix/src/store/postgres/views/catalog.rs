@@ -61,7 +61,7 @@ pub(in crate::store::postgres) async fn check_format(db: &Client) -> Result<(), 
 }
 
 pub(in crate::store::postgres) async fn create_tables(db: &Client) -> Result<(), Failure> {
-    let sql = [include_str!("../schema-views.sql"), &witnesses::ADD.concat()].concat();
+    let sql = [include_str!("../migrations/06-views.sql"), &witnesses::ADD.concat()].concat();
     match create(db, [BESIDE_THE_FIRST, &sql], || has_tables(db)).await {
         Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
             Err(StoreError::views_forbidden(format!(

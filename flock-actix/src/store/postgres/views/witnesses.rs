@@ -1,5 +1,5 @@
 //! Notices that the rows of views are lost, as after a dump that has left them out, and has the views
-//! filled anew. `schema-witnesses.sql` says what a witness is.
+//! filled anew. `migrations/07-witnesses.sql` says what a witness is.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -18,7 +18,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 const ADD_AGAIN_AFTER: Duration = Duration::from_secs(30);
 
 /// Gives a store of version 0.1.3, or a new one, its witnesses.
-pub(super) const ADD: [&str; 2] = [include_str!("../schema-witnesses.sql"), INSERT];
+pub(super) const ADD: [&str; 2] = [include_str!("../migrations/07-witnesses.sql"), INSERT];
 
 const INSERT: &str = "
     INSERT INTO flock_view_rows VALUES (0, '', '', 0, '', '', '{}') ON CONFLICT DO NOTHING;

@@ -1,4 +1,4 @@
--- What format 2 adds. `schema.sql` explains the functions and their settings.
+-- What format 2 adds. `01-birds.sql` explains the functions and their settings.
 
 -- First, so that of several nests that start together, all but one fail here and change nothing.
 CREATE TABLE flock_entries (

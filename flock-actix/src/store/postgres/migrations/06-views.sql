@@ -1,4 +1,4 @@
--- The tables for views, which the first nest with a view creates. `store/views.rs` has their rules, and `schema.sql`
+-- The tables for views, which the first nest with a view creates. `store/views.rs` has their rules, and `01-birds.sql`
 -- explains the functions and their settings.
 --
 -- The lock on a bird's row covers its view rows and its gaps.
@@ -45,7 +45,7 @@ CREATE TABLE flock_view_gaps (
     PRIMARY KEY (view_id, name)
 ) WITH (vacuum_truncate = off);
 
--- `at_least` stops counting, so that a query fails quickly. `schema-witnesses.sql` replaces this definition.
+-- `at_least` stops counting, so that a query fails quickly. `07-witnesses.sql` replaces this definition.
 CREATE VIEW flock_view_missing AS
     SELECT id, flock, name, is_shown, CASE WHEN scanned_to IS NULL THEN 0 ELSE greatest(unscanned, 1) END + (
         SELECT count(*) FROM flock_view_gaps AS g WHERE g.view_id = v.id AND (g.name <= v.scanned_to) IS NOT FALSE

@@ -1,4 +1,4 @@
--- What format 3 adds. `schema.sql` explains the functions and their settings.
+-- What format 3 adds. `01-birds.sql` explains the functions and their settings.
 
 -- Runs between `flock_commit` and `flock_change`, and passes the accepted positions on. A plain statement could wait for
 -- a lock without limit, and would miss the entries of a commit for which `flock_commit` has waited.

@@ -1,4 +1,4 @@
--- An optional function, which belongs to no format. `schema.sql` explains the settings.
+-- An optional function, which belongs to no format. `01-birds.sql` explains the settings.
 
 -- Returns the rows of `flock_preview`, and then a row without a species for each name that has receipts. Its `entries`
 -- are their keys, or one more than `most_keys` of them. The second statement sees all that the first has seen.

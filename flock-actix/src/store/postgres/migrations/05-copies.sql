@@ -1,4 +1,4 @@
--- What kept copies and erasure need. Copies are receipts, so nests that lack this can share the store. `schema.sql`
+-- What kept copies and erasure need. Copies are receipts, so nests that lack this can share the store. `01-birds.sql`
 -- explains the functions and their settings.
 
 SET LOCAL lock_timeout = 3000;

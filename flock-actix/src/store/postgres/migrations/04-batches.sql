@@ -1,5 +1,5 @@
 -- Optional functions for batches. They store nothing new, so they belong to no format, and nests that lack them can
--- share the store. `schema.sql` explains the functions and their settings.
+-- share the store. `01-birds.sql` explains the functions and their settings.
 
 -- Like `flock_commit`, but a record that hasn't changed keeps its place in TOAST, and so costs no WAL.
 --

@@ -1,5 +1,5 @@
 -- The tables for inboxes, which the first nest with an inbox method creates. Each flock also gets a view with a rule.
--- `schema.sql` explains the functions and their settings.
+-- `01-birds.sql` explains the functions and their settings.
 
 -- First, so that of several nests that start together, all but one fail here and change nothing.
 CREATE TABLE flock_inboxes (name text PRIMARY KEY, flock text NOT NULL, format integer NOT NULL);

@@ -1,4 +1,4 @@
--- What logs add. `schema.sql` explains the functions and their settings.
+-- What logs add. `01-birds.sql` explains the functions and their settings.
 --
 -- The lock on a bird's row covers its trash. So a fill can't make view rows of entries that are being removed.
 
