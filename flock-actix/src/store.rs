@@ -18,6 +18,7 @@
 // - `postgres`: the store in a PostgreSQL database.
 // - `sql`: what the SQL stores have in common.
 // - `transfer`, `items`: read or fill a whole store, for `flockctl`.
+// - `ddl`: the DDL that a store lacks, for its administrator.
 // - `conformance`: checks a store.
 
 mod bounded;
@@ -26,6 +27,8 @@ mod changes;
 #[cfg(feature = "testing")]
 pub mod conformance;
 mod credentials;
+#[doc(hidden)]
+pub mod ddl;
 mod error;
 pub mod inbox;
 #[cfg(feature = "ctl")]

@@ -11,7 +11,7 @@ use crate::account::Account;
 use crate::ledger::{BalanceRow, LedgerRow};
 use crate::{api, demo};
 
-const USAGE: &str = "usage: bank [bench TRANSFERS CUTS KILLS | check | serve NAME HTTP-ADDRESS NEST-ADDRESS [SEED]...]";
+const USAGE: &str = "usage: bank [bench TRANSFERS CUTS KILLS | check | schema | serve NAME HTTP-ADDRESS NEST-ADDRESS [SEED]...]";
 
 pub(crate) fn run(nest: Builder) -> Result<ExitCode> {
     let store = env::var("DATABASE_URL").unwrap_or_else(|_| "sqlite:bank.db".into());
@@ -26,6 +26,7 @@ pub(crate) fn run(nest: Builder) -> Result<ExitCode> {
             println!("{}", demo::run(transfers?, cuts?, kills?)?);
         }
         ["check"] => return check(nest),
+        ["schema"] => print_schema(nest)?,
         ["serve", name, http, address, ref seeds @ ..] => {
             serve(nest.name(name).bind(address).seeds(seeds.iter().copied()), http)?;
         }
@@ -40,6 +41,13 @@ async fn check(nest: Builder) -> Result<ExitCode> {
     let report = nest.check().await?;
     println!("{report}");
     Ok(report.exit_code())
+}
+
+/// For a PostgreSQL database in which the servers may run no DDL. It only reads the store.
+#[actix_web::main]
+async fn print_schema(nest: Builder) -> Result<()> {
+    print!("{}", nest.pending_ddl().await?);
+    Ok(())
 }
 
 #[actix_web::main]

@@ -253,7 +253,8 @@ pub enum Problem {
     /// While one of them is up, birds can't move.
     UnprovenStore(Vec<NestName>),
     /// The store has a trouble that fails no call yet: expired rows can't be removed, this nest's
-    /// row can't be renewed, SQLite's log keeps growing, or an old snapshot slows PostgreSQL.
+    /// row can't be renewed, SQLite's log keeps growing, an old snapshot slows PostgreSQL, or a
+    /// migration is missing.
     #[non_exhaustive]
     StoreNeedsAttention {
         /// What is wrong, and what to do.

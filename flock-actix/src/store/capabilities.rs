@@ -52,9 +52,9 @@ impl Capabilities {
         let missing = Self::NAMES.iter().find(|(it, _)| needs.contains(*it) && !self.contains(*it));
         missing.map_or(Ok(()), |(_, name)| {
             Err(format!(
-                "the store lacks `Capabilities::{name}`; on PostgreSQL, start one nest as a user \
-                 with `CREATE` on the schema, and grant the other users what that creates; in a \
-                 store of your own, implement it, and declare it in `Store::capabilities`"
+                "the store lacks `Capabilities::{name}`; on PostgreSQL, apply what `flockctl store schema` \
+                 prints or start one nest as a user with `CREATE` on the schema, and grant the \
+                 other users what that creates; in a store of your own, implement it, and declare it in `Store::capabilities`"
             ))
         })
     }

@@ -8,7 +8,8 @@
 //! - `supply`: keeps idle connections, and makes new ones.
 //! - `connection`: finds a server that accepts writes. `login`: finds the current password.
 //! - `tls`, `channel_binding`: encrypt a connection, and check the server.
-//! - `schema`: creates the tables, and checks their format.
+//! - `migrations`: the list of the `.sql` files. `schema`: applies them, and checks the tables' format.
+//! - `script`: prints the DDL that is pending. `functions`: which optional functions a user can call.
 //! - `place`, `access`: check that a session has the right tables, and may use all their rows.
 //! - `queries`: calls the function of each operation, which is in one of the `.sql` files.
 //! - `bounded`: the reads that are bounded in bytes. `locks`: which birds' locks have failed a commit.
@@ -26,15 +27,18 @@ mod changes;
 mod channel_binding;
 mod connection;
 mod failure;
+mod functions;
 mod holders;
 mod inbox;
 mod locks;
 mod login;
+mod migrations;
 mod options;
 mod place;
 mod pool;
 mod queries;
 mod schema;
+pub(super) mod script;
 mod settings;
 mod snapshots;
 mod supply;
@@ -47,18 +51,19 @@ mod views;
 
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, Once, OnceLock};
+use std::sync::{Once, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use flock_proto::BirdName;
 use tokio::time::timeout;
 
-use crate::runtime::lock;
 use crate::store::credentials::Credentials;
 use crate::store::postgres::connection::{Dialer, Purpose};
+use crate::store::postgres::functions::Functions;
+use crate::store::postgres::migrations::{Migration, Part};
 use crate::store::postgres::pool::{Lane, Pool};
-use crate::store::postgres::schema::Functions;
+use crate::store::postgres::schema::{Content, Migrator};
 use crate::store::postgres::snapshots::Snapshots;
 use crate::store::postgres::views::witnesses::Witnesses;
 use crate::store::{
@@ -73,7 +78,7 @@ const SLOW_START: Duration = Duration::from_secs(1);
 pub(super) struct PostgresStore {
     pool: Pool,
     warnings: Once,
-    functions: Mutex<Functions>,
+    migrator: Migrator,
     /// Whether this nest has found the tables for views. If not, their trigger notes its commits.
     has_views: AtomicBool,
     /// Set once this nest has opened the inbox.
@@ -89,7 +94,7 @@ impl PostgresStore {
         Ok(Self {
             pool,
             warnings: Once::new(),
-            functions: Mutex::default(),
+            migrator: Migrator::default(),
             has_views: AtomicBool::new(false),
             has_inbox: OnceLock::new(),
             witnesses: Witnesses::default(),
@@ -98,7 +103,12 @@ impl PostgresStore {
     }
 
     fn functions(&self) -> Functions {
-        *lock(&self.functions)
+        self.migrator.functions()
+    }
+
+    /// Whether the store had this migration when the nest last looked. It keeps looking for those that it needs.
+    fn has(&self, migration: Migration) -> bool {
+        self.migrator.has(migration)
     }
 
     /// Waits for a first connection. Unlike an operation, this may take all of `connect_timeout`.
@@ -146,14 +156,14 @@ impl Store for PostgresStore {
             let dialer = &self.pool.supply.dialer;
             let open = |db: connection::Db| async move {
                 let opened = schema::open(&db, dialer.settings()).await?;
+                self.migrator.use_part(&db, Part::Core).await?;
                 let has_views = views::catalog::has_tables(&db).await.unwrap_or(false);
                 self.has_views.store(has_views, Ordering::Relaxed);
                 Ok(opened)
             };
             // As a read, so that a failure is never an unknown outcome: opening can be repeated.
-            let (place, functions) = self.pool.run(Lane::Read, open).await?;
+            let place = self.pool.run(Lane::Read, open).await?;
             dialer.opened.get_or_init(|| place);
-            *lock(&self.functions) = functions;
             Ok(())
         })
     }
@@ -161,9 +171,13 @@ impl Store for PostgresStore {
     fn open_for_reading(&self) -> StoreFuture<'_, ()> {
         Box::pin(async move {
             self.connect().await?;
-            let find = |db: connection::Db| async move { schema::find_for_reading(&db).await };
-            let functions = self.pool.run(Lane::Read, find).await?;
-            *lock(&self.functions) = functions;
+            let find = |db: connection::Db| async move {
+                if Content::find(&db).await? == Content::Nothing {
+                    return Err(sql::no_store().into());
+                }
+                Functions::for_reading(&db).await
+            };
+            self.migrator.set_functions(self.pool.run(Lane::Read, find).await?);
             // A check only reads views, so it skips the test for the rights that a nest needs.
             let find = |db: connection::Db| async move { views::catalog::are_readable(&db).await };
             self.has_views.fetch_or(self.pool.run(Lane::Read, find).await?, Ordering::Relaxed);
@@ -333,7 +347,10 @@ impl Store for PostgresStore {
         let expire = move |db: connection::Db| async move {
             queries::expire((&db, self.functions()), flock, older_than).await
         };
-        let look = move |db: connection::Db| async move { self.snapshots.look(&db).await };
+        let look = move |db: connection::Db| async move {
+            self.migrator.look(&db).await?;
+            self.snapshots.look(&db).await
+        };
         Box::pin(async move {
             self.pool.run(Lane::Read, look).await?;
             sql::remove_expired(move || self.pool.run(Lane::Write, expire)).await
@@ -341,6 +358,7 @@ impl Store for PostgresStore {
     }
 
     fn warning(&self) -> Option<String> {
-        self.snapshots.warning()
+        let warnings = [self.snapshots.warning(), self.migrator.warning()];
+        warnings.into_iter().flatten().reduce(|first, second| format!("{first}. Also, {second}"))
     }
 }

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::store::credentials::Credentials;
+use crate::store::ddl::{Script, Wanted};
 use crate::store::{Store, StoreError};
 
 /// A URL or a [`Store`], as [`Builder::store`](crate::Builder::store) takes it.
@@ -87,6 +88,28 @@ impl StoreSource {
             Source::Url(url, credentials) => Database::parse(&url)?.into_store(credentials),
             #[cfg(feature = "sqlite-system")]
             Source::SqliteFile(path) => Ok(Arc::new(super::sqlite::SqliteStore::at(&path)?)),
+        }
+    }
+
+    /// Reads the store's catalog, and changes nothing. Not part of the public API.
+    #[doc(hidden)]
+    pub async fn pending_ddl(&self, wanted: &Wanted) -> Result<Script, StoreError> {
+        let no_postgres = "only PostgreSQL has DDL for an administrator to apply. Name such a database \
+                           by its URL. In SQLite, each nest creates what it needs";
+        let Source::Url(url, credentials) = &self.0 else {
+            return Err(StoreError::misconfigured(no_postgres));
+        };
+        match Database::parse(url)? {
+            Database::Sqlite(_) => Err(StoreError::misconfigured(no_postgres)),
+            #[cfg(feature = "postgres")]
+            Database::Postgres(url) => {
+                super::postgres::script::pending(url, credentials.clone(), wanted).await
+            }
+            #[cfg(not(feature = "postgres"))]
+            Database::Postgres(_) => {
+                let _ = (credentials, wanted);
+                refuse("needs the feature `postgres` of flock-actix. Add it in Cargo.toml")
+            }
         }
     }
 

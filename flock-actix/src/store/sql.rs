@@ -115,6 +115,21 @@ pub(super) fn damaged(how: impl std::fmt::Display) -> StoreError {
     StoreError::new(StoreErrorKind::Corrupt, text)
 }
 
+/// For a store whose table `flock_format` is empty, although it has birds.
+pub(super) fn partly_emptied() -> StoreError {
+    let text = "the data is damaged (the table flock_format is empty, but others aren't). Restore it from a \
+                backup. In a test database, stop all nests, and then empty all of Flock's tables";
+    StoreError::new(StoreErrorKind::Corrupt, text)
+}
+
+/// For a copy of the schema that lacks these objects.
+pub(super) fn only_tables(lacked: &str) -> StoreError {
+    StoreError::misconfigured(format!(
+        "it has Flock's tables, but not their {lacked}, as if made from an ORM's list of tables such as \
+         schema.rb. Leave Flock's tables out of that list, and create the database again"
+    ))
+}
+
 pub(super) fn no_store() -> StoreError {
     StoreError::misconfigured("it holds no store. Correct the URL")
 }

@@ -113,7 +113,7 @@ impl Store for SqliteStore {
                 return Err(sql::no_store().of(&self.location));
             }
             let inspect = |db: &Connection| match schema::inspect(db)? {
-                schema::Content::Store => Ok(()),
+                content if content.has_flocks_tables() => Ok(()),
                 _ => Err(sql::no_store().into()),
             };
             self.reader.run(inspect).await

@@ -7,6 +7,7 @@ mod continuing;
 mod database_views;
 mod deploys;
 mod dumps;
+mod emptied;
 mod existing_database;
 mod format_1;
 mod format_6;
@@ -16,6 +17,7 @@ mod keys;
 #[path = "../common/log.rs"]
 mod log;
 mod logs;
+mod migrations;
 mod postgres;
 mod queries;
 mod shop;

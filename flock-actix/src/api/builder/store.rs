@@ -19,7 +19,8 @@ use crate::durable::storage::Storage;
 use crate::durable::views::upkeep::OwnViews;
 use crate::durable::{flags, inbox, sleepers};
 use crate::runtime::threads::Executors;
-use crate::store::{NestRow, Store, StoreError, StoreSource};
+use crate::store::ddl::Wanted;
+use crate::store::{NestRow, Store, StoreError, StoreErrorKind, StoreSource};
 use crate::{Builder, StartError};
 
 /// How long a starting nest tries to reach a store that is away. A database that starts together
@@ -93,6 +94,32 @@ impl Builder {
         let build =
             views.map(|views| Build { readers, views, max_state_bytes, ..Build::default() });
         Check::new(self.flock, self.chosen.store, build.map_err(|why| why.to_string()))
+    }
+
+    /// Returns the DDL that this build's nests would run in PostgreSQL, instead of starting a nest: the
+    /// pending migrations, and its views and inbox. Once an administrator has applied it, the nests need no
+    /// right to run DDL. This reads the database's catalog, and changes nothing.
+    ///
+    /// The text is a script for `psql`. It has only comments if nothing is pending.
+    ///
+    /// ```no_run
+    /// # async fn run(nest: flock_actix::Builder) -> anyhow::Result<()> {
+    /// print!("{}", nest.pending_ddl().await?);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// The store is no URL of PostgreSQL, it can't be reached, or a view is invalid.
+    pub async fn pending_ddl(mut self) -> Result<String, StartError> {
+        self.apply_settings();
+        let views = self.check_views()?.iter().map(|it| it.kept.declaration.clone()).collect();
+        let has_inbox = self.species.values().any(|it| it.has_inbox);
+        let wanted = Wanted::Program { flock: self.flock.to_string(), views, has_inbox };
+        let none = "the program has no store. Set `FLOCK_STORE`, or call `Builder::store`";
+        let none = || StartError::Store(StoreError::new(StoreErrorKind::Misconfigured, none));
+        let store = self.chosen.store.ok_or_else(none)?;
+        Ok(store.pending_ddl(&wanted).await.map_err(StartError::Store)?.to_string())
     }
 
     pub(super) fn readers(&self) -> Vec<Reader> {

@@ -112,7 +112,7 @@ pub(crate) enum Command {
     Forget(Confirmed),
     /// Let waiting nests take their share of the birds
     Rebalance,
-    /// Export or import the durable birds of a store
+    /// Export or import the durable birds of a store, or print its pending migrations
     #[command(subcommand)]
     Store(Store),
     /// Print a new key for FLOCK_KEY
@@ -345,6 +345,12 @@ pub(crate) enum Store {
         /// Also take records that can't be read, and entries without a bird
         #[arg(long)]
         accept_damaged: bool,
+    },
+    /// Print the migrations that a PostgreSQL store lacks, as SQL; change nothing
+    Schema {
+        /// The store's URL [default: FLOCK_STORE or FLOCK_STORE_FILE]
+        #[arg(long, value_name = "URL")]
+        store: Option<String>,
     },
 }
 

@@ -10,7 +10,7 @@
 //! - `flags`: lists and lowers the flags of birds.
 //! - `views`: lists and removes views.
 //! - `drain`: drains a nest, and waits for that.
-//! - `store`: exports and imports a store.
+//! - `store`: exports and imports a store, and prints its pending migrations.
 
 mod actions;
 mod birds;

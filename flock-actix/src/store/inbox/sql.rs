@@ -41,6 +41,13 @@ pub(in crate::store) fn check_owner(
     Err(StoreError::misconfigured(text))
 }
 
+/// For an object that has the name of this flock's view, but isn't that.
+pub(in crate::store) fn not_listed(view: &str) -> StoreError {
+    StoreError::misconfigured(format!(
+        "{view} exists, but isn't this flock's inbox. Rename or drop it, and start again"
+    ))
+}
+
 /// `micros` turns a time into microseconds since 1970. Takes the limit.
 pub(in crate::store) fn count(micros: impl Fn(&str) -> String) -> String {
     format!(

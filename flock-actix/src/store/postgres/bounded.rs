@@ -9,8 +9,8 @@ use tokio_postgres::Client;
 use tokio_postgres::types::Type;
 
 use crate::store::postgres::failure::Failure;
+use crate::store::postgres::functions::Functions;
 use crate::store::postgres::queries::{Values, bird, birds, select};
-use crate::store::postgres::schema::Functions;
 use crate::store::sql::integer;
 use crate::store::{Bounds, Preview, PreviewsWithKeys, Receipt};
 

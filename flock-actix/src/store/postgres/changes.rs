@@ -5,7 +5,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use tokio_postgres::types::Type;
 
-use crate::store::postgres::schema::Functions;
+use crate::store::postgres::functions::Functions;
 use crate::store::postgres::views::arguments::{Arguments, append};
 use crate::store::sql::TRASHED_AT_ONCE;
 use crate::store::{LOG_KEYS, Status, Write};

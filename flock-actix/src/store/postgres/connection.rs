@@ -15,6 +15,7 @@ use crate::store::postgres::activity::Activity;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::login::Logins;
 use crate::store::postgres::place::Place;
+use crate::store::postgres::schema::Content;
 use crate::store::postgres::settings::{Login, Server, Settings, add_session_setting};
 use crate::store::postgres::tls::Connector;
 use crate::store::postgres::tls_settings::Mode;
@@ -24,6 +25,9 @@ use crate::store::{StoreError, StoreErrorKind};
 /// How long a connection that was dropped waits for the server, to close in good order.
 const CLOSE_LIMIT: Duration = Duration::from_secs(1);
 
+const EMPTIED: &str = "Flock's tables were emptied while this nest ran. Start it again. \
+    A test suite must stop its nests before it empties the tables";
+
 pub(super) type Db = Arc<Client>;
 
 /// Decides which servers will do.
@@ -32,8 +36,7 @@ pub(super) enum Purpose {
     /// The server must accept writes. Only then do its reads see all commits.
     Writing,
     /// A standby or a read-only database will do, too.
-    #[cfg(feature = "ctl")]
-    Copying,
+    Reading,
 }
 
 #[derive(Debug)]
@@ -155,7 +158,10 @@ impl Dialer {
         }
         if place.has_tables {
             access::check_row_security(db).await?;
-            schema::has_tables(db).await?;
+            // A running nest would take each stored bird for a new one.
+            if Content::find(db).await? == Content::Emptied && self.opened.get().is_some() {
+                return Err(StoreError::misconfigured(EMPTIED).into());
+            }
         }
         Ok(())
     }

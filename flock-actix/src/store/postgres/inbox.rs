@@ -12,9 +12,10 @@ use crate::store::postgres::PostgresStore;
 use crate::store::postgres::connection::Db;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::locks::literal;
+use crate::store::postgres::migrations::Part;
 use crate::store::postgres::pool::Lane;
 use crate::store::postgres::queries::{Values, column, select};
-use crate::store::postgres::schema::{self, BESIDE_THE_FIRST};
+use crate::store::postgres::schema::{self, OR_BY_HAND, Step};
 use crate::store::sql::integer;
 use crate::store::views::QUERY_LIMIT;
 use crate::store::{StoreError, StoreFuture};
@@ -26,6 +27,13 @@ const TRY_PERMISSIONS: &str = "
         flock_inbox_set_back('{}', '{}', '{}', '{}', '{}', '{}') LIMIT 0;
     UPDATE flock_inbox SET error = error WHERE false;
     DELETE FROM flock_inbox WHERE false";
+
+/// Emptied tables have lost the row of a view. Its definition tells whether it is this flock's.
+const LIST_AGAIN: &str = "
+    INSERT INTO flock_inboxes SELECT $1, $2, $3 FROM pg_get_viewdef(to_regclass($1)) AS definition
+    WHERE definition ~ 'FROM [^ ]*flock_inbox[[:space:]]'
+        AND strpos(definition, 'flock = ''' || replace($2, '''', '''''') || '''::text') > 0
+    ON CONFLICT DO NOTHING";
 
 const RIGHTS: &str = "The first nest with an inbox method needs CREATE on the schema. The others need SELECT on \
     flock_inboxes, SELECT, UPDATE and DELETE on flock_inbox, and EXECUTE on the functions flock_inbox_…";
@@ -53,9 +61,14 @@ impl InboxStore for PostgresStore {
     fn open<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, ()> {
         // As a read, so that a failure is never an unknown outcome: opening can be repeated.
         self.pool.run(Lane::Read, move |db| async move {
-            match create(&db, flock).await {
+            let opened = async {
+                schema::add_part(&db, Part::Inbox).await?;
+                self.migrator.use_part(&db, Part::Inbox).await?;
+                create(&db, flock).await
+            };
+            match opened.await {
                 Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
-                    Err(StoreError::misconfigured(error.text()).and(RIGHTS).into())
+                    Err(StoreError::misconfigured(error.text()).and(RIGHTS).and(OR_BY_HAND).into())
                 }
                 created => created.map(|()| _ = self.has_inbox.set(())),
             }
@@ -142,26 +155,38 @@ impl InboxStore for PostgresStore {
     }
 }
 
-/// A rule runs with the rights of the view's owner, so an `INSERT` needs a right only on the view.
+/// The DDL for one flock's inbox, which follows the migrations. A nest applies it, or its program prints it.
+pub(super) fn steps(flock: &str) -> Result<Vec<Step>, StoreError> {
+    let view = sql::view_name(flock)?;
+    let name = literal(flock);
+    // A rule runs with the rights of the view's owner, so an `INSERT` needs a right only on the view.
+    let sql = format!(
+        "CREATE VIEW {view} AS SELECT bird, method, args FROM flock_inbox WHERE flock = {name};
+CREATE RULE flock_insert AS ON INSERT TO {view} DO INSTEAD
+    INSERT INTO flock_inbox (flock, bird, method, args)
+    VALUES ({name}, NEW.bird, NEW.method, coalesce(NEW.args, '{{}}'));
+INSERT INTO flock_inboxes VALUES ('{view}', {name}, {FORMAT}) ON CONFLICT DO NOTHING;"
+    );
+    let is_done = format!("to_regclass('{view}') IS NOT NULL");
+    Ok(vec![Step { title: format!("the inbox {view}"), sql, is_done }])
+}
+
 pub(super) async fn create(db: &Client, flock: &str) -> Result<(), Failure> {
     let view = sql::view_name(flock)?;
-    let tables = [BESIDE_THE_FIRST, include_str!("migrations/10-inbox.sql")];
-    schema::create(db, tables, || exists(db, "flock_inboxes")).await?;
-    let name = literal(flock);
-    let own = format!(
-        "CREATE VIEW {view} AS SELECT bird, method, args FROM flock_inbox WHERE flock = {name};
-         CREATE RULE flock_insert AS ON INSERT TO {view} DO INSTEAD
-             INSERT INTO flock_inbox (flock, bird, method, args)
-             VALUES ({name}, NEW.bird, NEW.method, coalesce(NEW.args, '{{}}'));
-         INSERT INTO flock_inboxes VALUES ('{view}', {name}, {FORMAT}) ON CONFLICT DO NOTHING"
-    );
-    schema::create(db, [BESIDE_THE_FIRST, &own], || exists(db, &view)).await?;
-    let owners = db.query_typed(sql::OWNER, &[(&view, Type::TEXT)]).await?;
-    let owner = owners.first().ok_or_else(|| {
-        StoreError::misconfigured(format!(
-            "{view} exists, but flock_inboxes doesn't list it. Rename or drop it, and start again"
-        ))
-    })?;
+    schema::add_part(db, Part::Inbox).await?;
+    for step in steps(flock)? {
+        step.apply(db).await?;
+    }
+    let mut owners = db.query_typed(sql::OWNER, &[(&view, Type::TEXT)]).await?;
+    if owners.is_empty() {
+        db.execute_typed(
+            LIST_AGAIN,
+            &[(&view, Type::TEXT), (&flock, Type::TEXT), (&FORMAT, Type::INT4)],
+        )
+        .await?;
+        owners = db.query_typed(sql::OWNER, &[(&view, Type::TEXT)]).await?;
+    }
+    let owner = owners.first().ok_or_else(|| sql::not_listed(&view))?;
     sql::check_owner(flock, owner.try_get(0)?, owner.try_get(1)?)?;
     Ok(db.batch_execute(TRY_PERMISSIONS).await?)
 }

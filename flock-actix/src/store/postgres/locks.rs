@@ -37,7 +37,17 @@ pub(super) async fn locked_birds(
     Ok(locked)
 }
 
-/// Writes each byte as an escape, so that no text and no setting of the server can end the literal.
+/// Writes each byte that could have a meaning as an escape, so that no text and no setting of the server can
+/// end the literal, or a dollar quote around it.
 pub(super) fn literal(text: &str) -> String {
-    format!("E'{}'", text.bytes().map(|byte| format!("\\x{byte:02x}")).collect::<String>())
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b" _-.,:=<>()[]{}\"*".contains(&byte);
+    if text.bytes().all(is_plain) {
+        return format!("'{text}'");
+    }
+    let write = |byte| match byte {
+        b'\'' => "''".into(),
+        _ if is_plain(byte) => char::from(byte).to_string(),
+        _ => format!("\\x{byte:02x}"),
+    };
+    format!("E'{}'", text.bytes().map(write).collect::<String>())
 }

@@ -41,6 +41,12 @@ impl Place {
         })
     }
 
+    pub(super) fn schema(&self) -> Result<&str, StoreError> {
+        let none = "the user searches no schema that it may use. Create one, grant USAGE on it, and \
+                    add `schema=NAME` to the URL";
+        if self.schema.is_empty() { Err(StoreError::misconfigured(none)) } else { Ok(&self.schema) }
+    }
+
     /// Fails unless this is the schema that the URL names.
     pub(super) fn check_schema(&self, wanted: &str) -> Result<(), StoreError> {
         if self.schema == wanted {

@@ -8,8 +8,8 @@ use tokio_postgres::{Client, SimpleQueryMessage};
 
 use crate::store::postgres::changes::{Columns, Schema};
 use crate::store::postgres::failure::Failure;
+use crate::store::postgres::functions::Functions;
 use crate::store::postgres::holders::{self, Obstacle};
-use crate::store::postgres::schema::Functions;
 use crate::store::postgres::views::arguments::Commit;
 use crate::store::postgres::{access, locks};
 use crate::store::sql::{

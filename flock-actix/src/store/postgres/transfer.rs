@@ -95,7 +95,7 @@ impl Transaction {
         let mut dialer = Dialer::new(url, Credentials::default(), Purpose::Writing)?;
         let mut connected = dialer.connect().await;
         if !writes && connected.as_ref().is_err_and(StoreError::may_pass) {
-            dialer = Dialer::new(url, Credentials::default(), Purpose::Copying)?;
+            dialer = Dialer::new(url, Credentials::default(), Purpose::Reading)?;
             connected = dialer.connect().await;
         }
         let connection = connected.map_err(|error| error.of(dialer.settings()))?;

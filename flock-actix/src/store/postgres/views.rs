@@ -9,7 +9,7 @@
 pub(super) mod arguments;
 pub(super) mod catalog;
 mod counts;
-mod database_views;
+pub(super) mod database_views;
 pub(super) mod witnesses;
 
 use std::sync::atomic::Ordering;
@@ -23,9 +23,10 @@ use crate::store::StoreFuture;
 use crate::store::postgres::PostgresStore;
 use crate::store::postgres::connection::Db;
 use crate::store::postgres::failure::Failure;
+use crate::store::postgres::functions::Functions;
+use crate::store::postgres::migrations::{Migration, Part};
 use crate::store::postgres::pool::Lane;
 use crate::store::postgres::queries::{Values, column, select};
-use crate::store::postgres::schema::Functions;
 use crate::store::postgres::views::arguments::Put;
 use crate::store::sql::{integer, parse_name};
 use crate::store::views::sql::REMOVED_AT_ONCE;
@@ -74,6 +75,9 @@ impl ViewStore for PostgresStore {
                 catalog::create_tables(&db).await?;
                 self.has_views.store(true, Ordering::Relaxed);
             }
+            if !self.migrator.uses(Part::Views) {
+                self.migrator.use_part(&db, Part::Views).await?;
+            }
             let values: &Values<'_> = &[
                 (&flock, Type::TEXT),
                 (&view.id.0, Type::INT8),
@@ -83,7 +87,10 @@ impl ViewStore for PostgresStore {
                 (&LEASE.as_secs_f64(), Type::FLOAT8),
             ];
             db.execute_typed("SELECT flock_view_declare($1, $2, $3, $4, $5, $6)", values).await?;
-            self.witnesses.look_if_due(&db).await
+            match self.has(Migration::Witnesses) {
+                true => self.witnesses.look_if_due(&db).await,
+                false => Ok(()),
+            }
         })
     }
 

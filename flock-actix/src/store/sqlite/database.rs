@@ -181,7 +181,7 @@ fn connect(location: &Location, role: Role) -> Result<Connection, Failure> {
     db.set_prepared_statement_cache_capacity(STATEMENTS);
     // Before anything is written, so that a file that is refused stays as it is.
     let content = schema::inspect(&db)?;
-    if location.must_exist && content != Content::Store {
+    if location.must_exist && !content.has_flocks_tables() {
         let text =
             "it holds no store. Correct the path, or remove `?mode=rw` to create an empty store";
         return Err(StoreError::misconfigured(text).into());

@@ -123,6 +123,13 @@ pub(super) fn create(db: &Connection, flock: &str) -> Result<(), Failure> {
     if let Some((owner, format)) = db.query_row(sql::OWNER, [&view], read).optional()? {
         sql::check_owner(flock, &owner, format)?;
     }
+    // Emptied tables have lost the row of a view. Its definition tells whether it is this flock's.
+    let is_foreign =
+        "SELECT 1 FROM sqlite_schema WHERE name = ?1 AND instr(sql, 'flock = ' || quote(?2)) = 0
+                      AND name NOT IN (SELECT name FROM flock_inboxes)";
+    if db.prepare(is_foreign)?.exists((&view, flock))? {
+        return Err(sql::not_listed(&view).into());
+    }
     db.execute(
         "INSERT OR IGNORE INTO flock_inboxes VALUES (?1, ?2, ?3)",
         params![view, flock, FORMAT],

@@ -6,18 +6,33 @@
 use rusqlite::Connection;
 
 use crate::store::StoreError;
-use crate::store::sql::{FORMAT, check_format, damaged};
+use crate::store::sql::{FORMAT, check_format, only_tables, partly_emptied};
 use crate::store::sqlite::failure::Failure;
+use crate::store::views;
 
 /// Marks a file as Flock's, in the header's field for this purpose.
 const APPLICATION_ID: i32 = i32::from_be_bytes(*b"Flck");
+
+/// One statement, because another nest may seed the tables and write a bird at any time. Rows of nests and of
+/// the inbox don't count: a test may insert its calls before it starts a nest.
+const IS_PARTLY_EMPTIED: &str = "
+    SELECT NOT EXISTS (SELECT 1 FROM flock_format) AND (EXISTS (SELECT 1 FROM flock_birds)
+        OR EXISTS (SELECT 1 FROM flock_entries) OR EXISTS (SELECT 1 FROM flock_receipts))";
 
 /// What a file holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Content {
     Nothing,
     OtherTables,
+    /// Flock's tables without rows, as after a test suite's clean-up or from a schema-only dump.
+    Emptied,
     Store,
+}
+
+impl Content {
+    pub(super) const fn has_flocks_tables(self) -> bool {
+        matches!(self, Self::Emptied | Self::Store)
+    }
 }
 
 /// Fails if the file can't be the store. Writes nothing.
@@ -29,10 +44,16 @@ pub(super) fn inspect(db: &Connection) -> Result<Content, Failure> {
     };
     let refuse = |text: &str| Err(StoreError::misconfigured(text).into());
     if exists("sqlite_schema WHERE name = 'flock_format'")? {
-        let sql = "SELECT max(version) FROM flock_format";
-        let format: Option<i32> = db.query_row(sql, [], |row| row.get(0))?;
-        check_format(format.ok_or_else(|| damaged("the table flock_format is empty"))?)?;
-        Ok(Content::Store)
+        if has_table(db, "flock_view_format")? && !has_table(db, "flock_view_missing")? {
+            return Err(only_tables("views and triggers").into());
+        }
+        match db.query_row("SELECT max(version) FROM flock_format", [], |row| row.get(0))? {
+            Some(format) => Ok(check_format(format).map(|()| Content::Store)?),
+            None if db.query_row(IS_PARTLY_EMPTIED, [], |row| row.get(0))? => {
+                Err(partly_emptied().into())
+            }
+            None => Ok(Content::Emptied),
+        }
     } else if exists("sqlite_schema WHERE name = 'flock_birds_due'")?
         || exists(&format!("pragma_application_id WHERE application_id = {APPLICATION_ID}"))?
     {
@@ -70,8 +91,13 @@ pub(super) fn create(db: &Connection) -> Result<Content, Failure> {
         db.pragma_update(None, "application_id", APPLICATION_ID)?;
         db.pragma_update(None, "user_version", FORMAT)?;
     }
-    if content != Content::Store {
+    if !content.has_flocks_tables() {
         db.execute_batch(include_str!("schema.sql"))?;
+    }
+    if content == Content::Emptied && has_table(db, "flock_view_format")? {
+        let sql = "INSERT INTO flock_view_format SELECT ?1, 0
+                   WHERE NOT EXISTS (SELECT 1 FROM flock_view_format) AND NOT EXISTS (SELECT 1 FROM flock_views)";
+        db.execute(sql, [views::sql::FORMAT])?;
     }
     db.execute_batch(include_str!("schema-2.sql"))?;
     db.execute_batch(include_str!("schema-copies.sql"))?;

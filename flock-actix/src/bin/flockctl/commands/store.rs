@@ -1,6 +1,6 @@
-//! `store export` and `store import`, which work on the database and need no nest.
+//! `store export`, `store import` and `store schema`, which work on the database and need no nest.
 //!
-//! - `export`, `import`: the two commands.
+//! - `export`, `import`, `schema`: the three commands.
 //! - `plain`: writes an export for other tools.
 //! - `lines`: the format of an export. `checksums`: the end of each line.
 //! - `input`: reads the lines of a file that may be anything.
@@ -13,6 +13,7 @@ mod input;
 mod lines;
 mod one_bird;
 mod plain;
+mod schema;
 
 use std::path::Path;
 
@@ -35,6 +36,7 @@ pub(super) fn run(output: &Output, command: Store) -> Result {
             Store::Import { file, store, accept_damaged } => {
                 import::run(output, environment::store(store)?, named(&file), accept_damaged).await
             }
+            Store::Schema { store } => schema::run(output, environment::store(store)?).await,
         }
     })
 }

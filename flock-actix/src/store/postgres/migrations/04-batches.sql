@@ -79,16 +79,67 @@ LANGUAGE plpgsql AS $$ BEGIN
     END IF;
 END $$;
 
--- A batch holds up all commits of its nest, so the functions `flock_try_…` wait only briefly for a lock. Two of them
--- differ from their originals in nothing else.
+-- Like `flock_change`.
+CREATE FUNCTION flock_try_change(
+    in_flock text, accepted bigint[],
+    kept_places bigint[], kept_names text[],
+    cleared_places bigint[], cleared_names text[],
+    entry_places bigint[], entry_names text[], entry_keys bytea[], entry_values bytea[],
+    receipt_places bigint[], receipt_names text[], receipt_keys bytea[], receipt_values bytea[], receipt_lives float8[]
+) RETURNS bigint[] LANGUAGE plpgsql AS $$
+DECLARE
+    c record;
+BEGIN
+    -- A deletion marker with an outbox must not expire.
+    FOR c IN SELECT * FROM unnest(kept_places, kept_names) AS u (place, name) WHERE place = ANY (accepted) LOOP
+        UPDATE flock_birds SET deleted_at = NULL WHERE flock = in_flock AND name = c.name;
+    END LOOP;
+    FOR c IN SELECT * FROM unnest(cleared_places, cleared_names) AS u (place, name) WHERE place = ANY (accepted) LOOP
+        DELETE FROM flock_entries WHERE flock = in_flock AND name = c.name;
+    END LOOP;
+    IF cardinality(entry_places) > 0 THEN
+        FOR c IN
+            SELECT * FROM unnest(entry_places, entry_names, entry_keys, entry_values) AS u (place, name, key, value)
+            WHERE value IS NULL AND place = ANY (accepted)
+        LOOP
+            DELETE FROM flock_entries WHERE flock = in_flock AND name = c.name AND key = c.key;
+        END LOOP;
+        INSERT INTO flock_entries (flock, name, key, value)
+            SELECT in_flock, name, key, value
+            FROM unnest(entry_places, entry_names, entry_keys, entry_values) AS u (place, name, key, value)
+            WHERE value IS NOT NULL AND place = ANY (accepted)
+            ON CONFLICT (flock, name, key) DO UPDATE SET value = excluded.value;
+    END IF;
+    IF cardinality(receipt_places) > 0 THEN
+        INSERT INTO flock_receipts (flock, name, key, expires_at, value)
+            SELECT in_flock, name, key, now() + make_interval(secs => life), value
+            FROM unnest(receipt_places, receipt_names, receipt_keys, receipt_values, receipt_lives)
+                AS u (place, name, key, value, life)
+            WHERE place = ANY (accepted)
+            ON CONFLICT (flock, name, key) DO UPDATE SET expires_at = excluded.expires_at, value = excluded.value;
+    END IF;
+    RETURN accepted;
+END
+$$;
+
+-- Like `flock_clear`.
+CREATE FUNCTION flock_try_clear(in_flock text, accepted bigint[], places bigint[], names text[], lows bytea[], highs bytea[])
+RETURNS bigint[] LANGUAGE plpgsql AS $$
+DECLARE
+    c record;
+BEGIN
+    FOR c IN SELECT * FROM unnest(places, names, lows, highs) AS u (place, name, low, high) WHERE place = ANY (accepted) LOOP
+        DELETE FROM flock_entries WHERE flock = in_flock AND name = c.name AND key >= c.low AND key < c.high;
+    END LOOP;
+    RETURN accepted;
+END
+$$;
+
+-- A batch holds up all commits of its nest, so the functions `flock_try_*` wait only briefly for a lock.
 DO $$
 DECLARE
     operation text;
 BEGIN
-    FOREACH operation IN ARRAY '{change,clear}'::text[] LOOP
-        EXECUTE replace(pg_get_functiondef(('flock_' || operation)::regproc), '.flock_' || operation || '(',
-            '.flock_try_' || operation || '(');
-    END LOOP;
     FOREACH operation IN ARRAY '{try_commit,try_change,try_clear,preview}'::text[] LOOP
         EXECUTE format('ALTER FUNCTION %I SET lock_timeout = %s SET plan_cache_mode = force_generic_plan
             SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off',

@@ -6,9 +6,9 @@ use tokio_postgres::types::Type;
 
 use crate::store::StoreError;
 use crate::store::postgres::failure::Failure;
+use crate::store::postgres::migrations::Part;
 use crate::store::postgres::queries::select;
-use crate::store::postgres::schema::{BESIDE_THE_FIRST, create};
-use crate::store::postgres::views::witnesses;
+use crate::store::postgres::schema::{self, OR_BY_HAND};
 use crate::store::sql::age;
 use crate::store::views::sql::{FORMAT, unknown_format};
 use crate::store::views::{ListedView, ViewId};
@@ -61,16 +61,17 @@ pub(in crate::store::postgres) async fn check_format(db: &Client) -> Result<(), 
 }
 
 pub(in crate::store::postgres) async fn create_tables(db: &Client) -> Result<(), Failure> {
-    let sql = [include_str!("../migrations/06-views.sql"), &witnesses::ADD.concat()].concat();
-    match create(db, [BESIDE_THE_FIRST, &sql], || has_tables(db)).await {
+    match schema::add_part(db, Part::Views).await {
         Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
             Err(StoreError::views_forbidden(format!(
-                "{}. The first nest with a view needs CREATE on the schema, and TRIGGER on flock_birds",
+                "{}. The first nest with a view needs CREATE on the schema, and TRIGGER on flock_birds. \
+                 {OR_BY_HAND}",
                 error.text()
             ))
             .into())
         }
-        created => created.map(drop),
+        Err(error) => Err(error),
+        Ok(()) => has_tables(db).await.map(drop),
     }
 }
 

@@ -4,11 +4,14 @@ use std::fmt::Write as _;
 
 use serde_json::json;
 use tokio_postgres::Client;
+use tokio_postgres::error::SqlState;
+use tokio_postgres::types::Type;
 
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::holders::{self, Obstacle};
 use crate::store::postgres::locks::literal;
-use crate::store::views::sql::Dialect;
+use crate::store::postgres::schema::Step;
+use crate::store::views::sql::{DatabaseView, Dialect};
 use crate::store::views::{ColumnType, Declaration};
 
 /// With an older snapshot, `show.sql` could miss a right that has just been revoked. Readers of the view
@@ -38,22 +41,8 @@ const DIALECT: Dialect = Dialect {
 pub(super) async fn show(db: &Client, flock: &str, view: &Declaration) -> Result<(), Failure> {
     let id = view.id.0;
     let database_views = DIALECT.views(flock, view)?;
-    let columns = view.columns.iter();
-    let columns: Vec<_> = columns
-        .map(|it| json!({ "name": it.name, "key": it.key(), "sql": DIALECT.select_item(it) }))
-        .collect();
     // One message is one transaction, but can have no parameters.
-    let mut sql = BEGIN.to_owned();
-    for (it, is_checked) in database_views.iter().zip([true, false]) {
-        let wanted = json!({
-            "flock": flock, "view": view.name, "id": id, "columns": columns,
-            "name": it.name, "mark": it.mark, "query": it.query, "source": it.source,
-            "is_checked": is_checked,
-        });
-        let wanted = literal(&wanted.to_string());
-        let _ = write!(sql, "SELECT FROM set_config('flock.database_view', {wanted}, true);");
-        sql += include_str!("show.sql");
-    }
+    let mut sql = BEGIN.to_owned() + &create_or_change(flock, view, &database_views);
     let _ = write!(
         sql,
         "UPDATE flock_views SET is_shown = id = {id} AND is_active WHERE flock = {} AND name = {}",
@@ -63,4 +52,80 @@ pub(super) async fn show(db: &Client, flock: &str, view: &Declaration) -> Result
     let Err(error) = db.batch_execute(&sql).await else { return Ok(()) };
     let names = database_views.each_ref().map(|it| it.name.as_str());
     Err(holders::explain(db, error.into(), Obstacle::Readers(&names)).await)
+}
+
+/// The DDL that a nest would run for this view. `None` stands for a change that must wait until a nest has
+/// declared the new version: SQL would show a view that nothing fills.
+pub(in crate::store::postgres) async fn pending(
+    db: &Client,
+    flock: &str,
+    view: &Declaration,
+) -> Result<Option<Vec<Step>>, Failure> {
+    let database_views = DIALECT.views(flock, view)?;
+    let [whole, partial] = database_views.each_ref().map(|it| it.name.as_str());
+    let mut step = Step {
+        title: format!("the database views {whole} and {partial}"),
+        sql: String::new(),
+        is_done: format!(
+            "EXISTS (SELECT FROM pg_class WHERE relname IN ('{whole}', '{partial}')
+        AND relnamespace = (SELECT relnamespace FROM pg_class WHERE oid = to_regclass('flock_views')))"
+        ),
+    };
+    if !step.is_done(db).await? {
+        for (it, is_checked) in database_views.iter().zip([true, false]) {
+            let digest = db.query_typed_one("SELECT md5($1)", &[(&it.query, Type::TEXT)]).await?;
+            let signature = literal(&format!("{}{}", it.mark, digest.try_get::<_, &str>(0)?));
+            let (_, query) = source_and_query(it, is_checked);
+            let name = &it.name;
+            let _ = writeln!(step.sql, "CREATE VIEW \"{name}\" AS\n    {query};");
+            let _ = writeln!(step.sql, "COMMENT ON VIEW \"{name}\" IS {signature};");
+        }
+        return Ok(Some(vec![step]));
+    }
+
+    // Only `show.sql` knows whether it has work to do. If so, it fails in a transaction that only reads.
+    step.sql = create_or_change(flock, view, &database_views);
+    let trial = format!("SET TRANSACTION READ ONLY; SET LOCAL lock_timeout = 3000; {}", step.sql);
+    match db.batch_execute(&trial).await.map_err(Failure::from) {
+        Err(failure) if failure.code() == Some(&SqlState::READ_ONLY_SQL_TRANSACTION) => {}
+        tried => return tried.map(|()| Some(Vec::new())),
+    }
+    // It may run twice, and its readers wait behind it.
+    step.is_done = "false".into();
+    step.sql.insert_str(0, "SET LOCAL lock_timeout = 500;\n");
+    let sql = "SELECT FROM flock_views WHERE id = $1 AND is_active";
+    let is_declared = db.execute_typed(sql, &[(&view.id.0, Type::INT8)]).await? > 0;
+    Ok(is_declared.then(|| vec![step]))
+}
+
+/// `show.sql` with its arguments, for both database views.
+fn create_or_change(flock: &str, view: &Declaration, database_views: &[DatabaseView; 2]) -> String {
+    let columns = view.columns.iter();
+    let columns: Vec<_> = columns
+        .map(|it| json!({ "name": it.name, "key": it.key(), "sql": DIALECT.select_item(it) }))
+        .collect();
+    let mut sql = String::new();
+    for (it, is_checked) in database_views.iter().zip([true, false]) {
+        let (source, query) = source_and_query(it, is_checked);
+        let wanted = json!({
+            "flock": flock, "view": view.name, "id": view.id.0, "columns": columns,
+            "name": it.name, "mark": it.mark, "signed": it.query, "query": query, "source": source,
+            "is_checked": is_checked,
+        });
+        let wanted = literal(&wanted.to_string());
+        let _ = writeln!(sql, "SELECT FROM set_config('flock.database_view', {wanted}, true);");
+        sql += include_str!("show.sql");
+    }
+    sql
+}
+
+/// From version 16 on, PostgreSQL makes the check for missing birds a condition of an outer join, where it runs
+/// only for a matching row. It doesn't if the view has a second source.
+fn source_and_query(view: &DatabaseView, is_checked: bool) -> (String, String) {
+    let source = match is_checked {
+        true => view.source.replacen("FROM ", "FROM (SELECT OFFSET 0) AS once, ", 1),
+        false => view.source.clone(),
+    };
+    let query = view.query.replace(&view.source, &source);
+    (source, query)
 }

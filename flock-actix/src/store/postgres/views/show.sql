@@ -6,14 +6,11 @@ DECLARE
     home regnamespace := (SELECT relnamespace FROM pg_class WHERE oid = 'flock_views'::regclass);
     target text := format('%s.%I', home, wanted ->> 'name');
     names text[] := 'bird'::text || ARRAY(SELECT it ->> 'name' FROM jsonb_array_elements(wanted -> 'columns') AS it);
-    -- From version 16 on, PostgreSQL makes the check for missing birds a condition of an outer join, where it runs only
-    -- for a matching row. It doesn't if the view has a second source.
     is_checked boolean := (wanted ->> 'is_checked')::boolean;
-    source text := CASE WHEN is_checked
-        THEN regexp_replace(wanted ->> 'source', '^FROM ', 'FROM (SELECT OFFSET 0) AS once, ') ELSE wanted ->> 'source' END;
-    query text := replace(wanted ->> 'query', wanted ->> 'source', source);
+    source text := wanted ->> 'source';
+    query text := wanted ->> 'query';
     -- Version 0.1.3 knows a view only by this comment, so it is kept up until somebody replaces it.
-    signature text := (wanted ->> 'mark') || md5(wanted ->> 'query');
+    signature text := (wanted ->> 'mark') || md5(wanted ->> 'signed');
     any_signature text := '^' || (wanted ->> 'mark') || '[0-9a-f]{32}$';
     remark text := obj_description(to_regclass(target), 'pg_class');
     own_role text := current_setting('role');
@@ -154,7 +151,8 @@ EXCEPTION
             'and create them again afterwards: %', target, replace(dependents, E'\n', '; ');
     WHEN insufficient_privilege THEN
         RAISE 'the user % can''t create or change %: %. It needs CREATE on the schema. For a change, it must also be a member '
-            'of the view''s owner% and of each role that has granted a right on it, and the owner needs CREATE, too',
+            'of the view''s owner% and of each role that has granted a right on it, and the owner needs CREATE, too. Instead, you can apply the '
+            'DDL that the program prints with `Builder::pending_ddl`',
             quote_ident(current_user), target, SQLERRM,
             coalesce((SELECT ' ' || relowner::regrole FROM pg_class WHERE oid = to_regclass(target)), '');
 END $$;

@@ -58,10 +58,11 @@ pub(in crate::store::sqlite) fn format(db: &Connection) -> Result<Option<i32>, F
     {
         return Ok(None);
     }
-    Ok(Some(
-        db.prepare_cached("SELECT version FROM flock_view_format")?
-            .query_row([], |row| row.get(0))?,
-    ))
+    let mut select = db.prepare_cached("SELECT version FROM flock_view_format")?;
+    let format = select.query_row([], |row| row.get(0)).optional()?;
+    let emptied = "the table flock_view_format is empty. If Flock's tables were emptied while a nest ran, \
+                   stop all nests, and empty all of them again";
+    Ok(Some(format.ok_or_else(|| StoreError::misconfigured(emptied))?))
 }
 
 pub(in crate::store::sqlite) fn create_tables(db: &Connection) -> Result<(), Failure> {

@@ -1,0 +1,77 @@
+//! The DDL that a store lacks, as a script for its administrator. Not part of the public API.
+#![cfg_attr(not(feature = "postgres"), expect(dead_code, reason = "only PostgreSQL has scripts"))]
+
+use std::fmt;
+
+use crate::store::views::Declaration;
+
+/// Whose needs a script meets.
+#[derive(Debug)]
+pub enum Wanted {
+    /// The migrations for every feature, and nothing that belongs to one flock.
+    AllMigrations,
+    /// All that the nests of one program would create.
+    Program {
+        /// The flock's name.
+        flock: String,
+        /// The views that its nests keep up.
+        views: Vec<Declaration>,
+        /// Whether a species has an inbox method.
+        has_inbox: bool,
+    },
+}
+
+/// Transactions of DDL. Displaying it gives SQL.
+#[derive(Debug)]
+pub struct Script {
+    place: String,
+    titles: Vec<String>,
+    sql: String,
+}
+
+impl Wanted {
+    pub(super) fn needs_views(&self) -> bool {
+        !matches!(self, Self::Program { views, .. } if views.is_empty())
+    }
+
+    pub(super) const fn needs_inbox(&self) -> bool {
+        !matches!(self, Self::Program { has_inbox: false, .. })
+    }
+}
+
+impl Script {
+    /// `place` has no line break, because it goes into a comment. Nor has a title, or a view's name.
+    pub(super) const fn new(place: String) -> Self {
+        Self { place, titles: Vec::new(), sql: String::new() }
+    }
+
+    pub(super) fn add(&mut self, title: &str, sql: &str) {
+        self.sql += &format!("\n-- Pending: {title}\nBEGIN;\n{}\nCOMMIT;\n", sql.trim_end());
+        self.titles.push(title.into());
+    }
+
+    pub(super) fn put_off(&mut self, view: &str) {
+        self.sql += &format!(
+            "\n-- Later: the view {view:?} changes. Print this again when a nest of this build asks for it in its health.\n"
+        );
+    }
+
+    /// What each transaction creates.
+    pub fn titles(&self) -> &[String] {
+        &self.titles
+    }
+}
+
+impl fmt::Display for Script {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { place, titles, sql } = self;
+        writeln!(f, "-- Flock {} has looked at {place}.", env!("CARGO_PKG_VERSION"))?;
+        match titles.is_empty() {
+            true => writeln!(f, "-- Nothing is pending.")?,
+            false => {
+                writeln!(f, "-- Apply this as the tables' owner, with `psql -v ON_ERROR_STOP=1`.")?
+            }
+        }
+        f.write_str(sql)
+    }
+}

@@ -1,0 +1,160 @@
+//! Applies the migrations that a nest can do without, and tells of those that it couldn't apply.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use tokio_postgres::Client;
+use tokio_postgres::error::SqlState;
+
+use crate::runtime::lock;
+use crate::store::postgres::failure::Failure;
+use crate::store::postgres::functions::{Functions, Reach};
+use crate::store::postgres::migrations::{Applied, Migration, Part};
+use crate::store::postgres::schema::step::Step;
+
+/// An attempt can make others wait for as long as the migration waits for its lock.
+const TRY_AGAIN_AFTER: Duration = Duration::from_secs(30);
+
+const MAY_CREATE: &str = "
+    SELECT has_schema_privilege(relnamespace, 'CREATE') FROM pg_class WHERE oid = 'flock_format'::regclass";
+
+/// What a nest knows of the store's migrations.
+#[derive(Debug, Default)]
+pub(in crate::store::postgres) struct Migrator(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    /// The parts that this nest uses.
+    parts: Vec<Part>,
+    applied: Applied,
+    reach: Reach,
+    postponed: Vec<Postponed>,
+}
+
+/// A migration of this part has failed, although the user may have the rights for it.
+#[derive(Debug)]
+struct Postponed {
+    part: Part,
+    until: Instant,
+    why: String,
+}
+
+impl Migrator {
+    /// Whether the store had the migration when this nest last looked.
+    pub(in crate::store::postgres) fn has(&self, migration: Migration) -> bool {
+        lock(&self.0).applied.has(migration)
+    }
+
+    pub(in crate::store::postgres) fn uses(&self, part: Part) -> bool {
+        lock(&self.0).parts.contains(&part)
+    }
+
+    pub(in crate::store::postgres) fn functions(&self) -> Functions {
+        lock(&self.0).reach.functions
+    }
+
+    /// For a store that is only read.
+    pub(in crate::store::postgres) fn set_functions(&self, functions: Functions) {
+        lock(&self.0).reach.functions = functions;
+    }
+
+    /// Applies what it can of a part whose first migration the store has, and watches the rest.
+    pub(in crate::store::postgres) async fn use_part(
+        &self,
+        db: &Client,
+        part: Part,
+    ) -> Result<(), Failure> {
+        let postponed = match catch_up(db, part).await {
+            Ok(()) => None,
+            Err(failure) if failure.is_rolled_back() => {
+                let until = Instant::now() + TRY_AGAIN_AFTER;
+                Some(Postponed { part, until, why: failure.text() })
+            }
+            Err(failure) => return Err(failure),
+        };
+        self.refresh(db).await?;
+        let mut state = lock(&self.0);
+        state.postponed.retain(|it| it.part != part);
+        state.postponed.extend(postponed);
+        if !state.parts.contains(&part) {
+            state.parts.push(part);
+        }
+        Ok(())
+    }
+
+    /// Notices what an administrator has applied or granted, and tries again what was postponed.
+    pub(in crate::store::postgres) async fn look(&self, db: &Client) -> Result<(), Failure> {
+        if self.warning().is_none() {
+            return Ok(());
+        }
+        let now = Instant::now();
+        let due = lock(&self.0).postponed.iter().find(|it| it.until <= now).map(|it| it.part);
+        match due {
+            Some(part) => self.use_part(db, part).await,
+            None => self.refresh(db).await,
+        }
+    }
+
+    async fn refresh(&self, db: &Client) -> Result<(), Failure> {
+        let applied = Applied::find(db).await?;
+        let mut reach = Reach::find(db, &applied).await?;
+        let mut state = lock(&self.0);
+        // No capability may go away.
+        reach.functions = reach.functions.max(state.reach.functions);
+        state.reach = reach;
+        state.applied = applied;
+        Ok(())
+    }
+
+    /// Names the migrations that this nest does without.
+    pub(in crate::store::postgres) fn warning(&self) -> Option<String> {
+        let state = lock(&self.0);
+        let pending = state.applied.pending(&state.parts);
+        let mut sentences = Vec::new();
+        if !pending.is_empty() {
+            let postponed =
+                state.postponed.iter().find(|it| pending.iter().any(|one| one.part() == it.part));
+            let cause = match postponed {
+                Some(it) => {
+                    format!("It tries again after the error \"{}\". Wait, or apply", it.why)
+                }
+                None => "Its user may not run their DDL. As the tables' owner, apply".into(),
+            };
+            sentences.push(format!(
+                "this nest does without the migrations {}. {cause} what `flockctl store schema` prints",
+                names(pending)
+            ));
+        }
+        if !state.reach.lacks.is_empty() {
+            let (migrations, rights): (Vec<_>, Vec<_>) = state.reach.lacks.iter().cloned().unzip();
+            sentences.push(format!(
+                "this nest can't use the migrations {}. Grant its user: {}",
+                names(migrations),
+                rights.join("; ")
+            ));
+        }
+        (!sentences.is_empty()).then(|| sentences.join(". Also, "))
+    }
+}
+
+/// Applies the pending migrations of a part, up to the first for which the user lacks a right.
+pub(super) async fn catch_up(db: &Client, part: Part) -> Result<(), Failure> {
+    let pending = Applied::find(db).await?.pending(&[part]);
+    // Asks first, because the server would log each refusal.
+    if pending.is_empty() || !db.query_typed_one(MAY_CREATE, &[]).await?.try_get::<_, bool>(0)? {
+        return Ok(());
+    }
+    for migration in pending {
+        match Step::from(migration).apply(db).await {
+            Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => break,
+            applied => applied?,
+        };
+    }
+    Ok(())
+}
+
+fn names(mut migrations: Vec<Migration>) -> String {
+    migrations.dedup();
+    migrations.iter().map(|it| it.name()).collect::<Vec<_>>().join(", ")
+}

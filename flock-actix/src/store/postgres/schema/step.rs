@@ -1,0 +1,79 @@
+//! One transaction of DDL, which a nest runs, or prints for an administrator.
+
+use tokio_postgres::Client;
+
+use crate::store::postgres::failure::Failure;
+use crate::store::postgres::locks::literal;
+use crate::store::postgres::migrations::Migration;
+
+/// Without this, later tables would go to the first schema that the user searches. Version 0.1.2 has
+/// put them there, so the other schemas stay.
+const BESIDE_THE_FIRST: &str = "
+    SELECT set_config('search_path', relnamespace::regnamespace::text || ',' || current_setting('search_path'), true)
+    FROM pg_class WHERE oid = to_regclass('flock_format');";
+
+/// A migration, or DDL for one flock.
+#[derive(Debug)]
+pub(in crate::store::postgres) struct Step {
+    /// What it creates, such as "the inbox flock_inbox_shop".
+    pub(in crate::store::postgres) title: String,
+    /// Statements, each with its `;`.
+    pub(in crate::store::postgres) sql: String,
+    /// A condition in SQL. It reads only the catalog, and doesn't fail in an empty database.
+    pub(in crate::store::postgres) is_done: String,
+}
+
+impl Step {
+    pub(in crate::store::postgres) async fn is_done(&self, db: &Client) -> Result<bool, Failure> {
+        let sql = format!("SELECT ({}) IS TRUE", self.is_done);
+        Ok(db.query_typed_one(&sql, &[]).await?.try_get(0)?)
+    }
+
+    /// Runs the SQL unless it is done. Returns whether it has.
+    pub(in crate::store::postgres) async fn apply(&self, db: &Client) -> Result<bool, Failure> {
+        self.apply_after(db, "").await
+    }
+
+    /// Like [`Self::apply`], and begins the transaction with these statements.
+    pub(super) async fn apply_after(&self, db: &Client, first: &str) -> Result<bool, Failure> {
+        if self.is_done(db).await? {
+            return Ok(false);
+        }
+        // The statements of one message are one transaction, which needs nothing more from us.
+        let sql = format!("{first}{BESIDE_THE_FIRST}{}", self.guarded());
+        match db.batch_execute(&sql).await {
+            Ok(()) => Ok(true),
+            // Another nest has been faster.
+            Err(_) if self.is_done(db).await.unwrap_or(false) => Ok(false),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// The SQL, after a check that it isn't done. So neither a slow nest nor an old printout undoes a later
+    /// step. The lock orders those who change one schema together; its key begins with "Flck".
+    pub(in crate::store::postgres) fn guarded(&self) -> String {
+        let Self { title, sql, is_done } = self;
+        let complaint = literal(&format!("the store already has {title}"));
+        format!(
+            "SET LOCAL lock_timeout = 3000;
+DO $guard$ BEGIN
+    PERFORM pg_advisory_xact_lock(1181508459, oid::integer) FROM pg_namespace WHERE nspname = current_schema;
+    IF ({is_done}) THEN
+        RAISE duplicate_object USING MESSAGE = {complaint};
+    END IF;
+END $guard$;
+
+{sql}"
+        )
+    }
+}
+
+impl From<Migration> for Step {
+    fn from(migration: Migration) -> Self {
+        Self {
+            title: format!("the migration {}", migration.name()),
+            sql: migration.sql().into(),
+            is_done: migration.is_applied(),
+        }
+    }
+}

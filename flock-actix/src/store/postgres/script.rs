@@ -1,0 +1,86 @@
+//! Lists the DDL that is pending, for an administrator. It changes nothing.
+
+use std::time::Duration;
+
+use tokio_postgres::Client;
+
+use crate::store::StoreError;
+use crate::store::credentials::Credentials;
+use crate::store::ddl::{Script, Wanted};
+use crate::store::postgres::connection::{Dialer, Purpose};
+use crate::store::postgres::failure::Failure;
+use crate::store::postgres::locks::literal;
+use crate::store::postgres::migrations::{Applied, Part};
+use crate::store::postgres::place::Place;
+use crate::store::postgres::schema::{self, Step};
+use crate::store::postgres::views::database_views;
+use crate::store::postgres::{access, inbox};
+
+/// For all queries together. They read little but the catalog.
+const LIMIT: Duration = Duration::from_secs(30);
+
+pub(in crate::store) async fn pending(
+    url: &str,
+    credentials: Credentials,
+    wanted: &Wanted,
+) -> Result<Script, StoreError> {
+    let dialer = Dialer::new(url, credentials, Purpose::Reading)?;
+    let connection = dialer.connect().await.map_err(|error| error.of(dialer.settings()))?;
+    let db = connection.client();
+    let listed = tokio::time::timeout(LIMIT, list(&db, &dialer, wanted)).await;
+    let failure = match listed.unwrap_or(Err(Failure::TimedOut)) {
+        Ok(script) => return Ok(script),
+        Err(failure) => failure,
+    };
+    let explained = access::explain(&db, &failure).await;
+    Err(explained.unwrap_or_else(|| failure.without_effect()).of(dialer.settings()))
+}
+
+async fn list(db: &Client, dialer: &Dialer, wanted: &Wanted) -> Result<Script, Failure> {
+    let place = Place::find(db).await?;
+    if !schema::is_named(db, dialer.settings()).await? {
+        place.check_no_second_store()?;
+    }
+    schema::check_is_whole(db).await?;
+    if place.has_tables {
+        schema::check_is_not_split(db).await?;
+    }
+    let begin = format!("SET LOCAL search_path = {};", search_path(db, &place).await?);
+    let mut script = Script::new(place.to_string());
+    let mut add = |step: Step| script.add(&step.title, &format!("{begin}\n{}", step.guarded()));
+
+    let parts = [
+        Some(Part::Core),
+        wanted.needs_views().then_some(Part::Views),
+        wanted.needs_inbox().then_some(Part::Inbox),
+    ];
+    let parts: Vec<_> = parts.into_iter().flatten().collect();
+    for migration in Applied::find(db).await?.pending(&parts) {
+        add(migration.into());
+    }
+    let Wanted::Program { flock, views, has_inbox } = wanted else { return Ok(script) };
+    if *has_inbox {
+        for step in inbox::steps(flock)? {
+            if !step.is_done(db).await? {
+                add(step);
+            }
+        }
+    }
+    let mut later = Vec::new();
+    for view in views {
+        match database_views::pending(db, flock, view).await? {
+            Some(steps) => steps.into_iter().for_each(&mut add),
+            None => later.push(view.name),
+        }
+    }
+    later.into_iter().for_each(|view| script.put_off(view));
+    Ok(script)
+}
+
+/// The store's schema, and then the others that this user searches. The administrator may search none of them.
+async fn search_path(db: &Client, place: &Place) -> Result<String, Failure> {
+    let home = place.schema()?;
+    let row = db.query_typed_one("SELECT current_schemas(false)::text[]", &[]).await?;
+    let others = row.try_get::<_, Vec<&str>>(0)?.into_iter().filter(|it| *it != home);
+    Ok([home].into_iter().chain(others).map(literal).collect::<Vec<_>>().join(", "))
+}

@@ -1,0 +1,373 @@
+//! PostgreSQL's migrations: applied by nests or by an administrator, in a new store or in that of a release.
+
+use std::process::Command;
+
+use flock_actix::store::Capabilities;
+use flock_actix::{Builder, Flock};
+use serde_json::Value;
+
+use crate::inbox::{insert, until_booked};
+use crate::postgres::{hold, url};
+use crate::shop::*;
+use crate::site::{Site, filled, until_reported};
+use crate::waiting::eventually;
+use crate::wallets::{Entry, with_view};
+
+/// Each release that has a store, with its archive, and its files in the order in which its nests run them.
+const RELEASES: [(&str, &str, &[&str]); 3] = [
+    ("0.1.2", "fded7f6c", &["", "-2"]),
+    ("0.1.3", "349623b9", &["", "-2", "-3", "-batches", "-copies", "-views"]),
+    (
+        "0.1.4",
+        "3138b4ef",
+        &[
+            "",
+            "-2",
+            "-3",
+            "-batches",
+            "-copies",
+            "-trash",
+            "-wakes",
+            "-inbox",
+            "-views",
+            "-witnesses",
+        ],
+    ),
+];
+
+/// What the nests of version 0.1.4 run beside their files.
+const REST_OF_0_1_4: &str = "
+    INSERT INTO flock_view_rows VALUES (0, '', '', 0, '', '', '{}');
+    INSERT INTO flock_view_gaps (view_id, name) VALUES (0, '');
+    CREATE VIEW flock_inbox_shop AS SELECT bird, method, args FROM flock_inbox WHERE flock = 'shop';
+    CREATE RULE flock_insert AS ON INSERT TO flock_inbox_shop DO INSTEAD
+        INSERT INTO flock_inbox (flock, bird, method, args) VALUES ('shop', NEW.bird, NEW.method, coalesce(NEW.args, '{}'));
+    INSERT INTO flock_inboxes VALUES ('flock_inbox_shop', 'shop', 1)";
+
+/// A database with the roles and the schema that the manual gives an administrator.
+struct Guarded<'a>(&'a Site);
+
+impl<'a> Guarded<'a> {
+    fn new(site: &'a Site) -> Self {
+        // For the statements of the tests.
+        site.sql("ALTER USER postgres SET search_path = flock").unwrap();
+        site.sql("REVOKE ALL ON DATABASE postgres FROM PUBLIC; GRANT CONNECT ON DATABASE postgres TO PUBLIC").unwrap();
+        let this = Self(site);
+        this.set_up();
+        this
+    }
+
+    fn set_up(&self) {
+        let manual = std::fs::read_to_string("../docs/operate/postgres.md").unwrap();
+        let (_, section) = manual.split_once("## Applying the schema yourself").unwrap();
+        let (_, sql) = section.split_once("```sql").unwrap();
+        self.0.sql(sql.split_once("```").unwrap().0).unwrap();
+    }
+
+    fn start_over(&self) {
+        self.0.sql("DROP SCHEMA flock CASCADE; DROP ROLE flock_owner, bank").unwrap();
+        self.set_up();
+    }
+
+    /// As the user who may run no DDL.
+    fn url(&self) -> String {
+        url(self.0).replace("//postgres@", "//bank@") + "?schema=flock"
+    }
+
+    fn builder(&self) -> Builder {
+        Flock::builder("shop").store(self.url()).species::<Order>()
+    }
+
+    /// A nest that migrates by itself.
+    fn as_owner(&self) -> Builder {
+        self.0.sql("ALTER ROLE flock_owner LOGIN").unwrap();
+        self.builder().store(self.url().replace("//bank@", "//flock_owner@"))
+    }
+
+    fn try_to_apply(&self, script: &str) -> Result<(), String> {
+        let Site::Postgres(server) = self.0 else { unreachable!() };
+        let file = server.write_file("flock.sql", script).unwrap();
+        let mut psql = server.postgres_command("psql").unwrap();
+        // The script must find the schema by itself.
+        psql.args([
+            "-X",
+            "-v",
+            "ON_ERROR_STOP=1",
+            "-c",
+            "SET ROLE flock_owner; SET search_path = ''",
+        ]);
+        let output = psql.arg("-f").arg(file).arg(server.url()).output().unwrap();
+        let errors = String::from_utf8(output.stderr).unwrap();
+        if output.status.success() && errors.is_empty() { Ok(()) } else { Err(errors) }
+    }
+
+    /// Applies what the program prints, after which it prints nothing.
+    async fn apply(&self, program: impl Fn(Builder) -> Builder) {
+        self.try_to_apply(&program(self.builder()).pending_ddl().await.unwrap()).unwrap();
+        let rest = program(self.builder()).pending_ddl().await.unwrap();
+        assert!(rest.lines().all(|it| it.is_empty() || it.starts_with("--")), "{rest}");
+    }
+
+    /// Creates the store as a release does, with its own SQL.
+    fn install(&self, version: &str) {
+        let (_, commit, files) = RELEASES.into_iter().find(|it| it.0 == version).unwrap();
+        let mut script = "BEGIN; SET LOCAL search_path = flock;\n".to_owned();
+        for file in files {
+            let archive = format!("../tests/released/{commit}.tar.gz");
+            let file = format!("flock-actix/src/store/postgres/schema{file}.sql");
+            script += &run(Command::new("tar").args(["-xzOf", &archive, &file]));
+        }
+        let rest = if version == "0.1.4" { REST_OF_0_1_4 } else { "" };
+        self.try_to_apply(&format!("{script}{rest}; COMMIT;")).unwrap();
+    }
+
+    fn dump(&self) -> Vec<String> {
+        let Site::Postgres(server) = self.0 else { unreachable!() };
+        let mut pg_dump = server.postgres_command("pg_dump").unwrap();
+        let dump = run(pg_dump.args(["--schema-only", "--schema=flock", &server.url()]));
+        // Those lines have a random key.
+        dump.lines().filter(|it| !it.starts_with('\\')).map(String::from).collect()
+    }
+
+    fn flockctl(&self, options: &[&str]) -> String {
+        let mut flockctl = Command::new(env!("CARGO_BIN_EXE_flockctl"));
+        run(flockctl.env_clear().args(options).args(["store", "schema", "--store", &self.url()]))
+    }
+
+    /// Uses maps, a log, views and the inbox as the user who may run no DDL.
+    async fn assert_has_all_features(&self) {
+        let nest = everything(self.builder()).local().await.unwrap();
+        place(&nest, 1, "ada", 700).await;
+        order(&nest, 1).tag("red".into()).await.unwrap();
+        insert(self.0, &[["wallet-1", "book", r#"{"cents": 5}"#]]);
+        until_booked(&nest, 1, &[5]).await;
+        assert_eq!((filled::<Tag>(&nest).await.len(), filled::<Entry>(&nest).await.len()), (1, 1));
+        self.0
+            .until_sql("SELECT customer, l.cents FROM shop_orders, shop_ledger AS l", "ada|5")
+            .await;
+        self.0.until_sql("SELECT count(*), max(missing) FROM flock_view_status", "4|0").await;
+        nest.erase("wallet-1").await.unwrap();
+        assert_eq!(nest.health().problems, []);
+        nest.leave().await.unwrap();
+    }
+}
+
+fn everything(nest: Builder) -> Builder {
+    with_view(all_views(nest))
+}
+
+fn run(command: &mut Command) -> String {
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+async fn refusal(nest: Builder) -> String {
+    format!("{:#}", anyhow::Error::from(nest.local().await.unwrap_err()))
+}
+
+#[track_caller]
+fn assert_alike(found: &[String], fresh: &[String], what: &str) {
+    let difference = found.iter().zip(fresh).find(|(found, fresh)| found != fresh);
+    assert_eq!((difference, found.len()), (None, fresh.len()), "{what}");
+}
+
+on!(postgres: a_fresh_schema_and_one_upgraded_from_each_release_dump_alike);
+async fn a_fresh_schema_and_one_upgraded_from_each_release_dump_alike(site: &Site) {
+    let database = Guarded::new(site);
+    let migrate = async || {
+        everything(database.as_owner()).local().await.unwrap().leave().await.unwrap();
+    };
+    migrate().await;
+    let fresh = database.dump();
+    assert!(fresh.iter().filter(|it| it.starts_with("CREATE FUNCTION")).count() > 40);
+
+    for version in RELEASES.map(|it| Some(it.0)).into_iter().chain([None]) {
+        for is_by_hand in [true, false] {
+            database.start_over();
+            version.into_iter().for_each(|it| database.install(it));
+            if is_by_hand {
+                database.apply(everything).await
+            } else {
+                migrate().await
+            }
+            assert_alike(&database.dump(), &fresh, &format!("{version:?}, by hand: {is_by_hand}"));
+        }
+    }
+}
+
+on!(postgres: a_nest_that_may_run_no_ddl_has_all_features_after_its_printed_ddl);
+async fn a_nest_that_may_run_no_ddl_has_all_features_after_its_printed_ddl(site: &Site) {
+    let database = Guarded::new(site);
+    let refusal = refusal(everything(database.builder())).await;
+    assert!(refusal.contains("`Builder::pending_ddl`"), "{refusal}");
+    let script = everything(database.builder()).pending_ddl().await.unwrap();
+    assert_eq!(site.sql("SELECT to_regclass('flock_format') IS NULL").unwrap(), "t");
+    database.try_to_apply(&script).unwrap();
+    database.assert_has_all_features().await;
+
+    let dump = database.dump();
+    let again = database.try_to_apply(&script).unwrap_err();
+    assert!(again.contains("the store already has the migration 01-birds"), "{again}");
+    assert_alike(&database.dump(), &dump, "an old printout changes nothing");
+}
+
+on!(postgres: a_program_prints_only_the_parts_that_it_uses);
+async fn a_program_prints_only_the_parts_that_it_uses(site: &Site) {
+    let database = Guarded::new(site);
+    database.apply(no_views).await;
+    let optional = "SELECT num_nonnulls(to_regclass('flock_views'), to_regclass('flock_inbox'))";
+    assert_eq!(site.sql(optional).unwrap(), "0");
+    for program in [all_views, crate::wallets::wallets] {
+        let refusal = refusal(program(database.builder())).await;
+        assert!(refusal.contains("`Builder::pending_ddl`"), "{refusal}");
+    }
+    database.apply(everything).await;
+    database.assert_has_all_features().await;
+}
+
+on!(postgres: flockctl_prints_the_pending_migrations_and_a_running_nest_takes_them_up);
+async fn flockctl_prints_the_pending_migrations_and_a_running_nest_takes_them_up(site: &Site) {
+    let database = Guarded::new(site);
+    let pending = || {
+        let answer: Value = serde_json::from_str(&database.flockctl(&["--json"])).unwrap();
+        answer["pending"].as_array().unwrap().clone()
+    };
+    database.install("0.1.2");
+    assert_eq!(pending()[..2], ["the migration 03-named-maps", "the migration 04-batches"]);
+    let store = flock_actix::store::StoreSource::from(database.url()).into_store().unwrap();
+    store.open().await.unwrap();
+    let nest = Flock::builder("shop").store(database.url()).local().await.unwrap();
+    let missing = "03-named-maps, 04-batches, 05-copies, 08-logs, 09-wakes";
+    until_reported(&nest, &[missing, "`flockctl store schema`"]).await;
+
+    database.try_to_apply(&database.flockctl(&[])).unwrap();
+    assert_eq!(pending(), [""; 0]);
+    assert!(database.flockctl(&[]).ends_with("-- Nothing is pending.\n"));
+    eventually(async || nest.health().problems.is_empty()).await;
+    assert_eq!(store.capabilities(), Capabilities::NONE);
+    store.expire("shop", flock_actix::store::MARKER_LIFE).await.unwrap();
+    assert!(store.capabilities().contains(Capabilities::NAMED_MAPS | Capabilities::LOGS));
+}
+
+on!(postgres: each_file_is_a_migration_with_the_next_number_and_a_mark_of_its_own);
+async fn each_file_is_a_migration_with_the_next_number_and_a_mark_of_its_own(site: &Site) {
+    let database = Guarded::new(site);
+    let files = std::fs::read_dir("src/store/postgres/migrations").unwrap();
+    let mut files: Vec<_> =
+        files.map(|it| it.unwrap().file_name().into_string().unwrap()).collect();
+    files.sort();
+    let script = database.flockctl(&[]);
+    let steps: Vec<_> = script.split("\n-- Pending: the migration ").skip(1).collect();
+    assert_eq!(steps.len(), files.len());
+    for (number, (file, step)) in (1..).zip(files.iter().zip(steps)) {
+        let (name, sql) = step.split_once('\n').unwrap();
+        assert!(
+            *file == format!("{name}.sql") && name.starts_with(&format!("{number:02}-")),
+            "{file}"
+        );
+        assert!(!sql.contains("pg_get_functiondef"), "{file} rewrites a function by its text");
+        database.try_to_apply(sql).unwrap();
+        assert!(database.try_to_apply(sql).unwrap_err().contains("already has"), "{file}");
+    }
+}
+
+on!(postgres: a_nest_runs_on_the_store_of_0_1_4_without_any_ddl);
+async fn a_nest_runs_on_the_store_of_0_1_4_without_any_ddl(site: &Site) {
+    let database = Guarded::new(site);
+    database.install("0.1.4");
+    let nest = crate::wallets::wallets(database.builder()).local().await.unwrap();
+    insert(site, &[["wallet-1", "book", r#"{"cents": 5}"#]]);
+    until_booked(&nest, 1, &[5]).await;
+}
+
+on!(postgres: health_names_a_migration_whose_objects_the_user_may_not_use);
+async fn health_names_a_migration_whose_objects_the_user_may_not_use(site: &Site) {
+    let database = Guarded::new(site);
+    database.apply(no_views).await;
+    site.sql(
+        "REVOKE DELETE ON flock_trash FROM bank; REVOKE EXECUTE ON FUNCTION flock_wake FROM PUBLIC",
+    )
+    .unwrap();
+    let nest = database.builder().local().await.unwrap();
+    let rights = "DELETE ON flock_trash; EXECUTE ON FUNCTION flock_wake";
+    until_reported(&nest, &["08-logs, 09-wakes", rights]).await;
+    site.sql("GRANT DELETE ON flock_trash TO bank; GRANT EXECUTE ON FUNCTION flock_wake TO bank")
+        .unwrap();
+    eventually(async || nest.health().problems.is_empty()).await;
+}
+
+on!(postgres: a_migration_that_waits_for_a_reader_is_named_and_applied_later);
+async fn a_migration_that_waits_for_a_reader_is_named_and_applied_later(site: &Site) {
+    let database = Guarded::new(site);
+    database.install("0.1.3");
+    let report = hold(site, "SELECT * FROM flock_view_status").await;
+    let nest = all_views(database.as_owner()).local().await.unwrap();
+    until_reported(&nest, &["07-witnesses", "lock timeout"]).await;
+    report.batch_execute("COMMIT").await.unwrap();
+    site.until_sql("SELECT count(*) FROM flock_view_gaps WHERE view_id = 0", "1").await;
+    eventually(async || nest.health().problems.is_empty()).await;
+}
+
+on!(postgres: a_changed_view_is_printed_once_a_nest_has_declared_it);
+async fn a_changed_view_is_printed_once_a_nest_has_declared_it(site: &Site) {
+    let database = Guarded::new(site);
+    let old = |nest: Builder| nest.view::<ByCustomer>();
+    let new = |nest: Builder| nest.view::<InEuros>();
+    database.apply(old).await;
+    let nest = old(database.builder()).local().await.unwrap();
+    place(&nest, 1, "ada", 700).await;
+    site.sql("CREATE ROLE reports; GRANT SELECT ON shop_orders TO reports").unwrap();
+    assert!(
+        new(database.builder())
+            .pending_ddl()
+            .await
+            .unwrap()
+            .contains("-- Later: the view \"orders\"")
+    );
+    database.apply(new).await;
+    assert_eq!(site.sql("SELECT cents FROM shop_orders").unwrap(), "700");
+    nest.leave().await.unwrap();
+
+    let nest = new(database.builder()).local().await.unwrap();
+    until_reported(&nest, &["orders", "`Builder::pending_ddl`"]).await;
+    database.apply(new).await;
+    site.until_sql("SELECT euros FROM shop_orders", "7").await;
+    assert_eq!(
+        site.sql("SELECT has_table_privilege('reports', 'shop_orders', 'SELECT')").unwrap(),
+        "t"
+    );
+    eventually(async || nest.health().problems.is_empty()).await;
+}
+
+on!(postgres: names_stay_text_in_printed_ddl);
+async fn names_stay_text_in_printed_ddl(site: &Site) {
+    let database = Guarded::new(site);
+    let schema = "a'b \"$guard$\n\\q é";
+    site.sql(&format!("ALTER SCHEMA flock RENAME TO \"{}\"", schema.replace('"', "\"\""))).unwrap();
+    let encoded: String = schema.bytes().map(|byte| format!("%{byte:02x}")).collect();
+    let store = database.url().replace("=flock", &format!("={encoded}"));
+    let program = |nest: Builder| everything(nest.store(&store));
+    database.apply(program).await;
+    place(&program(database.builder()).local().await.unwrap(), 1, "ada", 5).await;
+}
+
+on!(postgres: printing_refuses_a_url_that_would_lead_to_a_second_store);
+async fn printing_refuses_a_url_that_would_lead_to_a_second_store(site: &Site) {
+    let database = Guarded::new(site);
+    database.apply(no_views).await;
+    let nest = database.builder().store(database.url().replace("?schema=flock", ""));
+    let error = format!("{:#}", anyhow::Error::from(nest.pending_ddl().await.unwrap_err()));
+    assert!(error.contains("Add `schema=flock`"), "{error}");
+}
+
+#[actix::test]
+async fn only_postgres_has_ddl_to_print() {
+    for (nest, words) in [
+        (Flock::builder("shop").store("sqlite:absent.db"), "only PostgreSQL"),
+        (Flock::builder("shop"), "has no store"),
+    ] {
+        let error = format!("{:#}", anyhow::Error::from(nest.pending_ddl().await.unwrap_err()));
+        assert!(error.contains(words), "{error}");
+    }
+}
