@@ -12,11 +12,18 @@ use crate::helpers::{open, postgres, until, until_logged};
 use crate::link::Link;
 use crate::shelf::*;
 
+/// Leaves out that the nest does without the migrations that a store of version 0.1.2 lacks.
+fn problems(nest: &Flock) -> Vec<Problem> {
+    let mut problems = nest.health().problems;
+    problems.retain(|it| !it.to_string().contains("does without the migrations 03-named-maps"));
+    problems
+}
+
 /// Waits until the nest's only problem is that of this many birds. Returns the name of the first.
 async fn until_held_up(nest: &Flock, count: usize, words: &str) -> String {
     let mut name = String::new();
     until(&format!("{count} birds are held up by {words:?}"), async || {
-        let [Problem::CommitsHeldUp { birds, first, why, .. }] = &nest.health().problems[..] else {
+        let [Problem::CommitsHeldUp { birds, first, why, .. }] = &problems(nest)[..] else {
             return false;
         };
         name = first.to_string();
@@ -46,7 +53,7 @@ async fn assert_they_wait_alone(nest: &Flock, birds: u64, words: &str, mend: imp
 
     mend();
     assert_eq!(waiting.await, vec![Ok(2); birds as usize]);
-    assert_eq!(nest.health().problems, []);
+    assert_eq!(problems(nest), []);
     assert_eq!(count(nest, 0).await, Ok(3));
 }
 

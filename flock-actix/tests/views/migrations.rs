@@ -281,6 +281,28 @@ async fn a_nest_runs_on_the_store_of_0_1_4_without_any_ddl(site: &Site) {
     until_booked(&nest, 1, &[5]).await;
 }
 
+on!(postgres: the_migrations_keep_all_that_a_release_calls_or_looks_for);
+async fn the_migrations_keep_all_that_a_release_calls_or_looks_for(site: &Site) {
+    // A release that misses an object runs its own file again. It finds a function only if that isn't overloaded.
+    const INTERFACE: &str = "
+        SELECT concat_ws(' ', oid::regprocedure, pg_get_function_result(oid)) FROM pg_proc
+            WHERE pronamespace = 'flock'::regnamespace AND to_regproc(proname::text) = oid
+        UNION ALL SELECT concat_ws(' ', relname, attnum, attname, atttypid) FROM pg_class AS c JOIN pg_attribute ON attrelid = c.oid
+            WHERE relnamespace = 'flock'::regnamespace AND relkind IN ('r', 'v') AND attnum > 0
+        UNION ALL SELECT 'format ' || version FROM flock_format";
+    let database = Guarded::new(site);
+    for (version, ..) in RELEASES {
+        database.install(version);
+        let released = site.sql(INTERFACE).unwrap();
+        database.apply(everything).await;
+        let migrated = site.sql(INTERFACE).unwrap();
+        let lost: Vec<_> =
+            released.lines().filter(|line| !migrated.lines().any(|it| it == *line)).collect();
+        assert!(released.lines().count() > 30 && lost.is_empty(), "{version}: {lost:?}");
+        database.start_over();
+    }
+}
+
 on!(postgres: health_names_a_migration_whose_objects_the_user_may_not_use);
 async fn health_names_a_migration_whose_objects_the_user_may_not_use(site: &Site) {
     let database = Guarded::new(site);
