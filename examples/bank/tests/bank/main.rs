@@ -4,6 +4,7 @@
 //! - `credits`: the inbox.
 //! - `releases`: a deploy and a rollback under load.
 //! - `released`: the stores of earlier versions of Flock.
+//! - `schema`: a database in which the servers may run no DDL.
 //! - `database`, `server`: what these tests run on.
 
 /// Makes a test for each kind of store from a function that takes a `Database`.
@@ -33,4 +34,5 @@ mod database;
 mod readme;
 mod released;
 mod releases;
+mod schema;
 mod server;

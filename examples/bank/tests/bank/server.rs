@@ -18,9 +18,13 @@ pub(crate) struct Server {
 
 impl Server {
     pub(crate) fn start(release: &str, name: &str, database: &Database) -> Result<Self> {
+        Self::start_at(release, name, &database.url())
+    }
+
+    pub(crate) fn start_at(release: &str, name: &str, store: &str) -> Result<Self> {
         let mut command = Command::new(release);
         command.args(["serve", name, "127.0.0.1:0", &reserve_address().to_string()]);
-        let mut process = Process::start(command.env("DATABASE_URL", database.url()))?;
+        let mut process = Process::start(command.env("DATABASE_URL", store))?;
         Ok(Self { url: process.next_line(PATIENCE)?, process })
     }
 
