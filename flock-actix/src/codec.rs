@@ -16,9 +16,10 @@
 //! - `versions`: the versions of stored values.
 //! - `digest`: tells whether two encoded messages are the same.
 //! - `loss`: finds the fields that a type drops.
-//! - `weight`: estimates the memory of a value. `walk`: visits its parts.
+//! - `weight`: estimates the memory of a value. `floats`: finds a NaN in it. `walk`: visits its parts.
 
 mod digest;
+mod floats;
 mod format;
 mod kept;
 mod loss;
@@ -33,6 +34,7 @@ mod write;
 pub(crate) use crate::codec::digest::defaults::MessageType;
 pub(crate) use crate::codec::digest::digest;
 pub(crate) use crate::codec::digest::earlier::{digest_without, had_digest};
+pub(crate) use crate::codec::floats::find_non_finite;
 pub(crate) use crate::codec::format::{Format, is_own_error, is_readable};
 pub(crate) use crate::codec::kept::{Kept, encode_args, keep};
 pub(crate) use crate::codec::loss::{Doubted, Loss, Rename, decode_embedded};

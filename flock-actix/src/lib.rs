@@ -239,6 +239,8 @@ pub mod __private {
         NotOnDemand, SpeciesInfo, all_distinct, last_segment,
     };
     pub use crate::codec::TypeVersion;
+    #[cfg(feature = "ctl")]
+    pub use crate::durable::inbox::arguments::exact_json;
     pub use crate::durable::jobs::job::JobType;
     #[cfg(feature = "ctl")]
     pub use crate::inspector::plain::plain_json;

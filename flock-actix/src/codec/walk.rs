@@ -9,6 +9,9 @@ pub(super) trait Visitor {
     fn on_type<T: ?Sized>(&mut self) {}
 
     fn on_content(&mut self, _: Content) {}
+
+    /// Sees the value of each float, before its content.
+    fn on_float(&mut self, _: f64) {}
 }
 
 /// What a part consists of, apart from the parts within it.
@@ -78,8 +81,19 @@ impl<V: Visitor> Serializer for &mut Walk<V> {
     scalars! {
         serialize_i8: i8, serialize_i16: i16, serialize_i32: i32, serialize_i64: i64,
         serialize_u8: u8, serialize_u16: u16, serialize_u32: u32, serialize_u64: u64,
-        serialize_i128: i128, serialize_u128: u128, serialize_f32: f32, serialize_f64: f64,
-        serialize_bool: bool, serialize_char: char
+        serialize_i128: i128, serialize_u128: u128, serialize_bool: bool, serialize_char: char
+    }
+
+    fn serialize_f32(self, float: f32) -> Result<(), Error> {
+        self.0.on_float(float.into());
+        self.0.on_content(Content::Scalar(size_of::<f32>()));
+        Ok(())
+    }
+
+    fn serialize_f64(self, float: f64) -> Result<(), Error> {
+        self.0.on_float(float);
+        self.0.on_content(Content::Scalar(size_of::<f64>()));
+        Ok(())
     }
 
     contents! {

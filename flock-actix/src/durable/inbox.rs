@@ -5,13 +5,15 @@
 //!
 //! - `reader`: finds the rows whose turn has come, and notes those that fail.
 //! - `call`: sends a call with JSON to a bird whose species isn't known.
-//! - `json`: turns that into the method's message, at the bird. `method`: reads the arguments.
+//! - `json`: turns that into the method's message, at the bird. `method`: encodes that.
+//! - `arguments`: reads the JSON that databases and drivers write.
 //! - `survey`: counts the rows, for health and the metrics. `nest_inbox`: keeps the result.
 //! - `orders`: retries, drops and erases rows.
 //! - `row`: [`InboxRow`](row::InboxRow), for programs that insert from Rust.
 //!
 //! The tests are in `tests/views/inbox.rs`.
 
+pub(crate) mod arguments;
 pub(crate) mod call;
 pub(crate) mod json;
 pub(crate) mod method;

@@ -104,7 +104,7 @@ async fn each_kind_of_bad_row_names_its_cause(site: &Site) {
     for (number, (row, cause)) in [
         (["wallet-1", "cents", "{}"], r#"no method "cents" with `#[message(inbox)]`"#),
         (["wallet-1", "book", "{"], "EOF while parsing"),
-        (["wallet-1", "book", r#"{"cents": "5"}"#], "expected i64"),
+        (["wallet-1", "book", r#"{"cents": 5.5}"#], "expected i64"),
         (["wallet-1", "book", r#"{"cents": 5, "note": 1}"#], "unknown field `note`"),
         (["wallet-x", "book", r#"{"cents": 5}"#], "no bird has this name"),
         (["wallet\n", "book", r#"{"cents": 5}"#], "no bird can have this name"),

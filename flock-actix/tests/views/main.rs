@@ -13,6 +13,7 @@ mod format_1;
 mod format_6;
 mod inbox;
 mod inbox_clients;
+mod inbox_values;
 mod keys;
 #[path = "../common/log.rs"]
 mod log;

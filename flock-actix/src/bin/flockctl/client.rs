@@ -4,6 +4,7 @@ use std::io::{BufReader, ErrorKind};
 use std::sync::Arc;
 use std::time::Duration;
 
+use flock_actix::__private::exact_json;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use ureq::http::{Response, StatusCode};
@@ -103,8 +104,9 @@ impl Client {
 
     fn json(&self, mut response: Response<Body>) -> Result<Value> {
         let bytes = response.body_mut().with_config().limit(MAX_ANSWER).read_to_vec();
-        serde_json::from_slice(&bytes.map_err(|why| self.unreachable(&why))?)
-            .map_err(|_| self.foreign("it isn't JSON"))
+        let bytes = bytes.map_err(|why| self.unreachable(&why))?;
+        let json = str::from_utf8(&bytes).ok().and_then(|text| exact_json(text).ok());
+        json.ok_or_else(|| self.foreign("it isn't JSON"))
     }
 
     /// Turns a refusal into a failure.

@@ -4,6 +4,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::{self, Format};
+use crate::durable::inbox::arguments;
 
 /// A method that has opted in.
 #[derive(Clone, Copy)]
@@ -21,15 +22,7 @@ impl InboxMethod {
 }
 
 fn encode<M: Serialize + DeserializeOwned>(json: &str) -> Result<Vec<u8>, String> {
-    let mut json = serde_json::Deserializer::from_str(json);
-    let mut unknown = None;
-    let note = |path: serde_ignored::Path<'_>| _ = unknown.get_or_insert_with(|| path.to_string());
-    let message = serde_ignored::deserialize::<_, _, M>(&mut json, note);
-    // A misspelt name is the better explanation of a missing one.
-    if let Some(path) = unknown {
-        return Err(format!("unknown field `{path}`"));
-    }
-    let message = message.and_then(|it| json.end().map(|()| it)).map_err(|why| why.to_string())?;
+    let message = arguments::read::<M>(json)?;
     let encoded = codec::encode_for("", Format::Extended, &message);
     Ok(encoded.map_err(|why| why.text().to_owned())?.0.clone())
 }

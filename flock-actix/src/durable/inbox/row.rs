@@ -2,6 +2,7 @@
 
 use crate::bird::{Durable, Hears, Wire};
 use crate::calls::request::{Deferred, Outgoing, Unsent};
+use crate::codec;
 use crate::error::CallError;
 
 /// The three columns of a row of the [inbox](crate::inbox). Insert them with the program's own SQL client.
@@ -22,7 +23,7 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
     ///
     /// # Errors
     /// [`NotEncodable`](CallError::NotEncodable) if JSON can't hold the arguments, such as a map whose
-    /// keys are tuples.
+    /// keys are tuples, or a NaN.
     pub fn into_inbox_row(self) -> Result<InboxRow, CallError> {
         let method = const {
             B::INBOX.expect("the inbox can't call this method; add `#[message(inbox)]` to it")
@@ -31,8 +32,12 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
             return Err(CallError::Interrupted);
         };
         let as_json = || -> serde_json::Result<_> {
+            // It would be written as `null`, which an `Option` takes for `None`.
+            if let Some(float) = codec::find_non_finite(&message) {
+                return Err(serde::ser::Error::custom(format_args!("it has no number for {float}")));
+            }
             let args = serde_json::to_string(&message)?;
-            // Some values don't come back: JSON writes a NaN as `null`.
+            // Some values don't come back.
             serde_json::from_str::<M>(&args).map(|_| args)
         };
         let args = as_json().map_err(|why| {

@@ -36,6 +36,28 @@ async fn a_call_needs_the_token_and_prints_its_answer() {
     ctl.fails("call nobody book", 3, "no bird has this name");
 }
 
+#[derive(flock_actix::Hatch)]
+struct Mirror(flock_actix::Stored<f64>);
+
+#[flock_actix::species("mirror", id = u32)]
+impl Mirror {
+    #[message(inbox)]
+    fn show(&mut self, cents: i64, latitude: f64) -> (i64, f64, String) {
+        *self.0.write() = latitude;
+        (cents, latitude, latitude.to_string())
+    }
+}
+
+#[tokio::test]
+async fn a_call_converts_its_arguments_and_keeps_floats_exact() {
+    let nest = operated(Flock::builder("shop")).store(MemoryStore::new()).species::<Mirror>();
+    let nest = nest.local().await.unwrap();
+    let ctl = Ctl::of(&nest);
+    let answer = ctl.ok(r#"call mirror-1 show {"cents":"500.00","latitude":51.248178375505404}"#);
+    assert_eq!(answer.trim(), r#"[500,51.248178375505404,"51.248178375505404"]"#);
+    ctl.fails(r#"call mirror-1 show {"cents":0.5,"latitude":0}"#, 2, "`cents`: ");
+}
+
 #[tokio::test]
 async fn a_failing_row_is_counted_and_then_retried_or_dropped() {
     let (folder, server) = (TempDir::new().unwrap(), postgres());
