@@ -31,6 +31,9 @@
 /// Derives [`ViewKey`](trait@ViewKey) for an enum or a struct. Keys sort as by `#[derive(Ord)]`.
 pub use flock_actix_macros::ViewKey;
 /// Derives [`ViewRow`](trait@ViewRow) for a struct with named fields. Those with `#[key]` sort the rows.
+///
+/// A field's type decides on its column in SQL. `#[view_row(text)]` makes the column text instead, as an enum
+/// needs, and `#[view_row(json)]` makes it JSON.
 pub use flock_actix_macros::ViewRow;
 /// Makes a function a view, and implements [`View`] for the rows that it returns.
 ///
@@ -44,6 +47,7 @@ pub use flock_actix_macros::ViewRow;
 /// | `of = Species` | whose birds have the rows |
 /// | `map = "name"` | the [named map](crate::Hatching::named_map) whose entries the function takes |
 /// | `log = "name"` | the [log](crate::logs) whose items the function takes |
+/// | `index(field, …)` | an index for SQL on these fields of the row; repeat it for further indexes |
 /// | `version = 2` | raise it if the rows change although the function's own code doesn't |
 /// | `continues = "…"` | keeps the rows of an earlier version through a deploy; [`Builder::check`](crate::Builder::check) prints the text |
 pub use flock_actix_macros::view;

@@ -44,7 +44,7 @@ pub fn view(options: TokenStream, item: TokenStream) -> TokenStream {
 }
 
 /// The output refers to the crate `flock_actix` by that name.
-#[proc_macro_derive(ViewRow, attributes(key))]
+#[proc_macro_derive(ViewRow, attributes(key, view_row))]
 pub fn view_row(item: TokenStream) -> TokenStream {
     views::row::expand(item.into()).unwrap_or_else(syn::Error::into_compile_error).into()
 }

@@ -1,8 +1,9 @@
 //! The macros for views.
 //!
-//! - `function`: `#[view]`. `row`: `#[derive(ViewRow)]`. `key`: `#[derive(ViewKey)]`.
+//! - `function`: `#[view]`, with `index` for that option. `row`: `#[derive(ViewRow)]`. `key`: `#[derive(ViewKey)]`.
 
 pub(crate) mod function;
+mod index;
 pub(crate) mod key;
 pub(crate) mod row;
 

@@ -8,6 +8,7 @@
 //! - `upkeep`: declares this nest's views, and decides which it fills and which SQL shows.
 //! - `fill`: fills a view from sleeping birds. `recompute`: makes their rows. `progress`: counts them.
 //!   `throttle`: paces the fills.
+//! - `indexes`: builds the indexes that a view asks for.
 //! - `sample`: finds a function that has changed without its version.
 //! - `continuation`: a view that keeps the rows of an earlier version. `comparison`: whether it may.
 //! - `left_out`: the birds that only a withdrawn build can read.
@@ -21,6 +22,7 @@ pub(crate) mod cursor;
 pub(crate) mod definition;
 pub(crate) mod field;
 mod fill;
+mod indexes;
 pub(crate) mod kept;
 pub(crate) mod key;
 mod left_out;

@@ -50,13 +50,19 @@ impl Script {
         self.titles.push(title.into());
     }
 
+    /// Adds statements that can't be part of a transaction.
+    pub(super) fn add_bare(&mut self, title: &str, statements: &[String]) {
+        self.sql += &format!("\n-- Pending: {title}\n{};\n", statements.join(";\n"));
+        self.titles.push(title.into());
+    }
+
     pub(super) fn put_off(&mut self, view: &str) {
         self.sql += &format!(
             "\n-- Later: the view {view:?} changes. Print this again when a nest of this build asks for it in its health.\n"
         );
     }
 
-    /// What each transaction creates.
+    /// What each step creates.
     pub fn titles(&self) -> &[String] {
         &self.titles
     }

@@ -12,6 +12,7 @@
 mod catalog;
 mod changes;
 mod fill;
+mod index;
 #[cfg(any(feature = "postgres", feature = "sqlite-system"))]
 pub(super) mod sql;
 
@@ -29,6 +30,7 @@ pub use crate::store::views::changes::{Kept, RowChanges, Sources, StoredRow, Vie
 pub use crate::store::views::fill::{
     Basis, BirdFill, EntriesFill, EntryFill, Filled, Gap, ScanStep,
 };
+pub use crate::store::views::index::Index;
 
 /// How long a query may take.
 pub(crate) const QUERY_LIMIT: Duration = Duration::from_secs(30);
@@ -61,6 +63,18 @@ pub trait ViewStore: Send + Sync {
     /// Makes this version the one that is shown under the view's name. A store with SQL creates its
     /// database views here.
     fn show<'a>(&'a self, flock: &'a str, view: &'a Declaration) -> StoreFuture<'a, ()>;
+
+    /// Returns whether SQL can use the index. The default returns true, which is right for a store
+    /// without SQL.
+    fn has_index<'a>(&'a self, _index: &'a Index) -> StoreFuture<'a, bool> {
+        Box::pin(std::future::ready(Ok(true)))
+    }
+
+    /// Builds the index, unless it exists or another build is under way. However long that takes, commits
+    /// must go on: a store that can't ensure this fails instead. The index must refuse no row.
+    fn build_index<'a>(&'a self, _index: &'a Index) -> StoreFuture<'a, ()> {
+        Box::pin(std::future::ready(Ok(())))
+    }
 
     /// Makes the view inactive, and removes some of its rows and gaps. When none is left, removes the
     /// view itself and returns true. With `only_if_begun`, an active view is left alone, and counts

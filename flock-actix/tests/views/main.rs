@@ -14,6 +14,7 @@ mod format_6;
 mod inbox;
 mod inbox_clients;
 mod inbox_values;
+mod indexes;
 mod keys;
 #[path = "../common/log.rs"]
 mod log;

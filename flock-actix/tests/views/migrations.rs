@@ -7,6 +7,7 @@ use flock_actix::{Builder, Flock};
 use serde_json::Value;
 
 use crate::inbox::{insert, until_booked};
+use crate::indexes::{by_all, until_indexes};
 use crate::postgres::{hold, url};
 use crate::shop::*;
 use crate::site::{Site, filled, until_reported};
@@ -392,4 +393,21 @@ async fn only_postgres_has_ddl_to_print() {
         let error = format!("{:#}", anyhow::Error::from(nest.pending_ddl().await.unwrap_err()));
         assert!(error.contains(words), "{error}");
     }
+}
+
+on!(postgres: the_script_has_the_indexes_of_views_and_mends_an_invalid_one);
+async fn the_script_has_the_indexes_of_views_and_mends_an_invalid_one(site: &Site) {
+    let store = Guarded::new(site);
+    store.apply(by_all::view).await;
+    until_indexes(site, 7).await;
+    site.sql(
+        "UPDATE pg_index SET indisvalid = false WHERE indexrelid::regclass::text LIKE '%by_day%'",
+    )
+    .unwrap();
+    let nest = by_all::view(store.builder()).local().await.unwrap();
+    until_reported(&nest, &["lacks an index", "ON flock.flock_view_rows"]).await;
+    place(&nest, 1, "ada", 9).await;
+    store.apply(by_all::view).await;
+    until_indexes(site, 7).await;
+    eventually(async || nest.health().problems.is_empty()).await;
 }

@@ -1,13 +1,17 @@
 //! Values that JSON would change or refuse, and types that get no column of their own.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
-use flock_actix::views::{ViewRow, view};
+use flock_actix::views::{ViewKey, ViewRow, view};
 use serde::{Deserialize, Serialize};
 
 use crate::log::Log;
 use crate::shop::*;
 use crate::site::{Site, filled};
+
+static WARNINGS: LazyLock<Log> =
+    LazyLock::new(|| Log::of(|line| *line.level() <= tracing::Level::WARN).installed());
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct Share(f32);
@@ -88,10 +92,10 @@ fn times(_: u32, _: &OrderState) -> Times {
 
 on!(sqlite: a_time_that_gets_no_column_stays_json_with_a_warning);
 async fn a_time_that_gets_no_column_stays_json_with_a_warning(site: &Site) {
-    let log = Log::of(|line| *line.level() <= tracing::Level::WARN).installed();
+    let log = &*WARNINGS;
     let nest = site.nest(|it| it.view::<Times>()).await;
     let lines: Vec<_> =
-        log.lines().into_iter().filter(|it| it.contains("is JSON in SQL")).collect();
+        log.lines_of_this_thread().into_iter().filter(|it| it.contains("is JSON in SQL")).collect();
     let fields: Vec<_> = lines.iter().filter_map(|it| it.split('`').nth(1)).collect();
     assert_eq!(fields, ["old", "maybe", "naive"]);
     assert!(lines[0].contains("the view times") && lines[0].contains("of jiff 1 (not 0.2)"));
@@ -101,4 +105,71 @@ async fn a_time_that_gets_no_column_stays_json_with_a_warning(site: &Site) {
         "1970-01-01T00:00:00Z|1970-01-01T00:00:00Z",
     )
     .await;
+}
+
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+enum Status {
+    #[default]
+    Paid,
+    Open,
+}
+
+#[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord, ViewKey, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Speed {
+    #[default]
+    NextDay,
+}
+
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+enum Refund {
+    #[default]
+    None,
+    Part(u8),
+}
+
+#[derive(Debug, Default, PartialEq, ViewRow, Serialize, Deserialize)]
+struct Enums {
+    plain: Status,
+    maybe: Option<Status>,
+    with_fields: Refund,
+    list: Vec<Status>,
+    key: Speed,
+    #[view_row(json)]
+    kept: Status,
+    #[view_row(text)]
+    status: Status,
+    #[view_row(text)]
+    absent: Option<Status>,
+    #[key]
+    #[view_row(text)]
+    renamed: Speed,
+    #[view_row(text)]
+    refund: Refund,
+}
+
+#[view("enums", of = Order)]
+fn enums(_: u32, _: &OrderState) -> Enums {
+    Enums { refund: Refund::Part(5), ..Enums::default() }
+}
+
+on!(sqlite, postgres: an_enum_is_text_if_it_asks_and_otherwise_json_with_a_warning);
+async fn an_enum_is_text_if_it_asks_and_otherwise_json_with_a_warning(site: &Site) {
+    let log = &*WARNINGS;
+    let nest = site.nest(|it| it.view::<Enums>()).await;
+    place(&nest, 1, "ada", 0).await;
+    assert_eq!(filled::<Enums>(&nest).await, [enums(1, &OrderState::default())]);
+    let texts = "SELECT status, key, renamed, refund FROM shop_enums
+                 WHERE status = 'Paid' AND absent IS NULL";
+    assert_eq!(site.sql(texts).unwrap(), r#"Paid|NextDay|next_day|{"Part":5}"#);
+    if let Site::Postgres(_) = site {
+        let types = "SELECT pg_typeof(plain), pg_typeof(kept), pg_typeof(status) FROM shop_enums";
+        assert_eq!(site.sql(types).unwrap(), "jsonb|jsonb|text");
+    }
+
+    let lines: Vec<_> =
+        log.lines_of_this_thread().into_iter().filter(|it| it.contains("is JSON in SQL")).collect();
+    let fields: Vec<_> = lines.iter().filter_map(|it| it.split('`').nth(1)).collect();
+    assert_eq!(fields, ["plain", "maybe"]);
+    assert!(lines[0].contains("::Status`") && lines[0].contains("`#[view_row(text)]`"));
 }

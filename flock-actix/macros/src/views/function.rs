@@ -10,6 +10,7 @@ use syn::{
 
 use crate::mistakes::{refuse, set_once};
 use crate::syntax::{at, last_segment};
+use crate::views::index::Indexes;
 use crate::views::spelled;
 
 const MAX_NAME_BYTES: usize = 40;
@@ -27,11 +28,12 @@ struct Options {
     log: Option<LitStr>,
     version: u64,
     continues: Vec<TokenStream>,
+    indexes: Indexes,
 }
 
 pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStream> {
     let function: ItemFn = syn::parse2(item).map_err(|_| Error::new(Span::call_site(), USAGE))?;
-    let Options { name, species, map, log, version, continues } = syn::parse2(options)?;
+    let Options { name, species, map, log, version, continues, indexes } = syn::parse2(options)?;
     let ItemFn { sig: signature @ Signature { ident, inputs, .. }, block, .. } = &function;
     let private = quote!(::flock_actix::__private::views);
     let (id, stored) = match &log {
@@ -72,6 +74,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
         }
     };
     let rows = if is_single { quote!([#call]) } else { call };
+    let indexes = indexes.expand(row);
     Ok(quote_spanned! {span=>
         #function
         impl ::flock_actix::views::View for #row {
@@ -82,6 +85,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
                     ::core::result::Result::Ok(#private::Rows::of(#rows))
                 })
                 .continuing(&[#(#continues),*])
+                .indexed(#indexes)
             }
         }
     })
@@ -184,19 +188,21 @@ impl Parse for Options {
         let (mut species, mut map, mut version) = (None, None, None);
         let mut log = None;
         let mut continues = Vec::new();
+        let mut indexes = Indexes::default();
         let read = syn::meta::parser(|option| {
             let word = option.path.require_ident()?;
             match word.to_string().as_str() {
                 "of" => set_once(&mut species, option.value()?.parse()?, word),
                 "map" => set_once(&mut map, option.value()?.parse()?, word),
                 "log" => set_once(&mut log, option.value()?.parse()?, word),
+                "index" => indexes.add(&option),
                 "version" => {
                     set_once(&mut version, option.value()?.parse::<LitInt>()?.base10_parse()?, word)
                 }
                 "continues" => continuation(&option.value()?.parse()?).map(|it| continues.push(it)),
                 _ => refuse(
                     word,
-                    "unknown option; use `of = Species`, `map = \"…\"`, `log = \"…\"`, `version = 2` or `continues = \"…\"`",
+                    "unknown option; use `of = Species`, `map = \"…\"`, `log = \"…\"`, `index(field)`, `version = 2` or `continues = \"…\"`",
                 ),
             }
         });
@@ -217,6 +223,7 @@ impl Parse for Options {
             log,
             version: version.unwrap_or(1),
             continues,
+            indexes,
         })
     }
 }

@@ -3,13 +3,21 @@
 use proc_macro2::TokenStream;
 use quote::{quote, quote_spanned};
 use syn::ext::IdentExt;
-use syn::{Data, DataStruct, DeriveInput, Field, Fields, Result};
+use syn::{Data, DataStruct, DeriveInput, Field, Fields, Ident, Result};
 
 use crate::mistakes::refuse;
 use crate::syntax::{at, named};
 use crate::views::spelled;
 
 const MAX_FIELDS: usize = 64;
+
+/// The type of a field's column, as `#[view_row(…)]` chooses it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Choice {
+    ByType,
+    Text,
+    Json,
+}
 
 pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
     let DeriveInput { ident, attrs, generics, data, .. } = syn::parse2(item)?;
@@ -45,8 +53,22 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
     let writes = keys().map(|Field { ident, ty, .. }| quote_spanned!(at(ty)=> <#ty as #view_key>::write_key(&row.#ident, #bytes);));
     let row = quote_spanned!(at(&ident)=> row);
     let (names, members) = (fields.iter().map(name), fields.iter().map(|it| &it.ident));
-    let types = fields.iter().map(|it| &it.ty);
-    let all: Vec<_> = fields.iter().map(of).collect();
+    if let Some(misplaced) = named(&attrs, "view_row").first() {
+        return refuse(misplaced, "put this on a field");
+    }
+    let choices = fields.iter().map(Choice::of).collect::<Result<Vec<_>>>()?;
+    let chosen = || fields.iter().zip(&choices);
+    let all: Vec<_> = chosen().map(|(field, choice)| choice.apply(of(field))).collect();
+    let unchosen = chosen().filter(|(_, it)| **it == Choice::ByType).map(|(field, _)| {
+        let name = name(field);
+        let ty = &field.ty;
+        quote!(#private::FieldType {
+            name: #name,
+            kind: <#private::FieldOf<#ty>>::FIELD.kind,
+            type_name: ::core::any::type_name::<#ty>(),
+            is_plain_enum: <#private::FieldOf<#ty>>::IS_PLAIN_ENUM,
+        })
+    });
     let code = fields.iter().map(|Field { attrs, ident, ty, .. }| {
         let serde = named(attrs, "serde");
         quote!(#(#serde)* #ident: #ty)
@@ -73,12 +95,32 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
                     ::std::vec![#(#all.json(&self.#members)),*]
                 }
 
-                fn type_names() -> ::std::vec::Vec<&'static str> {
-                    ::std::vec![#(::core::any::type_name::<#types>()),*]
+                fn field_types() -> ::std::vec::Vec<#private::FieldType> {
+                    ::std::vec![#(#unchosen),*]
                 }
             }
         };
     })
+}
+
+impl Choice {
+    fn of(field: &Field) -> Result<Self> {
+        let attributes = named(&field.attrs, "view_row");
+        let Some(last) = attributes.last() else { return Ok(Self::ByType) };
+        match last.parse_args::<Ident>() {
+            Ok(word) if attributes.len() == 1 && word == "text" => Ok(Self::Text),
+            Ok(word) if attributes.len() == 1 && word == "json" => Ok(Self::Json),
+            _ => refuse(last, "write either `#[view_row(text)]` or `#[view_row(json)]`"),
+        }
+    }
+
+    fn apply(self, field: TokenStream) -> TokenStream {
+        match self {
+            Self::ByType => field,
+            Self::Text => quote!(#field.as_text()),
+            Self::Json => quote!(#field.as_json()),
+        }
+    }
 }
 
 fn name(field: &Field) -> String {

@@ -34,7 +34,9 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
         let as_json = || -> serde_json::Result<_> {
             // It would be written as `null`, which an `Option` takes for `None`.
             if let Some(float) = codec::find_non_finite(&message) {
-                return Err(serde::ser::Error::custom(format_args!("it has no number for {float}")));
+                return Err(serde::ser::Error::custom(format_args!(
+                    "it has no number for {float}"
+                )));
             }
             let args = serde_json::to_string(&message)?;
             // Some values don't come back.

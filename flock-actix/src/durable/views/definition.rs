@@ -15,11 +15,11 @@ use crate::delivery::field_rules::{Decoder, FieldRules};
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::logs::stored::position_of;
 use crate::durable::views::continuation::{Continuation, Continues};
-use crate::durable::views::field::times;
+use crate::durable::views::field::FieldType;
 use crate::durable::views::kept::{Function, KeptView, Source};
 use crate::durable::views::key::shape;
 use crate::durable::views::row::{Rows, ViewRow};
-use crate::store::views::{Column, ColumnType, Declaration, ViewId};
+use crate::store::views::{Column, Declaration, Index, ViewId};
 
 /// The rows that a function with [`#[view]`](crate::views::view) returns. Their type stands for the view.
 #[diagnostic::on_unimplemented(
@@ -65,7 +65,8 @@ pub struct Definition {
     pub(crate) name: &'static str,
     pub(crate) species: &'static str,
     columns: &'static [Column],
-    type_names: fn() -> Vec<&'static str>,
+    indexes: &'static [Index],
+    field_types: fn() -> Vec<FieldType>,
     /// A hash of all that decides the rows, as far as Flock can see it.
     shape: u64,
     continues: &'static [Continuation],
@@ -142,7 +143,8 @@ impl Definition {
             name: R::NAME,
             species: B::SPECIES,
             columns: R::COLUMNS,
-            type_names: R::type_names,
+            indexes: &[],
+            field_types: R::field_types,
             shape: shape(R::NAME, &[shape(B::SPECIES, &[]), code, R::SHAPE]),
             continues: &[],
             source,
@@ -158,6 +160,13 @@ impl Definition {
         self
     }
 
+    /// Adds the indexes. They are no part of the view's id, because they change no row.
+    #[must_use]
+    pub const fn indexed(mut self, indexes: &'static [Index]) -> Self {
+        self.indexes = indexes;
+        self
+    }
+
     pub(super) fn id(&self, flock: &str) -> ViewId {
         match Continues::of(self.continues, flock, self.shape) {
             Continues::Version(id) => id,
@@ -165,26 +174,13 @@ impl Definition {
         }
     }
 
-    fn warn_of_times_as_json(&self) {
-        let columns = self.columns.iter().zip((self.type_names)());
-        for (column, type_name) in columns.filter(|(it, _)| it.kind == ColumnType::Json) {
-            if let Some(advice) = times::advice(type_name) {
-                tracing::warn!(
-                    "the field `{}` of the view {} is JSON in SQL, because Flock has no column for \
-                     this `{type_name}`. {advice}",
-                    column.name,
-                    self.name
-                );
-            }
-        }
-    }
-
     pub(crate) fn in_flock(self, flock: &str) -> Result<OwnView, String> {
-        self.warn_of_times_as_json();
-        let Self { name, species, columns, decoders, shape, .. } = self;
+        let Self { name, species, columns, indexes, decoders, shape, .. } = self;
+        (self.field_types)().iter().for_each(|it| it.warn_if_json(name));
         let continues = Continues::of(self.continues, flock, shape);
         let is_of_log = matches!(&self.source, Ok(Source::Entries(space)) if space.is_log());
-        let declaration = Declaration { id: self.id(flock), name, species, columns, is_of_log };
+        let declaration =
+            Declaration { id: self.id(flock), name, species, columns, indexes, is_of_log };
         let kept = KeptView { declaration, source: self.source?, function: (self.function)() };
         Ok(OwnView { kept: Arc::new(kept), decoders, shape, continues })
     }

@@ -1,19 +1,21 @@
 //! Finds the column for the type of a row's field, and writes its value as JSON.
 //!
 //! - `numbers`: the numbers that JSON would change or refuse.
-//! - `times`: the types that become JSON although they seem to have a column.
+//! - `times`: the types that become JSON although they seem to have a column. `enums`: the same for enums.
 
+mod enums;
 mod numbers;
-pub(super) mod times;
+mod times;
 
 use std::marker::PhantomData;
 
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::durable::views::cell::Cell;
 use crate::durable::views::field::numbers::{Exact, widened};
-use crate::durable::views::key::ViewKey;
+use crate::durable::views::key::{ViewKey, shape};
 use crate::store::views::ColumnType;
 
 /// How fields of the type `T` become columns.
@@ -29,6 +31,20 @@ pub struct Field<T> {
 /// The result of [`Field::json`].
 pub type Json = serde_json::Result<Value>;
 
+impl<T> Field<T> {
+    /// For `#[view_row(text)]`. The text is serde's, so the rows may change even if the column was text.
+    #[must_use]
+    pub const fn as_text(&self) -> Self {
+        Self { kind: ColumnType::Text, shape: shape("text", &[self.shape]), ..self.as_json() }
+    }
+
+    /// For `#[view_row(json)]`. A field that is JSON anyway keeps its shape, and its view keeps its rows.
+    #[must_use]
+    pub const fn as_json(&self) -> Self {
+        Self { kind: ColumnType::Json, shape: self.shape, cell: |_| Cell::BySerde }
+    }
+}
+
 impl<T: Serialize> Field<T> {
     /// Returns the value for the row's JSON.
     pub fn json(&self, field: &T) -> Json {
@@ -41,8 +57,46 @@ impl<T: Serialize> Field<T> {
             Cell::Float(it) if it.is_nan() => "NaN".into(),
             Cell::Float(it) => it.into(),
             Cell::Text(it) => it.into(),
-            Cell::BySerde => serde_json::to_value(Exact(field))?,
+            Cell::BySerde => match serde_json::to_value(Exact(field))? {
+                it @ (Value::Null | Value::String(_)) => it,
+                it if self.kind == ColumnType::Text => it.to_string().into(),
+                it => it,
+            },
         }))
+    }
+}
+
+/// A field whose type alone has decided on its column.
+#[derive(Debug)]
+pub struct FieldType {
+    /// The field's name.
+    pub name: &'static str,
+    /// The type of the column.
+    pub kind: ColumnType,
+    /// The name of the field's type.
+    pub type_name: &'static str,
+    /// Returns whether that is an enum without fields.
+    pub is_plain_enum: fn() -> bool,
+}
+
+impl FieldType {
+    /// Warns if the column is JSON, although its author probably expects another.
+    pub(super) fn warn_if_json(&self, view: &str) {
+        let Self { name, type_name, .. } = self;
+        if self.kind != ColumnType::Json {
+            return;
+        }
+        let advice = match (self.is_plain_enum)() {
+            true => Some("For a column of text, put `#[view_row(text)]` on the field".into()),
+            false => times::advice(type_name),
+        };
+        if let Some(advice) = advice {
+            tracing::warn!(
+                "the field `{name}` of the view {view} is JSON in SQL, because Flock has no column \
+                 for this `{type_name}`. {advice}. To keep the JSON without this warning, put \
+                 `#[view_row(json)]` on the field"
+            );
+        }
     }
 }
 
@@ -68,9 +122,17 @@ pub struct FieldOf<T>(PhantomData<T>);
 pub trait AsJson<T> {
     /// A column of JSON.
     const FIELD: Field<T> = Field { kind: ColumnType::Json, shape: 0, cell: |_| Cell::BySerde };
+
+    /// Only `Deserialize` could tell.
+    const IS_PLAIN_ENUM: fn() -> bool = || false;
 }
 
 impl<T> AsJson<T> for FieldOf<T> {}
+
+impl<T: DeserializeOwned> FieldOf<T> {
+    /// See [`FieldType::is_plain_enum`].
+    pub const IS_PLAIN_ENUM: fn() -> bool = enums::is_plain::<T>;
+}
 
 impl<T: ViewKey> FieldOf<T> {
     /// The key's own column.

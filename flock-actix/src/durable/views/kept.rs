@@ -75,6 +75,7 @@ pub(crate) enum Trouble {
     NotDeclared,
     RowsDiffer,
     NotInSql,
+    LacksIndex,
     HasRival,
 }
 

@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
 
 use crate::codec::{self, Format};
-use crate::durable::views::field::Json;
+use crate::durable::views::field::{FieldType, Json};
 use crate::durable::views::kept::{Digest, Input};
 use crate::error::amounts::check_size;
 use crate::store::views::{Column, StoredRow};
@@ -54,9 +54,9 @@ pub trait ViewRow: Serialize + DeserializeOwned + 'static {
     #[doc(hidden)]
     fn cells(&self) -> Vec<Json>;
 
-    /// The `type_name` of each column's field.
+    /// The fields without `#[view_row(…)]`.
     #[doc(hidden)]
-    fn type_names() -> Vec<&'static str> {
+    fn field_types() -> Vec<FieldType> {
         Vec::new()
     }
 }

@@ -15,6 +15,7 @@ use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
 use crate::durable::views::definition::OwnView;
 use crate::durable::views::fill::{Fill, Situation};
+use crate::durable::views::indexes::{BuildTurn, Indexer};
 use crate::durable::views::kept::Trouble;
 use crate::durable::views::recompute::{Recompute, views_of};
 use crate::durable::views::throttle::Throttle;
@@ -57,12 +58,14 @@ struct Upkeep {
     /// The end of the pause after a failed attempt to add each view.
     add_at: BTreeMap<ViewId, Instant>,
     removal: JoinSet<Result<(), StoreError>>,
+    build_turn: BuildTurn,
 }
 
 /// What the filler of a view has.
 struct Duty {
     /// Dropping this ends the fill.
     fill: JoinSet<()>,
+    indexer: JoinSet<()>,
     /// As of the last look.
     situation: Arc<Watched<Situation>>,
     has_shown: bool,
@@ -99,9 +102,17 @@ impl OwnViews {
     ) -> Option<impl Future<Output = ()>> {
         storage.views.set(self.views.iter().map(|it| it.kept.clone()));
         let throttle = Throttle::new(storage.client.clone());
-        let (duties, add_at, removal) = Default::default();
-        let mut upkeep =
-            Upkeep { plane, storage, nest: self.nest, throttle, duties, add_at, removal };
+        let (duties, add_at, removal, build_turn) = Default::default();
+        let mut upkeep = Upkeep {
+            plane,
+            storage,
+            nest: self.nest,
+            throttle,
+            duties,
+            add_at,
+            removal,
+            build_turn,
+        };
         (!self.views.is_empty()).then_some(async move {
             loop {
                 // Queries and fills report a store that fails.
@@ -174,6 +185,7 @@ impl Upkeep {
         let declaration = &view.kept.declaration;
         let new = || Duty {
             fill: JoinSet::new(),
+            indexer: JoinSet::new(),
             situation: Arc::default(),
             has_shown: false,
             show_at: Instant::now(),
@@ -186,6 +198,10 @@ impl Upkeep {
             Trouble::HasRival,
             situation.has_rival.then(|| Advice::new(HAS_RIVAL)),
         );
+        if duty.indexer.is_empty() && !declaration.indexes.is_empty() {
+            let turn = self.build_turn.clone();
+            duty.indexer.spawn(Indexer::new(storage.clone(), declaration.clone(), turn).run());
+        }
         // A fill ends only if a store of the user's panics.
         duty.fill.try_join_next();
         if duty.fill.is_empty() {

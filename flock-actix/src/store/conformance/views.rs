@@ -241,8 +241,14 @@ impl<'a> View<'a> {
             xxhash_rust::xxh3::xxh3_64_with_seed(trial.flock.as_bytes(), version).cast_signed(),
         );
         let columns = &[Column { name: "order", kind: ColumnType::Integer }];
-        let declaration =
-            Declaration { id, name: "letters", species: SPECIES, columns, is_of_log: false };
+        let declaration = Declaration {
+            id,
+            name: "letters",
+            species: SPECIES,
+            columns,
+            indexes: &[],
+            is_of_log: false,
+        };
         match writer.declare(&trial.flock, &declaration, NEST).await {
             Err(error) if error.forbids_views => return Ok(None),
             declared => declared?,

@@ -34,13 +34,15 @@ pub(super) enum Lane {
     Query,
     /// Fills of views, and changes to their list.
     Upkeep,
+    /// Builds of the views' indexes, which can take hours.
+    Index,
 }
 
 #[derive(Debug)]
 pub(super) struct Pool {
     pub(super) supply: Arc<Supply>,
     /// Indexed by [`Lane`].
-    turns: [Semaphore; 5],
+    turns: [Semaphore; 6],
     /// Dropping this ends the thread, and with it all connections.
     _keep_running: oneshot::Sender<()>,
 }
@@ -52,7 +54,7 @@ impl Pool {
         })?;
         Ok(Self {
             supply: Supply::new(dialer, runtime),
-            turns: [LANE_WIDTH, LANE_WIDTH, 1, QUERIES_AT_ONCE, 1].map(Semaphore::new),
+            turns: [LANE_WIDTH, LANE_WIDTH, 1, QUERIES_AT_ONCE, 1, 1].map(Semaphore::new),
             _keep_running: keep_running,
         })
     }
@@ -115,7 +117,7 @@ impl Pool {
             }
         };
         let db = connection.client();
-        let is_for_views = matches!(lane, Lane::Query | Lane::Upkeep);
+        let is_for_views = matches!(lane, Lane::Query | Lane::Upkeep | Lane::Index);
         let is_usable =
             is_for_views && (failure.is_rolled_back() || matches!(failure, Failure::Store(_)));
         let obstacles: &[Obstacle<'_>] = match lane {

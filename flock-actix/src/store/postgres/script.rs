@@ -14,6 +14,7 @@ use crate::store::postgres::migrations::{Applied, Part};
 use crate::store::postgres::place::Place;
 use crate::store::postgres::schema::{self, Step};
 use crate::store::postgres::views::database_views;
+use crate::store::postgres::views::indexes::FoundIndex;
 use crate::store::postgres::{access, inbox};
 
 /// For all queries together. They read little but the catalog.
@@ -72,6 +73,15 @@ async fn list(db: &Client, dialer: &Dialer, wanted: &Wanted) -> Result<Script, F
             Some(steps) => steps.into_iter().for_each(&mut add),
             None => later.push(view.name),
         }
+    }
+    // Last, because they can take long.
+    let mut seen = Vec::new();
+    for index in views.iter().flat_map(|it| it.indexes) {
+        let found = FoundIndex::find(db, index, place.schema()?).await?;
+        if !found.is_usable() && !seen.contains(&index) {
+            script.add_bare(&format!("the index {}", found.sql.name), &found.statements());
+        }
+        seen.push(index);
     }
     later.into_iter().for_each(|view| script.put_off(view));
     Ok(script)

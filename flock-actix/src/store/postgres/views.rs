@@ -1,7 +1,7 @@
 //! Views in PostgreSQL. The functions are in `migrations/06-views.sql`.
 //!
 //! - `catalog`: creates the tables, and reads the list of views.
-//! - `database_views`: shows a view in SQL.
+//! - `database_views`: shows a view in SQL. `indexes`: builds the indexes that it asks for.
 //! - `witnesses`: notices that a dump has left out the rows.
 //! - `counts`: the queries whose work grows with a view.
 //! - `arguments`: view rows as the arguments of a function.
@@ -10,6 +10,7 @@ pub(super) mod arguments;
 pub(super) mod catalog;
 mod counts;
 pub(super) mod database_views;
+pub(super) mod indexes;
 pub(super) mod witnesses;
 
 use std::sync::atomic::Ordering;
@@ -28,11 +29,12 @@ use crate::store::postgres::migrations::{Migration, Part};
 use crate::store::postgres::pool::Lane;
 use crate::store::postgres::queries::{Values, column, select};
 use crate::store::postgres::views::arguments::Put;
+use crate::store::postgres::views::indexes::FoundIndex;
 use crate::store::sql::{integer, parse_name};
 use crate::store::views::sql::REMOVED_AT_ONCE;
 use crate::store::views::{
-    Basis, BirdFill, Declaration, EntriesFill, Filled, Found, FoundRow, Gap, LEASE, ListedView,
-    Progress, QUERY_LIMIT, Read, ScanStep, Take, ViewId, ViewStore,
+    Basis, BirdFill, Declaration, EntriesFill, Filled, Found, FoundRow, Gap, Index, LEASE,
+    ListedView, Progress, QUERY_LIMIT, Read, ScanStep, Take, ViewId, ViewStore,
 };
 
 impl PostgresStore {
@@ -101,6 +103,18 @@ impl ViewStore for PostgresStore {
     fn show<'a>(&'a self, flock: &'a str, view: &'a Declaration) -> StoreFuture<'a, ()> {
         self.pool.run(Lane::Upkeep, move |db| async move {
             database_views::show(&db, flock, view).await
+        })
+    }
+
+    fn has_index<'a>(&'a self, index: &'a Index) -> StoreFuture<'a, bool> {
+        self.on_views(Lane::Upkeep, move |db| async move {
+            Ok(FoundIndex::find(&db, index, "").await?.is_usable())
+        })
+    }
+
+    fn build_index<'a>(&'a self, index: &'a Index) -> StoreFuture<'a, ()> {
+        self.pool.run_longer(Lane::Index, indexes::BUILD_LIMIT, move |db| async move {
+            FoundIndex::find(&db, index, "").await?.build(&db).await
         })
     }
 

@@ -1,10 +1,12 @@
 //! Views in SQLite.
 //!
 //! - `catalog`: creates the tables and the database views, and keeps the list of views.
+//! - `indexes`: builds the indexes that views ask for.
 //! - `rows`: reads and writes rows and gaps. `commit`: what a commit of birds does to them.
 
 pub(super) mod catalog;
 pub(super) mod commit;
+mod indexes;
 mod rows;
 
 use std::sync::{Arc, Mutex};
@@ -20,8 +22,8 @@ use crate::store::sqlite::worker::Worker;
 use crate::store::sqlite::{SqliteStore, run};
 use crate::store::views::sql::QUERIES_AT_ONCE;
 use crate::store::views::{
-    BirdFill, Declaration, EntriesFill, Filled, Found, Gap, ListedView, Progress, QUERY_LIMIT,
-    Read, ScanStep, ViewId, ViewStore,
+    BirdFill, Declaration, EntriesFill, Filled, Found, Gap, Index, ListedView, Progress,
+    QUERY_LIMIT, Read, ScanStep, ViewId, ViewStore,
 };
 use crate::store::{StoreError, StoreFuture};
 
@@ -126,6 +128,17 @@ impl ViewStore for SqliteStore {
     fn show<'a>(&'a self, flock: &'a str, view: &'a Declaration) -> StoreFuture<'a, ()> {
         let view = view.clone();
         run(&self.writer, flock, move |db, flock| catalog::show(db, flock, &view))
+    }
+
+    fn has_index<'a>(&'a self, &index: &'a Index) -> StoreFuture<'a, bool> {
+        Box::pin(self.reader.run(move |db| indexes::exists(db, &index)))
+    }
+
+    fn build_index<'a>(&'a self, &index: &'a Index) -> StoreFuture<'a, ()> {
+        Box::pin(async move {
+            self.query("", move |db, _| indexes::check(db, &index)).await?;
+            self.writer.run(move |db| indexes::build(db, &index)).await
+        })
     }
 
     fn remove<'a>(

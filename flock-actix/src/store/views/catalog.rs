@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use flock_proto::BirdName;
 
+use crate::store::views::index::Index;
+
 /// How long a nest stays the filler of a view without [declaring](super::ViewStore::declare) it again.
 pub const LEASE: Duration = Duration::from_secs(5);
 
@@ -23,6 +25,8 @@ pub struct Declaration {
     pub species: &'static str,
     /// The columns for SQL.
     pub columns: &'static [Column],
+    /// The indexes that it asks for. Two builds can differ in them, and still have the same `id`.
+    pub indexes: &'static [Index],
     /// Whether its sources are the items of a log, which can be [trash](crate::store::Changes::trashed_ranges).
     pub is_of_log: bool,
 }

@@ -4,7 +4,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::store::StoreError;
 use crate::store::sql::{is_no_trash, name_in_sql};
-use crate::store::views::{Column, ColumnType, Declaration};
+use crate::store::views::{Column, ColumnType, Declaration, Index};
 
 /// The number in the table `flock_view_format`.
 pub(in crate::store) const FORMAT: i32 = 1;
@@ -20,8 +20,8 @@ const MAX_NAME: usize = 63;
 
 /// What differs between the databases.
 pub(in crate::store) struct Dialect {
-    /// The expression for the value with this key in `columns`.
-    pub(in crate::store) column: fn(ColumnType, &str) -> String,
+    /// The expression for a value. It gets the name of the column with the JSON, and the value's key.
+    pub(in crate::store) column: fn(ColumnType, &str, &str) -> String,
     /// What follows `view_id = 7` to make the query fail with the text of this expression, unless
     /// that is `NULL`. It must do so even if no row matches.
     pub(in crate::store) check: fn(&str) -> String,
@@ -39,6 +39,15 @@ pub(in crate::store) struct DatabaseView {
         expect(dead_code, reason = "SQLite replaces a view whole")
     )]
     pub(in crate::store) source: String,
+}
+
+pub(in crate::store) struct IndexSql {
+    /// Has only small letters, digits and `_`. It tells later builds that the index exists.
+    pub(in crate::store) name: String,
+    pub(in crate::store) values: String,
+    /// Leaves out the rows of views without the first column. It also keeps the planner from taking the
+    /// index for Flock's own statements.
+    pub(in crate::store) condition: String,
 }
 
 impl Dialect {
@@ -85,7 +94,22 @@ impl Dialect {
 
     /// The column's expression, with its name. That is an identifier of Rust, and so has no quotes.
     pub(in crate::store) fn select_item(&self, column: &Column) -> String {
-        format!("{} AS \"{}\"", (self.column)(column.kind, &column.key()), column.name)
+        format!("{} AS \"{}\"", (self.column)(column.kind, "r.columns", &column.key()), column.name)
+    }
+
+    /// The parts of an index on `flock_view_rows`. Its expressions are those of the database views.
+    pub(in crate::store) fn index(&self, index: &Index) -> IndexSql {
+        let keys: Vec<_> = index.columns.iter().map(Column::key).collect();
+        let value = |(it, key): (&Column, &String)| (self.column)(it.kind, "columns", key);
+        let values: Vec<_> = index.columns.iter().zip(&keys).map(value).collect();
+        let fields: Vec<_> = index.columns.iter().map(|it| it.name).collect();
+        let fields = name_in_sql(&fields.join("_"));
+        let hash = xxh3_64(keys.join(" ").as_bytes()) >> 16;
+        IndexSql {
+            name: format!("flock_view_rows_by_{fields:.30}_{hash:012x}"),
+            values: format!("({})", values.join("), (")),
+            condition: format!("WHERE {} IS NOT NULL", values.first().map_or("NULL", |it| it)),
+        }
     }
 }
 

@@ -145,7 +145,8 @@ impl<'de> Deserializer<'de> for Reader<'de> {
             // An integer has no negative zero.
             Json::Number(it)
                 if self.leniency == Leniency::WholeNumbers
-                    && numbers::whole::<i64>(it).is_some_and(|n| n != 0 || !it.starts_with('-')) =>
+                    && numbers::whole::<i64>(it)
+                        .is_some_and(|n| n != 0 || !it.starts_with('-')) =>
             {
                 self.small_integer(visitor)
             }

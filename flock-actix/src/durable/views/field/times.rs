@@ -11,7 +11,7 @@ const TYPES: [(&str, &[&str]); 4] = [
 ];
 
 /// Says how a field of JSON with this `type_name` gets a column of its own, if its author expects one.
-pub(in crate::durable::views) fn advice(type_name: &str) -> Option<String> {
+pub(super) fn advice(type_name: &str) -> Option<String> {
     let mut paths = type_name.split(['<', '>']);
     let path = paths.find(|it| !it.ends_with("::Option") && !it.ends_with("::Reverse"))?;
     let (krate, _) = path.split_once("::")?;
@@ -24,7 +24,6 @@ pub(in crate::durable::views) fn advice(type_name: &str) -> Option<String> {
         _ => "a `Uuid` of uuid 1",
     };
     Some(format!(
-        "For a column of its own type, use {usable} with the feature `{krate}` of flock-actix. To keep \
-         the JSON without this warning, wrap the value in a struct with one unnamed field"
+        "For a column of its own type, use {usable} with the feature `{krate}` of flock-actix"
     ))
 }

@@ -20,9 +20,9 @@ const BEGIN: &str = "
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
     SET LOCAL lock_timeout = 500; SET LOCAL jit = off;";
 
-const DIALECT: Dialect = Dialect {
-    column: |kind, key| {
-        let text = format!("(r.columns ->> '{key}')");
+pub(super) const DIALECT: Dialect = Dialect {
+    column: |kind, json, key| {
+        let text = format!("({json} ->> '{key}')");
         match kind {
             ColumnType::Bool => format!("{text}::boolean"),
             ColumnType::Integer => format!("{text}::bigint"),
@@ -32,7 +32,7 @@ const DIALECT: Dialect = Dialect {
             ColumnType::Uuid => format!("{text}::uuid"),
             ColumnType::Time => format!("flock_view_time({text}::bigint)"),
             ColumnType::Date => format!("date 'epoch' + {text}::integer"),
-            ColumnType::Json => format!("nullif(r.columns -> '{key}', 'null')"),
+            ColumnType::Json => format!("nullif({json} -> '{key}', 'null')"),
         }
     },
     check: |complaint| format!("AND flock_view_check({complaint})"),

@@ -19,9 +19,9 @@ const TRIGGER: &str = "
             WHERE flock = NEW.flock AND species = NEW.species AND is_active AND NEW.status <> 'deleted';
     END";
 
-const DIALECT: Dialect = Dialect {
-    column: |kind, key| {
-        let value = format!("json_extract(r.columns, '$.\"{key}\"')");
+pub(super) const DIALECT: Dialect = Dialect {
+    column: |kind, json, key| {
+        let value = format!("json_extract({json}, '$.\"{key}\"')");
         match kind {
             ColumnType::Bool | ColumnType::Integer => format!("CAST({value} AS INTEGER)"),
             ColumnType::Text | ColumnType::Uuid => format!("CAST({value} AS TEXT)"),

@@ -1,0 +1,114 @@
+//! Builds the indexes that views ask for, beside the commits.
+
+use std::time::Duration;
+
+use tokio_postgres::Client;
+use tokio_postgres::types::Type;
+
+use crate::store::StoreError;
+use crate::store::postgres::failure::Failure;
+use crate::store::postgres::views::database_views::DIALECT;
+use crate::store::views::sql::IndexSql;
+use crate::store::views::{ColumnType, Index};
+
+/// The server says nothing during a build, which also waits for all older transactions.
+pub(super) const BUILD_LIMIT: Duration = Duration::from_secs(24 * 3600);
+
+/// The table's schema, whether the index is valid if it exists, and whether any index of the table is being
+/// built. Another user's build shows little but its `pid`.
+const STATE: &str = "
+    SELECT (SELECT relnamespace::regnamespace::text FROM pg_class WHERE oid = wanted), (
+        SELECT indisvalid FROM pg_index JOIN pg_class ON oid = indexrelid
+        WHERE indrelid = wanted AND relname = $1
+    ), EXISTS (
+        SELECT FROM pg_locks JOIN pg_stat_progress_create_index USING (pid)
+        WHERE relation = wanted AND datname = current_database())
+    FROM to_regclass('flock_view_rows') AS wanted";
+
+/// What the catalog says of an index.
+pub(in crate::store::postgres) struct FoundIndex<'a> {
+    index: &'a Index,
+    pub(in crate::store::postgres) sql: IndexSql,
+    /// The table's schema, with quotes if it needs them.
+    schema: String,
+    /// `None` if the index doesn't exist. A build that has failed leaves an invalid one.
+    is_valid: Option<bool>,
+    is_table_busy: bool,
+}
+
+impl<'a> FoundIndex<'a> {
+    /// `home` is the schema that the table will have, if it doesn't exist yet.
+    pub(in crate::store::postgres) async fn find(
+        db: &Client,
+        index: &'a Index,
+        home: &str,
+    ) -> Result<Self, Failure> {
+        let sql = DIALECT.index(index);
+        let state = db.query_typed_one(STATE, &[(&sql.name, Type::TEXT)]).await?;
+        let schema = state.try_get::<_, Option<String>>(0)?;
+        let schema = schema.unwrap_or_else(|| format!("\"{}\"", home.replace('"', "\"\"")));
+        Ok(Self {
+            index,
+            sql,
+            schema,
+            is_valid: state.try_get(1)?,
+            is_table_busy: state.try_get(2)?,
+        })
+    }
+
+    pub(in crate::store::postgres) fn is_usable(&self) -> bool {
+        self.is_valid == Some(true)
+    }
+
+    /// The statements that make the index usable. None can be part of a transaction, where it could have
+    /// a `search_path` of its own, so they name the schema.
+    pub(in crate::store::postgres) fn statements(&self) -> Vec<String> {
+        match self.is_valid {
+            Some(true) => Vec::new(),
+            Some(false) => vec![self.removal(), self.definition()],
+            None => vec![self.definition()],
+        }
+    }
+
+    fn removal(&self) -> String {
+        format!("DROP INDEX CONCURRENTLY IF EXISTS {}.{}", self.schema, self.sql.name)
+    }
+
+    fn definition(&self) -> String {
+        let Self { schema, sql: IndexSql { name, values, condition }, .. } = self;
+        let keys = match self.index.columns {
+            // A B-tree refuses a row whose text is long, and a hash index is slow if many rows have the same.
+            [only] if only.kind == ColumnType::Text => {
+                format!("USING spgist ({values}) {condition}")
+            }
+            _ => format!("(view_id, {values}) {condition}"),
+        };
+        let keys = keys.replace("flock_view_time(", &format!("{schema}.flock_view_time("));
+        format!("CREATE INDEX CONCURRENTLY {name} ON {schema}.flock_view_rows {keys}")
+    }
+
+    pub(super) async fn build(&self, db: &Client) -> Result<(), Failure> {
+        // Two builds on one table would end in a deadlock.
+        if self.is_table_busy {
+            return Ok(());
+        }
+        for statement in self.statements() {
+            match db.batch_execute(&statement).await.map_err(Failure::from) {
+                Err(failure) if failure.is_rolled_back() => {
+                    return Err(self.advice(&failure).into());
+                }
+                result => result?,
+            }
+        }
+        Ok(())
+    }
+
+    fn advice(&self, failure: &Failure) -> StoreError {
+        StoreError::misconfigured(format!(
+            "{}. The table's owner can run: {}; {}",
+            failure.text(),
+            self.removal(),
+            self.definition()
+        ))
+    }
+}

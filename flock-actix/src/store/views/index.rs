@@ -1,0 +1,83 @@
+//! [`Index`], which a view asks for so that SQL finds its rows.
+
+use crate::store::views::catalog::{Column, ColumnType};
+
+/// An index for SQL. It depends on nothing but its columns, so all views and versions that have these
+/// share it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Index {
+    /// At least one. None is a float or JSON, and a text is the only one.
+    pub columns: &'static [Column],
+}
+
+impl Index {
+    #[doc(hidden)]
+    pub const fn of(columns: &'static [Column]) -> Self {
+        Self { columns }
+    }
+
+    /// Finds the column of this name, for an index of `width` columns. It runs in the compiler.
+    #[doc(hidden)]
+    #[track_caller]
+    pub const fn column(mut all: &[Column], name: &str, width: usize) -> Column {
+        while let [column, rest @ ..] = all {
+            if !is_same(column.name.as_bytes(), name.as_bytes()) {
+                all = rest;
+                continue;
+            }
+            match column.kind {
+                ColumnType::Json => panic!(
+                    "this field is JSON in SQL, and can't have an index; for an enum, put \
+                     `#[view_row(text)]` on the field"
+                ),
+                // Versions of SQLite read some floats differently, which would damage the index.
+                ColumnType::Float => panic!("a float can't have an index; use an integer"),
+                // PostgreSQL's B-tree would refuse a long text, and with it the bird's commit.
+                ColumnType::Text if width > 1 => {
+                    panic!("a text can't share an index; give it an `index(…)` of its own")
+                }
+                _ => return *column,
+            }
+        }
+        panic!("the view's row has no field of this name")
+    }
+}
+
+const fn is_same(mut one: &[u8], mut other: &[u8]) -> bool {
+    while let ([a, one_rest @ ..], [b, other_rest @ ..]) = (one, other) {
+        if *a != *b {
+            return false;
+        }
+        one = one_rest;
+        other = other_rest;
+    }
+    one.is_empty() && other.is_empty()
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::runtime::panics::caught;
+    use crate::store::views::index::*;
+
+    #[test]
+    fn a_column_that_could_fail_a_commit_gets_no_index() {
+        let all = [
+            Column { name: "status", kind: ColumnType::Text },
+            Column { name: "share", kind: ColumnType::Float },
+            Column { name: "notes", kind: ColumnType::Json },
+            Column { name: "note", kind: ColumnType::Integer },
+        ];
+        assert_eq!(Index::column(&all, "status", 1), all[0]);
+        assert_eq!(Index::column(&all, "note", 2), all[3]);
+        for (name, width, why) in [
+            ("status", 2, "of its own"),
+            ("share", 1, "use an integer"),
+            ("notes", 1, "view_row(text)"),
+            ("not", 1, "no field"),
+        ] {
+            let panic = caught(|| Index::column(&all, name, width)).unwrap_err();
+            assert!(panic.to_string().contains(why), "{panic}");
+        }
+    }
+}
