@@ -1,230 +1,263 @@
-//! Runs `docs/build/existing-database.md`: wallets move out of a table under load, and back.
+//! Runs `docs/build/existing-database.md`: birds beside tables, and wallets that move out of a table and back.
+//!
+//! `shop` has the guide's steps, `birds` its Rust, and `old_tables` the client of its `hatch`. The tests here
+//! follow the money. Those in `dependents` follow the views, keys, grants and policies on the tables.
+
+mod birds;
+mod dependents;
+mod old_tables;
+mod shop;
 
 use std::cell::Cell;
-use std::sync::Arc;
+use std::time::Duration;
 
-use flock_actix::birds::Hatching;
-use flock_actix::logs::StoredLog;
-use flock_actix::views::{ViewRow, view};
-use flock_actix::{Flock, Hatch, MethodError, Stored, species};
+use flock_actix::Flock;
 use harness::PATIENCE;
-use serde::{Deserialize, Serialize};
-use tokio_postgres::Client;
 
+use self::birds::{Wallet, WalletCalls as _};
+use self::shop::*;
 use crate::postgres::hold;
-use crate::site::{Site, filled};
+use crate::site::Site;
+use crate::waiting::wait_until;
 
-const GUIDE: &str = include_str!("../../../docs/build/existing-database.md");
-
-#[derive(Default, Serialize, Deserialize)]
-struct Money {
-    cents: i64,
-    sent: i64,
-    received: i64,
+/// A wallet's balance, the sum of its lines and their number, as readers see them.
+fn account(site: &Site, id: i64) -> String {
+    let sql = format!(
+        "SELECT (SELECT cents FROM wallets WHERE id = {id}), sum(cents), count(*) FROM ledger WHERE wallet = {id}"
+    );
+    site.sql(&sql).unwrap()
 }
 
-#[derive(Hatch)]
-struct Wallet {
-    money: Stored<Money>,
-    #[hatch(log = "ledger")]
-    ledger: StoredLog<(i64, String)>,
-    flock: Flock,
+/// How an old writer books 500 cents to wallet 7, unless it has done so before.
+const OLD_PAYMENT: &str = "
+    INSERT INTO ledger VALUES (7, 2, 500, 'paid in') ON CONFLICT DO NOTHING;
+    UPDATE wallets SET cents = (SELECT sum(cents) FROM ledger WHERE wallet = 7) WHERE id = 7";
+
+fn opening(id: i64) -> String {
+    format!(
+        "INSERT INTO wallets VALUES ({id}, 30); INSERT INTO ledger VALUES ({id}, 1, 30, 'opened')"
+    )
 }
 
-#[species("wallet", id = i64)]
-impl Wallet {
-    async fn hatch(id: i64, bird: &Hatching) -> anyhow::Result<Self> {
-        let mut wallet = Self::fill(id, bird)?;
-        if bird.is_first_of_its_name().await? {
-            let db: &Arc<Client> = bird.data()?;
-            let note = "UPDATE wallets SET moved_with = coalesce(moved_with, cents) WHERE id = $1 RETURNING moved_with";
-            if let Some(row) = db.query_opt(note, &[&id]).await? {
-                wallet.money.write().cents = row.get("moved_with");
-            }
-            let lines = "SELECT cents, why FROM ledger WHERE wallet = $1 AND NOT is_forwarded ORDER BY number";
-            for line in db.query(lines, &[&id]).await? {
-                wallet.ledger.push((line.get("cents"), line.get("why")));
-            }
+on!(postgres, sqlite, sqlite3: a_repeated_payment_calls_a_bird_beside_the_tables_once);
+async fn a_repeated_payment_calls_a_bird_beside_the_tables_once(site: &Site) {
+    let _nest = deploy(site).await;
+    for _ in 0..3 {
+        site.sql(guide(if is_postgres(site) { "WITH booked" } else { "BEGIN IMMEDIATE" })).unwrap();
+    }
+    until_delivered(site).await;
+    assert_eq!(site.sql(guide("SELECT id, cents, points")).unwrap(), "7|600|5");
+}
+
+on!(postgres, sqlite: a_payment_that_is_sent_three_times_counts_once);
+async fn a_payment_that_is_sent_three_times_counts_once(site: &Site) {
+    let _nest = deploy(site).await;
+    call_early(site, 7).await;
+    for _ in 0..3 {
+        site.sql(OLD_PAYMENT).unwrap();
+    }
+    replace_tables(site).unwrap();
+    finish(site).await;
+    assert_eq!(account(site, 7), "1100|1100|3", "the opening, the early call and the payment");
+
+    for number in [2, 3, 3, 3] {
+        credit(site, 7, number);
+    }
+    until_delivered(site).await;
+    assert_eq!(account(site, 7), "1600|1600|4", "only number 3 is new");
+}
+
+on!(postgres, sqlite: a_corrected_line_arrives);
+async fn a_corrected_line_arrives(site: &Site) {
+    change_the_payment(site, "UPDATE ledger SET cents = 50", 450).await;
+    assert_eq!(account(site, 7), "650|650|3");
+}
+
+on!(postgres, sqlite: a_deleted_line_stays_away);
+async fn a_deleted_line_stays_away(site: &Site) {
+    change_the_payment(site, "DELETE FROM ledger", 500).await;
+    assert_eq!(account(site, 7), "600|600|2");
+}
+
+async fn change_the_payment(site: &Site, change: &str, less: i64) {
+    let _nest = deploy(site).await;
+    call_early(site, 7).await;
+    site.sql(OLD_PAYMENT).unwrap();
+    let change = format!("{change} WHERE wallet = 7 AND number = 2");
+    site.sql(&format!("{change}; UPDATE wallets SET cents = cents - {less} WHERE id = 7")).unwrap();
+    replace_tables(site).unwrap();
+    finish(site).await;
+}
+
+on!(postgres, sqlite: a_row_that_is_created_after_a_call_of_its_bird_arrives);
+async fn a_row_that_is_created_after_a_call_of_its_bird_arrives(site: &Site) {
+    let _nest = deploy(site).await;
+    call_early(site, 50).await;
+    site.sql(&opening(50)).unwrap();
+    replace_tables(site).unwrap();
+    finish(site).await;
+    assert_eq!(account(site, 50), "530|530|2");
+}
+
+on!(postgres, sqlite, sqlite3: a_wallet_that_is_opened_late_is_kept_or_refused);
+async fn a_wallet_that_is_opened_late_is_kept_or_refused(site: &Site) {
+    let _nest = deploy(site).await;
+    site.sql("INSERT INTO wallets VALUES (50, 0)").unwrap();
+    replace_tables(site).unwrap();
+    move_the_rest(site).await;
+    let late = site.sql(&opening(51));
+    credit(site, 52, 1);
+    until_delivered(site).await;
+    delete_old_rows(site);
+    let opened = site.sql("SELECT id, cents FROM wallets WHERE id >= 50 ORDER BY id").unwrap();
+    assert_eq!(opened, "50|0\n52|500");
+    assert!(late.is_err(), "wallet 51 was accepted, and is gone");
+}
+
+on!(postgres, sqlite, sqlite3: readers_see_the_same_rows_at_each_step_and_writers_fail);
+async fn readers_see_the_same_rows_at_each_step_and_writers_fail(site: &Site) {
+    let nest = deploy(site).await;
+    site.sql(OLD_PAYMENT).unwrap();
+    let rows = || {
+        let lines = site.sql("SELECT * FROM ledger ORDER BY wallet, number").unwrap();
+        site.sql("SELECT * FROM wallets ORDER BY id").unwrap() + &lines
+    };
+    let before = rows();
+    replace_tables(site).unwrap();
+    for write in [
+        "INSERT INTO wallets VALUES (50, 1)",
+        "UPDATE wallets SET cents = 1",
+        "DELETE FROM wallets",
+        "INSERT INTO ledger VALUES (7, 3, 1, '')",
+        "UPDATE ledger SET cents = 1",
+        "DELETE FROM ledger",
+    ] {
+        assert!(site.sql(write).unwrap_err().contains("view"), "{write}");
+    }
+    assert_eq!(rows(), before);
+
+    nest.by_id::<Wallet>(7).unwrap().take_over().deadline(PATIENCE).await.unwrap();
+    site.until_sql("SELECT id FROM shop_balances", "7").await;
+    assert_eq!(rows(), before);
+    site.sql(guide("DELETE FROM old_ledger")).unwrap();
+    assert_eq!(rows(), before);
+    finish(site).await;
+    assert_eq!(rows(), before);
+}
+
+on!(postgres, repeatable_read: a_write_under_way_arrives_and_one_behind_the_lock_fails);
+async fn a_write_under_way_arrives_and_one_behind_the_lock_fails(site: &Site) {
+    let _nest = deploy(site).await;
+    let early = hold(site, OLD_PAYMENT).await;
+    assert!(replace_tables(site).unwrap_err().contains("lock timeout"));
+
+    let admin = hold(site, "COMMIT").await;
+    let late = hold(site, "COMMIT").await;
+    let patient = replacement(site).replace("'2s'", "0");
+    let until_waiting = async |sessions| {
+        site.until_sql("SELECT count(*) FROM pg_locks WHERE NOT granted", sessions).await;
+    };
+    let (replaced, refused, ()) = tokio::join!(
+        admin.batch_execute(&patient),
+        async {
+            until_waiting("1").await;
+            late.batch_execute(&opening(50)).await
+        },
+        async {
+            until_waiting("2").await;
+            early.batch_execute("COMMIT").await.unwrap();
         }
-        Ok(wallet)
-    }
-
-    #[message(inbox)]
-    pub(crate) fn credit(&mut self, cents: i64, why: String) {
-        self.money.write().cents += cents;
-        self.ledger.push((cents, why));
-    }
-
-    /// Only makes the bird hatch.
-    #[message(inbox)]
-    pub(crate) fn take_over(&self) {}
-
-    pub(crate) fn pay(&mut self, to: i64, cents: i64) -> Result<(), MethodError> {
-        self.credit(-cents, "sent".into());
-        self.money.write().sent += cents;
-        Ok(self.money.deliver(&self.flock.by_id::<Self>(to)?, Receive { cents })?)
-    }
-
-    #[message(type = Receive)]
-    fn receive(&mut self, cents: i64) {
-        self.credit(cents, "received".into());
-        self.money.write().received += cents;
-    }
+    );
+    replaced.unwrap();
+    assert!(format!("{:?}", refused.unwrap_err()).contains("cannot insert into view"));
+    finish(site).await;
+    assert_eq!(account(site, 7), "600|600|2");
 }
 
-#[derive(ViewRow, Serialize, Deserialize)]
-struct Balance {
-    #[key]
-    id: i64,
-    cents: i64,
-    on_its_way: i64,
-}
-
-#[view("balances", of = Wallet)]
-fn balances(id: i64, money: &Money) -> Balance {
-    Balance { id, cents: money.cents, on_its_way: money.sent - money.received }
-}
-
-#[derive(ViewRow, Serialize, Deserialize)]
-struct Line {
-    #[key]
-    wallet: i64,
-    #[key]
-    position: u64,
-    cents: i64,
-    why: String,
-}
-
-#[view("ledger", of = Wallet, log = "ledger")]
-fn lines(wallet: i64, position: u64, (cents, why): &(i64, String)) -> Line {
-    Line { wallet, position, cents: *cents, why: why.clone() }
-}
-
-/// The guide's SQL that begins with these words.
-fn guide(first_words: &str) -> &'static str {
-    let blocks = GUIDE.split("```sql\n").filter_map(|it| Some(it.split_once("```")?.0));
-    blocks.into_iter().find(|it| it.starts_with(first_words)).expect(first_words)
-}
-
-async fn connect(site: &Site) -> Client {
-    hold(site, "COMMIT").await
-}
-
-/// 40 wallets with 100 cents each, and a nest that can take them over.
-async fn prepare(site: &Site) -> Flock {
+on!(postgres, sqlite: a_bird_from_before_the_takeover_stops_it);
+async fn a_bird_from_before_the_takeover_stops_it(site: &Site) {
+    let nest = deploy(site).await;
+    // With these, a bird starts empty, as in a build without the guide's `hatch`.
     site.sql(
-        "CREATE TABLE wallets AS SELECT id::bigint, 100::bigint AS cents FROM generate_series(0, 39) AS id;
-         CREATE TABLE ledger AS SELECT id AS wallet, 1 AS number, cents, 'opened' AS why FROM wallets",
+        "CREATE TABLE old_wallets AS SELECT * FROM wallets LIMIT 0;
+         CREATE TABLE old_ledger AS SELECT * FROM ledger LIMIT 0",
     )
     .unwrap();
-    site.sql(guide("ALTER TABLE wallets ADD")).unwrap();
-    let nest = start(site).await;
-    filled::<Balance>(&nest).await;
-    filled::<Line>(&nest).await;
-    site.sql(guide("CREATE VIEW all_wallets")).unwrap();
-    nest
+    if is_postgres(site) {
+        site.sql("GRANT SELECT ON old_wallets, old_ledger TO shop").unwrap();
+    }
+    give(&nest, 7, 2).await;
+    site.sql("DROP TABLE old_wallets; DROP TABLE old_ledger").unwrap();
+    assert!(replace_tables(site).unwrap_err().contains("have birds already"));
 }
 
-async fn start(site: &Site) -> Flock {
-    let nest = site.builder().data(Arc::new(connect(site).await));
-    nest.species::<Wallet>().view::<Balance>().view::<Line>().local().await.unwrap()
+on!(postgres, sqlite: a_wallet_with_too_many_lines_is_found_and_can_move_later);
+async fn a_wallet_with_too_many_lines_is_found_and_can_move_later(site: &Site) {
+    let _nest = deploy(site).await;
+    site.sql(
+        "WITH RECURSIVE numbers (n) AS (SELECT 2 UNION ALL SELECT n + 1 FROM numbers WHERE n < 50001)
+         INSERT INTO ledger SELECT 7, n, 0, '' FROM numbers",
+    )
+    .unwrap();
+    assert_eq!(site.sql(guide("SELECT wallet FROM ledger")).unwrap(), "7");
+    replace_tables(site).unwrap();
+    call_early(site, 7).await;
+    site.sql(guide("DELETE FROM old_ledger")).unwrap();
+    assert_eq!(account(site, 7), "100|100|50001");
+
+    site.sql("DELETE FROM old_ledger WHERE number > 1").unwrap();
+    finish(site).await;
+    assert_eq!(account(site, 7), "600|600|2");
 }
 
-on!(postgres: a_table_moves_under_load_and_its_sum_is_always_right);
+on!(postgres, sqlite: a_table_moves_under_load_and_its_sum_is_always_right);
 async fn a_table_moves_under_load_and_its_sum_is_always_right(site: &Site) {
-    let nest = prepare(site).await;
-    let db = connect(site).await;
+    let nest = deploy(site).await;
+    replace_tables(site).unwrap();
     let is_over = Cell::new(false);
     let payments = async {
-        for n in 0..120 {
+        let pay = async |n: i64| {
             let wallet = nest.by_id::<Wallet>(n % 20).unwrap();
             wallet.pay((n * 7 + 1) % 30, 3).deadline(PATIENCE).await.unwrap().unwrap();
+        };
+        for first in (0..120).step_by(10) {
+            futures_util::future::join_all((first..first + 10).map(pay)).await;
         }
-        db.batch_execute(guide("INSERT INTO flock_inbox_shop")).await.unwrap();
-        site.until_sql("SELECT count(*) FROM shop_balances", "40").await;
+        finish(site).await;
         is_over.set(true);
     };
-    let sums = async {
-        while !is_over.get() {
-            let sum =
-                format!("SELECT ({})::bigint", guide("SELECT sum").trim().trim_end_matches(';'));
-            assert_eq!(db.query_one(&sum, &[]).await.unwrap().get::<_, i64>(0), 4000);
-        }
-    };
+    let sums = wait_until("all wallets have moved", async || {
+        assert_eq!(site.sql(guide("SELECT (SELECT sum")).unwrap(), "4000");
+        is_over.get()
+    });
     tokio::join!(payments, sums);
 
-    site.until_sql("SELECT sum(cents) FROM shop_balances", "4000").await;
-    site.sql(guide("BEGIN;")).unwrap();
-    assert_eq!(site.sql("SELECT count(*), sum(cents) FROM wallets").unwrap(), "40|4000");
-    assert_eq!(site.sql("SELECT count(*), sum(cents) FROM ledger").unwrap(), "280|4000");
-
+    site.until_sql("SELECT count(*), sum(cents) FROM ledger", "280|4000").await;
     nest.leave().await.unwrap();
-    site.sql(guide("CREATE TABLE")).unwrap();
+    site.sql(guide("CREATE TABLE my_wallets")).unwrap();
     assert_eq!(site.sql("SELECT count(*), sum(cents) FROM my_wallets").unwrap(), "40|4000");
 }
 
-on!(postgres: old_writers_lose_nothing_while_their_rows_move);
-async fn old_writers_lose_nothing_while_their_rows_move(site: &Site) {
-    let _nest = prepare(site).await;
-    let db = connect(site).await;
-    for n in 0..200 {
-        if n == 20 {
-            db.batch_execute(guide("INSERT INTO flock_inbox_shop")).await.unwrap();
-        }
-        let mut statements = [add_to_balance(n % 40, 1), add_line(n % 40, 1)];
-        statements.rotate_left(usize::from(n % 3 == 0));
-        db.batch_execute(&statements.concat()).await.unwrap();
-    }
-    site.until_sql("SELECT count(*), sum(cents) FROM shop_balances", "40|4200").await;
-    let lines = "SELECT count(*), sum(cents) FROM all_lines WHERE why = 'old'";
-    assert_eq!(site.sql(lines).unwrap(), "200|200");
-    let debit = add_to_balance(0, -1) + &add_line(0, -1);
-    assert!(site.sql(&debit).unwrap_err().contains("call its bird"));
-    assert!(site.sql(&add_to_balance(0, 1)).unwrap_err().contains("only with a line"));
+async fn give(nest: &Flock, id: i64, number: i64) {
+    let wallet = nest.by_id::<Wallet>(id).unwrap();
+    wallet.credit(number, 1, "gift".into()).deadline(PATIENCE).await.unwrap();
 }
 
-fn add_to_balance(id: i64, cents: i64) -> String {
-    format!("UPDATE wallets SET cents = cents + {cents} WHERE id = {id};")
-}
-
-fn add_line(id: i64, cents: i64) -> String {
-    format!("INSERT INTO ledger VALUES ({id}, 2, {cents}, 'old');")
-}
-
-on!(postgres: a_line_between_the_two_reads_of_a_hatch_arrives_once);
-async fn a_line_between_the_two_reads_of_a_hatch_arrives_once(site: &Site) {
-    let _nest = prepare(site).await;
-    let db = hold(site, "LOCK ledger").await;
-    site.sql("INSERT INTO flock_inbox_shop (bird, method) VALUES ('wallet-0', 'take_over')")
-        .unwrap();
-    site.until_sql("SELECT moved_with FROM wallets WHERE id = 0", "100").await;
-    db.batch_execute(&(add_to_balance(0, 5) + &add_line(0, 5) + "COMMIT")).await.unwrap();
-    site.until_sql("SELECT cents FROM shop_balances", "105").await;
-    assert_eq!(site.sql("SELECT cents FROM shop_ledger ORDER BY position").unwrap(), "100\n5");
-}
-
-on!(postgres: a_row_is_taken_over_once);
+on!(postgres, sqlite: a_row_is_taken_over_once);
 async fn a_row_is_taken_over_once(site: &Site) {
-    let cents = async |nest: &Flock, id: i64| {
-        nest.by_id::<Wallet>(id)
-            .unwrap()
-            .credit(1, "gift".into())
-            .deadline(PATIENCE)
-            .await
-            .unwrap();
-        nest.view::<Balance>().key(id).all().await.unwrap()[0].cents
-    };
-    let nest = prepare(site).await;
-    // The first `hatch` of wallet 0 notes its balance, and then fails.
-    site.sql("ALTER TABLE ledger RENAME TO away").unwrap();
+    let nest = deploy(site).await;
+    replace_tables(site).unwrap();
+    // The first `hatch` of wallet 0 writes its balance, and then fails.
+    site.sql("ALTER TABLE old_ledger RENAME TO away").unwrap();
     let wallet = nest.by_id::<Wallet>(0).unwrap();
-    wallet.credit(1, "gift".into()).deadline(std::time::Duration::from_secs(1)).await.unwrap_err();
+    wallet.take_over().deadline(Duration::from_secs(1)).await.unwrap_err();
     nest.leave().await.unwrap();
-    site.sql("ALTER TABLE away RENAME TO ledger").unwrap();
+    site.sql("ALTER TABLE away RENAME TO old_ledger").unwrap();
 
     let nest = start(site).await;
     for id in 0..3 {
-        assert_eq!(cents(&nest, id).await, 101);
+        give(&nest, id, 2).await;
+        assert_eq!(account(site, id), "101|101|2");
     }
     nest.delete("wallet-1").await.unwrap();
     nest.erase("wallet-2").deadline(PATIENCE).await.unwrap();
@@ -232,8 +265,11 @@ async fn a_row_is_taken_over_once(site: &Site) {
     // As if the markers of the deleted birds had expired.
     let store = site.source().into_store().unwrap();
     store.open().await.unwrap();
-    store.expire("shop", std::time::Duration::ZERO).await.unwrap();
+    store.expire("shop", Duration::ZERO).await.unwrap();
 
     let nest = start(site).await;
-    assert_eq!([cents(&nest, 0).await, cents(&nest, 1).await, cents(&nest, 2).await], [102, 1, 1]);
+    for (id, expected) in [(0, "102|102|3"), (1, "1|1|1"), (2, "1|1|1")] {
+        give(&nest, id, 3).await;
+        assert_eq!(account(site, id), expected);
+    }
 }
