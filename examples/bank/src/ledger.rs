@@ -23,7 +23,7 @@ pub(crate) struct LedgerRow {
     why: String,
 }
 
-#[view("ledger", of = Account, log = "ledger")]
+#[view("ledger", of = Account, log = "ledger", index(account))]
 fn ledger(account: u32, position: u64, line: &Line) -> LedgerRow {
     LedgerRow { account, position, cents: line.cents, why: line.why.clone() }
 }
