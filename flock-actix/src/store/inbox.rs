@@ -3,6 +3,7 @@
 //! Users add rows, each of which is a call to a bird. A bird's oldest row is its *head*, and only a head
 //! is delivered. The bird removes it in its own commit: see [`Changes::taken_rows`](super::Changes::taken_rows).
 
+pub(super) mod encoding;
 #[cfg(any(feature = "postgres", feature = "sqlite-system"))]
 pub(super) mod sql;
 

@@ -50,8 +50,8 @@ mod url;
 mod views;
 
 use std::pin::pin;
+use std::sync::Once;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Once, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -81,8 +81,7 @@ pub(super) struct PostgresStore {
     migrator: Migrator,
     /// Whether this nest has found the tables for views. If not, their trigger notes its commits.
     has_views: AtomicBool,
-    /// Set once this nest has opened the inbox.
-    has_inbox: OnceLock<()>,
+    inbox: inbox::Upkeep,
     witnesses: Witnesses,
     snapshots: Snapshots,
 }
@@ -96,7 +95,7 @@ impl PostgresStore {
             warnings: Once::new(),
             migrator: Migrator::default(),
             has_views: AtomicBool::new(false),
-            has_inbox: OnceLock::new(),
+            inbox: inbox::Upkeep::default(),
             witnesses: Witnesses::default(),
             snapshots: Snapshots::default(),
         })
@@ -349,6 +348,7 @@ impl Store for PostgresStore {
         };
         let look = move |db: connection::Db| async move {
             self.migrator.look(&db).await?;
+            self.look_at_inbox(&db).await?;
             self.snapshots.look(&db).await
         };
         Box::pin(async move {
@@ -358,7 +358,7 @@ impl Store for PostgresStore {
     }
 
     fn warning(&self) -> Option<String> {
-        let warnings = [self.snapshots.warning(), self.migrator.warning()];
+        let warnings = [self.snapshots.warning(), self.migrator.warning(), self.inbox.warning()];
         warnings.into_iter().flatten().reduce(|first, second| format!("{first}. Also, {second}"))
     }
 }

@@ -33,6 +33,22 @@ impl Site {
         Self::postgres_with("shared_preload_libraries = pg_stat_statements")
     }
 
+    pub(crate) fn publishing() -> Option<Self> {
+        Self::postgres_with("wal_level = logical")
+    }
+
+    /// A database that takes any bytes as a text.
+    pub(crate) fn sql_ascii() -> Option<Self> {
+        let site = Self::postgres()?;
+        let Self::Postgres(server) = &site else { unreachable!() };
+        let mut psql = server.postgres_command("psql").unwrap();
+        psql.args(["-c", "DROP DATABASE postgres"]);
+        psql.args(["-c", "CREATE DATABASE postgres ENCODING SQL_ASCII TEMPLATE template0"]);
+        let output = psql.arg(server.url() + "?dbname=template1").output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        Some(site)
+    }
+
     /// A single nest with orders, and the views that `add` gives it.
     pub(crate) async fn nest(&self, add: impl FnOnce(Builder) -> Builder) -> Flock {
         add(self.builder().species::<Order>()).local().await.unwrap()

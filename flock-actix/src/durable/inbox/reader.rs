@@ -225,6 +225,7 @@ impl Reader<'_> {
 }
 
 async fn deliver(plane: &Arc<DataPlane>, row: &InboxRow) -> Result<(), Failure> {
+    row.check_encoding().map_err(Failure::Final)?;
     let bird = BirdName::new(&row.bird)
         .map_err(|why| Failure::Final(format!("no bird can have this name: {why}")))?;
     let body = json::wrap(Terms::Inbox(row.id), &row.method, &row.args);

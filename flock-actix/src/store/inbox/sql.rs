@@ -8,21 +8,36 @@ use crate::store::sql::{damaged, name_in_sql};
 /// The number in the table `flock_inboxes`.
 pub(in crate::store) const FORMAT: i32 = 1;
 
-/// The columns of a row, apart from `inserted_at`, which follows them.
-pub(in crate::store) const COLUMNS: &str =
-    "id, key, bird, method, args, error, failures, failed_at, retry_at";
-
 /// The flock and the format of the inbox that has this view.
 pub(in crate::store) const OWNER: &str = "SELECT flock, format FROM flock_inboxes WHERE name = $1";
 
 /// The first part lets the planner use the partial index.
 pub(in crate::store) const FAILS: &str = "error IS NOT NULL AND error <> ''";
 
-/// The view into which users insert.
-pub(in crate::store) fn view_name(flock: &str) -> Result<String, StoreError> {
-    let name = name_in_sql(&format!("flock_inbox_{flock}"));
-    let too_long = "the flock's name has more than 51 bytes, which is too long for an inbox";
-    (name.len() <= 63).then_some(name).ok_or_else(|| StoreError::misconfigured(too_long))
+/// The relations into which users insert. Both prefixes have 12 bytes, on which PostgreSQL's triggers rely.
+pub(in crate::store) struct Names {
+    /// The view with three columns.
+    pub(in crate::store) inbox: String,
+    /// The relation that also has an id.
+    pub(in crate::store) calls: String,
+}
+
+impl Names {
+    pub(in crate::store) fn of(flock: &str) -> Result<Self, StoreError> {
+        let ending = name_in_sql(flock);
+        if ending.len() > 51 {
+            let why = "the flock's name has more than 51 bytes, which is too long for an inbox";
+            return Err(StoreError::misconfigured(why));
+        }
+        Ok(Self { inbox: format!("flock_inbox_{ending}"), calls: format!("flock_calls_{ending}") })
+    }
+
+    /// Completes the DDL of one inbox. `flock` is a literal of SQL, and comes last because it may have braces.
+    pub(in crate::store) fn fill_in(&self, ddl: &str, flock: &str) -> String {
+        ddl.replace("{inbox}", &self.inbox)
+            .replace("{calls}", &self.calls)
+            .replace("{flock}", flock)
+    }
 }
 
 /// Checks the result of [`OWNER`].
@@ -48,11 +63,12 @@ pub(in crate::store) fn not_listed(view: &str) -> StoreError {
     ))
 }
 
-/// `micros` turns a time into microseconds since 1970. Takes the limit.
-pub(in crate::store) fn count(micros: impl Fn(&str) -> String) -> String {
+/// `bytes` turns a text into its bytes, and `micros` a time into microseconds since 1970. Takes the limit.
+pub(in crate::store) fn count(bytes: fn(&str) -> String, micros: fn(&str) -> String) -> String {
     format!(
-        "SELECT method, count(*), count(nullif(error, '')), {} FROM flock_inbox WHERE flock = $1
+        "SELECT {}, count(*), count(nullif(error, '')), {} FROM flock_inbox WHERE flock = $1
          GROUP BY method ORDER BY 2 DESC, 1 LIMIT $2",
+        bytes("method"),
         micros("min(inserted_at)")
     )
 }

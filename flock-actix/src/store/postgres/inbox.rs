@@ -1,4 +1,11 @@
-//! The inbox in PostgreSQL. The functions are in `migrations/10-inbox.sql`.
+//! The inbox in PostgreSQL. The functions are in `migrations/10-inbox.sql`, and the triggers in `11-calls.sql`.
+//!
+//! - `calls`: the DDL of a flock's second view, and of the guards of its first.
+//! - `upkeep`: applies that when it can, and warns. `exposure`: finds roles that a lock has missed.
+
+mod calls;
+mod exposure;
+mod upkeep;
 
 use std::time::Duration;
 
@@ -6,13 +13,14 @@ use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
-use crate::store::inbox::sql::{self, COLUMNS, FAILS, FORMAT, Statement};
-use crate::store::inbox::{Backlog, InboxRow, InboxStore, Order, Pick, RowId, Setback};
+use crate::store::inbox::sql::{self, FAILS, FORMAT, Names, Statement};
+use crate::store::inbox::{Backlog, InboxRow, InboxStore, Order, Pick, RowId, Setback, encoding};
 use crate::store::postgres::PostgresStore;
 use crate::store::postgres::connection::Db;
 use crate::store::postgres::failure::Failure;
+pub(super) use crate::store::postgres::inbox::upkeep::Upkeep;
 use crate::store::postgres::locks::literal;
-use crate::store::postgres::migrations::Part;
+use crate::store::postgres::migrations::{Migration, Part};
 use crate::store::postgres::pool::Lane;
 use crate::store::postgres::queries::{Values, column, select};
 use crate::store::postgres::schema::{self, OR_BY_HAND, Step};
@@ -39,6 +47,10 @@ const RIGHTS: &str = "The first nest with an inbox method needs CREATE on the sc
     flock_inboxes, SELECT, UPDATE and DELETE on flock_inbox, and EXECUTE on the functions flock_inbox_…";
 
 impl PostgresStore {
+    pub(super) async fn look_at_inbox(&self, db: &Client) -> Result<(), Failure> {
+        self.inbox.look(db, self.has(Migration::Calls)).await
+    }
+
     /// Returns the default if no nest has created the table.
     fn on_inbox<'a, T: Default + Send, F>(
         &'a self,
@@ -51,7 +63,7 @@ impl PostgresStore {
         let longer = if lane == Lane::Query { QUERY_LIMIT } else { Duration::ZERO };
         self.pool.run_longer(lane, longer, move |db| async move {
             // Asks first, because the server would log the error of each query.
-            let has_table = self.has_inbox.get().is_some() || exists(&db, "flock_inbox").await?;
+            let has_table = self.inbox.is_open() || exists(&db, "flock_inbox").await?;
             if has_table { query(db).await } else { Ok(T::default()) }
         })
     }
@@ -64,13 +76,15 @@ impl InboxStore for PostgresStore {
             let opened = async {
                 schema::add_part(&db, Part::Inbox).await?;
                 self.migrator.use_part(&db, Part::Inbox).await?;
-                create(&db, flock).await
+                create(&db, flock).await?;
+                self.inbox.on_open(flock);
+                self.look_at_inbox(&db).await
             };
             match opened.await {
                 Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
                     Err(StoreError::misconfigured(error.text()).and(RIGHTS).and(OR_BY_HAND).into())
                 }
-                created => created.map(|()| _ = self.has_inbox.set(())),
+                opened => opened,
             }
         })
     }
@@ -87,13 +101,14 @@ impl InboxStore for PostgresStore {
             Pick::Due(now) => (None, Some(*now)),
         };
         self.on_inbox(Lane::Read, move |db| async move {
+            let after = after.map(|it| encoding::bytes_of_bird(it));
             let values: &Values<'_> = &[
                 (&flock, Type::TEXT),
-                (&after, Type::TEXT),
+                (&after, Type::BYTEA),
                 (&until, Type::INT8),
                 (&integer(limit), Type::INT8),
             ];
-            rows(&db, "flock_inbox_heads($1, $2, $3, $4)", values).await
+            rows(&db, "flock_inbox_heads($1, convert_from($2, 'SQL_ASCII'), $3, $4)", values).await
         })
     }
 
@@ -122,10 +137,10 @@ impl InboxStore for PostgresStore {
     fn count<'a>(&'a self, flock: &'a str, limit: usize) -> StoreFuture<'a, Vec<Backlog>> {
         self.on_inbox(Lane::Query, move |db| async move {
             let values: &Values<'_> = &[(&flock, Type::TEXT), (&integer(limit), Type::INT8)];
-            select(&db, &sql::count(micros), values, |row| {
+            select(&db, &sql::count(bytes, micros), values, |row| {
                 let count = |column| row.try_get(column).map(i64::cast_unsigned);
                 Ok(Backlog {
-                    method: row.try_get(0)?,
+                    method: encoding::method(row.try_get(0)?),
                     rows: count(1)?,
                     failing: count(2)?,
                     oldest: row.try_get(3)?,
@@ -157,7 +172,12 @@ impl InboxStore for PostgresStore {
 
 /// The DDL for one flock's inbox, which follows the migrations. A nest applies it, or its program prints it.
 pub(super) fn steps(flock: &str) -> Result<Vec<Step>, StoreError> {
-    let view = sql::view_name(flock)?;
+    Ok([first_step(flock)?].into_iter().chain(calls::steps(flock)?).collect())
+}
+
+/// What version 0.1.4 has created, and no nest can do without.
+fn first_step(flock: &str) -> Result<Step, StoreError> {
+    let view = Names::of(flock)?.inbox;
     let name = literal(flock);
     // A rule runs with the rights of the view's owner, so an `INSERT` needs a right only on the view.
     let sql = format!(
@@ -168,15 +188,14 @@ CREATE RULE flock_insert AS ON INSERT TO {view} DO INSTEAD
 INSERT INTO flock_inboxes VALUES ('{view}', {name}, {FORMAT}) ON CONFLICT DO NOTHING;"
     );
     let is_done = format!("to_regclass('{view}') IS NOT NULL");
-    Ok(vec![Step { title: format!("the inbox {view}"), sql, is_done }])
+    Ok(Step { title: format!("the inbox {view}"), sql, is_done })
 }
 
+/// Leaves the later steps to [`Upkeep`].
 pub(super) async fn create(db: &Client, flock: &str) -> Result<(), Failure> {
-    let view = sql::view_name(flock)?;
+    let view = Names::of(flock)?.inbox;
     schema::add_part(db, Part::Inbox).await?;
-    for step in steps(flock)? {
-        step.apply(db).await?;
-    }
+    first_step(flock)?.apply(db).await?;
     let mut owners = db.query_typed(sql::OWNER, &[(&view, Type::TEXT)]).await?;
     if owners.is_empty() {
         db.execute_typed(
@@ -196,6 +215,11 @@ async fn exists(db: &Client, table: &str) -> Result<bool, Failure> {
     Ok(db.query_typed_one(sql, &[(&table, Type::TEXT)]).await?.try_get(0)?)
 }
 
+/// The server refuses to send a text that isn't UTF-8.
+fn bytes(text: &str) -> String {
+    format!("convert_to({text}, 'SQL_ASCII')")
+}
+
 fn micros(time: &str) -> String {
     format!("(extract(epoch FROM {time}) * 1e6)::bigint")
 }
@@ -206,7 +230,11 @@ pub(super) async fn rows(
     source: &str,
     values: &Values<'_>,
 ) -> Result<Vec<InboxRow>, Failure> {
-    let sql = format!("SELECT {COLUMNS}, {} FROM {source}", micros("inserted_at"));
+    let texts = ["bird", "method", "args"].map(bytes).join(", ");
+    let time = micros("inserted_at");
+    let sql = format!(
+        "SELECT id, key, {texts}, error, failures, failed_at, retry_at, {time} FROM {source}"
+    );
     select(db, &sql, values, |row| {
         let setback = |error| -> Result<_, Failure> {
             let failures = row.try_get::<_, i32>(6)?.unsigned_abs();
@@ -215,9 +243,9 @@ pub(super) async fn rows(
         };
         Ok(InboxRow {
             id: sql::row_id(row.try_get(0)?, row.try_get(1)?)?,
-            bird: row.try_get(2)?,
-            method: row.try_get(3)?,
-            args: row.try_get(4)?,
+            bird: encoding::bird(row.try_get(2)?),
+            method: encoding::method(row.try_get(3)?),
+            args: encoding::args(row.try_get(4)?),
             setback: row.try_get::<_, Option<String>>(5)?.map(setback).transpose()?,
             inserted_at: row.try_get(9)?,
         })

@@ -52,6 +52,7 @@ migrations! {
     Logs: "08-logs", Core, Mark::Function("flock_sweep");
     Wakes: "09-wakes", Core, Mark::Function("flock_wake");
     Inbox: "10-inbox", Inbox, Mark::Relation("flock_inboxes");
+    Calls: "11-calls", Inbox, Mark::Function("flock_calls_insert");
 }
 
 const MISSING_READS_THE_ROWS: &str = "EXISTS (

@@ -22,7 +22,7 @@ pub(super) fn apply(
         db.prepare_cached(sql)?.execute((flock, name, LOG_KEYS))?;
     }
     changes.trashed_ranges.iter().try_for_each(|range| trash::add(db, (flock, name), range))?;
-    changes.taken_rows.iter().try_for_each(|id| inbox::take(db, id))?;
+    changes.taken_rows.iter().try_for_each(|id| inbox::take(db, flock, id))?;
     for range in &changes.cleared_ranges {
         let sql =
             "DELETE FROM flock_entries WHERE flock = ?1 AND name = ?2 AND key >= ?3 AND key < ?4";

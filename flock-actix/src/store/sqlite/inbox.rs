@@ -1,19 +1,27 @@
 //! The inbox in SQLite.
+//!
+//! - `calls`: the table for clients that need ids.
+
+mod calls;
 
 use rusqlite::{Connection, OptionalExtension as _, params};
 
 use crate::store::StoreFuture;
-use crate::store::inbox::sql::{self, COLUMNS, FAILS, FORMAT, Statement};
-use crate::store::inbox::{Backlog, InboxRow, InboxStore, Order, Pick, RowId, Setback};
+use crate::store::inbox::sql::{self, FAILS, FORMAT, Names, Statement};
+use crate::store::inbox::{Backlog, InboxRow, InboxStore, Order, Pick, RowId, Setback, encoding};
 use crate::store::sql::integer;
 use crate::store::sqlite::failure::Failure;
 use crate::store::sqlite::queries::select;
 use crate::store::sqlite::schema::has_table;
-use crate::store::sqlite::{SqliteStore, run};
+use crate::store::sqlite::{SqliteStore, run, triggers};
+
+/// The columns of a row, apart from `inserted_at`, which follows them.
+pub(super) const COLUMNS: &str =
+    "id, key, bird, method, args, error, failures, failed_at, retry_at";
 
 /// Skips from one bird to the next, however many rows each has.
 const BIRDS_AFTER: &str = "
-    SELECT ?2 UNION ALL SELECT (
+    SELECT CAST(?2 AS TEXT) UNION ALL SELECT (
         SELECT min(bird) FROM flock_inbox INDEXED BY flock_inboxed_ready
         WHERE flock = ?1 AND error IS NULL AND bird > name
     ) FROM picked WHERE name IS NOT NULL LIMIT ?3 OFFSET 1";
@@ -37,7 +45,7 @@ impl InboxStore for SqliteStore {
         limit: usize,
     ) -> StoreFuture<'a, Vec<InboxRow>> {
         let (birds, value): (_, rusqlite::types::Value) = match pick {
-            Pick::After(name) => (BIRDS_AFTER, name.clone().into()),
+            Pick::After(name) => (BIRDS_AFTER, encoding::bytes_of_bird(name).into()),
             Pick::Newest => (NEWEST_BIRDS, 0.into()),
             Pick::Due(now) => (DUE_BIRDS, (*now).into()),
         };
@@ -80,11 +88,11 @@ impl InboxStore for SqliteStore {
 
     fn count<'a>(&'a self, flock: &'a str, limit: usize) -> StoreFuture<'a, Vec<Backlog>> {
         let count = move |db: &Connection, flock: &str| {
-            let sql = sql::count(str::to_owned).replace('$', "?");
+            let sql = sql::count(str::to_owned, str::to_owned).replace('$', "?");
             select(db, &sql, (flock, integer(limit)), |row| {
                 let count = |column| row.get(column).map(i64::cast_unsigned);
                 Ok(Backlog {
-                    method: text(row, 0)?,
+                    method: encoding::method(bytes(row, 0)?),
                     rows: count(1)?,
                     failing: count(2)?,
                     oldest: row.get(3)?,
@@ -102,6 +110,8 @@ impl InboxStore for SqliteStore {
     ) -> StoreFuture<'a, usize> {
         let Statement { sql, bird, work, until } = Statement::of(order);
         let apply = move |db: &Connection, flock: &str| {
+            // They remove the copies in `calls`.
+            triggers::turn_on(db)?;
             Ok(db.execute(&sql.replace('$', "?"), (flock, bird, work, until, integer(limit)))?)
         };
         run(&self.writer, flock, if_created(apply))
@@ -115,38 +125,42 @@ fn if_created<T: Default>(
 }
 
 pub(super) fn create(db: &Connection, flock: &str) -> Result<(), Failure> {
-    let view = sql::view_name(flock)?;
+    let names = Names::of(flock)?;
+    let view = &names.inbox;
     if !has_table(db, "flock_inboxes")? {
         db.execute_batch(include_str!("schema-inbox.sql"))?;
     }
     let read = |row: &rusqlite::Row<'_>| Ok((row.get::<_, String>(0)?, row.get(1)?));
-    if let Some((owner, format)) = db.query_row(sql::OWNER, [&view], read).optional()? {
+    if let Some((owner, format)) = db.query_row(sql::OWNER, [view], read).optional()? {
         sql::check_owner(flock, &owner, format)?;
     }
     // Emptied tables have lost the row of a view. Its definition tells whether it is this flock's.
     let is_foreign =
         "SELECT 1 FROM sqlite_schema WHERE name = ?1 AND instr(sql, 'flock = ' || quote(?2)) = 0
                       AND name NOT IN (SELECT name FROM flock_inboxes)";
-    if db.prepare(is_foreign)?.exists((&view, flock))? {
-        return Err(sql::not_listed(&view).into());
+    if db.prepare(is_foreign)?.exists((view, flock))? {
+        return Err(sql::not_listed(view).into());
     }
     db.execute(
         "INSERT OR IGNORE INTO flock_inboxes VALUES (?1, ?2, ?3)",
         params![view, flock, FORMAT],
     )?;
     let flock: String = db.query_row("SELECT quote(?1)", [flock], |row| row.get(0))?;
-    Ok(db.execute_batch(&format!(
+    db.execute_batch(&format!(
         "CREATE VIEW IF NOT EXISTS {view} AS SELECT bird, method, args FROM flock_inbox WHERE flock = {flock};
          CREATE TRIGGER IF NOT EXISTS {view}_insert INSTEAD OF INSERT ON {view} BEGIN
              INSERT INTO flock_inbox (flock, bird, method, args)
              VALUES ({flock}, NEW.bird, NEW.method, coalesce(CAST(NEW.args AS TEXT), '{{}}'));
          END"
-    ))?)
+    ))?;
+    calls::create(db, &names, &flock)
 }
 
-pub(super) fn take(db: &Connection, id: &RowId) -> Result<(), Failure> {
-    db.prepare_cached("DELETE FROM flock_inbox WHERE id = ?1 AND key = ?2")?
-        .execute((id.number, id.key))?;
+pub(super) fn take(db: &Connection, flock: &str, id: &RowId) -> Result<(), Failure> {
+    let sql = "DELETE FROM flock_inbox WHERE id = ?1 AND key = ?2";
+    if db.prepare_cached(sql)?.execute((id.number, id.key))? > 0 {
+        calls::remove(db, flock, id)?;
+    }
     Ok(())
 }
 
@@ -158,18 +172,14 @@ pub(super) fn row(row: &rusqlite::Row<'_>) -> Result<InboxRow, Failure> {
     };
     Ok(InboxRow {
         id: sql::row_id(row.get(0)?, &row.get::<_, Vec<u8>>(1)?)?,
-        bird: text(row, 2)?,
-        method: text(row, 3)?,
-        args: text(row, 4)?,
+        bird: encoding::bird(bytes(row, 2)?),
+        method: encoding::method(bytes(row, 3)?),
+        args: encoding::args(bytes(row, 4)?),
         setback: row.get::<_, Option<String>>(5)?.map(setback).transpose()?,
         inserted_at: row.get(9)?,
     })
 }
 
-/// SQLite takes any bytes as a text. One that isn't UTF-8 becomes a text that no call accepts, so that only
-/// its own row fails.
-fn text(row: &rusqlite::Row<'_>, column: usize) -> rusqlite::Result<String> {
-    let bytes = row.get_ref(column)?.as_bytes().unwrap_or_default();
-    Ok(str::from_utf8(bytes)
-        .map_or_else(|_| format!("\t(not UTF-8) {}", bytes.escape_ascii()), String::from))
+fn bytes<'a>(row: &'a rusqlite::Row<'_>, column: usize) -> rusqlite::Result<&'a [u8]> {
+    Ok(row.get_ref(column)?.as_bytes().unwrap_or_default())
 }

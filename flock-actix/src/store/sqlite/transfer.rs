@@ -10,11 +10,11 @@ use std::fs::File;
 
 use rusqlite::{Connection, params};
 
-use crate::store::inbox::sql::COLUMNS;
 use crate::store::items::{Item, PAGE, PAGE_BYTES, Piece, RUNNING_FOR, Table};
 use crate::store::sql::{integer, parse_name, parse_status, status_text};
 use crate::store::sqlite::database::{Database, Role};
 use crate::store::sqlite::failure::Failure;
+use crate::store::sqlite::inbox::COLUMNS;
 use crate::store::sqlite::location::{Location, refusal};
 use crate::store::sqlite::queries::{INSERT, now, select};
 use crate::store::sqlite::schema::has_table;

@@ -14,7 +14,8 @@ use crate::store::views::sql::FORMAT;
 const OF_THE_APPLICATION: &str = "
     SELECT 1 FROM sqlite_schema WHERE type = 'trigger' AND tbl_name LIKE 'flock%'
     AND name NOT IN ('flock_view_insert', 'flock_view_update', 'flock_view_delete', 'flock_remove_copies')
-    AND name NOT GLOB 'flock_inbox_*_insert'";
+    AND name NOT GLOB 'flock_inbox_*_insert' AND name NOT GLOB 'flock_inbox_*_delete'
+    AND NOT (name GLOB 'flock_calls_*' AND (tbl_name = 'flock_inbox' OR tbl_name GLOB 'flock_calls_*'))";
 
 /// Call this at the beginning of each transaction that writes, because a trigger can be added at any time.
 pub(super) fn switch(db: &Connection) -> Result<(), Failure> {
@@ -22,6 +23,12 @@ pub(super) fn switch(db: &Connection) -> Result<(), Failure> {
     let are_needed =
         catalog::format(db)? != Some(FORMAT) || db.prepare_cached(OF_THE_APPLICATION)?.exists([])?;
     db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_TRIGGER, are_needed)?;
+    Ok(())
+}
+
+/// Lasts until the next [`switch`].
+pub(super) fn turn_on(db: &Connection) -> Result<(), Failure> {
+    db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_TRIGGER, true)?;
     Ok(())
 }
 
