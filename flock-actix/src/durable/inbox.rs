@@ -1,7 +1,7 @@
 //! The inbox: a table into which SQL inserts calls. `store/inbox.rs` has its rows.
 //!
 //! One nest at a time reads the table, and sends each row to its bird as JSON. The bird removes the row in
-//! the commit of its method, and writes a receipt. So a second reader does no harm.
+//! the commit of its method, which the store refuses if the row is gone. So a second reader does no harm.
 //!
 //! - `reader`: finds the rows whose turn has come, and notes those that fail.
 //! - `call`: sends a call with JSON to a bird whose species isn't known.

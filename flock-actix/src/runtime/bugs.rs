@@ -38,6 +38,8 @@ pub enum Bug {
     ForgottenRows,
     /// The inbox's reader skips the rows whose numbers it has passed.
     SkippedLateRows,
+    /// A commit doesn't check that its rows are still in the inbox.
+    GoneRows,
 }
 
 #[cfg(feature = "turmoil")]

@@ -47,6 +47,10 @@ pub struct Changes {
     pub views: ViewChanges,
     /// The rows to remove from the flock's [inbox](super::Store::inbox), if it still has them.
     pub taken_rows: Vec<RowId>,
+    /// Those of `taken_rows` whose calls this write carries out. If the inbox lacks one, the store should
+    /// accept the [write](super::Write) only as a repeat, so that a row which was removed has no effect.
+    /// It must lock these rows before it writes the bird.
+    pub required_rows: Vec<RowId>,
 }
 
 /// A note that a bird has handled a keyed call or messages from an outbox, or a part of a kept copy.
@@ -89,6 +93,7 @@ impl Changes {
         }
         later.trashed_ranges.into_iter().for_each(|range| self.trash(range));
         self.taken_rows.extend(later.taken_rows);
+        self.required_rows.extend(later.required_rows);
         self.entries.extend(later.entries);
         self.receipts.extend(later.receipts);
         self.views.absorb(later.views);

@@ -130,9 +130,11 @@ impl Tables {
         self.birds.values().map(|(row, _)| row)
     }
 
-    fn write(&mut self, Write { seen, row, changes }: &Write) -> bool {
+    fn write(&mut self, write: &Write) -> bool {
+        let Write { row, changes, .. } = write;
+        let seen = write.condition(self.inbox.has_all(&changes.required_rows));
         let stamp = self.birds.get(&row.name).map(|(row, _)| row.stamp);
-        let is_accepted = stamp == *seen || stamp == Some(row.stamp);
+        let is_accepted = stamp == seen || stamp == Some(row.stamp);
         if is_accepted {
             self.birds.insert(row.name.clone(), (row.clone(), self.now()));
             if row.status == Status::Deleted {

@@ -80,6 +80,8 @@ pub enum Status {
 /// - The name has a row whose stamp is `seen`.
 /// - The name has a row whose stamp is already `row.stamp`. So a write can be repeated.
 /// - The name has no row, and `seen` is `None`.
+///
+/// If the inbox lacks one of the [`required_rows`](Changes::required_rows), only the second case is left.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Write {
@@ -98,6 +100,11 @@ impl Write {
     /// Makes a write of a row alone.
     pub fn new(seen: Option<i64>, row: Row) -> Self {
         Self { seen, row, changes: Changes::default() }
+    }
+
+    /// The stamp that the store must find, unless it finds the write's own.
+    pub(super) const fn condition(&self, has_required_rows: bool) -> Option<i64> {
+        if has_required_rows { self.seen } else { Some(self.row.stamp) }
     }
 
     /// An estimate of the work for the store, in bytes.

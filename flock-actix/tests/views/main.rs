@@ -11,6 +11,8 @@ mod emptied;
 mod existing_database;
 mod format_1;
 mod format_6;
+mod gone_rows;
+mod guests;
 mod inbox;
 mod inbox_clients;
 mod inbox_moves;

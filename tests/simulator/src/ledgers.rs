@@ -25,6 +25,10 @@ tally! {
         late_commits,
         /// Transactions that were rolled back.
         rollbacks,
+        /// Rows that were deleted from a backlog.
+        dropped_rows,
+        /// Ledgers that were erased with their backlog.
+        erasures,
         /// Faults of nests, the network or the store.
         faults,
     }
@@ -44,6 +48,7 @@ pub fn run_ledger_scenario(seed: u64, bug: Option<Bug>) -> ScenarioResult<Ledger
         world,
         books: Books::default(),
         open: Vec::new(),
+        next_erased: LEDGERS,
         did: LedgerTally::default(),
     };
     scenario.run();
@@ -60,6 +65,8 @@ struct LedgerScenario<'a> {
     world: ScenarioRunner<'a>,
     books: Books,
     open: Vec<Transaction>,
+    /// Each erasure has a ledger of its own, so that no later one hides what it has left.
+    next_erased: u64,
     did: LedgerTally,
 }
 
@@ -81,6 +88,9 @@ impl LedgerScenario<'_> {
         let books = self.books.clone();
         self.did.items =
             self.world.insist("I35", async move |nest| books.check_logs(&nest).await)? as u64;
+        let books = self.books.clone();
+        self.did.erasures =
+            self.world.insist("L18", async move |nest| books.check_erasures(&nest).await)? as u64;
         Some(())
     }
 
@@ -103,6 +113,8 @@ impl LedgerScenario<'_> {
                 self.did.late_commits += 1;
             }
             (53..=54, _) => self.did.rollbacks += u64::from(self.open.pop().is_some()),
+            (55..=59, _) => self.drop_rows(ledger)?,
+            (60..=63, Some(host)) => self.erase(host)?,
             (_, Some(host)) => {
                 let books = self.books.clone();
                 self.world.posts[host]
@@ -122,6 +134,37 @@ impl LedgerScenario<'_> {
             3 => world.fault(),
             _ => world.fail_store(),
         }
+    }
+
+    /// Gives a ledger some rows, and lets the reader begin with them.
+    fn make_backlog(&mut self, ledger: u64) -> Option<()> {
+        for _ in 0..2 {
+            let transaction = self.begin(ledger)?;
+            self.commit(transaction);
+        }
+        let pause = self.world.rng.below(150);
+        self.world.run(pause);
+        Some(())
+    }
+
+    fn drop_rows(&mut self, ledger: u64) -> Option<()> {
+        self.make_backlog(ledger)?;
+        for _ in 0..=self.world.rng.below(3) {
+            if let Some(args) = self.world.store.as_mut()?.drop_head(ledgers::name_of(ledger)) {
+                self.books.on_dropped(&args);
+                self.did.dropped_rows += 1;
+            }
+        }
+        Some(())
+    }
+
+    fn erase(&mut self, host: usize) -> Option<()> {
+        let ledger = self.next_erased;
+        self.next_erased += 1;
+        self.make_backlog(ledger)?;
+        let books = self.books.clone();
+        self.world.posts[host].with_handle(async move |nest| books.erase(&nest, ledger).await);
+        Some(())
     }
 
     fn begin(&mut self, ledger: u64) -> Option<Transaction> {

@@ -15,6 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use flock_actix::BirdName;
+use flock_actix::store::inbox::{Order, Pick};
 use flock_actix::store::{
     Bounds, Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, PreviewsWithKeys,
     Receipt, Row, SLOTS, Status, Store, StoreError, StoreErrorKind, StoreFuture, WakeUp, Write,
@@ -147,6 +148,20 @@ impl Server {
             Ok(rows.insert_into_inbox(FLOCK, &bird, &method, &args))
         };
         self.tables.apply(false, insert).expect("a store in memory doesn't fail")
+    }
+
+    /// Deletes the oldest row that this bird has in the inbox, and returns its arguments.
+    pub(super) fn drop_head(&mut self, bird: String) -> Option<String> {
+        let drop_head = move |rows: MemoryStore| async move {
+            let inbox = rows.inbox().expect("the store in memory has an inbox");
+            let heads = inbox.heads(FLOCK, &Pick::Newest, usize::MAX).await?;
+            let head = heads.into_iter().find(|it| it.bird == bird);
+            inbox.apply(FLOCK, &Order::Erase(bird), 1).await?;
+            Ok(head.map(|it| it.args))
+        };
+        let args = self.tables.apply(true, drop_head).expect("a store in memory doesn't fail")?;
+        ledger::note("store", format_args!("drops the row {args}"));
+        Some(args)
     }
 
     /// Ends all faults.

@@ -74,6 +74,10 @@ pub fn host(nest: Builder) -> Builder {
     nest.species::<Ledger>().idle_after::<Ledger>(Duration::from_millis(300)).view::<Recent>()
 }
 
+pub fn name_of(ledger: u64) -> String {
+    format!("ledger-{ledger}")
+}
+
 /// The rows that one statement inserts for one ledger.
 #[derive(Clone, Debug)]
 pub struct Statement {
@@ -84,7 +88,7 @@ pub struct Statement {
 impl Statement {
     /// The bird, the method and the arguments of each row.
     pub fn rows(&self) -> impl Iterator<Item = [String; 3]> {
-        let bird = format!("ledger-{}", self.ledger);
+        let bird = name_of(self.ledger);
         self.ids
             .clone()
             .map(move |id| [bird.clone(), "take_row".into(), format!(r#"{{"id": {id}}}"#)])
@@ -108,6 +112,10 @@ struct Facts {
     /// The calls that may have an effect.
     sent: BTreeSet<u64>,
     committed: Vec<Statement>,
+    /// The rows that were removed from the inbox before a bird took them.
+    dropped: BTreeSet<u64>,
+    /// The ledgers that were erased after their last row had committed.
+    erased: Vec<u64>,
 }
 
 impl Books {
@@ -142,10 +150,33 @@ impl Books {
         self.facts().committed.push(statement);
     }
 
-    /// Checks that each committed row has taken effect once, in the order of its statement, and no other
-    /// row. Returns their number.
+    /// Notes that the row with these arguments was removed from the inbox.
+    pub fn on_dropped(&self, args: &str) {
+        let id = args.trim_matches(|it: char| !it.is_ascii_digit());
+        self.facts().dropped.insert(id.parse().expect("a row of a statement"));
+    }
+
+    /// Erases a ledger from [`LEDGERS`] on, which gets no further row.
+    pub async fn erase(&self, nest: &Flock, ledger: u64) {
+        if nest.erase(&name_of(ledger)).await.is_ok() {
+            self.facts().erased.push(ledger);
+        }
+    }
+
+    /// Checks that no row has brought an erased ledger back. Returns the number of erasures.
+    pub async fn check_erasures(&self, nest: &Flock) -> Result<usize> {
+        let erased = self.facts().erased.clone();
+        for ledger in &erased {
+            let count: Option<u64> = nest.stored_state(&nest.by_id::<Ledger>(*ledger)?).await?;
+            ensure!(count.is_none(), "ledger {ledger} was erased, and counts {count:?}");
+        }
+        Ok(erased.len())
+    }
+
+    /// Checks that each committed row has taken effect once, in the order of its statement, unless it was
+    /// dropped. No other row may have an effect. Returns their number.
     pub async fn check_rows(&self, nest: &Flock) -> Result<usize> {
-        let committed = self.facts().committed.clone();
+        let Facts { committed, dropped, .. } = self.facts().clone();
         let mut total = 0;
         for ledger in 0..LEDGERS {
             let lines = read(nest, ledger).await?;
@@ -154,8 +185,8 @@ impl Books {
             for Statement { ids, .. } in committed.iter().filter(|it| it.ledger == ledger) {
                 let own: Vec<_> = taken.extract_if(.., |id| ids.contains(id)).collect();
                 ensure!(
-                    own.iter().copied().eq(ids.clone()),
-                    "the rows {ids:?} took effect as {own:?}"
+                    own.iter().copied().eq(ids.clone().filter(|id| !dropped.contains(id))),
+                    "the rows {ids:?} took effect as {own:?}; {dropped:?} were dropped"
                 );
             }
             ensure!(taken.is_empty(), "the rows {taken:?} took effect without a commit");

@@ -89,7 +89,7 @@ pub(crate) fn judge(
         }
         Terms::Inbox(row) => {
             // The row is gone, unless somebody has put it back.
-            Claim::Inbox(row).redeem(turns, Ok(fate(true)));
+            turns.change(|parts, _| parts.receipts.take_row(row));
             return Ok(Ruling::Answer(Ok(fate(true))));
         }
         Terms::Once { .. } | Terms::Fresh | Terms::Reading(_) => {
@@ -224,7 +224,7 @@ impl Claim {
             Self::Outbox { key, number } => {
                 put(turns, key, OutboxReceipt { number, is_withdrawn: false }.encode());
             }
-            Self::Inbox(row) => turns.change(|parts, _| parts.receipts.take_row(row)),
+            Self::Inbox(row) => turns.change(|parts, _| parts.receipts.require_row(row)),
         }
     }
 }

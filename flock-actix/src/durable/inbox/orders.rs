@@ -20,7 +20,8 @@ pub(crate) async fn apply(
         let changed =
             storage.client.patiently(|| inbox.apply(&storage.flock, order, AT_ONCE)).await?;
         on_step(changed);
-        if changed < AT_ONCE {
+        // A step falls short of its limit by the rows that birds take meanwhile.
+        if changed < AT_ONCE / 2 {
             return Ok(());
         }
     }

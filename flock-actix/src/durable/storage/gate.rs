@@ -433,7 +433,11 @@ impl Gate {
             let first =
                 state.flight.as_mut().filter(|_| self.may_have_no_row(self.last_committed()));
             if first.and_then(|it| it.write.seen.take()).is_none() {
-                state.closed.get_or_insert_with(superseded);
+                let has_rows = state
+                    .flight
+                    .as_ref()
+                    .is_some_and(|it| !it.write.changes.required_rows.is_empty());
+                state.closed.get_or_insert_with(if has_rows { row_is_gone } else { superseded });
             }
         } else if let Some(flight) = state.flight.take() {
             state.accepted = Some((flight.since, flight.write.row.status));
@@ -579,6 +583,10 @@ impl HeldAnswer {
 
 fn superseded() -> String {
     "another instance of the bird has changed its state".into()
+}
+
+fn row_is_gone() -> String {
+    format!("the same commit had a row that is no longer in the inbox, or {}", superseded())
 }
 
 impl std::fmt::Debug for Gate {

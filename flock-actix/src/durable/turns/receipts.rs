@@ -31,6 +31,8 @@ pub(crate) struct Receipts {
     open: BTreeMap<Bytes, Receipt>,
     /// The rows that the open turn removes from the inbox.
     taken: Vec<RowId>,
+    /// Those of them whose calls it has handled.
+    required: Vec<RowId>,
 }
 
 /// What an instance knows of one receipt.
@@ -110,6 +112,16 @@ impl Receipts {
         self.taken.push(row);
     }
 
+    /// Like [`Self::take_row`], for a row whose call the open turn has handled. The store refuses the turn
+    /// if that row is gone.
+    pub(crate) fn require_row(&mut self, row: RowId) {
+        self.take_row(row);
+        // This check would also hide the bugs of receipts.
+        if ![Bug::GoneRows, Bug::ForgottenRows, Bug::HastyFilter].into_iter().any(planted) {
+            self.required.push(row);
+        }
+    }
+
     /// Forgets the receipts that the store has.
     #[inline]
     pub(crate) fn on_committed(&mut self, committed: u64) {
@@ -132,6 +144,7 @@ impl Participant for Receipts {
 
     fn seal(&mut self, turn: Turn<'_>, changes: &mut Changes) {
         changes.taken_rows.append(&mut self.taken);
+        changes.required_rows.append(&mut self.required);
         for (key, receipt) in std::mem::take(&mut self.open) {
             turn.gate.rely_on_look_up(self.looked_up);
             self.found.remove(&key);
@@ -145,6 +158,7 @@ impl Participant for Receipts {
     fn discard(&mut self) -> Result<(), String> {
         self.open.clear();
         self.taken.clear();
+        self.required.clear();
         Ok(())
     }
 }

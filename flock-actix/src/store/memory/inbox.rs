@@ -62,6 +62,10 @@ fn now() -> i64 {
 }
 
 impl Rows {
+    pub(super) fn has_all(&self, ids: &[RowId]) -> bool {
+        ids.iter().all(|id| self.committed.contains_key(id))
+    }
+
     pub(super) fn take(&mut self, ids: &[RowId]) {
         ids.iter().for_each(|id| _ = self.committed.remove(id));
     }

@@ -156,6 +156,16 @@ pub(super) fn create(db: &Connection, flock: &str) -> Result<(), Failure> {
     calls::create(db, &names, &flock)
 }
 
+pub(super) fn has_all(db: &Connection, ids: &[RowId]) -> Result<bool, Failure> {
+    for id in ids {
+        let mut find = db.prepare_cached("SELECT 1 FROM flock_inbox WHERE id = ?1 AND key = ?2")?;
+        if !find.exists((id.number, id.key))? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
 pub(super) fn take(db: &Connection, flock: &str, id: &RowId) -> Result<(), Failure> {
     let sql = "DELETE FROM flock_inbox WHERE id = ?1 AND key = ?2";
     if db.prepare_cached(sql)?.execute((id.number, id.key))? > 0 {

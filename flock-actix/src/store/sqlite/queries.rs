@@ -11,8 +11,8 @@ use crate::store::sql::{
     EXPIRED_AT_ONCE, age, integer, page_start, parse_name, parse_status, select_species,
     status_text,
 };
-use crate::store::sqlite::changes;
 use crate::store::sqlite::failure::Failure;
+use crate::store::sqlite::{changes, inbox};
 use crate::store::{
     Bounds, DueQuery, ListedBird, ListedNest, NestRow, Preview, Row, Status, WakeUp, Write,
 };
@@ -39,7 +39,8 @@ pub(super) fn commit(db: &Connection, flock: &str, writes: &[Write]) -> Result<V
     let mut insert = db.prepare_cached(INSERT)?;
     let now = now();
     let write = |write: &Write| {
-        let Write { seen, row, changes } = write;
+        let Write { row, changes, .. } = write;
+        let seen = write.condition(inbox::has_all(db, &changes.required_rows)?);
         let Row { stamp, species, wake_at, .. } = row;
         let (name, status, record) = (row.name.as_str(), status_text(row.status), &row.record[..]);
         let deleted_at = write.row.is_spent_marker().then_some(now);
@@ -47,8 +48,8 @@ pub(super) fn commit(db: &Connection, flock: &str, writes: &[Write]) -> Result<V
             (flock, name, third, stamp, species, status, wake_at, record, deleted_at)
         };
         let is_accepted = (seen.is_none() && insert.execute(values(Some(row.slot().into())))? == 1)
-            || update_record.execute(values(*seen))? == 1
-            || update_row.execute(values(*seen))? == 1;
+            || update_record.execute(values(seen))? == 1
+            || update_row.execute(values(seen))? == 1;
         if is_accepted {
             if row.status == Status::Deleted {
                 changes::remove_copies(db, flock, name)?;

@@ -30,6 +30,7 @@ fn each_check_of_ledgers_finds_its_bug() {
         (Bug::ForgottenRows, "L18"),
         (Bug::SkippedLateRows, "L18"),
         (Bug::HastyFilter, "L18"),
+        (Bug::GoneRows, "L18"),
     ] {
         let broken = |seed| Some((seed, run_ledger_scenario(seed, Some(bug)).broken?));
         let found = (1..=20).filter_map(broken).find(|(_, it)| it.invariant == invariant);
