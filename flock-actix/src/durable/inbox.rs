@@ -3,7 +3,7 @@
 //! One nest at a time reads the table, and sends each row to its bird as JSON. The bird removes the row in
 //! the commit of its method, which the store refuses if the row is gone. So a second reader does no harm.
 //!
-//! - `reader`: finds the rows whose turn has come, and notes those that fail.
+//! - `reader`: finds the rows whose turn has come, and notes those that fail. `under_way`: limits its calls.
 //! - `call`: sends a call with JSON to a bird whose species isn't known.
 //! - `json`: turns that into the method's message, at the bird. `method`: encodes that.
 //! - `arguments`: reads the JSON that databases and drivers write.
@@ -22,3 +22,4 @@ pub(crate) mod orders;
 pub(crate) mod reader;
 pub(crate) mod row;
 pub(crate) mod survey;
+mod under_way;

@@ -90,7 +90,7 @@ pub enum Pick {
     After(String),
     /// The birds of the rows with the highest numbers. A bird may occur several times.
     Newest,
-    /// The birds of the rows with the lowest `retry_at`, unless that is after this time.
+    /// The birds of the heads with the lowest `retry_at`, unless that is after this time.
     Due(i64),
 }
 

@@ -13,6 +13,7 @@ mod format_1;
 mod format_6;
 mod gone_rows;
 mod guests;
+mod held_rows;
 mod inbox;
 mod inbox_clients;
 mod inbox_moves;

@@ -85,6 +85,8 @@ pub(crate) fn judge(
         Terms::Outbox { number, after, .. } => (number, Some(after)),
         Terms::Withdrawal { number, .. } => (number, None),
         Terms::Inbox(row) if receipt.is_none() || planted(Bug::ForgottenRows) => {
+            // What earlier turns have lacked is no excuse for this one.
+            turns.parts().take_lack_of_room();
             return Ok(Ruling::Handle(Some(Claim::Inbox(row))));
         }
         Terms::Inbox(row) => {
@@ -197,6 +199,9 @@ impl Claimed {
         let mut outcome = match (&self.claim, error) {
             (Claim::Call(call), _) => call.rules.encode(result, "the call is undone, because"),
             (Claim::Outbox { .. } | Claim::Inbox(_), None) => Ok(fate(true)),
+            (Claim::Inbox(_), Some(why)) if turns.parts().take_lack_of_room() => {
+                Err(Refusal::for_lack_of_room(&why).into())
+            }
             (Claim::Outbox { .. } | Claim::Inbox(_), Some(why)) => Err(Refusal::Undone(why).into()),
         };
         if has_failed || outcome.is_err() {

@@ -24,6 +24,11 @@ pub(crate) enum Refusal {
 }
 
 impl Refusal {
+    /// The method has returned this error while its bird had no room for a job or a message. The sender tries again.
+    pub(crate) fn for_lack_of_room(why: &str) -> Self {
+        Self::Other(CallError::NotStored { reason: cut(why).into() })
+    }
+
     pub(crate) fn of(error: &CallError) -> Self {
         match error {
             CallError::Overloaded => Self::NotYet,
@@ -41,10 +46,7 @@ impl From<Refusal> for CallError {
     fn from(refusal: Refusal) -> Self {
         match refusal {
             Refusal::NotYet => Self::Overloaded,
-            Refusal::Undone(why) => {
-                let why = &why[..why.floor_char_boundary(MAX_REASON)];
-                Self::NotEncodable([UNDONE_ON_THE_WIRE, why].concat())
-            }
+            Refusal::Undone(why) => Self::NotEncodable([UNDONE_ON_THE_WIRE, cut(&why)].concat()),
             Refusal::Other(error) => error,
         }
     }
@@ -58,6 +60,10 @@ impl fmt::Display for Refusal {
             Self::Other(error) => error.fmt(f),
         }
     }
+}
+
+fn cut(why: &str) -> &str {
+    &why[..why.floor_char_boundary(MAX_REASON)]
 }
 
 #[cfg(test)]

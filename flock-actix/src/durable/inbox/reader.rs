@@ -9,14 +9,14 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use flock_proto::{BirdName, Time};
-use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use crate::delivery::DataPlane;
 use crate::durable::calls::refusal::Refusal;
 use crate::durable::calls::terms::Terms;
 use crate::durable::format::spellings::Cause;
 use crate::durable::format::time::micros;
+use crate::durable::inbox::under_way::UnderWay;
 use crate::durable::inbox::{call, json};
 use crate::durable::retry::shortened;
 use crate::durable::storage::Storage;
@@ -31,12 +31,10 @@ const POLL_EVERY: Duration = Duration::from_millis(100);
 /// How often the reader looks for rows whose pause is over. It also waits this long after an error.
 const RETRY_EVERY: Duration = Duration::from_millis(500);
 
-/// How many birds one read picks in the round, and how many among the newest or the due rows.
+/// How many birds one read picks in the round, among the newest rows, and among the due rows.
 const PAGE: usize = 128;
-const EXTRA: usize = 16;
-
-/// How many rows are on their way at a time.
-const AT_ONCE: usize = 32;
+const NEWEST: usize = 16;
+const DUE: usize = 64;
 
 /// A row that was read longer ago is read again, because its receipt doesn't last for ever.
 const FRESH_FOR: Duration = Duration::from_secs(60);
@@ -50,9 +48,7 @@ struct Reader<'a> {
     /// The highest number of a delivered row. Only a planted bug uses it.
     passed: i64,
     retries_at: Time,
-    calls: JoinSet<(InboxRow, Result<(), Failure>)>,
-    /// The birds whose heads are on their way.
-    busy: BTreeSet<String>,
+    under_way: UnderWay<Result<(), Failure>>,
     /// What the store has yet to learn.
     setbacks: Vec<(RowId, Setback)>,
 }
@@ -76,8 +72,7 @@ pub(crate) async fn run(plane: Arc<DataPlane>, storage: Arc<Storage>) {
         after: String::new(),
         passed: 0,
         retries_at: plane.now(),
-        calls: JoinSet::new(),
-        busy: BTreeSet::new(),
+        under_way: UnderWay::new(),
         setbacks: Vec::new(),
     };
     loop {
@@ -91,9 +86,7 @@ pub(crate) async fn run(plane: Arc<DataPlane>, storage: Arc<Storage>) {
 
 impl Reader<'_> {
     async fn step(&mut self) -> Result<(), StoreError> {
-        while let Some(ended) = self.calls.try_join_next() {
-            self.settle(ended.ok()).await;
-        }
+        self.rest(Duration::ZERO).await;
         self.store_setbacks().await?;
         let began = self.plane.now();
         let read_at = self.storage.clocks.system_time();
@@ -106,15 +99,14 @@ impl Reader<'_> {
         }
         self.mark_suspects(&rows).await?;
         for row in rows {
-            while self.calls.len() >= AT_ONCE {
-                self.rest(RETRY_EVERY).await;
+            while let Some(time) = self.under_way.time_until_room() {
+                self.rest(time).await;
             }
             if self.storage.clocks.system_time() - read_at > micros(FRESH_FOR) {
                 break;
             }
-            self.busy.insert(row.bird.clone());
             let plane = self.plane.clone();
-            self.calls.spawn(async move {
+            self.under_way.send(row.bird.clone(), async move {
                 let outcome = deliver(&plane, &row).await;
                 (row, outcome)
             });
@@ -126,13 +118,13 @@ impl Reader<'_> {
         self.storage.directory.as_ref().is_none_or(|it| it.reads_inbox())
     }
 
-    /// Waits for this long, or until a call ends.
+    /// Waits for this long, or until a call ends. Then settles the calls that have ended.
     async fn rest(&mut self, time: Duration) {
-        if self.calls.is_empty() {
-            sleep(time).await;
-        } else if let Ok(Some(ended)) = timeout(time, self.calls.join_next()).await {
-            self.settle(ended.ok()).await;
+        let ended = self.under_way.ended_within(time).await;
+        if ended.iter().any(|(_, outcome)| matches!(outcome, Err(Failure::NotHere))) {
+            sleep(POLL_EVERY).await;
         }
+        ended.into_iter().for_each(|(row, outcome)| self.settle(&row, outcome));
     }
 
     /// Returns heads that can be delivered now, at most one for each bird.
@@ -143,23 +135,36 @@ impl Reader<'_> {
         let last = round.get(PAGE - 1).map(|it| it.bird.clone()).filter(|it| *it > self.after);
         let mut rows = Vec::new();
         if last.is_some() || !self.after.is_empty() {
-            rows.extend(self.inbox.heads(flock, &Pick::Newest, EXTRA).await?);
+            rows.extend(self.inbox.heads(flock, &Pick::Newest, NEWEST).await?);
         }
         if self.plane.now() >= self.retries_at {
-            let due = self.inbox.heads(flock, &Pick::Due(now), EXTRA).await?;
-            self.retries_at =
-                self.plane.now() + if due.len() < EXTRA { RETRY_EVERY } else { Duration::ZERO };
+            let due = self.inbox.heads(flock, &Pick::Due(now), DUE).await?;
+            if due.len() < DUE {
+                self.retries_at = self.plane.now() + RETRY_EVERY;
+            } else {
+                self.let_others_pass(&due, now);
+            }
             rows.extend(due);
         }
         self.after = last.unwrap_or_default();
         rows.extend(round);
         rows.retain(|it| !planted(Bug::SkippedLateRows) || it.id.number > self.passed);
-        let mut taken = self.busy.clone();
+        let mut taken = BTreeSet::new();
         let is_due = |it: &Setback| it.retry_at.is_some_and(|at| at <= now);
         rows.retain(|row| {
-            row.setback.as_ref().is_none_or(is_due) && taken.insert(row.bird.clone())
+            row.setback.as_ref().is_none_or(is_due)
+                && !self.under_way.has(&row.bird)
+                && taken.insert(row.bird.clone())
         });
         Ok(rows)
+    }
+
+    /// A row stays due while it is on its way. This puts such rows behind the others that are due.
+    fn let_others_pass(&mut self, due: &[InboxRow], now: i64) {
+        for row in due.iter().filter(|it| self.under_way.has(&it.bird)) {
+            let behind = row.setback.clone().map(|it| Setback { retry_at: Some(now), ..it });
+            self.setbacks.extend(behind.map(|it| (row.id, it)));
+        }
     }
 
     /// Stores the rows that may have killed a nest as failed, before they run. See [`deaths`](crate::durable::deaths).
@@ -178,22 +183,15 @@ impl Reader<'_> {
         self.store_setbacks().await
     }
 
-    async fn settle(&mut self, ended: Option<(InboxRow, Result<(), Failure>)>) {
-        let Some((row, outcome)) = ended else {
-            // A call has panicked, and its bird isn't known. Receipts make up for what this forgets.
-            return self.busy.clear();
-        };
-        self.busy.remove(&row.bird);
+    fn settle(&mut self, row: &InboxRow, outcome: Result<(), Failure>) {
         self.passed = self.passed.max(row.id.number);
         match outcome {
             Ok(()) => _ = self.storage.inbox.delivered.fetch_add(1, Ordering::Relaxed),
-            Err(Failure::NotHere) => sleep(POLL_EVERY).await,
-            Err(Failure::MayPass(why)) => {
-                self.setbacks.push((row.id, self.after_error(&row, &why)))
-            }
+            Err(Failure::NotHere) => {}
+            Err(Failure::MayPass(why)) => self.setbacks.push((row.id, self.after_error(row, &why))),
             Err(Failure::Final(why)) => {
                 self.setbacks
-                    .push((row.id, Setback { retry_at: None, ..self.after_error(&row, &why) }));
+                    .push((row.id, Setback { retry_at: None, ..self.after_error(row, &why) }));
             }
         }
     }

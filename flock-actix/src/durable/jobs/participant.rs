@@ -20,6 +20,8 @@ pub(crate) struct Jobs {
     ending: Option<Box<StoredJob>>,
     /// Whether the open turn is that of a method which has stopped the actor.
     stops: bool,
+    /// See `Participants::take_lack_of_room`.
+    pub(crate) lacked_room: bool,
 }
 
 impl Jobs {
@@ -38,6 +40,7 @@ impl Jobs {
         let count = jobs.len() + 1;
         let bytes = jobs.iter().chain([&job]).map(|it| it.input.len()).sum();
         if count > MAX_JOBS || bytes > MAX_INPUTS {
+            self.lacked_room = true;
             return Err(JobError::TooMany);
         }
         Limit::Jobs.watch(turn.gate, count, MAX_JOBS);
@@ -119,7 +122,13 @@ impl Jobs {
 
 impl Participant for Jobs {
     fn load(bird: &mut Committed) -> Self {
-        Self { sealed: bird.record.jobs.take(), open: None, ending: None, stops: false }
+        Self {
+            sealed: bird.record.jobs.take(),
+            open: None,
+            ending: None,
+            stops: false,
+            lacked_room: false,
+        }
     }
 
     fn has_changes(&self) -> bool {

@@ -30,6 +30,8 @@ pub(crate) struct OutboxPart {
     /// Whether the newest version still has messages that were delivered.
     is_untidy: bool,
     has_sent: bool,
+    /// See `Participants::take_lack_of_room`.
+    pub(crate) lacked_room: bool,
 }
 
 #[derive(Default)]
@@ -56,7 +58,8 @@ impl OutboxPart {
         let sealed = self.sealed.iter().flat_map(|it| it.messages_to(to)).map(|it| &it.body);
         let open = self.open.sent.iter().filter(|it| it.0 == *to).map(|it| &it.1.body);
         let one = Load::of(sealed.chain(open).chain([&message.body]));
-        Load::of(self.unsettled(reminders).chain([&message.body])).check(turn.gate, to, one)?;
+        let all = Load::of(self.unsettled(reminders).chain([&message.body]));
+        all.check(turn.gate, to, one).inspect_err(|_| self.lacked_room = true)?;
         self.open.sent.push((to.clone(), message));
         Ok(())
     }

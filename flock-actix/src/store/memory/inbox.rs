@@ -1,6 +1,6 @@
 //! The inbox of the store in memory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
 use crate::runtime::lock;
@@ -81,7 +81,10 @@ impl Rows {
             }
             Pick::Newest => rows.reverse(),
             Pick::Due(now) => {
-                rows.retain(|it| retry_at(it).is_some_and(|at| at <= *now));
+                let mut birds = BTreeSet::new();
+                rows.retain(|it| {
+                    birds.insert(&it.bird) && retry_at(it).is_some_and(|at| at <= *now)
+                });
                 rows.sort_by_key(|it| retry_at(it));
             }
         }

@@ -30,8 +30,10 @@ const NEWEST_BIRDS: &str = "
     SELECT bird FROM (SELECT flock, bird FROM flock_inbox ORDER BY id DESC LIMIT ?3) WHERE flock = ?1";
 
 const DUE_BIRDS: &str = "
-    SELECT bird FROM flock_inbox INDEXED BY flock_inboxed_set_back
-    WHERE flock = ?1 AND error IS NOT NULL AND retry_at <= ?2 ORDER BY retry_at LIMIT ?3";
+    SELECT bird FROM flock_inbox AS due INDEXED BY flock_inboxed_set_back
+    WHERE flock = ?1 AND error IS NOT NULL AND retry_at <= ?2
+      AND id = (SELECT min(id) FROM flock_inbox INDEXED BY flock_inboxed_birds WHERE flock = ?1 AND bird = due.bird)
+    ORDER BY retry_at LIMIT ?3";
 
 impl InboxStore for SqliteStore {
     fn open<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, ()> {
