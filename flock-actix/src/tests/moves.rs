@@ -2,6 +2,7 @@
 
 use flock_proto::{EndWhy, Fence, Input, NestId, Route, Suspension, Why};
 
+use crate::delivery::bird_entry::BirdPhase;
 use crate::delivery::commands::Command;
 use crate::error::CallError;
 use crate::tests::birds::*;
@@ -25,6 +26,9 @@ async fn a_departing_bird_finishes_answers_and_keeps_unhandled_calls() {
     let stuck = leaver.send(Later("leaver-stuck".into())).at_once();
     until("both calls are being handled", || diary(bird.as_str()).len() == 4).await;
     nests[0].plane.instances().send_command(&bird, Fence(1), Command::Depart(Suspension::Heal));
+    // The bird takes messages until its own thread has seen the command.
+    let entry = nests[0].plane.table.find(bird.as_str(), bird.hash64()).expect("an entry");
+    until("the bird departs", || entry.phase() != BirdPhase::Running).await;
     let queued: Vec<_> = (0..3).map(|n| leaver.send(Add(n)).at_once()).collect();
     gate("leaver-slow").notify_one();
     assert_eq!(slow.await, Ok(1));
