@@ -226,8 +226,12 @@ impl Store for PostgresStore {
         let is_huge = writes.iter().any(|write| write.weight() > Write::HUGE);
         let lane = if is_huge { Lane::HugeWrite } else { Lane::Write };
         self.pool.run_longer(lane, sql::time_for(writes), move |db| async move {
-            let has_views = self.has_views.load(Ordering::Relaxed);
-            let result = queries::commit((&db, self.functions(), has_views), flock, writes).await;
+            let schema = changes::Schema {
+                functions: self.functions(),
+                has_views: self.has_views.load(Ordering::Relaxed),
+                can_claim_rows: self.has(Migration::TakenRows),
+            };
+            let result = queries::commit(&db, schema, flock, writes).await;
             result.inspect_err(|failure| self.forget_views_after(failure))
         })
     }

@@ -5,6 +5,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use tokio_postgres::types::Type;
 
+use crate::store::inbox::RowId;
 use crate::store::postgres::functions::Functions;
 use crate::store::postgres::views::arguments::{Arguments, append};
 use crate::store::sql::TRASHED_AT_ONCE;
@@ -15,6 +16,8 @@ use crate::store::{LOG_KEYS, Status, Write};
 pub(super) struct Schema {
     pub(super) functions: Functions,
     pub(super) has_views: bool,
+    /// Whether a commit can check its rows of the inbox.
+    pub(super) can_claim_rows: bool,
 }
 
 #[derive(Default)]
@@ -32,8 +35,16 @@ pub(super) struct Columns<'a> {
     trashed_ranges: Ranges<'a>,
     /// The birds that `flock_add_trash` removes from the views.
     deleted: Birds<'a>,
-    /// For each row of the inbox, the position of its write, its number and its key.
-    taken: (Vec<i64>, Vec<i64>, Vec<&'a [u8]>),
+    taken: InboxRows<'a>,
+    required: InboxRows<'a>,
+}
+
+#[derive(Default)]
+struct InboxRows<'a> {
+    /// The position of each row's write.
+    places: Vec<i64>,
+    numbers: Vec<i64>,
+    keys: Vec<&'a [u8]>,
 }
 
 /// For each change, the position of its write, counted from 1, and the bird's name.
@@ -87,9 +98,21 @@ impl<'a> Columns<'a> {
                 all.receipt_values.push(&receipt.value);
                 all.receipt_lives.push(receipt.life.as_secs_f64());
             }
-            all.taken.extend(changes.taken_rows.iter().map(|id| (place, id.number, &id.key[..])));
+            all.taken.add_all(place, &changes.taken_rows);
+            if schema.can_claim_rows {
+                all.required.add_all(place, &changes.required_rows);
+            }
         }
         all
+    }
+
+    /// Returns the expression for the stamps that the writes must find. `all` has those that they have seen
+    /// as its fourth argument and their own as its fifth, and gets the other arguments.
+    pub(super) fn conditions<'v>(&'v self, all: &mut Arguments<'v>) -> String {
+        match self.required.places.is_empty() {
+            true => "$4".into(),
+            false => format!("flock_inbox_claim($4, $5{})", append(all, self.required.values())),
+        }
     }
 
     /// Wraps the expression for the accepted positions in each call that has work to do. `all` begins with
@@ -117,14 +140,8 @@ impl<'a> Columns<'a> {
             own.push((&TRASHED_AT_ONCE, Type::INT8));
             wrap("flock_add_trash", own);
         }
-        if !self.taken.0.is_empty() {
-            let (places, numbers, keys) = &self.taken;
-            let own: Arguments<'v> = vec![
-                (places, Type::INT8_ARRAY),
-                (numbers, Type::INT8_ARRAY),
-                (keys, Type::BYTEA_ARRAY),
-            ];
-            wrap("flock_inbox_take", own);
+        if !self.taken.places.is_empty() {
+            wrap("flock_inbox_take", self.taken.values());
         }
         sql
     }
@@ -145,6 +162,24 @@ impl<'a> Columns<'a> {
             (&self.receipt_keys, Type::BYTEA_ARRAY),
             (&self.receipt_values, Type::BYTEA_ARRAY),
             (&self.receipt_lives, Type::FLOAT8_ARRAY),
+        ]
+    }
+}
+
+impl<'a> InboxRows<'a> {
+    fn add_all(&mut self, place: i64, rows: &'a [RowId]) {
+        for row in rows {
+            self.places.push(place);
+            self.numbers.push(row.number);
+            self.keys.push(&row.key);
+        }
+    }
+
+    fn values(&self) -> Arguments<'_> {
+        vec![
+            (&self.places, Type::INT8_ARRAY),
+            (&self.numbers, Type::INT8_ARRAY),
+            (&self.keys, Type::BYTEA_ARRAY),
         ]
     }
 }

@@ -7,8 +7,8 @@ use crate::store::Write;
 use crate::store::postgres::failure::Failure;
 use crate::store::sql::parse_name;
 
-/// Returns the birds among `writes` whose rows another transaction has locked. Fails if a whole table
-/// is locked, which is no bird's fault.
+/// Returns the birds among `writes` whose rows another transaction has locked, also those in the inbox.
+/// Fails if a whole table is locked, which is no bird's fault.
 pub(super) async fn locked_birds(
     (db, has_views): (&Client, bool),
     flock: &str,
@@ -16,6 +16,7 @@ pub(super) async fn locked_birds(
 ) -> Result<Vec<BirdName>, Failure> {
     let names: Vec<_> = writes.iter().map(|it| literal(it.row.name.as_str())).collect();
     let views = if has_views { ", flock_view_rows, flock_view_gaps" } else { "" };
+    let in_inbox = with_locked_inbox_rows(writes);
     // One message, and so without parameters: only then do the settings count without a function, and
     // without a transaction that a frozen nest could leave open.
     let sql = format!(
@@ -24,7 +25,7 @@ pub(super) async fn locked_birds(
          SELECT wanted FROM unnest(ARRAY[{names}]::text[]) AS wanted
          WHERE (SELECT true FROM flock_birds WHERE flock = {flock} AND name = wanted) AND (
              SELECT true FROM flock_birds WHERE flock = {flock} AND name = wanted
-             FOR NO KEY UPDATE SKIP LOCKED) IS NULL",
+             FOR NO KEY UPDATE SKIP LOCKED) IS NULL{in_inbox}",
         names = names.join(","),
         flock = literal(flock),
     );
@@ -35,6 +36,20 @@ pub(super) async fn locked_birds(
         }
     }
     Ok(locked)
+}
+
+/// Continues the query for the locked birds. Empty unless a write takes a row, since the table may be missing.
+fn with_locked_inbox_rows(writes: &[Write]) -> String {
+    let rows = writes.iter().flat_map(|it| &it.changes.taken_rows);
+    let numbers: Vec<_> = rows.map(|it| it.number.to_string()).collect();
+    if numbers.is_empty() {
+        return String::new();
+    }
+    format!(
+        " UNION SELECT bird FROM flock_inbox AS taken WHERE id IN ({}) AND (
+             SELECT true FROM flock_inbox WHERE id = taken.id FOR UPDATE SKIP LOCKED) IS NULL",
+        numbers.join(",")
+    )
 }
 
 /// Writes each byte that could have a meaning as an escape, so that no text and no setting of the server can

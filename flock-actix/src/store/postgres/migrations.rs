@@ -53,6 +53,7 @@ migrations! {
     Wakes: "09-wakes", Core, Mark::Function("flock_wake");
     Inbox: "10-inbox", Inbox, Mark::Relation("flock_inboxes");
     Calls: "11-calls", Inbox, Mark::Function("flock_calls_insert");
+    TakenRows: "12-taken-rows", Inbox, Mark::Function("flock_inbox_claim");
 }
 
 const MISSING_READS_THE_ROWS: &str = "EXISTS (

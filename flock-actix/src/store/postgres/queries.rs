@@ -30,13 +30,14 @@ const LOAD: &str = "
         OR row_security_active('flock_entries') OR row_security_active('flock_receipts')";
 
 pub(super) async fn commit(
-    (db, functions, has_views): (&Client, Functions, bool),
+    db: &Client,
+    schema: Schema,
     flock: &str,
     writes: &[Write],
 ) -> Result<Vec<bool>, Failure> {
-    match write(db, Schema { functions, has_views }, flock, writes).await {
+    match write(db, schema, flock, writes).await {
         Err(failure) if failure.is_lock_timeout() => {
-            let Ok(birds) = locks::locked_birds((db, has_views), flock, writes).await else {
+            let Ok(birds) = locks::locked_birds((db, schema.has_views), flock, writes).await else {
                 return Err(failure);
             };
             let obstacle = Obstacle::RowLocks { flock, birds: &birds };
@@ -75,8 +76,10 @@ async fn write(
     let mut values = values.to_vec();
     let first = if schema.has_views { Commit::FLOCK } else { "$1" };
     let prefix = schema.prefix();
+    let seens = changes.conditions(&mut values);
     // One row, so that the answer fits into the socket's buffer even if the nest freezes.
-    let sql = format!("ARRAY(SELECT {prefix}_commit({first}, $2, $3, $4, $5, $6, $7, $8, $9))");
+    let sql =
+        format!("ARRAY(SELECT {prefix}_commit({first}, $2, $3, {seens}, $5, $6, $7, $8, $9))");
     let sql = changes.around(sql, prefix, &mut values);
     let sql = match &views {
         Some(views) => views.query(&sql, &mut values),
