@@ -1,4 +1,4 @@
-//! The inbox in PostgreSQL. The functions are in `migrations/10-inbox.sql`, and the triggers in `11-calls.sql`.
+//! The inbox in PostgreSQL. The functions are in `migrations/10-inbox.sql`, and the triggers in `12-calls.sql`.
 //!
 //! - `calls`: the DDL of a flock's second view, and of the guards of its first.
 //! - `upkeep`: applies that when it can, and warns. `exposure`: finds roles that a lock has missed.

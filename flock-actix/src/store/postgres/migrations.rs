@@ -52,8 +52,8 @@ migrations! {
     Logs: "08-logs", Core, Mark::Function("flock_sweep");
     Wakes: "09-wakes", Core, Mark::Function("flock_wake");
     Inbox: "10-inbox", Inbox, Mark::Relation("flock_inboxes");
-    Calls: "11-calls", Inbox, Mark::Function("flock_calls_insert");
-    TakenRows: "12-taken-rows", Inbox, Mark::Function("flock_inbox_claim");
+    TakenRows: "11-taken-rows", Inbox, Mark::Function("flock_inbox_claim");
+    Calls: "12-calls", Inbox, Mark::Function("flock_calls_insert");
 }
 
 const MISSING_READS_THE_ROWS: &str = "EXISTS (
