@@ -4,12 +4,14 @@
 //! - `worker`: a thread that runs jobs on one connection.
 //! - `database`: opens a connection, and runs transactions. `schema`: finds and creates the tables.
 //! - `queries`: the SQL of each operation. `changes`: the SQL for entries and receipts.
+//! - `basics`: the clock, and the reading of rows.
 //! - `views`: the tables and queries of views.
 //! - `trash`: removes the items of logs in pieces. `inbox`: the table and queries of the inbox.
 //! - `triggers`: turns them off for a nest's own writes.
 //! - `transfer`: one long transaction that reads or fills the whole file.
 //! - `failure`: says what an error of SQLite means.
 
+mod basics;
 mod changes;
 mod database;
 mod failure;
@@ -198,7 +200,7 @@ impl Store for SqliteStore {
     ) -> StoreFuture<'a, Vec<Option<Bytes>>> {
         let wanted = wanted.to_vec();
         run(&self.reader, flock, move |db, flock| {
-            changes::receipts(db, flock, &wanted, bytes, queries::now())
+            changes::receipts(db, flock, &wanted, bytes, basics::now())
         })
     }
 
@@ -212,7 +214,7 @@ impl Store for SqliteStore {
         let (name, after, before) = (name.clone(), after.to_vec(), before.to_vec());
         run(&self.reader, flock, move |db, flock| {
             let bird = (flock, name.as_str());
-            changes::list_receipts(db, bird, (&after, &before), bounds, queries::now())
+            changes::list_receipts(db, bird, (&after, &before), bounds, basics::now())
         })
     }
 

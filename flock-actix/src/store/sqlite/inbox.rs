@@ -10,8 +10,8 @@ use crate::store::StoreFuture;
 use crate::store::inbox::sql::{self, FAILS, FORMAT, Names, Statement};
 use crate::store::inbox::{Backlog, InboxRow, InboxStore, Order, Pick, RowId, Setback, encoding};
 use crate::store::sql::integer;
+use crate::store::sqlite::basics::select;
 use crate::store::sqlite::failure::Failure;
-use crate::store::sqlite::queries::select;
 use crate::store::sqlite::schema::has_table;
 use crate::store::sqlite::{SqliteStore, run, triggers};
 

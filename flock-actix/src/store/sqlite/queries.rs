@@ -2,15 +2,16 @@
 //!
 //! `INDEXED BY` makes a query fail instead of scanning the table, whatever statistics the file has.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use flock_proto::BirdName;
-use rusqlite::{Connection, Params, params};
+use rusqlite::{Connection, params};
 
 use crate::store::sql::{
     EXPIRED_AT_ONCE, age, integer, page_start, parse_name, parse_status, select_species,
     status_text,
 };
+use crate::store::sqlite::basics::{now, select};
 use crate::store::sqlite::failure::Failure;
 use crate::store::sqlite::{changes, inbox};
 use crate::store::{
@@ -156,18 +157,4 @@ pub(super) fn expire(db: &Connection, flock: &str, older_than: Duration) -> Resu
             WHERE flock = ?1 AND deleted_at < ?2 LIMIT ?3)";
     let markers = db.execute(sql, (flock, before, EXPIRED_AT_ONCE))?;
     Ok(markers.max(changes::expire(db, flock, now())?) == usize::from(EXPIRED_AT_ONCE))
-}
-
-pub(super) fn select<T>(
-    db: &Connection,
-    sql: &str,
-    values: impl Params,
-    read: impl Fn(&rusqlite::Row<'_>) -> Result<T, Failure>,
-) -> Result<Vec<T>, Failure> {
-    db.prepare_cached(sql)?.query_and_then(values, read)?.collect()
-}
-
-/// The store's clock is that of the machine, which all its nests share.
-pub(super) fn now() -> i64 {
-    integer(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros())
 }

@@ -12,11 +12,12 @@ use rusqlite::{Connection, params};
 
 use crate::store::items::{Item, PAGE, PAGE_BYTES, Piece, RUNNING_FOR, Table};
 use crate::store::sql::{integer, parse_name, parse_status, status_text};
+use crate::store::sqlite::basics::{now, select};
 use crate::store::sqlite::database::{Database, Role};
 use crate::store::sqlite::failure::Failure;
 use crate::store::sqlite::inbox::COLUMNS;
 use crate::store::sqlite::location::{Location, refusal};
-use crate::store::sqlite::queries::{INSERT, now, select};
+use crate::store::sqlite::queries::INSERT;
 use crate::store::sqlite::schema::has_table;
 use crate::store::sqlite::transfer::unlocked::Unlocked;
 use crate::store::sqlite::views::catalog;

@@ -4,9 +4,9 @@ use rusqlite::Connection;
 
 use crate::store::items::{AGE_OF_VIEWS, Item, PAGE, Piece, Table, ViewGap, ViewRow, ViewVersion};
 use crate::store::sql::{integer, parse_name};
+use crate::store::sqlite::basics::{now, select};
 use crate::store::sqlite::changes::bytes;
 use crate::store::sqlite::failure::Failure;
-use crate::store::sqlite::queries::{now, select};
 use crate::store::sqlite::trash;
 use crate::store::sqlite::views::catalog;
 

@@ -4,8 +4,8 @@ use rusqlite::{Connection, OptionalExtension as _};
 
 use crate::store::StoreError;
 use crate::store::sql::{age, integer, parse_name};
+use crate::store::sqlite::basics::{now, select};
 use crate::store::sqlite::failure::Failure;
-use crate::store::sqlite::queries::{now, select};
 use crate::store::views::sql::{DatabaseView, Dialect, FORMAT, REMOVED_AT_ONCE, unknown_format};
 use crate::store::views::{ColumnType, Declaration, LEASE, ListedView, Progress, ViewId};
 

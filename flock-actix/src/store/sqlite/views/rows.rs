@@ -5,9 +5,9 @@ use rusqlite::{CachedStatement, Connection, OptionalExtension as _};
 
 use crate::store::LOG_KEYS;
 use crate::store::sql::{integer, is_no_trash, parse_name};
+use crate::store::sqlite::basics::select;
 use crate::store::sqlite::changes::bytes;
 use crate::store::sqlite::failure::Failure;
-use crate::store::sqlite::queries::select;
 use crate::store::sqlite::trash;
 use crate::store::sqlite::views::catalog;
 use crate::store::views::{
