@@ -103,6 +103,7 @@ impl Write {
     }
 
     /// The stamp that the store must find, unless it finds the write's own.
+    #[cfg(any(feature = "testing", feature = "sqlite-system"))]
     pub(super) const fn condition(&self, has_required_rows: bool) -> Option<i64> {
         if has_required_rows { self.seen } else { Some(self.row.stamp) }
     }
