@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flock_actix::BirdName;
-use flock_actix::store::inbox::Pick;
+use flock_actix::store::inbox::{Pick, RowId};
 use flock_actix::store::{Bytes, Row, Status, Store, Write};
 use futures_util::future::join_all;
 use harness::PATIENCE;
@@ -17,6 +17,21 @@ pub(crate) async fn bare_store(site: &Site) -> Arc<dyn Store> {
     store.open().await.unwrap();
     store.inbox().unwrap().open("shop").await.unwrap();
     store
+}
+
+async fn newest_row(store: &dyn Store) -> RowId {
+    store.inbox().unwrap().heads("shop", &Pick::Newest, 1).await.unwrap()[0].id
+}
+
+fn plain(name: &str, seen: Option<i64>, stamp: i64) -> Write {
+    let name = BirdName::new(name).unwrap();
+    Write::new(seen, Row::new(name, "guest".into(), stamp, Status::Live, None, Bytes::new()))
+}
+
+fn taking(row: RowId, mut write: Write) -> Write {
+    write.changes.taken_rows.push(row);
+    write.changes.required_rows.push(row);
+    write
 }
 
 on!(sqlite, postgres, repeatable_read: a_row_that_is_deleted_on_its_way_has_no_effect);
@@ -52,17 +67,8 @@ on!(memory, sqlite, postgres: a_write_whose_row_is_gone_is_accepted_only_as_a_re
 async fn a_write_whose_row_is_gone_is_accepted_only_as_a_repeat(site: &Site) {
     let store = bare_store(site).await;
     tell(site, "say", [(1, "once")]);
-    let row = store.inbox().unwrap().heads("shop", &Pick::Newest, 1).await.unwrap()[0].id;
-    let plain = |name, seen, stamp| {
-        let name = BirdName::new(name).unwrap();
-        Write::new(seen, Row::new(name, "guest".into(), stamp, Status::Live, None, Bytes::new()))
-    };
-    let taking = |name, seen, stamp| {
-        let mut write = plain(name, seen, stamp);
-        write.changes.taken_rows.push(row);
-        write.changes.required_rows.push(row);
-        write
-    };
+    let row = newest_row(&*store).await;
+    let taking = |name, seen, stamp| taking(row, plain(name, seen, stamp));
     for _ in 0..2 {
         assert_eq!(store.commit("shop", &[taking("b", None, 1)]).await, Ok(vec![true]));
     }
@@ -72,14 +78,13 @@ async fn a_write_whose_row_is_gone_is_accepted_only_as_a_repeat(site: &Site) {
 
 on!(postgres: a_commit_names_the_bird_whose_row_of_the_inbox_is_locked);
 async fn a_commit_names_the_bird_whose_row_of_the_inbox_is_locked(site: &Site) {
-    let (nest, door) = with_guests(site).await;
-    tell(site, "say", [(1, "kept")]);
-    door.until_knocked().await;
+    let store = bare_store(site).await;
+    tell(site, "say", [(1, "locked")]);
+    let row = newest_row(&*store).await;
+    let writes = [plain("a", None, 1), taking(row, plain("guest-1", None, 1))];
     let deletion = crate::postgres::hold(site, "DELETE FROM flock_inbox").await;
-    door.open();
-    crate::site::until_reported(&nest, &["guest-1"]).await;
+    let error = store.commit("shop", &writes).await.unwrap_err();
+    assert_eq!(error.culprits(), Some(&[writes[1].row.name.clone()][..]), "{error}");
     deletion.batch_execute("ROLLBACK").await.unwrap();
-    tell(site, "say", [(1, "next")]);
-    until_said(&nest, 1, "next").await;
-    assert_eq!(words(&nest, 1).await, ["kept", "next"]);
+    assert_eq!(store.commit("shop", &writes).await, Ok(vec![true, true]));
 }
