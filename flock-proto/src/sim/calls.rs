@@ -318,6 +318,12 @@ impl World {
     ) {
         let Some(mut envelope) = Envelope::read(head, body, self.now) else { return };
         envelope.back = Some(link);
+        // A link that its sender has lost still delivers what was on its way. Messages on the sender's
+        // next link may have overtaken that, as the guarantees allow.
+        envelope.redirected |= self
+            .net
+            .link(link)
+            .is_some_and(|it| it.side_of(host).is_some_and(|side| !it.open[1 - side]));
         if !self.is_me(host, head.dest) {
             return self.on_transit(host, head, envelope, frame);
         }
