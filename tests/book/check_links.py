@@ -7,13 +7,16 @@ from urllib.parse import unquote, urlsplit
 
 
 class Page(HTMLParser):
-    def __init__(self, path):
+    def __init__(self, path: Path) -> None:
         super().__init__()
-        self.anchors, self.links = set(), []
+        self.anchors: set[str] = set()
+        self.links: list[str] = []
         self.feed(path.read_text(encoding="utf-8"))
 
-    def handle_starttag(self, tag, attributes):
-        for name, value in attributes:
+    def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
+        for name, value in attrs:
+            if value is None:
+                continue
             if name == "id":
                 self.anchors.add(value)
             elif name in ("href", "src") and tag != "base":

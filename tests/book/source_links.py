@@ -8,11 +8,12 @@ import json
 import posixpath
 import re
 import sys
+from functools import partial
 
 CODE_OR_LINK = re.compile(r"(?ms)^ *```.*?^ *```$|\[([^\[\]]*)\]\(([^)#\s]+)(#[^)]*)?\)")
 
 
-def rewrite(page, match):
+def rewrite(page: str, match: re.Match[str]) -> str:
     text, target, anchor = match.groups()
     if target is None or ":" in target:
         return match[0]
@@ -25,11 +26,11 @@ def rewrite(page, match):
     return match[0]
 
 
-def visit(items):
+def visit(items: list[object]) -> None:
     for item in items:
         if isinstance(item, dict) and (chapter := item.get("Chapter")):
             page = chapter["source_path"]
-            chapter["content"] = CODE_OR_LINK.sub(lambda it: rewrite(page, it), chapter["content"])
+            chapter["content"] = CODE_OR_LINK.sub(partial(rewrite, page), chapter["content"])
             visit(chapter["sub_items"])
 
 

@@ -2,6 +2,7 @@
 
 import os
 import sys
+from collections.abc import Callable
 
 import django
 from django.conf import settings
@@ -41,11 +42,11 @@ class KeyedByBird(models.Model):
         db_table = "flock_inbox_shop"
 
 
-def booking(cents, model=Call):
+def booking(cents: int, model: type[models.Model] = Call) -> models.Model:
     return model(bird="wallet-1", method="book", args={"cents": cents})
 
 
-def assert_refused(save, *words):
+def assert_refused(save: Callable[[], None], *words: str) -> None:
     try:
         save()
     except DatabaseError as error:
@@ -54,7 +55,7 @@ def assert_refused(save, *words):
         raise AssertionError(f"no error says {words}")
 
 
-def while_no_nest_runs():
+def while_no_nest_runs() -> None:
     first, second, withdrawn = booking(1), booking(1), booking(999)
     for call in first, second, withdrawn:
         call.save()
@@ -73,7 +74,7 @@ def while_no_nest_runs():
     assert [it.args["cents"] for it in Call.objects.order_by("id")] == [1, 1, 2, 3]
 
 
-def beside_a_nest():
+def beside_a_nest() -> None:
     for cents in range(100):
         last = booking(cents)
         last.save()
