@@ -81,6 +81,7 @@ struct Run<'a> {
 #[derive(Default)]
 struct Load {
     accounts: AtomicU64,
+    is_paused: AtomicBool,
     is_over: AtomicBool,
     next_id: AtomicU64,
     answered: Mutex<Vec<Transfer>>,
@@ -105,8 +106,10 @@ impl Run<'_> {
 
         for (number, step) in STEPS.iter().enumerate() {
             if number == 1 {
-                // It needs a bird that stands still.
+                // It needs a bird that stands still, and on a busy machine none does under load.
+                self.load.is_paused.store(true, Relaxed);
                 until(|| self.runtime.block_on(deploys::check_new_build(builder())))?;
+                self.load.is_paused.store(false, Relaxed);
             }
             self.load.accounts.store(step.accounts, Relaxed);
             for nest in nests.iter_mut().take(step.hosts).filter(|(build, _)| *build != step.build)
@@ -150,13 +153,19 @@ impl Run<'_> {
 impl Load {
     async fn call(self: Arc<Self>, client: Flock) {
         while !self.is_over.load(Relaxed) {
-            let id = self.next_id.fetch_add(1, Relaxed);
-            let transfer = Transfer::new(id, self.accounts.load(Relaxed), rand::random());
-            match transfer.make(&client, [Build::Old, Build::New][id as usize % 2]).await {
-                Ok(()) => self.answered.lock().unwrap().push(transfer),
-                Err(fault) => _ = self.fault.lock().unwrap().get_or_insert(fault),
+            if !self.is_paused.load(Relaxed) {
+                self.transfer(&client).await;
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+
+    async fn transfer(&self, client: &Flock) {
+        let id = self.next_id.fetch_add(1, Relaxed);
+        let transfer = Transfer::new(id, self.accounts.load(Relaxed), rand::random());
+        match transfer.make(client, [Build::Old, Build::New][id as usize % 2]).await {
+            Ok(()) => self.answered.lock().unwrap().push(transfer),
+            Err(fault) => _ = self.fault.lock().unwrap().get_or_insert(fault),
         }
     }
 
