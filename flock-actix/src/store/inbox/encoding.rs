@@ -50,7 +50,7 @@ fn text(bytes: &[u8]) -> String {
     str::from_utf8(bytes).map_or_else(|_| format!("{PREFIX}{}", bytes.escape_ascii()), String::from)
 }
 
-/// An import would refuse more bytes than the column can have.
+/// Cuts a text to the size of its column. Escapes make a text longer, and an import refuses one that is too long.
 fn within(limit: usize, mut text: String) -> String {
     text.truncate(text.floor_char_boundary(limit));
     text

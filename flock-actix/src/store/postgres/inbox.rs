@@ -36,7 +36,8 @@ const TRY_PERMISSIONS: &str = "
     UPDATE flock_inbox SET error = error WHERE false;
     DELETE FROM flock_inbox WHERE false";
 
-/// Emptied tables have lost the row of a view. Its definition tells whether it is this flock's.
+/// Adds the inbox's view to `flock_inboxes` again after that table was emptied. It does so only if the view's
+/// definition selects the rows of this flock.
 const LIST_AGAIN: &str = "
     INSERT INTO flock_inboxes SELECT $1, $2, $3 FROM pg_get_viewdef(to_regclass($1)) AS definition
     WHERE definition ~ 'FROM [^ ]*flock_inbox[[:space:]]'

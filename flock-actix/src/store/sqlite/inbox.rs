@@ -136,7 +136,7 @@ pub(super) fn create(db: &Connection, flock: &str) -> Result<(), Failure> {
     if let Some((owner, format)) = db.query_row(sql::OWNER, [view], read).optional()? {
         sql::check_owner(flock, &owner, format)?;
     }
-    // Emptied tables have lost the row of a view. Its definition tells whether it is this flock's.
+    // After `flock_inboxes` was emptied, only the view's definition says which flock the view belongs to.
     let is_foreign =
         "SELECT 1 FROM sqlite_schema WHERE name = ?1 AND instr(sql, 'flock = ' || quote(?2)) = 0
                       AND name NOT IN (SELECT name FROM flock_inboxes)";

@@ -34,7 +34,7 @@ impl Step {
         self.apply_after(db, "").await
     }
 
-    /// Like [`Self::apply`], and begins the transaction with these statements.
+    /// Like [`Self::apply`], but runs the statements `first` before the step, in the same transaction.
     pub(super) async fn apply_after(&self, db: &Client, first: &str) -> Result<bool, Failure> {
         if self.is_done(db).await? {
             return Ok(false);
@@ -49,8 +49,9 @@ impl Step {
         }
     }
 
-    /// The SQL, after a check that it isn't done. So neither a slow nest nor an old printout undoes a later
-    /// step. The lock orders those who change one schema together; its key begins with "Flck".
+    /// Returns the step's SQL, preceded by a check that fails if the step is already done. So neither a slow nest
+    /// nor an old printed script can undo a later step. An advisory lock lets one session at a time change the
+    /// schema. The first half of its key is "Flck" in ASCII.
     pub(in crate::store::postgres) fn guarded(&self) -> String {
         let Self { title, sql, is_done } = self;
         let complaint = literal(&format!("the store already has {title}"));
