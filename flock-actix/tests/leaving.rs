@@ -177,8 +177,11 @@ async fn the_longest_drain_timeout_lets_a_name_be_used_again() {
 #[cfg(unix)]
 async fn wait_for_a_signal_and_go_on() {
     let nest = Flock::builder("signalled").local().await.expect("up");
+    // The first poll installs the handlers. A signal before that would end the process.
+    let mut running = std::pin::pin!(nest.run_until_signal());
+    assert!(at_once(&mut running).is_none(), "no signal has come yet");
     println!("up");
-    nest.run_until_signal().await.expect("it leaves");
+    running.await.expect("it leaves");
     println!("left");
     std::future::pending::<()>().await;
 }
