@@ -61,8 +61,6 @@ pub(super) struct Checks {
     rough: bool,
     /// When a fault last began or ended, or a view last changed.
     disturbed: Time,
-    /// When a nest last died or left without handing over its birds.
-    died: Time,
     /// When the last of the suspended machines resumes.
     pub(super) wakes: Time,
     /// When each machine that was suspended resumes.

@@ -269,6 +269,7 @@ impl World {
         let it = &mut self.hosts[host];
         if let Some(nest) = it.nest.take() {
             self.by_id.remove(&nest.id());
+            self.facts.on_holder_gone(|name, alive| self.checks.has_change(&nest, name, alive));
         }
         it.boots += 1;
         it.armed = Time::NEVER;

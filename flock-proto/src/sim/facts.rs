@@ -14,6 +14,15 @@ pub(super) struct Asked {
     pub(super) host: usize,
     pub(super) name: BirdName,
     pub(super) at: Time,
+    /// The nests that have ended since `at`.
+    pub(super) former_holders: FormerHolders,
+}
+
+/// How many nests had recorded the start or the stop of a bird when they ended.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct FormerHolders {
+    pub(super) of_start: usize,
+    pub(super) of_stop: usize,
 }
 
 /// An answered request, and what was known about the bird when the request was made.
@@ -74,7 +83,8 @@ pub(super) struct Facts {
 
 impl Facts {
     pub(super) fn on_ask(&mut self, req: ReqId, host: usize, name: &BirdName, now: Time) {
-        self.asked.insert(req, Asked { host, name: name.clone(), at: now });
+        let former_holders = FormerHolders::default();
+        self.asked.insert(req, Asked { host, name: name.clone(), at: now, former_holders });
         let about = self.names.entry(name.clone()).or_default();
         about.changes += 1;
         if about.open.is_empty() {
@@ -201,6 +211,15 @@ impl Facts {
             about.certain = about.certain.filter(|&lives| lives);
             about.before = about.before.filter(|&lived| lived);
             about.fresh = true;
+        }
+    }
+
+    /// Counts a nest that ends for each open request. `has_change(name, alive)` says whether it has
+    /// recorded the start of the bird, or its stop.
+    pub(super) fn on_holder_gone(&mut self, has_change: impl Fn(&BirdName, bool) -> bool) {
+        for Asked { name, former_holders, .. } in self.asked.values_mut() {
+            former_holders.of_start += usize::from(has_change(name, true));
+            former_holders.of_stop += usize::from(has_change(name, false));
         }
     }
 

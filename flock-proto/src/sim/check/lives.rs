@@ -87,7 +87,6 @@ impl Checks {
         if self.rough {
             self.reminders.on_loss();
         }
-        self.died = self.now;
         self.on_fault();
     }
 

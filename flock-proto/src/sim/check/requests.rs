@@ -8,10 +8,22 @@ use crate::sim::host::CallEnd;
 use crate::sim::world::World;
 use crate::{Answer, BirdName, Nest, NestState, Time};
 
-use crate::sim::check::{Made, SETTLING};
+use crate::sim::check::{Checks, Made};
 
 /// A nest that takes longer than this to leave the flock may have hit its deadline.
 const CUT_SHORT: Duration = Duration::from_secs(29);
+
+impl Checks {
+    /// Whether a nest has recorded that a bird was started (`alive`), or that it was stopped.
+    pub(in crate::sim) fn has_change(&self, nest: &Nest, name: &BirdName, alive: bool) -> bool {
+        // Operations of different nests arrive in any order, so a nest that has the stop may hold the
+        // record of an earlier bird for a moment.
+        match nest.find(name) {
+            Some(bird) => alive || self.is_superseded(name, bird.birth),
+            None => !alive,
+        }
+    }
+}
 
 impl World {
     /// Checks invariant I6 for the answer to a request: the answer is correct. If the answer says
@@ -70,31 +82,24 @@ impl World {
         self.now > asked.at + DEADLINE + 10 * checks.slowest && !self.variety.random && !is_held_up
     }
 
-    /// Checks that at least two nests have the acknowledged change, so that it survives the death
-    /// of one nest. A flock with a single nest is exempt.
+    /// Checks that at least two nests have recorded the acknowledged change, so that it survives the
+    /// death of one nest. A flock with a single nest is exempt.
+    ///
+    /// A nest counts even if it has ended since, because its acknowledgement may still be on the way.
     fn check_held(&mut self, verdict: &Verdict, alive: bool) {
-        let Some(asker) = &self.hosts[verdict.asked.host].nest else { return };
+        let Asked { host, name, former_holders, .. } = &verdict.asked;
+        let Some(asker) = &self.hosts[*host].nest else { return };
         let staying =
             asker.view().members().iter().filter(|m| m.state != NestState::Leaving).count();
-        // Also skip the check shortly after a nest died, because that nest may have held one of the
-        // two copies.
-        if staying < 2 || self.checks.now < self.checks.died + SETTLING {
+        if staying < 2 {
             return;
         }
         let nests = self.hosts.iter().filter_map(|host| host.nest.as_ref());
-        // Operations of different nests arrive in any order, so a nest that has the stop may hold the
-        // record of an earlier bird for a moment.
-        let name = &verdict.asked.name;
-        let has_change = |nest: &&Nest| match nest.find(name) {
-            Some(bird) => alive || self.checks.is_superseded(name, bird.birth),
-            None => !alive,
-        };
-        let holders = nests.filter(has_change).take(2).count();
+        let living = nests.filter(|nest| self.checks.has_change(nest, name, alive)).take(2).count();
+        let holders = living + if alive { former_holders.of_start } else { former_holders.of_stop };
         if holders < 2 {
-            let what = format!(
-                "a change of {} was acknowledged, but only {holders} nests have it",
-                verdict.asked.name
-            );
+            let what =
+                format!("a change of {name} was acknowledged, but only {holders} nests have it");
             self.checks.fail("I6", what);
         }
     }
