@@ -344,11 +344,15 @@ impl Nest {
         self.birds.parts().copies.copies()
     }
 
-    /// The stored checkpoints of birds that ran on a nest outside `alive`. Each is paired with the
-    /// registry operation that started its bird.
+    /// The stored checkpoints of birds that ran on a nest outside `alive`, except those that one of `forgets` will
+    /// remove. Each is paired with the registry operation that started its bird.
     #[cfg(feature = "sim")]
-    pub(crate) fn copies_of_lost(&self, alive: &BTreeSet<NestId>) -> Vec<(Dot, Bytes)> {
-        self.birds.parts().copies.copies_of_lost(alive)
+    pub(crate) fn copies_of_lost(
+        &self,
+        alive: &BTreeSet<NestId>,
+        forgets: &[(NestId, crate::wire::Forget)],
+    ) -> Vec<(Dot, Bytes)> {
+        self.birds.parts().copies.copies_of_lost(alive, forgets)
     }
 
     /// The states on this nest that are waiting for an instance to hatch. Each is paired with the

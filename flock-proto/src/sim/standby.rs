@@ -60,6 +60,10 @@ impl World {
             && let Some(numbers) = entry.taken.remove(&number)
         {
             self.checks.remembered.on_held(birth, host, holder, numbers);
+            // The acknowledgement may have outlived its sender.
+            if self.hosts[holder].nest.is_none() {
+                self.checks.remembered.on_holder_left(holder);
+            }
             *self.events.entry("checkpointed").or_default() += 1;
         }
     }

@@ -26,10 +26,15 @@ pub(crate) struct HeldCopy {
     pub(crate) snapshot: Snapshot,
 }
 
-/// Maximum number of stored copies of one bird.
+/// Maximum number of stored copies of one bird from one nest. Those of other nests don't count: after a partition,
+/// each may be the last of its state.
 const MAX_COPIES: usize = 2;
 
 impl HeldCopy {
+    fn is_covered_by(&self, from: NestId, forget: &Forget) -> bool {
+        self.runner == from && self.rank() <= (forget.instance.fence, forget.number)
+    }
+
     pub(crate) const fn rank(&self) -> (Fence, u64) {
         (self.fence, self.number)
     }
@@ -62,7 +67,7 @@ impl HeldCopy {
 /// All copies that this nest holds for other nests.
 #[derive(Debug, Default)]
 pub(crate) struct Copies {
-    /// Usually one copy of each bird. After a partition there may be two, one from each instance.
+    /// Usually one copy of each bird. After a partition there may be one from each instance.
     held: NameMap<Vec<HeldCopy>>,
     bytes: usize,
     /// When each hand-over backup expires. After handing a bird over, this nest keeps the bird's
@@ -82,13 +87,13 @@ impl Copies {
             new.has(&old.snapshot.moment()) || old.snapshot.instance == new.instance
         });
         self.bytes += held.snapshot.state.len();
+        let runner = held.runner;
         let copies = self.held.get_or_insert_with(name, Vec::new);
         copies.push(held);
         copies.sort_by_key(HeldCopy::rank);
-        if let Some(first) =
-            copies.first().map(HeldCopy::rank).filter(|_| copies.len() > MAX_COPIES)
-        {
-            self.take(name, |other| other.rank() == first);
+        let mut of_runner = copies.iter().rev().filter(|copy| copy.runner == runner);
+        if let Some(oldest) = of_runner.nth(MAX_COPIES).map(HeldCopy::rank) {
+            self.take(name, |other| other.runner == runner && other.rank() == oldest);
         }
     }
 
@@ -147,10 +152,7 @@ impl Copies {
     }
 
     pub(crate) fn on_forget(&mut self, from: NestId, forget: &Forget) {
-        let Forget { instance, number } = forget;
-        self.take(&instance.name, |held| {
-            held.runner == from && held.rank() <= (instance.fence, *number)
-        });
+        self.take(&forget.instance.name, |held| held.is_covered_by(from, forget));
     }
 
     /// Keeps the last state of a bird that was handed over to nest `runner`, as a backup until the
@@ -217,13 +219,24 @@ impl Copies {
         (self.held.len(), self.bytes)
     }
 
-    /// The stored checkpoints of birds that ran on a nest outside `alive`. Each is paired with the
-    /// registry operation that started its bird.
+    /// The stored checkpoints of birds that ran on a nest outside `alive`, except those that one of `forgets` will
+    /// remove. Each is paired with the registry operation that started its bird.
     #[cfg(feature = "sim")]
-    pub(crate) fn copies_of_lost(&self, alive: &BTreeSet<NestId>) -> Vec<(Dot, Bytes)> {
-        let held = self.held.values().flatten();
-        let lost = held.filter(|held| !alive.contains(&held.runner));
-        lost.map(|held| (held.birth, held.snapshot.state.clone())).collect()
+    pub(crate) fn copies_of_lost(
+        &self,
+        alive: &BTreeSet<NestId>,
+        forgets: &[(NestId, Forget)],
+    ) -> Vec<(Dot, Bytes)> {
+        let is_forgotten = |name: &BirdName, held: &HeldCopy| {
+            forgets
+                .iter()
+                .any(|(from, it)| it.instance.name == *name && held.is_covered_by(*from, it))
+        };
+        let held =
+            self.held.iter().flat_map(|(name, copies)| copies.iter().map(move |it| (name, it)));
+        let lost =
+            held.filter(|(name, held)| !alive.contains(&held.runner) && !is_forgotten(name, held));
+        lost.map(|(_, held)| (held.birth, held.snapshot.state.clone())).collect()
     }
 
     /// The birds of which this nest holds a copy for a nest that is gone.
@@ -245,6 +258,25 @@ mod tests {
     use crate::nest::snapshots::checkpoint_store::*;
     use crate::wire::InstanceId;
     use crate::{Config, SpeciesId};
+
+    #[test]
+    fn the_copies_of_two_rivals_do_not_push_out_that_of_a_third_nest() {
+        let mut copies = Copies::default();
+        for (runner, fence) in [(1, 1), (2, 2), (3, 3), (3, 4), (3, 5)] {
+            let (runner, fence) = (NestId(runner), Fence(fence));
+            let snapshot = Snapshot {
+                species: SpeciesId(1),
+                instance: InstanceId(runner, fence),
+                number: Some(1),
+                past: Vec::new(),
+                state: vec![7].into(),
+            };
+            let birth = Dot { origin: NestId(1), seq: 1 };
+            copies.put(&bird("a"), HeldCopy { birth, fence, number: 1, runner, snapshot });
+        }
+        let kept: Vec<_> = copies.take(&bird("a"), |_| true).iter().map(|it| it.fence.0).collect();
+        assert_eq!(kept, [1, 2, 4, 5]);
+    }
 
     #[test]
     fn a_full_store_refuses_checkpoints_until_the_runner_lets_it_forget_one() {

@@ -7,7 +7,9 @@ use bytes::Bytes;
 use crate::sim::check::Checks;
 use crate::sim::host::Host;
 use crate::sim::memory::{LifeKey, Memory, Taken};
+use crate::sim::net::LinkKind;
 use crate::sim::world::World;
+use crate::wire::{Forget, Frame};
 use crate::{BirdName, Dot, Nest, NestId, Why};
 
 /// The calls that each bird's state must contain: all calls that the bird has handled, except those
@@ -202,13 +204,29 @@ impl World {
         }
     }
 
+    /// The requests to drop a copy that a host has yet to receive, with their senders. They arrive even if their
+    /// sender has died.
+    fn forgets_on_the_way_to(&self, host: usize) -> Vec<(NestId, Forget)> {
+        let links = self.net.links_of(host).into_iter().filter_map(|id| self.net.link(id));
+        let mut forgets = Vec::new();
+        for link in links.filter(|link| link.kind == LinkKind::Control) {
+            let Some(side) = link.side_of(host) else { continue };
+            for (_, frame) in &link.lanes[side].frames {
+                if let Ok(Frame::Forget(forget)) = Frame::decode(frame) {
+                    forgets.push((link.ends[1 - side].1, forget));
+                }
+            }
+        }
+        forgets
+    }
+
     /// Records that a host is lost, so birds may lack any state that only this host had.
     pub(in crate::sim) fn forget_states_of(&mut self, host: usize) {
         let dead = self.hosts[host].id();
         let others = self.hosts.iter().filter_map(Host::id).filter(|id| Some(*id) != dead);
         let alive: BTreeSet<NestId> = others.collect();
         let mut held = BTreeMap::<Dot, BTreeSet<u64>>::new();
-        for (_, other) in self.hosts.iter().enumerate().filter(|(other, _)| *other != host) {
+        for (at, other) in self.hosts.iter().enumerate().filter(|(other, _)| *other != host) {
             let lives = other.body.table.values().filter(|entry| entry.state.lives());
             for entry in lives {
                 if let Some(birth) = entry.birth {
@@ -216,7 +234,7 @@ impl World {
                 }
             }
             let states = |nest: &Nest| {
-                let copies = nest.copies_of_lost(&alive);
+                let copies = nest.copies_of_lost(&alive, &self.forgets_on_the_way_to(at));
                 nest.states_on_the_way(dead).into_iter().chain(copies).collect::<Vec<_>>()
             };
             for (birth, state) in other.nest.iter().flat_map(states) {
