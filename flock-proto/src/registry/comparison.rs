@@ -102,6 +102,12 @@ impl Comparison {
         self.vector.has_seen(dot) || self.dead.contains(&dot)
     }
 
+    /// Whether this record must go if the peer lacks it. The peer can't take a retired nest's record, so a
+    /// repair that kept it would never end.
+    fn removes(&self, dot: Dot) -> bool {
+        self.knew(dot) || (self.repair && self.vector.is_retired(dot.origin))
+    }
+
     fn is_open(&self, hash: u64) -> bool {
         self.open.range(hash..).next().is_some_and(|(_, open)| open.first <= hash)
     }
@@ -295,7 +301,7 @@ impl Registry {
         for (open, _) in comparison.open_in(range) {
             // Remove the records that the peer has seen but no longer holds.
             let missing = self.live.range(open.clone());
-            let missing = missing.filter(|e| comparison.knew(e.dot) && !held.contains(&e.dot));
+            let missing = missing.filter(|e| comparison.removes(e.dot) && !held.contains(&e.dot));
             for (hash, dot) in missing.map(|e| (e.hash(), e.dot)).collect::<Vec<_>>() {
                 self.kill(hash, dot, RecordEvent::Missing, touched);
             }

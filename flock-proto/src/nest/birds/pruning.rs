@@ -76,7 +76,7 @@ impl Birds {
             return false;
         }
         let theirs = theirs.clone();
-        self.adopt_records(io, &retired, &theirs);
+        self.adopt_records(io, &theirs);
         self.retire(io, theirs.horizon(), &retired, theirs.finals());
         self.replication.note_caught_up();
         true
@@ -108,8 +108,9 @@ impl Birds {
 
     /// Rewrites or drops all records of the nests that a peer has pruned. `theirs` is its version
     /// vector.
-    fn adopt_records(&mut self, io: &mut Io, retired: &[NestId], theirs: &Vector) {
-        let (orphans, _) = self.registry.written_by(|id| retired.contains(&id), 0, usize::MAX);
+    fn adopt_records(&mut self, io: &mut Io, theirs: &Vector) {
+        // That includes nests that the version vector doesn't list yet. A comparison brings records first.
+        let (orphans, _) = self.registry.written_by(|id| theirs.is_retired(id), 0, usize::MAX);
         // If this nest has pruned a nest that was only unreachable, it ignores that nest's later
         // operations. One of them may have replaced a record, so the bird may not be stopped.
         let mine = self.registry.vector();
@@ -159,7 +160,9 @@ mod tests {
             let mut dead = Registry::new(NestId(1), io.config.registry);
             dead.start(&bird("a"), SpeciesId(1), b"", 1, Hlc(1));
             assert!(birds.join(&mut io, NestId(1), &dead.take_delta().expect("an operation")));
-            birds.adopt_records(&mut io, &[NestId(1)], &Vector::new());
+            let mut peer = Registry::new(NestId(9), io.config.registry);
+            assert!(peer.retire(NestId(1), &[]));
+            birds.adopt_records(&mut io, peer.vector());
             assert_eq!((birds.registry.len(), birds.registry.live_of(NestId(1))), (records, 0));
         }
     }

@@ -267,6 +267,20 @@ fn equal_vectors_with_different_digests_are_detected_and_repaired() {
 }
 
 #[test]
+fn a_repair_removes_a_record_whose_author_was_retired_before_the_vector_listed_it() {
+    let mut a = registry(2);
+    let mut b = registry(3);
+    // As after a comparison that didn't end.
+    let listed = a.vector.clone();
+    copy(&full(1, 1), &mut a);
+    a.vector = listed;
+    assert!(a.retire(NestId(1), &[]) && b.retire(NestId(1), &[]));
+    assert_eq!(b.standing(&status(&a, true)), Some(Standing::Diverged));
+    go_on(&b, &mut a, vec![b.opening(true, false)]);
+    assert_eq!(state(&a), state(&b));
+}
+
+#[test]
 fn a_repair_waits_until_both_know_the_same_operations() {
     let mut a = full(1, 50);
     let mut b = registry(2);
