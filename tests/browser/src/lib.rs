@@ -2,10 +2,12 @@
 //! panic if they fail.
 //!
 //! - `browser`: drives headless Chromium.
+//! - `balancer`: gives a browser one address for changing servers.
 //! - `http`: an HTTP client.
 //! - `nginx`: a reverse proxy.
 //! - `program`: finds and runs external programs.
 
+mod balancer;
 mod browser;
 mod http;
 mod nginx;
@@ -13,6 +15,7 @@ mod program;
 
 use std::time::{Duration, Instant};
 
+pub use balancer::Balancer;
 pub use browser::{Browser, SITE};
 pub use http::{JSON, fetch, open};
 pub use nginx::Nginx;

@@ -14,6 +14,7 @@ pub struct Nginx {
     listener: TcpListener,
     /// The certificate and its key.
     tls: Option<[String; 2]>,
+    upstream: String,
 }
 
 impl Nginx {
@@ -24,12 +25,23 @@ impl Nginx {
 
     /// Takes a free port.
     pub fn bind() -> Self {
-        Self { listener: TcpListener::bind("127.0.0.1:0").unwrap(), tls: None }
+        Self {
+            listener: TcpListener::bind("127.0.0.1:0").unwrap(),
+            tls: None,
+            upstream: String::new(),
+        }
     }
 
     /// Serves HTTPS, with a certificate and its key in PEM.
     pub fn with_tls(self, certificate: String, key: String) -> Self {
         Self { tls: Some([certificate, key]), ..self }
+    }
+
+    /// Balances `http://nests` among these servers, and skips those that refuse a connection.
+    pub fn with_upstream(self, servers: &[String]) -> Self {
+        let servers: String =
+            servers.iter().map(|it| format!("server {it} max_fails=0;")).collect();
+        Self { upstream: format!("upstream nests {{ {servers} }}"), ..self }
     }
 
     /// The origin under which the browser sees nginx.
@@ -49,8 +61,9 @@ impl Nginx {
         });
         let config = format!(
             "daemon off; pid nginx.pid; events {{}}
-             http {{ access_log off; proxy_max_temp_file_size 0; {temporary}
-                server {{ listen {address}{tls}; {locations} }} }}"
+             http {{ access_log off; proxy_max_temp_file_size 0; {temporary} {}
+                server {{ listen {address}{tls}; {locations} }} }}",
+            self.upstream
         );
         fs::write(folder.join("nginx.conf"), config).unwrap();
         self.listener.set_nonblocking(true).unwrap();

@@ -4,6 +4,8 @@ use std::io::{BufRead, BufReader, Read};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 
+use crate::poll;
+
 /// Like [`is_available`], for a program that knows `--version`.
 pub fn is_installed(program: &str) -> bool {
     is_available(program, Command::new(program).arg("--version"))
@@ -58,12 +60,25 @@ impl Server {
         std::thread::spawn(move || std::io::copy(&mut output, &mut std::io::sink()));
         Some(server)
     }
+
+    /// Sends SIGTERM.
+    pub fn terminate(&self) {
+        let id = self.process.id().to_string();
+        assert!(Command::new("kill").args(["-TERM", &id]).status().unwrap().success());
+    }
+
+    /// Waits until the process has ended by itself, and checks that it has succeeded.
+    #[track_caller]
+    pub fn ends_well(mut self) {
+        let status = poll(|| self.process.try_wait().unwrap(), Option::is_some);
+        assert!(status.is_some_and(|it| it.success()), "{status:?}");
+    }
 }
 
 impl Drop for Server {
     fn drop(&mut self) {
         let _ =
-            Command::new("kill").args(["-KILL", "--", &format!("-{}", self.process.id())]).status();
+            Command::new("kill").args(["-KILL", "--", &format!("-{}", self.process.id())]).output();
         let _ = self.process.wait();
     }
 }

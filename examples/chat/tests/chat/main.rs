@@ -5,11 +5,10 @@
 //! - `assistant`: answers that stream, their limits, and a kill in the middle of one.
 //! - `released`: an old store.
 //! - `refusals`: input that the server must refuse.
-//! - `nests`: the server processes. `balancer`: gives a browser one address for changing nests.
+//! - `nests`: the server processes.
 //! - `visitor`: a person with a browser.
 
 mod assistant;
-mod balancer;
 mod conversation;
 mod nests;
 mod refusals;

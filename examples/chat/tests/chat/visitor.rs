@@ -1,9 +1,7 @@
 //! A person who uses the page.
 
-use flock_browser::{Browser, poll};
+use flock_browser::{Balancer, Browser, poll};
 use serde_json::{Value, json};
-
-use crate::balancer::Balancer;
 
 pub(crate) struct Visitor {
     pub(crate) browser: Browser,
