@@ -22,11 +22,13 @@
 // - `follower`: one follower, and how it reads.
 // - `follow_calls`: makes and repeats the calls of the followers.
 // - `pending_joins`: brings such a call together with its cursor in a replica.
+// - `upstream`: what a socket's follower asks of its feed later.
+// - `streams`: ends the followers that serve browsers when the web server shuts down.
 //
 // On both:
 //
 // - `wire`: the messages between nests.
-// - `record`: an encoded event or change of presence.
+// - `record`: an encoded event, change of presence, item of a log or signal.
 // - `backlog`: the limits for queues of records.
 // - `public`: the names that programs import from here.
 //
@@ -46,6 +48,9 @@ mod pull_server;
 pub(crate) mod record;
 mod replica;
 mod row_checks;
+pub(crate) mod streams;
+#[cfg(feature = "ws")]
+pub(crate) mod upstream;
 pub(crate) mod wire;
 
 use std::any::Any;
@@ -64,6 +69,7 @@ use crate::feeds::publisher::table::Publishers;
 use crate::feeds::pull_client::PullClients;
 use crate::feeds::pull_server::PullServers;
 use crate::feeds::row_checks::RowChecks;
+use crate::feeds::streams::Streams;
 
 pub use public::*;
 
@@ -80,6 +86,7 @@ pub(crate) struct Feeds {
     clients: PullClients,
     calls: FollowCalls,
     joins: PendingJoins,
+    pub(crate) streams: Arc<Streams>,
     last_number: AtomicU64,
     pub(crate) counts: FeedCounts,
 }

@@ -71,6 +71,7 @@
 //! | `sqlite` | a [store] in one file; `sqlite-system` is the same with the system's library |
 //! | `postgres` | a [store] in PostgreSQL, for nests on several machines |
 //! | `actix-web`, `axum` | that server's handlers can return Flock's errors and feeds: [web] |
+//! | `actix-ws`, `axum-ws` | WebSockets for that server, with a client for browsers: `web::Socket`; `ws` is what they share |
 //! | `http` | the live page, a JSON API, health probes and metrics: `Builder::http` |
 //! | `metrics` | only the metrics for Prometheus: `Flock::metrics` |
 //! | `cron` | reminders that follow the calendar of a time zone: `reminders::Cron` |

@@ -1,7 +1,8 @@
-//! Birds behind a web server: errors as HTTP statuses, and feeds as server-sent events.
+//! Birds behind a web server: errors as HTTP statuses, and feeds as server-sent events or WebSockets.
 //!
 //! With the feature `actix-web` or `axum`, that server's handlers can return these types, and can take an
-//! `IdempotencyKey`. For another server that runs on tokio, convert them by hand.
+//! `IdempotencyKey`. For another server that runs on tokio, convert them by hand. The features `actix-ws`
+//! and `axum-ws` add `Socket`.
 //!
 //! ```
 //! # #[cfg(feature = "actix-web")] mod handlers {
@@ -37,7 +38,8 @@
 //! # fn main() {}
 //! ```
 
-// - `sse`: a follower's items as server-sent events.
+// - `sse`: a follower's items as server-sent events. `socket`: the same with commands, over a WebSocket.
+// - `shutdown`: ends both when the server shuts down.
 // - `idempotency_key`: the extractor for the header `Idempotency-Key`.
 // - `for_actix_web`, `for_axum`: each server's traits for these types and for Flock's errors.
 
@@ -47,9 +49,18 @@ mod for_actix_web;
 mod for_axum;
 #[cfg(any(feature = "actix-web", feature = "axum"))]
 mod idempotency_key;
+mod shutdown;
+#[cfg(feature = "ws")]
+pub(crate) mod socket;
 mod sse;
 
 pub use crate::error::{HttpError, HttpResult};
 #[cfg(any(feature = "actix-web", feature = "axum"))]
 pub use crate::web::idempotency_key::IdempotencyKey;
+#[cfg(feature = "actix-ws")]
+pub use crate::web::socket::for_actix_ws::ActixUpgrade;
+#[cfg(feature = "axum-ws")]
+pub use crate::web::socket::for_axum_ws::AxumUpgrade;
+#[cfg(feature = "ws")]
+pub use crate::web::socket::{ClientScript, Command, CommandKey, Socket, client_script};
 pub use crate::web::sse::Sse;

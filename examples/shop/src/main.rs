@@ -41,7 +41,7 @@ async fn main() -> Result<()> {
         app.service(api::scope()).service(pages::file)
     })
     .h1_allow_half_closed(false) // a closed tab stops watching at once
-    .shutdown_timeout(2) // the seat maps' streams never end by themselves
+    .shutdown_signal(flock.shutdown_signal()) // ends the seat maps' streams, and lets requests finish
     .listen(listener)?
     .run()
     .await?;

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 
 use actix::{Message, Recipient};
 use anyhow::{Context as _, ensure};
+use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -18,8 +19,8 @@ use crate::error::{CallError, PublishError};
 use crate::feeds::Feeds;
 use crate::feeds::publisher::held::Hold;
 use crate::feeds::publisher::{Limits, Publisher, Step};
-use crate::feeds::record::{Change, Content, Record};
-use crate::feeds::wire::{MAX_EVENT, encode_value};
+use crate::feeds::record::{Change, Content, LogItem, Record};
+use crate::feeds::wire::{MAX_EVENT, MAX_USER, encode_value};
 
 /// A species whose birds can be [followed](crate::BirdRef::follow). Each bird needs a [`Feed`].
 ///
@@ -167,8 +168,23 @@ impl Hatching {
         };
         let publisher = Publisher::open(&self.entry, limits)
             .context("a bird has one feed; use an enum for several kinds of event")?;
+        turns.iter().for_each(|turns| publish_items(turns, publisher.clone()));
         Ok(Feed { publisher, turns, bird: PhantomData })
     }
+}
+
+/// Publishes each item that the bird appends to a log, for the sockets that carry that log.
+fn publish_items(turns: &EventTurns, publisher: Arc<Publisher>) {
+    turns.listen(move |log, position, value, turns| {
+        let value = value.filter(|it| it.len() <= MAX_EVENT);
+        let item = Content::Item(LogItem { log: log.into(), position, value });
+        publisher.take(Step::Publish(Record::new(item)), || until_committed(turns));
+    });
+}
+
+fn until_committed(turns: &EventTurns) -> Option<Hold> {
+    let (turn, committed) = turns.committed()?;
+    Some(Hold { turn: Some(turn), verdict: Box::pin(committed) })
 }
 
 impl<B: Publishes> Feed<B> {
@@ -178,10 +194,33 @@ impl<B: Publishes> Feed<B> {
     /// If the event is larger than 1 MiB or can't be encoded, the nest logs a warning, and all
     /// followers get a new snapshot instead.
     pub fn publish(&self, event: &B::Event) {
-        if let Err(error) = self.try_publish(event) {
-            let bird = self.publisher.name();
-            tracing::warn!(%bird, "the followers get a new snapshot in place of an event: {error}");
-            self.publisher.take(Step::Restart, || self.end_of_turn());
+        self.try_publish(event).unwrap_or_else(|error| self.restart(&error));
+    }
+
+    /// Like [`publish`](Self::publish), but only the followers of one user get the event: those that follow
+    /// [`as_user`](crate::FollowRequest::as_user), and that user's sockets. It keeps its order among the
+    /// other events.
+    pub fn publish_to(&self, user: &str, event: &B::Event) {
+        // No follower has a longer name.
+        if user.len() <= MAX_USER {
+            match self.encode(event) {
+                Ok(event) => self.send(Content::Private { user: user.into(), event }),
+                Err(error) => self.restart(&error),
+            }
+        }
+    }
+
+    /// Sends an event to all followers at once, without waiting for any commit. So it may overtake other
+    /// events, and goes out even if this turn is undone. Use it for what only matters now, such as "Ada is
+    /// typing".
+    ///
+    /// If the event is larger than 1 MiB or can't be encoded, the nest logs a warning.
+    pub fn publish_transient(&self, event: &B::Event) {
+        match self.encode(event) {
+            Ok(event) => self.publisher.publish_at_once(&Record::new(Content::Event(event))),
+            Err(error) => {
+                tracing::warn!(bird = %self.publisher.name(), "a transient event is dropped: {error}");
+            }
         }
     }
 
@@ -190,6 +229,22 @@ impl<B: Publishes> Feed<B> {
     /// # Errors
     /// The event is larger than 1 MiB or can't be encoded. The followers notice nothing.
     pub fn try_publish(&self, event: &B::Event) -> Result<(), PublishError> {
+        self.send(Content::Event(self.encode(event)?));
+        Ok(())
+    }
+
+    fn send(&self, content: Content) {
+        self.publisher.take(Step::Publish(Record::new(content)), || self.end_of_turn());
+    }
+
+    fn restart(&self, error: &PublishError) {
+        let bird = self.publisher.name();
+        tracing::warn!(%bird, "the followers get a new snapshot in place of an event: {error}");
+        self.publisher.take(Step::Restart, || self.end_of_turn());
+    }
+
+    /// Encodes an event, and counts it as published or refused.
+    fn encode(&self, event: &B::Event) -> Result<Bytes, PublishError> {
         let counts = &Feeds::of(self.publisher.plane()).counts;
         let event = match encode_value(B::SPECIES, event) {
             Ok(event) if event.len() <= MAX_EVENT => Ok(event),
@@ -198,9 +253,7 @@ impl<B: Publishes> Feed<B> {
         };
         let event = event.inspect_err(|_| _ = counts.refused.fetch_add(1, Ordering::Relaxed))?;
         counts.published.fetch_add(1, Ordering::Relaxed);
-        self.publisher
-            .take(Step::Publish(Record::new(Content::Event(event))), || self.end_of_turn());
-        Ok(())
+        Ok(event)
     }
 
     /// Runs the snapshot method of each follower again. Call it when a permission is revoked.
@@ -245,8 +298,7 @@ impl<B: Publishes> Feed<B> {
             let hold = || Hold { turn: None, verdict: Box::pin(std::future::ready(Ok(true))) };
             return B::CHECKS_FOLLOWERS.then(hold);
         };
-        let (turn, committed) = turns.committed()?;
-        Some(Hold { turn: Some(turn), verdict: Box::pin(committed) })
+        until_committed(turns)
     }
 
     /// Returns how many followers the bird has on all nests.

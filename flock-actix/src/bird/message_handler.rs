@@ -28,10 +28,11 @@ use crate::delivery::pending_calls::Completion;
 use crate::delivery::reply::{AnswerTo, Caller};
 use crate::durable::calls::answers::Later;
 use crate::durable::door::Engine;
+use crate::durable::handle::log_of_running_bird;
 use crate::durable::inbox::method::InboxMethod;
 use crate::error::CallError;
-use crate::feeds::joining::on_follow;
-use crate::feeds::wire::FOLLOW;
+use crate::feeds::joining::{Followed, on_follow};
+use crate::feeds::wire::{FOLLOW, LogExtent};
 use crate::in_flight::excuses::is_reminder;
 use crate::reminders::due::Retry;
 use crate::runtime::activity;
@@ -197,8 +198,12 @@ fn run_encoded<B: Bird>(call: BoxedCall, bird: &mut B, ctx: &mut Context<B>, sha
 #[inline(never)]
 fn follow<B: Bird>(call: BoxedCall, bird: &mut B, ctx: &mut Context<B>, shared: &Shared) {
     let hears = |message| find::<B>(message).is_some();
+    let log = |name: &str| {
+        let (id, positions) = log_of_running_bird(name)?;
+        Some(LogExtent { id, first: positions.start, end: positions.end })
+    };
     let run = &mut |inner| run_encoded(inner, bird, ctx, shared);
-    on_follow(call.into_inner(), hears, &shared.lazy, run);
+    on_follow(call.into_inner(), Followed { hears, log }, &shared.lazy, run);
 }
 
 fn handle_encoded<B: Hears<M>, M: Wire>(

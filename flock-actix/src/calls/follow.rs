@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::pin::Pin;
+use std::sync::Arc;
 
 use actix::Recipient;
 use actix::prelude::SendError;
@@ -13,9 +14,10 @@ use crate::bird::{Hears, Publishes, Wire};
 use crate::calls::bird_ref::BirdRef;
 use crate::calls::following::{Follow, Following};
 use crate::calls::request::why_not_started;
+use crate::delivery::DataPlane;
 use crate::error::{CallError, FollowError};
-use crate::feeds::follower::{Reader, Request};
-use crate::feeds::wire::{Presence, check_presence_size, encode_value};
+use crate::feeds::follower::{Reader, Request, User};
+use crate::feeds::wire::{MAX_USER, Presence, check_presence_size, encode_value};
 
 impl<B: Publishes> BirdRef<B> {
     /// Follows the bird, from any nest. The answer to `message` is the follower's *snapshot*. After
@@ -37,7 +39,7 @@ impl<B: Publishes> BirdRef<B> {
     where
         B: Hears<M>,
     {
-        FollowRequest { bird: self.clone(), message, presence: None, while_ok: false }
+        FollowRequest { bird: self.clone(), message, presence: None, user: None, while_ok: false }
     }
 }
 
@@ -47,6 +49,7 @@ pub struct FollowRequest<B: Publishes, M> {
     bird: BirdRef<B>,
     message: M,
     presence: Option<(String, B::Presence)>,
+    user: Option<String>,
     while_ok: bool,
 }
 
@@ -57,6 +60,14 @@ impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
     /// The name has 1 to 255 bytes, and the encoded value at most 1 KiB.
     pub fn present_as(self, name: &str, value: B::Presence) -> Self {
         Self { presence: Some((name.into(), value)), ..self }
+    }
+
+    /// Lets the follower get the events that the bird [publishes to](crate::Feed::publish_to) this user.
+    /// The name has 1 to 200 bytes. Take it from the session, and never from what the client says.
+    ///
+    /// A name in [`present_as`](Self::present_as) doesn't count, because people often choose that themselves.
+    pub fn as_user(self, user: &str) -> Self {
+        Self { user: Some(user.into()), ..self }
     }
 
     /// Follows the bird for as long as its snapshot method returns `Ok`, so that this method can check
@@ -117,7 +128,21 @@ impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
     }
 
     fn begin(self) -> Result<Reader, FollowError> {
+        let (plane, request) = self.prepare()?;
+        Ok(Reader::new(&plane, request))
+    }
+
+    #[cfg(feature = "ws")]
+    pub(crate) const fn bird(&self) -> &BirdRef<B> {
+        &self.bird
+    }
+
+    /// Checks the options, and returns the follower's call with the nest that makes it.
+    pub(crate) fn prepare(self) -> Result<(Arc<DataPlane>, Request), FollowError> {
         let plane = self.bird.to.home().ok_or(CallError::Unbound)?;
+        if self.user.as_ref().is_some_and(|name| !(1..=MAX_USER).contains(&name.len())) {
+            return Err(FollowError::BadUser);
+        }
         let presence = self.presence.map(|(name, value)| {
             let value = encode_value(B::SPECIES, &value).map_err(|error| error.to_string())?;
             check_presence_size(&name, &value)?;
@@ -131,8 +156,9 @@ impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
             body: encode_value(B::SPECIES, &self.message)?,
             presence: presence.transpose().map_err(FollowError::BadPresence)?,
             while_ok: self.while_ok,
+            user: self.user.map(|name| Box::new(User { name, log: None, hears_signals: false })),
         };
-        Ok(Reader::new(plane, request))
+        Ok((plane.clone(), request))
     }
 }
 

@@ -132,7 +132,12 @@ where
         Ok(match read {
             Read::Event(event) => Follow::Event(event),
             Read::Record(record) => match record.content() {
-                Content::Event(event) => Follow::Event(record.decoded(|| plane.decode(event))?),
+                Content::Event(event) | Content::Private { event, .. } => {
+                    Follow::Event(record.decoded(|| plane.decode(event))?)
+                }
+                Content::Item(_) | Content::Signal(_) => {
+                    unreachable!("only a socket asks for these")
+                }
                 Content::Presence(change) => {
                     Follow::Presence(record.decoded(|| PresenceChange::decode(plane, change))?)
                 }
@@ -149,6 +154,13 @@ where
             },
             Read::End(error) => Follow::End(*error),
         })
+    }
+}
+
+impl<S, E, V> Following<S, E, V> {
+    /// `None` after the last item.
+    pub(crate) fn plane(&self) -> Option<&Arc<DataPlane>> {
+        self.reader.as_ref().map(Reader::plane)
     }
 }
 

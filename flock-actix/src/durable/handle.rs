@@ -1,11 +1,15 @@
 //! What `Hatching` holds of an instance's engine. Unlike the engine, it can be sent to other threads.
 
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use bytes::Bytes;
+
 use crate::durable::storage::gate::Gate;
 use crate::durable::turns::Turns;
+use crate::durable::turns::events::ItemListener;
 use crate::error::CallError;
 
 #[derive(Clone, Debug)]
@@ -26,7 +30,23 @@ impl EngineHandle {
     }
 }
 
+/// The id and the positions of a log of the bird whose code is running.
+pub(crate) fn log_of_running_bird(name: &str) -> Option<(u64, Range<u64>)> {
+    Turns::current()?.parts().logs.extent(name)
+}
+
+impl<F: Fn(&str, u64, Option<Bytes>, &EventTurns)> ItemListener for F {
+    fn on_item(&self, log: &str, position: u64, value: Option<Bytes>, turns: &Rc<Turns>) {
+        self(log, position, value, &EventTurns(turns.clone()));
+    }
+}
+
 impl EventTurns {
+    /// Tells `listener` of each item that a turn appends to a log.
+    pub(crate) fn listen(&self, listener: impl Fn(&str, u64, Option<Bytes>, &Self) + 'static) {
+        self.0.parts().events.item_listener = Some(Rc::new(listener));
+    }
+
     /// Returns a flag whose address tells the open turn from others, and a future. That resolves to `true`
     /// when the turn is committed, and to `false` if it is undone while the instance goes on.
     /// `None` during `hatch`, when the bird has no followers.

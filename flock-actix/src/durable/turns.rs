@@ -14,7 +14,7 @@
 mod copies;
 mod discards;
 pub(crate) mod entries;
-mod events;
+pub(crate) mod events;
 pub(crate) mod machine;
 pub(crate) mod maps;
 pub(crate) mod participant;

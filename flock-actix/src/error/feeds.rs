@@ -38,6 +38,9 @@ pub enum FollowError {
     /// The name or the value in [`present_as`](crate::FollowRequest::present_as) is invalid.
     #[error("the presence is invalid: {}", Shown(.0))]
     BadPresence(String),
+    /// The name in [`as_user`](crate::FollowRequest::as_user) is empty or too long.
+    #[error("a user's name has 1 to 200 bytes")]
+    BadUser,
     /// The snapshot method has returned an `Err`, and the follower uses
     /// [`while_ok`](crate::FollowRequest::while_ok), or the species
     /// [checks its followers](crate::Publishes::CHECKS_FOLLOWERS).

@@ -142,6 +142,7 @@ impl ForClient for FollowError {
             Self::Call(CallError::Overloaded | CallError::Leaving) => HttpError::UNAVAILABLE,
             Self::Call(error) => error.for_client(),
             Self::BadPresence(_) => HttpError::fixed(400, "the name or its value is invalid"),
+            Self::BadUser => HttpError::fixed(400, "the user's name is invalid"),
             Self::Refused => HttpError::fixed(403, "refused"),
             Self::Stopped => HttpError::NOT_FOUND,
             Self::NoFeed => HttpError::INTERNAL,

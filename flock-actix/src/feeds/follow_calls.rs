@@ -19,7 +19,9 @@ use crate::error::{CallError, FollowError};
 use crate::feeds::Feeds;
 use crate::feeds::follower::{Follower, Request, Start};
 use crate::feeds::replica::Cursor;
-use crate::feeds::wire::{self, FOLLOW, FollowAnswer, FollowCall, Inherited, Refusal};
+use crate::feeds::wire::{
+    self, Accepted, Extras, FOLLOW, FollowAnswer, FollowCall, Inherited, Refusal,
+};
 use crate::runtime::lock;
 
 /// How many calls this nest makes to one bird at a time. They leave room in the bird's inbox.
@@ -277,7 +279,7 @@ async fn call(
     inherited: Option<Inherited>,
     crashes: &mut u32,
 ) -> Result<(Cursor, Start, Hlc), FollowError> {
-    let Request { bird, species, why_not_started, message, body, presence, while_ok } =
+    let Request { bird, species, why_not_started, message, body, presence, while_ok, user } =
         &follower.request;
     let (feeds, within) = (Feeds::of(plane), plane.settings.call_deadline);
     let mut join = feeds.joins.add(feeds.fresh_number(), follower);
@@ -292,6 +294,7 @@ async fn call(
         inherited,
         gives_up: replaces.is_some(),
         while_ok: Some(*while_ok),
+        extras: user.as_ref().map(|user| Extras { log: user.log.clone() }),
     })?;
     let info = CallInfo { made, ..CallInfo::new(plane.me(), *species, FOLLOW) };
     let answer = plane.call_encoded::<FollowAnswer>(bird.as_str(), info, &call, within).await;
@@ -320,7 +323,8 @@ async fn call(
         Ok(cursor) = &mut join.cursor => cursor,
         () = client_ends => return Err(CallError::Interrupted.into()),
     };
-    Ok((cursor, Start { snapshot: accepted.snapshot, present }, accepted.made))
+    let Accepted { snapshot, granted, made, .. } = accepted;
+    Ok((cursor, Start { snapshot, present, granted }, made))
 }
 
 fn refused(follower: &Follower, refusal: Refusal) -> FollowError {

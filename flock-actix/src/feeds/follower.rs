@@ -10,9 +10,9 @@ use flock_proto::{BirdName, Hlc, MessageId, SpeciesId};
 use crate::delivery::DataPlane;
 use crate::error::{CallError, FollowError};
 use crate::feeds::Feeds;
-use crate::feeds::record::Record;
+use crate::feeds::record::{Content, Record};
 use crate::feeds::replica::{Cursor, Over};
-use crate::feeds::wire::Presence;
+use crate::feeds::wire::{Granted, Presence};
 use crate::memory::{Charge, Usage};
 use crate::runtime::lock;
 
@@ -31,6 +31,28 @@ pub(crate) struct Request {
     pub(crate) presence: Option<Box<Presence>>,
     /// Whether an `Err` as the snapshot refuses the follower, whatever its species.
     pub(crate) while_ok: bool,
+    pub(crate) user: Option<Box<User>>,
+}
+
+/// For whom a follower reads.
+pub(crate) struct User {
+    pub(crate) name: String,
+    /// The log whose items the follower gets.
+    pub(crate) log: Option<String>,
+    pub(crate) hears_signals: bool,
+}
+
+impl Request {
+    /// Whether a record is meant for this follower, whose subscription and join id are `own`.
+    fn gets(&self, record: &Record, own: (u64, u64)) -> bool {
+        match (record.content(), self.user.as_deref()) {
+            (Content::Event(_) | Content::Presence(_), _) => true,
+            (_, None) => false,
+            (Content::Private { user: to, .. }, Some(user)) => *to == user.name,
+            (Content::Item(item), Some(user)) => user.log.as_ref() == Some(&item.log),
+            (Content::Signal(signal), Some(user)) => user.hears_signals && signal.from != own,
+        }
+    }
 }
 
 /// Only the follower's [`Reader`] and a call in progress keep this alive.
@@ -61,6 +83,8 @@ struct State {
 pub(crate) struct Start {
     pub(crate) snapshot: Bytes,
     pub(crate) present: Record,
+    #[cfg_attr(not(feature = "ws"), expect(dead_code, reason = "only sockets read it"))]
+    pub(crate) granted: Option<Granted>,
 }
 
 /// A snapshot that waits for its reader.
@@ -196,14 +220,32 @@ impl Reader {
         lock(&self.follower.state).refusal.take().map(|it| *it)
     }
 
+    /// The cursor, unless the follower waits for a snapshot.
+    #[cfg(feature = "ws")]
+    pub(super) fn cursor(&self) -> Option<&Cursor> {
+        self.cursor.as_ref().filter(|_| !self.is_over)
+    }
+
     #[inline]
     pub(crate) fn poll<E: Send + Sync + 'static>(&mut self, waker: &Waker) -> Poll<Read<E>> {
-        let take =
-            |it: &Record| it.decoded_event().map_or_else(|| Read::Record(it.clone()), Read::Event);
+        self.poll_as(waker, Record::decoded_event)
+    }
+
+    /// Reads the next item that is meant for this follower. `decoded` may only return public events.
+    #[inline]
+    pub(crate) fn poll_as<E>(
+        &mut self,
+        waker: &Waker,
+        decoded: impl Fn(&Record) -> Option<Arc<E>>,
+    ) -> Poll<Read<E>> {
+        let take = |it: &Record| decoded(it).map_or_else(|| Read::Record(it.clone()), Read::Event);
         if let Some(cursor) = self.cursor.as_mut().filter(|_| !self.is_over) {
-            let over = match ready!(cursor.poll(waker, take)) {
-                Ok(read) => return Poll::Ready(read),
-                Err(over) => over,
+            let over = loop {
+                match ready!(cursor.poll(waker, take)) {
+                    Ok(Read::Record(it)) if !self.follower.request.gets(&it, cursor.id()) => {}
+                    Ok(read) => return Poll::Ready(read),
+                    Err(over) => break over,
+                }
             };
             self.is_over = true;
             if over == Over::Lagged {
@@ -218,7 +260,7 @@ impl Reader {
             (self.cursor, self.is_over) = (Some(cursor), unread.is_none());
             let Some(Unread { start, .. }) = unread else {
                 self.call_again();
-                return self.poll(waker);
+                return self.poll_as(waker, decoded);
             };
             return Poll::Ready(Read::Start(Box::new(start)));
         }

@@ -21,17 +21,25 @@ use crate::error::amounts::Size;
 use crate::feeds::Feeds;
 use crate::feeds::joining::admission::Admission;
 use crate::feeds::publisher::Publisher;
-use crate::feeds::wire::{self, FollowAnswer, FollowCall, MAX_SNAPSHOT, Refusal};
+use crate::feeds::wire::{
+    self, FollowAnswer, FollowCall, Granted, LogExtent, MAX_SNAPSHOT, Refusal,
+};
 use crate::in_flight::LazyInFlight;
 use crate::in_flight::blame::Blame;
 
 type Snapshot = oneshot::Receiver<Result<Bytes, CallError>>;
 
-/// Must run in the bird's task. `hears` says whether the bird accepts a message, and `handle`
-/// runs its handler.
+/// What a follower's call needs to know about the bird whose code is running.
+pub(crate) struct Followed {
+    pub(crate) hears: fn(MessageId) -> bool,
+    /// Finds a log by its name.
+    pub(crate) log: fn(&str) -> Option<LogExtent>,
+}
+
+/// Must run in the bird's task. `handle` runs the handler of a message.
 pub(crate) fn on_follow(
     call: EncodedCall,
-    hears: fn(MessageId) -> bool,
+    bird: Followed,
     in_flight: &LazyInFlight,
     handle: &mut dyn FnMut(BoxedCall),
 ) {
@@ -41,7 +49,7 @@ pub(crate) fn on_follow(
         Ok(follow) => follow,
         Err(error) => return reply.fail(error),
     };
-    let publisher = match find_feed(&plane, &follow, hears) {
+    let publisher = match find_feed(&plane, &follow, bird.hears) {
         Ok(publisher) => publisher,
         Err(refusal) => return answer(reply, Ok(Err(refusal))),
     };
@@ -57,7 +65,9 @@ pub(crate) fn on_follow(
         early => early.ok(),
     };
     let nest = Some(info.origin).filter(|it| !plane.members.is_me(*it));
-    let admission = Admission::begin(publisher, nest, follow);
+    let granted =
+        follow.extras.as_ref().map(|it| Granted { log: it.log.as_deref().and_then(bird.log) });
+    let admission = Admission::begin(publisher, nest, follow, granted);
     actix_rt::spawn(async move {
         let snapshot = match early {
             Some(snapshot) => snapshot,

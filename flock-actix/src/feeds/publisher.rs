@@ -1,9 +1,11 @@
 //! The feed of one instance of a bird: puts its events, its followers' beginnings and its changes of
 //! presence into one order, and passes them to a *subscription* for each nest that has followers.
 //!
+//! - `subscription`: the followers of one nest, and the records that they get.
 //! - `held`: the steps that wait for a commit. `table`: all feeds of a nest.
 
 pub(crate) mod held;
+mod subscription;
 pub(super) mod table;
 
 use std::collections::BTreeMap;
@@ -20,11 +22,12 @@ use crate::error::CallError;
 use crate::feeds::Feeds;
 use crate::feeds::presence::{Connection, LeaveReason, PresenceList};
 use crate::feeds::publisher::held::{HeldSteps, Hold};
+use crate::feeds::publisher::subscription::{Sink, Subscription};
 use crate::feeds::pull_server::PullServer;
-use crate::feeds::record::{Change, Content, Record};
+use crate::feeds::record::{Change, Content, Record, Signal};
 use crate::feeds::replica::Replica;
 use crate::feeds::wire::{
-    FeedId, Inherited, Item, Presence, Refusal, Session, check_presence_size,
+    Extras, FeedId, Inherited, Item, Presence, Refusal, Session, check_presence_size,
 };
 use crate::runtime::lock;
 
@@ -72,6 +75,11 @@ pub(crate) enum Step {
     Restart,
     /// Like `Restart`, but nobody is present until that snapshot has admitted them.
     Recheck,
+    /// Tells how many records a subscription has got.
+    Locate {
+        subscription: u64,
+        to: oneshot::Sender<u64>,
+    },
     /// Follows the end of the instance.
     Close {
         is_stopped: bool,
@@ -89,6 +97,7 @@ pub(crate) struct Join {
     /// [admitted](Publisher::admit).
     pub(super) is_on_trial: bool,
     pub(super) inherited: Option<Inherited>,
+    pub(super) extras: Option<Extras>,
     pub(super) joined: oneshot::Sender<Result<Joined, Refusal>>,
 }
 
@@ -106,37 +115,6 @@ struct Arrival {
     is_return: bool,
     /// A follower that has lagged still has its old place, so the limits don't apply to it.
     has_slot: bool,
-}
-
-struct Subscription {
-    id: u64,
-    sink: Sink,
-    /// By join id.
-    followers: BTreeMap<u64, Option<Box<Connection>>>,
-}
-
-enum Sink {
-    Here(Arc<Replica>),
-    Elsewhere(Arc<PullServer>),
-}
-
-impl Subscription {
-    fn server(&self) -> Option<&PullServer> {
-        if let Sink::Elsewhere(server) = &self.sink { Some(server) } else { None }
-    }
-
-    fn nest(&self) -> Option<NestId> {
-        self.server().map(|server| server.nest)
-    }
-
-    /// Returns `false` if the item is a record, and the other nest is too far behind to get it.
-    fn send(&self, plane: &Arc<DataPlane>, item: Item) -> bool {
-        match &self.sink {
-            Sink::Here(replica) => replica.apply(plane, [item]),
-            Sink::Elsewhere(server) => return server.push(self.id, item),
-        }
-        true
-    }
 }
 
 impl Publisher {
@@ -198,7 +176,7 @@ impl Publisher {
     /// Takes a step after all earlier ones, and after what `hold` returns, if anything.
     pub(crate) fn take(self: &Arc<Self>, step: Step, hold: impl FnOnce() -> Option<Hold>) {
         let mut state = lock(&self.state);
-        let is_unheard = matches!(step, Step::Publish(_)) && state.subscriptions.is_empty();
+        let is_unheard = matches!(&step, Step::Publish(record) if !state.is_wanted(record));
         let is_void = state.is_undone && !matches!(step, Step::Close { .. });
         if state.is_closed || is_void || (is_unheard && state.held.is_empty()) {
             return;
@@ -212,6 +190,21 @@ impl Publisher {
         drop(state);
         if is_first && let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(self.clone().release_held());
+        }
+    }
+
+    /// Sends a record to the followers of this moment, ahead of the steps that wait.
+    pub(crate) fn publish_at_once(self: &Arc<Self>, record: &Record) {
+        self.broadcast(&mut lock(&self.state), record);
+    }
+
+    /// Publishes a signal at once, if its sender is a follower on this nest (`None`) or another one.
+    pub(super) fn pass_on(self: &Arc<Self>, nest: Option<NestId>, signal: Signal) {
+        let state = &mut *lock(&self.state);
+        let (subscription, join_id) = signal.from;
+        let own = state.subscriptions.iter().find(|it| (it.id, it.nest()) == (subscription, nest));
+        if own.is_some_and(|it| it.followers.contains_key(&join_id)) {
+            self.broadcast(state, &Record::new(Content::Signal(signal)));
         }
     }
 
@@ -245,6 +238,11 @@ impl Publisher {
                 state.presence.hide_all(self.plane().now());
                 self.note_changes(state);
             }
+            Step::Locate { subscription, to } => {
+                if let Some(own) = state.subscriptions.iter().find(|it| it.id == subscription) {
+                    let _ = to.send(own.records());
+                }
+            }
             Step::Close { is_stopped } => {
                 for subscription in &state.subscriptions {
                     lock(&Feeds::of(self.plane()).publishers.by_subscription)
@@ -259,11 +257,9 @@ impl Publisher {
 
     fn broadcast(self: &Arc<Self>, state: &mut State, record: &Record) {
         let plane = self.plane();
-        let behind = state
-            .subscriptions
-            .iter()
-            .filter(|subscription| !subscription.send(plane, Item::Record(record.clone())));
-        let behind: Vec<_> = behind.map(|subscription| subscription.id).collect();
+        let subscriptions = state.subscriptions.iter_mut();
+        let behind: Vec<_> =
+            subscriptions.filter_map(|it| (!it.offer(plane, record)).then_some(it.id)).collect();
         if !behind.is_empty() {
             Feeds::of(plane).counts.lags.fetch_add(behind.len() as u64, Ordering::Relaxed);
             self.close_subscriptions(state, LeaveReason::Returns, |subscription| {
@@ -273,7 +269,8 @@ impl Publisher {
     }
 
     fn join(self: &Arc<Self>, state: &mut State, join: Join) {
-        let Join { nest, join_id, replaces, presence, is_on_trial, inherited, joined } = join;
+        let Join { nest, join_id, replaces, presence, is_on_trial, inherited, extras, joined } =
+            join;
         if joined.is_closed() {
             return;
         }
@@ -307,6 +304,7 @@ impl Publisher {
         let outcome = refusal.map_or(Ok(()), Err).map(|()| {
             let at = at.unwrap_or_else(|| self.open_subscription(state, nest));
             let subscription = &mut state.subscriptions[at];
+            extras.into_iter().for_each(|extras| subscription.grant(extras));
             let is_return = replaces.is_some();
             let mut arrival =
                 presence.map(|presence| Arrival { join_id, presence, is_return, has_slot });
@@ -369,11 +367,14 @@ impl Publisher {
             Some(nest) => {
                 Sink::Elsewhere(Feeds::of(plane).servers.open_subscription(plane, nest, id))
             }
-            None => {
-                Sink::Here(Replica::new(plane, id, Feeds::of(plane).clients.ended_here.clone()))
-            }
+            None => Sink::Here(Replica::new(
+                plane,
+                id,
+                None,
+                Feeds::of(plane).clients.ended_here.clone(),
+            )),
         };
-        let subscription = Subscription { id, sink, followers: BTreeMap::new() };
+        let subscription = Subscription::new(id, sink);
         subscription.send(plane, Item::Opened(self.id, state.presence.list()));
         state.subscriptions.push(subscription);
         state.awake = self.entry.awake().upgrade();
@@ -450,6 +451,10 @@ impl Arrival {
 }
 
 impl State {
+    fn is_wanted(&self, record: &Record) -> bool {
+        self.subscriptions.iter().any(|subscription| subscription.wants(record))
+    }
+
     fn followers(&self) -> usize {
         self.subscriptions.iter().map(|subscription| subscription.followers.len()).sum()
     }

@@ -81,9 +81,9 @@ impl PullClient {
         let mut replicas = lock(&self.replicas);
         let replicas = replicas.as_mut()?;
         if let Some(Item::Opened(..)) = items.first() {
-            replicas
-                .entry(subscription)
-                .or_insert_with(|| Replica::new(plane, subscription, self.ended_followers.clone()));
+            replicas.entry(subscription).or_insert_with(|| {
+                Replica::new(plane, subscription, Some(self.session), self.ended_followers.clone())
+            });
         }
         match items.last() {
             Some(item) if item.is_last() => replicas.remove(&subscription),

@@ -17,7 +17,9 @@ use crate::error::CallError;
 use crate::feeds::backlog::Backlog;
 use crate::feeds::presence::LeaveReason;
 use crate::feeds::record::OVERHEAD;
-use crate::feeds::wire::{self, Batch, Item, PULL, Pull, Session, UNFOLLOW, Unfollow};
+use crate::feeds::wire::{
+    self, Batch, Item, LOCATE, Locate, PULL, Pull, SIGNAL, SendSignal, Session, UNFOLLOW, Unfollow,
+};
 use crate::feeds::{Feeds, Peer};
 use crate::runtime::lock;
 
@@ -216,7 +218,7 @@ impl PullServers {
         server
     }
 
-    /// Handles a call from another nest's pull client.
+    /// Handles a call from another nest's pull client, or from one of its sockets.
     pub(super) fn on_call(
         &self,
         plane: &DataPlane,
@@ -238,6 +240,19 @@ impl PullServers {
                     return reply.fail(CallError::Interrupted);
                 }
                 Feeds::of(plane).publishers.leave(Some(origin), &followers);
+                reply.send(wire::encode(&()));
+            }
+            LOCATE if let Ok(Locate(session, subscription)) = codec::decode(body) => {
+                if !plane.members.is_me(session.0) {
+                    return reply.fail(CallError::Interrupted);
+                }
+                let records = Feeds::of(plane).publishers.locate(subscription);
+                plane.spawn(async move { reply.send(wire::encode(&records.await.ok())) });
+            }
+            SIGNAL if let Ok(SendSignal(session, signal)) = codec::decode(body) => {
+                if plane.members.is_me(session.0) {
+                    Feeds::of(plane).publishers.pass_on(Some(origin), signal);
+                }
                 reply.send(wire::encode(&()));
             }
             _ => {

@@ -1,5 +1,5 @@
-//! An encoded event or change of presence. All queues and followers of a nest share one copy, and
-//! one decoded value.
+//! An encoded event, change of presence, item of a log or signal. All queues and followers of a nest
+//! share one copy, one decoded value, and one text for browsers.
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +21,8 @@ struct Shared {
     content: Content,
     weight: usize,
     decoded: OnceLock<Option<Arc<dyn Any + Send + Sync>>>,
+    #[cfg(feature = "ws")]
+    json: OnceLock<Option<Bytes>>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -29,6 +31,31 @@ pub(crate) enum Content {
     Event(Bytes),
     #[serde(rename = "p")]
     Presence(Change),
+    // The others go only to nests that have asked for `Extras`.
+    #[serde(rename = "u")]
+    Private { user: String, event: Bytes },
+    #[serde(rename = "i")]
+    Item(LogItem),
+    #[serde(rename = "s")]
+    Signal(Signal),
+}
+
+/// An item that the bird has appended to one of its logs.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct LogItem {
+    pub(crate) log: String,
+    pub(crate) position: u64,
+    /// `None` if the followers must read it from the store.
+    pub(crate) value: Option<Bytes>,
+}
+
+/// What one socket tells the others, past the bird.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Signal {
+    /// The sender's subscription and join id.
+    pub(crate) from: (u64, u64),
+    /// The message as browsers get it.
+    pub(crate) json: Bytes,
 }
 
 /// A change of presence. A whole list is a change in which everybody joins.
@@ -51,8 +78,17 @@ impl Record {
                 let joined = joined.iter().map(|(name, value)| entry_weight(name, value));
                 joined.chain(left.iter().map(|name| entry_weight(name, &[]))).sum()
             }
+            Content::Private { user, event } => user.len() + event.len(),
+            Content::Item(item) => item.log.len() + item.value.as_ref().map_or(0, Bytes::len),
+            Content::Signal(signal) => signal.json.len(),
         };
-        Self(Arc::new(Shared { content, weight: bytes + OVERHEAD, decoded: OnceLock::new() }))
+        Self(Arc::new(Shared {
+            content,
+            weight: bytes + OVERHEAD,
+            decoded: OnceLock::new(),
+            #[cfg(feature = "ws")]
+            json: OnceLock::new(),
+        }))
     }
 
     /// Makes the record of a whole presence list.
@@ -93,6 +129,12 @@ impl Record {
             Some(Ok(value)) => Ok(value),
             _ => decode().map(Arc::new),
         }
+    }
+
+    /// Returns the record as JSON. Only the first caller runs `write`, unless that fails.
+    #[cfg(feature = "ws")]
+    pub(crate) fn json<E>(&self, write: impl Fn() -> Result<Bytes, E>) -> Result<Bytes, E> {
+        self.0.json.get_or_init(|| write().ok()).clone().map_or_else(write, Ok)
     }
 }
 

@@ -17,11 +17,14 @@ use crate::feeds::Feeds;
 use crate::feeds::backlog::Backlog;
 use crate::feeds::follower::Follower;
 use crate::feeds::record::{Content, Record};
-use crate::feeds::wire::{FeedId, Item};
+use crate::feeds::wire::{FeedId, Item, Session};
 use crate::runtime::lock;
 
 pub(super) struct Replica {
     subscription: u64,
+    /// `None` if the bird is on this nest.
+    #[cfg_attr(not(feature = "ws"), expect(dead_code, reason = "only sockets read it"))]
+    session: Option<Session>,
     ended_followers: Arc<EndedFollowers>,
     state: Mutex<State>,
 }
@@ -99,6 +102,7 @@ impl Replica {
     pub(super) fn new(
         plane: &DataPlane,
         subscription: u64,
+        session: Option<Session>,
         ended: Arc<EndedFollowers>,
     ) -> Arc<Self> {
         let backlog = Backlog::new(&plane.memory);
@@ -112,7 +116,7 @@ impl Replica {
             is_closed: false,
             is_stopped: false,
         });
-        Arc::new(Self { subscription, ended_followers: ended, state })
+        Arc::new(Self { subscription, session, ended_followers: ended, state })
     }
 
     /// Takes the subscription's next items, and wakes the followers once for all of them.
@@ -218,6 +222,23 @@ pub(super) enum Over {
 }
 
 impl Cursor {
+    /// Its subscription and its join id.
+    pub(super) fn id(&self) -> (u64, u64) {
+        (self.replica.subscription, self.join_id)
+    }
+
+    /// `None` if the bird is on this nest.
+    #[cfg(feature = "ws")]
+    pub(super) fn session(&self) -> Option<Session> {
+        self.replica.session
+    }
+
+    /// How many records of its subscription lie before it.
+    #[cfg(feature = "ws")]
+    pub(super) const fn position(&self) -> u64 {
+        self.position
+    }
+
     pub(super) fn is_closed(&self) -> bool {
         lock(&self.replica.state).is_closed
     }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec::{self, Format};
 use crate::error::CallError;
-use crate::feeds::record::Record;
+use crate::feeds::record::{Record, Signal};
 
 /// The call to a bird that begins to follow it: a [`FollowCall`], answered by a [`FollowAnswer`].
 pub(crate) const FOLLOW: MessageId = MessageId::of("flock.follow");
@@ -19,9 +19,16 @@ pub(super) const PULL: MessageId = MessageId::of("flock.pull");
 /// An [`Unfollow`], answered by `()`.
 pub(super) const UNFOLLOW: MessageId = MessageId::of("flock.unfollow");
 
+/// A [`Locate`], answered by an `Option<u64>`.
+pub(super) const LOCATE: MessageId = MessageId::of("flock.locate");
+
+/// A [`SendSignal`], answered by `()`.
+pub(super) const SIGNAL: MessageId = MessageId::of("flock.signal");
+
 // Size limits in bytes. Events, snapshots and presence values are measured after encoding.
 pub(crate) const MAX_EVENT: usize = 1 << 20;
 pub(super) const MAX_SNAPSHOT: usize = 4 << 20;
+pub(crate) const MAX_USER: usize = 200;
 const MAX_PRESENCE_NAME: usize = 255;
 const MAX_PRESENCE_VALUE: usize = 1024;
 
@@ -48,6 +55,31 @@ pub(super) struct FollowCall {
     /// 0.1.2 and 0.1.3, which can't decode [`Refusal::Refused`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) while_ok: Option<bool>,
+    /// Set if the follower has a user. Up to version 0.1.4, none has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) extras: Option<Extras>,
+}
+
+/// Asks for the records beyond events and presence: private events, signals, and the items of a log.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Extras {
+    pub(crate) log: Option<String>,
+}
+
+/// The answer to [`Extras`].
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Granted {
+    /// `None` if the follower wants no log, or the bird lacks it.
+    pub(crate) log: Option<LogExtent>,
+}
+
+/// A log at the moment of a snapshot. The items from `end` on come as records.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct LogExtent {
+    /// Tells the log from that of an earlier bird with the same name.
+    pub(crate) id: u64,
+    pub(crate) first: u64,
+    pub(crate) end: u64,
 }
 
 pub(super) type Inherited = (FeedId, Record);
@@ -82,6 +114,9 @@ pub(super) struct Accepted {
     /// A stop of the bird after this time must not be undone by the follower's next call.
     pub(super) made: Hlc,
     pub(super) snapshot: Bytes,
+    /// `None` unless the call has `extras`, and the bird's nest knows them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) granted: Option<Granted>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -135,6 +170,15 @@ impl Item {
 #[derive(Serialize, Deserialize)]
 pub(super) struct Unfollow(pub(super) Session, pub(super) Vec<(u64, u64)>);
 
+/// Asks how many records this subscription has got once all events until now have gone out. The answer
+/// is `None` if it is closed.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Locate(pub(super) Session, pub(super) u64);
+
+/// Asks the feed to pass a signal on to its other followers.
+#[derive(Serialize, Deserialize)]
+pub(super) struct SendSignal(pub(super) Session, pub(super) Signal);
+
 /// Encodes one of the messages above.
 pub(super) fn encode<T: Serialize + DeserializeOwned>(message: &T) -> Result<Bytes, CallError> {
     Ok(Bytes::copy_from_slice(&codec::encode_for("a feed", Format::Plain, message)?.0))
@@ -148,14 +192,24 @@ pub(crate) fn encode_value<T: Serialize + DeserializeOwned>(
     Ok(Bytes::copy_from_slice(&codec::encode_for(species, Format::Extended, value)?.0))
 }
 
-/// Whether a user's value, in either format, is the `Err` of a `Result`: a map whose only key is `Err`.
+/// Whether a user's value is the `Err` of a `Result`: a map whose only key is `Err`.
 pub(super) fn is_err(value: &[u8]) -> bool {
-    value.strip_prefix(b"\xc1\x02").unwrap_or(value).starts_with(b"\x81\xa3Err")
+    without_format(value).starts_with(b"\x81\xa3Err")
+}
+
+/// Whether a user's value is the `Ok` of a `Result`.
+#[cfg(feature = "ws")]
+pub(crate) fn is_ok(value: &[u8]) -> bool {
+    without_format(value).starts_with(b"\x81\xa2Ok")
+}
+
+fn without_format(value: &[u8]) -> &[u8] {
+    value.strip_prefix(b"\xc1\x02").unwrap_or(value)
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::feeds::record::{Change, Content};
+    use crate::feeds::record::{Change, Content, LogItem};
     use crate::feeds::wire::*;
 
     /// The message as JSON, which shows the names and the nesting of its MessagePack.
@@ -172,6 +226,7 @@ mod tests {
         let follow = FollowCall {
             gives_up: false,
             while_ok: None,
+            extras: None,
             bird: BirdName::new("room").unwrap(),
             message: 2,
             body: one.clone(),
@@ -180,7 +235,8 @@ mod tests {
             presence: Some(Presence { name: "ada".into(), value: one.clone(), since: 5 }),
             inherited: Some((feed, list.clone())),
         };
-        let accepted = Accepted { session: Some(session), made: Hlc(6), snapshot: one.clone() };
+        let accepted =
+            Accepted { session: Some(session), made: Hlc(6), snapshot: one.clone(), granted: None };
         let left = Change { left: ["ada".into()].into(), ..Change::default() };
         let records = [Content::Event(one), Content::Presence(left)];
         let [event, change] = records.map(|it| Item::Record(Record::new(it)));
@@ -206,5 +262,32 @@ mod tests {
         assert!(checked.ends_with(r#","while_ok":true}"#), "{checked}");
         let refused = FollowAnswer::Err(Refusal::Refused(Bytes::from("\x01")));
         assert_eq!(shown(&refused), r#"{"Err":{"refused":[1]}}"#);
+    }
+
+    #[test]
+    fn the_messages_of_followers_with_a_user_keep_their_form() {
+        let session = Session(NestId(7), 8);
+        let one = Bytes::from("\x01");
+        let signal = || Signal { from: (1, 4), json: one.clone() };
+        let item = LogItem { log: "lines".into(), position: 5, value: Some(one.clone()) };
+        let messages = [
+            shown(&Extras { log: Some("lines".into()) }),
+            shown(&Granted { log: Some(LogExtent { id: 9, first: 2, end: 5 }) }),
+            shown(&Content::Private { user: "ada".into(), event: one.clone() }),
+            shown(&Content::Item(item)),
+            shown(&Content::Signal(signal())),
+            shown(&Locate(session, 1)),
+            shown(&SendSignal(session, signal())),
+        ];
+        let expected = [
+            r#"{"log":"lines"}"#,
+            r#"{"log":{"id":9,"first":2,"end":5}}"#,
+            r#"{"u":{"user":"ada","event":[1]}}"#,
+            r#"{"i":{"log":"lines","position":5,"value":[1]}}"#,
+            r#"{"s":{"from":[1,4],"json":[1]}}"#,
+            "[[7,8],1]",
+            r#"[[7,8],{"from":[1,4],"json":[1]}]"#,
+        ];
+        assert_eq!(messages, expected);
     }
 }

@@ -1,4 +1,4 @@
-//! The decoders for data from other nests, for fuzzing.
+//! The decoders for data from other nests and from browsers, for fuzzing.
 //!
 //! This module is for the tests of this project. It may change at any time.
 
@@ -21,4 +21,17 @@ pub fn encoded<T: Serialize>(value: &T) -> Option<Vec<u8>> {
 /// Encodes a message or a reply in the plain format, which is compatible with flock 0.1.0.
 pub fn encoded_plainly<T: Serialize>(value: &T) -> Option<Vec<u8>> {
     codec::encode(Format::Plain, value).ok()
+}
+
+/// Decodes a socket's message as if it came from a browser. Returns the id of a command, and its body or that of
+/// a signal.
+#[cfg(feature = "ws")]
+pub fn socket_message<T: DeserializeOwned>(text: &[u8]) -> Option<(Option<String>, Option<T>)> {
+    use crate::web::socket::protocol::{Request, body};
+
+    Some(match Request::decode(text).ok()? {
+        Request::Hello(_) => (None, None),
+        Request::Command { id, .. } => (Some(id), body(text).ok()),
+        Request::Signal => (None, body(text).ok()),
+    })
 }

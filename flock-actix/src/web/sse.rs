@@ -13,6 +13,8 @@ use tokio::time::{Sleep, sleep};
 
 use crate::calls::following::{Follow, Following};
 use crate::error::{CallError, FollowError, ForClient as _};
+use crate::feeds::Feeds;
+use crate::feeds::streams::StreamEnd;
 
 /// Well below the 30 to 60 s after which common proxies cut a silent connection.
 const HEARTBEAT: Duration = Duration::from_secs(15);
@@ -45,9 +47,16 @@ where
     /// If JSON can't express an item, such as a map with tuples as keys, the nest logs a warning, and
     /// the stream ends with [`Follow::End`].
     pub fn sse(self) -> Sse {
+        let mut end = self.plane().map(|plane| StreamEnd::of(&Feeds::of(plane).streams));
         let mut following = Some(self);
         let poll_item = move |cx: &mut Context<'_>| {
             let Some(items) = &mut following else { return Poll::Ready(None) };
+            if end.as_mut().is_some_and(|end| end.is_due(cx.waker())) {
+                following = None;
+                return Poll::Ready(
+                    encode::<(), (), ()>(&Follow::End(CallError::Leaving.into())).ok(),
+                );
+            }
             let Some(item) = ready!(Pin::new(items).poll_next(cx)) else {
                 return Poll::Ready(None);
             };

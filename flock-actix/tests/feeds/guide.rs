@@ -7,4 +7,3 @@ mod events;
 mod followers;
 mod proxied;
 mod room;
-mod socket;

@@ -76,10 +76,13 @@ fn no_sample_has_lines_that_only_rustdoc_would_hide() {
 }
 
 #[test]
-fn the_page_on_feeds_shows_the_script_and_the_proxy_that_the_tests_run() {
-    let page = read("docs/build/feeds.md");
-    for file in ["script.js", "nginx.conf"] {
-        let code = read(format!("flock-actix/tests/feeds/guide/{file}"));
-        assert!(page.contains(&code), "docs/build/feeds.md differs from {file}");
+fn the_pages_on_feeds_and_sockets_show_the_scripts_and_the_proxy_that_the_tests_run() {
+    for (page, file) in [("feeds", "script.js"), ("sockets", "page.js"), ("sockets", "nginx.conf")]
+    {
+        let code = read(format!("flock-actix/tests/{page}/guide/{file}"));
+        assert!(
+            read(format!("docs/build/{page}.md")).contains(&code),
+            "{page}.md differs from {file}"
+        );
     }
 }

@@ -44,6 +44,7 @@ const STILL_MOVING: &str = "a map is still moving into it, whose entries must co
 /// [`CallError::NotEncodable`](crate::CallError::NotEncodable).
 pub struct StoredLog<T> {
     id: LogId,
+    space: KeySpace,
     turns: Rc<Turns>,
     decoder: Decoder,
     max_item: usize,
@@ -80,7 +81,7 @@ impl Hatching {
             read_item::<T>(&decoder, self.name(), &space, position, &item)?;
         }
         let max_item = self.entry.home.settings.snapshot_bytes;
-        Ok(StoredLog { id, turns, decoder, max_item, item: PhantomData })
+        Ok(StoredLog { id, space, turns, decoder, max_item, item: PhantomData })
     }
 }
 
@@ -105,7 +106,11 @@ impl<T: Serialize + DeserializeOwned + 'static> StoredLog<T> {
         let position = self.positions().end;
         let is_moving = self.read(LogPart::is_moving);
         let encoded = if is_moving { Err(STILL_MOVING.into()) } else { self.encode(&item) };
+        let value = encoded.as_ref().ok().cloned();
         self.change(|log| log.push(encoded, Box::new(item)));
+        if value.is_some() {
+            self.announce(position, value);
+        }
         position
     }
 
@@ -145,11 +150,22 @@ impl<T: Serialize + DeserializeOwned + 'static> StoredLog<T> {
             size += encoded.as_ref().map_or(0, Bytes::len);
             self.change(|log| log.push(encoded, Box::new(item)));
         }
+        if size > 0 {
+            self.announce(self.positions().end - 1, None);
+        }
         let is_moving = !map.read().is_empty();
         if is_moving != self.read(LogPart::is_moving) {
             self.change(|log| log.set_moving(is_moving));
         }
         !is_moving
+    }
+
+    /// Tells the bird's feed of an item, for the sockets that carry this log.
+    fn announce(&self, position: u64, value: Option<Bytes>) {
+        let listener = self.turns.parts().events.item_listener.clone();
+        if let (Some(listener), Some(log)) = (listener, self.space.name()) {
+            listener.on_item(log, position, value, &self.turns);
+        }
     }
 
     fn encode(&self, item: &T) -> Result<Bytes, String> {

@@ -66,6 +66,8 @@ struct Request {
     space: KeySpace,
     anchor: Anchor,
     count: usize,
+    /// If set, a log with another id counts as empty.
+    id: Option<u64>,
 }
 
 impl<T: Serialize + DeserializeOwned + 'static> LogReader<T> {
@@ -98,7 +100,7 @@ impl<T: Serialize + DeserializeOwned + 'static> LogReader<T> {
     /// # Errors
     /// See [`LogError`].
     pub async fn before(&self, position: u64, count: usize) -> Result<LogPage<T>, LogError> {
-        self.page(Anchor::Before(position), count).await
+        self.page(Anchor::Before(position), count, None).await
     }
 
     /// Reads the first `count` items from this position on. If that was trimmed, the page begins with the
@@ -107,10 +109,34 @@ impl<T: Serialize + DeserializeOwned + 'static> LogReader<T> {
     /// # Errors
     /// See [`LogError`].
     pub async fn from(&self, position: u64, count: usize) -> Result<LogPage<T>, LogError> {
-        self.page(Anchor::From(position), count).await
+        self.page(Anchor::From(position), count, None).await
     }
 
-    async fn page(&self, anchor: Anchor, count: usize) -> Result<LogPage<T>, LogError> {
+    /// Like [`from`](Self::from), but never reads the log of a later bird with the same name.
+    #[cfg(feature = "ws")]
+    pub(crate) async fn of_log(
+        &self,
+        id: u64,
+        positions: Range<u64>,
+    ) -> Result<LogPage<T>, LogError> {
+        let count = usize::try_from(positions.end - positions.start).unwrap_or(MAX_ITEMS);
+        self.page(Anchor::From(positions.start), count, Some(id)).await
+    }
+
+    /// Decodes an item as it is stored.
+    pub(crate) fn decode(&self, position: u64, item: &[u8]) -> Result<T, LogError> {
+        let space = self.space.as_ref().map_err(|why| LogError::UnknownLog(why.clone()))?;
+        let decoder = self.bird.home().ok_or(LogError::Closed)?.decoder(self.rules);
+        let read = read_item(&decoder, self.bird.name(), space, position, item);
+        read.map(|(item, _)| item).map_err(|why| LogError::Unreadable(why.to_string()))
+    }
+
+    async fn page(
+        &self,
+        anchor: Anchor,
+        count: usize,
+        id: Option<u64>,
+    ) -> Result<LogPage<T>, LogError> {
         let space = self.space.as_ref().map_err(|why| LogError::UnknownLog(why.clone()))?;
         let plane = self.bird.home().filter(|it| !it.is_closed()).ok_or(LogError::Closed)?;
         let storage = Storage::of(plane).ok_or(LogError::NoStore)?.clone();
@@ -122,16 +148,13 @@ impl<T: Serialize + DeserializeOwned + 'static> LogReader<T> {
             space: space.clone(),
             anchor,
             count,
+            id,
         };
         // On a thread of the nest, because the caller's runtime may have no timers.
         let (answer, answered) = oneshot::channel();
         plane.spawn(async move { drop(answer.send(request.run(&storage).await)) });
         let LogPage { items, positions, all } = answered.await.unwrap_or(Err(LogError::Closed))?;
-        let decoder = plane.decoder(self.rules);
-        let decode = |(position, item): (u64, Bytes)| {
-            let read = read_item(&decoder, bird, space, position, &item);
-            read.map(|(item, _)| item).map_err(|why| LogError::Unreadable(why.to_string()))
-        };
+        let decode = |(position, item): (u64, Bytes)| self.decode(position, &item);
         let items = positions.clone().zip(items).map(decode).collect::<Result<_, _>>()?;
         Ok(LogPage { items, positions, all })
     }
@@ -170,7 +193,8 @@ impl Request {
         }
         let record = Record::decode(&row.record);
         let record = record.map_err(|why| LogError::Unreadable(format!("{}: {why}", self.bird)))?;
-        Ok(record.stored_log(&self.space).unwrap_or_else(empty))
+        let log = record.stored_log(&self.space);
+        Ok(log.filter(|log| self.id.is_none_or(|id| id == log.head.id)).unwrap_or_else(empty))
     }
 
     /// `None` if the store lacks one of the items.

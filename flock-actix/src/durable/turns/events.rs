@@ -1,25 +1,40 @@
 //! The bird's events as a participant of turns. They wait in the feed, which keeps their order with
 //! the followers' snapshots, and learn here whether their turn was undone.
 
+use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use bytes::Bytes;
+
 use crate::durable::storage::gate::Gate;
+use crate::durable::turns::Turns;
 use crate::durable::turns::participant::{Committed, Participant, Turn};
 use crate::store::Changes;
 
-pub(crate) struct Events(Option<Arc<AtomicBool>>);
+#[derive(Default)]
+pub(crate) struct Events {
+    is_undone: Option<Arc<AtomicBool>>,
+    /// Set if the bird has a feed.
+    pub(crate) item_listener: Option<Rc<dyn ItemListener>>,
+}
+
+/// Learns of each item that a turn appends to a log.
+pub(crate) trait ItemListener {
+    /// `value` is `None` for the last of many items that have come at once.
+    fn on_item(&self, log: &str, position: u64, value: Option<Bytes>, turns: &Rc<Turns>);
+}
 
 impl Events {
     /// Returns a flag that is set if the open turn is undone, and the instance goes on.
     pub(crate) fn add(&mut self) -> Arc<AtomicBool> {
-        self.0.get_or_insert_default().clone()
+        self.is_undone.get_or_insert_default().clone()
     }
 }
 
 impl Participant for Events {
     fn load(_: &mut Committed) -> Self {
-        Self(None)
+        Self::default()
     }
 
     fn has_changes(&self) -> bool {
@@ -27,15 +42,15 @@ impl Participant for Events {
     }
 
     fn seal(&mut self, _: Turn<'_>, _: &mut Changes) {
-        self.0 = None;
+        self.is_undone = None;
     }
 
     fn discard(&mut self) -> Result<(), String> {
-        self.0.take().inspect(|is_undone| is_undone.store(true, Ordering::Release));
+        self.is_undone.take().inspect(|is_undone| is_undone.store(true, Ordering::Release));
         Ok(())
     }
 
     fn close(&mut self, _: &Gate) {
-        self.0 = None;
+        self.is_undone = None;
     }
 }

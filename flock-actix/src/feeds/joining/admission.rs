@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use crate::error::CallError;
 use crate::feeds::publisher::held::Hold;
 use crate::feeds::publisher::{Join, Joined, Publisher, Step};
-use crate::feeds::wire::{Accepted, FollowAnswer, FollowCall, Refusal, is_err};
+use crate::feeds::wire::{Accepted, FollowAnswer, FollowCall, Granted, Refusal, is_err};
 
 /// How long the feed waits for the snapshot of an old nest's follower. Such a nest learns of a refusal
 /// only if the follower has got no place. After this time, it fails to decode the refusal instead, which
@@ -28,6 +28,7 @@ pub(super) struct Admission {
     nest: Option<NestId>,
     join_id: u64,
     made: Hlc,
+    granted: Option<Granted>,
     is_on_trial: bool,
     /// The name under which a returning follower was present.
     former_name: Option<String>,
@@ -38,17 +39,33 @@ pub(super) struct Admission {
 
 impl Admission {
     /// Asks the feed for a place behind the events that were published until now.
-    pub(super) fn begin(publisher: Arc<Publisher>, nest: Option<NestId>, call: FollowCall) -> Self {
-        let FollowCall { join_id, replaces, presence, inherited, while_ok, .. } = call;
+    pub(super) fn begin(
+        publisher: Arc<Publisher>,
+        nest: Option<NestId>,
+        call: FollowCall,
+        granted: Option<Granted>,
+    ) -> Self {
+        let FollowCall { join_id, replaces, presence, inherited, while_ok, extras, .. } = call;
         let is_on_trial = publisher.checks_followers() || while_ok == Some(true);
         let former_name = replaces.and(presence.as_ref()).map(|it| it.name.clone());
         let (gets_place, hold) =
             (is_on_trial && while_ok.is_none()).then(hold_for_snapshot).unzip();
         let (to, joined) = oneshot::channel();
-        let join = Join { nest, join_id, replaces, presence, is_on_trial, inherited, joined: to };
+        let join =
+            Join { nest, join_id, replaces, presence, is_on_trial, inherited, extras, joined: to };
         publisher.take(Step::Join(Box::new(join)), || hold);
         let made = publisher.plane().hlc();
-        Self { publisher, nest, join_id, made, is_on_trial, former_name, gets_place, joined }
+        Self {
+            publisher,
+            nest,
+            join_id,
+            made,
+            granted,
+            is_on_trial,
+            former_name,
+            gets_place,
+            joined,
+        }
     }
 
     /// Returns the answer to the follower's call.
@@ -56,7 +73,7 @@ impl Admission {
         self,
         snapshot: Result<Bytes, CallError>,
     ) -> Result<FollowAnswer, CallError> {
-        let Self { publisher, nest, join_id, made, .. } = self;
+        let Self { publisher, nest, join_id, made, granted, .. } = self;
         let is_refused = self.is_on_trial && snapshot.as_deref().is_ok_and(is_err);
         let is_old_nest = self.gets_place.is_some();
         if let Some(gets_place) = self.gets_place {
@@ -71,12 +88,12 @@ impl Admission {
         let answer = snapshot.and_then(|snapshot| match (joined, nest) {
             (None, Some(nest)) if is_refused && is_old_nest => {
                 let session = Some(publisher.turn_away(nest, join_id));
-                Ok(Ok(Accepted { session, made, snapshot }))
+                Ok(Ok(Accepted { session, made, snapshot, granted }))
             }
             _ if is_refused => Ok(Err(Refusal::Refused(snapshot))),
             (Some(joined), _) => Ok(joined.and_then(|mut joined| {
                 publisher.admit(&mut joined)?;
-                Ok(Accepted { session: joined.session, made, snapshot })
+                Ok(Accepted { session: joined.session, made, snapshot, granted })
             })),
             (None, _) => Err(CallError::Interrupted),
         });

@@ -5,9 +5,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use flock_proto::{BirdName, NestId, SpeciesId, Time};
+use tokio::sync::oneshot;
 
 use crate::feeds::presence::LeaveReason;
 use crate::feeds::publisher::{Publisher, Step};
+use crate::feeds::record::Signal;
 use crate::runtime::lock;
 
 /// How often changes of presence go out.
@@ -53,6 +55,23 @@ impl Publishers {
             publisher.close_subscriptions(&mut lock(&publisher.state), reason, |it| {
                 it.id == subscription
             });
+        }
+    }
+
+    /// Resolves to the number of records that a subscription has got, once the steps that wait now are
+    /// taken. Fails if the subscription is closed by then.
+    pub(in crate::feeds) fn locate(&self, subscription: u64) -> oneshot::Receiver<u64> {
+        let (to, records) = oneshot::channel();
+        if let Some(publisher) = self.of_subscription(subscription) {
+            publisher.take(Step::Locate { subscription, to }, || None);
+        }
+        records
+    }
+
+    /// Passes on the signal of a follower on this nest (`None`) or another one.
+    pub(in crate::feeds) fn pass_on(&self, nest: Option<NestId>, signal: Signal) {
+        if let Some(publisher) = self.of_subscription(signal.from.0) {
+            publisher.pass_on(nest, signal);
         }
     }
 

@@ -20,7 +20,7 @@ async fn main() -> anyhow::Result<()> {
     let data = Data::new(flock.clone());
     HttpServer::new(move || App::new().app_data(data.clone()).service(live))
         .h1_allow_half_closed(false) // or a closed tab stays present for two heartbeats
-        .shutdown_timeout(1) // the streams never end by themselves
+        .shutdown_signal(flock.shutdown_signal()) // ends the streams, and lets requests finish
         .bind("127.0.0.1:8080")?
         .run()
         .await?;

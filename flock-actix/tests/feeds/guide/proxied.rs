@@ -1,21 +1,29 @@
-//! The manual's handlers and script, in a browser and behind nginx with TLS.
+//! The manual's handler and script beside a socket, in a browser and behind nginx with TLS.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use actix_web::{App, HttpResponse, HttpServer, web};
+use flock_actix::Flock;
 use flock_actix::testing::TestFlock;
+use flock_actix::web::{ActixUpgrade, Command, HttpResult, client_script};
 use flock_browser::{Browser, Nginx, SITE, Server, is_installed, poll};
-use harness::{PATIENCE, TempDir};
+use harness::TempDir;
 use serde_json::json;
 
-use super::board::{Board, BoardCalls};
-use super::{events, socket};
+use super::board::{Board, BoardCalls, Cards};
+use super::events;
 
 const SCRIPT: &str = include_str!("script.js");
-const LOCATION: &str = include_str!("nginx.conf");
+const LOCATION: &str = include_str!("../../sockets/guide/nginx.conf");
+
+async fn socket(flock: web::Data<Flock>, upgrade: ActixUpgrade) -> HttpResult<HttpResponse> {
+    let add = async |Command { bird, body, key, .. }: Command<Board, String>| {
+        Ok(bird.add_card(body).once(key).await?)
+    };
+    Ok(upgrade.serve(flock.by_id::<Board>(7)?.follow(Cards {}).socket("ada").commands(add)))
+}
 
 async fn serve() -> (TestFlock, SocketAddr) {
     let nests = TestFlock::with(1, |nest| nest.species::<Board>()).await;
@@ -27,7 +35,8 @@ async fn serve() -> (TestFlock, SocketAddr) {
     };
     let server = HttpServer::new(move || {
         let app = App::new().app_data(flock.clone()).route("/", web::get().to(page));
-        app.service((events::live, socket::socket))
+        let app = app.route("/flock.js", web::get().to(client_script));
+        app.service(events::live).route("/boards/7/socket", web::get().to(socket))
     });
     let server = server.workers(1).disable_signals().bind("127.0.0.1:0").unwrap();
     let address = server.addrs()[0];
@@ -35,7 +44,7 @@ async fn serve() -> (TestFlock, SocketAddr) {
     (nests, address)
 }
 
-/// A browser that shows the page, and has a WebSocket whose messages go to the list `got`.
+/// A browser that shows the page, and has a socket whose events go to the list `got`.
 struct Visit {
     browser: Browser,
     _nginx: Server,
@@ -54,7 +63,7 @@ impl Visit {
         // The workers of nginx may run as another user.
         let readable = std::os::unix::fs::PermissionsExt::from_mode(0o755);
         fs::set_permissions(folder.path(), readable).unwrap();
-        let location = LOCATION.replace("127.0.0.1:8080", &server.to_string());
+        let location = LOCATION.replace("nests", &server.to_string());
         let down = folder.path().join("down");
         let config = format!("access_log log; if (-f {down:?}) {{ return 502; }} {location}");
         let _nginx = nginx.serve(folder.path(), &config);
@@ -62,10 +71,12 @@ impl Visit {
         browser.post("url", &json!({ "url": origin }));
         browser.wait_for("body", "ada can see:");
         browser.evaluate(
-            "void ((window.socket = new WebSocket(`wss://${location.host}/boards/7/socket`))
-                .onmessage = ({ data }) => (window.got ??= []).push(data))",
+            "import('/flock.js').then(({ connect }) => {
+                window.got = [];
+                window.socket = connect('/boards/7/socket', { onEvent: (card) => got.push(card) });
+            })",
         );
-        poll(|| browser.evaluate("window.got?.[0] ?? ''"), |it| it != "");
+        poll(|| browser.evaluate("socket.status"), |it| it == "live");
         Some(Self { browser, _nginx, folder })
     }
 
@@ -73,8 +84,7 @@ impl Visit {
     fn add(&self, card: &str) {
         self.browser.evaluate(&format!("socket.send({card:?})"));
         self.browser.wait_for("body", card);
-        let event = json!({ "event": card }).to_string();
-        poll(|| self.browser.evaluate("got"), |it| it.as_array().unwrap().contains(&json!(event)));
+        assert_eq!(self.browser.evaluate("got.at(-1)"), card);
     }
 
     fn log(&self) -> String {
@@ -106,45 +116,4 @@ async fn both_streams_outlast_a_quiet_minute() {
     visit.add("late");
     // nginx logs a request when it ends.
     assert!(!visit.log().contains("/boards/"), "{}", visit.log());
-}
-
-/// Returns the status line, and the connection after the headers.
-fn open_socket(server: SocketAddr, origin: &str) -> (String, BufReader<TcpStream>) {
-    let mut socket = TcpStream::connect(server).unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
-    let request = format!(
-        "GET /boards/7/socket HTTP/1.1\r\nhost: {SITE}\r\norigin: {origin}\r\n\
-         upgrade: websocket\r\nconnection: upgrade\r\nsec-websocket-version: 13\r\n\
-         sec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"
-    );
-    socket.write_all(request.as_bytes()).unwrap();
-    let mut socket = BufReader::new(socket);
-    let lines = socket.by_ref().lines().map(Result::unwrap);
-    let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
-    (head[0].clone(), socket)
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn the_websocket_refuses_other_sites_and_joins_fragments() {
-    let (_nests, server) = serve().await;
-    for origin in ["https://other.test", "https://not-flock.test", "https://flock.test:1", "null"] {
-        assert_eq!(open_socket(server, origin).0, "HTTP/1.1 403 Forbidden", "{origin}");
-    }
-    let (status, mut socket) = open_socket(server, "https://flock.test");
-    assert_eq!(status, "HTTP/1.1 101 Switching Protocols");
-    // The first and the last fragment of a text, each with a mask of zeros.
-    socket.get_mut().write_all(b"\x01\x82\0\0\0\0ca\x80\x82\0\0\0\0rd").unwrap();
-    let frames = std::iter::repeat_with(|| {
-        let mut head = [0; 2];
-        socket.read_exact(&mut head).unwrap();
-        let mut payload = vec![0; head[1].into()];
-        socket.read_exact(&mut payload).unwrap();
-        (head[0], String::from_utf8(payload).unwrap())
-    });
-    let mut frames: Vec<_> = frames.take(3).collect();
-    frames.sort();
-    let (text, ping) = (0x81, 0x89);
-    let start = r#"{"start":{"snapshot":[],"present":{}}}"#;
-    let expected = [(text, r#"{"event":"card"}"#), (text, start), (ping, "")];
-    assert_eq!(frames, expected.map(|(kind, payload)| (kind, payload.to_owned())));
 }

@@ -12,6 +12,7 @@ use crate::birds::words;
 #[derive(Serialize, Deserialize)]
 pub(super) enum Act {
     Say(String),
+    Whisper { to: String },
     Ban(String),
     Fail,
     Panic,
@@ -64,6 +65,7 @@ macro_rules! durable_venue {
                 for act in turn.acts {
                     match act {
                         Act::Say(text) => self.feed.publish(&text),
+                        Act::Whisper { to } => self.feed.publish_to(&to, &"psst".into()),
                         Act::Ban(name) => {
                             self.banned.write().insert(name);
                             $on_ban(&self.feed);
@@ -143,6 +145,7 @@ impl Handler<Do> for Tent {
         for act in turn.acts {
             match act {
                 Act::Say(text) => self.feed.publish(&text),
+                Act::Whisper { to } => self.feed.publish_to(&to, &"psst".into()),
                 Act::Ban(name) => {
                     self.banned.insert(name);
                     self.feed.recheck_followers();

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
 use crate::bench::{bird_on, soon};
-use crate::refusals::clubs::{Enter, EnterLate, Tent};
+use crate::refusals::clubs::{Act, Enter, EnterLate, Tent};
 use crate::refusals::{act, ban, enter, flock, items, say};
 
 type Session = (u64, u64);
@@ -171,4 +171,17 @@ async fn a_slow_refusal_ends_the_follower_of_an_old_nest_with_an_error() {
     let refused = old.follow(<Tent as Hears<EnterLate>>::ID.0, b"\xa3bob", 1).await;
     assert!(matches!(refused, Err(CallError::NotDecodable(_))), "{refused:?}");
     assert_eq!(items(&mut ada).await, [""; 0]);
+}
+
+#[simulated::test]
+async fn an_old_nest_gets_no_private_event_and_its_followers_go_on() {
+    let flock = flock(2).await;
+    let tent = bird_on::<Tent>(&flock, 0);
+    let mut bob = soon(tent[0].follow(Enter { name: "bob".into() }).as_user("bob")).await.unwrap();
+    let mut old = OldNest::new(&flock, &tent[0]);
+    let session = old.follow(ENTER, BOB, 1).await.unwrap().session;
+    assert_eq!(old.pull(session).await, ["opened with 0", "Joined(1)", "1 present"]);
+    act(&tent[0], [Act::Whisper { to: "bob".into() }, say("public")]).await.unwrap();
+    assert_eq!(old.pull(session).await, ["event"]);
+    assert_eq!(items(&mut bob).await, ["start", "+bob=in", "psst", "public"]);
 }

@@ -132,7 +132,7 @@ async fn after_sigterm_a_request_still_reaches_its_bird_and_an_open_stream_ends(
         assert_eq!(request.await??.text().await?, "1");
         server.await??;
         let events = stream.text().await?;
-        assert!(events.contains(r#"{"event":1}"#), "{events}");
+        assert!(!events.contains(r#"{"event":1}"#), "it has waited for the request: {events}");
         assert!(events.contains(r#"{"end":"unavailable; try again later"}"#), "{events}");
         Ok(())
     };

@@ -1,0 +1,80 @@
+//! The followers that a feed has on one nest, and the records that go there.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use flock_proto::NestId;
+
+use crate::delivery::DataPlane;
+use crate::feeds::presence::Connection;
+use crate::feeds::pull_server::PullServer;
+use crate::feeds::record::{Content, Record};
+use crate::feeds::replica::Replica;
+use crate::feeds::wire::{Extras, Item};
+
+pub(super) struct Subscription {
+    pub(super) id: u64,
+    sink: Sink,
+    /// By join id.
+    pub(super) followers: BTreeMap<u64, Option<Box<Connection>>>,
+    /// Whether a follower has asked for [`Extras`]. A nest of version 0.1.4 never does, and can't decode them.
+    has_extras: bool,
+    /// The logs that followers have asked for.
+    logs: BTreeSet<String>,
+    records: u64,
+}
+
+pub(super) enum Sink {
+    Here(Arc<Replica>),
+    Elsewhere(Arc<PullServer>),
+}
+
+impl Subscription {
+    pub(super) const fn new(id: u64, sink: Sink) -> Self {
+        let followers = BTreeMap::new();
+        Self { id, sink, followers, has_extras: false, logs: BTreeSet::new(), records: 0 }
+    }
+
+    pub(super) fn server(&self) -> Option<&PullServer> {
+        if let Sink::Elsewhere(server) = &self.sink { Some(server) } else { None }
+    }
+
+    pub(super) fn nest(&self) -> Option<NestId> {
+        self.server().map(|server| server.nest)
+    }
+
+    /// How many records it has got. That is the position of the next one in the replica's ring.
+    pub(super) const fn records(&self) -> u64 {
+        self.records
+    }
+
+    pub(super) fn grant(&mut self, extras: Extras) {
+        self.has_extras = true;
+        self.logs.extend(extras.log);
+    }
+
+    pub(super) fn wants(&self, record: &Record) -> bool {
+        match record.content() {
+            Content::Event(_) | Content::Presence(_) => true,
+            Content::Private { .. } | Content::Signal(_) => self.has_extras,
+            Content::Item(item) => self.logs.contains(&item.log),
+        }
+    }
+
+    /// Sends a record if it is wanted. Returns `false` if the other nest is too far behind to get it.
+    pub(super) fn offer(&mut self, plane: &Arc<DataPlane>, record: &Record) -> bool {
+        if !self.wants(record) {
+            return true;
+        }
+        self.records += 1;
+        self.send(plane, Item::Record(record.clone()))
+    }
+
+    pub(super) fn send(&self, plane: &Arc<DataPlane>, item: Item) -> bool {
+        match &self.sink {
+            Sink::Here(replica) => replica.apply(plane, [item]),
+            Sink::Elsewhere(server) => return server.push(self.id, item),
+        }
+        true
+    }
+}

@@ -1,0 +1,58 @@
+//! Tells a nest's server-sent events and sockets to end, because its web server shuts down.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::Waker;
+
+use slab::Slab;
+
+use crate::runtime::lock;
+
+#[derive(Default)]
+pub(crate) struct Streams {
+    must_end: AtomicBool,
+    wakers: Mutex<Slab<Waker>>,
+}
+
+impl Streams {
+    /// Ends all streams, also those that begin later.
+    pub(crate) fn end(&self) {
+        self.must_end.store(true, Ordering::SeqCst);
+        let wakers: Vec<_> = lock(&self.wakers).iter().map(|(_, waker)| waker.clone()).collect();
+        wakers.into_iter().for_each(Waker::wake);
+    }
+}
+
+/// One stream's entry. Not a `Notify`, which would take a lock of the whole nest for each event of each stream.
+pub(crate) struct StreamEnd {
+    streams: Arc<Streams>,
+    /// The key of its waker, and a copy of that.
+    entry: Option<(usize, Waker)>,
+}
+
+impl StreamEnd {
+    pub(crate) fn of(streams: &Arc<Streams>) -> Self {
+        Self { streams: streams.clone(), entry: None }
+    }
+
+    /// Whether the stream must end. If not, it is woken when that changes.
+    pub(crate) fn is_due(&mut self, waker: &Waker) -> bool {
+        if !self.entry.as_ref().is_some_and(|(_, known)| known.will_wake(waker)) {
+            self.remove();
+            self.entry = Some((lock(&self.streams.wakers).insert(waker.clone()), waker.clone()));
+        }
+        self.streams.must_end.load(Ordering::SeqCst)
+    }
+
+    fn remove(&mut self) {
+        if let Some((key, _)) = self.entry.take() {
+            lock(&self.streams.wakers).remove(key);
+        }
+    }
+}
+
+impl Drop for StreamEnd {
+    fn drop(&mut self) {
+        self.remove();
+    }
+}

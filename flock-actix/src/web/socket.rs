@@ -1,0 +1,172 @@
+//! [`Socket`], which carries a feed to a browser, and its commands and signals back.
+//!
+//! - `protocol`: the messages, the close codes and the limits. `client.js`: the other end.
+//! - `connection`: the loop, which knows no web server. `pace`: its limits in time.
+//! - `downstream`: turns the follower's items into messages. `history`: the same for a log.
+//! - `commands`: runs commands in order. `acks`: holds their answers back behind their events.
+//! - `signals`: passes the client's signals on.
+//! - `admission`: checks the request. `script`: serves the client.
+//! - `for_actix_ws`, `for_axum_ws`: each server's WebSocket as a transport.
+
+mod acks;
+mod admission;
+mod commands;
+mod connection;
+mod downstream;
+#[cfg(feature = "actix-ws")]
+pub(super) mod for_actix_ws;
+#[cfg(feature = "axum-ws")]
+pub(super) mod for_axum_ws;
+mod history;
+mod pace;
+pub(crate) mod protocol;
+mod script;
+mod signals;
+
+use std::fmt;
+use std::sync::Arc;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::bird::{Durable, Hears, Publishes, Wire};
+use crate::calls::bird_ref::BirdRef;
+use crate::calls::follow::FollowRequest;
+use crate::durable::logs::reader::LogReader;
+use crate::error::HttpResult;
+pub use crate::web::socket::commands::{Command, CommandKey};
+use crate::web::socket::connection::Plan;
+use crate::web::socket::downstream::FeedTypes;
+use crate::web::socket::history::TypedLog;
+pub use crate::web::socket::script::{ClientScript, client_script};
+
+/// What a WebSocket carries for one user of one bird. Needs the feature `actix-ws` or `axum-ws`.
+///
+/// [`FollowRequest::socket`] makes it, and `ActixUpgrade::serve` or `AxumUpgrade::serve` turns it into a
+/// response. The other end is [`client_script`]. `docs/build/sockets.md` is the guide.
+///
+/// ```
+/// # #[cfg(feature = "actix-ws")] mod handlers {
+/// use actix_web::HttpResponse;
+/// use actix_web::web::Data;
+/// use flock_actix::prelude::*;
+/// use flock_actix::web::{ActixUpgrade, Command, HttpResult};
+/// # #[derive(Hatch)]
+/// # struct Counter { count: Stored<u64>, feed: Feed<Self> }
+/// # impl Publishes for Counter { type Event = u64; type Presence = (); }
+/// # #[species("counter", id = u64)]
+/// # impl Counter {
+/// #     pub fn add(&mut self, n: u64) { *self.count.write() += n; }
+/// #     #[message(type = Get)]
+/// #     pub fn get(&self) -> u64 { *self.count.read() }
+/// # }
+///
+/// async fn live(flock: Data<Flock>, upgrade: ActixUpgrade) -> HttpResult<HttpResponse> {
+///     let user = "ada"; // from the session
+///     let socket = flock.by_id::<Counter>(7)?.follow(Get {}).socket(user).commands(add);
+///     Ok(upgrade.serve(socket))
+/// }
+///
+/// async fn add(Command { bird, body, key, .. }: Command<Counter, u64>) -> HttpResult<()> {
+///     Ok(bird.add(body).once(key).await?)
+/// }
+/// # }
+/// # fn main() {}
+/// ```
+#[must_use = "a socket does nothing until it is served"]
+pub struct Socket<B> {
+    bird: BirdRef<B>,
+    /// The origins that may connect, besides the server's own.
+    origins: Vec<String>,
+    plan: Box<Plan>,
+}
+
+impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
+    /// Turns the follower into a WebSocket for this user. Needs the feature `actix-ws` or `axum-ws`.
+    ///
+    /// Take the user from the session. The socket gets that user's [private events](crate::Feed::publish_to),
+    /// and its commands and signals carry that name, which has 1 to 200 bytes.
+    ///
+    /// If the snapshot is a `Result`, the client gets the value inside its `Ok`. An `Err` refuses the client,
+    /// which then stops connecting.
+    pub fn socket(self, user: &str) -> Socket<B> {
+        let bird = self.bird().clone();
+        let plan = Plan {
+            user: user.into(),
+            follower: self.as_user(user).prepare(),
+            types: FeedTypes::of::<M::Result, B::Event, B::Presence>(),
+            log: None,
+            commands: None,
+            signals: None,
+        };
+        Socket { bird, origins: Vec::new(), plan: Box::new(plan) }
+    }
+}
+
+impl<B: Publishes> Socket<B> {
+    /// Lets the client send commands of the type `C`, as JSON. `run` gets them one at a time, in order. The
+    /// client gets its answer after the events that the followed bird has published by then.
+    ///
+    /// A command can come again after a lost connection. To let it take effect once, pass its
+    /// [key](CommandKey) to `once`, and put nothing into that call that differs between two runs.
+    ///
+    /// After an error with the status 503 or 504, `run` gets the command again, and later commands wait.
+    /// Any other error goes to the client.
+    pub fn commands<C, R, F>(mut self, run: impl Fn(Command<B, C>) -> F + Send + 'static) -> Self
+    where
+        C: DeserializeOwned,
+        R: Serialize,
+        F: Future<Output = HttpResult<R>> + Send + 'static,
+    {
+        self.plan.commands = Some(commands::erase(self.bird.clone(), run));
+        self
+    }
+
+    /// Lets the client send signals of the type `T`, such as the position of its cursor. The bird's other
+    /// sockets get each with the user's name. Signals pass the bird by, so they wait for no commit. A signal
+    /// may be lost, or replaced by the next one.
+    pub fn signals<T: Serialize + DeserializeOwned>(mut self) -> Self {
+        self.plan.signals = Some(signals::rewrite::<T>);
+        self
+    }
+
+    /// Sends the items of one of the bird's [logs](crate::logs::StoredLog): first those that the client lacks,
+    /// and then each new one. The client gets each item once and in order, or learns that it was trimmed.
+    ///
+    /// `is_visible` gets an item and the user, and says whether that user may see it. `T` must be the type of
+    /// the log's items. A socket carries one log, so this replaces an earlier one.
+    pub fn log<T>(
+        mut self,
+        name: &str,
+        is_visible: impl Fn(&T, &str) -> bool + Send + Sync + 'static,
+    ) -> Self
+    where
+        B: Durable,
+        T: Serialize + DeserializeOwned + Send + Sync + 'static,
+    {
+        let reader = LogReader::new(&self.bird, name);
+        let user = self.plan.user.clone();
+        self.plan.log = Some(Arc::new(TypedLog { name: name.into(), reader, user, is_visible }));
+        self
+    }
+
+    /// Sends only the events for which `is_wanted` returns true. For private events, use
+    /// [`publish_to`](crate::Feed::publish_to), which holds for every follower.
+    pub fn only_events(mut self, is_wanted: impl Fn(&B::Event) -> bool + Send + 'static) -> Self {
+        self.plan.types.filter_events(is_wanted);
+        self
+    }
+
+    /// Lets the pages of another origin connect, such as `https://app.example.com`. By default, only the
+    /// server's own pages may, because a browser sends the user's cookies for the page of any site.
+    pub fn allow_origin(mut self, origin: &str) -> Self {
+        self.origins.push(origin.trim_end_matches('/').into());
+        self
+    }
+}
+
+impl<B> fmt::Debug for Socket<B> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Socket").field("bird", self.bird.name()).finish_non_exhaustive()
+    }
+}

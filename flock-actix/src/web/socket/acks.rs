@@ -1,0 +1,77 @@
+//! Holds acknowledgements back until the client has the events of their commands.
+//!
+//! A command's answer and its events come by different ways. So when a command has ended, the socket asks the
+//! feed how far it is, and sends the acknowledgement once it has got there. One question covers all commands that
+//! have ended before it.
+
+use std::collections::VecDeque;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+
+use crate::feeds::upstream::{Asked, Place};
+use crate::web::socket::downstream::Downstream;
+
+#[derive(Default)]
+pub(super) struct Acks {
+    waiting: VecDeque<Bytes>,
+    /// How many of them may go out.
+    free: usize,
+    barrier: Option<Box<Barrier>>,
+}
+
+struct Barrier {
+    /// How many acknowledgements wait for it.
+    covers: usize,
+    /// It holds until the next snapshot, which may be older than the commands.
+    snapshots: u64,
+    question: Option<Asked<Option<Place>>>,
+    /// `None` after the question if a snapshot is coming instead.
+    place: Option<Place>,
+}
+
+impl Acks {
+    pub(super) fn len(&self) -> usize {
+        self.waiting.len()
+    }
+
+    pub(super) fn push(&mut self, ack: Bytes) {
+        self.waiting.push_back(ack);
+    }
+
+    pub(super) fn into_all(self) -> impl Iterator<Item = Bytes> {
+        self.waiting.into_iter()
+    }
+
+    /// Returns the next acknowledgement that may go out. Poll it again whenever the feed has advanced.
+    pub(super) fn poll(&mut self, feed: &Downstream, cx: &mut Context<'_>) -> Poll<Bytes> {
+        if self.free == 0 && !self.waiting.is_empty() {
+            self.free = ready!(self.poll_barrier(feed, cx));
+        }
+        self.free = self.free.saturating_sub(1);
+        self.waiting.pop_front().map_or(Poll::Pending, Poll::Ready)
+    }
+
+    /// Returns how many acknowledgements the feed has caught up with.
+    fn poll_barrier(&mut self, feed: &Downstream, cx: &mut Context<'_>) -> Poll<usize> {
+        self.barrier.take_if(|barrier| barrier.snapshots != feed.snapshots());
+        let barrier = self.barrier.get_or_insert_with(|| {
+            Box::new(Barrier {
+                covers: self.waiting.len(),
+                snapshots: feed.snapshots(),
+                question: Some(feed.reader().locate()),
+                place: None,
+            })
+        });
+        if let Some(question) = &mut barrier.question {
+            barrier.place = ready!(question.as_mut().poll(cx));
+            barrier.question = None;
+        }
+        if !barrier.place.is_some_and(|place| feed.has_reached(place)) {
+            return Poll::Pending;
+        }
+        let covers = barrier.covers;
+        self.barrier = None;
+        Poll::Ready(covers)
+    }
+}

@@ -1,0 +1,280 @@
+//! The loop of one socket. It knows no web server.
+//!
+//! Each part has its own `poll`, and none waits for another. So a command that takes long holds up no event,
+//! and a client that reads slowly holds up no command.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::Bytes;
+use flock_proto::Shown;
+use tokio::time::timeout;
+
+use crate::delivery::DataPlane;
+use crate::error::FollowError;
+use crate::feeds::Feeds;
+use crate::feeds::follower::{self, Reader};
+use crate::feeds::streams::StreamEnd;
+use crate::runtime::panics::caught;
+use crate::web::socket::acks::Acks;
+use crate::web::socket::commands::{Commands, Run};
+use crate::web::socket::downstream::{Downstream, FeedTypes};
+use crate::web::socket::history::{History, LogSource};
+use crate::web::socket::pace::{Pulse, Rate};
+use crate::web::socket::protocol::{Close, Code, MAX_PENDING, Message, Request, Wish};
+use crate::web::socket::signals::{Rewrite, Signals};
+
+/// How many messages one poll sends before the other tasks of the thread have their turn.
+const BATCH: usize = 64;
+
+const HELLO_WITHIN: Duration = Duration::from_secs(10);
+
+/// The time limit for each step of closing.
+const CLOSE_WITHIN: Duration = Duration::from_secs(2);
+
+/// How long the command that is running may go on after its socket has closed.
+const FINISH_WITHIN: Duration = Duration::from_secs(60);
+
+/// One server's WebSocket. After an error, the connection is lost.
+pub(super) trait Transport {
+    fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<Incoming, Close>>;
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Close>>;
+    /// Only after `poll_ready`.
+    fn write(&mut self, frame: Outgoing) -> Result<(), Close>;
+    fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Close>>;
+}
+
+pub(super) enum Incoming {
+    Text(Bytes),
+    /// Has the payload of the pong, unless the transport has answered by itself.
+    Ping(Option<Bytes>),
+    Pong(Bytes),
+}
+
+pub(super) enum Outgoing {
+    Text(Bytes),
+    Ping(Bytes),
+    Pong(Bytes),
+    Close(Box<Close>),
+}
+
+/// What the user's handler has chosen, without its types.
+pub(super) struct Plan {
+    pub(super) user: Arc<str>,
+    pub(super) follower: Result<(Arc<DataPlane>, follower::Request), FollowError>,
+    pub(super) types: FeedTypes,
+    pub(super) log: Option<Arc<dyn LogSource>>,
+    pub(super) commands: Option<Run>,
+    pub(super) signals: Option<Rewrite>,
+}
+
+struct Connection {
+    feed: Downstream,
+    commands: Commands,
+    acks: Acks,
+    signals: Signals,
+    pulse: Pulse,
+    rate: Rate,
+    end: StreamEnd,
+    /// The frame for which the transport had no room.
+    unsent: Option<Outgoing>,
+    pong: Option<Bytes>,
+    problem: Option<String>,
+}
+
+/// Serves a socket until it is closed.
+pub(super) async fn serve(plan: Box<Plan>, mut transport: impl Transport) {
+    // The steps before and after the loop are boxed, so that an idle socket doesn't pay for their futures.
+    let mut connection = match Box::pin(Connection::open(plan, &mut transport)).await {
+        Ok(connection) => connection,
+        Err(why) => return Box::pin(close(transport, Vec::new(), why)).await,
+    };
+    let why = poll_fn(|cx| match caught(|| connection.drive(&mut transport, cx)) {
+        Ok(Ok(())) => Poll::Pending,
+        Ok(Err(why)) => Poll::Ready(why),
+        Err(panic) => {
+            tracing::warn!("a socket is closed, because its code has {}", Shown(&panic));
+            Poll::Ready(Close::FAILURE)
+        }
+    });
+    let why = why.await;
+    Box::pin(connection.finish(transport, why)).await;
+}
+
+impl Connection {
+    async fn open(plan: Box<Plan>, transport: &mut impl Transport) -> Result<Box<Self>, Close> {
+        let Plan { user, follower, types, log, commands, signals } = *plan;
+        let (plane, mut request) = follower?;
+        let mut end = StreamEnd::of(&Feeds::of(&plane).streams);
+        let hello = poll_fn(|cx| match end.is_due(cx.waker()) {
+            true => Poll::Ready(Err(Close::RESTART)),
+            false => poll_hello(transport, cx),
+        });
+        let wish = timeout(HELLO_WITHIN, hello).await.map_err(|_| Close::SILENT)??;
+        request.while_ok = true;
+        if let Some(user) = &mut request.user {
+            user.log = log.as_ref().map(|log| log.name().into());
+            user.hears_signals = signals.is_some();
+        }
+        let history = log.map(|log| Box::new(History::new(log, wish)));
+        Ok(Box::new(Self {
+            feed: Downstream::new(Reader::new(&plane, request), types, history),
+            commands: Commands::new(commands, user.clone(), plane.settings.keep_keys_for / 2),
+            acks: Acks::default(),
+            signals: Signals::new(signals, user),
+            pulse: Pulse::new(),
+            rate: Rate::new(),
+            end,
+            unsent: None,
+            pong: None,
+            problem: None,
+        }))
+    }
+
+    /// Does all that can be done now.
+    fn drive(&mut self, transport: &mut impl Transport, cx: &mut Context<'_>) -> Result<(), Close> {
+        if self.end.is_due(cx.waker()) {
+            return Err(Close::RESTART);
+        }
+        self.read(transport, cx)?;
+        self.pulse.tick(cx)?;
+        // Until the first snapshot, the bird may yet refuse the user.
+        if self.feed.has_started() {
+            while let Poll::Ready(ack) = self.commands.poll(cx) {
+                self.acks.push(ack);
+            }
+        }
+        self.signals.drive(self.feed.reader(), cx);
+        let snapshots = self.feed.snapshots();
+        self.write(transport, cx)?;
+        if self.feed.snapshots() != snapshots {
+            // Commands and signals may have waited for this snapshot.
+            cx.waker().wake_by_ref();
+        }
+        Ok(())
+    }
+
+    fn read(&mut self, transport: &mut impl Transport, cx: &mut Context<'_>) -> Result<(), Close> {
+        while self.rate.poll_allowed(cx).is_ready()
+            && let Poll::Ready(incoming) = transport.poll_read(cx)
+        {
+            self.rate.count();
+            match incoming? {
+                Incoming::Text(text) => self.on_message(text)?,
+                Incoming::Ping(payload) => self.pong = payload,
+                Incoming::Pong(payload) => self.pulse.on_pong(&payload),
+            }
+        }
+        Ok(())
+    }
+
+    fn on_message(&mut self, text: Bytes) -> Result<(), Close> {
+        match Request::decode(&text)? {
+            Request::Hello(_) => return Err(Close::violation("`hello` comes only once")),
+            Request::Command { .. } if self.commands.len() + self.acks.len() >= MAX_PENDING => {
+                return Err(Close::violation("at most 32 commands may be pending"));
+            }
+            Request::Command { id, age } => self.commands.push(id, age, &text),
+            Request::Signal => {
+                if let Err(error) = self.signals.set(&text) {
+                    self.problem = Some(format!("a signal is dropped: {error}"));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn write(&mut self, transport: &mut impl Transport, cx: &mut Context<'_>) -> Result<(), Close> {
+        for sent in 1..=BATCH {
+            let Poll::Ready(frame) = self.poll_frame(cx)? else { break };
+            if transport.poll_ready(cx)?.is_pending() {
+                self.unsent = Some(frame);
+                break;
+            }
+            transport.write(frame)?;
+            if sent == BATCH {
+                cx.waker().wake_by_ref();
+            }
+        }
+        let _ = transport.poll_flush(cx)?;
+        Ok(())
+    }
+
+    fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<Result<Outgoing, Close>> {
+        let waiting = self.unsent.take().or_else(|| self.pong.take().map(Outgoing::Pong));
+        if let Some(frame) = waiting.or_else(|| self.pulse.take_ping().map(Outgoing::Ping)) {
+            return Poll::Ready(Ok(frame));
+        }
+        if self.pulse.is_client_behind() {
+            return Poll::Pending;
+        }
+        let text = ready!(self.poll_text(cx))?;
+        self.pulse.count(text.len());
+        Poll::Ready(Ok(Outgoing::Text(text)))
+    }
+
+    fn poll_text(&mut self, cx: &mut Context<'_>) -> Poll<Result<Bytes, Close>> {
+        let notice = self.problem.take().map(Message::<'_, ()>::Problem);
+        if let Some(notice) = notice.or_else(|| self.pulse.take_beat().then_some(Message::Alive {}))
+        {
+            return Poll::Ready(Ok(notice.json()?));
+        }
+        if let Poll::Ready(ack) = self.acks.poll(&self.feed, cx) {
+            return Poll::Ready(Ok(ack));
+        }
+        match self.feed.poll(cx) {
+            // The feed may have gone past records that weren't meant for this client.
+            Poll::Pending => self.acks.poll(&self.feed, cx).map(Ok),
+            text => text,
+        }
+    }
+
+    async fn finish(self: Box<Self>, transport: impl Transport, why: Close) {
+        let Self { feed, mut commands, mut acks, unsent, .. } = *self;
+        drop(feed);
+        let mut last = Vec::from_iter(unsent);
+        // A command may have caused this end. No further event comes, and its client won't ask again.
+        if matches!(why.code, Code::Refused | Code::Gone) {
+            let ack = timeout(CLOSE_WITHIN, commands.finish()).await;
+            ack.ok().flatten().into_iter().for_each(|ack| acks.push(ack));
+            last.extend(acks.into_all().map(Outgoing::Text));
+        }
+        // A command that makes several calls isn't cut off between them.
+        let _ =
+            tokio::join!(close(transport, last, why), timeout(FINISH_WITHIN, commands.finish()));
+    }
+}
+
+/// Control frames may come first, and are ignored.
+fn poll_hello(transport: &mut impl Transport, cx: &mut Context<'_>) -> Poll<Result<Wish, Close>> {
+    let Incoming::Text(text) = ready!(transport.poll_read(cx))? else {
+        cx.waker().wake_by_ref();
+        return Poll::Pending;
+    };
+    Poll::Ready(match Request::decode(&text)? {
+        Request::Hello(wish) => Ok(wish),
+        _ => Err(Close::violation("the first message is `hello`")),
+    })
+}
+
+/// Sends the last frames and the reason, and waits for the client's answer. Closing a connection with unread
+/// data would reset it, and the client might not learn the reason.
+async fn close(mut transport: impl Transport, mut last: Vec<Outgoing>, why: Close) {
+    let has_left = why.code == Code::ClientLeft;
+    last.push(Outgoing::Close(Box::new(why)));
+    let farewell = async {
+        for frame in last {
+            poll_fn(|cx| transport.poll_ready(cx)).await?;
+            // After the client's close frame, axum takes no frame, but flushes its own answer.
+            let _ = transport.write(frame);
+        }
+        poll_fn(|cx| transport.poll_flush(cx)).await?;
+        while !has_left && poll_fn(|cx| transport.poll_read(cx)).await.is_ok() {
+            tokio::task::yield_now().await;
+        }
+        Ok::<(), Close>(())
+    };
+    let _ = timeout(CLOSE_WITHIN, farewell).await;
+}

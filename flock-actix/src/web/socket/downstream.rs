@@ -1,0 +1,163 @@
+//! Turns the items of a socket's follower into messages. Each record becomes JSON once for all sockets of a nest.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::bird::PresenceChange;
+use crate::delivery::DataPlane;
+use crate::error::CallError;
+use crate::feeds::follower::{Read, Reader, Start};
+use crate::feeds::record::{Change, Content, Record};
+use crate::feeds::upstream::Place;
+use crate::feeds::wire::is_ok;
+use crate::web::socket::history::History;
+use crate::web::socket::protocol::{self, Close, Message, json};
+
+type ToJson<T> = fn(&Arc<DataPlane>, &T) -> Result<Bytes, CallError>;
+type Filter = dyn Fn(&Arc<DataPlane>, &Record, &[u8]) -> Result<bool, CallError> + Send;
+
+/// All that depends on the types of a feed.
+pub(super) struct FeedTypes {
+    snapshot: ToJson<[u8]>,
+    event: ToJson<[u8]>,
+    list: ToJson<Record>,
+    change: ToJson<Change>,
+    is_wanted: Option<Box<Filter>>,
+}
+
+impl FeedTypes {
+    pub(super) fn of<S, E, V>() -> Self
+    where
+        S: Serialize + DeserializeOwned,
+        E: Serialize + DeserializeOwned,
+        V: Serialize + DeserializeOwned,
+    {
+        Self {
+            snapshot: |plane, snapshot| json(&plane.decode::<S>(snapshot)?),
+            event: |plane, event| Message::Event(&plane.decode::<E>(event)?).json(),
+            list: |plane, list| {
+                let list = list.joined().map(|(name, it)| Ok((name, plane.decode::<V>(it)?)));
+                json(&list.collect::<Result<BTreeMap<_, _>, CallError>>()?)
+            },
+            change: |plane, change| {
+                Message::Presence(&PresenceChange::<V>::decode(plane, change)?).json()
+            },
+            is_wanted: None,
+        }
+    }
+
+    pub(super) fn filter_events<E: DeserializeOwned + Send + Sync + 'static>(
+        &mut self,
+        is_wanted: impl Fn(&E) -> bool + Send + 'static,
+    ) {
+        self.is_wanted = Some(Box::new(move |plane, record, event| {
+            Ok(is_wanted(&*record.decoded(|| plane.decode::<E>(event))?))
+        }));
+    }
+}
+
+pub(super) struct Downstream {
+    reader: Reader,
+    types: FeedTypes,
+    history: Option<Box<History>>,
+    /// The snapshot, while the client gets the items of the log that came before it.
+    start: Option<Bytes>,
+    snapshots: u64,
+}
+
+impl Downstream {
+    pub(super) const fn new(
+        reader: Reader,
+        types: FeedTypes,
+        history: Option<Box<History>>,
+    ) -> Self {
+        Self { reader, types, history, start: None, snapshots: 0 }
+    }
+
+    pub(super) const fn reader(&self) -> &Reader {
+        &self.reader
+    }
+
+    pub(super) const fn snapshots(&self) -> u64 {
+        self.snapshots
+    }
+
+    pub(super) const fn has_started(&self) -> bool {
+        self.snapshots > 0
+    }
+
+    /// Whether [`poll`](Self::poll) has returned all that lies before this place.
+    pub(super) fn has_reached(&self, place: Place) -> bool {
+        let is_behind =
+            self.start.is_some() || self.history.as_ref().is_some_and(|it| it.is_behind());
+        !is_behind && self.reader.has_reached(place)
+    }
+
+    /// Returns the next message.
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<Bytes, Close>> {
+        loop {
+            if let Some(history) = &mut self.history
+                && let Some(missed) = ready!(history.poll_missed(cx))?
+            {
+                return Poll::Ready(Ok(missed));
+            }
+            if let Some(start) = self.start.take() {
+                return Poll::Ready(Ok(start));
+            }
+            match ready!(self.reader.poll_as::<()>(cx.waker(), |_| None)) {
+                Read::Record(record) => {
+                    if let Some(message) = self.on_record(&record)? {
+                        return Poll::Ready(Ok(message));
+                    }
+                }
+                Read::Start(start) => self.on_start(&start)?,
+                Read::End(error) => return Poll::Ready(Err((*error).into())),
+                Read::Event(_) => {}
+            }
+        }
+    }
+
+    fn on_start(&mut self, start: &Start) -> Result<(), Close> {
+        let plane = self.reader.plane();
+        let Some(granted) = start.granted else {
+            let bird = self.reader.bird();
+            tracing::warn!(%bird, "a socket waits until the bird's nest has version 0.1.5 or later");
+            return Err(Close::TRY_AGAIN);
+        };
+        if let Some(history) = &mut self.history {
+            history.on_snapshot(granted.log)?;
+        }
+        let json = (self.types.snapshot)(plane, &start.snapshot)?;
+        let inside_ok = json.strip_prefix(br#"{"Ok":"#).and_then(|it| it.strip_suffix(b"}"));
+        let snapshot = inside_ok.filter(|_| is_ok(&start.snapshot)).unwrap_or(&json);
+        let present = start.present.json(|| (self.types.list)(plane, &start.present))?;
+        self.start = Some(protocol::start(snapshot, &present));
+        self.snapshots += 1;
+        Ok(())
+    }
+
+    fn on_record(&mut self, record: &Record) -> Result<Option<Bytes>, Close> {
+        let plane = self.reader.plane();
+        let message = match record.content() {
+            Content::Event(event) | Content::Private { event, .. } => {
+                if let Some(is_wanted) = &self.types.is_wanted
+                    && !is_wanted(plane, record, event)?
+                {
+                    return Ok(None);
+                }
+                record.json(|| (self.types.event)(plane, event))
+            }
+            Content::Presence(change) => record.json(|| (self.types.change)(plane, change)),
+            Content::Signal(signal) => Ok(signal.json.clone()),
+            Content::Item(item) => {
+                return self.history.as_mut().map_or(Ok(None), |it| it.on_item(record, item));
+            }
+        };
+        Ok(Some(message?))
+    }
+}

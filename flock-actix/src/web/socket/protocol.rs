@@ -1,0 +1,239 @@
+//! The messages of a socket, its close codes and its limits. `docs/reference/sockets.md` specifies them.
+
+use std::borrow::Cow;
+use std::fmt::Display;
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::{Deserialize, Serialize};
+
+use crate::error::{CallError, FollowError, ForClient as _, HttpError, LogError};
+
+const VERSION: u32 = 1;
+
+pub(super) const MAX_MESSAGE: usize = 64 << 10;
+
+/// How many commands of one socket may lack their acknowledgement.
+pub(super) const MAX_PENDING: usize = 32;
+
+/// How deeply the arrays and objects of a command or a signal may be nested.
+const MAX_DEPTH: usize = 32;
+const MAX_ID: usize = 40;
+
+/// How much of a decoder's error the client gets. It may quote the whole message.
+const MAX_PROBLEM_CHARS: usize = 300;
+
+/// A WebSocket's close frame has room for this many bytes of text.
+const MAX_REASON: usize = 123;
+
+/// A message from the client. The body of a command or a signal is decoded later, with [`body`].
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Request {
+    Hello(Wish),
+    Command { id: String, age: Duration },
+    Signal,
+}
+
+/// Where the client's history begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Wish {
+    /// With this many of the newest items.
+    Last(u64),
+    /// At a position in the log with this id.
+    From { log: u64, position: u64 },
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Sent<T> {
+    Hello { version: u32, last: Option<u64>, from: Option<Bookmark> },
+    Command { id: String, age: u64, body: T },
+    Signal(T),
+}
+
+/// The id is a text, because JavaScript's numbers have only 53 bits.
+#[derive(Deserialize)]
+struct Bookmark {
+    log: String,
+    position: u64,
+}
+
+impl Request {
+    pub(crate) fn decode(text: &[u8]) -> Result<Self, Close> {
+        let sent = serde_json::from_slice::<Sent<IgnoredAny>>(text);
+        match sent.map_err(|_| Close::violation("the message isn't part of the protocol"))? {
+            Sent::Hello { version: VERSION, last, from: None } => {
+                Ok(Self::Hello(Wish::Last(last.unwrap_or(u64::MAX))))
+            }
+            Sent::Hello { version: VERSION, from: Some(Bookmark { log, position }), .. } => {
+                let log = log.parse().map_err(|_| Close::violation("the log's id is invalid"))?;
+                Ok(Self::Hello(Wish::From { log, position }))
+            }
+            Sent::Hello { .. } => Err(Close::violation("this server speaks only version 1")),
+            Sent::Command { id, age, .. } if is_id(&id) => {
+                Ok(Self::Command { id, age: Duration::from_millis(age) })
+            }
+            Sent::Command { .. } => {
+                Err(Close::violation("an id has 1 to 40 letters, digits and hyphens"))
+            }
+            Sent::Signal(_) => Ok(Self::Signal),
+        }
+    }
+}
+
+fn is_id(id: &str) -> bool {
+    (1..=MAX_ID).contains(&id.len())
+        && id.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'-')
+}
+
+/// Decodes the body of a command or a signal.
+pub(crate) fn body<T: DeserializeOwned>(text: &[u8]) -> Result<T, HttpError> {
+    let invalid = |why: &dyn Display| {
+        let why: String = why.to_string().chars().take(MAX_PROBLEM_CHARS).collect();
+        HttpError::new(400, format!("the message is invalid: {why}"))
+    };
+    // The protocol's own objects have up to two levels.
+    if depth(text) > MAX_DEPTH + 2 {
+        return Err(invalid(&format_args!("it is nested more than {MAX_DEPTH} levels deep")));
+    }
+    match serde_json::from_slice(text).map_err(|why| invalid(&why))? {
+        Sent::Command { body, .. } | Sent::Signal(body) => Ok(body),
+        Sent::Hello { .. } => Err(invalid(&"it has no body")),
+    }
+}
+
+/// How deeply the arrays and objects of valid JSON are nested.
+fn depth(json: &[u8]) -> usize {
+    let mut depth = 0_usize;
+    let mut deepest = 0;
+    let mut is_in_text = false;
+    let mut bytes = json.iter();
+    while let Some(byte) = bytes.next() {
+        match (byte, is_in_text) {
+            (b'"', _) => is_in_text = !is_in_text,
+            (b'\\', true) => _ = bytes.next(),
+            (b'[' | b'{', false) => depth += 1,
+            (b']' | b'}', false) => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        deepest = deepest.max(depth);
+    }
+    deepest
+}
+
+/// A message for the client, with a user's value `T`. `Start` and `Ack` are put together from texts instead.
+#[derive(Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Message<'a, T = ()> {
+    Event(&'a T),
+    Presence(&'a T),
+    Log { id: String, position: u64, trimmed: bool },
+    Item { position: u64, value: &'a T },
+    Signal { user: &'a str, value: &'a T },
+    Problem(String),
+    Alive {},
+}
+
+impl<T: Serialize> Message<'_, T> {
+    pub(super) fn json(&self) -> Result<Bytes, CallError> {
+        json(self)
+    }
+}
+
+pub(super) fn json(value: &impl Serialize) -> Result<Bytes, CallError> {
+    let json = serde_json::to_vec(value).map(Bytes::from);
+    json.map_err(|why| CallError::NotEncodable(format!("a socket's message isn't JSON: {why}")))
+}
+
+pub(super) fn start(snapshot: &[u8], present: &[u8]) -> Bytes {
+    [br#"{"start":{"snapshot":"#, snapshot, br#","present":"#, present, b"}}"].concat().into()
+}
+
+/// The id needs no escapes, because [`is_id`] has accepted it.
+pub(super) fn ack(id: &str, outcome: Result<Bytes, HttpError>) -> Bytes {
+    let (kind, value) = match outcome {
+        Ok(answer) => ("ok", answer),
+        Err(error) => {
+            let error = serde_json::json!({ "status": error.status(), "text": error.to_string() });
+            ("error", error.to_string().into())
+        }
+    };
+    [format!(r#"{{"ack":{{"id":"{id}","{kind}":"#).as_bytes(), &value, b"}}"].concat().into()
+}
+
+/// Why the server closes a socket.
+#[derive(Debug)]
+pub(crate) struct Close {
+    pub(super) code: Code,
+    reason: Cow<'static, str>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u16)]
+pub(super) enum Code {
+    ClientLeft = 1000,
+    Failure = 1011,
+    Restart = 1012,
+    TryAgain = 1013,
+    Silent = 4408,
+    // After the others, the client doesn't connect again.
+    Violation = 4400,
+    Refused = 4403,
+    Gone = 4404,
+}
+
+impl Close {
+    pub(super) const CLIENT_LEFT: Self = Self::new(Code::ClientLeft, "");
+    pub(super) const FAILURE: Self = Self::new(Code::Failure, "internal error");
+    pub(super) const RESTART: Self = Self::new(Code::Restart, "the server restarts");
+    pub(super) const SILENT: Self = Self::new(Code::Silent, "the client is silent or too slow");
+    pub(super) const TRY_AGAIN: Self = Self::new(Code::TryAgain, "unavailable; try again later");
+    pub(super) const UNREADABLE: Self = Self::violation("a message is a text of up to 64 KiB");
+
+    const fn new(code: Code, reason: &'static str) -> Self {
+        Self { code, reason: Cow::Borrowed(reason) }
+    }
+
+    pub(super) const fn violation(reason: &'static str) -> Self {
+        Self::new(Code::Violation, reason)
+    }
+
+    pub(super) fn reason(&self) -> &str {
+        &self.reason[..self.reason.floor_char_boundary(MAX_REASON)]
+    }
+
+    fn of(error: &HttpError) -> Self {
+        let code = match error.status() {
+            400 => Code::Violation,
+            403 => Code::Refused,
+            404 => Code::Gone,
+            503 | 504 => Code::TryAgain,
+            _ => Code::Failure,
+        };
+        Self { code, reason: error.to_string().into() }
+    }
+}
+
+impl From<FollowError> for Close {
+    fn from(error: FollowError) -> Self {
+        match error {
+            FollowError::Call(CallError::Leaving) => Self::RESTART,
+            // These come to all followers at once, and the nest logs their cause.
+            FollowError::Call(error) if error.for_client().status() > 500 => Self::TRY_AGAIN,
+            error => Self::of(&error.reported()),
+        }
+    }
+}
+
+impl From<CallError> for Close {
+    fn from(error: CallError) -> Self {
+        FollowError::Call(error).into()
+    }
+}
+
+impl From<LogError> for Close {
+    fn from(error: LogError) -> Self {
+        Self::of(&error.reported())
+    }
+}

@@ -1,0 +1,59 @@
+//! Passes a client's signals on to the feed. One is on its way at a time, and only the newest waits.
+
+use std::sync::Arc;
+use std::task::Context;
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::error::{HttpError, HttpResult};
+use crate::feeds::follower::Reader;
+use crate::feeds::upstream::Asked;
+use crate::web::socket::protocol::{self, Message};
+
+/// Each signal goes to all sockets of its bird, so it must be small.
+const MAX_SIGNAL: usize = 4 << 10;
+
+/// Turns a user's message into the one that the other clients get.
+pub(super) type Rewrite = fn(&[u8], &str) -> HttpResult<Bytes>;
+
+/// Only what `T` has reaches the others.
+pub(super) fn rewrite<T: Serialize + DeserializeOwned>(
+    text: &[u8],
+    user: &str,
+) -> HttpResult<Bytes> {
+    Ok(Message::Signal { user, value: &protocol::body::<T>(text)? }.json()?)
+}
+
+pub(super) struct Signals {
+    rewrite: Option<Rewrite>,
+    user: Arc<str>,
+    newest: Option<Bytes>,
+    on_its_way: Option<Asked<()>>,
+}
+
+impl Signals {
+    pub(super) const fn new(rewrite: Option<Rewrite>, user: Arc<str>) -> Self {
+        Self { rewrite, user, newest: None, on_its_way: None }
+    }
+
+    pub(super) fn set(&mut self, text: &[u8]) -> HttpResult<()> {
+        let rewrite = self.rewrite.ok_or_else(|| HttpError::new(400, "this socket takes none"))?;
+        if text.len() > MAX_SIGNAL {
+            return Err(HttpError::new(400, "it has more than 4 KiB"));
+        }
+        self.newest = Some(rewrite(text, &self.user)?);
+        Ok(())
+    }
+
+    pub(super) fn drive(&mut self, reader: &Reader, cx: &mut Context<'_>) {
+        while self.on_its_way.as_mut().is_none_or(|it| it.as_mut().poll(cx).is_ready()) {
+            self.on_its_way = self.newest.as_ref().and_then(|signal| reader.signal(signal));
+            if self.on_its_way.is_none() {
+                return;
+            }
+            self.newest = None;
+        }
+    }
+}

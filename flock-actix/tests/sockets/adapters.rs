@@ -1,0 +1,148 @@
+//! What depends on the web server: the handshake, the size of frames, and the shutdown.
+
+use futures_util::{SinkExt as _, StreamExt as _};
+use harness::PATIENCE;
+use serde_json::json;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::UnixStream;
+use tokio::time::timeout;
+use tokio_tungstenite::tungstenite::Message;
+
+use crate::client::{Client, ack, closed, event};
+use crate::servers::{SERVERS, Servers};
+
+const ADA: (&str, &str) = ("cookie", "user=ada");
+
+struct Target {
+    servers: Servers,
+    name: &'static str,
+}
+
+impl Target {
+    fn all() -> impl Iterator<Item = Self> {
+        SERVERS.into_iter().map(|name| Self { servers: Servers::start_all(&[name]), name })
+    }
+
+    async fn connect(&self) -> UnixStream {
+        UnixStream::connect(self.servers.address(self.name)).await.unwrap()
+    }
+
+    async fn enter(&self) -> Client {
+        let mut client = Client::handshake(self.connect().await, "/rooms/7", &[ADA]).await.unwrap();
+        client.hello().await;
+        while client.next().await.get("start").is_none() {}
+        client
+    }
+
+    /// Sends the head of a request, which ends with these headers.
+    async fn request(&self, line: &str, headers: &str) -> UnixStream {
+        let mut connection = self.connect().await;
+        let head = format!("{line} HTTP/1.1\r\nhost: flock.test\r\n{headers}\r\n");
+        connection.write_all(head.as_bytes()).await.unwrap();
+        connection
+    }
+}
+
+/// Returns all that has come until then.
+async fn read_until(connection: &mut UnixStream, text: &str) -> String {
+    let mut got = Vec::new();
+    while !String::from_utf8_lossy(&got).contains(text) {
+        let read = timeout(PATIENCE, connection.read_buf(&mut got)).await;
+        assert!(
+            matches!(read, Ok(Ok(1..))),
+            "{text:?} isn't in {:?}",
+            String::from_utf8_lossy(&got)
+        );
+    }
+    String::from_utf8_lossy(&got).into()
+}
+
+#[tokio::test]
+#[ignore = "starts processes"]
+async fn only_own_and_listed_origins_get_a_socket() {
+    for target in Target::all() {
+        for (path, origin, refusal) in [
+            ("/rooms/7", "https://flock.test", None),
+            ("/rooms/7", "https://other.test", Some(403)),
+            ("/rooms/7", "https://not-flock.test", Some(403)),
+            ("/rooms/7", "https://flock.test:1", Some(403)),
+            ("/rooms/7", "https://flock.test.other.test", Some(403)),
+            ("/rooms/7", "null", Some(403)),
+            ("/rooms/7", "https://friend.test", Some(403)),
+            ("/shared", "https://friend.test", None),
+            ("/shared", "http://friend.test", Some(403)),
+        ] {
+            let client =
+                Client::handshake(target.connect().await, path, &[ADA, ("origin", origin)]).await;
+            assert_eq!(client.err(), refusal, "{} with {origin}", target.name);
+        }
+        let mut ordinary = target.request("GET /rooms/7", "cookie: user=ada\r\n").await;
+        assert!(read_until(&mut ordinary, "this is a WebSocket").await.starts_with("HTTP/1.1 426"));
+    }
+}
+
+#[tokio::test]
+#[ignore = "starts processes"]
+async fn fragments_are_joined_and_pings_and_close_frames_are_answered() {
+    for target in Target::all() {
+        let mut ada = target.enter().await;
+        let command = br#"{"command":{"id":"1","age":0,"body":{"rename":"joined"}}}"#;
+        for (head, part) in [(0x01, &command[..20]), (0x80, &command[20..])] {
+            let frame = [&[head, 0x80 | part.len() as u8, 0, 0, 0, 0], part].concat();
+            ada.0.get_mut().write_all(&frame).await.unwrap();
+        }
+        ada.gets(&[event("joined"), ack(1, ())]).await;
+        ada.0.send(Message::Ping("there?".into())).await.unwrap();
+        while ada.0.next().await.unwrap().unwrap() != Message::Pong("there?".into()) {}
+        ada.0.send(Message::Close(None)).await.unwrap();
+        while !ada.0.next().await.unwrap().unwrap().is_close() {}
+    }
+}
+
+#[tokio::test]
+#[ignore = "starts processes"]
+async fn a_message_has_up_to_64_kib_and_a_huge_frame_is_not_buffered() {
+    for target in Target::all() {
+        let mut ada = target.enter().await;
+        let title = "x".repeat(65_000);
+        // More than the server may leave unparsed at a time.
+        for id in 0..20 {
+            ada.command(id, json!({ "rename": title })).await;
+            ada.gets(&[event(&title), ack(id, ())]).await;
+        }
+        ada.command("large", json!({ "rename": "x".repeat(66_000) })).await;
+        ada.gets(&[closed(4400)]).await;
+
+        let mut ada = target.enter().await;
+        ada.0.send(Message::binary(vec![1])).await.unwrap();
+        ada.gets(&[closed(4400)]).await;
+
+        let mut ada = target.enter().await;
+        let head = [&[0x81, 0xff][..], &(1_u64 << 30).to_be_bytes(), &[0; 4]].concat();
+        // The server may close the connection before it has read all this.
+        let _ = ada.0.get_mut().write_all(&[head, vec![b' '; 2 << 20]].concat()).await;
+        ada.gets(&[closed(4400)]).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "starts processes"]
+async fn sigterm_ends_streams_and_sockets_while_a_request_finishes() {
+    for mut target in Target::all() {
+        let mut ada = target.enter().await;
+        let mut events = target.request("GET /events", "").await;
+        read_until(&mut events, "snapshot").await;
+        let mut request =
+            target.request("POST /ban", "content-length: 3\r\nexpect: 100-continue\r\n").await;
+        read_until(&mut request, "100 Continue").await;
+
+        let server = target.servers.take(target.name);
+        server.terminate();
+        ada.gets(&[closed(1012)]).await;
+        let last = read_until(&mut events, "\r\n0\r\n\r\n").await;
+        assert!(last.contains(r#"{"end":"unavailable"#), "{last}");
+        request.write_all(b"bob").await.unwrap();
+        assert!(read_until(&mut request, "banned").await.starts_with("HTTP/1.1 200"));
+        server.ends_well();
+    }
+}

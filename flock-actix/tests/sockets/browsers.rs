@@ -1,0 +1,175 @@
+//! The manual's page in two browsers, behind nginx with one server on actix-web and one on axum.
+
+use flock_browser::{Balancer, Browser, Nginx, Server, fetch, is_installed, poll};
+use serde_json::{Value, json};
+
+use crate::servers::{SERVERS, Servers};
+
+const LOCATION: &str = include_str!("guide/nginx.conf");
+
+struct Site {
+    nginx: Server,
+    servers: Servers,
+}
+
+struct Visitor {
+    browser: Browser,
+    cable: Balancer,
+}
+
+impl Site {
+    fn start() -> Option<Self> {
+        if !(Nginx::is_installed() && is_installed("chromedriver")) {
+            return None;
+        }
+        let servers = Servers::start_all(&SERVERS);
+        let upstream = SERVERS.map(|name| format!("unix:{}", servers.address(name).display()));
+        let nginx = Nginx::bind().with_upstream(&upstream).serve(servers.folder.path(), LOCATION);
+        Some(Self { nginx, servers })
+    }
+
+    /// Opens the page. `label` names the browser's folder.
+    fn visit(&self, label: &str, user: Option<&str>) -> Visitor {
+        let visitor = Visitor {
+            browser: Browser::start(env!("CARGO_TARGET_TMPDIR"), label),
+            cable: Balancer::start(),
+        };
+        visitor.cable.lead_to(Some(&self.nginx.url));
+        visitor.open("/empty");
+        if let Some(user) = user {
+            visitor.browser.evaluate(&format!("document.cookie = 'user={user}'"));
+        }
+        visitor.open("/");
+        visitor
+    }
+}
+
+impl Visitor {
+    fn open(&self, path: &str) {
+        self.browser.post("url", &json!({ "url": format!("{}{path}", self.cable.url) }));
+    }
+
+    /// Runs the body of an async function, which knows the page's socket as `room`.
+    fn run(&self, code: &str) -> Value {
+        self.browser
+            .evaluate(&format!("import('/page.js').then(async ({{ room }}) => {{ {code} }})"))
+    }
+
+    fn begin_to_write(&self) {
+        self.browser.evaluate(&format!("(async () => {{ {} }})()", include_str!("writer.js")));
+    }
+
+    fn count(&self, what: &str) -> u64 {
+        self.browser.evaluate(&format!("writer.{what}")).as_u64().unwrap()
+    }
+
+    /// Waits until lines that aren't written yet have been acknowledged.
+    #[track_caller]
+    fn goes_on(&self) {
+        let sent = self.count("sent");
+        poll(|| self.count("acknowledged"), |acknowledged| *acknowledged > sent + 5);
+    }
+
+    #[track_caller]
+    fn stop_writing(&self) -> u64 {
+        self.browser.evaluate("writer.stop()");
+        let sent = self.count("sent");
+        poll(|| self.count("acknowledged"), |acknowledged| *acknowledged == sent);
+        assert_eq!(self.browser.evaluate("[writer.failed, writer.overtaken]"), json!([[], []]));
+        sent
+    }
+
+    fn lines(&self) -> Vec<String> {
+        let lines = self.browser.evaluate("document.getElementById('lines').textContent");
+        lines.as_str().unwrap().lines().map(String::from).collect()
+    }
+}
+
+#[test]
+#[ignore = "needs nginx and a browser"]
+fn two_browsers_end_with_one_history_after_kills_a_deploy_an_offline_spell_and_a_revocation() {
+    let Some(mut site) = Site::start() else { return };
+    let ada = site.visit("sockets-ada", Some("ada"));
+    let bob = site.visit("sockets-bob", Some("bob"));
+    let both = [&ada, &bob];
+    let both_go_on = || both.iter().for_each(|it| it.goes_on());
+    for visitor in both {
+        visitor.browser.wait_for("#people", "ada, bob");
+        visitor.begin_to_write();
+    }
+    both_go_on();
+
+    // Each server has its turn, so each socket and the room lose their process.
+    for name in SERVERS {
+        drop(site.servers.take(name));
+        both_go_on();
+        site.servers.start(name);
+    }
+    for name in SERVERS {
+        let old = site.servers.take(name);
+        old.terminate();
+        old.ends_well();
+        site.servers.start(name);
+        both_go_on();
+    }
+    assert!(both.iter().all(|it| it.count("sockets") >= 2), "a browser never had to reconnect");
+
+    bob.cable.cut();
+    ada.browser.wait_for("#people", "ada");
+    poll(|| bob.count("sent") - bob.count("acknowledged"), |waiting| *waiting > 50);
+    ada.run("await room.send({ rename: 'Renamed meanwhile' })");
+    ada.goes_on();
+    bob.cable.lead_to(Some(&site.nginx.url));
+    bob.browser.wait_for("#title", "Renamed meanwhile");
+    both_go_on();
+    bob.run("room.signal({ x: 3, y: 4 })");
+    ada.browser.wait_for("#cursor", "bob points at 3, 4");
+
+    let sent = both.map(Visitor::stop_writing);
+    let all = poll(|| ada.lines(), |lines| lines.len() as u64 >= sent.iter().sum());
+    poll(|| bob.lines(), |lines| *lines == all);
+    for (user, sent) in ["ada: ", "bob: "].into_iter().zip(sent) {
+        let own: Vec<u64> =
+            all.iter().filter_map(|it| it.strip_prefix(user)?.parse().ok()).collect();
+        assert_eq!(own, Vec::from_iter(0..sent), "the lines of {user}");
+    }
+
+    ada.browser.wait_for("#people", "ada, bob");
+    ada.browser.evaluate("writer.people.clear()");
+    let sockets = bob.count("sockets");
+    assert_eq!(fetch(&format!("{}/ban", site.nginx.url), &[], "bob").0, 200);
+    bob.browser.wait_for("#status", "ended: refused");
+    poll(|| ada.browser.text("#people"), |people| people == "ada");
+    let lists = ada.browser.evaluate("[...writer.people].filter((it) => !it.includes('ada'))");
+    assert_eq!(lists, json!([]), "the list of people has flickered");
+    assert_eq!(bob.run("return room.send({ rename: 'x' }).catch((it) => it.status)"), 410);
+    assert_eq!(bob.count("sockets"), sockets, "the revoked client has connected again");
+    assert_eq!([ada.lines(), bob.lines()], [all.clone(), all]);
+    ada.browser.screenshot("end");
+}
+
+#[test]
+#[ignore = "needs nginx and a browser"]
+fn the_client_learns_why_its_handler_refuses_it_and_keeps_whispers_and_errors_apart() {
+    let Some(site) = Site::start() else { return };
+    let visitor = site.visit("sockets-alone", None);
+    visitor.browser.wait_for("#status", "ended: please log in");
+
+    let log_in = |user: &str| {
+        visitor.browser.evaluate(&format!("document.cookie = 'user={user}'"));
+        visitor.open("/");
+        visitor.browser.wait_for("#status", "live");
+    };
+    log_in("ada");
+    visitor.run("await room.send({ say: { to: 'bob', text: 'psst' } })");
+    visitor.browser.evaluate("document.getElementById('text').focus()");
+    visitor.browser.press("<b>typed</b>\n");
+    poll(|| visitor.lines(), |lines| *lines == ["ada: psst", "ada: <b>typed</b>"]);
+    let statuses = visitor.run(
+        "const commands = [{ nonsense: 1 }, { rename: 'x'.repeat(70_000) }, { rename: '\\ud800' }];
+         return Promise.all(commands.map((it) => room.send(it).catch((error) => error.status)))",
+    );
+    assert_eq!(statuses, json!([400, 413, 400]));
+    log_in("cy");
+    assert_eq!(visitor.lines(), ["ada: <b>typed</b>"]);
+}

@@ -1,0 +1,169 @@
+//! Clients that are too slow, too fast, or don't speak the protocol.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use flock_actix::testing::TestFlock;
+use flock_actix::{Topic, TopicEvent};
+use futures_util::SinkExt as _;
+use serde::{Deserialize, Serialize, Serializer};
+use serde_json::{Value, json};
+use tokio::io::AsyncReadExt as _;
+use tokio::time::{Instant, sleep};
+use tokio_tungstenite::tungstenite::Message;
+
+use crate::bench::{Bench, open};
+use crate::client::{ack, closed, event};
+use crate::desk::{DeskCalls as _, socket};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+#[simulated::test]
+async fn a_client_that_stops_reading_is_sent_little_more_and_is_closed_while_others_go_on() {
+    let bench = Bench::new(1).await;
+    let mut slow = bench.enter(0, "slow").await;
+    let mut ada = bench.enter(0, "ada").await;
+    let text = "x".repeat(50_000);
+    for _ in 0..100 {
+        bench.desk(0).shout(text.clone()).await.unwrap();
+        ada.gets(&[event(&text)]).await;
+    }
+    ada.gets_nothing_for(50 * SECOND).await;
+    let mut sent = Vec::new();
+    slow.0.get_mut().read_to_end(&mut sent).await.unwrap();
+    assert!(sent.len() < (256 << 10) + 60_000, "{} bytes were sent", sent.len());
+    let code_and_reason =
+        [&4408_u16.to_be_bytes()[..], b"the client is silent or too slow"].concat();
+    assert!(sent.ends_with(&code_and_reason));
+}
+
+#[simulated::test]
+async fn an_idle_client_that_answers_pings_stays_and_gets_heartbeats() {
+    let bench = Bench::new(1).await;
+    let mut ada = bench.enter(0, "ada").await;
+    assert!(ada.any().await.get("presence").is_some());
+    for _ in 0..10 {
+        assert_eq!(ada.any().await, json!({ "alive": {} }));
+    }
+}
+
+#[simulated::test]
+async fn a_client_that_never_says_hello_is_closed() {
+    let bench = Bench::new(1).await;
+    open(socket(&bench.desk(0), "ada")).await.gets(&[closed(4408)]).await;
+}
+
+#[simulated::test]
+async fn a_flood_is_read_at_200_frames_a_second() {
+    let bench = Bench::new(1).await;
+    let mut ada = bench.enter(0, "ada").await;
+    let begun = Instant::now();
+    for x in 0..1200 {
+        ada.send(json!({ "signal": { "x": x } })).await;
+    }
+    ada.command(1, json!({ "echo": "last" })).await;
+    ada.gets(&[ack(1, "last")]).await;
+    assert_eq!(begun.elapsed().as_secs(), 5);
+}
+
+#[simulated::test]
+async fn the_33rd_pending_command_closes_the_socket() {
+    let bench = Bench::new(1).await;
+    let mut ada = bench.enter(0, "ada").await;
+    bench.flock.store().set_away(true);
+    for id in 0..32 {
+        ada.command(id, json!({ "add": "a" })).await;
+    }
+    ada.gets_nothing_for(SECOND).await;
+    ada.command(32, json!({ "add": "a" })).await;
+    ada.gets(&[closed(4400)]).await;
+}
+
+#[simulated::test]
+async fn a_command_may_be_nested_32_levels_deep() {
+    let bench = Bench::new(1).await;
+    let mut ada = bench.enter(0, "ada").await;
+    let nested = |levels| (0..levels).fold(json!("[{\"["), |inner: Value, _| json!([inner]));
+    ada.command(1, json!({ "echo": nested(31) })).await;
+    ada.command(2, json!({ "echo": nested(32) })).await;
+    let deepest = format!("{}{}", "[".repeat(30_000), "]".repeat(30_000));
+    let deepest = format!(r#"{{"command":{{"id":"3","age":0,"body":{deepest}}}}}"#);
+    ada.0.send(Message::text(deepest)).await.unwrap();
+    ada.gets(&[ack(1, nested(31))]).await;
+    for _ in 0..2 {
+        let refusal = ada.next().await;
+        assert!(refusal.to_string().contains("more than 32 levels"), "{refusal}");
+    }
+}
+
+#[simulated::test]
+async fn a_message_outside_the_protocol_closes_the_socket_for_good() {
+    let bench = Bench::new(1).await;
+    let command = |id: &str| json!({ "command": { "id": id, "age": 0, "body": "panic" } });
+    let hello = json!({ "hello": { "version": 1 } });
+    for later in
+        [json!("text"), json!({ "user": "bob" }), hello, command(""), command("a/b"), command("\"")]
+    {
+        let mut ada = bench.enter(0, "ada").await;
+        ada.send(later).await;
+        ada.gets(&[closed(4400)]).await;
+    }
+    for first in [json!({ "hello": { "version": 2 } }), command("1")] {
+        let mut ada = open(socket(&bench.desk(0), "ada")).await;
+        ada.send(first).await;
+        ada.gets(&[closed(4400)]).await;
+    }
+}
+
+#[simulated::test]
+async fn sockets_end_as_a_restart_when_their_streams_are_ended_or_their_nest_leaves() {
+    let bench = Bench::new(3).await;
+    let mut ada = bench.enter(1, "ada").await;
+    let mut bob = bench.enter(2, "bob").await;
+    let begun = Instant::now();
+    bench.flock.nest(1).end_streams();
+    ada.gets(&[closed(1012)]).await;
+    open(socket(&bench.desk(1), "late")).await.gets(&[closed(1012)]).await;
+    assert!(begun.elapsed() < SECOND);
+    bench.desk(1).shout("calls go on".into()).await.unwrap();
+    bob.gets(&[event("calls go on")]).await;
+    bench.flock.nest(2).leave().await.unwrap();
+    bob.gets(&[closed(1012)]).await;
+}
+
+/// Counts how often it is written as JSON.
+#[derive(Deserialize)]
+struct Counted(u8);
+
+static WRITTEN: AtomicUsize = AtomicUsize::new(0);
+
+impl Serialize for Counted {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let is_json = std::any::type_name::<S>().contains("serde_json");
+        WRITTEN.fetch_add(is_json.into(), Ordering::Relaxed);
+        serializer.serialize_newtype_struct("Counted", &self.0)
+    }
+}
+
+impl TopicEvent for Counted {
+    const PREFIX: &str = "counted/";
+}
+
+#[simulated::test]
+async fn an_event_becomes_json_once_on_each_nest() {
+    let flock = TestFlock::with(2, |nest| nest.species::<Topic<Counted>>()).await;
+    let topic = |nest: usize| flock.nest(nest).topic::<Counted>("all").unwrap();
+    let mut clients = Vec::new();
+    for nest in [0, 0, 0, 1, 1, 1] {
+        let mut client = open(topic(nest).subscribe().socket("ada")).await;
+        client.hello().await;
+        client.gets(&[json!({ "start": null })]).await;
+        clients.push(client);
+    }
+    topic(0).publish(Counted(7)).await.unwrap();
+    sleep(SECOND).await;
+    for client in &mut clients {
+        client.gets(&[json!({ "event": 7 })]).await;
+    }
+    assert_eq!(WRITTEN.load(Ordering::Relaxed), 2);
+}

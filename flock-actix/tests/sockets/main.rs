@@ -1,0 +1,41 @@
+//! Tests of WebSockets. Most run in virtual time, with axum and a client that talk through memory.
+//!
+//! - `desk`: their bird. `bench`: their servers. `client`: speaks the protocol.
+//! - `commands`: order, keys and acknowledgements. `history`: logs.
+//! - `privacy`: private events and revocations. `signals`: cursors and transient events.
+//! - `limits`: clients that are too slow, too fast or wrong.
+//! - `scenarios`: all of that together, under random faults.
+//! - `servers`: actix-web and axum as processes. `adapters`: what each of them must do itself.
+//! - `browsers`: the client for browsers, behind nginx. `guide`: the code that the manual quotes.
+
+#[cfg(unix)]
+mod adapters;
+mod bench;
+#[cfg(unix)]
+mod browsers;
+mod client;
+mod commands;
+mod desk;
+mod guide;
+mod history;
+mod limits;
+#[path = "../common/log.rs"]
+mod log;
+mod privacy;
+mod scenarios;
+#[cfg(unix)]
+mod servers;
+mod signals;
+
+use std::sync::OnceLock;
+
+use harness::PATIENCE;
+
+use crate::log::Log;
+
+/// The warnings that this thread has logged since the first call.
+fn warnings() -> String {
+    static LOG: OnceLock<Log> = OnceLock::new();
+    let log = LOG.get_or_init(|| Log::of(|it| *it.level() <= tracing::Level::WARN).installed());
+    log.lines_of_this_thread().join("\n")
+}
