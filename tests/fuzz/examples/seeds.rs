@@ -28,7 +28,19 @@ fn main() -> io::Result<()> {
     write(&seeds.join("knock"), knocks())?;
     write(&seeds.join("record"), records())?;
     write(&seeds.join("frames"), streams())?;
-    write(&seeds.join("payload"), payloads())
+    write(&seeds.join("payload"), payloads())?;
+    write(&seeds.join("socket"), socket_messages().map(String::into_bytes))
+}
+
+fn socket_messages() -> [String; 5] {
+    let nested = format!("{}{}", "[".repeat(32), "]".repeat(32));
+    [
+        r#"{"hello":{"version":1,"last":64}}"#.into(),
+        r#"{"hello":{"version":1,"from":{"log":"7","position":120}}}"#.into(),
+        r#"{"command":{"id":"a-1","age":5,"body":{"say":["]\"\u00e4",-1.5e3,null,true]}}}"#.into(),
+        format!(r#"{{"command":{{"id":"1","age":0,"body":{nested}}}}}"#),
+        format!(r#"{{"signal":{nested}}}"#),
+    ]
 }
 
 fn write(to: &Path, seeds: impl IntoIterator<Item = Vec<u8>>) -> io::Result<()> {
