@@ -2,13 +2,14 @@
 //!
 //! - `room`: the durable bird.
 //! - `assistant`: the job that answers a question. `model`: the mock that it asks.
-//! - `socket`: connects one browser's WebSocket to a room.
+//! - `socket`: connects one browser's WebSocket to a room. `old_socket`: the same for the pages of older versions.
 //! - `history`: serves older lines.
 //! - `page`: serves the files in the folder `page`.
 
 mod assistant;
 mod history;
 mod model;
+mod old_socket;
 mod page;
 mod room;
 mod socket;
@@ -17,6 +18,7 @@ use std::env;
 
 use actix_web::{App, HttpServer, web};
 use anyhow::{Context as _, Result, bail};
+use flock_actix::web::client_script;
 use flock_actix::{Flock, Settings};
 
 use crate::room::Room;
@@ -44,10 +46,13 @@ async fn main() -> Result<()> {
 
     let data = web::Data::new(flock.clone());
     let app = move || {
-        App::new().app_data(data.clone()).service((socket::open, history::older, page::file))
+        let app =
+            App::new().app_data(data.clone()).route("/flock.js", web::get().to(client_script));
+        app.service((socket::open, old_socket::open, history::older, page::file))
     };
-    // WebSockets don't end by themselves, so don't wait long for them.
-    HttpServer::new(app).listen(listener)?.shutdown_timeout(1).run().await?;
+    // The signal ends the sockets of `/live`, and lets requests finish. Those of the old route need the timeout.
+    let server = HttpServer::new(app).shutdown_signal(flock.shutdown_signal()).shutdown_timeout(5);
+    server.listen(listener)?.run().await?;
     flock.leave().await?; // hands the rooms over to the other nests
     Ok(())
 }

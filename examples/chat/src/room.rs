@@ -47,20 +47,25 @@ pub(crate) struct Line {
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Snapshot {
-    /// The newest lines, with the oldest first.
-    lines: Vec<Line>,
-    /// The position of the first of these lines in the log.
-    first: u64,
     /// The id and the text so far of each unfinished answer.
     drafts: Vec<(String, String)>,
     /// The nest that runs the room.
     nest: String,
 }
 
+/// The snapshot of the old route. It also has the newest lines, and the position of the first of them.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct OldSnapshot {
+    lines: Vec<Line>,
+    first: u64,
+    drafts: Vec<(String, String)>,
+    nest: String,
+}
+
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub(crate) enum Event {
-    /// Adds a line, which takes the place of the draft with its id.
+    /// A new line, for the old route. Other sockets get the lines from the log.
     Line(Line),
     /// Sets the whole text of an unfinished answer.
     Draft { id: String, text: String },
@@ -96,20 +101,26 @@ impl Room {
     }
 
     /// Returns the snapshot with which a follower starts.
-    #[message(type = History)]
-    pub(crate) fn history(&self) -> Snapshot {
-        let lines: Vec<_> = self.lines.newest().rev().collect();
-        let first = self.lines.positions().end - lines.len() as u64;
+    #[message(type = Enter)]
+    pub(crate) fn enter(&self) -> Snapshot {
         let drafts = self.state.jobs().into_iter().map(|job| {
             // After a move or a crash, the checkpoint stands in until the next attempt reports.
             let checkpoint = || self.state.job_checkpoint(&job.name).ok()?;
             let text = self.drafts.get(&job.key).cloned().or_else(checkpoint);
             (job.key, text.unwrap_or_default())
         });
-        Snapshot { lines, first, drafts: drafts.collect(), nest: self.nest.to_string() }
+        Snapshot { drafts: drafts.collect(), nest: self.nest.to_string() }
     }
 
-    /// Adds a line. This is safe to repeat, as long as the line with this `id` is among the last 64.
+    #[message(type = History)]
+    pub(crate) fn history(&self) -> OldSnapshot {
+        let Snapshot { drafts, nest } = self.enter();
+        let lines: Vec<_> = self.lines.newest().rev().collect();
+        let first = self.lines.positions().end - lines.len() as u64;
+        OldSnapshot { lines, first, drafts, nest }
+    }
+
+    /// Adds a line. The old route has no keys, so the room ignores an `id` that is among the last 64.
     pub(crate) fn say(
         &mut self,
         id: String,

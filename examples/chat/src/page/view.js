@@ -49,17 +49,21 @@ function setFirstPosition(position, hasOlder) {
   byId("older").hidden = !hasOlder;
 }
 
-export function showSnapshot(snapshot) {
+export function clearLines() {
   lastLine = undefined;
-  drafts.clear();
   byId("lines").replaceChildren();
-  byId("drafts").replaceChildren();
-  setFirstPosition(snapshot.first, snapshot.first > 0);
-  snapshot.lines.forEach(showLine);
-  snapshot.drafts.forEach(([id, text]) => showDraft(id, text));
+  setFirstPosition(undefined, false);
 }
 
-export function showLine(line) {
+export function showDrafts(all) {
+  drafts.clear();
+  byId("drafts").replaceChildren();
+  all.forEach(([id, text]) => showDraft(id, text));
+}
+
+// The line takes the place of the draft with its id.
+export function showLine(line, position) {
+  if (!lastLine) setFirstPosition(position, position > 0);
   drafts.get(line.id)?.remove();
   drafts.delete(line.id);
   byId("lines").append(storedItem(line, lastLine));
@@ -90,7 +94,7 @@ export function showToken(id, token) {
 }
 
 export function showUnsent(author, unsent) {
-  byId("unsent").replaceChildren(...unsent.map((it) => lineItem(author, "sending…", it.text)));
+  byId("unsent").replaceChildren(...[...unsent.values()].map((text) => lineItem(author, "sending…", text)));
 }
 
 export function showPeople(people, me) {

@@ -17,6 +17,8 @@ fn a_page_of_another_site_gets_no_socket() {
         |origin| fetch(&format!("{url}/socket?room=a&name=b"), &[("origin", origin)], "").0;
     assert_eq!(status("http://elsewhere.test"), 403);
     assert_eq!(status(url), 400, "the request is admitted, but isn't a WebSocket handshake");
+    let status = |origin| fetch(&format!("{url}/live?room=a&name=b"), &[("origin", origin)], "").0;
+    assert_eq!([status("http://elsewhere.test"), status(url)], [403, 426]);
 }
 
 #[test]
@@ -79,7 +81,7 @@ fn a_room_refuses_bad_input_ignores_repeats_and_pages_through_its_lines() {
     visitor.sees(&lines);
 }
 
-/// Sends a frame as Bob, and returns the type of the answer, or the close code. Retries, as the
+/// Sends a frame as Bob to the old route, and returns the type of the answer, or the close code. Retries, as the
 /// page does, while the server reports a temporary failure such as a stalled disk.
 fn answer_to(visitor: &Visitor, frame: &str) -> Value {
     let script = "
