@@ -212,7 +212,7 @@ impl<B: Publishes> Feed<B> {
 
     /// Sends an event to all followers at once, without waiting for any commit. So it may overtake other
     /// events, and goes out even if this turn is undone. Use it for what only matters now, such as "Ada is
-    /// typing".
+    /// typing". While a [recheck](Self::recheck_followers) waits for its commit, nobody gets it.
     ///
     /// If the event is larger than 1 MiB or can't be encoded, the nest logs a warning.
     pub fn publish_transient(&self, event: &B::Event) {

@@ -193,9 +193,13 @@ impl Publisher {
         }
     }
 
-    /// Sends a record to the followers of this moment, ahead of the steps that wait.
+    /// Sends a record to the followers of this moment, ahead of the steps that wait. Drops it if one of them is a
+    /// recheck, because a follower that is about to be refused must not get it.
     pub(crate) fn publish_at_once(self: &Arc<Self>, record: &Record) {
-        self.broadcast(&mut lock(&self.state), record);
+        let state = &mut *lock(&self.state);
+        if !state.held.has_recheck() {
+            self.broadcast(state, record);
+        }
     }
 
     /// Publishes a signal at once, if its sender is a follower on this nest (`None`) or another one.

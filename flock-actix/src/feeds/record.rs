@@ -22,7 +22,7 @@ struct Shared {
     weight: usize,
     decoded: OnceLock<Option<Arc<dyn Any + Send + Sync>>>,
     #[cfg(feature = "ws")]
-    json: OnceLock<Option<Bytes>>,
+    json: OnceLock<Option<(std::any::TypeId, Bytes)>>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -131,10 +131,17 @@ impl Record {
         }
     }
 
-    /// Returns the record as JSON. Only the first caller runs `write`, unless that fails.
+    /// Returns the record as the JSON of the type `of`. Only the first caller runs `write`, unless that fails.
     #[cfg(feature = "ws")]
-    pub(crate) fn json<E>(&self, write: impl Fn() -> Result<Bytes, E>) -> Result<Bytes, E> {
-        self.0.json.get_or_init(|| write().ok()).clone().map_or_else(write, Ok)
+    pub(crate) fn json<E>(
+        &self,
+        of: std::any::TypeId,
+        write: impl Fn() -> Result<Bytes, E>,
+    ) -> Result<Bytes, E> {
+        match self.0.json.get_or_init(|| Some((of, write().ok()?))) {
+            Some((known, json)) if *known == of => Ok(json.clone()),
+            _ => write(),
+        }
     }
 }
 

@@ -118,6 +118,14 @@ async fn a_message_has_up_to_64_kib_and_a_huge_frame_is_not_buffered() {
         ada.gets(&[closed(4400)]).await;
 
         let mut ada = target.enter().await;
+        for head in [0x01, 0x00] {
+            let fragment =
+                [&[head, 0xfe][..], &40_000_u16.to_be_bytes(), &[0; 4], &[b' '; 40_000]].concat();
+            ada.0.get_mut().write_all(&fragment).await.unwrap();
+        }
+        ada.gets(&[closed(4400)]).await;
+
+        let mut ada = target.enter().await;
         let head = [&[0x81, 0xff][..], &(1_u64 << 30).to_be_bytes(), &[0; 4]].concat();
         // The server may close the connection before it has read all this.
         let _ = ada.0.get_mut().write_all(&[head, vec![b' '; 2 << 20]].concat()).await;

@@ -170,6 +170,11 @@ fn the_client_learns_why_its_handler_refuses_it_and_keeps_whispers_and_errors_ap
          return Promise.all(commands.map((it) => room.send(it).catch((error) => error.status)))",
     );
     assert_eq!(statuses, json!([400, 413, 400]));
+    let mistyped = visitor.run(
+        "const { connect } = await import('/flock.js');
+         return new Promise((done) => connect('/roms/7', { onStatus: (_, why) => why.status === 404 && done(why.message) }))",
+    );
+    assert_eq!(mistyped, "the server answers with 404");
     log_in("cy");
     assert_eq!(visitor.lines(), ["ada: <b>typed</b>"]);
 }

@@ -15,7 +15,8 @@ const PATIENCE: Duration = Duration::from_secs(120);
 pub(crate) trait Connection: AsyncRead + AsyncWrite + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Unpin> Connection for T {}
 
-pub(crate) struct Client(pub(crate) WebSocketStream<Box<dyn Connection>>);
+/// The socket, and the close code that the server has announced.
+pub(crate) struct Client(pub(crate) WebSocketStream<Box<dyn Connection>>, Value);
 
 impl Client {
     /// Makes the handshake with the host `flock.test`. The error is the status of a refusal.
@@ -30,7 +31,7 @@ impl Client {
         }
         let connection: Box<dyn Connection> = Box::new(connection);
         match tokio_tungstenite::client_async(request, connection).await {
-            Ok((socket, _)) => Ok(Self(socket)),
+            Ok((socket, _)) => Ok(Self(socket, Value::Null)),
             Err(Error::Http(response)) => Err(response.status().as_u16()),
             Err(error) => panic!("the handshake has failed: {error}"),
         }
@@ -52,8 +53,15 @@ impl Client {
     pub(crate) async fn any(&mut self) -> Value {
         loop {
             match timeout(PATIENCE, self.0.next()).await.expect("the server is silent") {
-                Some(Ok(Message::Text(text))) => return serde_json::from_str(&text).unwrap(),
-                Some(Ok(Message::Close(Some(why)))) => return closed(why.code.into()),
+                Some(Ok(Message::Text(text))) => {
+                    let mut message: Value = serde_json::from_str(&text).unwrap();
+                    let Some(close) = message.get_mut("close") else { return message };
+                    self.1 = close["code"].take();
+                }
+                Some(Ok(Message::Close(Some(why)))) => {
+                    assert_eq!(self.1, u16::from(why.code), "a message announces each close frame");
+                    return closed(why.code.into());
+                }
                 Some(Ok(_)) => {}
                 Some(Err(_)) | None => return closed(1006),
             }

@@ -136,6 +136,14 @@ async fn a_command_in_doubt_is_repeated_and_holds_back_the_next() {
 }
 
 #[simulated::test]
+async fn a_command_in_doubt_that_has_not_used_its_key_is_not_repeated() {
+    let bench = Bench::new(1).await;
+    let mut ada = bench.enter(0, "ada").await;
+    ada.command(1, json!({ "fail": 504 })).await;
+    assert_eq!(*status(&ada.next().await), 504);
+}
+
+#[simulated::test]
 async fn a_command_that_may_outlive_its_key_is_reported_as_unknown_and_not_run() {
     let bench = Bench::new(1).await;
     let mut ada = bench.enter(0, "ada").await;

@@ -82,6 +82,11 @@ impl Desk {
         self.feed.recheck_followers();
     }
 
+    pub(crate) fn ban_and_hint(&mut self, user: String, hint: String) {
+        self.ban(user);
+        self.feed.publish_transient(&hint);
+    }
+
     /// Its event is replaced by a snapshot.
     pub(crate) fn add_and_recheck(&mut self, text: String) {
         self.add(text);

@@ -158,8 +158,35 @@ async fn a_user_gets_no_hidden_item_from_the_store_or_from_the_feed() {
     let secret =
         |it| json!({ "item": { "position": it, "value": { "text": "secret", "to": "ada" } } });
     ada.gets(&[secret(0), start(&[]), secret(1)]).await;
+    assert_eq!(place(&bob.next().await["log"]), (1, false));
     bob.gets(&[vec![start(&[])], items(2..3), vec![event("end")]].concat()).await;
     without_log.gets(&[event("end")]).await;
+}
+
+#[simulated::test]
+async fn a_clients_position_moves_past_hidden_items() {
+    let bench = Bench::new(2).await;
+    let (mut bob, _) = connect(&bench, "bob", json!({})).await;
+    let whispers = (0..5).map(|_| Note { text: "secret".into(), to: Some("ada".into()) });
+    bench.desk(0).write(whispers.collect()).await.unwrap();
+    assert_eq!(bob.next().await, start(&[]));
+    assert_eq!(place(&bob.next().await["log"]), (5, false));
+}
+
+#[simulated::test]
+async fn a_socket_whose_items_have_fewer_fields_does_not_get_the_json_of_another() {
+    #[derive(serde::Serialize, serde::Deserialize)]
+    struct Redacted {
+        to: Option<String>,
+    }
+    let bench = Bench::new(2).await;
+    let (mut ada, _) = connect(&bench, "ada", json!({})).await;
+    let mut bob = open(socket(&bench.desk(1), "bob").log("notes", |_: &Redacted, _| true)).await;
+    bob.hello().await;
+    while bob.next().await != start(&[]) {}
+    bench.desk(0).write(notes(0..1)).await.unwrap();
+    ada.gets(&[vec![start(&[])], items(0..1)].concat()).await;
+    assert_eq!(bob.next().await["item"]["value"], json!({ "to": null }));
 }
 
 #[simulated::test]

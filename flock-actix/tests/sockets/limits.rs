@@ -67,6 +67,19 @@ async fn a_flood_is_read_at_200_frames_a_second() {
 }
 
 #[simulated::test]
+async fn that_rate_also_holds_for_pings_before_hello() {
+    let bench = Bench::new(1).await;
+    let mut ada = open(socket(&bench.desk(0), "ada")).await;
+    let begun = Instant::now();
+    for _ in 0..1200 {
+        ada.0.send(Message::Ping("".into())).await.unwrap();
+    }
+    ada.hello().await;
+    assert!(ada.next().await.get("start").is_some());
+    assert_eq!(begun.elapsed().as_secs(), 5);
+}
+
+#[simulated::test]
 async fn the_33rd_pending_command_closes_the_socket() {
     let bench = Bench::new(1).await;
     let mut ada = bench.enter(0, "ada").await;

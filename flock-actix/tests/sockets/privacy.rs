@@ -73,7 +73,9 @@ async fn a_revoked_user_is_refused_at_once_and_again_and_runs_no_command() {
 #[simulated::test]
 async fn a_socket_can_leave_events_out() {
     let bench = Bench::new(1).await;
-    let mut ada = open(socket(&bench.desk(0), "ada").only_events(|it| it != "dull")).await;
+    let mut ada =
+        open(socket(&bench.desk(0), "ada").only_events(|it| it != "dull").only_events(|_| true))
+            .await;
     ada.hello().await;
     ada.gets(&[start(&[])]).await;
     let mut bob = bench.enter(0, "bob").await;
@@ -82,4 +84,12 @@ async fn a_socket_can_leave_events_out() {
     }
     bob.gets(&[event("dull"), event("news")]).await;
     ada.gets(&[event("news")]).await;
+}
+
+#[simulated::test]
+async fn a_user_who_is_being_revoked_gets_no_transient_event() {
+    let bench = Bench::new(1).await;
+    let mut bob = bench.enter(0, "bob").await;
+    bench.desk(0).ban_and_hint("bob".into(), "secret".into()).await.unwrap();
+    bob.gets(&[closed(4403)]).await;
 }

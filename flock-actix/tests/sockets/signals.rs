@@ -37,19 +37,34 @@ async fn cursors_move_while_a_commit_is_slow_and_carry_the_name_from_the_server(
 }
 
 #[simulated::test]
-async fn the_last_of_many_signals_arrives() {
+async fn of_many_signals_40_a_second_go_out_and_the_last_is_among_them() {
     let bench = Bench::new(2).await;
     let mut ada = bench.enter(1, "ada").await;
     let mut bob = bench.enter(0, "bob").await;
     for x in 1..=100 {
         ada.send(json!({ "signal": { "x": x } })).await;
+        sleep(SECOND / 100).await;
     }
-    let mut last = 0;
-    while last < 100 {
-        let x = bob.next().await["signal"]["value"]["x"].as_i64().unwrap();
-        assert!(x > last, "{x} came after {last}");
-        last = x;
+    let mut got = Vec::new();
+    while got.last() != Some(&100) {
+        got.push(bob.next().await["signal"]["value"]["x"].as_i64().unwrap());
     }
+    assert!(got.is_sorted() && got.len() <= 45, "{got:?}");
+}
+
+#[simulated::test]
+async fn a_client_that_is_behind_skips_the_signals_that_have_waited() {
+    let bench = Bench::new(1).await;
+    let mut ada = bench.enter(0, "ada").await;
+    let mut bob = bench.enter(0, "bob").await;
+    let large = "x".repeat(300_000);
+    bench.desk(0).shout(large.clone()).await.unwrap();
+    ada.send(json!({ "signal": { "x": 1 } })).await;
+    sleep(SECOND).await;
+    bench.desk(0).shout("after".into()).await.unwrap();
+    bob.gets(&[event(&large), event("after")]).await;
+    ada.send(json!({ "signal": { "x": 2 } })).await;
+    bob.gets(&[signal("ada", 2)]).await;
 }
 
 #[simulated::test]

@@ -49,6 +49,10 @@ impl HeldSteps {
         self.0.push_back(Held { step, turn, verdict });
     }
 
+    pub(super) fn has_recheck(&self) -> bool {
+        self.0.iter().any(|it| matches!(it.step, Step::Recheck))
+    }
+
     pub(super) fn take_first_verdict(&mut self) -> Option<Verdict> {
         self.0.front_mut()?.verdict.take()
     }

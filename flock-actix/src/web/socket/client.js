@@ -14,8 +14,8 @@ const FIRST_PAUSE_MS = 500;
 const LAST_PAUSE_MS = 10_000;
 // After a connection that has lasted this long, the pauses begin anew.
 const STABLE_MS = 5000;
-// A snapshot may come before the others have returned. Their names wait this long.
-const RETURN_MS = 2500;
+// A snapshot may come before the others have returned. Their names wait this long after the last has come.
+const RETURN_MS = 1000;
 
 const RESTART = 1012;
 /** The close codes after which another connection would fail in the same way. */
@@ -130,6 +130,8 @@ export class Socket {
     globalThis.addEventListener?.("pagehide", () => this.#drop(), { signal });
     globalThis.addEventListener?.("pageshow", resume, { signal });
     globalThis.addEventListener?.("online", resume, { signal });
+    const offline = () => this.#socket && this.#reconnect(new SocketError(503, "the network is down"));
+    globalThis.addEventListener?.("offline", offline, { signal });
     this.#open();
   }
 
@@ -185,23 +187,33 @@ export class Socket {
       this.#watchSilence();
       this.#receive(JSON.parse(data));
     };
-    socket.onclose = ({ code, reason }) => {
-      const status = FINAL_CODES.get(code);
-      if (status) return this.#end(new SocketError(status, reason));
-      if (code === RESTART && this.status === "live") this.#failures = 0;
+    socket.onclose = (event) => {
+      this.#onClose(event);
       if (!hasOpened) this.#askWhy();
-      this.#reconnect(new SocketError(503, reason || "the connection is lost"));
     };
+  }
+
+  /** @param {{ code: number, reason: string }} close */
+  #onClose({ code, reason }) {
+    const status = FINAL_CODES.get(code);
+    if (status) return this.#end(new SocketError(status, reason));
+    if (code === RESTART && this.status === "live") this.#failures = 0;
+    this.#reconnect(new SocketError(503, reason || "the connection is lost"));
   }
 
   /** A browser hides the status of a failed handshake, but not that of an ordinary request. */
   async #askWhy() {
     try {
-      const response = await fetch(this.#url, { cache: "no-store", signal: AbortSignal.timeout(SILENCE_MS) });
-      const text = (await response.text()).trim();
-      if (FINAL_STATUSES.includes(response.status) && this.status !== "live") {
-        this.#end(new SocketError(response.status, text));
-      }
+      const signal = AbortSignal.timeout(SILENCE_MS);
+      // The handshake has sent the cookies, also to another origin.
+      const response = await fetch(this.#url, { cache: "no-store", credentials: "include", signal });
+      const isText = response.headers.get("content-type")?.startsWith("text/plain");
+      const text = (isText && (await response.text()).trim()) || `the server answers with ${response.status}`;
+      if (this.status !== "reconnecting") return;
+      const why = new SocketError(response.status, text);
+      if (FINAL_STATUSES.includes(why.status)) this.#end(why);
+      // One failure may have passed before this request.
+      else if (this.#failures > 1) this.#options.onStatus?.(this.status, why);
     } catch {
       // The server is away, and the next connection is planned already.
     }
@@ -289,10 +301,11 @@ export class Socket {
         } finally {
           if (this.#socket) this.#setStatus("live");
         }
-        return options.onPresence?.(this.present);
+        return this.#socket && options.onPresence?.(this.present);
       case "event":
         return options.onEvent?.(content);
       case "presence":
+        if (Object.keys(content.joined).some((name) => this.#absent.has(name))) this.#waitForAbsent();
         this.#changePresent(content.joined, content.left);
         return options.onPresence?.(this.present);
       case "log":
@@ -305,6 +318,8 @@ export class Socket {
         return options.onSignal?.(content.user, content.value);
       case "ack":
         return this.#settle(content);
+      case "close":
+        return this.#onClose(content);
       case "problem":
         return console.warn(`flock: ${content}`);
     }
@@ -325,6 +340,10 @@ export class Socket {
   #replacePresent(present) {
     this.#absent = new Set(this.present.keys());
     this.#changePresent(present, []);
+    this.#waitForAbsent();
+  }
+
+  #waitForAbsent() {
     clearTimeout(this.#absentTimer);
     this.#absentTimer = setTimeout(() => {
       if (!this.#absent.size) return;

@@ -127,6 +127,8 @@ struct Pending {
     /// How long before that the client had sent it first.
     age: Duration,
     pause: Duration,
+    /// Whether an attempt has used the key, or has said that it needs none.
+    is_safe_to_repeat: Arc<AtomicBool>,
 }
 
 enum Step {
@@ -152,6 +154,7 @@ impl Commands {
             received: Instant::now(),
             age,
             pause: FIRST_PAUSE,
+            is_safe_to_repeat: Arc::default(),
         });
     }
 
@@ -175,7 +178,9 @@ impl Commands {
                 },
             };
             match self.queue.front_mut() {
-                Some(first) if is_in_doubt(&outcome) => {
+                Some(first)
+                    if is_in_doubt(&outcome) && first.is_safe_to_repeat.load(Ordering::Relaxed) =>
+                {
                     self.step = Some(Step::Pause(Box::pin(sleep(first.pause))));
                     first.pause = (first.pause * 2).min(LAST_PAUSE);
                 }
@@ -202,7 +207,7 @@ impl Commands {
         }
         // An id has no slash, so the keys of different users never meet.
         let key = format!("socket/{}/{}", command.id, self.user).into();
-        let key = CommandKey { key, is_used: Arc::default() };
+        let key = CommandKey { key, is_used: command.is_safe_to_repeat.clone() };
         caught(|| run(command.text.clone(), &self.user, key))
             .unwrap_or_else(|it| Err(panicked(&it)))
     }

@@ -48,9 +48,10 @@ pub(super) trait Transport {
 
 pub(super) enum Incoming {
     Text(Bytes),
-    /// Has the payload of the pong, unless the transport has answered by itself.
-    Ping(Option<Bytes>),
+    Ping(Bytes),
     Pong(Bytes),
+    /// A part of a text, or a ping that the transport has answered by itself.
+    Other,
 }
 
 pub(super) enum Outgoing {
@@ -108,9 +109,10 @@ impl Connection {
         let Plan { user, follower, types, log, commands, signals } = *plan;
         let (plane, mut request) = follower?;
         let mut end = StreamEnd::of(&Feeds::of(&plane).streams);
+        let mut rate = Rate::new();
         let hello = poll_fn(|cx| match end.is_due(cx.waker()) {
             true => Poll::Ready(Err(Close::RESTART)),
-            false => poll_hello(transport, cx),
+            false => poll_hello(transport, &mut rate, cx),
         });
         let wish = timeout(HELLO_WITHIN, hello).await.map_err(|_| Close::SILENT)??;
         request.while_ok = true;
@@ -125,7 +127,7 @@ impl Connection {
             acks: Acks::default(),
             signals: Signals::new(signals, user),
             pulse: Pulse::new(),
-            rate: Rate::new(),
+            rate,
             end,
             unsent: None,
             pong: None,
@@ -163,8 +165,9 @@ impl Connection {
             self.rate.count();
             match incoming? {
                 Incoming::Text(text) => self.on_message(text)?,
-                Incoming::Ping(payload) => self.pong = payload,
+                Incoming::Ping(payload) => self.pong = Some(payload),
                 Incoming::Pong(payload) => self.pulse.on_pong(&payload),
+                Incoming::Other => {}
             }
         }
         Ok(())
@@ -208,6 +211,7 @@ impl Connection {
             return Poll::Ready(Ok(frame));
         }
         if self.pulse.is_client_behind() {
+            self.feed.skip_waiting_signals();
             return Poll::Pending;
         }
         let text = ready!(self.poll_text(cx))?;
@@ -216,10 +220,13 @@ impl Connection {
     }
 
     fn poll_text(&mut self, cx: &mut Context<'_>) -> Poll<Result<Bytes, Close>> {
-        let notice = self.problem.take().map(Message::<'_, ()>::Problem);
-        if let Some(notice) = notice.or_else(|| self.pulse.take_beat().then_some(Message::Alive {}))
-        {
-            return Poll::Ready(Ok(notice.json()?));
+        if let Some(problem) = self.problem.take() {
+            return Poll::Ready(Ok(Message::<'_, ()>::Problem(problem).json()?));
+        }
+        if self.pulse.take_beat() {
+            self.feed.report_position()?;
+            let alive: Message<'_> = Message::Alive {};
+            return Poll::Ready(Ok(alive.json()?));
         }
         if let Poll::Ready(ack) = self.acks.poll(&self.feed, cx) {
             return Poll::Ready(Ok(ack));
@@ -247,11 +254,19 @@ impl Connection {
     }
 }
 
-/// Control frames may come first, and are ignored.
-fn poll_hello(transport: &mut impl Transport, cx: &mut Context<'_>) -> Poll<Result<Wish, Close>> {
-    let Incoming::Text(text) = ready!(transport.poll_read(cx))? else {
-        cx.waker().wake_by_ref();
-        return Poll::Pending;
+/// Other frames than texts may come first, and are ignored.
+fn poll_hello(
+    transport: &mut impl Transport,
+    rate: &mut Rate,
+    cx: &mut Context<'_>,
+) -> Poll<Result<Wish, Close>> {
+    let text = loop {
+        ready!(rate.poll_allowed(cx));
+        let incoming = ready!(transport.poll_read(cx))?;
+        rate.count();
+        if let Incoming::Text(text) = incoming {
+            break text;
+        }
     };
     Poll::Ready(match Request::decode(&text)? {
         Request::Hello(wish) => Ok(wish),
@@ -263,6 +278,9 @@ fn poll_hello(transport: &mut impl Transport, cx: &mut Context<'_>) -> Poll<Resu
 /// data would reset it, and the client might not learn the reason.
 async fn close(mut transport: impl Transport, mut last: Vec<Outgoing>, why: Close) {
     let has_left = why.code == Code::ClientLeft;
+    // A browser reports a close frame only when the connection has ended, which takes actix-web a second.
+    let notice: Message<'_> = Message::Close { code: why.code as u16, reason: why.reason() };
+    last.extend(notice.json().ok().filter(|_| !has_left).map(Outgoing::Text));
     last.push(Outgoing::Close(Box::new(why)));
     let farewell = async {
         for frame in last {

@@ -1,5 +1,6 @@
 //! Turns the items of a socket's follower into messages. Each record becomes JSON once for all sockets of a nest.
 
+use std::any::TypeId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -23,6 +24,8 @@ type Filter = dyn Fn(&Arc<DataPlane>, &Record, &[u8]) -> Result<bool, CallError>
 
 /// All that depends on the types of a feed.
 pub(super) struct FeedTypes {
+    /// Stands for the types of events and of presence.
+    id: TypeId,
     snapshot: ToJson<[u8]>,
     event: ToJson<[u8]>,
     list: ToJson<Record>,
@@ -34,10 +37,11 @@ impl FeedTypes {
     pub(super) fn of<S, E, V>() -> Self
     where
         S: Serialize + DeserializeOwned,
-        E: Serialize + DeserializeOwned,
-        V: Serialize + DeserializeOwned,
+        E: Serialize + DeserializeOwned + 'static,
+        V: Serialize + DeserializeOwned + 'static,
     {
         Self {
+            id: TypeId::of::<(E, V)>(),
             snapshot: |plane, snapshot| json(&plane.decode::<S>(snapshot)?),
             event: |plane, event| Message::Event(&plane.decode::<E>(event)?).json(),
             list: |plane, list| {
@@ -55,8 +59,10 @@ impl FeedTypes {
         &mut self,
         is_wanted: impl Fn(&E) -> bool + Send + 'static,
     ) {
+        let earlier = self.is_wanted.take();
         self.is_wanted = Some(Box::new(move |plane, record, event| {
-            Ok(is_wanted(&*record.decoded(|| plane.decode::<E>(event))?))
+            let has_passed = earlier.as_ref().map_or(Ok(true), |it| it(plane, record, event))?;
+            Ok(has_passed && is_wanted(&*record.decoded(|| plane.decode::<E>(event))?))
         }));
     }
 }
@@ -68,6 +74,7 @@ pub(super) struct Downstream {
     /// The snapshot, while the client gets the items of the log that came before it.
     start: Option<Bytes>,
     snapshots: u64,
+    skips_signals: bool,
 }
 
 impl Downstream {
@@ -76,7 +83,7 @@ impl Downstream {
         types: FeedTypes,
         history: Option<Box<History>>,
     ) -> Self {
-        Self { reader, types, history, start: None, snapshots: 0 }
+        Self { reader, types, history, start: None, snapshots: 0, skips_signals: false }
     }
 
     pub(super) const fn reader(&self) -> &Reader {
@@ -98,6 +105,16 @@ impl Downstream {
         !is_behind && self.reader.has_reached(place)
     }
 
+    /// Leaves signals out until the client has caught up. They would be stale, and delay its events.
+    pub(super) const fn skip_waiting_signals(&mut self) {
+        self.skips_signals = true;
+    }
+
+    /// Tells the client how far its log is, if hidden items have passed.
+    pub(super) fn report_position(&mut self) -> Result<(), Close> {
+        self.history.as_mut().map_or(Ok(()), |history| history.report_position())
+    }
+
     /// Returns the next message.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<Bytes, Close>> {
         loop {
@@ -109,7 +126,9 @@ impl Downstream {
             if let Some(start) = self.start.take() {
                 return Poll::Ready(Ok(start));
             }
-            match ready!(self.reader.poll_as::<()>(cx.waker(), |_| None)) {
+            let read = self.reader.poll_as::<()>(cx.waker(), |_| None);
+            self.skips_signals &= read.is_ready();
+            match ready!(read) {
                 Read::Record(record) => {
                     if let Some(message) = self.on_record(&record)? {
                         return Poll::Ready(Ok(message));
@@ -135,7 +154,8 @@ impl Downstream {
         let json = (self.types.snapshot)(plane, &start.snapshot)?;
         let inside_ok = json.strip_prefix(br#"{"Ok":"#).and_then(|it| it.strip_suffix(b"}"));
         let snapshot = inside_ok.filter(|_| is_ok(&start.snapshot)).unwrap_or(&json);
-        let present = start.present.json(|| (self.types.list)(plane, &start.present))?;
+        let present =
+            start.present.json(self.types.id, || (self.types.list)(plane, &start.present))?;
         self.start = Some(protocol::start(snapshot, &present));
         self.snapshots += 1;
         Ok(())
@@ -150,9 +170,12 @@ impl Downstream {
                 {
                     return Ok(None);
                 }
-                record.json(|| (self.types.event)(plane, event))
+                record.json(self.types.id, || (self.types.event)(plane, event))
             }
-            Content::Presence(change) => record.json(|| (self.types.change)(plane, change)),
+            Content::Presence(change) => {
+                record.json(self.types.id, || (self.types.change)(plane, change))
+            }
+            Content::Signal(_) if self.skips_signals => return Ok(None),
             Content::Signal(signal) => Ok(signal.json.clone()),
             Content::Item(item) => {
                 return self.history.as_mut().map_or(Ok(None), |it| it.on_item(record, item));

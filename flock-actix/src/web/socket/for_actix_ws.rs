@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::convert::Infallible;
 use std::fmt;
 use std::future::{Ready, ready};
+use std::mem::take;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{self, Context, Poll};
@@ -13,7 +14,7 @@ use actix_web::dev::Payload;
 use actix_web::error::PayloadError;
 use actix_web::http::header::HeaderValue;
 use actix_web::{FromRequest, HttpRequest, HttpResponse, Responder, ResponseError as _, web};
-use actix_ws::{AggregatedMessage, AggregatedMessageStream, CloseReason, Message, Session};
+use actix_ws::{CloseReason, Item, Message, MessageStream, Session};
 use bytes::Bytes;
 use futures_core::Stream;
 use futures_sink::Sink;
@@ -23,7 +24,7 @@ use crate::web::socket::connection::{Incoming, Outgoing, Transport, serve};
 use crate::web::socket::protocol::{Close, MAX_MESSAGE};
 use crate::web::socket::{ClientScript, Socket};
 
-/// How many bytes may arrive without completing a message. One read may bring many messages, so this is more
+/// How many bytes may arrive without completing a frame. One read may bring many frames, so this is more
 /// than [`MAX_MESSAGE`].
 const MAX_UNPARSED: usize = 1 << 20;
 
@@ -60,12 +61,9 @@ impl ActixUpgrade {
         else {
             return no_handshake().error_response();
         };
-        let messages = messages.max_frame_size(MAX_MESSAGE).aggregate_continuations();
-        let messages = messages.max_continuation_size(MAX_MESSAGE);
-        actix_web::rt::spawn(serve(
-            socket.plan,
-            Box::new(ActixSocket { session, messages, unparsed }),
-        ));
+        let messages = messages.max_frame_size(MAX_MESSAGE);
+        let transport = ActixSocket { session, messages, unparsed, fragments: Vec::new() };
+        actix_web::rt::spawn(serve(socket.plan, Box::new(transport)));
         response
     }
 }
@@ -99,8 +97,20 @@ impl Stream for Limited {
 
 struct ActixSocket {
     session: Session,
-    messages: AggregatedMessageStream,
+    messages: MessageStream,
     unparsed: Rc<Cell<usize>>,
+    /// A copy of the unfinished text. actix-ws can join fragments too, but each keeps a whole buffer alive.
+    fragments: Vec<u8>,
+}
+
+impl ActixSocket {
+    fn on_fragment(&mut self, fragment: &[u8], is_last: bool) -> Result<Incoming, Close> {
+        if self.fragments.len() + fragment.len() > MAX_MESSAGE {
+            return Err(Close::UNREADABLE);
+        }
+        self.fragments.extend_from_slice(fragment);
+        Ok(if is_last { Incoming::Text(take(&mut self.fragments).into()) } else { Incoming::Other })
+    }
 }
 
 impl Transport for Box<ActixSocket> {
@@ -108,11 +118,15 @@ impl Transport for Box<ActixSocket> {
         let message = task::ready!(Pin::new(&mut self.messages).poll_next(cx));
         self.unparsed.set(0);
         Poll::Ready(match message {
-            Some(Ok(AggregatedMessage::Text(text))) => Ok(Incoming::Text(text.into_bytes())),
-            Some(Ok(AggregatedMessage::Ping(payload))) => Ok(Incoming::Ping(Some(payload))),
-            Some(Ok(AggregatedMessage::Pong(payload))) => Ok(Incoming::Pong(payload)),
-            Some(Ok(AggregatedMessage::Close(_))) | None => Err(Close::CLIENT_LEFT),
-            Some(Ok(AggregatedMessage::Binary(_)) | Err(_)) => Err(Close::UNREADABLE),
+            Some(Ok(Message::Text(text))) => Ok(Incoming::Text(text.into_bytes())),
+            Some(Ok(Message::Continuation(Item::FirstText(part) | Item::Continue(part)))) => {
+                self.on_fragment(&part, false)
+            }
+            Some(Ok(Message::Continuation(Item::Last(part)))) => self.on_fragment(&part, true),
+            Some(Ok(Message::Ping(payload))) => Ok(Incoming::Ping(payload)),
+            Some(Ok(Message::Pong(payload))) => Ok(Incoming::Pong(payload)),
+            Some(Ok(Message::Close(_))) | None => Err(Close::CLIENT_LEFT),
+            Some(_) => Err(Close::UNREADABLE),
         })
     }
 

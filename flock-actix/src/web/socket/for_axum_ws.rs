@@ -68,7 +68,7 @@ impl Transport for Box<WebSocket> {
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<Incoming, Close>> {
         Poll::Ready(match ready!(Pin::new(&mut **self).poll_next(cx)) {
             Some(Ok(Message::Text(text))) => Ok(Incoming::Text(text.into())),
-            Some(Ok(Message::Ping(_))) => Ok(Incoming::Ping(None)),
+            Some(Ok(Message::Ping(_))) => Ok(Incoming::Other),
             Some(Ok(Message::Pong(payload))) => Ok(Incoming::Pong(payload)),
             Some(Ok(Message::Close(_))) | None => Err(Close::CLIENT_LEFT),
             Some(Ok(Message::Binary(_)) | Err(_)) => Err(Close::UNREADABLE),

@@ -3,6 +3,7 @@
 //! A snapshot says where the log ended at its moment. The items before that come from the store, and the later
 //! ones with the feed. Both pass the user's filter.
 
+use std::any::TypeId;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
@@ -58,7 +59,8 @@ where
     fn live(&self, record: &Record, position: u64, value: &[u8]) -> Result<Option<Bytes>, Close> {
         let unreadable = |why: LogError| CallError::NotDecodable(why.to_string());
         let item = record.decoded(|| self.reader.decode(position, value).map_err(unreadable))?;
-        let message = || record.json(|| Message::Item { position, value: &*item }.json());
+        let message =
+            || record.json(TypeId::of::<T>(), || Message::Item { position, value: &*item }.json());
         Ok((self.is_visible)(&item, &self.user).then(message).transpose()?)
     }
 
@@ -83,6 +85,8 @@ pub(super) struct History {
     id: u64,
     /// The positions that must come from the store. It begins with the client's next item, also if it is empty.
     missed: Range<u64>,
+    /// The position that the client has once it has read `messages`. Hidden items don't advance it.
+    told: u64,
     /// Set while the store is asked whether the client's last item exists. Has the positions of the snapshot.
     doubt: Option<Range<u64>>,
     reading: Option<Asked<Result<Page, Close>>>,
@@ -92,7 +96,16 @@ pub(super) struct History {
 impl History {
     pub(super) fn new(source: Arc<dyn LogSource>, wish: Wish) -> Self {
         let messages = VecDeque::new();
-        Self { source, wish: Some(wish), id: 0, missed: 0..0, doubt: None, reading: None, messages }
+        Self {
+            source,
+            wish: Some(wish),
+            id: 0,
+            missed: 0..0,
+            told: 0,
+            doubt: None,
+            reading: None,
+            messages,
+        }
     }
 
     pub(super) fn is_behind(&self) -> bool {
@@ -135,7 +148,9 @@ impl History {
         match item.value.as_ref().filter(|_| item.position == next) {
             Some(value) => {
                 self.missed = after..after;
-                self.source.live(record, next, value)
+                let message = self.source.live(record, next, value)?;
+                self.told = if message.is_some() { after } else { self.told };
+                Ok(message)
             }
             None => {
                 self.missed = next..after;
@@ -181,14 +196,25 @@ impl History {
             self.announce(true)?;
         }
         // The items from `end` on must keep their place among the events.
-        let due = visible.into_iter().filter(|(position, _)| *position < end);
-        self.messages.extend(due.map(|(_, message)| message));
+        for (position, message) in visible.into_iter().filter(|(position, _)| *position < end) {
+            self.messages.push_back(message);
+            self.told = position + 1;
+        }
         self.missed.start = positions.end.min(end).max(positions.start);
-        Ok(())
+        self.report_position()
+    }
+
+    /// Moves the client past hidden items. Otherwise a trim of those would look like a loss.
+    pub(super) fn report_position(&mut self) -> Result<(), Close> {
+        match self.doubt.is_none() && self.told < self.missed.start {
+            true => self.announce(false),
+            false => Ok(()),
+        }
     }
 
     /// Tells the client where its next item lies.
     fn announce(&mut self, trimmed: bool) -> Result<(), Close> {
+        self.told = self.missed.start;
         let id = self.id.to_string();
         let message: Message<'_> = Message::Log { id, position: self.missed.start, trimmed };
         self.messages.push_back(message.json()?);

@@ -133,6 +133,7 @@ pub(super) enum Message<'a, T = ()> {
     Signal { user: &'a str, value: &'a T },
     Problem(String),
     Alive {},
+    Close { code: u16, reason: &'a str },
 }
 
 impl<T: Serialize> Message<'_, T> {

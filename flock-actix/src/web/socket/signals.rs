@@ -1,19 +1,23 @@
-//! Passes a client's signals on to the feed. One is on its way at a time, and only the newest waits.
+//! Passes a client's signals on to the feed. One is on its way at a time, with a pause after it, and only the
+//! newest waits.
 
 use std::sync::Arc;
 use std::task::Context;
+use std::time::Duration;
 
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::time::sleep;
 
 use crate::error::{HttpError, HttpResult};
 use crate::feeds::follower::Reader;
 use crate::feeds::upstream::Asked;
 use crate::web::socket::protocol::{self, Message};
 
-/// Each signal goes to all sockets of its bird, so it must be small.
+/// Each signal goes to all sockets of its bird, so signals must be small and few.
 const MAX_SIGNAL: usize = 4 << 10;
+const SIGNAL_EVERY: Duration = Duration::from_millis(25);
 
 /// Turns a user's message into the one that the other clients get.
 pub(super) type Rewrite = fn(&[u8], &str) -> HttpResult<Bytes>;
@@ -49,10 +53,11 @@ impl Signals {
 
     pub(super) fn drive(&mut self, reader: &Reader, cx: &mut Context<'_>) {
         while self.on_its_way.as_mut().is_none_or(|it| it.as_mut().poll(cx).is_ready()) {
-            self.on_its_way = self.newest.as_ref().and_then(|signal| reader.signal(signal));
-            if self.on_its_way.is_none() {
+            self.on_its_way = None;
+            let Some(sent) = self.newest.as_ref().and_then(|signal| reader.signal(signal)) else {
                 return;
-            }
+            };
+            self.on_its_way = Some(Box::pin(async { _ = tokio::join!(sent, sleep(SIGNAL_EVERY)) }));
             self.newest = None;
         }
     }

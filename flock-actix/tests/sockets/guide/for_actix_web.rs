@@ -1,10 +1,10 @@
+use super::socket::socket;
+use super::user_of;
+
 use actix_web::web::{Data, Path, ServiceConfig, get};
 use actix_web::{HttpRequest, HttpResponse};
 use flock_actix::Flock;
 use flock_actix::web::{ActixUpgrade, HttpResult, client_script};
-
-use super::socket::socket;
-use super::user_of;
 
 pub fn routes(app: &mut ServiceConfig) {
     app.route("/flock.js", get().to(client_script)).route("/rooms/{id}", get().to(room));

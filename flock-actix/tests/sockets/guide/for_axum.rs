@@ -1,3 +1,6 @@
+use super::socket::socket;
+use super::user_of;
+
 use axum::Router;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
@@ -5,9 +8,6 @@ use axum::response::Response;
 use axum::routing::get;
 use flock_actix::Flock;
 use flock_actix::web::{AxumUpgrade, HttpResult, client_script};
-
-use super::socket::socket;
-use super::user_of;
 
 pub fn routes() -> Router<Flock> {
     Router::new().route("/flock.js", get(client_script)).route("/rooms/{id}", get(room))

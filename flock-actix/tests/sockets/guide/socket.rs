@@ -1,8 +1,8 @@
+use super::room::{Enter, Line, Room, RoomCalls};
+
 use flock_actix::BirdRef;
 use flock_actix::web::{Command, HttpError, HttpResult, Socket};
 use serde::{Deserialize, Serialize};
-
-use super::room::{Enter, Line, Room, RoomCalls};
 
 pub fn socket(room: &BirdRef<Room>, user: &str) -> Socket<Room> {
     room.follow(Enter { user: user.into() })
