@@ -92,10 +92,13 @@ async fn fragments_are_joined_and_pings_and_close_frames_are_answered() {
             ada.0.get_mut().write_all(&frame).await.unwrap();
         }
         ada.gets(&[event("joined"), ack(1, ())]).await;
-        ada.0.send(Message::Ping("there?".into())).await.unwrap();
-        while ada.0.next().await.unwrap().unwrap() != Message::Pong("there?".into()) {}
-        ada.0.send(Message::Close(None)).await.unwrap();
-        while !ada.0.next().await.unwrap().unwrap().is_close() {}
+        let answers = async {
+            ada.0.send(Message::Ping("there?".into())).await.unwrap();
+            while ada.0.next().await.unwrap().unwrap() != Message::Pong("there?".into()) {}
+            ada.0.send(Message::Close(None)).await.unwrap();
+            while !ada.0.next().await.unwrap().unwrap().is_close() {}
+        };
+        timeout(PATIENCE, answers).await.expect("an answer is missing");
     }
 }
 

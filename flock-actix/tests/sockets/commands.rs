@@ -30,6 +30,7 @@ async fn is_acknowledged_in_order(client: &mut Client, ids: &[String]) {
                 known.insert(event.to_owned());
             } else {
                 assert_eq!(message["ack"]["id"], *id, "{message}");
+                assert!(message["ack"].get("ok").is_some(), "{message}");
                 assert!(known.contains(id), "the acknowledgement of {id} has overtaken its event");
                 break;
             }

@@ -120,18 +120,6 @@ async fn a_client_is_told_of_items_that_are_trimmed_while_it_catches_up() {
 }
 
 #[simulated::test]
-async fn a_client_that_is_ahead_of_an_outdated_instance_keeps_its_items() {
-    let bench = Bench::new(2).await;
-    bench.desk(0).write(notes(0..2)).await.unwrap();
-    let (_, log) = connect(&bench, "ada", json!({})).await;
-    bench.flock.partition(&[0], &[1]);
-    bench.desk(1).write(notes(2..4)).once("other side").await.unwrap();
-    let mut ada = open(socket_with_log(&bench.desk(0), "ada")).await;
-    ada.send(json!({ "hello": { "version": 1, "from": from(&log, 4)["from"] } })).await;
-    assert_eq!(place(&ada.next().await["log"]), (4, false));
-}
-
-#[simulated::test]
 async fn a_position_in_the_log_of_a_deleted_bird_does_not_count_in_that_of_the_next() {
     let bench = Bench::new(2).await;
     bench.desk(0).write(notes(0..2)).await.unwrap();

@@ -87,8 +87,6 @@ pub(super) struct History {
     missed: Range<u64>,
     /// The position that the client has once it has read `messages`. Hidden items don't advance it.
     told: u64,
-    /// Set while the store is asked whether the client's last item exists. Has the positions of the snapshot.
-    doubt: Option<Range<u64>>,
     reading: Option<Asked<Result<Page, Close>>>,
     messages: VecDeque<Bytes>,
 }
@@ -96,16 +94,7 @@ pub(super) struct History {
 impl History {
     pub(super) fn new(source: Arc<dyn LogSource>, wish: Wish) -> Self {
         let messages = VecDeque::new();
-        Self {
-            source,
-            wish: Some(wish),
-            id: 0,
-            missed: 0..0,
-            told: 0,
-            doubt: None,
-            reading: None,
-            messages,
-        }
+        Self { source, wish: Some(wish), id: 0, missed: 0..0, told: 0, reading: None, messages }
     }
 
     pub(super) fn is_behind(&self) -> bool {
@@ -120,13 +109,6 @@ impl History {
         let known = Wish::From { log: self.id, position: self.missed.start };
         let next = match self.wish.take().unwrap_or(known) {
             Wish::Last(count) => Some(end.saturating_sub(count).max(first)),
-            // Either the snapshot comes from an instance that is out of date, or the store has lost items.
-            Wish::From { log, position } if log == id && position > end => {
-                self.id = id;
-                self.missed = position - 1..position;
-                self.doubt = Some(first..end);
-                return Ok(());
-            }
             // An empty log isn't stored, so each instance gives it another id.
             Wish::From { log, position } => (log == id || position == 0)
                 .then_some(position)
@@ -182,11 +164,6 @@ impl History {
 
     fn on_page(&mut self, Page { positions, visible }: Page) -> Result<(), Close> {
         let Range { start, end } = self.missed;
-        if let Some(snapshot) = self.doubt.take() {
-            let is_lost = positions.end < end;
-            self.missed = if is_lost { snapshot } else { end..end };
-            return self.announce(is_lost);
-        }
         if positions.end <= start {
             // The bird was deleted, or the store has lost commits. A new snapshot tells which.
             return Err(Close::TRY_AGAIN);
@@ -206,10 +183,7 @@ impl History {
 
     /// Moves the client past hidden items. Otherwise a trim of those would look like a loss.
     pub(super) fn report_position(&mut self) -> Result<(), Close> {
-        match self.doubt.is_none() && self.told < self.missed.start {
-            true => self.announce(false),
-            false => Ok(()),
-        }
+        if self.told < self.missed.start { self.announce(false) } else { Ok(()) }
     }
 
     /// Tells the client where its next item lies.
