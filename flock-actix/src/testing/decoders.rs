@@ -24,7 +24,7 @@ pub fn encoded_plainly<T: Serialize>(value: &T) -> Option<Vec<u8>> {
 }
 
 /// Decodes a socket's message as if it came from a browser. Returns the id of a command, and its body or that of
-/// a signal.
+/// a signal. Needs the feature `actix-ws` or `axum-ws`.
 #[cfg(feature = "ws")]
 pub fn socket_message<T: DeserializeOwned>(text: &[u8]) -> Option<(Option<String>, Option<T>)> {
     use crate::web::socket::protocol::{Request, body};

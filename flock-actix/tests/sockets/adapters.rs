@@ -138,6 +138,20 @@ async fn a_message_has_up_to_64_kib_and_a_huge_frame_is_not_buffered() {
 
 #[tokio::test]
 #[ignore = "starts processes"]
+async fn a_connection_that_is_closed_in_one_direction_gets_no_final_close_code() {
+    for target in Target::all() {
+        let mut connection = target.enter().await.0;
+        connection.get_mut().shutdown().await.unwrap();
+        let mut rest = Vec::new();
+        let _ = timeout(PATIENCE, connection.get_mut().read_to_end(&mut rest))
+            .await
+            .expect("it stays open");
+        assert!(!String::from_utf8_lossy(&rest).contains("4400"), "{}", target.name);
+    }
+}
+
+#[tokio::test]
+#[ignore = "starts processes"]
 async fn sigterm_ends_streams_and_sockets_while_a_request_finishes() {
     for mut target in Target::all() {
         let mut ada = target.enter().await;

@@ -79,6 +79,8 @@ fn the_documentation_of_each_item_behind_a_feature_names_it() {
                 _ => continue,
             };
             let Some(needs) = needs else { continue };
+            // Users get `ws` by way of their server's feature.
+            let needs = if needs == "ws" { "axum-ws" } else { needs };
             let inner: Option<Vec<_>> = module.as_deref().map(|it| it.lines().collect());
             checked += 1;
             if !names(inner.as_deref().unwrap_or(prefix), needs) {

@@ -14,7 +14,7 @@ use actix_web::dev::Payload;
 use actix_web::error::PayloadError;
 use actix_web::http::header::HeaderValue;
 use actix_web::{FromRequest, HttpRequest, HttpResponse, Responder, ResponseError as _, web};
-use actix_ws::{CloseReason, Item, Message, MessageStream, Session};
+use actix_ws::{CloseReason, Item, Message, MessageStream, ProtocolError, Session};
 use bytes::Bytes;
 use futures_core::Stream;
 use futures_sink::Sink;
@@ -116,7 +116,7 @@ impl ActixSocket {
 impl Transport for Box<ActixSocket> {
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<Incoming, Close>> {
         let message = task::ready!(Pin::new(&mut self.messages).poll_next(cx));
-        self.unparsed.set(0);
+        let is_too_large = self.unparsed.replace(0) > MAX_UNPARSED;
         Poll::Ready(match message {
             Some(Ok(Message::Text(text))) => Ok(Incoming::Text(text.into_bytes())),
             Some(Ok(Message::Continuation(Item::FirstText(part) | Item::Continue(part)))) => {
@@ -126,6 +126,8 @@ impl Transport for Box<ActixSocket> {
             Some(Ok(Message::Ping(payload))) => Ok(Incoming::Ping(payload)),
             Some(Ok(Message::Pong(payload))) => Ok(Incoming::Pong(payload)),
             Some(Ok(Message::Close(_))) | None => Err(Close::CLIENT_LEFT),
+            // A proxy may have closed only this direction, and would pass a final close code on.
+            Some(Err(ProtocolError::Io(_))) if !is_too_large => Err(Close::CLIENT_LEFT),
             Some(_) => Err(Close::UNREADABLE),
         })
     }
