@@ -12,6 +12,7 @@
 // - `publisher`: the feed of one instance. It has a *subscription* for each nest with followers.
 // - `presence`: who is present in a feed.
 // - `joining`: handles the call with which a follower begins, and admits or refuses the follower.
+// - `locating`: tells a socket how far the feed is.
 // - `pull_server`: queues the items that another nest pulls.
 // - `row_checks`: makes followed durable birds check their rows after a partition.
 //
@@ -39,6 +40,7 @@ mod backlog;
 mod follow_calls;
 pub(crate) mod follower;
 pub(crate) mod joining;
+pub(crate) mod locating;
 mod pending_joins;
 mod presence;
 mod public;

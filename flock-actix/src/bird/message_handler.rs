@@ -32,7 +32,8 @@ use crate::durable::handle::log_of_running_bird;
 use crate::durable::inbox::method::InboxMethod;
 use crate::error::CallError;
 use crate::feeds::joining::{Followed, on_follow};
-use crate::feeds::wire::{FOLLOW, LogExtent};
+use crate::feeds::locating::on_locate;
+use crate::feeds::wire::{FOLLOW, LOCATE, LogExtent};
 use crate::in_flight::excuses::is_reminder;
 use crate::reminders::due::Retry;
 use crate::runtime::activity;
@@ -189,6 +190,7 @@ fn run_encoded<B: Bird>(call: BoxedCall, bird: &mut B, ctx: &mut Context<B>, sha
     match find::<B>(call.info.message) {
         Some(handler) => (handler.run)(bird, ctx, shared, call),
         None if call.info.message == FOLLOW => follow(call, bird, ctx, shared),
+        None if call.info.message == LOCATE => on_locate(call.into_inner()),
         None => call.into_reply().fail(CallError::NotHeard),
     }
 }

@@ -220,6 +220,11 @@ impl Reader {
         lock(&self.follower.state).refusal.take().map(|it| *it)
     }
 
+    #[cfg(feature = "ws")]
+    pub(super) fn species(&self) -> SpeciesId {
+        self.follower.request.species
+    }
+
     /// The cursor, unless the follower waits for a snapshot.
     #[cfg(feature = "ws")]
     pub(super) fn cursor(&self) -> Option<&Cursor> {

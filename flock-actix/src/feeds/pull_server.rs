@@ -18,7 +18,7 @@ use crate::feeds::backlog::Backlog;
 use crate::feeds::presence::LeaveReason;
 use crate::feeds::record::OVERHEAD;
 use crate::feeds::wire::{
-    self, Batch, Item, LOCATE, Locate, PULL, Pull, SIGNAL, SendSignal, Session, UNFOLLOW, Unfollow,
+    self, Batch, Item, PULL, Pull, SIGNAL, SendSignal, Session, UNFOLLOW, Unfollow,
 };
 use crate::feeds::{Feeds, Peer};
 use crate::runtime::lock;
@@ -241,13 +241,6 @@ impl PullServers {
                 }
                 Feeds::of(plane).publishers.leave(Some(origin), &followers);
                 reply.send(wire::encode(&()));
-            }
-            LOCATE if let Ok(Locate(session, subscription)) = codec::decode(body) => {
-                if !plane.members.is_me(session.0) {
-                    return reply.fail(CallError::Interrupted);
-                }
-                let records = Feeds::of(plane).publishers.locate(subscription);
-                plane.spawn(async move { reply.send(wire::encode(&records.await.ok())) });
             }
             SIGNAL if let Ok(SendSignal(session, signal)) = codec::decode(body) => {
                 if plane.members.is_me(session.0) {

@@ -1,6 +1,4 @@
 //! What a socket's follower asks of its feed after it has begun: how far the feed is, and to pass a signal on.
-//!
-//! Both go to the publisher and not to the bird, so they wait for no turn.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -8,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::sleep;
 
+use crate::delivery::call_info::CallInfo;
 use crate::feeds::Feeds;
 use crate::feeds::follower::Reader;
 use crate::feeds::record::Signal;
@@ -15,7 +14,7 @@ use crate::feeds::wire::{self, LOCATE, Locate, SIGNAL, SendSignal};
 
 /// The deadline of one call to the bird's nest.
 const ANSWER_WITHIN: Duration = Duration::from_secs(4);
-const PAUSE: Duration = Duration::from_millis(100);
+const PAUSE: Duration = Duration::from_millis(250);
 
 pub(crate) type Asked<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
@@ -27,25 +26,24 @@ pub(crate) struct Place {
 }
 
 impl Reader {
-    /// Finds the place behind all events that the bird has published until now. Resolves to `None` if the
-    /// follower gets a new snapshot or its end instead.
-    pub(crate) fn locate(&self) -> Asked<Option<Place>> {
-        let Some(cursor) = self.cursor() else { return Box::pin(std::future::ready(None)) };
+    /// Finds the place behind all events that the bird has published until now. Never resolves if the follower
+    /// gets a new snapshot or its end instead.
+    pub(crate) fn locate(&self) -> Asked<Place> {
+        let Some(cursor) = self.cursor() else { return Box::pin(std::future::pending()) };
         let (subscription, join_id) = cursor.id();
-        let session = cursor.session();
         let plane = self.plane().clone();
+        let nest = cursor.session().map_or(plane.me(), |session| session.0);
+        let locate = Locate { bird: self.bird().clone(), nest, subscription };
+        let species = self.species();
         Box::pin(async move {
-            let position = match session {
-                None => Feeds::of(&plane).publishers.locate(subscription).await.ok(),
-                Some(session) => loop {
-                    let call = wire::encode(&Locate(session, subscription)).ok()?;
-                    match plane.call_service(session.0, LOCATE, &call, ANSWER_WITHIN).await {
-                        Ok(position) => break position,
-                        Err(_) => sleep(PAUSE).await,
-                    }
-                },
-            };
-            Some(Place { join_id, position: position? })
+            let call = wire::encode(&locate).unwrap_or_default();
+            loop {
+                let info = CallInfo::new(plane.me(), species, LOCATE);
+                match plane.call_encoded(locate.bird.as_str(), info, &call, ANSWER_WITHIN).await {
+                    Ok(Some(position)) => return Place { join_id, position },
+                    Ok(None) | Err(_) => sleep(PAUSE).await,
+                }
+            }
         })
     }
 
@@ -55,7 +53,8 @@ impl Reader {
             .is_some_and(|it| it.join_id == place.join_id && it.position() >= place.position)
     }
 
-    /// Sends a signal to the other followers, in one attempt. `None` while the follower waits for a snapshot.
+    /// Sends a signal to the other followers, in one attempt. It goes to the publisher and not to the bird, so it
+    /// waits for no turn. `None` while the follower waits for a snapshot.
     pub(crate) fn signal(&self, json: &Bytes) -> Option<Asked<()>> {
         let cursor = self.cursor()?;
         let signal = Signal { from: cursor.id(), json: json.clone() };

@@ -19,8 +19,8 @@ pub(super) const PULL: MessageId = MessageId::of("flock.pull");
 /// An [`Unfollow`], answered by `()`.
 pub(super) const UNFOLLOW: MessageId = MessageId::of("flock.unfollow");
 
-/// A [`Locate`], answered by an `Option<u64>`.
-pub(super) const LOCATE: MessageId = MessageId::of("flock.locate");
+/// A call to a bird: a [`Locate`], answered by an `Option<u64>`.
+pub(crate) const LOCATE: MessageId = MessageId::of("flock.locate");
 
 /// A [`SendSignal`], answered by `()`.
 pub(super) const SIGNAL: MessageId = MessageId::of("flock.signal");
@@ -170,10 +170,15 @@ impl Item {
 #[derive(Serialize, Deserialize)]
 pub(super) struct Unfollow(pub(super) Session, pub(super) Vec<(u64, u64)>);
 
-/// Asks how many records this subscription has got once all events until now have gone out. The answer
-/// is `None` if it is closed.
+/// Asks how many records a subscription has got once all events until now have gone out. The answer is `None` if
+/// the bird's instance doesn't have that subscription.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Locate(pub(super) Session, pub(super) u64);
+pub(super) struct Locate {
+    pub(super) bird: BirdName,
+    /// The nest that has numbered the subscription.
+    pub(super) nest: NestId,
+    pub(super) subscription: u64,
+}
 
 /// Asks the feed to pass a signal on to its other followers.
 #[derive(Serialize, Deserialize)]
@@ -276,7 +281,11 @@ mod tests {
             shown(&Content::Private { user: "ada".into(), event: one.clone() }),
             shown(&Content::Item(item)),
             shown(&Content::Signal(signal())),
-            shown(&Locate(session, 1)),
+            shown(&Locate {
+                bird: BirdName::new("room").unwrap(),
+                nest: NestId(7),
+                subscription: 1,
+            }),
             shown(&SendSignal(session, signal())),
         ];
         let expected = [
@@ -285,7 +294,7 @@ mod tests {
             r#"{"u":{"user":"ada","event":[1]}}"#,
             r#"{"i":{"log":"lines","position":5,"value":[1]}}"#,
             r#"{"s":{"from":[1,4],"json":[1]}}"#,
-            "[[7,8],1]",
+            r#"{"bird":"room","nest":7,"subscription":1}"#,
             r#"[[7,8],{"from":[1,4],"json":[1]}]"#,
         ];
         assert_eq!(messages, expected);

@@ -149,12 +149,12 @@ async fn a_command_that_may_outlive_its_key_is_reported_as_unknown_and_not_run()
     let bench = Bench::new(1).await;
     let mut ada = bench.enter(0, "ada").await;
     let half_a_day = 12 * 3600 * 1000;
-    for (id, age) in [("old", half_a_day + 1), ("oldest", u64::MAX), ("young", half_a_day - 60_000)]
-    {
-        ada.send(json!({ "command": { "id": id, "age": age, "body": { "add": id } } })).await;
+    let aged = |id, age: u64| json!({ "command": { "id": id, "age": age, "body": { "add": id } } });
+    for age in [half_a_day + 1, u64::MAX] {
+        ada.send(aged("old", age)).await;
+        assert_eq!(*status(&ada.next().await), 504);
     }
-    assert_eq!(*status(&ada.next().await), 504);
-    assert_eq!(*status(&ada.next().await), 504);
+    ada.send(aged("young", half_a_day - 60_000)).await;
     ada.gets(&[event("young"), ack("young", 1)]).await;
 }
 

@@ -225,7 +225,7 @@ async fn scenario(seed: u64) {
 
 #[test]
 fn under_random_faults_each_line_is_stored_once_in_order_and_all_clients_get_one_history() {
-    let seeds = std::env::var("SOCKET_SEEDS").unwrap_or_else(|_| "1..5".into());
+    let seeds = std::env::var("SOCKET_SEEDS").unwrap_or_else(|_| "118..122".into());
     let (first, end) = seeds.split_once("..").expect("SOCKET_SEEDS is a range, such as 1..500");
     for seed in first.parse().unwrap()..end.parse().unwrap() {
         println!("SOCKET_SEEDS={seed}..{}", seed + 1);

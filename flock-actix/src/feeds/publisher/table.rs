@@ -5,7 +5,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use flock_proto::{BirdName, NestId, SpeciesId, Time};
-use tokio::sync::oneshot;
 
 use crate::feeds::presence::LeaveReason;
 use crate::feeds::publisher::{Publisher, Step};
@@ -56,16 +55,6 @@ impl Publishers {
                 it.id == subscription
             });
         }
-    }
-
-    /// Resolves to the number of records that a subscription has got, once the steps that wait now are
-    /// taken. Fails if the subscription is closed by then.
-    pub(in crate::feeds) fn locate(&self, subscription: u64) -> oneshot::Receiver<u64> {
-        let (to, records) = oneshot::channel();
-        if let Some(publisher) = self.of_subscription(subscription) {
-            publisher.take(Step::Locate { subscription, to }, || None);
-        }
-        records
     }
 
     /// Passes on the signal of a follower on this nest (`None`) or another one.

@@ -25,9 +25,12 @@ struct Barrier {
     covers: usize,
     /// It holds until the next snapshot, which may be older than the commands.
     snapshots: u64,
-    question: Option<Asked<Option<Place>>>,
-    /// `None` after the question if a snapshot is coming instead.
-    place: Option<Place>,
+    place: Sought,
+}
+
+enum Sought {
+    Asked(Asked<Place>),
+    Found(Place),
 }
 
 impl Acks {
@@ -59,15 +62,13 @@ impl Acks {
             Box::new(Barrier {
                 covers: self.waiting.len(),
                 snapshots: feed.snapshots(),
-                question: Some(feed.reader().locate()),
-                place: None,
+                place: Sought::Asked(feed.reader().locate()),
             })
         });
-        if let Some(question) = &mut barrier.question {
-            barrier.place = ready!(question.as_mut().poll(cx));
-            barrier.question = None;
+        if let Sought::Asked(question) = &mut barrier.place {
+            barrier.place = Sought::Found(ready!(question.as_mut().poll(cx)));
         }
-        if !barrier.place.is_some_and(|place| feed.has_reached(place)) {
+        if !matches!(barrier.place, Sought::Found(place) if feed.has_reached(place)) {
             return Poll::Pending;
         }
         let covers = barrier.covers;

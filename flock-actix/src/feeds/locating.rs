@@ -1,0 +1,29 @@
+//! Answers the call with which a socket asks how far its feed is.
+//!
+//! The call goes to the bird by its name, as the socket's command did. If it went to the feed, an instance that a
+//! rival has replaced could answer, and the client would get an acknowledgement without its events.
+
+use tokio::sync::oneshot;
+
+use crate::codec;
+use crate::delivery::envelope::EncodedCall;
+use crate::feeds::Feeds;
+use crate::feeds::publisher::Step;
+use crate::feeds::wire::{self, Locate};
+
+/// Must run in the bird's task.
+#[cold]
+pub(crate) fn on_locate(call: EncodedCall) {
+    let EncodedCall { body, reply, .. } = call;
+    let Locate { bird, nest, subscription } = match codec::decode(&body) {
+        Ok(locate) => locate,
+        Err(error) => return reply.fail(error),
+    };
+    let (to, records) = oneshot::channel();
+    let publisher = Feeds::of(&reply.plane).publishers.find(&bird);
+    match publisher.filter(|_| reply.plane.members.is_me(nest)) {
+        Some(publisher) => publisher.take(Step::Locate { subscription, to }, || None),
+        None => drop(to),
+    }
+    actix_rt::spawn(async move { reply.send(wire::encode(&records.await.ok())) });
+}
