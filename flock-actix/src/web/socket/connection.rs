@@ -48,6 +48,7 @@ pub(super) trait Transport {
 
 pub(super) enum Incoming {
     Text(Bytes),
+    #[cfg_attr(not(feature = "actix-ws"), expect(dead_code, reason = "axum answers by itself"))]
     Ping(Bytes),
     Pong(Bytes),
     /// A part of a text, or a ping that the transport has answered by itself.
