@@ -69,7 +69,7 @@ fn the_messages_have_their_names_and_shapes() {
     assert_eq!(names::<bank::Account>(), ["Pay", "Show", "Deposit", "refund", "Credit"]);
     assert_eq!(
         names::<chat::Room>(),
-        ["History", "Say", "JobProgress<Answer, String>", "Done<Answer>"]
+        ["Enter", "History", "Say", "JobProgress<Answer, String>", "Done<Answer>"]
     );
     assert_eq!(names::<starter::Room>(), ["Join"]);
     assert_eq!(json!([bank::AccountShowMessage {}, chat::History {}]), json!([null, null]));
