@@ -20,7 +20,7 @@ impl Flock {
     /// # Panics
     /// Outside a runtime of tokio.
     pub fn shutdown_signal(&self) -> impl Future<Output = ()> + Send + use<> {
-        // Not in the future, because a signal may come before the server polls that.
+        // Listen now, because a signal may come before the server first polls the future.
         let signals = Signals::listen();
         let streams = Feeds::of(self.plane()).streams.clone();
         async move {

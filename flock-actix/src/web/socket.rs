@@ -111,7 +111,7 @@ impl<B: Publishes> Socket<B> {
     /// [key](CommandKey) to `once`, and put nothing into that call that differs between two runs.
     ///
     /// After an error with the status 503 or 504, `run` gets the command again, and later commands wait.
-    /// That needs a command that has used its key. Any other error goes to the client.
+    /// This happens only if the command has used its key. Any other error goes to the client.
     pub fn commands<C, R, F>(mut self, run: impl Fn(Command<B, C>) -> F + Send + 'static) -> Self
     where
         C: DeserializeOwned,
@@ -150,8 +150,8 @@ impl<B: Publishes> Socket<B> {
         self
     }
 
-    /// Sends only the events for which `is_wanted` returns true, and each earlier such function. For private events, use
-    /// [`publish_to`](crate::Feed::publish_to), which holds for every follower.
+    /// Sends only the events for which `is_wanted` returns true. If you call this twice, an event must pass both
+    /// filters. For private events, use [`publish_to`](crate::Feed::publish_to), which holds for every follower.
     pub fn only_events(mut self, is_wanted: impl Fn(&B::Event) -> bool + Send + 'static) -> Self {
         self.plan.types.filter_events(is_wanted);
         self

@@ -49,7 +49,7 @@ impl Client {
         self.send(json!({ "command": { "id": id.to_string(), "age": 0, "body": body } })).await;
     }
 
-    /// The next message. The end is `{"closed": CODE}`, with 1006 if no close frame has come.
+    /// Returns the next message, or `{"closed": CODE}` once the socket is closed. The code is 1006 if no close frame came.
     pub(crate) async fn any(&mut self) -> Value {
         loop {
             match timeout(PATIENCE, self.0.next()).await.expect("the server is silent") {

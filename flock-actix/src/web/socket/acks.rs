@@ -1,7 +1,7 @@
 //! Holds acknowledgements back until the client has the events of their commands.
 //!
 //! A command's answer and its events come by different ways. So when a command has ended, the socket asks the
-//! feed how far it is, and sends the acknowledgement once it has got there. One question covers all commands that
+//! bird how far its feed is, and sends the acknowledgement once it has got there. One question covers all commands that
 //! have ended before it.
 
 use std::collections::VecDeque;
@@ -23,7 +23,7 @@ pub(super) struct Acks {
 struct Barrier {
     /// How many acknowledgements wait for it.
     covers: usize,
-    /// It holds until the next snapshot, which may be older than the commands.
+    /// The number of snapshots so far. A new one voids the barrier, and may be older than the commands.
     snapshots: u64,
     place: Sought,
 }

@@ -124,7 +124,7 @@ struct Pending {
     id: String,
     text: Bytes,
     received: Instant,
-    /// How long before that the client had sent it first.
+    /// The command's age on arrival, counted from the client's first sending.
     age: Duration,
     pause: Duration,
     /// Whether an attempt has used the key, or has said that it needs none.

@@ -153,7 +153,7 @@ impl Connection {
         let snapshots = self.feed.snapshots();
         self.write(transport, cx)?;
         if self.feed.snapshots() != snapshots {
-            // Commands and signals may have waited for this snapshot.
+            // Commands and signals don't begin without a snapshot, so poll them again now.
             cx.waker().wake_by_ref();
         }
         Ok(())

@@ -122,7 +122,7 @@ fn depth(json: &[u8]) -> usize {
     deepest
 }
 
-/// A message for the client, with a user's value `T`. `Start` and `Ack` are put together from texts instead.
+/// A message for the client, with a user's value `T`. The functions `start` and `ack` write the other two messages.
 #[derive(Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Message<'a, T = ()> {
