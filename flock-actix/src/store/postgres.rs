@@ -135,7 +135,7 @@ impl Store for PostgresStore {
             Functions::Required => Capabilities::NONE,
             Functions::ForNamedMaps | Functions::ForBatches => Capabilities::NAMED_MAPS,
             Functions::ForCopies => Capabilities::NAMED_MAPS | Capabilities::COPIES,
-            Functions::ForLogs | Functions::ForWakes => {
+            Functions::ForLogs | Functions::ForWakes | Functions::ForWrites => {
                 Capabilities::NAMED_MAPS | Capabilities::COPIES | Capabilities::LOGS
             }
         }
@@ -212,7 +212,9 @@ impl Store for PostgresStore {
     ) -> StoreFuture<'a, PreviewsWithKeys> {
         self.pool.run(Lane::Read, move |db| async move {
             match self.functions() {
-                Functions::ForWakes => bounded::wake(&db, flock, names, bounds, most_keys).await,
+                Functions::ForWakes | Functions::ForWrites => {
+                    bounded::wake(&db, flock, names, bounds, most_keys).await
+                }
                 fewer => {
                     let previews = bounded::preview((&db, fewer), flock, names, bounds).await?;
                     Ok(PreviewsWithKeys::new(previews, vec![None; names.len()]))

@@ -57,7 +57,7 @@ async fn reads_shrink_until_the_server_no_longer_cancels_them() {
             IF NOT is_allowed THEN RAISE query_canceled; END IF; RETURN true;
         END $$;
         DO $$ BEGIN
-            EXECUTE replace(pg_get_functiondef('flock_preview'::regproc), 'BEGIN', 'BEGIN PERFORM allow(cardinality(names) <= 2);');
+            EXECUTE replace(pg_get_functiondef('flock_wake'::regproc), 'BEGIN', 'BEGIN PERFORM allow(cardinality(names) <= 2);');
             EXECUTE replace(pg_get_functiondef('flock_load_entries'::regproc), 'BEGIN', 'BEGIN PERFORM allow(most <= 100);');
         END $$";
     server.query(impatient).unwrap();

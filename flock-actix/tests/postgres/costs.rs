@@ -15,7 +15,7 @@ async fn a_first_write_and_a_wake_with_a_small_map_take_one_read_and_one_commit(
     let Some(server) = postgres("shared_preload_libraries = pg_stat_statements") else { return };
     server.query("CREATE EXTENSION pg_stat_statements").unwrap();
     let trips = "SELECT coalesce(sum(calls), 0) FROM pg_stat_statements
-                 WHERE query ~ 'flock_(try_)?(load|preview|wake|commit)' AND query !~ 'pg_stat'";
+                 WHERE query ~ 'flock_(try_)?(load|preview|wake|commit|write)' AND query !~ 'pg_stat'";
     for round in 0..2 {
         let nest = nest(&server.url()).await;
         let before = number(&server, trips);

@@ -22,7 +22,7 @@ pub(crate) const CAN_HOLD: &str = "max_prepared_transactions = 1";
 
 /// Lets commits wait for a lock long enough for a test to see them.
 fn wait_longer(server: &Postgres) {
-    server.query("ALTER FUNCTION flock_try_commit SET lock_timeout = 3000").unwrap();
+    server.query("ALTER FUNCTION flock_write SET lock_timeout = 3000").unwrap();
 }
 
 async fn until_blocked(server: &Postgres, count: usize) {

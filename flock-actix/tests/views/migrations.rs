@@ -239,7 +239,7 @@ async fn flockctl_prints_the_pending_migrations_and_a_running_nest_takes_them_up
     let store = flock_actix::store::StoreSource::from(database.url()).into_store().unwrap();
     store.open().await.unwrap();
     let nest = Flock::builder("shop").store(database.url()).local().await.unwrap();
-    let missing = "03-named-maps, 04-batches, 05-copies, 08-logs, 09-wakes";
+    let missing = "03-named-maps, 04-batches, 05-copies, 08-logs, 09-wakes, 13-writes";
     until_reported(&nest, &[missing, "`flockctl store schema`"]).await;
 
     database.try_to_apply(&database.flockctl(&[])).unwrap();

@@ -7,7 +7,7 @@ use tokio_postgres::types::Type;
 
 use crate::store::inbox::RowId;
 use crate::store::postgres::functions::Functions;
-use crate::store::postgres::views::arguments::{Arguments, append};
+use crate::store::postgres::views::arguments::{Arguments, Commit, append, append_or_null};
 use crate::store::sql::TRASHED_AT_ONCE;
 use crate::store::{LOG_KEYS, Status, Write};
 
@@ -62,8 +62,8 @@ impl Schema {
         self.functions >= Functions::ForLogs
     }
 
-    /// Begins the names of the functions for a commit.
-    pub(super) fn prefix(self) -> &'static str {
+    /// Begins the names of the functions that commit without `flock_write`.
+    fn prefix(self) -> &'static str {
         if self.functions >= Functions::ForBatches { "flock_try" } else { "flock" }
     }
 }
@@ -106,42 +106,91 @@ impl<'a> Columns<'a> {
         all
     }
 
+    /// Returns the query that commits. `all` has the arguments of `flock_commit`, and gets the others.
+    ///
+    /// The accepted positions come as one row, so that they fit into the socket's buffer even if the nest freezes.
+    pub(super) fn query<'v>(
+        &'v self,
+        schema: Schema,
+        views: Option<&'v Commit<'_>>,
+        all: &mut Arguments<'v>,
+    ) -> String {
+        let rows = format!("$2, $3, {}, $5, $6, $7, $8, $9", self.conditions(all));
+        if schema.functions >= Functions::ForWrites {
+            let changes = self.placeholders(all);
+            let sql =
+                format!("flock_write($1, {rows}{changes}{})", Commit::placeholders(views, all));
+            return format!("SELECT {}", self.with_removals(sql, all));
+        }
+        let flock = if views.is_some() { Commit::FLOCK } else { "$1" };
+        let sql = format!("ARRAY(SELECT {}_commit({flock}, {rows}))", schema.prefix());
+        let sql = self.with_changes(sql, schema.prefix(), all);
+        let sql = self.with_removals(sql, all);
+        match views {
+            Some(views) => views.query(&sql, all),
+            None => format!("SELECT {sql}"),
+        }
+    }
+
+    /// Adds the arguments of `flock_write` for ranges, entries and receipts.
+    fn placeholders<'v>(&'v self, all: &mut Arguments<'v>) -> String {
+        let ranges = self.cleared_ranges.values();
+        let entries: Arguments<'v> = vec![
+            (&self.entries.0, Type::INT8_ARRAY),
+            (&self.entry_keys, Type::BYTEA_ARRAY),
+            (&self.entry_values, Type::BYTEA_ARRAY),
+        ];
+        let receipts: Arguments<'v> = vec![
+            (&self.receipts.0, Type::INT8_ARRAY),
+            (&self.receipt_keys, Type::BYTEA_ARRAY),
+            (&self.receipt_values, Type::BYTEA_ARRAY),
+            (&self.receipt_lives, Type::FLOAT8_ARRAY),
+        ];
+        [
+            append_or_null(all, ranges, self.cleared_ranges.starts.len()),
+            append_or_null(all, entries, self.entry_keys.len()),
+            append_or_null(all, receipts, self.receipt_keys.len()),
+        ]
+        .concat()
+    }
+
     /// Returns the expression for the stamps that the writes must find. `all` has those that they have seen
     /// as its fourth argument and their own as its fifth, and gets the other arguments.
-    pub(super) fn conditions<'v>(&'v self, all: &mut Arguments<'v>) -> String {
+    fn conditions<'v>(&'v self, all: &mut Arguments<'v>) -> String {
         match self.required.places.is_empty() {
             true => "$4".into(),
             false => format!("flock_inbox_claim($4, $5{})", append(all, self.required.values())),
         }
     }
 
-    /// Wraps the expression for the accepted positions in each call that has work to do. `all` begins with
-    /// the flock, and gets the other arguments.
-    pub(super) fn around<'v>(
+    /// Wraps the expression for the accepted positions in the calls for entries and receipts.
+    fn with_changes<'v>(
         &'v self,
         mut sql: String,
         prefix: &str,
         all: &mut Arguments<'v>,
     ) -> String {
-        let mut wrap = |function: &str, own: Arguments<'v>| {
-            sql = format!("{function}($1, {sql}{})", append(all, own));
-        };
         if !self.cleared_ranges.starts.is_empty() {
-            wrap(&format!("{prefix}_clear"), self.cleared_ranges.values());
+            sql = format!("{prefix}_clear($1, {sql}{})", append(all, self.cleared_ranges.values()));
         }
         let changed = [&self.kept, &self.cleared, &self.entries, &self.receipts];
         if changed.iter().any(|(places, _)| !places.is_empty()) {
-            wrap(&format!("{prefix}_change"), self.values());
+            sql = format!("{prefix}_change($1, {sql}{})", append(all, self.values()));
         }
+        sql
+    }
+
+    /// Wraps it in the calls that remove trash and rows of the inbox.
+    fn with_removals<'v>(&'v self, mut sql: String, all: &mut Arguments<'v>) -> String {
         if !self.trashed_ranges.starts.is_empty() || !self.deleted.0.is_empty() {
             let mut own = self.trashed_ranges.values();
             own.push((&self.deleted.0, Type::INT8_ARRAY));
             own.push((&self.deleted.1, Type::TEXT_ARRAY));
             own.push((&TRASHED_AT_ONCE, Type::INT8));
-            wrap("flock_add_trash", own);
+            sql = format!("flock_add_trash($1, {sql}{})", append(all, own));
         }
         if !self.taken.places.is_empty() {
-            wrap("flock_inbox_take", self.taken.values());
+            sql = format!("flock_inbox_take($1, {sql}{})", append(all, self.taken.values()));
         }
         sql
     }

@@ -16,10 +16,11 @@ pub(super) enum Functions {
     ForCopies,
     ForLogs,
     ForWakes,
+    ForWrites,
 }
 
 /// Each level with its migration, and the functions and tables for which it needs rights.
-const LEVELS: [(Functions, Migration, &[&str]); 5] = [
+const LEVELS: [(Functions, Migration, &[&str]); 6] = [
     (Functions::ForNamedMaps, Migration::NamedMaps, &["flock_clear"]),
     (
         Functions::ForBatches,
@@ -39,6 +40,7 @@ const LEVELS: [(Functions, Migration, &[&str]); 5] = [
         ],
     ),
     (Functions::ForWakes, Migration::Wakes, &["flock_wake"]),
+    (Functions::ForWrites, Migration::Writes, &["flock_write"]),
 ];
 
 /// Returns those of the objects for which the user lacks a right, each with that right.

@@ -54,6 +54,7 @@ migrations! {
     Inbox: "10-inbox", Inbox, Mark::Relation("flock_inboxes");
     TakenRows: "11-taken-rows", Inbox, Mark::Function("flock_inbox_claim");
     Calls: "12-calls", Inbox, Mark::Function("flock_calls_insert");
+    Writes: "13-writes", Core, Mark::Function("flock_write");
 }
 
 const MISSING_READS_THE_ROWS: &str = "EXISTS (

@@ -74,23 +74,13 @@ async fn write(
     let changes = Columns::of(in_order(), schema);
     let views = schema.has_views.then(|| Commit::of(in_order(), schema.has_trash()));
     let mut values = values.to_vec();
-    let first = if schema.has_views { Commit::FLOCK } else { "$1" };
-    let prefix = schema.prefix();
-    let seens = changes.conditions(&mut values);
-    // One row, so that the answer fits into the socket's buffer even if the nest freezes.
-    let sql =
-        format!("ARRAY(SELECT {prefix}_commit({first}, $2, $3, {seens}, $5, $6, $7, $8, $9))");
-    let sql = changes.around(sql, prefix, &mut values);
-    let sql = match &views {
-        Some(views) => views.query(&sql, &mut values),
-        None => format!("SELECT {sql}"),
-    };
+    let sql = changes.query(schema, views.as_ref(), &mut values);
     let places: Vec<i64> = db.query_typed_one(&sql, &values).await?.try_get(0)?;
     let mut accepted = vec![false; writes.len()];
     for place in places {
         let write = usize::try_from(place).ok().and_then(|it| sorted.get(it.checked_sub(1)?));
         let (position, _) =
-            write.ok_or_else(|| damaged("the function flock_commit was changed"))?;
+            write.ok_or_else(|| damaged("the function that commits was changed"))?;
         accepted[*position] = true;
     }
     Ok(accepted)

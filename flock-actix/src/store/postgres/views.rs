@@ -144,9 +144,9 @@ impl ViewStore for PostgresStore {
     }
 
     fn read<'a>(&'a self, flock: &'a str, wanted: &'a Read) -> StoreFuture<'a, Option<Found>> {
-        let function = match self.functions() {
-            Functions::ForLogs | Functions::ForWakes => "flock_read_without_trash",
-            _ => "flock_view_read",
+        let function = match self.functions() >= Functions::ForLogs {
+            true => "flock_read_without_trash",
+            false => "flock_view_read",
         };
         self.on_views(
             Lane::Query,

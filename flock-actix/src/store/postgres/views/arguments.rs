@@ -70,7 +70,11 @@ impl<'a> Put<'a> {
         accepted: &str,
         all: &mut Arguments<'v>,
     ) -> String {
-        let own: Arguments<'v> = vec![
+        format!("flock_view_put({views}, {accepted}{})", append(all, self.arguments()))
+    }
+
+    fn arguments(&self) -> Arguments<'_> {
+        vec![
             (&self.parts.0, Type::INT8_ARRAY),
             (&self.parts.1, Type::INT8_ARRAY),
             (&self.parts.2, Type::TEXT_ARRAY),
@@ -84,8 +88,7 @@ impl<'a> Put<'a> {
             (&self.places, Type::BYTEA_ARRAY),
             (&self.values, Type::BYTEA_ARRAY),
             (&self.columns, Type::TEXT_ARRAY),
-        ];
-        format!("flock_view_put({views}, {accepted}{})", append(all, own))
+        ]
     }
 }
 
@@ -136,18 +139,33 @@ impl<'a> Commit<'a> {
         accepted: &str,
         all: &mut Arguments<'v>,
     ) -> String {
-        let own: Arguments<'v> = vec![
-            (&self.kinds, Type::INT8_ARRAY),
-            (&self.kind_species, Type::TEXT_ARRAY),
-            (&self.kept.0, Type::INT8_ARRAY),
-            (&self.kept.1, Type::INT8_ARRAY),
-        ];
-        let views = format!("flock_view_commit($1, accepted, $2{})", append(all, own));
+        let views = format!("flock_view_commit($1, accepted, $2{})", append(all, self.arguments()));
         let columns = match self.put.part_kept.is_empty() {
             true => format!("accepted, {views}"),
             false => self.put.call(&views, "accepted", all),
         };
         format!("SELECT {columns} FROM (SELECT {accepted} AS accepted OFFSET 0) AS batch")
+    }
+
+    /// Adds the last arguments of `flock_write`.
+    pub(in crate::store::postgres) fn placeholders<'v>(
+        views: Option<&'v Self>,
+        all: &mut Arguments<'v>,
+    ) -> String {
+        let Some(views) = views else {
+            return Self::placeholders(Some(&Self::default()), &mut vec![]);
+        };
+        append_or_null(all, views.arguments(), views.kinds.len())
+            + &append_or_null(all, views.put.arguments(), views.put.part_kept.len())
+    }
+
+    fn arguments(&self) -> Arguments<'_> {
+        vec![
+            (&self.kinds, Type::INT8_ARRAY),
+            (&self.kind_species, Type::TEXT_ARRAY),
+            (&self.kept.0, Type::INT8_ARRAY),
+            (&self.kept.1, Type::INT8_ARRAY),
+        ]
     }
 }
 
@@ -159,4 +177,13 @@ pub(in crate::store::postgres) fn append<'v>(
     let first = all.len() + 1;
     all.extend(new);
     (first..=all.len()).map(|number| format!(", ${number}")).collect()
+}
+
+/// Like [`append`], for arrays of this length. Empty ones become `NULL`, which costs the server less.
+pub(in crate::store::postgres) fn append_or_null<'v>(
+    all: &mut Arguments<'v>,
+    arrays: Arguments<'v>,
+    length: usize,
+) -> String {
+    if length == 0 { ", NULL".repeat(arrays.len()) } else { append(all, arrays) }
 }
