@@ -1,12 +1,13 @@
 //! The store in PostgreSQL, which the nests of several machines share.
 //!
-//! Every operation is one unnamed statement outside of a transaction block. So a frozen nest holds
-//! no lock, and a session has no state that a pooler such as PgBouncer could lose.
+//! Every operation is one statement outside of a transaction block. So a frozen nest holds no lock.
+//! Behind a pooler such as PgBouncer, a session has no state that could be lost.
 //!
 //! - `url`, `options`: split the URL into options. `settings`, `tls_settings`: what those mean.
 //! - `pool`: lends connections, and ends an operation that makes no progress. `activity`: tells that.
 //! - `supply`: keeps idle connections, and makes new ones.
 //! - `connection`: finds a server that accepts writes. `login`: finds the current password.
+//! - `session`: prepares the frequent statements of a direct connection.
 //! - `tls`, `channel_binding`: encrypt a connection, and check the server.
 //! - `migrations`: the list of the `.sql` files. `schema`: applies them, and checks the tables' format.
 //! - `script`: prints the DDL that is pending. `functions`: which optional functions a user can call.
@@ -39,6 +40,7 @@ mod pool;
 mod queries;
 mod schema;
 pub(super) mod script;
+mod session;
 mod settings;
 mod snapshots;
 mod supply;

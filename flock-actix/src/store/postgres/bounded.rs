@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flock_proto::BirdName;
-use tokio_postgres::Client;
 use tokio_postgres::types::Type;
 
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::functions::Functions;
-use crate::store::postgres::queries::{Values, bird, birds, select};
+use crate::store::postgres::queries::{bird, birds};
+use crate::store::postgres::session::{Session, Values};
 use crate::store::sql::integer;
 use crate::store::{Bounds, Preview, PreviewsWithKeys, Receipt};
 
@@ -43,7 +43,7 @@ const LISTED_RECEIPTS: &str = "
     WHERE earlier IS NULL OR earlier < $6";
 
 pub(super) async fn preview(
-    (db, functions): (&Client, Functions),
+    (db, functions): (&Session, Functions),
     flock: &str,
     names: &[BirdName],
     bounds: Bounds,
@@ -60,7 +60,7 @@ pub(super) async fn preview(
 }
 
 pub(super) async fn wake(
-    db: &Client,
+    db: &Session,
     flock: &str,
     names: &[BirdName],
     bounds: Bounds,
@@ -110,7 +110,7 @@ fn pairs(keys_and_values: Vec<&[u8]>) -> Vec<(Bytes, Bytes)> {
 }
 
 pub(super) async fn entries(
-    db: &Client,
+    db: &Session,
     flock: &str,
     name: &BirdName,
     after: &[u8],
@@ -123,14 +123,14 @@ pub(super) async fn entries(
         (&integer(bounds.entries), Type::INT8),
         (&integer(bounds.bytes), Type::INT8),
     ];
-    select(db, ENTRIES, values, |row| {
+    db.select_often(ENTRIES, values, |row| {
         Ok((Bytes::copy_from_slice(row.try_get(0)?), Bytes::copy_from_slice(row.try_get(1)?)))
     })
     .await
 }
 
 pub(super) async fn receipts(
-    db: &Client,
+    db: &Session,
     flock: &str,
     wanted: &[(BirdName, Bytes)],
     bytes: usize,
@@ -143,14 +143,14 @@ pub(super) async fn receipts(
         (&keys, Type::BYTEA_ARRAY),
         (&integer(bytes), Type::INT8),
     ];
-    select(db, RECEIPTS, values, |row| {
+    db.select_often(RECEIPTS, values, |row| {
         Ok(row.try_get::<_, Option<&[u8]>>(0)?.map(Bytes::copy_from_slice))
     })
     .await
 }
 
 pub(super) async fn list_receipts(
-    db: &Client,
+    db: &Session,
     flock: &str,
     name: &BirdName,
     (after, before): (&[u8], &[u8]),
@@ -164,7 +164,7 @@ pub(super) async fn list_receipts(
         (&integer(bounds.entries), Type::INT8),
         (&integer(bounds.bytes), Type::INT8),
     ];
-    select(db, LISTED_RECEIPTS, values, |row| {
+    db.select_often(LISTED_RECEIPTS, values, |row| {
         let [key, value] = [row.try_get(0)?, row.try_get(1)?].map(Bytes::copy_from_slice);
         let life = Duration::from_micros(row.try_get::<_, i64>(2)?.unsigned_abs());
         Ok((key, Receipt { value, life }))

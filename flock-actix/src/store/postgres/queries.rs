@@ -3,13 +3,15 @@
 use std::time::Duration;
 
 use flock_proto::BirdName;
-use tokio_postgres::types::{ToSql, Type};
+use tokio_postgres::types::Type;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
 use crate::store::postgres::changes::{Columns, Schema};
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::functions::Functions;
 use crate::store::postgres::holders::{self, Obstacle};
+use crate::store::postgres::session::Session;
+pub(super) use crate::store::postgres::session::Values;
 use crate::store::postgres::views::arguments::Commit;
 use crate::store::postgres::{access, locks};
 use crate::store::sql::{
@@ -17,8 +19,6 @@ use crate::store::sql::{
     select_species, status_text,
 };
 use crate::store::{DueQuery, ListedBird, ListedNest, NestRow, Row, StoreError, WakeUp, Write};
-
-pub(super) type Values<'a> = [(&'a (dyn ToSql + Sync), Type)];
 
 /// No row is older than this, and the time this long ago is still within `timestamptz`.
 const A_THOUSAND_YEARS: Duration = Duration::from_secs(1000 * 365 * 24 * 3600);
@@ -30,7 +30,7 @@ const LOAD: &str = "
         OR row_security_active('flock_entries') OR row_security_active('flock_receipts')";
 
 pub(super) async fn commit(
-    db: &Client,
+    db: &Session,
     schema: Schema,
     flock: &str,
     writes: &[Write],
@@ -51,7 +51,7 @@ pub(super) async fn commit(
 }
 
 async fn write(
-    db: &Client,
+    db: &Session,
     schema: Schema,
     flock: &str,
     writes: &[Write],
@@ -75,9 +75,9 @@ async fn write(
     let views = schema.has_views.then(|| Commit::of(in_order(), schema.has_trash()));
     let mut values = values.to_vec();
     let sql = changes.query(schema, views.as_ref(), &mut values);
-    let places: Vec<i64> = db.query_typed_one(&sql, &values).await?.try_get(0)?;
+    let places: Vec<Vec<i64>> = db.select_often(&sql, &values, |row| Ok(row.try_get(0)?)).await?;
     let mut accepted = vec![false; writes.len()];
-    for place in places {
+    for place in places.into_iter().flatten() {
         let write = usize::try_from(place).ok().and_then(|it| sorted.get(it.checked_sub(1)?));
         let (position, _) =
             write.ok_or_else(|| damaged("the function that commits was changed"))?;
@@ -92,7 +92,7 @@ pub(super) fn column<'a, R, T>(rows: &'a [R], field: impl Fn(&'a R) -> T) -> Vec
 }
 
 pub(super) async fn load(
-    db: &Client,
+    db: &Session,
     flock: &str,
     names: &[BirdName],
 ) -> Result<Vec<Row>, Failure> {
@@ -103,11 +103,11 @@ pub(super) async fn load(
 
 /// Runs a query that reports row-level security like [`LOAD`].
 pub(super) async fn birds(
-    db: &Client,
+    db: &Session,
     sql: &str,
     values: &Values<'_>,
 ) -> Result<Vec<tokio_postgres::Row>, Failure> {
-    let mut rows = db.query_typed(sql, values).await?;
+    let mut rows = db.query_often(sql, values).await?;
     if let Some(at) =
         rows.iter().position(|it| matches!(it.try_get::<_, Option<&str>>(0), Ok(None)))
     {
@@ -125,7 +125,7 @@ pub(super) fn bird(row: &tokio_postgres::Row) -> Result<Row, Failure> {
 }
 
 pub(super) async fn due(
-    db: &Client,
+    db: &Session,
     flock: &str,
     query: &DueQuery,
 ) -> Result<Vec<WakeUp>, Failure> {
@@ -141,14 +141,14 @@ pub(super) async fn due(
         (&i32::from(query.slots.end), Type::INT4),
         (&integer(query.limit), Type::INT8),
     ];
-    select(db, sql, values, |row| {
+    db.select_often(sql, values, |row| {
         Ok(WakeUp { at: row.try_get(0)?, name: parse_name(row.try_get(1)?)? })
     })
     .await
 }
 
 pub(super) async fn any_due(
-    db: &Client,
+    db: &Session,
     flock: &str,
     queries: &[DueQuery],
 ) -> Result<Vec<bool>, Failure> {
@@ -166,11 +166,11 @@ pub(super) async fn any_due(
         (&column(queries, |it| i32::from(it.slots.start)), Type::INT4_ARRAY),
         (&column(queries, |it| i32::from(it.slots.end)), Type::INT4_ARRAY),
     ];
-    select(db, sql, values, |row| Ok(row.try_get(0)?)).await
+    db.select_often(sql, values, |row| Ok(row.try_get(0)?)).await
 }
 
 pub(super) async fn list(
-    db: &Client,
+    db: &Session,
     flock: &str,
     species: &str,
     after: &str,
@@ -183,7 +183,7 @@ pub(super) async fn list(
         (&after, Type::TEXT),
         (&integer(limit), Type::INT8),
     ];
-    select(db, sql, values, |row| {
+    db.select_often(sql, values, |row| {
         Ok(ListedBird {
             name: parse_name(row.try_get(0)?)?,
             status: parse_status(row.try_get(1)?)?,
@@ -203,7 +203,7 @@ pub(super) async fn species(db: &Client, flock: &str) -> Result<Vec<String>, Fai
     texts(db, &sql).await
 }
 
-pub(super) async fn announce(db: &Client, flock: &str, nest: &NestRow) -> Result<(), Failure> {
+pub(super) async fn announce(db: &Session, flock: &str, nest: &NestRow) -> Result<(), Failure> {
     let sql = "SELECT flock_announce($1, $2, $3, $4)";
     let values: &Values<'_> = &[
         (&flock, Type::TEXT),
@@ -211,7 +211,7 @@ pub(super) async fn announce(db: &Client, flock: &str, nest: &NestRow) -> Result
         (&nest.name, Type::TEXT),
         (&nest.address, Type::TEXT),
     ];
-    db.execute_typed(sql, values).await?;
+    db.query_often(sql, values).await?;
     Ok(())
 }
 
@@ -221,10 +221,10 @@ pub(super) async fn withdraw(db: &Client, flock: &str, id: u64) -> Result<(), Fa
     Ok(())
 }
 
-pub(super) async fn nests(db: &Client, flock: &str) -> Result<Vec<ListedNest>, Failure> {
+pub(super) async fn nests(db: &Session, flock: &str) -> Result<Vec<ListedNest>, Failure> {
     let sql = "SELECT id, name, address, (extract(epoch FROM now() - announced_at) * 1e6)::bigint
                FROM flock_announced($1)";
-    select(db, sql, &[(&flock, Type::TEXT)], |row| {
+    db.select_often(sql, &[(&flock, Type::TEXT)], |row| {
         let id = row.try_get::<_, i64>(0)?.cast_unsigned();
         let nest = NestRow { id, name: row.try_get(1)?, address: row.try_get(2)? };
         Ok(ListedNest { row: nest, age: age(row.try_get(3)?) })

@@ -40,8 +40,17 @@ pub(super) struct Settings {
     pub(super) tls: TlsSettings,
     /// The wait for each server.
     pub(super) connect_timeout: Duration,
+    pub(super) prepare: Prepare,
     /// What was ignored, and may have been meant for Flock.
     pub(super) warnings: Vec<String>,
+}
+
+/// When statements are prepared.
+#[derive(Clone, Copy)]
+pub(super) enum Prepare {
+    IfDirect,
+    Always,
+    Never,
 }
 
 #[derive(PartialEq, Eq)]
@@ -86,9 +95,16 @@ impl Settings {
             schema: options.take_text("schema"),
             tls: TlsSettings::take(&mut options)?,
             connect_timeout: timeout.min(MAX_CONNECT_TIMEOUT),
+            prepare: prepare(&mut options)?,
             warnings: options.finish()?,
         })
     }
+}
+
+fn prepare(options: &mut Options) -> Result<Prepare, Mistake> {
+    let choices =
+        [("auto", Prepare::IfDirect), ("always", Prepare::Always), ("never", Prepare::Never)];
+    Ok(options.take_choice("prepare", &choices)?.unwrap_or(Prepare::IfDirect))
 }
 
 fn set_session(config: &mut Config, options: &mut Options) {
