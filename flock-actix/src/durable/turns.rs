@@ -32,7 +32,7 @@ use std::sync::Arc;
 use std::task::Waker;
 
 use crate::durable::reminders::stored::PendingChange;
-use crate::durable::storage::gate::{Gate, HeldAnswer, Release};
+use crate::durable::storage::gate::{Gate, Haste, HeldAnswer, Release};
 use crate::durable::turns::machine::{End, Halt, Machine, Outcome, Output};
 pub(crate) use crate::durable::turns::participant::Committed;
 use crate::durable::turns::participant::Turn;
@@ -134,7 +134,11 @@ impl Turns {
 
     /// Holds an answer until all that it could have seen is committed.
     pub(crate) fn hold(&self, since: u64, release: Release) {
-        let held = HeldAnswer { since, needs: self.version(), release };
+        self.hold_with(Haste::Urgent, since, release);
+    }
+
+    pub(crate) fn hold_with(&self, haste: Haste, since: u64, release: Release) {
+        let held = HeldAnswer { since, needs: self.version(), haste, release };
         self.machine.borrow_mut().hold(held);
     }
 
@@ -225,7 +229,8 @@ impl Turns {
         let release = Box::new(move |verdict: Result<(), CallError>| {
             drop(answer.send(verdict.map_err(|_| RequestError::NoSuchBird).and(list)));
         });
-        self.machine.borrow_mut().await_open_turn(HeldAnswer { since: 0, needs: 0, release });
+        let held = HeldAnswer { since: 0, needs: 0, haste: Haste::Urgent, release };
+        self.machine.borrow_mut().await_open_turn(held);
     }
 
     /// Keeps the actor's coming stop from marking the row.

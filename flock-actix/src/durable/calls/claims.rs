@@ -17,6 +17,7 @@ use crate::durable::calls::refusal::Refusal;
 use crate::durable::calls::repeats::KeyedMessage;
 use crate::durable::calls::terms::{Terms, Wrapped};
 use crate::durable::format::receipts::{CallReceipt, OutboxReceipt, ShortForms};
+use crate::durable::storage::gate::{Haste, Release};
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
 use crate::durable::turns::receipts::Known;
@@ -196,6 +197,10 @@ impl Claimed {
         error: Option<String>,
     ) -> bool {
         let has_failed = error.is_some();
+        let haste = match self.claim {
+            Claim::Outbox { .. } => Haste::CanWait,
+            Claim::Call(_) | Claim::Inbox(_) => Haste::Urgent,
+        };
         let mut outcome = match (&self.claim, error) {
             (Claim::Call(call), _) => call.rules.encode(result, "the call is undone, because"),
             (Claim::Outbox { .. } | Claim::Inbox(_), None) => Ok(fate(true)),
@@ -213,7 +218,8 @@ impl Claimed {
         }
         let is_kept = !has_failed && outcome.is_ok();
         let reply = self.reply;
-        turns.hold(self.since, Box::new(move |committed| reply.send(committed.and(outcome))));
+        let release: Release = Box::new(move |committed| reply.send(committed.and(outcome)));
+        turns.hold_with(haste, self.since, release);
         is_kept
     }
 }

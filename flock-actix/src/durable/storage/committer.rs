@@ -1,7 +1,7 @@
 //! Commits the changes of many birds together (group commit), and repeats failed commits.
 //!
-//! There is no timer. The birds that change during one commit make the next batch, and each is
-//! written as it is when that batch begins.
+//! The birds that change during one commit make the next batch, and each is written as it is when that
+//! batch begins. A change that nobody waits for *lingers* for some milliseconds, to share the next commit.
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::Notify;
+use tokio::time::{Instant, timeout_at};
 
 use crate::durable::storage::client::{Client, Effort};
 use crate::durable::storage::gate::Gate;
@@ -72,6 +73,12 @@ impl Committer {
         }
     }
 
+    /// Call this when somebody begins to wait for a gate that lingers.
+    pub(super) fn hurry(&self) {
+        let ready = lock(&self.queues).hurry();
+        ready.into_iter().for_each(|lane| self.news[lane as usize].notify_one());
+    }
+
     /// How many birds wait for their commit to begin, apart from those that are held up.
     pub(crate) fn backlog(&self) -> usize {
         let queues = lock(&self.queues);
@@ -120,6 +127,11 @@ impl Committer {
     /// so that the nest notices the end of the outage even if its birds have given up.
     async fn next_batch(&self, lane: Lane, is_failing: bool) -> Option<Batch> {
         loop {
+            let lingers_until = lock(&self.queues).linger(lane, Instant::now());
+            if let Some(until) = lingers_until.filter(|_| !self.client.clocks.is_time_simulated()) {
+                let _ = timeout_at(until, self.news[lane as usize].notified()).await;
+                continue;
+            }
             let gates = lock(&self.queues).take(lane, is_failing)?;
             if gates.is_empty() {
                 if is_failing {

@@ -36,6 +36,9 @@ const MAX_LAG: Duration = Duration::from_secs(1);
 /// commit to begin.
 pub(crate) const MAX_WEIGHT: usize = 4 << 20;
 
+/// This many held answers hurry their commit even if each could wait, because their sender may have more.
+const MAX_UNHURRIED: usize = 16;
+
 pub(crate) struct Gate {
     storage: Arc<Storage>,
     name: BirdName,
@@ -80,6 +83,8 @@ struct State {
     held: VecDeque<HeldAnswer>,
     /// Whether the committer has this gate, in its queue or in a batch.
     is_queued: bool,
+    /// Whether it was queued to wait for the commit of another bird.
+    lingers: bool,
     /// Whether the flight is among those that are [held up](Gate::set_apart).
     is_held_up: bool,
     /// Why nothing more will be committed.
@@ -120,7 +125,15 @@ pub(crate) struct HeldAnswer {
     pub(crate) since: u64,
     /// The newest version that the answer could have seen.
     pub(crate) needs: u64,
+    pub(crate) haste: Haste,
     pub(crate) release: Release,
+}
+
+/// Whether a commit may wait some milliseconds, to share the cost with another bird's.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Haste {
+    Urgent,
+    CanWait,
 }
 
 /// Sends an answer, or the error in its place.
@@ -338,6 +351,9 @@ impl Gate {
         let mut state = lock(&self.state);
         let stalls = self.last_committed() < version;
         state.is_stalled |= stalls;
+        if stalls && std::mem::take(&mut state.lingers) {
+            self.storage.committer.hurry();
+        }
         stalls
     }
 
@@ -392,6 +408,7 @@ impl Gate {
         if state.closed.is_some() {
             return None;
         }
+        state.lingers = false;
         if state.flight.is_none() {
             let (version, since) = state.next.take()?;
             let (wake_at, record) = version.columns(|| self.storage.clocks.earliest_time());
@@ -536,6 +553,10 @@ impl Gate {
             state.work = has_work.then(|| time.begin("a commit", &self.name));
         }
         let must_queue = has_work && !std::mem::replace(&mut state.is_queued, true);
+        let has_lingered = state.lingers;
+        state.lingers = (must_queue || has_lingered) && state.can_wait();
+        let place = if state.lingers { Place::Lingering } else { place };
+        let must_hurry = has_lingered && !state.lingers;
         let is_news = is_closed && !self.has_news.swap(true, Ordering::AcqRel);
         let may_go_on = !state.is_queued || must_queue;
         let must_wake = is_news || (may_go_on && std::mem::take(&mut state.is_stalled));
@@ -543,6 +564,8 @@ impl Gate {
         drop(state);
         if must_queue {
             self.storage.committer.enqueue(self.clone(), place);
+        } else if must_hurry {
+            self.storage.committer.hurry();
         }
         for (verdict, held) in ready {
             // Releasing an answer encodes or drops it, which runs the user's code.
@@ -553,6 +576,15 @@ impl Gate {
 }
 
 impl State {
+    /// Whether neither a caller nor the bird waits for the next commit.
+    fn can_wait(&self) -> bool {
+        self.flight.is_none()
+            && !self.is_stalled
+            && self.next.as_ref().is_some_and(|(version, _)| version.weight < MAX_WEIGHT)
+            && self.held.len() < MAX_UNHURRIED
+            && self.held.iter().all(|it| it.haste == Haste::CanWait)
+    }
+
     /// What the caller gets if the gate releases this answer now.
     fn verdict(&self, held: &HeldAnswer, committed: u64) -> Result<(), CallError> {
         let has_written = held.needs > held.since;
@@ -577,7 +609,8 @@ impl HeldAnswer {
         let (to, verdict) = oneshot::channel();
         // The send fails if nobody waits any more.
         let release = Box::new(move |verdict| _ = to.send(verdict));
-        (Self { since, needs, release }, async { verdict.await.unwrap_or(Err(CallError::Crashed)) })
+        let held = Self { since, needs, haste: Haste::Urgent, release };
+        (held, async { verdict.await.unwrap_or(Err(CallError::Crashed)) })
     }
 }
 

@@ -1,6 +1,9 @@
 //! The gates that have something to commit. Each is here at most once, which bounds the queues.
 
 use std::collections::VecDeque;
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use crate::store::Write;
 
@@ -8,6 +11,12 @@ const MAX_ROWS: usize = 256;
 
 /// A smaller batch waits for the commit that is under way, because its fixed cost would outweigh its rows.
 const MIN_ROWS_TO_OVERLAP: usize = 16;
+
+/// How long a change that nobody waits for may wait for another bird's commit.
+const LINGER_FOR: Duration = Duration::from_millis(20);
+
+/// It does so only for this long after an urgent commit. A quieter nest would wait in vain.
+const BUSY_FOR: Duration = Duration::from_millis(100);
 
 /// The greatest [weight](Write::weight) of a small write.
 const SMALL: usize = 64 << 10;
@@ -29,12 +38,18 @@ pub(super) enum Lane {
 pub(super) enum Place {
     First(Lane),
     Last(Lane),
+    /// Last among the small writes, for a change that nobody waits for.
+    Lingering,
 }
 
 pub(super) struct Queues<G> {
     queues: [Queue<G>; 3],
     /// For each lane, the size of its last batch, or 0 if it is idle.
     under_way: [usize; Lane::ALL.len()],
+    /// Whether somebody waits for one of the small writes.
+    is_urgent: bool,
+    busy_until: Option<Instant>,
+    lingers_until: Option<Instant>,
     is_closed: bool,
 }
 
@@ -57,6 +72,10 @@ impl Lane {
         }
     }
 
+    pub(super) const fn is_small(self) -> bool {
+        matches!(self, Self::Small | Self::AlsoSmall)
+    }
+
     const fn queue(self) -> usize {
         match self {
             Self::Small | Self::AlsoSmall => 0,
@@ -69,22 +88,60 @@ impl Lane {
 impl<G> Queues<G> {
     pub(super) fn new() -> Self {
         let queues = std::array::from_fn(|_| Queue { gates: VecDeque::new(), rows: MAX_ROWS });
-        Self { queues, under_way: Default::default(), is_closed: false }
+        Self {
+            queues,
+            under_way: Default::default(),
+            is_urgent: false,
+            busy_until: None,
+            lingers_until: None,
+            is_closed: false,
+        }
     }
 
-    /// Returns the lane that has enough to commit now, or the gate if the nest shuts down.
+    /// Returns the lane to wake, or the gate if the nest shuts down.
     pub(super) fn push(&mut self, gate: G, place: Place) -> Result<Option<Lane>, G> {
         if self.is_closed {
             return Err(gate);
         }
-        let (Place::First(lane) | Place::Last(lane)) = place;
+        let lane = match place {
+            Place::First(lane) | Place::Last(lane) => lane,
+            Place::Lingering => Lane::Small,
+        };
         let gates = &mut self.queues[lane.queue()].gates;
         match place {
             Place::First(_) => gates.push_front(gate),
-            Place::Last(_) => gates.push_back(gate),
+            Place::Last(_) | Place::Lingering => gates.push_back(gate),
         }
+        self.is_urgent |= lane.is_small() && !matches!(place, Place::Lingering);
+        Ok(self.ready_beside(lane))
+    }
+
+    /// Ends the lingering, also of a gate that is about to be pushed. Returns the lane to wake.
+    pub(super) fn hurry(&mut self) -> Option<Lane> {
+        self.is_urgent = true;
+        self.ready_beside(Lane::Small)
+    }
+
+    /// An idle lane that shares its queue with this one, and may begin a commit.
+    fn ready_beside(&self, lane: Lane) -> Option<Lane> {
         let is_idle = |it: &Lane| it.queue() == lane.queue() && self.under_way[*it as usize] == 0;
-        Ok(Lane::ALL.into_iter().find(is_idle).filter(|it| self.is_ready(*it)))
+        Lane::ALL.into_iter().find(is_idle).filter(|it| self.is_ready(*it))
+    }
+
+    /// If the lane should wait for an urgent write, counts it as idle, and returns the end of that wait.
+    pub(super) fn linger(&mut self, lane: Lane, now: Instant) -> Option<Instant> {
+        if !lane.is_small() {
+            return None;
+        }
+        if self.is_urgent {
+            self.busy_until = Some(now + BUSY_FOR);
+            return None;
+        }
+        if !(1..MIN_ROWS_TO_OVERLAP).contains(&self.len(lane)) || self.busy_until? <= now {
+            return None;
+        }
+        self.under_way[lane as usize] = 0;
+        Some(*self.lingers_until.get_or_insert(now + LINGER_FOR)).filter(|until| now < *until)
     }
 
     /// A commit begins beside another only if its batch is at least as large. So overlapping never shrinks batches.
@@ -103,6 +160,10 @@ impl<G> Queues<G> {
         let Queue { gates, rows } = &mut self.queues[lane.queue()];
         let count = if is_ready { gates.len().min(*rows) } else { 0 };
         self.under_way[lane as usize] = count;
+        if lane.is_small() && count > 0 && count == gates.len() {
+            self.is_urgent = false;
+            self.lingers_until = None;
+        }
         (!self.is_closed).then(|| gates.drain(..count).collect())
     }
 

@@ -17,7 +17,7 @@ use crate::durable::format::record::{Birth, Record};
 use crate::durable::outbox::stored::OutboxMessage;
 use crate::durable::reminders::stored::StoredReminder;
 use crate::durable::storage::Storage;
-use crate::durable::storage::gate::{Base, Gate, HeldAnswer};
+use crate::durable::storage::gate::{Base, Gate, Haste, HeldAnswer};
 use crate::durable::turns::Committed;
 use crate::durable::turns::entries::Entries;
 use crate::durable::turns::machine::{End, Halt, Machine, Outcome};
@@ -216,6 +216,7 @@ impl<'a> Instance<'a> {
                 machine.await_open_turn(HeldAnswer {
                     since: id,
                     needs: 0,
+                    haste: Haste::Urgent,
                     release: Box::new(drop),
                 });
                 self.event = Some(machine.change(gate, |parts, _| parts.events.add()));
