@@ -125,12 +125,13 @@ impl Storage {
     }
 
     /// Starts the tasks that commit and load. They end with the thread, or when the nest shuts down.
-    pub(crate) fn start(&self, commits_on: &Executor, loads_on: &Executor) {
+    /// Commits and the reads for hatches run `near_birds`.
+    pub(crate) fn start(&self, near_birds: &Executor, loads_on: &Executor) {
         for lane in Lane::ALL {
-            commits_on.spawn(self.committer.clone().run(lane));
+            near_birds.spawn(self.committer.clone().run(lane));
         }
         self.history.start(loads_on);
-        self.reads.start(loads_on);
+        self.reads.start(near_birds, loads_on);
     }
 
     /// A nest on this store that can't read records of this format. It couldn't run such a bird, and

@@ -25,6 +25,8 @@ use crate::supervision::idle_save::IdleSave;
 /// for each message. In return, an idle bird may be stopped up to one tick late.
 const TICKS: u32 = 4;
 
+const COARSEST_GRID: Duration = Duration::from_millis(50);
+
 pub(super) struct IdleTimer {
     tick: Duration,
     /// `None` until the first poll.
@@ -84,11 +86,23 @@ impl IdleTimer {
             self.touch();
         }
         self.quiet_ticks = self.quiet_ticks.saturating_add(self.sleep.is_some().into());
+        let pause = self.until_next_tick(entry);
         // `unconstrained` makes the poll register the timer even if the task has used up its tokio
         // coop budget.
-        let mut next = tokio::task::unconstrained(self.sleep.insert(Box::pin(sleep(self.tick))));
+        let mut next = tokio::task::unconstrained(self.sleep.insert(Box::pin(sleep(pause))));
         if Pin::new(&mut next).poll(task).is_ready() {
             task.waker().wake_by_ref();
+        }
+    }
+
+    /// The ticks of many birds fall on the same times, so that their thread wakes less often.
+    fn until_next_tick(&self, entry: &BirdEntry) -> Duration {
+        let grid = (self.tick / 8).min(COARSEST_GRID).as_micros() as u64;
+        let due = (entry.home.now() + self.tick).as_micros();
+        // Only the first tick may be short, because the bird was in use at its beginning.
+        match self.sleep {
+            None => self.tick - Duration::from_micros(due % grid),
+            Some(_) => self.tick,
         }
     }
 

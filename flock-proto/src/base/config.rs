@@ -167,6 +167,9 @@ pub struct Config {
     pub short_vector: usize,
     /// How long to collect registry operations before sending them together.
     pub batch_ops: Duration,
+    /// The same, while all of them only wake durable birds or let them sleep. Calls find such birds
+    /// by the ring, and the store keeps them, so no other nest waits for these operations.
+    pub batch_wakes: Duration,
     /// When this many registry operations are waiting to be sent, they are sent at once, without
     /// waiting for [`batch_ops`](Self::batch_ops). Must be well below
     /// [`log_len`](RegistryConfig::log_len), because the operations are read from the log.
@@ -312,6 +315,7 @@ impl Default for Config {
             compare_for: Duration::from_secs(5),
             short_vector: 8,
             batch_ops: Duration::from_millis(2),
+            batch_wakes: Duration::from_millis(50),
             push_ops: 1024,
             registry: RegistryConfig::default(),
             wanted_cap: 65_536,

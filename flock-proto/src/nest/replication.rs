@@ -24,6 +24,8 @@ use crate::registry::Vector;
 pub(crate) struct Replication {
     /// This nest has pushed its operations to all members up to this sequence number.
     pushed: u64,
+    /// How many of the later operations are wakes and sleeps of durable birds.
+    unpushed_wakes: u64,
     /// For each peer, the sequence number up to which it has acknowledged this nest's operations.
     acked: NestMap<u64>,
     /// The version vector that each other nest last reported.
@@ -81,6 +83,7 @@ impl Replication {
     /// restart.
     pub(super) fn forget_sent(&mut self) {
         self.pushed = 0;
+        self.unpushed_wakes = 0;
         self.acked.clear();
         self.barriers.clear();
         self.ack_turn = 0;

@@ -239,8 +239,8 @@ pub(super) fn start(
     threads: &Executors,
     views: OwnViews,
 ) {
-    // A single worker commits for itself, which saves each call two changes of thread. Among several
-    // workers, one that is blocked must not hold up the commits of the others.
+    // A single worker loads and commits for itself, and each saves two changes of thread. Among several
+    // workers, one that is blocked must not hold up the others.
     storage.start(threads.at((threads.workers() == 1).then_some(0)), threads.at(None));
     if let Some(upkeep) = views.start(plane.clone(), storage.clone()) {
         threads.at(None).spawn(core.clone().until_closed(upkeep));

@@ -80,9 +80,9 @@ impl Reads {
         })
     }
 
-    pub(super) fn start(self: &Arc<Self>, on: &Executor) {
+    pub(super) fn start(self: &Arc<Self>, near_birds: &Executor, on: &Executor) {
         Loader::start(self, |it| &it.rows, on);
-        Loader::start(self, |it| &it.birds, on);
+        Loader::start(self, |it| &it.birds, near_birds);
         Loader::start(self, |it| &it.large_rows, on);
         Loader::start(self, |it| &it.receipts, on);
     }

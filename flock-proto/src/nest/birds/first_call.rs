@@ -57,6 +57,7 @@ impl Birds {
                 StartedBy::Call,
                 stamp,
             );
+            self.replication.note_wake_or_sleep(io, call.species);
             self.on_own_change(io, [change]);
         }
     }

@@ -81,6 +81,7 @@ impl Birds {
                 records.sort_by_key(|it| it.birth == record.birth);
                 for Record { birth, .. } in records {
                     let change = self.registry.remove_birth(name, birth, Cause::Idle);
+                    self.replication.note_wake_or_sleep(io, record.species);
                     self.on_own_change(io, change);
                 }
                 return None;

@@ -1,19 +1,28 @@
 //! Pushes this nest's registry operations to all members, in batches.
 
-use crate::NestId;
 use crate::nest::io::Io;
 use crate::nest::io::timers::Timer;
 use crate::nest::replication::Replication;
 use crate::registry::{Delta, Registry};
 use crate::wire::{Frame, Ops};
+use crate::{NestId, SpeciesId};
 
 impl Replication {
     /// If this nest has issued new operations, schedules a push of them.
     #[inline]
     pub(crate) fn schedule_flush(&self, io: &mut Io, registry: &Registry) {
-        if registry.last_dot().seq > self.pushed {
-            io.timers.advance(Timer::Flush, io.now() + io.config.batch_ops);
+        let unpushed = registry.last_dot().seq.saturating_sub(self.pushed);
+        if unpushed > 0 {
+            let is_urgent = unpushed > self.unpushed_wakes;
+            let delay = if is_urgent { io.config.batch_ops } else { io.config.batch_wakes };
+            io.timers.advance(Timer::Flush, io.now() + delay);
         }
+    }
+
+    /// Call this after an operation that has woken a bird of this species, or has let it sleep.
+    pub(crate) fn note_wake_or_sleep(&mut self, io: &Io, species: SpeciesId) {
+        let rules = io.me.hosting.rules(species);
+        self.unpushed_wakes += u64::from(rules.durable && rules.idle_after.is_some());
     }
 
     /// Pushes this nest's new operations at once if there are many. Otherwise the log could drop
@@ -38,6 +47,7 @@ impl Replication {
     /// Pushes this nest's new operations to every member.
     pub(crate) fn flush(&mut self, io: &mut Io, registry: &Registry) {
         io.timers.stop(Timer::Flush);
+        self.unpushed_wakes = 0;
         let upto = registry.last_dot().seq;
         if upto <= self.pushed {
             return;
