@@ -5,7 +5,7 @@
 //!
 //! - `url`, `options`: split the URL into options. `settings`, `tls_settings`: what those mean.
 //! - `pool`: lends connections, and ends an operation that makes no progress. `activity`: tells that.
-//! - `supply`: keeps idle connections, and makes new ones.
+//! - `supply`: keeps idle connections, makes new ones, and closes spare ones.
 //! - `connection`: finds a server that accepts writes. `login`: finds the current password.
 //! - `session`: prepares the frequent statements of a direct connection.
 //! - `tls`, `channel_binding`: encrypt a connection, and check the server.
@@ -67,6 +67,7 @@ use crate::store::postgres::migrations::{Migration, Part};
 use crate::store::postgres::pool::{Lane, Pool};
 use crate::store::postgres::schema::{Content, Migrator};
 use crate::store::postgres::snapshots::Snapshots;
+use crate::store::postgres::supply::line::Hold;
 use crate::store::postgres::views::witnesses::Witnesses;
 use crate::store::{
     Bounds, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview, PreviewsWithKeys,
@@ -118,7 +119,7 @@ impl PostgresStore {
         self.warnings.call_once(|| {
             settings.warnings.iter().for_each(|warning| tracing::warn!("{settings}: {warning}"));
         });
-        let mut connecting = pin!(supply.take());
+        let mut connecting = pin!(supply.take(Hold::Brief));
         let result = match timeout(SLOW_START, &mut connecting).await {
             Ok(result) => result,
             Err(_) => {
@@ -127,7 +128,9 @@ impl PostgresStore {
                 connecting.await
             }
         };
-        result.map(|connection| supply.give_back(connection)).map_err(|error| error.of(settings))
+        let (ticket, connection) = result.map_err(|error| error.of(settings))?;
+        ticket.give_back(connection);
+        Ok(())
     }
 }
 

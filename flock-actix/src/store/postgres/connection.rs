@@ -72,8 +72,8 @@ impl Dialer {
         })
     }
 
-    pub(super) fn has_connections(&self) -> bool {
-        Arc::strong_count(&self.count) > 1
+    pub(super) fn connections(&self) -> usize {
+        Arc::strong_count(&self.count) - 1
     }
 
     pub(super) const fn settings(&self) -> &Settings {

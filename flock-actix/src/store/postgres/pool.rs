@@ -16,6 +16,7 @@ use crate::store::postgres::connection::{Db, Dialer};
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::holders::{self, Obstacle};
 use crate::store::postgres::supply::Supply;
+use crate::store::postgres::supply::line::Hold;
 use crate::store::sql::OPERATION_LIMIT;
 use crate::store::views::sql::QUERIES_AT_ONCE;
 use crate::store::{StoreError, StoreFuture};
@@ -23,7 +24,7 @@ use crate::store::{StoreError, StoreFuture};
 /// How many reads, and how many ordinary writes, run at a time, each on a connection.
 const LANE_WIDTH: usize = 2;
 
-/// Reads and writes wait separately, so that a load never waits for a commit.
+/// Reads and writes wait separately, so that commits can't take all connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Lane {
     Read,
@@ -36,6 +37,16 @@ pub(super) enum Lane {
     Upkeep,
     /// Builds of the views' indexes, which can take hours.
     Index,
+}
+
+impl Lane {
+    const fn hold(self) -> Hold {
+        match self {
+            Self::Read | Self::Write | Self::Upkeep => Hold::Brief,
+            Self::HugeWrite | Self::Query => Hold::Seconds,
+            Self::Index => Hold::Hours,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -98,18 +109,20 @@ impl Pool {
     {
         // A query may wait behind others that take long.
         let deadline = Instant::now() + if lane == Lane::Query { silence } else { OPERATION_LIMIT };
-        let ready = async { (self.turns[lane as usize].acquire().await, self.supply.take().await) };
+        let ready = async {
+            (self.turns[lane as usize].acquire().await, self.supply.take(lane.hold()).await)
+        };
         let Ok((_turn, connection)) = timeout_at(deadline, ready).await else {
             return Err(Failure::TimedOut.without_effect());
         };
         // Until the statement has ended, only this future has the connection. So a future that is
         // dropped or runs out of time closes it, and nobody gets it with a statement in progress.
-        let connection = connection?;
+        let (ticket, connection) = connection?;
         let failure = loop {
             let result = connection.activity.unless_silent(silence, query(connection.client()));
             match result.await.unwrap_or(Err(Failure::TimedOut)) {
                 Ok(value) => {
-                    self.supply.give_back(connection);
+                    ticket.give_back(connection);
                     return Ok(value);
                 }
                 Err(failure) if failure.is_conflict() && Instant::now() < deadline => {}
@@ -135,7 +148,7 @@ impl Pool {
             _ => error,
         };
         match is_usable || error.culprits().is_some() {
-            true => self.supply.give_back(connection),
+            true => ticket.give_back(connection),
             false => self.supply.on_failure(),
         }
         Err(error)

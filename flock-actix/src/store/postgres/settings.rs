@@ -10,6 +10,7 @@ use tokio_postgres::config::{ChannelBinding, LoadBalanceHosts};
 
 use crate::store::StoreError;
 use crate::store::postgres::options::{Mistake, Options};
+use crate::store::postgres::supply::line::KEPT;
 use crate::store::postgres::tls_settings::TlsSettings;
 use crate::store::postgres::url;
 
@@ -40,6 +41,7 @@ pub(super) struct Settings {
     pub(super) tls: TlsSettings,
     /// The wait for each server.
     pub(super) connect_timeout: Duration,
+    pub(super) max_connections: usize,
     pub(super) prepare: Prepare,
     /// What was ignored, and may have been meant for Flock.
     pub(super) warnings: Vec<String>,
@@ -95,9 +97,17 @@ impl Settings {
             schema: options.take_text("schema"),
             tls: TlsSettings::take(&mut options)?,
             connect_timeout: timeout.min(MAX_CONNECT_TIMEOUT),
+            max_connections: max_connections(&mut options)?,
             prepare: prepare(&mut options)?,
             warnings: options.finish()?,
         })
+    }
+}
+
+fn max_connections(options: &mut Options) -> Result<usize, Mistake> {
+    match options.take_number("max_connections")? {
+        Some(..KEPT) => Err(format!("needs at least {KEPT} as `max_connections`")),
+        most => Ok(most.unwrap_or(usize::MAX)),
     }
 }
 

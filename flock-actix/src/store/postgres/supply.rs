@@ -2,17 +2,22 @@
 //!
 //! An attempt belongs to no operation. So it can take all of `connect_timeout`, while the operations
 //! that wait for it end in their own time.
+//!
+//! - `line`: whose turn it is, and how many connections are needed.
 
-use std::sync::{Arc, Mutex};
+pub(super) mod line;
+
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::runtime::lock;
 use crate::store::StoreError;
 use crate::store::postgres::connection::{Connection, Dialer};
+use crate::store::postgres::supply::line::{Hold, Line, PERIOD};
 
 /// The pause after a failed attempt doubles from the first to the last.
 const FIRST_PAUSE: Duration = Duration::from_millis(25);
@@ -23,6 +28,9 @@ const LAST_PAUSE_IF_REFUSED: Duration = Duration::from_secs(5);
 
 /// An operation sits out this much of a pause. If more is left, it gets the last attempt's error.
 const SHORT_WAIT: Duration = Duration::from_millis(100);
+
+/// A connection is closed after this many periods in which it wasn't needed.
+const SPARE_PERIODS: usize = 2;
 
 #[derive(Debug)]
 pub(super) struct Supply {
@@ -35,6 +43,7 @@ pub(super) struct Supply {
 #[derive(Debug, Default)]
 struct State {
     idle: Vec<Connection>,
+    line: Line,
     lost: u64,
     is_dialing: bool,
     /// The last attempt, if it has failed.
@@ -48,27 +57,35 @@ struct Setback {
     pause: Duration,
 }
 
+/// An operation's place in the line, and then its claim on a connection.
+pub(super) struct Ticket<'a> {
+    supply: &'a Supply,
+    number: u64,
+}
+
 impl Supply {
     pub(super) fn new(dialer: Dialer, runtime: Handle) -> Arc<Self> {
-        Arc::new(Self { dialer, runtime, state: Mutex::default(), changed: Notify::new() })
+        let this =
+            Arc::new(Self { dialer, runtime, state: Mutex::default(), changed: Notify::new() });
+        this.runtime.spawn(close_spare_connections(Arc::downgrade(&this)));
+        this
     }
 
     /// Waits for a new connection, or for one that another operation gives back.
-    pub(super) async fn take(self: &Arc<Self>) -> Result<Connection, StoreError> {
+    pub(super) async fn take(
+        self: &Arc<Self>,
+        hold: Hold,
+    ) -> Result<(Ticket<'_>, Connection), StoreError> {
         let asked = Instant::now();
+        let ticket = Ticket { supply: self, number: lock(&self.state).line.enter(hold, asked) };
         loop {
             let changed = self.changed.notified();
-            if let Some(result) = self.try_take(asked) {
-                return result;
+            if let Some(result) = self.try_take(&ticket, asked) {
+                return Ok((ticket, result?));
             }
-            // Nobody announces that a lent connection was dropped.
+            // The wait itself can be the reason to open a connection.
             let _ = timeout(SHORT_WAIT, changed).await;
         }
-    }
-
-    pub(super) fn give_back(&self, connection: Connection) {
-        lock(&self.state).idle.push(connection);
-        self.changed.notify_waiters();
     }
 
     /// Counts a connection as lost, and closes the idle ones. They probably lead to the same lost
@@ -87,21 +104,30 @@ impl Supply {
         state.lost
     }
 
-    fn try_take(self: &Arc<Self>, asked: Instant) -> Option<Result<Connection, StoreError>> {
+    fn try_take(
+        self: &Arc<Self>,
+        ticket: &Ticket<'_>,
+        asked: Instant,
+    ) -> Option<Result<Connection, StoreError>> {
         self.lost_connections();
         let mut state = lock(&self.state);
-        if let Some(connection) = state.idle.pop() {
-            return Some(Ok(connection));
+        let now = Instant::now();
+        let idle = state.idle.len();
+        if state.line.serve(ticket.number, idle, now) {
+            return state.idle.pop().map(Ok);
         }
         let mut start = asked;
         if let Some(Setback { error, at, pause }) = &state.setback {
             start = *at + *pause;
             // Connections outlive their password, so the nest goes on with those that it has.
-            if (*at > asked || start > asked + SHORT_WAIT) && !self.dialer.has_connections() {
+            if (*at > asked || start > asked + SHORT_WAIT) && self.dialer.connections() == 0 {
                 return Some(Err(error.clone()));
             }
         }
-        if !std::mem::replace(&mut state.is_dialing, true) {
+        let open = self.dialer.connections();
+        let may_dial =
+            open < self.dialer.settings().max_connections && state.line.wants_more(open, now);
+        if may_dial && !std::mem::replace(&mut state.is_dialing, true) {
             self.runtime.spawn(self.clone().dial(start));
         }
         None
@@ -116,7 +142,7 @@ impl Supply {
             Err(StoreError::unavailable("the task that connects has panicked"))
         });
         if let Err(error) = &result
-            && self.dialer.has_connections()
+            && self.dialer.connections() > 0
             && lock(&self.state).setback.is_none()
         {
             tracing::warn!("{}: can't open another connection: {error}", self.dialer.settings());
@@ -126,12 +152,45 @@ impl Supply {
     }
 }
 
+impl Ticket<'_> {
+    pub(super) fn give_back(self, connection: Connection) {
+        lock(&self.supply.state).idle.push(connection);
+    }
+}
+
+impl Drop for Ticket<'_> {
+    fn drop(&mut self) {
+        lock(&self.supply.state).line.leave(self.number, Instant::now());
+        self.supply.changed.notify_waiters();
+    }
+}
+
+async fn close_spare_connections(supply: Weak<Supply>) {
+    let mut needs = [usize::MAX; SPARE_PERIODS];
+    loop {
+        sleep(PERIOD).await;
+        let Some(supply) = supply.upgrade() else { return };
+        // A connection that the server has closed must count as lost, and not as spare.
+        supply.lost_connections();
+        let mut state = lock(&supply.state);
+        needs.rotate_right(1);
+        needs[0] = state.line.end_period();
+        let spare =
+            supply.dialer.connections().saturating_sub(needs.into_iter().fold(0, usize::max));
+        let closed = spare.min(state.idle.len());
+        state.idle.drain(..closed);
+    }
+}
+
 impl State {
     fn on_attempt(&mut self, result: Result<Connection, StoreError>) {
         self.is_dialing = false;
         let pause = self.setback.take().map_or(FIRST_PAUSE, |last| last.pause * 2);
         match result {
-            Ok(connection) => self.idle.push(connection),
+            Ok(connection) => {
+                self.idle.push(connection);
+                self.line.on_opened(Instant::now());
+            }
             Err(error) => {
                 let pause =
                     pause.min(if error.may_pass() { LAST_PAUSE } else { LAST_PAUSE_IF_REFUSED });
