@@ -42,7 +42,7 @@
 //! - `settings`: what the `Builder` has set. `members`: the other nests, and this one's id.
 //! - `stamps`: the timestamps of frames. `shutdown`: whether the nest is closed.
 //! - `side_thread`: runs user code that belongs to no bird.
-//! - `pulse`: notices that this process was frozen.
+//! - `pulse`: notices that this process was frozen. `gauges`: how long work waits here.
 //!
 //! For operators:
 //!
@@ -70,6 +70,7 @@ pub(crate) mod field_rules;
 pub(crate) mod firings;
 pub(crate) mod first_calls;
 mod forwarded;
+mod gauges;
 pub(crate) mod handled;
 pub(crate) mod inbox;
 pub(crate) mod instances;
@@ -121,6 +122,7 @@ use crate::delivery::stamps::Stamps;
 use crate::delivery::stored_names::BirdStore;
 use crate::delivery::unproven::Unproven;
 use crate::memory::Budget;
+use crate::overload::shedder::Shedder;
 use crate::runtime::clock::Clock;
 use crate::runtime::lock;
 use crate::transport::interface::{DataLink, Links, NestHandle};
@@ -142,6 +144,9 @@ pub(crate) struct DataPlane {
     forwarded: Forwarded,
     pub(crate) pulse: Pulse,
     pub(crate) memory: Arc<Budget>,
+    /// Set if this nest sheds a rush.
+    pub(crate) shedder: Option<Arc<Shedder>>,
+    pub(crate) gauges: gauges::Gauges,
     pub(crate) table: BirdTable,
     /// Set after construction, because creating the links requires the data plane.
     pub(crate) links: OnceLock<Arc<dyn Links>>,
@@ -185,6 +190,8 @@ impl DataPlane {
             name,
             species,
             memory: Budget::new(settings.memory_bytes),
+            shedder: settings.shed_after.map(Shedder::new),
+            gauges: Default::default(),
             settings,
             nest,
             wall,

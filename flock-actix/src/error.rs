@@ -437,6 +437,13 @@ pub enum CallError {
         "the bird's inbox or a buffer on the way is full; send fewer calls at a time, or use `wait_when_full`"
     )]
     Overloaded,
+    /// The flock has more calls than it can answer in time, so this nest has
+    /// [refused](crate::Builder::shed_after) the call. It wasn't sent. An earlier call with the same key may
+    /// still have taken effect.
+    #[error(
+        "the flock is too busy, so the call wasn't sent; try again later, or use `wait_when_full` for bulk work"
+    )]
+    Busy,
     /// This nest is shutting down or has shut down. If the call was made before the shutdown, the
     /// bird may have handled it.
     #[error("this nest is shutting down or has shut down")]
@@ -547,6 +554,7 @@ impl CallError {
             Self::NotHatched { .. } => "not_hatched",
             Self::OutcomeUnknown => "outcome_unknown",
             Self::Overloaded => "overloaded",
+            Self::Busy => "busy",
             Self::Leaving => "leaving",
             Self::NotDecodable(_) => "not_decodable",
             Self::NotEncodable(_) => "not_encodable",

@@ -132,6 +132,7 @@ mod inspector;
 mod memory;
 mod monitor;
 mod older;
+mod overload;
 #[cfg(doctest)]
 mod pages;
 mod repair;

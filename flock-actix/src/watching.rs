@@ -9,3 +9,4 @@ pub use crate::api::info::Counters;
 pub use crate::control::events::Events;
 pub use crate::durable::flags::Flag;
 pub use crate::monitor::health::{Health, Problem};
+pub use crate::overload::load::Bottleneck;

@@ -51,6 +51,7 @@ use crate::flock::leave::Leave;
 use crate::flock::parts::NestParts;
 use crate::flock::router::Router;
 use crate::older;
+use crate::overload;
 use crate::runtime::clock::Clock;
 use crate::runtime::host::Host;
 use crate::runtime::sockets::Listener;
@@ -646,7 +647,10 @@ impl Builder {
             links.keep_alive();
             links.watch(seeds);
         }
-        executors.control.spawn(Watchdog::new(threads.arbiters()).watch(Arc::downgrade(&plane)));
+        let watchdog = Watchdog::new(threads.arbiters());
+        let _ = plane.gauges.threads.set(watchdog.gauges());
+        executors.at(None).spawn(core.clone().until_closed(overload::watch::run(plane.clone())));
+        executors.control.spawn(watchdog.watch(Arc::downgrade(&plane)));
         flock.parts().end_with_its_threads();
         context.run(NestActor::new(nest, (core, links, plane), system_clock, joining));
         flock

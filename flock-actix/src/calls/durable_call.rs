@@ -174,6 +174,8 @@ impl<R> fmt::Debug for DurableCall<R> {
 impl<R: Send + 'static> Call<R> {
     async fn run(&self) -> Result<R, CallError> {
         let plane = self.to.home().ok_or(CallError::Unbound)?;
+        // One pass covers all attempts, so that no call is refused while it is in doubt.
+        let _pass = if self.wait { None } else { self.callee.admit(plane, &self.to)? };
         let Some(key) = &self.key else {
             let within = self.deadline.unwrap_or(plane.settings.call_deadline);
             return self.attempt(plane, Terms::Fresh, plane.hlc(), within).await;

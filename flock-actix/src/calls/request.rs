@@ -26,6 +26,7 @@ use crate::delivery::send::{Full, NoRoom, Sent, Target, Way};
 use crate::delivery::stats::{CallKind, CallRoute};
 use crate::error::CallError;
 use crate::older;
+use crate::overload::shedder::Pass;
 use crate::spans::{self, Parent};
 
 impl<B> BirdRef<B> {
@@ -163,6 +164,8 @@ impl<B, M: Wire> Outgoing<B, M> {
 
     /// Waits for space if a local bird's inbox or a send buffer is full, instead of failing with
     /// [`CallError::Overloaded`]. The call still fails if a remote bird's inbox is full.
+    ///
+    /// Such a call is never [shed](crate::Builder::shed_after), so use this for bulk work.
     pub fn wait_when_full(mut self) -> Self {
         if let Deferred::Unsent(Some(call)) = &mut self.0 {
             call.wait = true;
@@ -257,6 +260,13 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
         let Some(plane) = to.home() else { return Reply::failed(CallError::Unbound) };
         let within = deadline.unwrap_or(plane.settings.call_deadline);
         let callee = &const { Callee::of::<B, M>() };
+        let pass = match B::DURABLE && !wait {
+            true => match callee.admit(plane, &to) {
+                Ok(pass) => pass.map(Box::new),
+                Err(error) => return Reply::failed(error),
+            },
+            false => None,
+        };
         let mut info = info::<B, M>(plane, plane.hlc());
         // Only an `Envelope` can carry the call's span.
         let way = if TRACED { Way::Unknown } else { to.way(plane, info.species) };
@@ -305,6 +315,7 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
             room,
             callee,
             route: CallRoute::Remote,
+            pass,
             measurement,
             #[cfg(feature = "testing")]
             as_sent: |plane, answer| as_sent::<B, _>(plane, answer),
@@ -379,6 +390,7 @@ pub struct Reply<R> {
     /// The `route` label under which the metrics count this call if its answer arrives encoded.
     route: CallRoute,
     room: Option<Room>,
+    pass: Option<Box<Pass>>,
     measurement: Option<Box<Measurement>>,
     #[cfg(feature = "testing")]
     as_sent: fn(&Arc<DataPlane>, R) -> Result<R, CallError>,
@@ -403,6 +415,15 @@ impl Callee {
             labels: B::NEST_LABELS,
             on_demand: B::DEMAND.is_some() || B::DURABLE,
         }
+    }
+
+    /// Refuses a new call to a durable bird in a rush. Keep the pass until the call has its outcome.
+    pub(super) fn admit(&self, plane: &DataPlane, to: &Target) -> Result<Option<Pass>, CallError> {
+        let Some(shedder) = &plane.shedder else { return Ok(None) };
+        let pass = shedder.admit(&plane.view(), self.id, to.hash(), plane.now());
+        pass.inspect_err(|it| {
+            measurement::failed(to, &self.kind, CallId::default(), it.label(), None)
+        })
     }
 }
 
@@ -429,6 +450,7 @@ impl<R> Reply<R> {
             callee: &Callee::NONE,
             route: CallRoute::Remote,
             room: None,
+            pass: None,
             measurement: None,
             #[cfg(feature = "testing")]
             as_sent: |_, answer| Ok(answer),
@@ -477,6 +499,7 @@ impl<R: Send + 'static> Reply<R> {
             id: info.id,
             route: measurement::route_of(plane, to),
             room,
+            pass: None,
             measurement,
             #[cfg(feature = "testing")]
             as_sent: |_, answer| Ok(answer),
@@ -498,6 +521,7 @@ impl<R> Future for Reply<R> {
         }
         let Poll::Ready(mut outcome) = self.completion.poll(cx) else { return Poll::Pending };
         self.room = None;
+        self.pass = None;
         let Some(to) = self.to.take() else { return Poll::Ready(outcome) };
         let Some(plane) = to.home() else { return Poll::Ready(outcome) };
         // Find out whether the call was local or remote. A reply from another nest has already

@@ -18,6 +18,7 @@ use crate::calls::request::Reply;
 use crate::delivery::stats::CallKind;
 use crate::error::CallError;
 use crate::flock::router::Router;
+use crate::overload::origin::Origin;
 use crate::runtime::panics::caught;
 use crate::spans;
 
@@ -26,14 +27,15 @@ impl<B: Hears<M>, M: Wire> Handler<Call<B, M>> for Router {
 
     fn handle(
         &mut self,
-        Call { to, message, span }: Call<B, M>,
+        Call { to, message, span, origin }: Call<B, M>,
         _: &mut Context<Self>,
     ) -> Self::Result {
         let _entered = span.map(|span| span.entered());
+        let send = |message| origin.of_calls_in(|| to.send(message).at_once());
         let reply = match message.take() {
             // The call is sent here and not when the future is polled, so that calls keep their
             // order.
-            Some(message) => caught(|| to.send(message).at_once()).unwrap_or_else(|panic| {
+            Some(message) => caught(|| send(message)).unwrap_or_else(|panic| {
                 tracing::error!("the code of a message for {} {panic}", to.name());
                 // The outcome is unknown, because the call may have been sent before the panic.
                 Reply::failed(CallError::OutcomeUnknown)
@@ -68,6 +70,7 @@ pub struct Call<B, M> {
     pub(crate) to: BirdRef<B>,
     pub(crate) message: Queued<M>,
     span: Option<Span>,
+    origin: Origin,
 }
 
 impl<B: Hears<M>, M: Wire> Call<B, M> {
@@ -77,6 +80,7 @@ impl<B: Hears<M>, M: Wire> Call<B, M> {
             to: to.clone(),
             message: Queued::new(message),
             span: spans::are_on().then(Span::current),
+            origin: Origin::current(),
         }
     }
 }

@@ -85,8 +85,13 @@ impl DataPlane {
         let mut seen = HashSet::new();
         // An entry may be in the list twice.
         entries.retain(|entry| seen.insert(Arc::as_ptr(entry)) && self.ages_on(entry, now));
-        let waits = |entry: &&Arc<BirdEntry>| matches!(entry.phase(), BirdPhase::Waiting(_));
-        self.waiting.store(entries.iter().filter(waits).count(), Ordering::Relaxed);
+        let waits = entries.iter().filter_map(|entry| match entry.phase() {
+            BirdPhase::Waiting(asked) => Some(now.since(asked)),
+            _ => None,
+        });
+        let mut waits: Vec<_> = waits.collect();
+        self.waiting.store(waits.len(), Ordering::Relaxed);
+        self.gauges.note_look_ups(&mut waits);
         self.ageing.add(entries);
     }
 

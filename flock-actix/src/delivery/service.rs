@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flock_proto::{CallHead, DataFrame, MessageId, NestId, SpeciesId, Step, Time, pass_on};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec;
@@ -26,6 +27,9 @@ pub(crate) const HAS_STORE: MessageId = MessageId::of("flock.has_store");
 
 /// A call to a nest's service about the limits and pauses of jobs.
 pub(crate) const JOBS: MessageId = MessageId::of("flock.jobs");
+
+/// A call to a nest's service. The answer says how long work waits on that nest.
+pub(crate) const LOAD: MessageId = MessageId::of("flock.load");
 
 /// Answers [`JOBS`].
 pub(crate) type JobService = fn(&Arc<DataPlane>, &[u8], ReplyTo);
@@ -110,7 +114,11 @@ impl DataPlane {
             return reply.fail(CallError::NotHeard);
         }
         if head.message == HAS_STORE {
-            return answer_probe(self, reply);
+            let unwritten_for = self.store.get().and_then(|it| it.unwritten_for());
+            return answer(reply, &unwritten_for.is_some_and(|it| it < LATELY));
+        }
+        if head.message == LOAD {
+            return answer(reply, &self.load());
         }
         if head.message == JOBS {
             return match self.job_service.get() {
@@ -122,8 +130,6 @@ impl DataPlane {
     }
 }
 
-fn answer_probe(plane: &DataPlane, reply: ReplyTo) {
-    let has_store =
-        plane.store.get().and_then(|it| it.unwritten_for()).is_some_and(|it| it < LATELY);
-    reply.send(codec::encode_for("", Format::Plain, &has_store).map(|it| it.0.clone().into()));
+fn answer<T: Serialize + DeserializeOwned>(reply: ReplyTo, value: &T) {
+    reply.send(codec::encode_for("", Format::Plain, value).map(|it| it.0.clone().into()));
 }

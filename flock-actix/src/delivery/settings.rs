@@ -36,6 +36,8 @@ pub(crate) struct Settings {
     pub(crate) forward_for: Duration,
     /// Default deadline of calls. Also the longest time that a cast may take to reach its bird.
     pub(crate) call_deadline: Duration,
+    /// The wait above which this nest refuses new calls to durable birds.
+    pub(crate) shed_after: Option<Duration>,
     /// How long the receipt of a keyed call lives.
     pub(crate) keep_keys_for: Duration,
     /// How long a copy of overwritten values lives.
@@ -87,6 +89,7 @@ impl Default for Settings {
             memory_bytes: memory::default_budget(),
             forward_for: Duration::from_secs(30),
             call_deadline: Duration::from_secs(5),
+            shed_after: None,
             keep_keys_for: Duration::from_secs(24 * 3600),
             keep_copies_for: Duration::from_hours(14 * 24),
             deliver_within: Duration::from_secs(3600),

@@ -12,6 +12,7 @@ use crate::delivery::call_info::{CallInfo, NEVER_STARTS};
 use crate::delivery::envelope::fail_all;
 use crate::error::CallError;
 use crate::older;
+use crate::overload::load::Load;
 
 /// The store in which birds sleep, as the data plane sees it. The module `durable` implements this.
 pub(crate) trait BirdStore: Any + Send + Sync {
@@ -19,6 +20,9 @@ pub(crate) trait BirdStore: Any + Send + Sync {
     fn look_up(&self, entry: Arc<BirdEntry>, info: CallInfo);
 
     fn has_problem(&self) -> bool;
+
+    /// How long the birds wait for the store.
+    fn load(&self) -> Load;
 
     /// How long ago the store has last taken a write of this nest's own row, if it has one.
     fn unwritten_for(&self) -> Option<Duration>;

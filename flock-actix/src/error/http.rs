@@ -27,7 +27,7 @@ pub type HttpResult<T> = Result<T, HttpError>;
 /// | 410 | The answer for this key was erased with its bird. |
 /// | 422 | The key was used for another request. |
 /// | 500 | a panic, a [`MethodError`], an `anyhow::Error`, or a mistake in the program |
-/// | 503 | The bird, the view or the store is unavailable or overloaded. |
+/// | 503 | The bird, the view or the store is unavailable or overloaded. [`CallError::Busy`] adds `Retry-After`, and isn't logged. |
 /// | 504 | No answer has come, and the request may have taken effect. |
 ///
 /// Implement `From` for the errors of your own methods:
@@ -53,6 +53,7 @@ pub type HttpResult<T> = Result<T, HttpError>;
 pub struct HttpError {
     status: u16,
     text: Cow<'static, str>,
+    is_shed: bool,
 }
 
 impl HttpError {
@@ -62,12 +63,14 @@ impl HttpError {
     const UNAVAILABLE: Self = Self::fixed(503, "unavailable; try again later");
     const UNAVAILABLE_IN_DOUBT: Self =
         Self::fixed(503, "unavailable; the request may have taken effect");
+    const BUSY: Self =
+        Self { is_shed: true, status: 503, text: Cow::Borrowed("too busy; try again later") };
     const NO_ANSWER: Self = Self::fixed(504, "no answer; the request may have taken effect");
 
     /// Makes an error whose text the client gets. A status outside 400 to 599 becomes 500.
     pub fn new(status: u16, text: impl Into<Cow<'static, str>>) -> Self {
         let status = if (400..600).contains(&status) { status } else { 500 };
-        Self { status, text: text.into() }
+        Self { status, text: text.into(), is_shed: false }
     }
 
     /// Returns the status, which is from 400 to 599.
@@ -75,8 +78,13 @@ impl HttpError {
         self.status
     }
 
+    /// Returns the seconds for the header `Retry-After`, if the request was [shed](crate::Builder::shed_after).
+    pub const fn retry_after(&self) -> Option<u32> {
+        if self.is_shed { Some(1) } else { None }
+    }
+
     const fn fixed(status: u16, text: &'static str) -> Self {
-        Self { status, text: Cow::Borrowed(text) }
+        Self { status, text: Cow::Borrowed(text), is_shed: false }
     }
 }
 
@@ -87,7 +95,8 @@ pub(crate) trait ForClient: Error + Sized + 'static {
     /// Like `for_client`, and logs what the client doesn't learn.
     fn reported(&self) -> HttpError {
         let error = self.for_client();
-        if error.status >= 500 {
+        // The nest logs a rush once.
+        if error.status >= 500 && !error.is_shed {
             log(error.status, self);
         }
         error
@@ -129,6 +138,7 @@ impl ForClient for CallError {
             | Self::UnknownSpecies
             | Self::NoQuorum
             | Self::NotStored { .. } => HttpError::UNAVAILABLE,
+            Self::Busy => HttpError::BUSY,
             Self::Overloaded | Self::Leaving => HttpError::UNAVAILABLE_IN_DOUBT,
             Self::TimedOut | Self::OutcomeUnknown | Self::Interrupted => HttpError::NO_ANSWER,
         }
@@ -224,6 +234,9 @@ convert!(CallError, FollowError, LogError, MethodError, NameError, RequestError,
 
 impl From<anyhow::Error> for HttpError {
     fn from(error: anyhow::Error) -> Self {
+        if error.downcast_ref() == Some(&CallError::Busy) {
+            return Self::BUSY;
+        }
         log(Self::INTERNAL.status, &*error);
         Self::INTERNAL
     }

@@ -19,7 +19,8 @@ impl CallError {
             Self::Interrupted => 6,
             Self::TimedOut => 7,
             Self::OutcomeUnknown => 8,
-            Self::Overloaded => 9,
+            // `Busy` arises on the calling nest, and never travels.
+            Self::Overloaded | Self::Busy => 9,
             Self::Leaving => 10,
             Self::NotDecodable(_) => 11,
             Self::NotEncodable(_) => 12,

@@ -20,6 +20,7 @@ use crate::durable::outbox::backlog::Stall;
 use crate::durable::storage::Storage;
 use crate::durable::strays::{Cause, Strays};
 use crate::flock::Flock;
+use crate::overload::load::Bottleneck;
 use crate::runtime::lock;
 
 /// The control thread updates the nest's status every second. After this time without an update,
@@ -291,6 +292,12 @@ pub enum Problem {
         /// The budget, in bytes.
         budget: usize,
     },
+    /// In the last 2 s, this nest has refused calls to [shed a rush](crate::Builder::shed_after).
+    #[non_exhaustive]
+    Shedding {
+        /// What the calls wait for on the nest that runs their birds.
+        bottleneck: Bottleneck,
+    },
     /// Since this nest has started, birds have hatched whose state or entries have a value in a field that
     /// this build lacks. A write drops it. If that is intended, add the field to
     /// [`DROPPED_FIELDS`](crate::Bird::DROPPED_FIELDS). Up to 32 fields of a species are reported.
@@ -414,6 +421,8 @@ impl Flock {
         }));
         let (excess, budget) = (plane.memory.lasting_excess(), plane.memory.limit);
         problems.extend(excess.map(|used| Problem::OverBudget { used, budget }));
+        let bottleneck = plane.shedder.as_ref().and_then(|it| it.bottleneck(plane.now()));
+        problems.extend(bottleneck.map(|bottleneck| Problem::Shedding { bottleneck }));
         let blocked = lock(&plane.stats.blocked).clone();
         problems.extend(blocked.into_iter().map(|(by, time)| Problem::Blocked { by, time }));
         let ready = alive

@@ -114,3 +114,8 @@ pub(crate) fn message() -> Option<MessageId> {
     let message = ACTIVITY.with(|activity| Some(activity.get()?.message.load(Relaxed)));
     message.filter(|id| *id != 0).map(MessageId)
 }
+
+/// Whether a bird's code runs on this thread now.
+pub(crate) fn runs_bird() -> bool {
+    ACTIVITY.with(|activity| activity.get().is_some_and(|it| it.bird.load(Relaxed) != 0))
+}

@@ -121,6 +121,11 @@ enum Control {
     Simulated(turmoil::Jobs),
 }
 
+/// Whether this thread runs the birds of a nest.
+pub(crate) fn is_worker() -> bool {
+    WORKER.get().is_some()
+}
+
 impl Executors {
     /// Spawns all tasks on the runtime of the calling thread, for tests.
     #[cfg(test)]

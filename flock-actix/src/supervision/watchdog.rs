@@ -15,6 +15,7 @@ use flock_proto::{MessageId, SpeciesId};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use crate::delivery::DataPlane;
+use crate::overload::threads::ThreadGauge;
 use crate::runtime::activity::{Activity, Snapshot};
 use crate::runtime::lock;
 
@@ -36,6 +37,10 @@ impl Watchdog {
     /// recorded.
     pub(crate) fn new(workers: Vec<ArbiterHandle>) -> Self {
         Self(workers.into_iter().map(Watched::new).collect())
+    }
+
+    pub(crate) fn gauges(&self) -> Vec<ThreadGauge> {
+        self.0.iter().map(|it| ThreadGauge::new(it.thread.clone(), it.activity.clone())).collect()
     }
 
     /// Checks the workers until the nest is shut down.

@@ -44,7 +44,9 @@ impl IntoResponse for Sse {
 impl IntoResponse for HttpError {
     fn into_response(self) -> Response {
         let status = StatusCode::from_u16(self.status());
-        (status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR), format!("{self}\n")).into_response()
+        let headers = self.retry_after().map(|seconds| [(http::header::RETRY_AFTER, seconds)]);
+        (status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR), headers, format!("{self}\n"))
+            .into_response()
     }
 }
 

@@ -14,6 +14,9 @@ const MAX_DRAIN_DAYS: u64 = 365;
 /// losing side may be this much slower to notice the partition.
 const NOTICED_WITHIN: Duration = Duration::from_secs(8);
 
+/// Changes that nobody waits for take nearly half of this on a sound nest.
+const MIN_SHED_AFTER: Duration = Duration::from_millis(50);
+
 impl Builder {
     /// Takes over every field of `settings` that is set. It replaces what was set before, also if
     /// it is a list. So call this after the methods that set your program's defaults:
@@ -50,6 +53,20 @@ impl Builder {
         self
     }
 
+    /// Sheds a rush. Once the durable birds of any nest wait longer than this for the store or for their
+    /// threads, this nest makes only as many calls to them as keeps the wait near this time. The others fail
+    /// at once with [`CallError::Busy`](crate::calls::CallError::Busy), and have no effect.
+    ///
+    /// Choose a fifth of the time within which you want to answer, such as 200 ms. The least is 50 ms.
+    /// Zero, the default, turns shedding off.
+    ///
+    /// Calls from birds and jobs are never refused, nor are those with
+    /// [`wait_when_full`](crate::calls::Outgoing::wait_when_full).
+    pub const fn shed_after(mut self, wait: Duration) -> Self {
+        self.chosen.shed_after = Some(wait);
+        self
+    }
+
     /// Lifts this nest's [refusal](crate::Bird::REFUSES_RENAMES) of what looks like a renamed field, for
     /// the species with this wire name. The old field is then dropped, and the new one gets its default.
     pub fn allow_renames(mut self, species: impl Into<String>) -> Self {
@@ -80,6 +97,9 @@ impl Builder {
         limit(&mut chosen.keep_keys_for, MAX_KEY_DAYS);
         limit(&mut chosen.keep_copies_for, MAX_KEY_DAYS);
         limit(&mut chosen.deliver_within, MAX_DELIVERY_DAYS);
+        chosen.shed_after =
+            chosen.shed_after.filter(|it| !it.is_zero()).map(|it| it.max(MIN_SHED_AFTER));
+        plane.shed_after = chosen.shed_after;
         chosen.insecure.get_or_insert(false);
         plane.allow_renames = chosen.allow_renames.clone().unwrap_or_default();
         plane.app_version = chosen.app_version.as_ref().map(|it| it.chars().take(255).collect());

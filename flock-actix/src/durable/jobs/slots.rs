@@ -151,6 +151,11 @@ impl Slots {
         lock(&self.rota).is_paused()
     }
 
+    /// See [`Rota::lags`].
+    pub(crate) fn lags(&self, now: i64) -> bool {
+        lock(&self.rota).lags(now)
+    }
+
     /// How many birds wait here while they are awake.
     pub(crate) fn waiting(&self) -> usize {
         lock(&self.rota).waiting()

@@ -25,6 +25,7 @@ use crate::durable::jobs::slots::rota::Applicant;
 use crate::durable::jobs::slots::{SLOT_WAITS_FOR, Slot, Slots};
 use crate::durable::storage::gate::Gate;
 use crate::error::CallError;
+use crate::overload::origin::Origin;
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::job_threads;
 use crate::runtime::panics::{caught, explained};
@@ -80,7 +81,7 @@ impl Supervised {
         // The slot stays with the job's code, which may outlast its time-out.
         let task = async move {
             slot.begin(clocks.system_time());
-            let result = as_repeat(is_repeat, catching_panics(work)).await;
+            let result = Origin::Inside.of_task(as_repeat(is_repeat, catching_panics(work))).await;
             if let Err(AttemptError { next: Next::PutOff { after, is_for_key: true }, .. }) = result
                 && after <= policy.put_off_for
             {

@@ -11,6 +11,7 @@ use crate::delivery::stored_names::BirdStore;
 use crate::durable::format::record::Record;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
+use crate::overload::load::{Load, Wait};
 use crate::store::{Row, Status};
 
 impl BirdStore for Arc<Storage> {
@@ -27,6 +28,15 @@ impl BirdStore for Arc<Storage> {
             };
             entry.home.on_looked_up(&entry, &info, found);
         });
+    }
+
+    fn load(&self) -> Load {
+        let now = self.clocks.now();
+        // Between the attempts at a store that fails, the gauges show nothing.
+        let commits =
+            if self.has_problem() { Wait::ENDLESS } else { self.committer.gauge.read(now) };
+        let jobs_lag = self.jobs.types().iter().any(|it| it.lags(self.clocks.system_time()));
+        Load { reads: self.reads.wait(now), commits, jobs_lag, ..Load::default() }
     }
 
     fn has_problem(&self) -> bool {

@@ -17,6 +17,7 @@ use crate::durable::storage::held_up::{Cause, HeldUp, Summary};
 use crate::durable::storage::history::History;
 use crate::durable::storage::outage::Operation;
 use crate::durable::storage::queues::{Lane, Place, Queues};
+use crate::overload::gauge::Gauge;
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::lock;
 use crate::store::{StoreError, StoreErrorKind, Write};
@@ -35,6 +36,8 @@ pub(crate) struct Committer {
     /// Wakes each [`Lane`].
     news: [Notify; Lane::ALL.len()],
     pub(super) held_up: HeldUp,
+    /// The time from a change to its commit.
+    pub(crate) gauge: Gauge,
     /// How many commits with writes have succeeded.
     successes: AtomicU32,
 }
@@ -60,6 +63,7 @@ impl Committer {
             queues: Mutex::new(Queues::new()),
             news: Default::default(),
             held_up: HeldUp::default(),
+            gauge: Gauge::default(),
             successes: AtomicU32::new(0),
         })
     }
@@ -177,6 +181,10 @@ impl Committer {
         let Self { client, history, .. } = self;
         let Batch { gates, writes, bytes } = batch;
         let begun = client.clocks.now();
+        // One bird that is slow by itself says nothing about the others.
+        let is_shared = lane.is_small() || (lane == Lane::Large && writes.len() > 1);
+        let since = gates.0.first().filter(|_| is_shared).and_then(|it| it.waits_since());
+        let timing = since.map(|since| self.gauge.begin(since));
         let unwritten = |why: String| StoreError::new(StoreErrorKind::Unavailable, why);
         let effort = match lane {
             Lane::Small | Lane::AlsoSmall => Effort::Small(*bytes),
@@ -200,6 +208,7 @@ impl Committer {
                 })
             })
             .await?;
+        timing.into_iter().for_each(|it| it.succeed(client.clocks.now()));
         let rows = accepted.iter().filter(|is_accepted| **is_accepted).count();
         client.counters.rows_written.fetch_add(rows as u64, Ordering::Relaxed);
         lock(&client.counters.commit_times).add(client.clocks.now().since(begun), 1);

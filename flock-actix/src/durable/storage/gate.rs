@@ -440,6 +440,11 @@ impl Gate {
         Some(flight.write.clone())
     }
 
+    /// When the oldest change in the write from [`Self::begin_commit`] was made.
+    pub(super) fn waits_since(&self) -> Option<Time> {
+        lock(&self.state).flight.as_ref().map(|it| it.since)
+    }
+
     /// Takes the store's verdict on the write from [`Self::begin_commit`].
     pub(super) fn on_committed(self: &Arc<Self>, is_accepted: bool) {
         let mut state = lock(&self.state);

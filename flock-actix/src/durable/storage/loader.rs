@@ -4,8 +4,11 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 
+use flock_proto::Time;
 use tokio::sync::{Notify, oneshot};
 
+use crate::durable::storage::clocks::Clocks;
+use crate::overload::gauge::Gauge;
 use crate::runtime::lock;
 use crate::runtime::threads::Executor;
 use crate::store::{StoreError, StoreErrorKind};
@@ -29,7 +32,10 @@ pub(super) trait Id: Clone + Ord + Send + Sync + 'static {
     ) -> impl Future<Output = Result<BTreeMap<Self, Self::Found>, StoreError>> + Send;
 }
 
-type Reader<I> = oneshot::Sender<Result<Option<<I as Id>::Found>, StoreError>>;
+struct Reader<I: Id> {
+    answer: oneshot::Sender<Result<Option<I::Found>, StoreError>>,
+    since: Time,
+}
 
 type Batch<I> = BTreeMap<I, Vec<Reader<I>>>;
 
@@ -40,11 +46,19 @@ pub(super) struct Loader<I: Id> {
     /// once the nest shuts down.
     queue: Mutex<Option<Queue<I>>>,
     news: Notify,
+    clocks: Arc<Clocks>,
+    /// The time from a question to its answer.
+    pub(super) gauge: Gauge,
 }
 
 impl<I: Id> Loader<I> {
-    pub(super) fn new() -> Self {
-        Self { queue: Mutex::new(Some(VecDeque::new())), news: Notify::new() }
+    pub(super) fn new(clocks: &Arc<Clocks>) -> Self {
+        Self {
+            queue: Mutex::new(Some(VecDeque::new())),
+            news: Notify::new(),
+            clocks: clocks.clone(),
+            gauge: Gauge::default(),
+        }
     }
 
     /// The read is queued at once, not when the future is polled.
@@ -52,9 +66,9 @@ impl<I: Id> Loader<I> {
         &self,
         id: I,
     ) -> impl Future<Output = Result<Option<I::Found>, StoreError>> + Send + use<I> {
-        let (reader, loaded) = oneshot::channel();
+        let (answer, loaded) = oneshot::channel();
         if let Some(queue) = &mut *lock(&self.queue) {
-            queue.push_back((id, reader));
+            queue.push_back((id, Reader { answer, since: self.clocks.now() }));
         }
         self.news.notify_one();
         let closed =
@@ -86,7 +100,12 @@ impl<I: Id> Loader<I> {
         let mut max_ids = MAX_IDS;
         while let Some(batch) = self.next_batch(max_ids).await {
             let ids: Vec<_> = batch.keys().cloned().collect();
+            let since = batch.values().flatten().map(|it| it.since).min();
+            let timing = since.map(|since| self.gauge.begin(since));
             let mut all = I::read(owner, &ids).await;
+            if let Some(timing) = timing.filter(|_| all.is_ok()) {
+                timing.succeed(self.clocks.now());
+            }
             match &all {
                 // One row must not hide the others, so smaller batches try them again.
                 Err(error) if ids.len() > 1 && error.may_be_due_to_batch() => {
@@ -104,7 +123,7 @@ impl<I: Id> Loader<I> {
                 let found = all.as_mut().map(|all| all.remove(&id)).map_err(|it| it.clone());
                 for (found, reader) in std::iter::repeat_n(found, readers.len()).zip(readers) {
                     // The send fails if the reader has stopped waiting.
-                    let _ = reader.send(found);
+                    let _ = reader.answer.send(found);
                 }
             }
         }
@@ -128,7 +147,7 @@ impl<I: Id> Loader<I> {
                     && !I::is_enough(batch.keys())
                     && let Some((id, reader)) = queue.pop_front()
                 {
-                    if !reader.is_closed() {
+                    if !reader.answer.is_closed() {
                         batch.entry(id).or_default().push(reader);
                     }
                 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use flock_proto::BirdName;
+use flock_proto::{BirdName, Time};
 use tokio::sync::Semaphore;
 
 use crate::durable::format::key_space::is_item;
@@ -14,6 +14,8 @@ use crate::durable::storage::client::{Client, Effort};
 use crate::durable::storage::key_filter::{KeyFilter, MOST_KEYS};
 use crate::durable::storage::loader::{Id, Loader};
 use crate::durable::storage::outage::Operation;
+use crate::overload::gauge::Gauge;
+use crate::overload::load::Wait;
 use crate::runtime::threads::Executor;
 use crate::store::{
     Bounds, Preview, PreviewsWithKeys, Receipt, Row, Status, StoreError, StoreErrorKind,
@@ -42,6 +44,8 @@ pub(crate) struct Reads {
     birds: Loader<Waking>,
     large_rows: Loader<Large>,
     receipts: Loader<(BirdName, Bytes)>,
+    /// The wait for a turn to read a page of a map.
+    maps: Gauge,
     first_pages: Semaphore,
     /// One large read at a time leaves a connection, and a share of the link, to the small ones.
     large: Semaphore,
@@ -70,13 +74,14 @@ struct Large(BirdName, usize);
 impl Reads {
     pub(super) fn new(client: Arc<Client>) -> Arc<Self> {
         Arc::new(Self {
-            client,
-            rows: Loader::new(),
-            birds: Loader::new(),
-            large_rows: Loader::new(),
-            receipts: Loader::new(),
+            rows: Loader::new(&client.clocks),
+            birds: Loader::new(&client.clocks),
+            large_rows: Loader::new(&client.clocks),
+            receipts: Loader::new(&client.clocks),
+            maps: Gauge::default(),
             first_pages: Semaphore::new(FIRST_PAGES),
             large: Semaphore::new(1),
+            client,
         })
     }
 
@@ -85,6 +90,13 @@ impl Reads {
         Loader::start(self, |it| &it.birds, near_birds);
         Loader::start(self, |it| &it.large_rows, on);
         Loader::start(self, |it| &it.receipts, on);
+    }
+
+    /// How long the slowest kind of read takes, with its wait for a batch or a turn.
+    pub(crate) fn wait(&self, now: Time) -> Wait {
+        let Self { rows, birds, large_rows, receipts, maps, .. } = self;
+        let gauges = [&rows.gauge, &birds.gauge, &large_rows.gauge, &receipts.gauge, maps];
+        gauges.into_iter().map(|it| it.read(now)).max().unwrap_or_default()
     }
 
     pub(crate) fn close(&self) {
@@ -221,7 +233,9 @@ impl Reads {
                 }
             };
             let bounds = Bounds::new((page.entries >> halvings).max(1), page.bytes >> halvings);
+            let timing = self.maps.begin(self.client.clocks.now());
             let _permit = permits.acquire().await;
+            timing.succeed(self.client.clocks.now());
             let read = self.client.run_with(Operation::Read, effort, |store, flock| {
                 store.entries_within(flock, name, &after, bounds)
             });

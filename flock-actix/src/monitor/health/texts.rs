@@ -126,6 +126,7 @@ impl Problem {
             )
             .quoting(why),
             Self::OverBudget { used, budget } => Wording::plain(describe_excess(*used, *budget)),
+            Self::Shedding { bottleneck } => Wording::plain(bottleneck.advice()),
             Self::StoreWentBack => Wording::plain(
                 "the store has lost commits in the last hour, so answered changes are gone. Keep \
                  the old database's disk, and find out what happened before the failover or \

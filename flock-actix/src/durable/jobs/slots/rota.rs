@@ -20,6 +20,9 @@ pub(super) const FAILURES_BEFORE_REST: u32 = 32;
 /// How many birds a nest wakes to wait for limits of their keys.
 const MAX_WAITING_FOR_KEYS: usize = 8192;
 
+/// For how many microseconds a job counts as new.
+const NEW_FOR: i64 = 10_000_000;
+
 /// A job's `limit_key`, or else the name of its bird.
 pub(crate) type Key = Arc<str>;
 
@@ -237,6 +240,16 @@ impl Rota {
 
     pub(super) const fn is_paused(&self) -> bool {
         self.is_paused
+    }
+
+    /// Whether jobs pile up while most slots wait for the commit of a new job. Slow attempts or an old backlog
+    /// don't count, because refusing calls wouldn't help them.
+    pub(super) fn lags(&self, now: i64) -> bool {
+        let waits_for_commit = |it: &&Holder| {
+            it.stage == Held::Starting && now.saturating_sub(it.applicant.started_at) < NEW_FOR
+        };
+        self.turns.len() > self.at_once
+            && self.holders.values().filter(waits_for_commit).count() > self.at_once / 2
     }
 
     /// How many birds wait here.

@@ -1,0 +1,64 @@
+//! Measures how long work waits for one thing, such as a commit.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use flock_proto::Time;
+
+use crate::overload::load::Wait;
+use crate::runtime::lock;
+
+/// How long the end of a wait counts as news.
+pub(super) const LATELY: Duration = Duration::from_millis(100);
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Gauge(Arc<Mutex<State>>);
+
+#[derive(Debug, Default)]
+struct State {
+    /// When each wait that is under way began.
+    open: Vec<Time>,
+    /// The beginning and the end of the last wait that has succeeded.
+    last: Option<(Time, Time)>,
+}
+
+/// A wait that is under way. Dropping it records nothing.
+pub(crate) struct Timing {
+    gauge: Gauge,
+    since: Time,
+}
+
+impl Gauge {
+    pub(crate) fn begin(&self, since: Time) -> Timing {
+        lock(&self.0).open.push(since);
+        Timing { gauge: self.clone(), since }
+    }
+
+    pub(super) fn is_timing(&self) -> bool {
+        !lock(&self.0).open.is_empty()
+    }
+
+    /// The longest of the waits that are under way, and of one that has just ended.
+    pub(crate) fn read(&self, now: Time) -> Wait {
+        let state = lock(&self.0);
+        let last = state.last.filter(|(_, end)| now.since(*end) <= LATELY);
+        let waits = state.open.iter().map(|since| (*since, now)).chain(last);
+        let time = waits.map(|(since, end)| end.since(since)).max().unwrap_or_default();
+        Wait { time, advances: last.is_some() }
+    }
+}
+
+impl Timing {
+    pub(crate) fn succeed(self, now: Time) {
+        lock(&self.gauge.0).last = Some((self.since, now));
+    }
+}
+
+impl Drop for Timing {
+    fn drop(&mut self) {
+        let open = &mut lock(&self.gauge.0).open;
+        if let Some(at) = open.iter().position(|it| *it == self.since) {
+            open.swap_remove(at);
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! Admits or refuses the calls that are made on this nest.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use flock_proto::{Needs, NestId, SpeciesId, Time, View};
+
+use crate::error::CallError;
+use crate::overload::load::{Bottleneck, Load};
+use crate::overload::origin::Origin;
+use crate::overload::window::{Aim, Window};
+use crate::runtime::lock;
+
+/// However slow the flock is, its windows together admit this many calls, and each admits [`LEAST_IN_WINDOW`].
+const LEAST_IN_FLOCK: usize = 64;
+const LEAST_IN_WINDOW: usize = 4;
+
+/// How long a refusal shows in the nest's health.
+const SHOWN_FOR: Duration = Duration::from_secs(2);
+
+pub(crate) struct Shedder {
+    pub(super) target: Duration,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    windows: BTreeMap<NestId, Window>,
+    /// The reason for the last refusal, and its time.
+    refusal: Option<(Bottleneck, Time)>,
+}
+
+/// Counts a call as on its way, until it is dropped.
+pub(crate) struct Pass {
+    shedder: Arc<Shedder>,
+    nest: NestId,
+    bird: u64,
+}
+
+impl Shedder {
+    pub(crate) fn new(target: Duration) -> Arc<Self> {
+        Arc::new(Self { target, state: Mutex::default() })
+    }
+
+    /// Decides about a call to the bird with this hash. It needs no pass if it can't be refused.
+    pub(crate) fn admit(
+        self: &Arc<Self>,
+        view: &View,
+        species: SpeciesId,
+        bird: u64,
+        now: Time,
+    ) -> Result<Option<Pass>, CallError> {
+        if Origin::current() == Origin::Inside {
+            return Ok(None);
+        }
+        let nest = view.owner_for(bird, Needs::new(species, &[])).unwrap_or(view.me());
+        let mut state = lock(&self.state);
+        if let Err(bottleneck) = state.windows.entry(nest).or_default().enter(bird) {
+            state.refusal = Some((bottleneck, now));
+            return Err(CallError::Busy);
+        }
+        Ok(Some(Pass { shedder: self.clone(), nest, bird }))
+    }
+
+    /// Why this nest refuses calls, if it has done so lately.
+    pub(crate) fn bottleneck(&self, now: Time) -> Option<Bottleneck> {
+        let (bottleneck, at) = lock(&self.state).refusal?;
+        (now.since(at) < SHOWN_FOR).then_some(bottleneck)
+    }
+
+    /// Forgets the windows that are of no use, and returns the nests whose reports are needed.
+    pub(super) fn nests_to_ask(&self, view: &View) -> Vec<NestId> {
+        let aim = self.aim(view);
+        let is_asked =
+            |nest, window: &Window| window.needs_reports(aim) && view.member(nest).is_some();
+        let windows = &mut lock(&self.state).windows;
+        windows.retain(|nest, window| !window.is_empty() || is_asked(*nest, window));
+        windows.iter().filter(|(nest, it)| is_asked(**nest, it)).map(|(nest, _)| *nest).collect()
+    }
+
+    pub(super) fn on_report(&self, view: &View, nest: NestId, load: &Load, now: Time) {
+        if let Some(window) = lock(&self.state).windows.get_mut(&nest) {
+            window.on_report(load, self.aim(view), now);
+        }
+    }
+
+    fn aim(&self, view: &View) -> Aim {
+        let windows = view.members().len().pow(2).max(1);
+        Aim { wait: self.target, least_calls: (LEAST_IN_FLOCK / windows).max(LEAST_IN_WINDOW) }
+    }
+}
+
+impl Drop for Pass {
+    fn drop(&mut self) {
+        if let Some(window) = lock(&self.shedder.state).windows.get_mut(&self.nest) {
+            window.leave(self.bird);
+        }
+    }
+}
