@@ -26,8 +26,10 @@ const SQLITE_UPDATE: &str = "
     WHERE flock = ?1 AND name = ?2 AND stamp IN (?3, ?4)";
 
 /// What the PostgreSQL store executes.
-pub(super) const FUNCTION: &str =
-    "SELECT ARRAY(SELECT flock_try_commit($1, $2, $3, $4, $5, $6, $7, $8, $9))";
+pub(super) const FUNCTION: &str = "
+    SELECT flock_write($1, $2, $3, $4, $5, $6, $7, $8, $9,
+        NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
+        NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL)";
 
 /// Does less than [`FUNCTION`]: it can't create rows, and the batches of two nests could deadlock.
 pub(super) const ONE_UPDATE: &str = "

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job};
+use flock_actix::prelude::Reminder;
 use flock_actix::views::{ViewRow, view};
 use flock_actix::{Builder, Flock, Hatch, MethodError, Stored, species};
 use futures_util::future::try_join_all;
@@ -15,6 +16,11 @@ use super::{CALLERS, IDS, Request, Scene};
 
 /// The time for the outboxes to be emptied, so that the other side's round doesn't pay for that.
 const SETTLE: Duration = Duration::from_millis(500);
+
+/// An idle time that no run reaches.
+pub(super) const AWAKE: Duration = Duration::from_hours(1);
+
+pub(super) const BRIEF_LIFE: Duration = Duration::from_mins(1);
 
 static FINISHED: AtomicU64 = AtomicU64::new(0);
 
@@ -51,6 +57,15 @@ impl Order {
         self.0.write().step += 1;
         self.0.write().cents += cents;
         Ok(self.0.run("charge", Charge { cents }).map(drop)?)
+    }
+
+    pub(crate) fn check_out_briefly(&mut self, cents: i64) -> Result<(), MethodError> {
+        self.0.remind("end", BRIEF_LIFE)?;
+        self.check_out(cents)
+    }
+
+    fn end(&mut self, _: Reminder) {
+        self.0.delete();
     }
 
     fn charged(&mut self, _: Done<Charge>) {
@@ -97,10 +112,9 @@ impl Account {
     }
 }
 
-pub(super) fn add_to(nest: Builder) -> Builder {
-    let hour = Duration::from_secs(3600);
+pub(super) fn add_to(nest: Builder, idle_after: Duration) -> Builder {
     let nest = nest.species::<Order>().species::<Account>().view::<ByStep>();
-    nest.idle_after::<Order>(hour).idle_after::<Account>(hour)
+    nest.idle_after::<Order>(idle_after).idle_after::<Account>(idle_after)
 }
 
 pub(super) async fn create(flock: &Flock) -> Result<()> {
@@ -115,11 +129,31 @@ pub(super) async fn create(flock: &Flock) -> Result<()> {
     Ok(())
 }
 
+pub(super) async fn create_accounts(flock: &Flock, count: u64) -> Result<()> {
+    flock.view::<ByStep>().filled().await?;
+    let create =
+        async |id| anyhow::Ok(flock.by_id::<Account>(id)?.create().wait_when_full().await?);
+    for first in (0..count).step_by(500) {
+        try_join_all((first..count.min(first + 500)).map(create)).await?;
+    }
+    Ok(())
+}
+
+/// How many jobs and messages have ended in this process.
+pub(super) fn finished() -> u64 {
+    FINISHED.load(Relaxed)
+}
+
 pub(super) async fn make(flock: &Flock, scene: Scene, request: Request) -> Result<()> {
     let Request { key, from, to } = request;
     match scene {
-        Scene::Checkout => flock.by_id::<Order>(from)?.check_out(5).once(key).await??,
-        _ => flock.by_id::<Account>(from)?.pay(to).once(key).await??,
+        Scene::BriefOrder => flock.by_id::<Order>(from)?.check_out_briefly(5).once(key).await??,
+        Scene::Checkout | Scene::NewOrder => {
+            flock.by_id::<Order>(from)?.check_out(5).once(key).await??
+        }
+        Scene::Transfer | Scene::HotTransfer => {
+            flock.by_id::<Account>(from)?.pay(to).once(key).await??
+        }
     }
     Ok(())
 }

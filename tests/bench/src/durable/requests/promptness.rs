@@ -99,7 +99,9 @@ pub(super) fn measure(database: &Database, rounds: usize, figures: &mut Figures)
 
 pub(crate) fn play(word: &str) -> Option<Result<()>> {
     let describe = |nest: Builder| {
-        birds::add_to(nest).species::<Probe>().idle_after::<Probe>(Duration::from_millis(100))
+        birds::add_to(nest, birds::AWAKE)
+            .species::<Probe>()
+            .idle_after::<Probe>(Duration::from_millis(100))
     };
     (word == ROLE).then(|| Child::serve(describe, execute))
 }

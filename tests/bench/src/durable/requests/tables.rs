@@ -9,9 +9,10 @@ use super::{CALLERS, IDS, Request, Scene};
 
 pub(super) struct Tables(Vec<Connection>);
 
-struct Connection {
+pub(super) struct Connection {
     db: Client,
     add_key: Statement,
+    add_order: Statement,
     change_order: Statement,
     add_job: Statement,
     claim_job: Statement,
@@ -21,23 +22,12 @@ struct Connection {
 
 impl Tables {
     pub(super) async fn create(url: &str) -> Result<Self> {
-        let tables = format!(
-            "CREATE TABLE keys (key text PRIMARY KEY, at timestamptz DEFAULT now());
-             CREATE INDEX ON keys (at);
-             CREATE TABLE orders (id bigint PRIMARY KEY, step bigint, cents bigint, note text);
-             CREATE INDEX ON orders (step, id);
-             CREATE TABLE jobs (id bigserial PRIMARY KEY, order_id bigint, state text, at timestamptz DEFAULT now());
-             CREATE INDEX ON jobs (state, at);
-             CREATE TABLE accounts (id bigint PRIMARY KEY, cents bigint);
-             INSERT INTO orders SELECT n, 0, 0, repeat('x', 100) FROM generate_series(0, {IDS}) AS n;
-             INSERT INTO accounts SELECT n, 0 FROM generate_series(0, {IDS}) AS n;
-             ANALYZE orders, accounts"
+        let connections = create_pool(url, IDS, CALLERS).await?;
+        let orders = format!(
+            "INSERT INTO orders SELECT n, 0, 0, repeat('x', 100) FROM generate_series(0, {IDS}) AS n;
+             ANALYZE orders"
         );
-        connect(url).await?.batch_execute(&tables).await?;
-        let mut connections = Vec::new();
-        for _ in 0..CALLERS {
-            connections.push(Connection::new(connect(url).await?).await?);
-        }
+        connections[0].db.batch_execute(&orders).await?;
         Ok(Self(connections))
     }
 
@@ -48,10 +38,8 @@ impl Tables {
         span: Duration,
     ) -> Result<f64> {
         let begun = Instant::now();
-        let make = async |caller: usize, request| match scene {
-            Scene::Checkout => self.0[caller].check_out(request).await,
-            _ => self.0[caller].transfer(request).await,
-        };
+        let make =
+            async |caller: usize, request| self.0[caller].make(scene, request).await.map(drop);
         Ok(scene.repeat(connections, span, make).await? as f64 / begun.elapsed().as_secs_f64())
     }
 }
@@ -63,6 +51,7 @@ impl Connection {
                           UPDATE orders SET step = step + 1 FROM done WHERE id = order_id";
         Ok(Self {
             add_key: db.prepare("INSERT INTO keys VALUES ($1)").await?,
+            add_order: db.prepare("INSERT INTO orders VALUES ($1, 1, $2, '')").await?,
             change_order: db
                 .prepare("UPDATE orders SET step = step + 1, cents = cents + $2 WHERE id = $1")
                 .await?,
@@ -78,18 +67,34 @@ impl Connection {
         })
     }
 
-    async fn check_out(&self, Request { key, from, .. }: Request) -> Result<()> {
+    /// Returns when the request could be answered.
+    pub(super) async fn make(&self, scene: Scene, request: Request) -> Result<Instant> {
+        match scene {
+            Scene::Checkout => self.check_out(&self.change_order, request).await,
+            Scene::NewOrder | Scene::BriefOrder => self.check_out(&self.add_order, request).await,
+            Scene::Transfer | Scene::HotTransfer => {
+                self.transfer(request).await.map(|()| Instant::now())
+            }
+        }
+    }
+
+    async fn check_out(
+        &self,
+        write_order: &Statement,
+        Request { key, from, .. }: Request,
+    ) -> Result<Instant> {
         let db = &self.db;
         let order = from.cast_signed();
         db.batch_execute("BEGIN").await?;
         db.execute(&self.add_key, &[&key]).await?;
-        db.execute(&self.change_order, &[&order, &5_i64]).await?;
+        db.execute(write_order, &[&order, &5_i64]).await?;
         let job: i64 = db.query_one(&self.add_job, &[&order]).await?.get(0);
         db.batch_execute("COMMIT").await?;
+        let answered = Instant::now();
         // The worker needn't search for the job, and finishes it in one statement. That favours this side.
         db.execute(&self.claim_job, &[&job]).await?;
         db.execute(&self.finish_job, &[&job]).await?;
-        Ok(())
+        Ok(answered)
     }
 
     async fn transfer(&self, Request { key, from, to }: Request) -> Result<()> {
@@ -105,7 +110,28 @@ impl Connection {
     }
 }
 
-async fn connect(url: &str) -> Result<Client> {
+/// Creates the tables, without orders.
+pub(super) async fn create_pool(url: &str, accounts: u64, size: usize) -> Result<Vec<Connection>> {
+    let tables = format!(
+        "CREATE TABLE keys (key text PRIMARY KEY, at timestamptz DEFAULT now());
+         CREATE INDEX ON keys (at);
+         CREATE TABLE orders (id bigint PRIMARY KEY, step bigint, cents bigint, note text);
+         CREATE INDEX ON orders (step, id);
+         CREATE TABLE jobs (id bigserial PRIMARY KEY, order_id bigint, state text, at timestamptz DEFAULT now());
+         CREATE INDEX ON jobs (state, at);
+         CREATE TABLE accounts (id bigint PRIMARY KEY, cents bigint);
+         INSERT INTO accounts SELECT n, 0 FROM generate_series(0, {accounts}) AS n;
+         ANALYZE orders, accounts"
+    );
+    connect(url).await?.batch_execute(&tables).await?;
+    let mut connections = Vec::new();
+    for _ in 0..size {
+        connections.push(Connection::new(connect(url).await?).await?);
+    }
+    Ok(connections)
+}
+
+pub(super) async fn connect(url: &str) -> Result<Client> {
     let (db, driver) = tokio_postgres::connect(url, NoTls).await?;
     tokio::spawn(driver);
     Ok(db)

@@ -1,0 +1,97 @@
+//! More checkouts than can be answered for 20 s, and then a quarter of the capacity.
+
+use std::rc::Rc;
+
+use anyhow::Result;
+use tokio::time::sleep;
+
+use super::meters::resident_mib;
+use super::{SECOND, Scene, Second, Service, Side};
+use crate::figures::Figures;
+
+const RUSH: usize = 20;
+const CALM: usize = 6;
+
+/// The seconds after which a rush counts as steady.
+const ONSET: usize = 5;
+
+#[derive(Clone, Copy)]
+struct Rush {
+    side: Side,
+    capacity: f64,
+    times: f64,
+}
+
+pub(super) async fn measure(service: &Rc<Service>, figures: &mut Figures) -> Result<()> {
+    let mut usual = 0.0;
+    for side in [Side::Sql, Side::Flock] {
+        usual = service.capacity(side, Scene::NewOrder).await;
+        for times in [3.0, 10.0] {
+            figures.heading = format!("rush, {side:?}, {times} times: ");
+            Rush { side, capacity: usual, times }.run(service, figures).await?;
+        }
+    }
+
+    figures.heading = "rush, slow store: ".into();
+    service.admin.batch_execute(&slow_trigger(usual, service.plan.nests)).await?;
+    let capacity = service.capacity(Side::Flock, Scene::NewOrder).await;
+    Rush { side: Side::Flock, capacity, times: usual / 2.0 / capacity }
+        .run(service, figures)
+        .await?;
+    service.admin.batch_execute("DROP FUNCTION dawdle CASCADE").await?;
+
+    figures.heading = "rush, all nests restart: ".into();
+    let restart = async {
+        sleep(SECOND).await;
+        service.end_nests().await?;
+        service.nests.replace(service.plan.start_nests().await?);
+        Ok(())
+    };
+    let rush = Rush { side: Side::Flock, capacity: usual, times: 3.0 };
+    tokio::try_join!(rush.run(service, figures), restart).map(drop)
+}
+
+/// Delays each row so that about a tenth of the capacity is left. A checkout writes two rows.
+fn slow_trigger(capacity: f64, nests: usize) -> String {
+    let seconds = 10.0 * nests as f64 / (2.0 * capacity);
+    format!(
+        "CREATE FUNCTION dawdle() RETURNS trigger LANGUAGE plpgsql
+             AS $$ BEGIN PERFORM pg_sleep({seconds}); RETURN NULL; END $$;
+         CREATE TRIGGER dawdle AFTER INSERT OR UPDATE ON flock_birds FOR EACH ROW EXECUTE FUNCTION dawdle()"
+    )
+}
+
+impl Rush {
+    async fn run(self, service: &Rc<Service>, figures: &mut Figures) -> Result<()> {
+        let Self { side, capacity, times } = self;
+        let calm = (capacity / 4.0) as u32;
+        let rates = [&[(capacity * times) as u32; RUSH][..], &[calm; CALM]].concat();
+        let watch = async {
+            sleep(SECOND * RUSH as u32 / 2).await;
+            let midway = resident_mib()?;
+            sleep(SECOND * RUSH as u32 / 2).await;
+            anyhow::Ok((resident_mib()? - midway, service.unfinished()))
+        };
+        let (seconds, watched) =
+            tokio::join!(service.arrivals(side, Scene::NewOrder, &rates), watch);
+        let (growth, unfinished) = watched?;
+        let share = |from: usize| {
+            let good: f64 = seconds[from..RUSH].iter().map(Second::good).sum();
+            good / (RUSH - from) as f64 / capacity
+        };
+        let last_bad = seconds[RUSH..].iter().rposition(|it| it.good() < 0.95 * f64::from(calm));
+        figures.show("capacity", capacity);
+        figures.show("good answers ÷ capacity, with the onset", share(0));
+        if side == Side::Sql {
+            figures.show("good answers ÷ capacity", share(ONSET));
+            return Ok(());
+        }
+        figures.at_least("good answers ÷ capacity", share(ONSET), 0.8);
+        figures.at_most("seconds until all is normal", last_bad.map_or(0, |it| it + 1) as f64, 2.0);
+        figures.show("failed calls", seconds.iter().map(|it| f64::from(it.failed)).sum());
+        figures.show("jobs left at its end", unfinished as f64);
+        figures.show("MiB gained in its second half", growth);
+        service.finish().await;
+        Ok(())
+    }
+}
