@@ -27,7 +27,7 @@ pub use cluster::{Cluster, NESTS};
 pub use control::attach;
 pub use http::{Answer, Http};
 pub use ports::{reserve_address, retire_address};
-pub use postgres::Postgres;
+pub use postgres::{Pooler, Postgres};
 pub use process::{Pending, Process};
 pub use readme::{assert_output, assert_output_of};
 pub use temp_dir::TempDir;

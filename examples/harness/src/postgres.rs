@@ -1,9 +1,11 @@
 //! A PostgreSQL server in a temporary directory. It listens on a Unix socket there, and on request
 //! on a port of the loopback address.
 //!
+//! - `pooler`: PgBouncer.
 //! - `programs`: finds PostgreSQL's programs.
 //! - `template`: creates data directories.
 
+mod pooler;
 mod programs;
 mod template;
 
@@ -17,6 +19,7 @@ use std::process::{Child, Command};
 
 use anyhow::{Context as _, Result, ensure};
 
+pub use self::pooler::Pooler;
 use crate::{TempDir, reserve_address, retry};
 
 /// The user id and group id of `nobody`. PostgreSQL refuses to run as root, so if we are root, we
@@ -29,6 +32,7 @@ const NOBODY: u32 = 65534;
 pub struct Postgres {
     process: Option<Child>,
     port: u16,
+    pooler: Option<Pooler>,
     dir: TempDir,
 }
 
@@ -52,6 +56,15 @@ impl Postgres {
     /// [`kill`](Self::kill), but its speed says nothing.
     pub fn start() -> Result<Self> {
         Self::start_with("")
+    }
+
+    /// Like [`start`](Self::start). If `FLOCK_TESTS_PGBOUNCER` is set, its [`url`](Self::url) leads through a [`Pooler`].
+    pub fn start_for_nests() -> Result<Self> {
+        let mut server = Self::start()?;
+        if std::env::var_os("FLOCK_TESTS_PGBOUNCER").is_some() {
+            server.pooler = Some(Pooler::start(&server, "*", 4)?);
+        }
+        Ok(server)
     }
 
     /// Starts a server with these further lines in `postgresql.conf`, such as `fsync = on`.
@@ -80,15 +93,19 @@ impl Postgres {
     }
 
     fn without_data() -> Result<Self> {
-        let server = Self { process: None, port: 5432, dir: TempDir::new()? };
+        let server = Self { process: None, port: 5432, pooler: None, dir: TempDir::new()? };
         if server.dir.path().metadata()?.uid() == 0 {
             chown(server.dir.path(), Some(NOBODY), Some(NOBODY))?;
         }
         Ok(server)
     }
 
-    /// The URL of the database `postgres`, by the Unix socket.
+    /// The URL of the database `postgres`, by the Unix socket or through the pooler.
     pub fn url(&self) -> String {
+        self.pooler.as_ref().map_or_else(|| self.direct_url(), Pooler::url)
+    }
+
+    fn direct_url(&self) -> String {
         let folder = self.dir.path().display().to_string().replace('/', "%2F").replace(' ', "%20");
         format!("postgres://postgres@{folder}:{}/postgres", self.port)
     }
@@ -105,7 +122,7 @@ impl Postgres {
 
     /// Executes SQL, and returns the result as text.
     pub fn query(&self, sql: &str) -> Result<String> {
-        let options = ["--no-psqlrc", "--tuples-only", "--command", sql, &self.url()];
+        let options = ["--no-psqlrc", "--tuples-only", "--command", sql, &self.direct_url()];
         output(self.postgres_command("psql")?.args(options))
     }
 

@@ -6,6 +6,7 @@ mod administrators;
 #[path = "../common/authority.rs"]
 mod authority;
 mod bulk;
+mod connections;
 mod costs;
 mod faults;
 mod fences;

@@ -116,25 +116,6 @@ async fn a_standby_is_not_used_until_it_is_promoted() {
 }
 
 #[tokio::test]
-async fn a_nest_has_at_most_four_connections_and_closes_them() {
-    let Some(server) = postgres("") else { return };
-    let store = open(&server.url()).await;
-    let mut tasks = JoinSet::new();
-    for n in 0..40 {
-        let (store, name) = (store.clone(), n.to_string());
-        tasks.spawn(async move {
-            let (written, loaded) = tokio::join!(put(&store, &name, None, 1), stamp(&store, "a"));
-            assert_eq!((written, loaded), (Ok(true), Ok(None)));
-        });
-    }
-    tasks.join_all().await;
-    until("it has several", async || sessions(&server, "true") >= 2).await;
-    assert!(sessions(&server, "true") <= 4);
-    drop(store);
-    until("the connections are closed", async || sessions(&server, "true") == 0).await;
-}
-
-#[tokio::test]
 async fn no_operation_reads_much_of_a_large_table() {
     const READ: &str =
         "SELECT sum(seq_tup_read) + (SELECT sum(idx_tup_read) FROM pg_stat_user_indexes)

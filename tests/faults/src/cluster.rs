@@ -48,7 +48,8 @@ impl Cluster {
     /// Starts the store, all nests at once, and the residents.
     pub(crate) fn start(plan: &Plan) -> Result<Self> {
         let folder = TempDir::new()?;
-        let postgres = (plan.store == Store::Postgres).then(Postgres::start).transpose()?;
+        let postgres =
+            (plan.store == Store::Postgres).then(Postgres::start_for_nests).transpose()?;
         let file = || format!("sqlite:{}", folder.path().join("birds.db").display());
         let mut cluster = Self {
             plan: plan.clone(),

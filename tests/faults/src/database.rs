@@ -16,7 +16,7 @@ impl Database {
     pub(crate) fn new(store: Store) -> Result<Self> {
         Ok(match store {
             Store::Sqlite => Self::Sqlite(TempDir::new()?),
-            Store::Postgres => Self::Postgres(Postgres::start()?),
+            Store::Postgres => Self::Postgres(Postgres::start_for_nests()?),
         })
     }
 

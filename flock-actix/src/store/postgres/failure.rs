@@ -103,6 +103,7 @@ impl Failure {
             }
             // A trigger has refused a row.
             (_, "P0") => return StoreError::unavailable(text).due_to([]),
+            ("26000" | "42P05", _) => "Behind this pooler, the URL needs `prepare=never`",
             (_, "28") => "Check the URL's user and password, and the server's pg_hba.conf",
             (_, "3D") => "Create the database, or correct the URL",
             (_, "3F") => "Create the schema and grant USAGE on it, or correct `search_path`",

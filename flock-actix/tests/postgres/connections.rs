@@ -1,0 +1,91 @@
+//! How many connections a nest has, and which of them prepare their statements.
+
+use std::sync::Arc;
+
+use flock_actix::store::Store;
+use futures_util::future::join_all;
+use harness::{Pooler, Postgres};
+
+use crate::helpers::{assert_refused, open, postgres, put, skip, stamp, until};
+use crate::server::sessions;
+
+/// Runs this statement within each commit of a new bird.
+async fn on_insert(server: &Postgres, statement: &str) {
+    open(&server.url()).await;
+    let trigger = format!(
+        "CREATE FUNCTION spy() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN {statement}; RETURN NEW; END $$;
+         CREATE TRIGGER spy BEFORE INSERT ON flock_birds FOR EACH ROW EXECUTE FUNCTION spy()"
+    );
+    server.query(&trigger).unwrap();
+    until("its connections are closed", async || sessions(server, "true") == 0).await;
+}
+
+async fn slow_server() -> Option<Postgres> {
+    let server = postgres("")?;
+    on_insert(&server, "PERFORM pg_sleep(0.2)").await;
+    Some(server)
+}
+
+/// Commits in both lanes, and reads meanwhile.
+async fn keep_busy(store: &Arc<dyn Store>) {
+    let work = async |name| {
+        for _ in 0..3 {
+            assert_eq!(put(store, name, None, 1).await, Ok(true));
+            assert_eq!(stamp(store, name).await, Ok(Some(1)));
+        }
+    };
+    join_all(["a", "b", "c", "d"].map(work)).await;
+}
+
+#[tokio::test]
+async fn a_busy_nest_opens_further_connections_and_an_idle_one_keeps_two() {
+    let Some(server) = slow_server().await else { return };
+    let store = open(&server.url()).await;
+    until("it has more", async || {
+        keep_busy(&store).await;
+        sessions(&server, "true") > 2
+    })
+    .await;
+    assert!(sessions(&server, "true") <= 4);
+    until("two are left", async || sessions(&server, "true") == 2).await;
+    assert_eq!(store.reconnects(), 0, "a connection that was closed isn't lost");
+    drop(store);
+    until("all are closed", async || sessions(&server, "true") == 0).await;
+}
+
+#[tokio::test]
+async fn the_url_caps_the_connections() {
+    let Some(server) = slow_server().await else { return };
+    let store = open(&format!("{}?max_connections=2", server.url())).await;
+    keep_busy(&store).await;
+    assert!(sessions(&server, "true") <= 2);
+    assert_refused(&format!("{}?max_connections=1", server.url()), "at least 2").await;
+}
+
+#[tokio::test]
+async fn a_nest_that_gets_one_connection_goes_on_with_that() {
+    let Some(server) = slow_server().await else { return };
+    let user =
+        "CREATE USER ada CONNECTION LIMIT 1; GRANT ALL ON ALL TABLES IN SCHEMA public TO ada";
+    server.query(user).unwrap();
+    keep_busy(&open(&server.url().replace("//postgres@", "//ada@")).await).await;
+}
+
+#[tokio::test]
+async fn only_a_direct_connection_prepares_its_statements() {
+    if !Pooler::is_installed() {
+        return skip("pgbouncer");
+    }
+    let Some(server) = postgres("") else { return };
+    on_insert(&server, "NEW.stamp := (SELECT count(*) FROM pg_prepared_statements)").await;
+    let pooler = Pooler::start(&server, "postgres", 1).unwrap();
+    let never = format!("{}?prepare=never", server.url());
+    for (name, url, prepared) in [("a", server.url(), 1), ("b", never, 0), ("c", pooler.url(), 0)] {
+        let store = open(&url).await;
+        put(&store, name, None, 7).await.unwrap();
+        assert_eq!(stamp(&store, name).await, Ok(Some(prepared)), "{url}");
+    }
+    let mistaken = open(&format!("{}?prepare=always", pooler.url())).await;
+    let error = put(&mistaken, "d", None, 7).await.unwrap_err().to_string();
+    assert!(error.contains("prepare=never"), "{error}");
+}
