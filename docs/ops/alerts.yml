@@ -72,6 +72,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} rejects messages because queues are full. `flockctl status` names the busiest birds. Slow their callers down, or add nests."
+      - alert: FlockSheds
+        expr: sum by (job) (rate(flock_calls_total{outcome="busy"}[2m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} refuses calls that it can't answer in time. `flockctl status` says whether the store or the birds' threads are the limit."
       - alert: FlockBirdsGrounded
         expr: flock_birds{state="grounded"} > 0
         for: 1m

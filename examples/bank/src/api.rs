@@ -59,6 +59,9 @@ fn failed(error: CallError) -> Error {
     if error == CallError::KeyReused {
         return error::ErrorConflict("key reused\n");
     }
+    if error == CallError::Busy {
+        return error.into();
+    }
     eprintln!("a call failed: {error}");
     error::ErrorServiceUnavailable("outcome unknown\n")
 }

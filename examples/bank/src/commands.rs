@@ -2,6 +2,7 @@
 
 use std::env;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use actix_web::{App, HttpServer, web};
 use anyhow::{Context as _, Result, bail};
@@ -15,7 +16,8 @@ const USAGE: &str = "usage: bank [bench TRANSFERS CUTS KILLS | check | schema | 
 
 pub(crate) fn run(nest: Builder) -> Result<ExitCode> {
     let store = env::var("DATABASE_URL").unwrap_or_else(|_| "sqlite:bank.db".into());
-    let nest = nest.store(store).species::<Account>().view::<BalanceRow>().view::<LedgerRow>();
+    let nest = nest.store(store).shed_after(Duration::from_millis(200));
+    let nest = nest.species::<Account>().view::<BalanceRow>().view::<LedgerRow>();
 
     let args: Vec<_> = env::args().skip(1).collect();
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {

@@ -15,6 +15,7 @@ mod room;
 mod socket;
 
 use std::env;
+use std::time::Duration;
 
 use actix_web::{App, HttpServer, web};
 use anyhow::{Context as _, Result, bail};
@@ -38,6 +39,7 @@ async fn main() -> Result<()> {
     let flock = Flock::builder("chat")
         .species::<Room>()
         .name(name)
+        .shed_after(Duration::from_millis(200))
         .store("sqlite:chat.db") // nests that share a store find each other through it
         .settings(Settings::from_env()?) // FLOCK_STORE and the other variables
         .join()

@@ -2,6 +2,7 @@
 
 use std::env;
 use std::net::TcpListener;
+use std::time::Duration;
 
 use actix_web::{App, HttpServer, web::Data};
 use anyhow::{Context as _, Result};
@@ -30,7 +31,10 @@ async fn main() -> Result<()> {
     };
 
     let store = setting("FLOCK_STORE", "sqlite:shop.db");
-    let nest = Flock::builder("shop").store(store.as_str()).settings(Settings::from_env()?);
+    let nest = Flock::builder("shop")
+        .store(store.as_str())
+        .shed_after(Duration::from_millis(200))
+        .settings(Settings::from_env()?);
     let flock = shop::describe(nest, Provider::new(&provider_url, &keys.provider)?).join().await?;
     let sql = Data::new(Database::open(&store)?);
 

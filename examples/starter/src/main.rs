@@ -4,6 +4,7 @@ mod room;
 
 use std::env;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use actix_web::{App, HttpServer, post, web};
 use anyhow::{Context, bail};
@@ -35,6 +36,8 @@ async fn main() -> anyhow::Result<ExitCode> {
         .species::<Room>()
         .app_version(env!("CARGO_PKG_VERSION"))
         .worker_per_core()
+        // In a rush, the requests that can't be answered in time get 503 at once.
+        .shed_after(Duration::from_millis(200))
         // Nests that share a store find each other through it.
         .store("sqlite:starter.db")
         .bind("127.0.0.1:7101")

@@ -62,6 +62,13 @@ const FAULTS: &[(&str, &[Series])] = &[
         ],
     ),
     ("FlockOverloaded", &[("flock_overloaded_total{}", COUNTS)]),
+    (
+        "FlockSheds",
+        &[
+            ("flock_calls_total{route='local',outcome='ok'}", "0+60000x140"),
+            ("flock_calls_total{route='local',outcome='busy'}", COUNTS),
+        ],
+    ),
     ("FlockBirdsGrounded", &[("flock_birds{species='room',state='grounded'}", RISES)]),
     ("FlockBirdsUnplaced", &[("flock_unplaced_birds{}", RISES)]),
     ("FlockHatchesFail", &[("flock_birds{species='room',state='retrying'}", RISES)]),
