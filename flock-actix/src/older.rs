@@ -18,6 +18,7 @@
 //! | 0.1.2 | No bird begins to use named maps, starts a job, or sends a message that never gives up. | the callers of `Storage::nest_before_format` |
 //! | 0.1.2 | The reasons for which a bird refuses a keyed call or an outbox message share codes with errors. | `Refusal` in `durable/calls/terms.rs` |
 //! | 0.1.2 | A nest can't say whether it has the store, so it is asked to wake a bird that doesn't exist. | `control/lost_store/probes.rs` |
+//! | 0.1.4 | A nest can't report its load, so a caller that sheds goes by its own. | `overload/watch.rs` |
 //!
 //! A rule also holds for the releases before its own.
 

@@ -24,6 +24,7 @@ use crate::durable::format::receipts::{CallReceipt, ShortForms};
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
+use crate::runtime::bugs::{Bug, planted};
 use crate::store::Status;
 
 /// The default deadline of a keyed call. It outlasts the time that nests take to declare one dead,
@@ -239,6 +240,9 @@ impl<R: Send + 'static> Call<R> {
                 return Err(if is_in_doubt { CallError::TimedOut } else { error });
             }
             pause = (pause * 2).min(LAST_PAUSE);
+            if planted(Bug::ShedRepeats) {
+                self.callee.admit(plane, &self.to)?;
+            }
         }
     }
 

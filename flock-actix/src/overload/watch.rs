@@ -20,14 +20,22 @@ pub(crate) async fn run(plane: Arc<DataPlane>) {
     let Some(shedder) = &plane.shedder else { return };
     let mut questions = JoinSet::new();
     let mut asked = BTreeSet::new();
+    // Nests up to version 0.1.4 don't know the question. They share the store, so this nest's load stands for theirs.
+    let mut older = BTreeSet::new();
     let mut sheds = false;
     loop {
-        while let Some(Ok(nest)) = questions.try_join_next() {
+        let view = plane.view();
+        older.retain(|it| view.member(*it).is_some());
+        while let Some(Ok((nest, knows_question))) = questions.try_join_next() {
             asked.remove(&nest);
+            older.extend((!knows_question).then_some(nest));
         }
-        for nest in shedder.nests_to_ask(&plane.view()) {
-            if asked.insert(nest) {
-                questions.spawn(ask(plane.clone(), shedder.clone(), nest));
+        for nest in shedder.nests_to_ask(&view) {
+            if nest == plane.me() || older.contains(&nest) {
+                shedder.on_report(&view, nest, &plane.load(), plane.now());
+            } else if asked.insert(nest) {
+                let answer = ask(plane.clone(), shedder.clone(), nest);
+                questions.spawn(async move { (nest, answer.await) });
             }
         }
         let bottleneck = shedder.bottleneck(plane.now());
@@ -41,16 +49,13 @@ pub(crate) async fn run(plane: Arc<DataPlane>) {
     }
 }
 
-async fn ask(plane: Arc<DataPlane>, shedder: Arc<Shedder>, nest: NestId) -> NestId {
-    let answer = match nest == plane.me() {
-        true => Ok(plane.load()),
-        false => plane.call_service(nest, LOAD, &[], shedder.target).await,
+/// Returns `false` if the nest doesn't know the question.
+async fn ask(plane: Arc<DataPlane>, shedder: Arc<Shedder>, nest: NestId) -> bool {
+    let load = match plane.call_service(nest, LOAD, &[], shedder.target).await {
+        Ok(load) => load,
+        Err(CallError::NotHeard) => return false,
+        Err(_) => Load { placement: Wait::ENDLESS, ..Load::default() },
     };
-    let load = answer.unwrap_or_else(|error| match error {
-        // Nests up to version 0.1.4 don't know the question. They have the same store as this one.
-        CallError::NotHeard => plane.load(),
-        _ => Load { placement: Wait::ENDLESS, ..Load::default() },
-    });
     shedder.on_report(&plane.view(), nest, &load, plane.now());
-    nest
+    true
 }

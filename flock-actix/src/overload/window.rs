@@ -3,18 +3,18 @@
 //! There is no limit until that nest reports a wait above the target. The limit then follows the reports, so that
 //! the wait stays near the target. Each answer makes room for the next call, so the nest stays busy.
 
-use std::collections::hash_map::Entry;
+use std::collections::hash_map::{Entry, HashMap};
 use std::time::Duration;
 
 use flock_proto::Time;
-use foldhash::HashMap;
 
 use crate::overload::load::{Bottleneck, Load};
 
-/// The first limit. It also holds while the nest gets nothing done, so ordinary traffic can wait out a short outage.
-const ROOM: usize = 512;
+/// The first limit is this many times the lowest. It holds while the nest gets nothing done, so that ordinary
+/// traffic can wait out a short outage.
+const ROOM: usize = 16;
 
-/// The limit falls below [`ROOM`] after this many reports of a nest that works, but too slowly.
+/// The limit begins to fall after this many reports of a nest that works, but too slowly.
 const SLOW_REPORTS: u32 = 3;
 
 /// The limit ends once it has refused nothing for this long, and the wait is below the target.
@@ -82,7 +82,7 @@ impl Window {
         if is_late && self.limit.is_none() {
             let bottleneck = load.bottleneck();
             self.limit = Some(Limit {
-                calls: ROOM,
+                calls: ROOM * aim.least_calls,
                 bottleneck,
                 slow_reports: 0,
                 has_refused: false,

@@ -40,6 +40,8 @@ pub enum Bug {
     SkippedLateRows,
     /// A commit doesn't check that its rows are still in the inbox.
     GoneRows,
+    /// A keyed call can be shed when it is repeated.
+    ShedRepeats,
 }
 
 #[cfg(feature = "turmoil")]

@@ -19,6 +19,7 @@
 //!   its commit. `limits`: birds that outgrow their limits.
 //! - `failover`: a store that loses commits.
 //! - `budget`: birds that sleep early, because memory has a budget.
+//! - `rush`: calls that are shed, and changes that share a commit.
 //! - `buyer`: a bird with jobs. `jobs`: their tests.
 //! - `until_some`: how a wait for an outcome ends.
 //! - `deaths`: work that kills its process. `unborn`: calls that change nothing create no bird.
@@ -65,6 +66,7 @@ mod replay;
 mod residents;
 mod reuse;
 mod rivals;
+mod rush;
 mod till;
 mod time;
 mod timers;

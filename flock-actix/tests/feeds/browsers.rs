@@ -215,6 +215,20 @@ fn each_kind_of_error_has_its_status() {
 }
 
 #[test]
+fn only_a_shed_request_is_told_when_to_come_back() {
+    for (error, seconds) in [(CallError::Busy, Some("1")), (CallError::Overloaded, None)] {
+        let response = actix_web::ResponseError::error_response(&error);
+        let header = response.headers().get("retry-after").map(|it| it.to_str().unwrap());
+        assert_eq!((response.status().as_u16(), header), (503, seconds));
+        let response = axum::response::IntoResponse::into_response(error);
+        let header = response.headers().get("retry-after").map(|it| it.to_str().unwrap());
+        assert_eq!((response.status().as_u16(), header), (503, seconds));
+    }
+    let wrapped = anyhow::Error::from(CallError::Busy).context("no checkout");
+    assert_eq!(HttpError::from(wrapped).retry_after(), Some(1));
+}
+
+#[test]
 fn the_log_gets_what_the_client_does_not() {
     let folder = harness::TempDir::new().unwrap();
     let path = folder.path().join("log");

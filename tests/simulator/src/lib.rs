@@ -28,6 +28,7 @@
 //! - `panics`: distinguishes intended panics from all others.
 //! - `tally`: counts what has happened. `questions`: waits for what a nest answers.
 //! - `work`: the second kind of scenario. `deploys`: the third. `tenants`: the fourth. `ledgers`: the fifth.
+//!   `rush`: the sixth.
 #![cfg(feature = "turmoil")]
 
 // First, because other modules use its macro.
@@ -49,6 +50,7 @@ mod post;
 mod questions;
 mod readers;
 mod rest;
+mod rush;
 mod scenario_runner;
 mod scenes;
 mod stale_instances;
@@ -64,6 +66,7 @@ use serde::Serialize;
 pub use deploys::{DeployTally, run_deploy_scenario};
 pub use flock_workloads::deploys::Mistake;
 pub use ledgers::{LedgerTally, run_ledger_scenario};
+pub use rush::{RushTally, run_rush_scenario};
 pub use scenario_runner::{run_scenario, run_with_dead_connections, run_with_key};
 pub use tally::{Counts, Tally};
 pub use tenants::{TenantTally, run_tenant_scenario};

@@ -69,6 +69,9 @@ struct Way {
     erased: BTreeSet<String>,
     /// The bird whose row another transaction has locked.
     locked: Option<String>,
+    /// The store takes this long for each row of a commit, and works on one commit at a time.
+    millis_per_row: u64,
+    busy_until: u64,
 }
 
 /// The store, as the scenario sees it.
@@ -124,6 +127,10 @@ impl Server {
         let millis = 200 + rng.below(longest);
         ledger::did(|did| did.store_faults += 1);
         hosts.iter().for_each(|host| self.client(host).suffer(fault, millis));
+    }
+
+    pub(super) fn set_millis_per_row(&self, millis: u64) {
+        self.client.way().millis_per_row = millis;
     }
 
     /// Locks the row of this bird, and no other. Each commit that has it fails as a whole.
@@ -217,6 +224,14 @@ impl Client {
     /// The flock under which this client's nests are listed.
     fn listed_as(&self, flock: &str) -> String {
         if self.is_stranger { "strangers" } else { flock }.into()
+    }
+
+    /// Returns how long a commit of this many rows takes, with its wait for earlier ones.
+    fn book_work(&self, rows: usize) -> Duration {
+        let mut way = self.way();
+        let now = ledger::now();
+        way.busy_until = way.busy_until.max(now) + way.millis_per_row * rows as u64;
+        Duration::from_millis(way.busy_until - now)
     }
 
     fn note_verdict(&self, write: &Write, is_accepted: bool) {
@@ -352,6 +367,7 @@ impl Store for Client {
                 Err(error.due_to([write.row.name.clone()]))
             });
         }
+        let work = self.book_work(writes.len());
         let (flock, writes, client) = (flock.to_owned(), Arc::<[_]>::from(writes), self.clone());
         let commit = self.travel(WRITE, move |tables| {
             let batch = writes.clone();
@@ -361,6 +377,9 @@ impl Store for Client {
             Ok(accepted)
         });
         Box::pin(async move {
+            if !work.is_zero() {
+                sleep(work).await;
+            }
             let accepted = commit.await;
             if accepted.as_ref().is_err_and(|error| error.kind() == WRITE) {
                 ledger::note(&self.host, "doesn't learn the outcome of a commit");

@@ -114,8 +114,8 @@ impl Lineage {
 impl History {
     pub(super) fn new(client: Arc<Client>) -> Arc<Self> {
         Arc::new(Self {
+            loader: Loader::new(&client.clocks),
             client,
-            loader: Loader::new(),
             verified: AtomicU64::new(0),
             rollbacks: AtomicU64::new(0),
             state: Mutex::default(),

@@ -94,3 +94,28 @@ impl Replication {
         io.send_to_all(lacking, &Frame::Ops(Ops { delta, ack }));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use crate::nest::replication::push::*;
+    use crate::{Config, SpeciesRules};
+
+    #[test]
+    fn a_wake_of_a_durable_bird_waits_for_a_batch_until_another_operation_follows() {
+        let mut io = Io::with_peers(1, Config::default());
+        let idle_after = Some(Duration::from_secs(60));
+        let rules = SpeciesRules { durable: true, idle_after, ..SpeciesRules::default() };
+        io.me.hosting.species.insert(SpeciesId(1), rules);
+        let mut registry = io.registry();
+        let mut replication = Replication::default();
+        replication.flush(&mut io, &registry);
+        for (species, delay) in [(1, io.config.batch_wakes), (2, io.config.batch_ops)] {
+            registry.arrive();
+            replication.note_wake_or_sleep(&io, SpeciesId(species));
+            replication.schedule_flush(&mut io, &registry);
+            assert_eq!(io.timers.get(Timer::Flush), io.now() + delay);
+        }
+    }
+}

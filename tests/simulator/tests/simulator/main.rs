@@ -5,6 +5,7 @@ mod deploys;
 mod invariants;
 mod ledgers;
 mod runs;
+mod rush;
 mod search;
 mod streams;
 mod tenants;

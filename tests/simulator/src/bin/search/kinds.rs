@@ -28,4 +28,5 @@ pub(crate) const KINDS: &[Kind] = &[
     Kind { name: "deploys", group: "nests", options: &["--deploys"] },
     Kind { name: "tenants", group: "nests", options: &["--tenants"] },
     Kind { name: "ledgers", group: "nests", options: &["--ledgers"] },
+    Kind { name: "rush", group: "nests", options: &["--rush"] },
 ];

@@ -1,0 +1,20 @@
+//! The scenarios with more calls than the store can take.
+
+use flock_actix::turmoil::Bug;
+use flock_simulator::{Counts as _, run_rush_scenario};
+
+use crate::runs::{check_all, seeds};
+
+#[test]
+#[ignore = "each scenario has thousands of birds"]
+fn a_rush_is_shed_and_no_refused_call_has_an_effect() {
+    let did = check_all(seeds(2), &["--rush"], |seed| run_rush_scenario(seed, None));
+    assert_eq!(did.missing(), [""; 0]);
+}
+
+#[test]
+#[ignore = "each scenario has thousands of birds"]
+fn a_repeat_that_is_refused_is_found() {
+    let broken = (1..=8).find_map(|seed| run_rush_scenario(seed, Some(Bug::ShedRepeats)).broken);
+    assert_eq!(broken.map(|it| it.invariant), Some("I36"));
+}
