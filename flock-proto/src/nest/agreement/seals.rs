@@ -54,6 +54,7 @@ pub(crate) struct Sealed {
     /// nest entered the view counts. An older one may name the same members, but its list of birds
     /// may be out of date.
     pub(crate) is_current: bool,
+    /// Messages up to this sequence number are late.
     seq: u64,
     /// The peer's version vector, if the peer was ahead of this nest when the message arrived. The
     /// confirmation counts only after this nest has caught up with the vector.
@@ -298,8 +299,13 @@ impl Agreement {
             return Received::Ignored;
         }
         let Some(listing) = self.whole_listing(from, &mut seal) else {
-            // A part of the list of birds was lost. Ignore the `Seal` message: the sender will
-            // resend it with the whole list.
+            // A part of the list of birds was lost, or two lists came by different routes and got
+            // mixed. The sender can't know that. Its earlier seals stop counting, so that this nest
+            // asks for a new one.
+            if let Some(last) = self.seals.get_mut(&from) {
+                last.is_current = false;
+                last.seq = seal.seq - 1;
+            }
             return Received::Ignored;
         };
         self.knowledge.insert(from, seal.known);
@@ -431,5 +437,34 @@ impl Agreement {
             self.ready.insert(from);
         }
         is_current
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::nest::agreement::seals::*;
+
+    #[test]
+    fn a_seal_that_lacks_a_part_is_requested_again_although_an_earlier_one_was_whole() {
+        let io = Io::with_peers(1, Config::default());
+        let registry = io.registry();
+        let mut replication = Replication::default();
+        let mut agreement = Agreement::default();
+        let peer = NestId(1);
+        // The second seal is overtaken by the third, whose part is lost.
+        for (seq, parts, is_wanted) in [(1, 0, false), (3, 1, true), (2, 0, true), (4, 0, false)] {
+            let seal = Seal {
+                view: io.view().fingerprint(),
+                seq,
+                wanted: false,
+                known: registry.vector_digest(),
+                vector: None,
+                listing: Vec::new(),
+                parts,
+                rule: 0,
+            };
+            agreement.receive_seal(io.peers(), &registry, &mut replication, peer, seal);
+            assert_eq!(agreement.is_seal_wanted(&registry, &replication, peer), is_wanted, "{seq}");
+        }
     }
 }
