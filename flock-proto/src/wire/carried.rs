@@ -121,6 +121,21 @@ impl Carried {
         self.copy && other.number.is_some() && self.snapshot.as_ref().is_some_and(gave_way)
     }
 
+    /// Drops each state that another one includes, because merging both would count it twice. If
+    /// that is `snapshot`, the bird continues from the state that includes it.
+    pub(crate) fn drop_included(&mut self) {
+        for state in std::mem::take(&mut self.others) {
+            if self.snapshot.iter().chain(&self.others).any(|kept| kept.has(&state.moment())) {
+                continue;
+            }
+            self.others.retain(|kept| !state.has(&kept.moment()));
+            match &mut self.snapshot {
+                Some(kept) if state.has(&kept.moment()) => *kept = state,
+                _ => self.others.push(state),
+            }
+        }
+    }
+
     /// Returns all states, for merging into an instance that already has its own state.
     pub fn into_all(self) -> impl Iterator<Item = Snapshot> {
         self.snapshot.into_iter().chain(self.others)

@@ -61,9 +61,10 @@ impl Merges {
         carried
     }
 
-    /// Drops snapshots until `carried` fits into `Config::carried_bytes`. Unmerged snapshots of
-    /// other instances are dropped before the bird's own.
+    /// Drops redundant snapshots, and then others until `carried` fits into `Config::carried_bytes`.
+    /// Unmerged snapshots of other instances are dropped before the bird's own.
     pub(crate) fn cap(io: &mut Io, name: &BirdName, carried: &mut Carried) {
+        carried.drop_included();
         let mut lost = 0;
         while carried.size() > io.config.carried_bytes {
             lost += 1;
@@ -93,16 +94,9 @@ impl Merges {
         carried.others.extend(self.take_leftovers(&record.name));
         let reads = |snapshot: &Snapshot| snapshot.species == record.species;
         carried.snapshot.take_if(|snapshot| !reads(snapshot));
-        if let Some(snapshot) = &carried.snapshot {
-            lineage.take_in(snapshot);
-        }
-        carried.others.retain(|other| {
-            let due = reads(other) && !lineage.has(other);
-            if due {
-                lineage.take_in(other);
-            }
-            due
-        });
+        carried.others.retain(reads);
+        carried.drop_included();
+        carried.snapshot.iter().chain(&carried.others).for_each(|state| lineage.take_in(state));
         let snapshot = carried.snapshot.as_ref().map(|snapshot| snapshot.state.clone());
         let merges = carried.others.iter().map(|other| other.state.clone()).collect();
         if !carried.is_nothing() {
@@ -223,5 +217,42 @@ impl Merges {
 
     pub(crate) fn has_leftovers(&self, name: &BirdName) -> bool {
         self.leftovers.contains_key(name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::nest::io::testing::bird;
+    use crate::nest::snapshots::merge::*;
+    use crate::{Hlc, NestId, SpeciesId};
+
+    fn state(nest: u64, number: Option<u64>, text: &'static str) -> Snapshot {
+        let instance = InstanceId(NestId(nest), Fence(nest));
+        Snapshot { species: SpeciesId(1), instance, number, past: Vec::new(), state: text.into() }
+    }
+
+    #[test]
+    fn a_bird_hatches_without_the_states_that_its_other_states_include() {
+        let io = Io::with_peers(0, Config::default());
+        let mut registry = io.registry();
+        registry.start(&bird("a"), SpeciesId(1), b"", 1, Hlc(1));
+        let record = registry.winner(&bird("a")).expect("a record");
+        let early = state(1, Some(1), "early");
+        let last = state(1, None, "last");
+        let rival = state(2, None, "rival");
+        let both = Snapshot { past: vec![last.moment(), rival.moment()], ..state(3, None, "both") };
+        for (first, others, expected) in [
+            (&early, [&rival, &last], &["last", "rival"][..]),
+            (&rival, [&early, &last], &["rival", "last"]),
+            (&rival, [&last, &early], &["rival", "last"]),
+            (&early, [&rival, &both], &["both"]),
+        ] {
+            let others = others.map(Snapshot::clone).into();
+            let carried = Carried { snapshot: Some(first.clone()), others, ..Carried::default() };
+            let (_, restored, merged) =
+                Merges::default().inherit(io.peers(), &record, Fence(9), carried);
+            assert_eq!(restored.expect("a state"), expected[0]);
+            assert_eq!(merged, expected[1..]);
+        }
     }
 }
