@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use crate::bugs::{Bug, planted};
 use crate::collections::nest_map::NestMap;
+use crate::nest::agreement::Agreement;
 use crate::nest::birds::Birds;
 use crate::nest::instances::in_transit::Handover;
 use crate::nest::instances::instance::Instance;
@@ -212,6 +213,9 @@ impl Birds {
     pub(super) fn on_depart(&mut self, io: &mut Io, from: NestId, depart: Depart) {
         let instance = &depart.instance;
         let is_alive = self.registry.is_alive(&instance.name, instance.birth);
+        // An offer that waits here may still be accepted, so its repeat must not be refused.
+        let is_waiting =
+            self.instances.offers.get(&instance.name).is_some_and(|by| by.contains_key(&from));
         if self.instances.was_accepted(&instance.name, from, instance.fence) {
             io.send(from, &Frame::Hatched(depart.instance));
         } else if !self.replication.is_known(&self.registry, &instance.name, instance.birth, from)
@@ -225,7 +229,7 @@ impl Birds {
         } else if self.registry.vector().covers(instance.birth) && !is_alive {
             self.unlist(io, &depart.instance.name, from);
             io.send(from, &Frame::Gone(depart.instance));
-        } else if self.owns_name(io, &instance.name) {
+        } else if is_waiting || self.owns_name(io, &instance.name) {
             let (name, offer) = Handover::offered(depart);
             self.dirty.insert(name.clone());
             self.instances.offers.get_or_insert_with(&name, NestMap::new).insert(from, offer);
@@ -335,7 +339,9 @@ impl Birds {
     /// Refuses all hand-over offers.
     pub(super) fn refuse_all_offers(&mut self, io: &mut Io) {
         for name in self.instances.offers.keys().cloned().collect::<Vec<_>>() {
-            self.refuse_offers(io, &name);
+            for (from, offer) in self.instances.offers.remove(&name).into_iter().flatten() {
+                self.refuse_offer(io, &name, from, offer);
+            }
         }
     }
 
@@ -347,18 +353,29 @@ impl Birds {
         }
     }
 
-    /// Refuses all offers of one bird.
-    ///
-    /// If an offer's sender isn't in the view, the sender may be dead, and the offer may hold the
-    /// only copy of the bird's state. This nest then keeps the state and offers it to the name's
-    /// owner. The refusal is still sent, in case the sender is alive.
+    /// Refuses the offers of one bird, except those of members that have yet to confirm the view.
+    /// Such a member may be dead, and the name's new owner has to wait for it anyway.
     fn refuse_offers(&mut self, io: &mut Io, name: &BirdName) {
         for (from, offer) in self.instances.offers.remove(name).into_iter().flatten() {
-            Self::refuse(io, from, offer.key(name));
-            let has_another = self.instances.is_here(name);
-            if io.view().member(from).is_none() && !has_another {
-                self.instances.suspended.insert(name.clone(), offer);
+            let must_seal = Agreement::sealing(io.peers()).any(|id| id == from);
+            if must_seal && !self.agreement.has_sealed(from) {
+                self.instances.offers.get_or_insert_with(name, NestMap::new).insert(from, offer);
+            } else {
+                self.refuse_offer(io, name, from, offer);
             }
+        }
+    }
+
+    /// Refuses an offer that has waited here.
+    ///
+    /// If its sender isn't in the view, the sender may be dead, and the offer may hold the
+    /// only copy of the bird's state. This nest then keeps the state and offers it to the name's
+    /// owner. The refusal is still sent, in case the sender is alive.
+    fn refuse_offer(&mut self, io: &mut Io, name: &BirdName, from: NestId, offer: Handover) {
+        Self::refuse(io, from, offer.key(name));
+        let has_another = self.instances.is_here(name);
+        if io.view().member(from).is_none() && !has_another {
+            self.instances.suspended.insert(name.clone(), offer);
         }
     }
 
@@ -386,9 +403,11 @@ impl Birds {
 
 #[cfg(test)]
 mod tests {
+    use crate::nest::agreement::seals::Received;
     use crate::nest::birds::hand_over::*;
     use crate::nest::io::testing::bird;
     use crate::nest::requests::Requests;
+    use crate::wire::Seal;
     use crate::{Config, SpeciesId};
 
     #[test]
@@ -401,5 +420,56 @@ mod tests {
         birds.instances.suspended.insert(name.clone(), loser);
         birds.abandon_handover(&mut io, &name, Route::Outdated);
         assert_eq!(birds.fences.lost_instance(&name).map(|it| &it.instance), Some(&key));
+    }
+
+    #[test]
+    fn an_offer_goes_back_only_to_a_sender_that_confirms_the_new_view() {
+        for is_alive in [false, true] {
+            let mut io = Io::with_peers(2, Config::default());
+            let mut birds = Birds::new(io.registry(), Requests::new(1));
+            let owner = NestId(1);
+            let sender = NestId(2);
+            let mut names = (0..).map(|number| bird(&format!("bird-{number}")));
+            let name = names.find(|it| io.view().owner(it.hash64()) == Some(owner));
+            let name = name.expect("a name");
+            birds.registry.start(&name, SpeciesId(1), b"", 1, Hlc(1));
+            let offer = Handover::new(birds.registry.last_dot(), Fence(7), Carried::default());
+            let repeat = offer.depart(&name);
+            birds.instances.offers.get_or_insert_with(&name, NestMap::new).insert(sender, offer);
+            let refuses =
+                |io: &mut Io| io.sent().iter().any(|it| matches!(it.1, Frame::Refused(_)));
+
+            let view = io.view().clone();
+            birds.enter_ring(&mut io, &view);
+            birds.on_depart(&mut io, sender, repeat);
+            assert!(!refuses(&mut io), "the sender may be dead");
+
+            if is_alive {
+                confirm(&mut birds, &mut io, sender);
+                assert!(refuses(&mut io));
+            } else {
+                io.see(1);
+                birds.enter_ring(&mut io, &view);
+            }
+            assert!(birds.instances.offers.is_empty());
+            assert_eq!(birds.instances.listing_for(owner).is_empty(), is_alive);
+        }
+    }
+
+    fn confirm(birds: &mut Birds, io: &mut Io, from: NestId) {
+        let seal = Seal {
+            view: io.view().fingerprint(),
+            seq: 1,
+            wanted: false,
+            known: birds.registry.vector_digest(),
+            vector: None,
+            listing: Vec::new(),
+            parts: 0,
+            rule: 0,
+        };
+        match birds.receive_seal(io, from, seal) {
+            Received::Stored { confirmation: Some(it), .. } => birds.on_confirmation(io, from, it),
+            other => panic!("{other:?}"),
+        }
     }
 }

@@ -57,6 +57,7 @@ impl Birds {
         self.dirty.extend(listing.iter().map(|entry| entry.name.clone()));
         self.elsewhere.replace_listing(from, listing, after.unwrap_or(0));
         self.finish_early_ends(io);
+        self.refuse_foreign_offers(io);
         if after.is_some() {
             self.replication.request_ops(io, &self.registry, from);
         }
