@@ -59,10 +59,8 @@ pub(super) struct Checks {
     /// Whether two instances of a bird may coexist. Set by a crash, a partition, or a nest that
     /// leaves without handing over all its birds. Cleared when the flock has converged.
     rough: bool,
-    /// When a fault last began or ended, or a view last changed.
+    /// When a fault other than a freeze last began or ended, or a view last changed.
     disturbed: Time,
-    /// When the last of the suspended machines resumes.
-    pub(super) wakes: Time,
     /// When each machine that was suspended resumes.
     pub(super) resumed: BTreeMap<usize, Time>,
     /// The end of each host's last freeze.
@@ -149,7 +147,7 @@ pub(super) struct Checks {
 
 impl Checks {
     pub(super) fn new() -> Self {
-        Self { now: START, disturbed: START, wakes: START, minorities_at: START, ..Self::default() }
+        Self { now: START, disturbed: START, minorities_at: START, ..Self::default() }
     }
 
     pub(super) const fn broken(&self) -> Option<&Broken> {
@@ -188,7 +186,6 @@ impl Checks {
 
     /// Records that a host's process is frozen until this time.
     pub(super) fn on_freeze(&mut self, host: usize, until: Time) {
-        self.disturbed = until;
         self.thawed.insert(host, until);
     }
 
@@ -224,7 +221,8 @@ impl Checks {
 
     /// Whether the flock has had time to settle since the last fault or change of membership.
     fn is_calm(&self) -> bool {
-        self.now > self.disturbed.max(self.wakes) + SETTLING
+        let last = self.thawed.values().copied().fold(self.disturbed, Time::max);
+        self.now > last + SETTLING
     }
 
     /// Makes the checks strict again once the flock has converged after a fault.
@@ -243,5 +241,22 @@ impl Checks {
         for settled in &mut self.settled_now {
             settled.take_if(|(_, at)| self.now >= *at + Duration::from_secs(60));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::sim::check::*;
+
+    #[test]
+    fn the_time_to_settle_begins_at_the_end_of_a_freeze_whatever_happens_during_it() {
+        let mut checks = Checks::new();
+        let thaw = START + Duration::from_secs(10);
+        checks.on_freeze(0, thaw);
+        checks.on_disturbance();
+        checks.on_time(thaw + SETTLING);
+        assert!(!checks.is_calm());
+        checks.on_time(thaw + SETTLING + Duration::from_millis(1));
+        assert!(checks.is_calm());
     }
 }

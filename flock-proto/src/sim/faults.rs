@@ -248,7 +248,6 @@ impl World {
             return;
         }
         self.hosts[host].asleep_until = self.now + span;
-        self.checks.wakes = self.checks.wakes.max(self.now + span);
         self.checks.resumed.insert(host, self.now + span);
         self.freeze_long(host, span);
         self.hosts[host].skew -= span.as_micros() as i64;
