@@ -39,6 +39,8 @@ pub(crate) struct Seeds {
     /// address.
     found_at: BTreeMap<String, NestName>,
     hints: Hints,
+    /// The hash of the missing address whose turn to be dialled came last.
+    last_turn: u64,
     /// The backoff for repeating [`Event::Alone`](crate::Event::Alone), as
     /// `(earliest time of the next event, pause after that event)`.
     alone: Option<(Time, Duration)>,

@@ -6,6 +6,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
 use crate::nest::connections::Seeds;
 use crate::nest::io::Io;
 use crate::nest::io::dials::{FIRST_PAUSE, Failure};
@@ -292,10 +294,10 @@ impl Seeds {
 
     /// Dials the members that have no link to this nest.
     ///
-    /// Also dials one or two random addresses, in case a partition has ended. They are picked from
-    /// the seeds and the nests that disappeared. SWIM itself never contacts a nest again after
+    /// Also dials two further addresses, in case a partition has ended. The seeds and the nests
+    /// that disappeared take turns. SWIM itself never contacts a nest again after
     /// declaring it dead.
-    pub(crate) fn dial_missing(&self, io: &mut Io) {
+    pub(crate) fn dial_missing(&mut self, io: &mut Io) {
         let links = &io.peers().links;
         let is_unlinked = |id: NestId| id != io.id() && !links.contains_key(&id);
         let unlinked = io.peers().roster.cards().filter(|card| is_unlinked(card.id) && !card.left);
@@ -312,11 +314,20 @@ impl Seeds {
             wanted.extend(seeds.iter().cloned());
         }
         missing.extend(seeds);
-        wanted.extend((0..2).filter_map(|_| io.rng.pick(&missing).cloned()));
+        wanted.extend((0..2).filter_map(|_| self.next_in_turn(io.id(), &missing)));
         for address in wanted {
             io.dial(&address);
         }
         self.dial_hints(io);
+    }
+
+    /// Goes round the addresses in the order of their hashes. Each nest has its own order, so that
+    /// a flock tries many addresses at once.
+    fn next_in_turn(&mut self, me: NestId, addresses: &[Arc<str>]) -> Option<Arc<str>> {
+        let hashed = addresses.iter().map(|it| (xxh3_64_with_seed(it.as_bytes(), me.0), it));
+        let (hash, address) = hashed.min_by_key(|&(hash, _)| (hash <= self.last_turn, hash))?;
+        self.last_turn = hash;
+        Some(address.clone())
     }
 
     pub(crate) fn dial_seeds(&self, io: &mut Io) {
@@ -387,6 +398,21 @@ mod tests {
         let (dials, _) = run(&mut nest(&["there:1"], true), 1900, DialFailure::Closed);
         assert_eq!(dials.get(..5), Some(&[0, 50, 150, 350, 750][..]), "{dials:?}");
         assert!(dials.len() < 10, "{dials:?}");
+    }
+
+    #[test]
+    fn missing_nests_and_seeds_are_dialled_in_turn() {
+        let mut io = Io::with_peers(7, Config::default());
+        io.peers_mut().links.clear();
+        io.me.seeds = vec!["host-1:1".into(), "there:1".into()];
+        let mut seeds = Seeds::new(io.now());
+        for _ in 0..3 {
+            io.peers_mut().dialing.clear();
+            for round in 1..=4 {
+                seeds.dial_missing(&mut io);
+                assert_eq!(io.peers().dialing.len(), 2 * round);
+            }
+        }
     }
 
     #[test]
