@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use flock_actix::calls::CallError;
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job};
 use flock_actix::prelude::Reminder;
 use flock_actix::views::{ViewRow, view};
@@ -144,24 +145,29 @@ pub(super) fn finished() -> u64 {
     FINISHED.load(Relaxed)
 }
 
-pub(super) async fn make(flock: &Flock, scene: Scene, request: Request) -> Result<()> {
+/// The call's error stays apart, because anyhow may take a backtrace, which costs more than a refusal.
+pub(super) async fn make(
+    flock: &Flock,
+    scene: Scene,
+    request: Request,
+) -> Result<Result<(), CallError>> {
     let Request { key, from, to } = request;
-    match scene {
-        Scene::BriefOrder => flock.by_id::<Order>(from)?.check_out_briefly(5).once(key).await??,
-        Scene::Checkout | Scene::NewOrder => {
-            flock.by_id::<Order>(from)?.check_out(5).once(key).await??
-        }
-        Scene::Transfer | Scene::HotTransfer => {
-            flock.by_id::<Account>(from)?.pay(to).once(key).await??
-        }
+    let call = match scene {
+        Scene::BriefOrder => flock.by_id::<Order>(from)?.check_out_briefly(5).once(key),
+        Scene::Checkout | Scene::NewOrder => flock.by_id::<Order>(from)?.check_out(5).once(key),
+        Scene::Transfer | Scene::HotTransfer => flock.by_id::<Account>(from)?.pay(to).once(key),
+    };
+    match call.await {
+        Ok(answer) => Ok(Ok(answer?)),
+        Err(error) => Ok(Err(error)),
     }
-    Ok(())
 }
 
 pub(super) async fn per_second(flock: &Flock, scene: Scene, span: Duration) -> Result<f64> {
     let begun = Instant::now();
     let before = FINISHED.load(Relaxed);
-    let count = scene.repeat(CALLERS, span, async |_, it| make(flock, scene, it).await).await?;
+    let count =
+        scene.repeat(CALLERS, span, async |_, it| Ok(make(flock, scene, it).await??)).await?;
     while FINISHED.load(Relaxed) - before < count {
         sleep(Duration::from_millis(2)).await;
     }

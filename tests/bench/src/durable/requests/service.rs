@@ -138,12 +138,12 @@ impl Service {
             return self.request_in_sql(scene, request).await.unwrap_or(Outcome::Failed);
         }
         match birds::make(&self.nest(number), scene, request).await {
-            Ok(()) => {
+            Ok(Ok(())) => {
                 self.to_finish.update(|it| it + 1);
                 Outcome::Answered(Instant::now())
             }
-            Err(error) if error.downcast_ref() == Some(&CallError::Busy) => Outcome::Refused,
-            Err(_) => Outcome::Failed,
+            Ok(Err(CallError::Busy)) => Outcome::Refused,
+            Ok(Err(_)) | Err(_) => Outcome::Failed,
         }
     }
 
