@@ -28,8 +28,8 @@ DECLARE
     rest integer[];
     accepted bigint[];
     views bigint[];
-    created text;
-    written integer := 1;
+    written bigint;
+    i integer;
     -- An assignment is cheaper than `PERFORM`.
     setting text;
 BEGIN
@@ -43,36 +43,39 @@ BEGIN
     -- Both statements lock rows in the order of the arrays, and an update never waits for an insert. So sorted batches
     -- can't deadlock. A deletion marker with an outbox has a `wake_at`, and must not expire.
     IF cardinality(firsts) > 0 THEN
-        FOR created IN
-            INSERT INTO flock_birds (flock, name, species, stamp, status, slot, wake_at, deleted_at, record)
+        INSERT INTO flock_birds (flock, name, species, stamp, status, slot, wake_at, deleted_at, record)
             SELECT in_flock, names[n], species_names[n], stamps[n], statuses[n], slots[n], wake_ats[n],
                 CASE WHEN statuses[n] = 'deleted' AND wake_ats[n] IS NULL THEN now() END, records[n]
             FROM (SELECT unnest(firsts) AS n) AS batch
-            ON CONFLICT DO NOTHING RETURNING name
-        LOOP
-            -- The rows come back in their order.
-            WHILE names[written] <> created LOOP
-                written := written + 1;
+            ON CONFLICT DO NOTHING;
+        GET DIAGNOSTICS written = ROW_COUNT;
+        -- Otherwise the update takes the new rows for repeats.
+        IF written = cardinality(firsts) THEN
+            FOREACH i IN ARRAY firsts LOOP
+                is_accepted[i] := true;
             END LOOP;
-            is_accepted[written] := true;
-        END LOOP;
+        END IF;
     END IF;
     -- This statement sees the latest commits, so a repeated first write finds the row of an attempt that was running. The
     -- conditions avoid `=`, so that the only plan is one look-up for each write.
     rest := array_positions(is_accepted, false);
     IF cardinality(rest) > 0 THEN
-        FOR written IN
-            UPDATE flock_birds AS b
+        UPDATE flock_birds AS b
             SET species = species_names[n], stamp = stamps[n], status = statuses[n], wake_at = wake_ats[n],
                 deleted_at = CASE WHEN statuses[n] = 'deleted' AND wake_ats[n] IS NULL THEN now() END,
                 record = CASE WHEN b.record = records[n] THEN b.record ELSE records[n] END
             FROM (SELECT in_flock AS flock, unnest(rest) AS n) AS batch
             WHERE b.flock = ANY (ARRAY[batch.flock]) AND b.name BETWEEN names[n] AND names[n]
-              AND (b.stamp = seens[n] OR b.stamp = stamps[n])
-            RETURNING n
-        LOOP
-            is_accepted[written] := true;
-        END LOOP;
+              AND (b.stamp = seens[n] OR b.stamp = stamps[n]);
+        GET DIAGNOSTICS written = ROW_COUNT;
+        IF written = cardinality(rest) THEN
+            is_accepted := array_fill(true, ARRAY[cardinality(names)]);
+        ELSE
+            FOREACH i IN ARRAY rest LOOP
+                PERFORM FROM flock_birds WHERE flock = in_flock AND name = names[i] AND stamp = stamps[i] FOR NO KEY UPDATE;
+                is_accepted[i] := FOUND;
+            END LOOP;
+        END IF;
     END IF;
     accepted := array_positions(is_accepted, true)::bigint[];
 
@@ -80,9 +83,9 @@ BEGIN
         accepted := flock_try_clear(in_flock, accepted, range_places, range_names, range_lows, range_highs);
     END IF;
     IF entry_places IS NOT NULL THEN
-        FOREACH written IN ARRAY array_positions(entry_values, NULL) LOOP
-            CONTINUE WHEN NOT is_accepted[entry_places[written]];
-            DELETE FROM flock_entries WHERE flock = in_flock AND name = names[entry_places[written]] AND key = entry_keys[written];
+        FOREACH i IN ARRAY array_positions(entry_values, NULL) LOOP
+            CONTINUE WHEN NOT is_accepted[entry_places[i]];
+            DELETE FROM flock_entries WHERE flock = in_flock AND name = names[entry_places[i]] AND key = entry_keys[i];
         END LOOP;
         INSERT INTO flock_entries (flock, name, key, value)
             SELECT in_flock, names[entry_places[n]], entry_keys[n], entry_values[n]
