@@ -3,7 +3,7 @@
 //! Each *key* has a line of waiters, and the keys take turns. For a type with limits, the granter decides
 //! instead, and this file only tells it what has changed.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use std::task::Waker;
 
@@ -52,7 +52,8 @@ pub(super) struct Rota {
     limits: Limits,
     is_paused: bool,
     tickets: u64,
-    lines: BTreeMap<Key, Line>,
+    /// Each attempt looks its key up several times, under a lock that two threads share.
+    lines: HashMap<Key, Line>,
     /// The keys that may have a waiter, in the order in which they are served.
     turns: VecDeque<Key>,
     holders: BTreeMap<Ticket, Holder>,
@@ -188,7 +189,12 @@ impl Rota {
 
     pub(super) fn set_paused(&mut self, is_paused: bool) {
         if std::mem::replace(&mut self.is_paused, is_paused) != is_paused {
-            self.lines.keys().cloned().collect::<Vec<_>>().iter().for_each(|it| self.on_change(it));
+            self.lines
+                .keys()
+                .cloned()
+                .collect::<BTreeSet<_>>()
+                .iter()
+                .for_each(|it| self.on_change(it));
         }
     }
 
