@@ -18,7 +18,7 @@ const ASK_EVERY: Duration = Duration::from_millis(50);
 
 pub(crate) async fn run(plane: Arc<DataPlane>) {
     let Some(shedder) = &plane.shedder else { return };
-    let mut questions = JoinSet::new();
+    let mut questions = JoinSet::<(NestId, bool)>::new();
     let mut asked = BTreeSet::new();
     // Nests up to version 0.1.4 don't know the question. They share the store, so this nest's load stands for theirs.
     let mut older = BTreeSet::new();

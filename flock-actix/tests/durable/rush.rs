@@ -34,7 +34,9 @@ impl Job for Errand {
 
     async fn run(self, attempt: Attempt) -> Result<bool, AttemptError> {
         let nest = attempt.flock();
-        eventually(async || bottleneck(nest).is_some()).await;
+        while bottleneck(nest).is_none() {
+            sleep(TARGET / 10).await;
+        }
         Ok(stall(nest, self.0).sell().deadline(PATIENCE).await.is_ok())
     }
 }
@@ -58,12 +60,17 @@ impl Stall {
         *self.sales.read()
     }
 
+    #[message(type = Tip)]
+    fn tip(&mut self) {
+        *self.sales.write() += 1;
+    }
+
     fn block(&self) {
         std::thread::sleep(Duration::from_millis(5));
     }
 
     fn refer(&mut self, to: u64) -> Result<(), MethodError> {
-        Ok(self.sales.deliver(&stall(&self.flock, to), Sell {})?)
+        Ok(self.sales.deliver(&stall(&self.flock, to), Tip {})?)
     }
 
     fn send_out(&mut self, to: u64) -> Result<(), MethodError> {
