@@ -122,3 +122,13 @@ async fn expiry_that_keeps_timing_out_is_reported() {
     until("it is reported", async || needs_attention(&nest, &["expiry fails", "lock timeout"]))
         .await;
 }
+
+#[tokio::test]
+async fn a_user_without_the_function_for_cheap_commits_has_a_store_that_conforms() {
+    let Some(server) = postgres("") else { return };
+    server.query("CREATE USER ada; GRANT ALL ON SCHEMA public TO ada").unwrap();
+    let url = url_of(&server, "ada");
+    open(&url).await;
+    server.query("REVOKE EXECUTE ON FUNCTION flock_write FROM PUBLIC, ada").unwrap();
+    flock_actix::store::conformance::check(|| &url).await.unwrap();
+}

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use flock_actix::store::Store;
+use flock_actix::store::{Store, StoreSource};
 use futures_util::future::join_all;
 use harness::{Pooler, Postgres};
 
-use crate::helpers::{assert_refused, open, postgres, put, skip, stamp, until};
+use crate::helpers::{open, postgres, put, skip, stamp, until};
 use crate::server::sessions;
 
 /// Runs this statement within each commit of a new bird.
@@ -59,7 +59,8 @@ async fn the_url_caps_the_connections() {
     let store = open(&format!("{}?max_connections=2", server.url())).await;
     keep_busy(&store).await;
     assert!(sessions(&server, "true") <= 2);
-    assert_refused(&format!("{}?max_connections=1", server.url()), "at least 2").await;
+    let too_few = StoreSource::from(format!("{}?max_connections=1", server.url())).into_store();
+    assert!(too_few.unwrap_err().to_string().contains("at least 2"));
 }
 
 #[tokio::test]

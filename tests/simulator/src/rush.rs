@@ -50,7 +50,7 @@ pub fn run_rush_scenario(seed: u64, bug: Option<Bug>) -> ScenarioResult<RushTall
     let mut world = ScenarioRunner::new(seed, &setup, Some(store));
     world.has_followers = true;
     let mut scenario = RushScenario { world, books, orders: 0, did: RushTally::default() };
-    scenario.run();
+    scenario.run(bug);
     let did = scenario.did;
     let millis = ledger::now();
     // Drop the hosts before closing the log, because their destructors write to it.
@@ -69,10 +69,13 @@ struct RushScenario<'a> {
 
 impl RushScenario<'_> {
     /// Returns `None` as soon as an invariant is violated.
-    fn run(&mut self) -> Option<()> {
+    fn run(&mut self, bug: Option<Bug>) -> Option<()> {
         self.world.wait_for_members()?;
         let rate = CAPACITY * (3 + self.world.rng.below(8));
-        self.without_faults(rate)?;
+        // Only faults bring the planted bug to light.
+        if bug.is_none() {
+            self.without_faults(rate)?;
+        }
         self.with_faults(rate)?;
         self.did.prompt_calls = self.books.count(0..self.orders, Outcome::Prompt);
         self.did.refused_calls = self.books.count(0..self.orders, Outcome::Refused);
@@ -127,7 +130,8 @@ impl RushScenario<'_> {
     /// Returns the orders that have arrived. `rate` must be a multiple of 100.
     fn arrive(&mut self, rate: u64, seconds: u64) -> Option<Range<u64>> {
         let first = self.orders;
-        for _ in 0..100 * seconds {
+        let begun = ledger::now();
+        for step in 1..=100 * seconds {
             for order in self.orders..self.orders + rate / 100 {
                 let Some(host) = self.world.some_up() else { continue };
                 let books = self.books.clone();
@@ -135,7 +139,7 @@ impl RushScenario<'_> {
                     .with_handle(async move |nest| books.check_out(&nest, order).await);
             }
             self.orders += rate / 100;
-            self.world.run(10);
+            self.world.run((begun + 10 * step).saturating_sub(ledger::now()));
         }
         (!ledger::is_broken()).then_some(first..self.orders)
     }

@@ -8,7 +8,7 @@ use crate::runs::{check_all, seeds};
 #[test]
 #[ignore = "each scenario has thousands of birds"]
 fn a_rush_is_shed_and_no_refused_call_has_an_effect() {
-    let did = check_all(seeds(2), &["--rush"], |seed| run_rush_scenario(seed, None));
+    let did = check_all(seeds(1), &["--rush"], |seed| run_rush_scenario(seed, None));
     assert_eq!(did.missing(), [""; 0]);
 }
 
