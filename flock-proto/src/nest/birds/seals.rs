@@ -1,6 +1,6 @@
 //! Sends and receives seals with the birds that they list. `agreement/seals.rs` explains seals.
 
-use crate::nest::agreement::seals::{Confirmation, Past, Received};
+use crate::nest::agreement::seals::{Past, Received};
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::nest::owners::may_own;
@@ -38,32 +38,6 @@ impl Birds {
 
     pub(crate) fn receive_seal(&mut self, io: &Io, from: NestId, seal: Seal) -> Received {
         self.agreement.receive_seal(io.peers(), &self.registry, &mut self.replication, from, seal)
-    }
-
-    pub(crate) fn on_confirmation(
-        &mut self,
-        io: &mut Io,
-        from: NestId,
-        confirmation: Confirmation,
-    ) {
-        let Confirmation { mut listing, after, wants_reply } = confirmation;
-        // If nests have different species or labels, also keep birds that this nest doesn't own. A
-        // registry record still in transit may make this nest their owner.
-        let keeps_all = !io.view().is_uniform();
-        listing.retain(|entry| {
-            (keeps_all || self.owns_name(io, &entry.name))
-                && !self.instances.was_accepted(&entry.name, from, entry.fence)
-        });
-        self.dirty.extend(listing.iter().map(|entry| entry.name.clone()));
-        self.elsewhere.replace_listing(from, listing, after.unwrap_or(0));
-        self.finish_early_ends(io);
-        self.refuse_foreign_offers(io);
-        if after.is_some() {
-            self.replication.request_ops(io, &self.registry, from);
-        }
-        if wants_reply {
-            self.send_seal(io, from);
-        }
     }
 
     pub(crate) fn send_seal(&mut self, io: &mut Io, to: NestId) {

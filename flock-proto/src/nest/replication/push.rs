@@ -99,6 +99,7 @@ impl Replication {
 mod tests {
     use std::time::Duration;
 
+    use crate::nest::io::testing::bird;
     use crate::nest::replication::push::*;
     use crate::{Config, SpeciesRules};
 
@@ -112,7 +113,7 @@ mod tests {
         let mut replication = Replication::default();
         replication.flush(&mut io, &registry);
         for (species, delay) in [(1, io.config.batch_wakes), (2, io.config.batch_ops)] {
-            registry.arrive();
+            registry.start(&bird("a"), SpeciesId(species), &[], species, io.stamp());
             replication.note_wake_or_sleep(&io, SpeciesId(species));
             replication.schedule_flush(&mut io, &registry);
             assert_eq!(io.timers.get(Timer::Flush), io.now() + delay);
