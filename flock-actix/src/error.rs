@@ -535,8 +535,12 @@ impl CallError {
     /// The [`label`](Self::label) of each variant.
     #[cfg(feature = "metrics")]
     pub(crate) fn labels() -> impl Iterator<Item = &'static str> {
-        let share_a_code =
-            [Self::OldNests, Self::Discarded, Self::NotHatched { reason: String::new() }];
+        let share_a_code = [
+            Self::Busy,
+            Self::OldNests,
+            Self::Discarded,
+            Self::NotHatched { reason: String::new() },
+        ];
         let all = (1..=u8::MAX).map(|code| Self::from_code(code, "")).chain(share_a_code);
         all.map(|error| error.label()).collect::<std::collections::BTreeSet<_>>().into_iter()
     }
