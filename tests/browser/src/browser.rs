@@ -128,11 +128,12 @@ impl Browser {
 
     /// Sets the size of the window, and the colour scheme: `light` or `dark`.
     pub fn emulate(&self, (width, height): (u32, u32), scheme: &str) {
+        // The scheme comes first, so that a page which has redrawn for the new size has both.
+        let features = json!([{ "name": "prefers-color-scheme", "value": scheme }]);
+        self.devtools("Emulation.setEmulatedMedia", &json!({ "features": features }));
         let screen =
             json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
         self.devtools("Emulation.setDeviceMetricsOverride", &screen);
-        let features = json!([{ "name": "prefers-color-scheme", "value": scheme }]);
-        self.devtools("Emulation.setEmulatedMedia", &json!({ "features": features }));
     }
 
     /// Saves a screenshot. Checks that the page fits the window, and that no name or text was rendered
