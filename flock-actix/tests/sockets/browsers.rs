@@ -74,7 +74,8 @@ impl Visitor {
     fn stop_writing(&self) -> u64 {
         self.browser.evaluate("writer.stop()");
         let sent = self.count("sent");
-        poll(|| self.count("acknowledged"), |acknowledged| *acknowledged == sent);
+        let open = || sent - self.count("acknowledged") - self.count("failed.length");
+        poll(open, |open| *open == 0);
         assert_eq!(self.browser.evaluate("[writer.failed, writer.overtaken]"), json!([[], []]));
         sent
     }
