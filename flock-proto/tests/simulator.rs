@@ -56,6 +56,7 @@ seeded!(
                 "conflicts",
                 "renewals",
                 "sleeps",
+                "restored",
                 "idled",
                 "reminded",
             ],
