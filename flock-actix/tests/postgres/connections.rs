@@ -1,5 +1,6 @@
 //! How many connections a nest has, and which of them prepare their statements.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use flock_actix::store::{Store, StoreSource};
@@ -34,7 +35,18 @@ async fn keep_busy(store: &Arc<dyn Store>) {
             assert_eq!(stamp(store, name).await, Ok(Some(1)));
         }
     };
-    join_all(["a", "b", "c", "d"].map(work)).await;
+    // A read that is dropped would close its connection.
+    let is_done = Cell::new(false);
+    let read = async {
+        while !is_done.get() {
+            assert_eq!(stamp(store, "absent").await, Ok(None));
+        }
+    };
+    let commit = async {
+        join_all(["a", "b", "c", "d"].map(work)).await;
+        is_done.set(true);
+    };
+    tokio::join!(commit, read);
 }
 
 #[tokio::test]
