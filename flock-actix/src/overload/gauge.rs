@@ -8,7 +8,7 @@ use flock_proto::Time;
 use crate::overload::load::Wait;
 use crate::runtime::lock;
 
-/// How long the end of a wait counts as news.
+/// A finished wait still shows in readings for this long.
 pub(super) const LATELY: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Debug, Default)]

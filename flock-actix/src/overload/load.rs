@@ -60,7 +60,7 @@ impl Wait {
 }
 
 impl Load {
-    /// What a call waits that must wake its bird and commit.
+    /// The total wait of a call that wakes its bird and commits.
     pub(super) fn wait(&self) -> Wait {
         let all = [self.reads, self.commits, self.threads, self.placement];
         Wait {

@@ -69,7 +69,7 @@ impl Shedder {
         (now.since(at) < SHOWN_FOR).then_some(bottleneck)
     }
 
-    /// Forgets the windows that are of no use, and returns the nests whose reports are needed.
+    /// Returns the nests to ask for their load, and removes the empty windows of all others.
     pub(super) fn nests_to_ask(&self, view: &View) -> Vec<NestId> {
         let aim = self.aim(view);
         let is_asked =
