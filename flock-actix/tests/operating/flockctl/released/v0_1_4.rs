@@ -35,6 +35,8 @@ async fn a_script_for_the_release_gets_its_json_and_exit_codes() {
         .execute_batch(row)
         .unwrap();
     script.wait_for("bird wallet-1", 0, "broken", "bird");
+    // An event has the error before the store does.
+    script.wait_for("bird wallet-1", 0, r#""error":"broken""#, "bird");
     script.wait_for("jobs", 0, r#""waiting":1"#, "jobs");
     script.wait_for("inbox", 0, r#""failing":1"#, "inbox");
     script.wait_for("failing", 0, "overdrawn", "failing");
