@@ -58,9 +58,14 @@ async fn a_sleeping_bird_shows_its_state_and_stays_asleep() {
     for n in 1..=21 {
         put(nest, 1, &format!("egg {n}")).await;
     }
-    flock.eventually(PATIENCE, async || nest.count().await == 0).await;
-    let bird = api(nest, "bird?name=cart-1");
-    assert_eq!((&bird["state"], &bird["species"]), (&json!("asleep"), &json!("cart")));
+    // A nest that doesn't run the bird may not have heard of its wake yet.
+    for nest in flock.nests() {
+        flock.eventually(PATIENCE, async || nest.count().await == 0).await;
+    }
+    let hatches = async || nest.counters().await.hatches + flock.nest(1).counters().await.hatches;
+    let before = hatches().await;
+    let bird = poll(|| api(nest, "bird?name=cart-1"), |it| it["state"] == "asleep");
+    assert_eq!(bird["species"], "cart");
     let stored = &bird["stored"];
     assert_eq!(stored["state"], json!({ "last": "egg 21", "items": 21 }));
     assert_eq!(stored["entries"][0], json!({ "key": 1, "value": "egg 1" }));
@@ -68,7 +73,7 @@ async fn a_sleeping_bird_shows_its_state_and_stays_asleep() {
         (stored["entries"].as_array().unwrap().len(), &stored["more_entries"]),
         (20, &json!(true))
     );
-    assert_eq!(nest.count().await, 0);
+    assert_eq!(hatches().await, before);
 
     put(nest, 2, &"x".repeat(300_000)).await;
     let stored = &api(nest, "bird?name=cart-2")["stored"];

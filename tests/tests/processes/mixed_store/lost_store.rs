@@ -8,7 +8,7 @@ use flock_tests::protocol::JournalCommand::{Read, Remind};
 use flock_tests::{LatencyProxy, Nests, Release, throughout};
 use harness::Postgres;
 
-use super::pair::{BOTH, Pair};
+use super::pair::{BOTH, Pair, SOON};
 use crate::NEST;
 
 #[test]
@@ -31,7 +31,7 @@ fn the_released_nest_takes_the_birds_only_while_it_has_the_store_and_the_current
     });
     let birds: Vec<_> = (0..16).map(|id| format!("journal-{id}")).collect();
     birds.iter().for_each(|bird| assert_eq!(pair.write("current", bird, "a"), 1));
-    let homes = pair.nests.homes(&birds).unwrap();
+    let homes = pair.nests.one_life_each(&birds, SOON);
     assert!(homes.values().any(|home| home == "current"));
 
     released.cut();
