@@ -10,8 +10,7 @@ use crate::store::postgres::changes::{Columns, Schema};
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::functions::Functions;
 use crate::store::postgres::holders::{self, Obstacle};
-use crate::store::postgres::session::Session;
-pub(super) use crate::store::postgres::session::Values;
+use crate::store::postgres::session::{Session, Values};
 use crate::store::postgres::views::arguments::Commit;
 use crate::store::postgres::{access, locks};
 use crate::store::sql::{

@@ -5,7 +5,7 @@ use tokio_postgres::types::Type;
 
 use crate::store::inbox::sql::Names;
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::queries::Values;
+use crate::store::postgres::session::Values;
 
 /// How many roles a warning names.
 const NAMED: usize = 10;

@@ -6,7 +6,8 @@ use tokio_postgres::types::Type;
 
 use crate::store::items::{AGE_OF_VIEWS, Item, PAGE, Piece, Table, ViewGap, ViewRow, ViewVersion};
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::queries::{Values, column, select};
+use crate::store::postgres::queries::{column, select};
+use crate::store::postgres::session::Values;
 use crate::store::postgres::views::catalog;
 use crate::store::postgres::views::witnesses::{self, Finding};
 use crate::store::sql::parse_name;
