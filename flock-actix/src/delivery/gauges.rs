@@ -8,7 +8,7 @@ use crate::delivery::DataPlane;
 use crate::overload::load::{Load, Wait};
 use crate::overload::threads::ThreadGauge;
 
-/// Fewer birds than this may wait for reasons of their own, such as a job that delays their move.
+/// A wait counts as load only if this many birds share it. A few may wait because a job delays their move.
 const MANY_BIRDS: usize = 64;
 
 #[derive(Default)]

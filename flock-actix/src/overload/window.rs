@@ -45,7 +45,8 @@ struct Limit {
 }
 
 impl Window {
-    /// For a bird without a call, each other bird counts once. So a hot bird can't crowd out the others.
+    /// A bird's first call is admitted while the number of birds is below the limit, and a further one while the
+    /// number of calls is. So a hot bird can't crowd out the others.
     pub(super) fn enter(&mut self, bird: u64) -> Result<(), Bottleneck> {
         if let Some(limit) = &mut self.limit {
             let taken = if self.birds.contains_key(&bird) { self.calls } else { self.birds.len() };

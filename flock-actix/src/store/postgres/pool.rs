@@ -24,7 +24,7 @@ use crate::store::{StoreError, StoreFuture};
 /// How many reads, and how many ordinary writes, run at a time, each on a connection.
 const LANE_WIDTH: usize = 2;
 
-/// Reads and writes wait separately, so that commits can't take all connections.
+/// Reads and writes wait separately, so that no read queues behind a backlog of commits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Lane {
     Read,
