@@ -93,11 +93,12 @@ impl Attempts {
             rollbacks: storage.history.rollbacks(),
             #[cfg(feature = "testing")]
             test: attempt.test.clone(),
-            task: actix_rt::spawn(attempt.run(
+            // Boxed, because tokio would copy this large future several times.
+            task: actix_rt::spawn(Box::pin(attempt.run(
                 turns.gate().clone(),
                 turns.committed(),
                 stop.clone(),
-            )),
+            ))),
             outcome: None,
             recorded_in: None,
             stop,
