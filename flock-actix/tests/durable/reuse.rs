@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flock_actix::store::{Status, Store, Write};
+use flock_actix::store::{MARKER_LIFE, Status, Store, Write};
 
 use crate::bench::*;
 use crate::birds::Step::*;
@@ -56,6 +56,15 @@ async fn the_first_write_succeeds_after_the_earlier_birds_marker_has_expired() {
     assert_eq!(bench.store.row("list-1").await, None);
     assert_eq!(push(&list, 2).await, Ok(vec![2]));
     assert_eq!(bench.store.row("list-1").await.unwrap().status, Status::Live);
+}
+
+#[simulated::test]
+async fn a_bird_that_deletes_itself_leaves_nothing_that_long_outlasts_its_marker() {
+    let bench = Bench::new(1).await;
+    run(&bench.list(0, 1), [Push(1), Delete]).await.unwrap();
+    let marker: Write = bench.store.last.lock().unwrap()[0].clone();
+    let lives: Vec<_> = marker.changes.receipts.values().map(|it| it.life).collect();
+    assert_eq!(lives, [2 * MARKER_LIFE]);
 }
 
 #[simulated::test]

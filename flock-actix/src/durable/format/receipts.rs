@@ -8,13 +8,16 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::error::CallError;
 use crate::store::inbox::RowId;
-use crate::store::{Changes, Receipt};
+use crate::store::{Changes, MARKER_LIFE, Receipt};
 
 /// How long a receiver remembers an outbox after the last message from it.
 pub(crate) const OUTBOX_RECEIPT_LIFE: Duration = Duration::from_secs(30 * 86_400);
 
 /// How long a [`RequestReceipt`] is stored. That is far longer than any request is retried.
 const REQUEST_RECEIPT_LIFE: Duration = Duration::from_secs(86_400);
+
+/// Only a reader of the marker asks for its receipt. The margin is for a marker that is removed late.
+const MARKER_RECEIPT_LIFE: Duration = MARKER_LIFE.saturating_mul(2);
 
 /// How long the store remembers that a name has had its first bird: the longest life that it takes.
 const TAKE_OVER_LIFE: Duration = Duration::from_secs(100 * 365 * 86_400);
@@ -74,6 +77,8 @@ pub(crate) enum RequestReceipt {
     Deletion(u64),
     /// The name's deletion marker is from a build that writes these receipts.
     Marker,
+    /// The same for a marker that stays until its outbox is delivered.
+    MarkerWithOutbox,
     /// The name has had a bird whose `hatch` could take its first state from elsewhere.
     TakeOver,
 }
@@ -83,15 +88,18 @@ impl RequestReceipt {
         let (kind, id) = match self {
             Self::Start(key) => (b"s", key),
             Self::Deletion(request) => (b"d", request),
-            Self::Marker => (b"m", 0),
+            Self::Marker | Self::MarkerWithOutbox => (b"m", 0),
             Self::TakeOver => (b"t", 0),
         };
         [&kind[..], &id.to_le_bytes()].concat().into()
     }
 
     pub(crate) fn changes(self) -> Changes {
-        let life =
-            if matches!(self, Self::TakeOver) { TAKE_OVER_LIFE } else { REQUEST_RECEIPT_LIFE };
+        let life = match self {
+            Self::Start(_) | Self::Deletion(_) | Self::MarkerWithOutbox => REQUEST_RECEIPT_LIFE,
+            Self::Marker => MARKER_RECEIPT_LIFE,
+            Self::TakeOver => TAKE_OVER_LIFE,
+        };
         let receipt = Receipt { value: Bytes::from_static(&[1]), life };
         Changes { receipts: [(self.key(), receipt)].into(), ..Changes::default() }
     }

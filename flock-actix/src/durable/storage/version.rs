@@ -35,7 +35,11 @@ impl Version {
             _ => Changes::default(),
         };
         if status == Status::Deleted {
-            changes.absorb(RequestReceipt::Marker.changes());
+            let receipt = match &record.outbox {
+                Some(outbox) if !outbox.is_empty() => RequestReceipt::MarkerWithOutbox,
+                _ => RequestReceipt::Marker,
+            };
+            changes.absorb(receipt.changes());
             record.stored_logs().for_each(|log| changes.trash(log.keys(log.head.positions())));
         }
         let content = match status {
