@@ -5,7 +5,7 @@
 //! - `bulk`: starts, stops or revives many birds with one call.
 //! - `stored`: stops, deletes and lists the birds that a store keeps.
 //! - `request`: the type of the requests to start, stop or revive birds.
-//! - `info`: reports on birds and nests.
+//! - `info`: reports on birds and nests. `late_wakes`: finds a bird that has just woken elsewhere.
 //! - `outbox`: drops or releases the messages that wait in an outbox.
 //! - `placement`: restricts a bird to labelled nests, and predicts where a bird would run.
 //! - `reminders`: timers that survive crashes, moves and idle timeouts.
@@ -19,6 +19,7 @@ pub(crate) mod builder;
 pub(crate) mod bulk;
 pub(crate) mod flock;
 pub(crate) mod info;
+mod late_wakes;
 pub(crate) mod leave;
 mod placement;
 pub(crate) mod quorum;

@@ -4,6 +4,7 @@ use std::fmt;
 
 use flock_proto::{BirdName, Cause, NameError, Nest, NestName, NestState};
 
+use crate::api::late_wakes;
 use crate::delivery::DataPlane;
 use crate::error::RequestError;
 use crate::flock::Flock;
@@ -145,10 +146,21 @@ impl Flock {
     /// Returns where a bird is, as far as this nest knows. `None` if no bird of this name exists,
     /// if it is durable and sleeps, or if this nest is shut down.
     ///
+    /// A durable bird may just have woken elsewhere. So a nest with such species asks the owner of a name
+    /// that it doesn't know, and waits for up to 250 ms.
+    ///
     /// # Errors
     /// The text isn't a valid name.
     pub async fn whereis(&self, name: &str) -> Result<Option<Whereabouts>, NameError> {
         let name = BirdName::new(name)?;
+        let mut found = self.whereabouts(name.clone()).await;
+        if found.is_none() && late_wakes::catch_up(self, &name).await {
+            found = self.whereabouts(name).await;
+        }
+        Ok(found)
+    }
+
+    async fn whereabouts(&self, name: BirdName) -> Option<Whereabouts> {
         let plane = self.plane().clone();
         let retrying = self.plane().why_retrying(&name);
         let read = move |nest: &Nest| {
@@ -161,7 +173,7 @@ impl Flock {
                 grounded: bird.grounded,
             })
         };
-        Ok(self.inspect(read).await.flatten())
+        self.inspect(read).await.flatten()
     }
 
     /// Returns one page of the flock's birds: those that follow the bird named `after`. A page has
@@ -230,9 +242,11 @@ impl Flock {
     /// - [`BadName`](RequestError::BadName): the text isn't a valid name.
     pub async fn watch(&self, name: &str) -> Result<Cause, RequestError> {
         let name = BirdName::new(name)?;
-        let core = self.core();
-        let watch =
-            core.run_in_driver(|actor| actor.watch(name)).await.ok_or(RequestError::Closed)?;
+        let begin = |name| self.core().run_in_driver(|actor| actor.watch(name));
+        let mut watch = begin(name.clone()).await.ok_or(RequestError::Closed)?;
+        if watch.is_none() && late_wakes::catch_up(self, &name).await {
+            watch = begin(name).await.ok_or(RequestError::Closed)?;
+        }
         watch.ok_or(RequestError::NoSuchBird)?.await.map_err(|_| RequestError::Closed)
     }
 

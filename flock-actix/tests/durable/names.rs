@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flock_actix::store::Status;
-use flock_actix::{CallError, Flock, RequestError};
+use flock_actix::{CallError, Cause, Flock, RequestError};
 
 use crate::bench::*;
 use crate::birds::Step::*;
@@ -21,6 +21,30 @@ fn is_taken_by<T>(start: Result<T, RequestError>, wanted: &str) -> bool {
 
 async fn status(bench: &Bench, name: &str) -> Option<Status> {
     bench.store.row(name).await.map(|row| row.status)
+}
+
+#[simulated::test]
+async fn a_bird_that_a_call_has_just_woken_elsewhere_is_found_and_can_be_watched() {
+    let bench = Bench::new(2).await;
+    let nest = bench.nest(0);
+    let list = bench.id_on("nest-1").await;
+    let name = format!("list-{list}");
+    assert!(!nest.alive(&name).await.unwrap());
+    assert_eq!(bench.nest(1).counters().await.hatches, 0);
+
+    push(&bench.list(0, list), 1).await.unwrap();
+    let mut watch = Box::pin(nest.watch(&name));
+    let (is_alive, waits) = tokio::join!(nest.alive(&name), is_held(&mut watch));
+    assert!(is_alive.unwrap() && waits);
+    assert!(is_held(&mut watch).await);
+    nest.stop(&name).await.unwrap();
+    assert_eq!(watch.await, Ok(Cause::Stopped));
+
+    // The nest asks with one species for all.
+    for id in 0..8 {
+        crate::clerk::desk(&bench.clerk(0, id)).await;
+        assert!(nest.alive(&format!("clerk-{id}")).await.unwrap());
+    }
 }
 
 #[simulated::test]

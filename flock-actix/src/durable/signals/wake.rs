@@ -36,6 +36,17 @@ pub(crate) async fn check_row(
     signal(plane, name, CallInfo::new(plane.me(), species, CHECK), within).await
 }
 
+/// Whether a bird of this name answers, whatever its species. Wakes and starts no bird.
+pub(crate) async fn is_awake(
+    plane: &Arc<DataPlane>,
+    name: &BirdName,
+    species: SpeciesId,
+    within: Duration,
+) -> bool {
+    let answer = signal(plane, name, CallInfo::new(plane.me(), species, CHIRP), within).await;
+    matches!(answer, Ok(()) | Err(CallError::WrongSpecies { .. }))
+}
+
 /// Starts the bird that follows the declared schedules of a species, unless it runs.
 pub(crate) async fn start_scheduled(
     plane: &Arc<DataPlane>,

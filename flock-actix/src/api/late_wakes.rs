@@ -1,0 +1,38 @@
+//! Finds a durable bird that has just woken on another nest. Nests replicate wakes in batches, so the answer to a
+//! call usually arrives before this nest's registry has the bird.
+
+use std::time::Duration;
+
+use flock_proto::{BirdName, SpeciesId};
+
+use crate::durable::signals::wake;
+use crate::flock::Flock;
+
+/// Several times as long as a wake waits for its batch.
+const PATIENCE: Duration = Duration::from_millis(250);
+
+const LOOK_EVERY: Duration = Duration::from_millis(5);
+
+/// Call this if the registry lacks the name. Asks the name's owner, and waits for the registry if the bird
+/// runs there. Returns whether to look again.
+pub(super) async fn catch_up(flock: &Flock, name: &BirdName) -> bool {
+    let Some(species) = species_to_ask_for(flock, name) else { return false };
+    let plane = flock.plane();
+    let deadline = plane.now() + PATIENCE;
+    let is_awake = wake::is_awake(plane, name, species, PATIENCE).await;
+    let lacks = |name: BirdName| flock.inspect(move |nest| nest.find(&name).is_none());
+    while is_awake && plane.now() < deadline && lacks(name.clone()).await == Some(true) {
+        plane.side.pause(LOOK_EVERY).await;
+    }
+    // A bird that was too busy to answer has reached the registry by now.
+    true
+}
+
+/// Any species whose wakes are batched. `None` if no wake of this name can be waiting for a batch.
+fn species_to_ask_for(flock: &Flock, name: &BirdName) -> Option<SpeciesId> {
+    let plane = flock.plane();
+    let view = plane.view();
+    view.owner(name.hash64()).filter(|owner| view.is_uniform() && *owner != view.me())?;
+    let species = plane.all_species().find(|it| it.rules.durable && it.rules.idle_after.is_some());
+    species.map(|it| SpeciesId::of(it.name))
+}
