@@ -167,6 +167,10 @@ async fn serve(
     if orders.has_meters {
         builder = builder.species::<crate::meter_bird::MeterBird>();
     }
+    #[cfg(feature = "unreleased")]
+    if let Some(wait) = orders.shed_after {
+        builder = builder.shed_after(wait);
+    }
     #[cfg(feature = "http")]
     if orders.serves_http {
         builder = builder.http("127.0.0.1:0");

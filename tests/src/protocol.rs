@@ -42,6 +42,8 @@ pub struct Orders {
     pub has_meters: bool,
     /// Whether the nest serves HTTP on a free port of the loopback. Needs the feature `http`.
     pub serves_http: bool,
+    /// The wait from which the nest sheds a rush. Released versions ignore it.
+    pub shed_after: Option<Duration>,
 }
 
 /// How a nest runs `RoomBird`s.
@@ -76,6 +78,7 @@ impl Orders {
             has_views: false,
             has_meters: false,
             serves_http: false,
+            shed_after: None,
         }
     }
 }

@@ -8,6 +8,7 @@
 //! - `jobs`: jobs, which it can't read either.
 //! - `ledgers`: logs and the inbox beside version 0.1.3, which lacks them.
 //! - `lost_store`: the current nest's packets to PostgreSQL vanish.
+//! - `rush`: the current nest sheds calls to the birds of both.
 //! - `views`: views, which only the current nest has.
 
 mod format_3;
@@ -15,6 +16,7 @@ mod jobs;
 mod ledgers;
 mod lost_store;
 mod pair;
+mod rush;
 mod since_0_1_3;
 mod since_0_1_4;
 mod views;
