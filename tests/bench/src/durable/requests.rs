@@ -80,7 +80,7 @@ fn run(options: &Options, progress: &Progress) -> Result<Report> {
         let url = format!("postgres://postgres@127.0.0.1:{port}/postgres");
         let mut serve = |part| {
             let plan = Plan { part, url: url.clone(), nests, rounds, minutes };
-            LocalSet::new().block_on(&runtime, service::measure(plan, &mut figures))
+            LocalSet::new().block_on(&runtime, service::measure(plan, progress, &mut figures))
         };
         match part {
             "service" => serve(Part::Service)?,

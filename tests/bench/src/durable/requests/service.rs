@@ -23,6 +23,7 @@ use tokio_postgres::Client;
 
 use super::tables::{self, Connection};
 use super::{CALLERS, Request, Scene, birds};
+use crate::Progress;
 use crate::figures::Figures;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -81,7 +82,7 @@ struct Service {
 }
 
 /// Needs a `LocalSet`.
-pub(super) async fn measure(plan: Plan, figures: &mut Figures) -> Result<()> {
+pub(super) async fn measure(plan: Plan, progress: &Progress, figures: &mut Figures) -> Result<()> {
     let service = Rc::new(Service {
         pool: tables::create_pool(&plan.url, ACCOUNTS, POOL).await?.into(),
         free: Semaphore::new(POOL),
@@ -97,7 +98,7 @@ pub(super) async fn measure(plan: Plan, figures: &mut Figures) -> Result<()> {
     match service.plan.part {
         Part::Service => ordinary::measure(&service, figures).await?,
         Part::Rush => rush::measure(&service, figures).await?,
-        Part::Soak => soak::measure(&service, figures).await?,
+        Part::Soak => soak::measure(&service, progress, figures).await?,
     }
     service.end_nests().await
 }

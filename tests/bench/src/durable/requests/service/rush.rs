@@ -33,8 +33,7 @@ pub(super) async fn measure(service: &Rc<Service>, figures: &mut Figures) -> Res
     }
 
     figures.heading = "rush, slow store: ".into();
-    service.admin.batch_execute(&slow_trigger(usual, service.plan.nests)).await?;
-    let capacity = service.capacity(Side::Flock, Scene::NewOrder).await;
+    let capacity = slow_store_to(service, usual / 10.0).await?;
     Rush { side: Side::Flock, capacity, times: usual / 2.0 / capacity }
         .run(service, figures)
         .await?;
@@ -51,14 +50,39 @@ pub(super) async fn measure(service: &Rc<Service>, figures: &mut Figures) -> Res
     tokio::try_join!(rush.run(service, figures), restart).map(drop)
 }
 
-/// Delays each row so that about a tenth of the capacity is left. A checkout writes two rows.
-fn slow_trigger(capacity: f64, nests: usize) -> String {
-    let seconds = 10.0 * nests as f64 / (2.0 * capacity);
-    format!(
-        "CREATE FUNCTION dawdle() RETURNS trigger LANGUAGE plpgsql
-             AS $$ BEGIN PERFORM pg_sleep({seconds}); RETURN NULL; END $$;
-         CREATE TRIGGER dawdle AFTER INSERT OR UPDATE ON flock_birds FOR EACH ROW EXECUTE FUNCTION dawdle()"
-    )
+/// Delays each row until the capacity is at most `wanted`, and returns the capacity.
+async fn slow_store_to(service: &Service, wanted: f64) -> Result<f64> {
+    // A checkout writes two rows, and a nest makes up to two commits at a time.
+    let mut seconds = service.plan.nests as f64 / wanted;
+    loop {
+        let sql = format!(
+            "DROP FUNCTION IF EXISTS dawdle CASCADE;
+             CREATE FUNCTION dawdle() RETURNS trigger LANGUAGE plpgsql
+                 AS $$ BEGIN PERFORM pg_sleep({seconds}); RETURN NULL; END $$;
+             CREATE TRIGGER dawdle AFTER INSERT OR UPDATE ON flock_birds FOR EACH ROW EXECUTE FUNCTION dawdle()"
+        );
+        service.admin.batch_execute(&sql).await?;
+        let capacity = service.capacity(Side::Flock, Scene::NewOrder).await;
+        if capacity <= wanted {
+            return Ok(capacity);
+        }
+        seconds *= 1.1 * capacity / wanted;
+    }
+}
+
+/// Asks each nest once a second how many nests it suspects or lacks. Several seconds of suspicion precede a death.
+async fn count_doubts(service: &Service) -> usize {
+    let all = service.plan.nests;
+    let mut doubts = 0;
+    sleep(SECOND * ONSET as u32).await;
+    for _ in ONSET..RUSH + CALM {
+        for nest in 0..all {
+            let seen = service.nest(nest as u64).nests().await;
+            doubts += all.saturating_sub(seen.iter().filter(|it| !it.suspected).count());
+        }
+        sleep(SECOND).await;
+    }
+    doubts
 }
 
 impl Rush {
@@ -72,8 +96,8 @@ impl Rush {
             sleep(SECOND * RUSH as u32 / 2).await;
             anyhow::Ok((resident_mib()? - midway, service.unfinished()))
         };
-        let (seconds, watched) =
-            tokio::join!(service.arrivals(side, Scene::NewOrder, &rates), watch);
+        let arrivals = service.arrivals(side, Scene::NewOrder, &rates);
+        let (seconds, watched, doubts) = tokio::join!(arrivals, watch, count_doubts(service));
         let (growth, unfinished) = watched?;
         let share = |from: usize| {
             let good: f64 = seconds[from..RUSH].iter().map(Second::good).sum();
@@ -88,6 +112,7 @@ impl Rush {
         }
         figures.at_least("good answers ÷ capacity", share(ONSET), 0.8);
         figures.at_most("seconds until all is normal", last_bad.map_or(0, |it| it + 1) as f64, 2.0);
+        figures.at_most("times that a nest was suspected or missing", doubts as f64, 0.0);
         figures.show("failed calls", seconds.iter().map(|it| f64::from(it.failed)).sum());
         figures.show("jobs left at its end", unfinished as f64);
         figures.show("MiB gained in its second half", growth);

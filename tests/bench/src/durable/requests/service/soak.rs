@@ -1,11 +1,13 @@
 //! Checkouts at half the capacity, whose keys expire and whose orders delete themselves after a minute.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 
 use super::meters::resident_mib;
 use super::{Scene, Service, Side};
+use crate::Progress;
 use crate::figures::{Figures, median};
 
 const TABLES: &str = "
@@ -15,20 +17,55 @@ const TABLES: &str = "
     UNION ALL SELECT 'expired receipts', count(*) FROM flock_receipts
         WHERE flock = 'service' AND expires_at > '-infinity' AND expires_at < now()";
 
-pub(super) async fn measure(service: &Rc<Service>, figures: &mut Figures) -> Result<()> {
+/// These figures must level off. The other tables do so only when deletion markers and their receipts expire.
+const LEVEL: [&str; 4] = ["median ms", "MiB of memory", "orders", "MiB of flock_view_rows"];
+
+/// The figures of one minute, by their titles.
+type Minute = BTreeMap<String, f64>;
+
+pub(super) async fn measure(
+    service: &Rc<Service>,
+    progress: &Progress,
+    figures: &mut Figures,
+) -> Result<()> {
     let rate = service.capacity(Side::Flock, Scene::NewOrder).await / 2.0;
     figures.show("per second", rate);
-    for minute in 1..=service.plan.minutes {
-        let seconds = service.arrivals(Side::Flock, Scene::BriefOrder, &[rate as u32; 60]).await;
-        let latencies: Vec<_> = seconds.iter().flat_map(|it| &it.latencies).collect();
-        figures.heading = format!("soak, minute {minute:02}: ");
-        figures.show("median ms", median(&latencies, |it| it.as_secs_f64() * 1e3));
-        figures.show("refused", seconds.iter().map(|it| f64::from(it.refused)).sum());
-        figures.at_most("failed", seconds.iter().map(|it| f64::from(it.failed)).sum(), 0.0);
-        figures.show("MiB of memory", resident_mib()?);
-        for row in service.admin.query(TABLES, &[]).await? {
-            figures.show(row.get(0), row.get(1));
-        }
+    let mut minutes = Vec::new();
+    for number in 1..=service.plan.minutes {
+        let minute = run_minute(service, rate as u32).await?;
+        progress.note(format_args!("minute {number}: {minute:.1?}"));
+        figures.heading = format!("soak, minute {number:02}: ");
+        minute.iter().for_each(|(title, figure)| figures.show(title, *figure));
+        minutes.push(minute);
+    }
+    figures.heading = "soak: ".into();
+    figures.at_most("failed", minutes.iter().map(|it| it["failed"]).sum(), 0.0);
+    let mut thirds = minutes.rchunks((minutes.len() / 3).max(1));
+    let Some((last, middle)) = thirds.next().zip(thirds.next()) else { return Ok(()) };
+    for title in LEVEL {
+        // What grows steadily from nothing gets 5/3.
+        let growth = median(last, |it| it[title]) / median(middle, |it| it[title]);
+        figures.at_most(&format!("{title}, last third ÷ middle third"), growth, 1.3);
     }
     Ok(())
+}
+
+async fn run_minute(service: &Rc<Service>, rate: u32) -> Result<Minute> {
+    let seconds = service.arrivals(Side::Flock, Scene::BriefOrder, &[rate; 60]).await;
+    let mut latencies: Vec<_> = seconds.iter().flat_map(|it| &it.latencies).collect();
+    latencies.sort_unstable();
+    let millis = |percent: usize| {
+        let latency = latencies.get(latencies.len() * percent / 100);
+        latency.map(|it| it.as_secs_f64() * 1e3).context("no checkout was answered")
+    };
+    let own = [
+        ("median ms", millis(50)?),
+        ("p99 ms", millis(99)?),
+        ("refused", seconds.iter().map(|it| f64::from(it.refused)).sum()),
+        ("failed", seconds.iter().map(|it| f64::from(it.failed)).sum()),
+        ("MiB of memory", resident_mib()?),
+    ];
+    let mut minute = Minute::from(own.map(|(title, figure)| (title.to_owned(), figure)));
+    minute.extend(service.admin.query(TABLES, &[]).await?.iter().map(|it| (it.get(0), it.get(1))));
+    Ok(minute)
 }
