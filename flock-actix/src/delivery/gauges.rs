@@ -8,7 +8,8 @@ use crate::delivery::DataPlane;
 use crate::overload::load::{Load, Wait};
 use crate::overload::threads::ThreadGauge;
 
-/// A wait counts as load only if this many birds share it. A few may wait because a job delays their move.
+/// Waiting for placement counts as load only if at least this many birds wait. A few birds can wait on an
+/// idle nest, because a running job delays their move.
 const MANY_BIRDS: usize = 64;
 
 #[derive(Default)]

@@ -45,8 +45,9 @@ struct Limit {
 }
 
 impl Window {
-    /// A bird's first call is admitted while the number of birds is below the limit, and a further one while the
-    /// number of calls is. So a hot bird can't crowd out the others.
+    /// Admits or refuses a call. If its bird already has a call in flight, the limit applies to all calls in
+    /// flight. Otherwise it applies to the number of birds with such calls.
+    /// So a hot bird can't crowd out the others.
     pub(super) fn enter(&mut self, bird: u64) -> Result<(), Bottleneck> {
         if let Some(limit) = &mut self.limit {
             let taken = if self.birds.contains_key(&bird) { self.calls } else { self.birds.len() };
