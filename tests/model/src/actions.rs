@@ -12,6 +12,7 @@
 use crate::config::Policy;
 use crate::register::Ops;
 use crate::rules::Rule;
+use crate::space::Next;
 use crate::state::{Card, Cut, Frame, Id, InstancePhase, NESTS, Name, Stage};
 use crate::step::Step;
 
@@ -88,17 +89,8 @@ pub enum Action {
     Cut,
 }
 
-/// The steps that are possible in a state.
-#[derive(Debug, Default)]
-pub(crate) struct Next {
-    /// Steps that happen sooner or later.
-    pub(crate) due: Vec<Action>,
-    /// Steps that may never happen.
-    pub(crate) chance: Vec<Action>,
-}
-
 impl Step<'_> {
-    pub(crate) fn next(&self) -> Next {
+    pub(crate) fn next(&self) -> Next<Action> {
         let mut next = Next::default();
         self.frames_due(&mut next.due);
         for me in self.running().filter(|&me| !self.is_frozen(me)) {

@@ -3,7 +3,8 @@
 
 use crate::rules::{Rule, Rules};
 use crate::scenes::scene;
-use crate::search::{Broken, Model};
+use crate::search::Model;
+use crate::space::Broken;
 
 /// How to show that a rule is needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

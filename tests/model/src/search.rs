@@ -1,15 +1,13 @@
-//! Searches for a violation: in all states, or along random runs.
+//! Searches for a violation of the ownership rules: in all states, or along random runs.
 
-use std::collections::hash_map::Entry;
-use std::collections::{HashMap, VecDeque};
-use std::hash::BuildHasherDefault;
 use std::rc::Rc;
 
-use crate::actions::{Action, Next};
+use crate::actions::Action;
 use crate::config::Config;
 use crate::mix::Mix;
 use crate::register::{Op, OpKind, Register};
 use crate::rules::Rules;
+use crate::space::{Broken, Found, Next, Space, explore};
 use crate::state::{
     Bird, Card, Cut, Instance, InstancePhase, Kept, NESTS, Nest, Seal, Set, View, World,
 };
@@ -22,31 +20,6 @@ pub struct Model {
     pub config: Config,
     /// The rules that the nests of the model follow.
     pub rules: Rules,
-}
-
-/// A violation and the steps that led to it. [`Model::explore`] finds the shortest path.
-#[derive(Clone, Debug)]
-pub struct Broken {
-    /// The violated invariant.
-    pub violation: Violation,
-    /// The steps from the initial state, in order.
-    pub way: Vec<Action>,
-}
-
-/// The result of searching all states.
-#[derive(Clone, Debug, Default)]
-pub struct Found {
-    /// Number of different states.
-    pub states: usize,
-    /// Number of steps from the initial state to the state that is farthest from it.
-    pub depth: usize,
-    /// Number of quiescent states, in which nothing more happens without a new fault, request or
-    /// other optional event.
-    pub at_rest: usize,
-    /// Whether all states were searched.
-    pub complete: bool,
-    /// The first violation.
-    pub broken: Option<Broken>,
 }
 
 /// The result of following random runs.
@@ -148,69 +121,10 @@ impl Model {
         Step::new(&self.config, self.rules, world)
     }
 
-    /// Executes a step. Returns the new state, and the violation if there is one.
-    fn after(&self, world: &World, action: Action) -> (World, Option<Violation>) {
-        let mut step = self.step(world.clone());
-        step.take(action);
-        step.check();
-        (step.world, step.violation)
-    }
-
-    /// Returns the possible steps. In a quiescent state, also checks that the flock has converged.
-    fn next(&self, world: World) -> (World, Next, Option<Violation>) {
-        let mut step = self.step(world);
-        let next = step.next();
-        if next.due.is_empty() {
-            step.check_rest();
-        }
-        (step.world, next, step.violation)
-    }
-
     /// Searches all states breadth-first. Stops at the first violation, or when there are more than
     /// `most` states.
     pub fn explore(&self, most: usize) -> Found {
-        let mut search = Search::default();
-        let first = self.first();
-        search.add(0, Action::Begin, Mix::of(&first));
-        let mut found = Found::default();
-        let mut open = VecDeque::from([(first, 0_u32, 0_usize)]);
-        while let Some((world, at, depth)) = open.pop_front() {
-            found.depth = depth;
-            let (world, next, violation) = self.next(world);
-            found.at_rest += usize::from(next.due.is_empty());
-            if let Some(violation) = violation {
-                return search.broken(found, violation, at, None);
-            }
-            // While two registries differ, one nest may keep handing over a bird that the other
-            // keeps refusing. Gossip ends this cycle, so it isn't a livelock.
-            let transient = self.config.profiles
-                && next.due.iter().any(|action| matches!(action, Action::Gossip { .. }));
-            let due = next.due.iter().map(|action| (*action, true));
-            for (action, due) in due.chain(next.chance.iter().map(|action| (*action, false))) {
-                let (after, violation) = self.after(&world, action);
-                if let Some(violation) = violation {
-                    return search.broken(found, violation, at, Some(action));
-                }
-                let (to, new) = search.add(at, action, Mix::of(&after));
-                if due && !transient {
-                    search.edges.push((at, to));
-                }
-                if new {
-                    open.push_back((after, to, depth + 1));
-                }
-            }
-            if search.ways.len() >= most {
-                found.states = search.ways.len();
-                return found;
-            }
-        }
-        if let Some(at) = search.find_cycle() {
-            let what = "due steps lead back to the same state forever".to_owned();
-            return search.broken(found, Violation { invariant: "no livelock", what }, at, None);
-        }
-        found.states = search.ways.len();
-        found.complete = true;
-        found
+        explore(self, self.first(), most)
     }
 
     /// Follows random runs for this many steps in total. A run ends when no step is possible.
@@ -288,81 +202,29 @@ impl Model {
     }
 }
 
-/// The states found so far.
-#[derive(Default)]
-struct Search {
-    /// Hash of a state → its number.
-    seen: HashMap<u64, u32, BuildHasherDefault<Mix>>,
-    /// For each state, by number: the state from which it was first reached, and the step.
-    ways: Vec<(u32, Action)>,
-    /// The state transitions in which to search for livelocks, as pairs of state numbers. Optional
-    /// steps, such as crashes, are left out.
-    edges: Vec<(u32, u32)>,
-}
+impl Space for Model {
+    type World = World;
+    type Action = Action;
 
-impl Search {
-    /// Adds a state. Returns its number, and whether it is new.
-    fn add(&mut self, from: u32, action: Action, fingerprint: u64) -> (u32, bool) {
-        let next = self.ways.len() as u32;
-        match self.seen.entry(fingerprint) {
-            Entry::Occupied(seen) => (*seen.get(), false),
-            Entry::Vacant(vacant) => {
-                vacant.insert(next);
-                self.ways.push((from, action));
-                (next, true)
-            }
-        }
+    fn after(&self, world: &World, action: Action) -> (World, Option<Violation>) {
+        let mut step = self.step(world.clone());
+        step.take(action);
+        step.check();
+        (step.world, step.violation)
     }
 
-    fn broken(
-        &self,
-        mut found: Found,
-        violation: Violation,
-        mut at: u32,
-        last: Option<Action>,
-    ) -> Found {
-        let mut way: Vec<Action> = last.into_iter().collect();
-        while at != 0 {
-            let (from, action) = self.ways[at as usize];
-            way.push(action);
-            at = from;
+    fn next(&self, world: World) -> (World, Next<Action>, Option<Violation>) {
+        let mut step = self.step(world);
+        let next = step.next();
+        if next.due.is_empty() {
+            step.check_rest();
         }
-        way.reverse();
-        found.states = self.ways.len();
-        found.broken = Some(Broken { violation, way });
-        found
+        (step.world, next, step.violation)
     }
 
-    /// Uses a topological sort to find a cycle in `edges`. Such a cycle is a livelock. Returns a
-    /// state on the cycle, or one that can be reached from it.
-    fn find_cycle(&self) -> Option<u32> {
-        let states = self.ways.len();
-        let mut to_here = vec![0_u32; states];
-        let mut starts = vec![0_u32; states + 1];
-        for &(from, to) in &self.edges {
-            to_here[to as usize] += 1;
-            starts[from as usize + 1] += 1;
-        }
-        for at in 0..states {
-            starts[at + 1] += starts[at];
-        }
-        let mut targets = vec![0_u32; self.edges.len()];
-        let mut next = starts.clone();
-        for &(from, to) in &self.edges {
-            targets[next[from as usize] as usize] = to;
-            next[from as usize] += 1;
-        }
-        let mut free: Vec<u32> =
-            (0..states as u32).filter(|&at| to_here[at as usize] == 0).collect();
-        while let Some(at) = free.pop() {
-            let range = starts[at as usize] as usize..starts[at as usize + 1] as usize;
-            for &to in &targets[range] {
-                to_here[to as usize] -= 1;
-                if to_here[to as usize] == 0 {
-                    free.push(to);
-                }
-            }
-        }
-        to_here.iter().position(|&left| left > 0).map(|at| at as u32)
+    /// While two registries differ, one nest may keep handing over a bird that the other keeps
+    /// refusing. Gossip ends this cycle, so it isn't a livelock.
+    fn may_cycle(&self, due: &[Action]) -> bool {
+        self.config.profiles && due.iter().any(|action| matches!(action, Action::Gossip { .. }))
     }
 }

@@ -3,7 +3,8 @@
 use std::fmt::Write as _;
 
 use crate::actions::{Action, letter};
-use crate::search::{Broken, Model};
+use crate::search::Model;
+use crate::space::Broken;
 use crate::state::{Bird, Card, Cut, Frame, Here, Id, Instance, InstancePhase, NESTS, View, World};
 
 impl Model {

@@ -1,5 +1,6 @@
-//! Checks every state of small flocks, and that each rule of the protocol is needed.
+//! Checks every state of small flocks and of transactions, and that each rule of their protocols is needed.
 
+use flock_model::transactions::{self, Property, Trap};
 use flock_model::{Config, Model, Proof, Rule, small, vast};
 
 fn stays_whole(config: Config) {
@@ -67,4 +68,42 @@ fn names_of_rules_and_configurations_are_unique() {
     names.sort_unstable();
     names.dedup();
     assert_eq!(names.len(), all);
+}
+
+#[test]
+fn transactions_violate_no_property() {
+    let (scenes, most) = match std::env::var_os("LARGE_SCENES") {
+        Some(_) => (transactions::large(), 50_000_000),
+        None => (transactions::small(), 2_000_000),
+    };
+    for scene in scenes {
+        let model = transactions::Model { scene, trap: None };
+        let found = model.explore(most);
+        if let Some(broken) = &found.broken {
+            panic!("{}", model.tell(broken));
+        }
+        println!("{}: {} states", scene.called, found.states);
+        assert!(found.complete, "{} has too many states for a test", scene.called);
+        assert!(found.at_rest > 0, "{} never comes to rest", scene.called);
+    }
+}
+
+fn violates(model: &transactions::Model, property: Property) {
+    let broken = model.explore(2_000_000).broken;
+    let broken = broken.unwrap_or_else(|| panic!("no property fails in {model:?}"));
+    println!("{:?} in {}", model.trap, model.tell(&broken));
+    assert_eq!(broken.violation.invariant, property.name(), "{:?}", model.trap);
+}
+
+#[test]
+fn each_trap_of_transactions_is_found() {
+    for &(trap, scene, property) in Trap::PROOFS {
+        violates(&transactions::Model { scene, trap: Some(trap) }, property);
+    }
+}
+
+#[test]
+fn the_survivor_of_a_long_partition_can_lag_behind_unanswered_transactions() {
+    let scene = transactions::beyond_the_promise();
+    violates(&transactions::Model { scene, trap: None }, Property::NoStaleAnswer);
 }
