@@ -108,9 +108,4 @@ impl Space for Model {
         }
         (step.world, next, step.violation)
     }
-
-    /// Rivals that fence when they hatch can supersede each other until the partition ends.
-    fn may_cycle(&self, due: &[Action]) -> bool {
-        due.iter().any(|it| matches!(it.0, Party::Bird(seat, bird::Act::Claims) if seat.is_rival))
-    }
 }

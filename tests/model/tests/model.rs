@@ -103,7 +103,7 @@ fn each_trap_of_transactions_is_found() {
 }
 
 #[test]
-fn the_survivor_of_a_long_partition_can_lag_behind_unanswered_transactions() {
+fn the_survivor_of_a_partition_can_lag_behind_unanswered_transactions() {
     let scene = transactions::beyond_the_promise();
     violates(&transactions::Model { scene, trap: None }, Property::NoStaleAnswer);
 }

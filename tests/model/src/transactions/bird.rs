@@ -55,16 +55,13 @@ impl Step<'_> {
         let base = self.world[seat].base;
         match act {
             Act::Hatches => {
-                let bird = self.world.bird(seat);
-                let claims = bird.is_wary && !self.planted(Trap::TrustingSuccessor);
+                let claims = *self.world.owes_fence(seat) && !self.planted(Trap::TrustingSuccessor);
                 let phase = if claims { Phase::Claiming } else { Phase::Free };
-                self.world[seat] = Instance::new(phase, bird.row);
+                self.world[seat] = Instance::new(phase, self.world.bird(seat).row);
             }
             Act::Claims => {
-                if self.commit_turn(seat, Row::fresh(base.changes))
-                    && self.planted(Trap::SingleFence)
-                {
-                    self.world.birds[usize::from(seat.bird)].is_wary = false;
+                if self.commit_turn(seat, Row::fresh(base.changes)) {
+                    *self.world.owes_fence(seat) = false;
                 }
             }
             Act::Reads => _ = self.admits(seat),

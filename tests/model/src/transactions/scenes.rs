@@ -68,8 +68,12 @@ pub(super) const TRANSFERS: Scene = Scene {
     freshness: Freshness::FromCommit,
 };
 
-pub(super) const RIVALS: Scene =
-    Scene { called: "rivals", budget: Budget { faults: 1, rivals: 1, ..CALM }, ..TRANSFERS };
+const RIVALS: Scene = Scene {
+    called: "rivals",
+    budget: Budget { faults: 1, rivals: 1, ..CALM },
+    freshness: Freshness::FromAnswer,
+    ..TRANSFERS
+};
 
 pub(super) const SAME_KEY: Scene =
     Scene { called: "same-key", home: 1, plans: [TRANSFER; 2], ..RIVALS };
@@ -79,7 +83,7 @@ pub(super) const WRITE_SKEW: Scene = Scene {
     called: "write-skew",
     plans: [keyed(0, [true, false]), keyed(1, [false, true])],
     budget: Budget { rivals: 2, ..CALM },
-    ..TRANSFERS
+    ..RIVALS
 };
 
 pub(super) const READER: Scene = Scene {
@@ -109,7 +113,6 @@ pub(super) const LONG_PARTITION: Scene = Scene {
     home: 0,
     attempts: [1, 1],
     budget: Budget { faults: 1, rivals: 1, pauses: 1, ..CALM },
-    freshness: Freshness::FromAnswer,
     ..SAME_KEY
 };
 
@@ -142,8 +145,8 @@ pub fn large() -> Vec<Scene> {
     small().into_iter().flat_map(enlarge).chain([LONG_PARTITION_WITHOUT_ROWS]).collect()
 }
 
-/// A scene that asks for more than the protocol gives: that the survivor of a long partition has a
+/// A scene that asks for more than the protocol gives: that the survivor of a partition has a
 /// change as soon as it is committed.
 pub const fn beyond_the_promise() -> Scene {
-    Scene { freshness: Freshness::FromCommit, ..LONG_PARTITION }
+    Scene { freshness: Freshness::FromCommit, ..RIVALS }
 }

@@ -49,8 +49,10 @@ impl Step<'_> {
             }
             Act::PartitionLeaves(seat) => {
                 let survivor = Instance { must_check: true, ..self.world[seat] };
-                self.world.birds[usize::from(seat.bird)].instances =
-                    [survivor, Instance::default()];
+                let owes_fence = *self.world.owes_fence(seat);
+                let bird = &mut self.world.birds[usize::from(seat.bird)];
+                bird.owes_fence = [owes_fence, false];
+                bird.instances = [survivor, Instance::default()];
             }
             Act::TimePasses => self.pass_time(),
             Act::MarkerExpires(bird) => self.put(bird.into(), Row::NONE),
@@ -59,7 +61,7 @@ impl Step<'_> {
 
     fn take_over(&mut self, seat: Seat) {
         self.world[seat] = Instance::HATCHING;
-        self.world.birds[usize::from(seat.bird)].is_wary = true;
+        *self.world.owes_fence(seat) = true;
     }
 
     fn pass_time(&mut self) {
@@ -68,7 +70,7 @@ impl Step<'_> {
         self.world.late.clear();
         for bird in &mut self.world.birds {
             bird.may_expire = bird.row.is_marker();
-            bird.is_wary = false;
+            bird.owes_fence = [false; 2];
         }
         let has_limit = !self.planted(Trap::LateGroups);
         for it in &mut self.world.coordinators {

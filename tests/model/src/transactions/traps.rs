@@ -20,8 +20,6 @@ pub enum Trap {
     UnknownIsAborted,
     /// The successor of a dead instance doesn't fence.
     TrustingSuccessor,
-    /// Only the first successor fences, and not an instance that hatches again beside a rival.
-    SingleFence,
     /// A bird that hasn't confirmed the commit gets no `flock.check`.
     NoConfirmation,
     /// An attempt that finds the receipt answers without having the birds check their rows.
@@ -50,7 +48,6 @@ impl Trap {
         (Self::UnknownIsCommitted, scenes::TRANSFERS, Property::CommittedEffects),
         (Self::UnknownIsAborted, scenes::TRANSFERS, Property::NoStaleAnswer),
         (Self::TrustingSuccessor, scenes::TRANSFERS, Property::NoStaleAnswer),
-        (Self::SingleFence, scenes::RIVALS, Property::NoStaleAnswer),
         (Self::NoConfirmation, scenes::LONG_PARTITION, Property::NoStaleAnswer),
         (Self::UncheckedRepeats, scenes::LONG_PARTITION, Property::NoStaleAnswer),
         (Self::NoMarkerFence, scenes::NO_ROWS, Property::NoStaleAnswer),

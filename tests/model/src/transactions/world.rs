@@ -32,8 +32,8 @@ pub(super) struct Bird {
     pub(super) row: Row,
     /// Whether the row is a marker that has had half its life.
     pub(super) may_expire: bool,
-    /// Whether a nest was lost a short time ago, so that each instance fences when it hatches.
-    pub(super) is_wary: bool,
+    /// For each instance: whether its nest has taken the bird over lately, and hasn't fenced yet.
+    pub(super) owes_fence: [bool; 2],
     /// The second one is a rival. While it exists, neither is trusted.
     pub(super) instances: [Instance; 2],
 }
@@ -132,7 +132,7 @@ impl World {
         let birds = scene.rows.map(|row| Bird {
             row,
             may_expire: row.is_marker(),
-            is_wary: false,
+            owes_fence: [false; 2],
             instances: [Instance::new(Phase::Free, row), Instance::default()],
         });
         Self {
@@ -175,6 +175,10 @@ impl World {
 
     pub(super) fn bird(&self, seat: Seat) -> &Bird {
         &self.birds[usize::from(seat.bird)]
+    }
+
+    pub(super) fn owes_fence(&mut self, seat: Seat) -> &mut bool {
+        &mut self.birds[usize::from(seat.bird)].owes_fence[usize::from(seat.is_rival)]
     }
 
     /// Whether the instance handles a message without reading its row.
