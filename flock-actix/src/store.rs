@@ -135,7 +135,7 @@ pub trait Store: Debug + Send + Sync + 'static {
 
     /// Applies each write whose [condition](Write) holds, and returns for each whether it did. No
     /// name occurs twice in `writes`. When the future resolves, the accepted writes survive a power
-    /// failure.
+    /// failure. Only the writes of a [group](Write::group) depend on each other.
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>>;
 
     /// Returns up to `limit` entries of a bird whose keys come after `after`, in the order of the

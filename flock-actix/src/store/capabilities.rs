@@ -32,8 +32,17 @@ impl Capabilities {
     /// [`clears_entries`](super::Changes::clears_entries) leaves those keys alone.
     pub const LOGS: Self = Self(4);
 
-    const NAMES: [(Self, &str); 3] =
-        [(Self::NAMED_MAPS, "NAMED_MAPS"), (Self::COPIES, "COPIES"), (Self::LOGS, "LOGS")];
+    /// Birds can take part in [transactions](crate::transactions). The store accepts all writes of a
+    /// [`group`](super::Write::group) or none. A store that wraps another one must pass each group on
+    /// whole, in one commit.
+    pub const TRANSACTIONS: Self = Self(8);
+
+    const NAMES: [(Self, &str); 4] = [
+        (Self::NAMED_MAPS, "NAMED_MAPS"),
+        (Self::COPIES, "COPIES"),
+        (Self::LOGS, "LOGS"),
+        (Self::TRANSACTIONS, "TRANSACTIONS"),
+    ];
 
     /// Returns whether all of `others` are supported.
     pub const fn contains(self, others: Self) -> bool {

@@ -18,12 +18,14 @@
 // - `trial`: what a check has to work with.
 // - `commits`: which writes are accepted, also among rivals.
 // - `changes`: the entries and receipts beside a row.
+// - `groups`: writes that are accepted together or not at all.
 // - `queries`: due birds, lists, nests and expiry.
 // - `views`: their rows, gaps and fills.
 // - `wrappers`: whether a store passes all methods on to the one that it wraps.
 
 mod changes;
 mod commits;
+mod groups;
 mod queries;
 mod trial;
 mod views;
@@ -77,6 +79,11 @@ const CHECKS: &[(&str, Check)] = checks![
     changes::the_keys_that_come_with_a_preview_are_complete,
     changes::a_store_with_copies_lists_receipts_and_removes_copies_with_their_bird,
     changes::a_marker_with_a_wake_up_does_not_expire,
+    groups::a_group_is_accepted_whole_or_not_at_all,
+    groups::a_refused_group_applies_none_of_its_changes,
+    groups::a_group_can_be_repeated_until_one_of_its_rows_changes,
+    groups::each_group_of_a_batch_has_its_own_answer,
+    groups::of_rival_groups_exactly_one_wins,
     queries::due_birds_are_selected_by_time_species_and_slot,
     queries::due_birds_come_in_pages,
     queries::birds_are_listed_in_pages,
@@ -85,6 +92,7 @@ const CHECKS: &[(&str, Check)] = checks![
     queries::only_old_markers_and_nests_expire,
     queries::flocks_do_not_see_each_other,
     views::view_rows_commit_with_their_bird,
+    views::view_rows_commit_with_their_group,
     views::view_rows_are_read_by_range,
     views::a_write_that_does_not_keep_a_view_leaves_a_gap,
     views::a_scan_leaves_gaps_for_the_birds_that_it_cannot_fill,

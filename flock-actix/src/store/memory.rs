@@ -130,11 +130,20 @@ impl Tables {
         self.birds.values().map(|(row, _)| row)
     }
 
+    fn commit(&mut self, writes: &[Write]) -> Vec<bool> {
+        let refused_groups: Vec<_> =
+            writes.iter().filter_map(|it| it.group.filter(|_| !self.accepts(it))).collect();
+        writes.iter().map(|it| !it.is_in_any(&refused_groups) && self.write(it)).collect()
+    }
+
+    fn accepts(&self, write: &Write) -> bool {
+        let stamp = self.birds.get(&write.row.name).map(|(row, _)| row.stamp);
+        write.fits(stamp, self.inbox.has_all(&write.changes.required_rows))
+    }
+
     fn write(&mut self, write: &Write) -> bool {
         let Write { row, changes, .. } = write;
-        let seen = write.condition(self.inbox.has_all(&changes.required_rows));
-        let stamp = self.birds.get(&row.name).map(|(row, _)| row.stamp);
-        let is_accepted = stamp == seen || stamp == Some(row.stamp);
+        let is_accepted = self.accepts(write);
         if is_accepted {
             self.birds.insert(row.name.clone(), (row.clone(), self.now()));
             if row.status == Status::Deleted {
@@ -170,7 +179,10 @@ impl Tables {
 
 impl Store for MemoryStore {
     fn capabilities(&self) -> Capabilities {
-        Capabilities::NAMED_MAPS | Capabilities::COPIES | Capabilities::LOGS
+        Capabilities::NAMED_MAPS
+            | Capabilities::COPIES
+            | Capabilities::LOGS
+            | Capabilities::TRANSACTIONS
     }
 
     fn views(&self) -> Option<&dyn super::views::ViewStore> {
@@ -215,7 +227,7 @@ impl Store for MemoryStore {
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
         self.run(move |memory| {
             let tables = memory.flocks.entry(flock.into()).or_default();
-            let accepted = writes.iter().map(|write| tables.write(write)).collect();
+            let accepted = tables.commit(writes);
             memory.commits += 1;
             let Some(left) = memory.answers_to_lose.checked_sub(1) else { return Ok(accepted) };
             memory.answers_to_lose = left;

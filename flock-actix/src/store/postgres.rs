@@ -143,6 +143,12 @@ impl Store for PostgresStore {
             Functions::ForLogs | Functions::ForWakes | Functions::ForWrites => {
                 Capabilities::NAMED_MAPS | Capabilities::COPIES | Capabilities::LOGS
             }
+            Functions::ForGroups => {
+                Capabilities::NAMED_MAPS
+                    | Capabilities::COPIES
+                    | Capabilities::LOGS
+                    | Capabilities::TRANSACTIONS
+            }
         }
     }
 
@@ -217,7 +223,7 @@ impl Store for PostgresStore {
     ) -> StoreFuture<'a, PreviewsWithKeys> {
         self.pool.run(Lane::Read, move |db| async move {
             match self.functions() {
-                Functions::ForWakes | Functions::ForWrites => {
+                Functions::ForWakes | Functions::ForWrites | Functions::ForGroups => {
                     bounded::wake(&db, flock, names, bounds, most_keys).await
                 }
                 fewer => {
@@ -229,6 +235,11 @@ impl Store for PostgresStore {
     }
 
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
+        if writes.iter().any(|write| write.group.is_some())
+            && let Err(why) = self.capabilities().require(Capabilities::TRANSACTIONS)
+        {
+            return Box::pin(std::future::ready(Err(StoreError::misconfigured(why))));
+        }
         self.snapshots.on_commit(flock, writes);
         let is_huge = writes.iter().any(|write| write.weight() > Write::HUGE);
         let lane = if is_huge { Lane::HugeWrite } else { Lane::Write };

@@ -82,6 +82,7 @@ pub enum Status {
 /// - The name has no row, and `seen` is `None`.
 ///
 /// If the inbox lacks one of the [`required_rows`](Changes::required_rows), only the second case is left.
+/// A write in a [`group`](Self::group) is also refused if another one of that group is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Write {
@@ -91,6 +92,10 @@ pub struct Write {
     pub row: Row,
     /// What else is written if the write is accepted.
     pub changes: Changes,
+    /// The writes of one [`commit`](super::Store::commit) that have the same group are all accepted or
+    /// all refused, in one atomic step. They are adjacent, and have no [`required_rows`](Changes::required_rows).
+    /// `None` unless the store has [`TRANSACTIONS`](super::Capabilities::TRANSACTIONS).
+    pub group: Option<u64>,
 }
 
 impl Write {
@@ -99,13 +104,24 @@ impl Write {
 
     /// Makes a write of a row alone.
     pub fn new(seen: Option<i64>, row: Row) -> Self {
-        Self { seen, row, changes: Changes::default() }
+        Self { seen, row, changes: Changes::default(), group: None }
     }
 
     /// The stamp that the store must find, unless it finds the write's own.
     #[cfg(any(feature = "testing", feature = "sqlite-system"))]
     pub(super) const fn condition(&self, has_required_rows: bool) -> Option<i64> {
         if has_required_rows { self.seen } else { Some(self.row.stamp) }
+    }
+
+    /// Whether the write's own condition holds, if the name's row has this stamp.
+    #[cfg(any(feature = "testing", feature = "sqlite-system"))]
+    pub(super) fn fits(&self, stamp: Option<i64>, has_required_rows: bool) -> bool {
+        stamp == self.condition(has_required_rows) || stamp == Some(self.row.stamp)
+    }
+
+    #[cfg(any(feature = "testing", feature = "sqlite-system", feature = "postgres"))]
+    pub(super) fn is_in_any(&self, groups: &[u64]) -> bool {
+        self.group.is_some_and(|group| groups.contains(&group))
     }
 
     /// An estimate of the work for the store, in bytes.

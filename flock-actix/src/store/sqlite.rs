@@ -90,7 +90,10 @@ fn run<'a, T: Send + 'static>(
 
 impl Store for SqliteStore {
     fn capabilities(&self) -> Capabilities {
-        Capabilities::NAMED_MAPS | Capabilities::COPIES | Capabilities::LOGS
+        Capabilities::NAMED_MAPS
+            | Capabilities::COPIES
+            | Capabilities::LOGS
+            | Capabilities::TRANSACTIONS
     }
 
     fn views(&self) -> Option<&dyn super::views::ViewStore> {

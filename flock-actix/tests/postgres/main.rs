@@ -10,6 +10,7 @@ mod connections;
 mod costs;
 mod faults;
 mod fences;
+mod groups;
 #[path = "../stores/helpers.rs"]
 mod helpers;
 mod link;

@@ -54,7 +54,19 @@ async fn a_store_that_ignores_stamps_fails() {
 #[simulated::test]
 async fn a_store_that_compares_and_writes_in_two_steps_fails() {
     let text = failures(Flaw::ComparesFirst).await;
-    assert!(text.contains("of_rival_writers") && text.lines().count() == 2, "{text}");
+    assert!(text.contains("of_rival_writers") && text.contains("of_rival_groups"), "{text}");
+    assert_eq!(text.lines().count(), 3, "{text}");
+}
+
+#[simulated::test]
+async fn a_store_that_applies_a_part_of_a_group_fails_whatever_it_answers() {
+    // With the right answers, a repeat does no harm.
+    for (flaw, checks) in [(Flaw::SplitsGroups, 6), (Flaw::AppliesPartsOfRefusedGroups, 5)] {
+        let store = MemoryStore::new();
+        let failures = check(|| Flawed(store.clone(), flaw)).await.unwrap_err();
+        assert!(failures.checks().all(|it| it.contains("group")), "{failures}");
+        assert_eq!(failures.checks().count(), checks, "{failures}");
+    }
 }
 
 #[simulated::test]
@@ -72,6 +84,8 @@ async fn failures(flaw: Flaw) -> String {
 enum Flaw {
     IgnoresStamps,
     ComparesFirst,
+    SplitsGroups,
+    AppliesPartsOfRefusedGroups,
     CannotList,
 }
 
@@ -89,19 +103,29 @@ impl Store for Flawed {
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
         Box::pin(async move {
             let mut answers = Vec::new();
-            for write @ Write { seen, row, .. } in writes {
-                let stamp = self.stamp(flock, row).await;
-                let is_accepted =
-                    self.1 == Flaw::IgnoresStamps || stamp == *seen || stamp == Some(row.stamp);
+            let go_together = |first: &Write, second: &Write| {
+                self.1 != Flaw::SplitsGroups && first.group.is_some() && first.group == second.group
+            };
+            for group in writes.chunk_by(go_together) {
+                let mut is_accepted = true;
+                for Write { seen, row, .. } in group {
+                    let stamp = self.stamp(flock, row).await;
+                    is_accepted &=
+                        self.1 == Flaw::IgnoresStamps || stamp == *seen || stamp == Some(row.stamp);
+                }
                 if self.1 == Flaw::ComparesFirst {
                     tokio::task::yield_now().await;
                 }
-                if is_accepted {
-                    let mut forced = write.clone();
-                    forced.seen = self.stamp(flock, row).await;
-                    self.0.commit(flock, &[forced]).await?;
+                for write in group {
+                    let mut alone = write.clone();
+                    if is_accepted {
+                        alone.seen = self.stamp(flock, &write.row).await;
+                    }
+                    if is_accepted || self.1 == Flaw::AppliesPartsOfRefusedGroups {
+                        self.0.commit(flock, &[alone]).await?;
+                    }
+                    answers.push(is_accepted);
                 }
-                answers.push(is_accepted);
             }
             Ok(answers)
         })
@@ -120,6 +144,10 @@ impl Store for Flawed {
 
     fn capabilities(&self) -> Capabilities {
         self.0.capabilities()
+    }
+
+    fn views(&self) -> Option<&dyn flock_actix::store::views::ViewStore> {
+        self.0.views()
     }
 
     fn open(&self) -> StoreFuture<'_, ()> {

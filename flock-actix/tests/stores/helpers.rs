@@ -64,6 +64,11 @@ pub(crate) fn write(bird: &str, seen: Option<i64>, stamp: i64) -> Write {
     Write::new(seen, Row::new(name(bird), "room".into(), stamp, Status::Live, None, record))
 }
 
+pub(crate) fn in_group(group: u64, mut write: Write) -> Write {
+    write.group = Some(group);
+    write
+}
+
 /// Commits one row, and returns whether it was accepted.
 pub(crate) async fn put(
     store: &Arc<dyn Store>,
@@ -131,6 +136,8 @@ pub(crate) async fn use_a_large_store(store: &Arc<dyn Store>) {
     assert_eq!(stamp(store, "bird-70000").await, Ok(Some(1)));
     assert_eq!(put(store, "bird-70000", Some(1), 1).await, Ok(true));
     assert_eq!(put(store, "bird-70000", None, 2).await, Ok(false));
+    let group = [write("bird-70000", Some(1), 1), write("bird-70001", None, 2)];
+    assert_eq!(store.commit(FLOCK, &group.map(|it| in_group(1, it))).await, Ok(vec![false; 2]));
     let middle = name("bird-5");
     for after in [None, Some(WakeUp { at: 50_000, name: middle.clone() })] {
         let query = DueQuery::new("room".into(), 0..256, 90_000, after, 10);

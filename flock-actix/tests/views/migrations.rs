@@ -239,7 +239,7 @@ async fn flockctl_prints_the_pending_migrations_and_a_running_nest_takes_them_up
     let store = flock_actix::store::StoreSource::from(database.url()).into_store().unwrap();
     store.open().await.unwrap();
     let nest = Flock::builder("shop").store(database.url()).local().await.unwrap();
-    let missing = "03-named-maps, 04-batches, 05-copies, 08-logs, 09-wakes, 13-writes";
+    let missing = "03-named-maps, 04-batches, 05-copies, 08-logs, 09-wakes, 13-writes, 14-groups";
     until_reported(&nest, &[missing, "`flockctl store schema`"]).await;
 
     database.try_to_apply(&database.flockctl(&[])).unwrap();
@@ -248,7 +248,7 @@ async fn flockctl_prints_the_pending_migrations_and_a_running_nest_takes_them_up
     eventually(async || nest.health().problems.is_empty()).await;
     assert_eq!(store.capabilities(), Capabilities::NONE);
     store.expire("shop", flock_actix::store::MARKER_LIFE).await.unwrap();
-    assert!(store.capabilities().contains(Capabilities::NAMED_MAPS | Capabilities::LOGS));
+    assert!(store.capabilities().contains(Capabilities::LOGS | Capabilities::TRANSACTIONS));
 }
 
 on!(postgres: each_file_is_a_migration_with_the_next_number_and_a_mark_of_its_own);

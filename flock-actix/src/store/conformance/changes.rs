@@ -11,7 +11,7 @@ use crate::store::conformance::queries::pause;
 use crate::store::conformance::trial::{Trial, Verdict, row, same, same_list, sorted};
 use crate::store::{Bounds, Capabilities, Changes, LOG_KEYS, Receipt, Row, Status, Write};
 
-const YEAR: Duration = Duration::from_secs(365 * 86_400);
+pub(super) const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
 pub(super) async fn only_an_accepted_write_applies_its_changes(trial: Trial) -> Verdict {
     let both = |value| Changes { receipts: receipt("k", value, YEAR).receipts, ..put("k", value) };
@@ -289,32 +289,35 @@ async fn expire_marker(trial: &Trial, name: &str) -> Verdict {
     Ok(())
 }
 
-fn write(name: &str, seen: Option<i64>, stamp: i64, changes: Changes) -> Write {
+pub(super) fn write(name: &str, seen: Option<i64>, stamp: i64, changes: Changes) -> Write {
     Write { changes, ..Write::new(seen, row(name, stamp)) }
 }
 
-fn put(key: &str, value: &str) -> Changes {
+pub(super) fn put(key: &str, value: &str) -> Changes {
     Changes { entries: [(bytes(key), Some(bytes(value)))].into(), ..Changes::default() }
 }
 
-fn receipt(key: &str, value: &str, life: Duration) -> Changes {
+pub(super) fn receipt(key: &str, value: &str, life: Duration) -> Changes {
     let receipts = [(bytes(key), Receipt { value: bytes(value), life })].into();
     Changes { receipts, ..Changes::default() }
 }
 
-fn entry(key: &str, value: &str) -> (Bytes, Bytes) {
+pub(super) fn entry(key: &str, value: &str) -> (Bytes, Bytes) {
     (bytes(key), bytes(value))
 }
 
-fn bytes(text: &str) -> Bytes {
+pub(super) fn bytes(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
 }
 
-async fn entries(trial: &Trial, name: &str) -> Verdict<Vec<(Bytes, Bytes)>> {
+pub(super) async fn entries(trial: &Trial, name: &str) -> Verdict<Vec<(Bytes, Bytes)>> {
     Ok(trial.reader().entries(&trial.flock, &row(name, 0).name, &[], usize::MAX).await?)
 }
 
-async fn receipts(trial: &Trial, wanted: &[(&str, &str)]) -> Verdict<Vec<Option<Bytes>>> {
+pub(super) async fn receipts(
+    trial: &Trial,
+    wanted: &[(&str, &str)],
+) -> Verdict<Vec<Option<Bytes>>> {
     let wanted: Vec<_> = wanted.iter().map(|(name, key)| (row(name, 0).name, bytes(key))).collect();
     Ok(trial.reader().receipts(&trial.flock, &wanted).await?)
 }

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use crate::store::conformance::groups::{group, has_groups};
 use crate::store::conformance::trial::{AWKWARD, SPECIES, Trial, Verdict, row, same, same_list};
 use crate::store::views::{
     AFTER_ALL_SOURCES, Basis, BirdFill, Column, ColumnType, Declaration, EntriesFill, EntryFill,
@@ -50,6 +51,28 @@ pub(super) async fn view_rows_commit_with_their_bird(trial: Trial) -> Verdict {
     deletion.row.status = Status::Deleted;
     trial.commit(&[deletion]).await?;
     view.expect("a deletion", "g", 0).await
+}
+
+pub(super) async fn view_rows_commit_with_their_group(trial: Trial) -> Verdict {
+    if !has_groups(&trial) {
+        return Ok(());
+    }
+    let Some(view) = View::complete(&trial, 1).await? else { return Ok(()) };
+    let whole = |name, stamp, rows| view.write(name, stamp, true, &[("", rows)]);
+    trial.commit(&group(1, ["a", "b", "c"].map(|name| whole(name, 1, name)))).await?;
+    view.expect("a group of new birds", "abc", 0).await?;
+    let mut deletion = plain("b", 2);
+    deletion.row.status = Status::Deleted;
+    for (stamp, what, rows, missing) in
+        [(7, "a refused group", "abce", 0), (1, "an accepted group", "cdex", 1)]
+    {
+        let mut batch =
+            group(1, [whole("a", 2, "x"), deletion.clone(), plain("c", 2), whole("d", stamp, "d")]);
+        batch.push(whole("e", 1, "e"));
+        trial.commit(&batch).await?;
+        view.expect(what, rows, missing).await?;
+    }
+    Ok(())
 }
 
 pub(super) async fn view_rows_are_read_by_range(trial: Trial) -> Verdict {

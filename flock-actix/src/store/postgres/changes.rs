@@ -37,6 +37,8 @@ pub(super) struct Columns<'a> {
     deleted: Birds<'a>,
     taken: InboxRows<'a>,
     required: InboxRows<'a>,
+    /// For each write in a group, its position and the group.
+    grouped: (Vec<i64>, Vec<i64>),
 }
 
 #[derive(Default)]
@@ -71,9 +73,10 @@ impl Schema {
 impl<'a> Columns<'a> {
     pub(super) fn of(writes: impl Iterator<Item = &'a Write>, schema: Schema) -> Self {
         let mut all = Self::default();
-        for (place, Write { row, changes, .. }) in (1..).zip(writes) {
+        for (place, Write { row, changes, group, .. }) in (1..).zip(writes) {
             let bird = (place, row.name.as_str());
             let is_deleted = row.status == Status::Deleted;
+            all.grouped.extend(group.map(|it| (place, it.cast_signed())));
             all.kept.extend((is_deleted && !row.is_spent_marker()).then_some(bird));
             all.cleared_ranges.add_all(bird, &changes.cleared_ranges);
             if schema.has_trash() {
@@ -120,6 +123,7 @@ impl<'a> Columns<'a> {
             let changes = self.placeholders(all);
             let sql =
                 format!("flock_write($1, {rows}{changes}{})", Commit::placeholders(views, all));
+            let sql = self.with_group_check(sql, all);
             return format!("SELECT {}", self.with_removals(sql, all));
         }
         let flock = if views.is_some() { Commit::FLOCK } else { "$1" };
@@ -178,6 +182,16 @@ impl<'a> Columns<'a> {
             sql = format!("{prefix}_change($1, {sql}{})", append(all, self.values()));
         }
         sql
+    }
+
+    /// Wraps it in the call that fails if a group is only partly accepted.
+    fn with_group_check<'v>(&'v self, sql: String, all: &mut Arguments<'v>) -> String {
+        let (places, groups) = &self.grouped;
+        if places.is_empty() {
+            return sql;
+        }
+        let own: Arguments<'v> = vec![(places, Type::INT8_ARRAY), (groups, Type::INT8_ARRAY)];
+        format!("flock_check_groups({sql}, cardinality($2){})", append(all, own))
     }
 
     /// Wraps it in the calls that remove trash and rows of the inbox.

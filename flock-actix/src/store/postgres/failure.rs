@@ -8,6 +8,9 @@ use tokio_postgres::error::{DbError, Severity, SqlState};
 use crate::store::sql::damaged;
 use crate::store::{StoreError, StoreErrorKind};
 
+/// The code that `flock_check_groups` raises.
+const SPLIT_GROUPS: &str = "ZF001";
+
 /// An error whose meaning depends on what was being done.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Failure {
@@ -30,6 +33,12 @@ impl Failure {
 
     pub(super) fn is_lock_timeout(&self) -> bool {
         self.code() == Some(&SqlState::LOCK_NOT_AVAILABLE)
+    }
+
+    /// The groups that were only partly accepted, if the server has rolled a commit back for that reason.
+    pub(super) fn split_groups(&self) -> Option<Vec<u64>> {
+        let error = self.server_error().filter(|it| it.code().code() == SPLIT_GROUPS)?;
+        error.detail()?.split(',').map(|it| it.parse().ok().map(i64::cast_unsigned)).collect()
     }
 
     /// Whether the handshake has failed, or `pg_hba.conf` has refused the connection.

@@ -17,10 +17,11 @@ pub(super) enum Functions {
     ForLogs,
     ForWakes,
     ForWrites,
+    ForGroups,
 }
 
 /// Each level with its migration, and the functions and tables for which it needs rights.
-const LEVELS: [(Functions, Migration, &[&str]); 6] = [
+const LEVELS: [(Functions, Migration, &[&str]); 7] = [
     (Functions::ForNamedMaps, Migration::NamedMaps, &["flock_clear"]),
     (
         Functions::ForBatches,
@@ -41,6 +42,7 @@ const LEVELS: [(Functions, Migration, &[&str]); 6] = [
     ),
     (Functions::ForWakes, Migration::Wakes, &["flock_wake"]),
     (Functions::ForWrites, Migration::Writes, &["flock_write"]),
+    (Functions::ForGroups, Migration::Groups, &["flock_check_groups"]),
 ];
 
 /// Returns those of the objects for which the user lacks a right, each with that right.

@@ -55,6 +55,7 @@ migrations! {
     TakenRows: "11-taken-rows", Inbox, Mark::Function("flock_inbox_claim");
     Calls: "12-calls", Inbox, Mark::Function("flock_calls_insert");
     Writes: "13-writes", Core, Mark::Function("flock_write");
+    Groups: "14-groups", Core, Mark::Function("flock_check_groups");
 }
 
 const MISSING_READS_THE_ROWS: &str = "EXISTS (

@@ -49,6 +49,7 @@ pub(super) async fn commit(
     }
 }
 
+/// Sends the batch, and again without the groups that have made the server roll it back.
 async fn write(
     db: &Session,
     schema: Schema,
@@ -58,31 +59,56 @@ async fn write(
     // All nests lock rows in the order of their names, so they can't deadlock.
     let mut sorted: Vec<_> = writes.iter().enumerate().collect();
     sorted.sort_unstable_by_key(|(_, write)| &write.row.name);
-    let values: &Values<'_> = &[
-        (&flock, Type::TEXT),
-        (&column(&sorted, |(_, it)| it.row.name.as_str()), Type::TEXT_ARRAY),
-        (&column(&sorted, |(_, it)| &it.row.species), Type::TEXT_ARRAY),
-        (&column(&sorted, |(_, it)| it.seen), Type::INT8_ARRAY),
-        (&column(&sorted, |(_, it)| it.row.stamp), Type::INT8_ARRAY),
-        (&column(&sorted, |(_, it)| status_text(it.row.status)), Type::TEXT_ARRAY),
-        (&column(&sorted, |(_, it)| it.row.slot().cast_signed()), Type::INT2_ARRAY),
-        (&column(&sorted, |(_, it)| it.row.wake_at), Type::INT8_ARRAY),
-        (&column(&sorted, |(_, it)| &it.row.record[..]), Type::BYTEA_ARRAY),
-    ];
-    let in_order = || sorted.iter().map(|(_, write)| *write);
-    let changes = Columns::of(in_order(), schema);
-    let views = schema.has_views.then(|| Commit::of(in_order(), schema.has_trash()));
-    let mut values = values.to_vec();
-    let sql = changes.query(schema, views.as_ref(), &mut values);
-    let places: Vec<Vec<i64>> = db.select_often(&sql, &values, |row| Ok(row.try_get(0)?)).await?;
+    let places = loop {
+        let failure = match send(db, schema, flock, &sorted).await {
+            Ok(places) => break places,
+            Err(failure) => failure,
+        };
+        let refused = failure.split_groups().unwrap_or_default();
+        let sent = sorted.len();
+        sorted.retain(|(_, write)| !write.is_in_any(&refused));
+        if sorted.len() == sent {
+            return Err(failure);
+        }
+        if sorted.is_empty() {
+            break Vec::new();
+        }
+    };
     let mut accepted = vec![false; writes.len()];
-    for place in places.into_iter().flatten() {
+    for place in places {
         let write = usize::try_from(place).ok().and_then(|it| sorted.get(it.checked_sub(1)?));
         let (position, _) =
             write.ok_or_else(|| damaged("the function that commits was changed"))?;
         accepted[*position] = true;
     }
     Ok(accepted)
+}
+
+/// Runs one statement. Returns the accepted positions in `sorted`, counted from 1.
+async fn send(
+    db: &Session,
+    schema: Schema,
+    flock: &str,
+    sorted: &[(usize, &Write)],
+) -> Result<Vec<i64>, Failure> {
+    let values: &Values<'_> = &[
+        (&flock, Type::TEXT),
+        (&column(sorted, |(_, it)| it.row.name.as_str()), Type::TEXT_ARRAY),
+        (&column(sorted, |(_, it)| &it.row.species), Type::TEXT_ARRAY),
+        (&column(sorted, |(_, it)| it.seen), Type::INT8_ARRAY),
+        (&column(sorted, |(_, it)| it.row.stamp), Type::INT8_ARRAY),
+        (&column(sorted, |(_, it)| status_text(it.row.status)), Type::TEXT_ARRAY),
+        (&column(sorted, |(_, it)| it.row.slot().cast_signed()), Type::INT2_ARRAY),
+        (&column(sorted, |(_, it)| it.row.wake_at), Type::INT8_ARRAY),
+        (&column(sorted, |(_, it)| &it.row.record[..]), Type::BYTEA_ARRAY),
+    ];
+    let in_order = || sorted.iter().map(|(_, write)| *write);
+    let changes = Columns::of(in_order(), schema);
+    let views = schema.has_views.then(|| Commit::of(in_order(), schema.has_trash()));
+    let mut values = values.to_vec();
+    let sql = changes.query(schema, views.as_ref(), &mut values);
+    let mut rows: Vec<Vec<i64>> = db.select_often(&sql, &values, |row| Ok(row.try_get(0)?)).await?;
+    Ok(rows.pop().unwrap_or_default())
 }
 
 /// Collects one field of each row, as an array parameter for `unnest`.

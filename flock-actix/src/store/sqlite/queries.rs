@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use flock_proto::BirdName;
-use rusqlite::{Connection, params};
+use rusqlite::{Connection, OptionalExtension as _, params};
 
 use crate::store::sql::{
     EXPIRED_AT_ONCE, age, integer, page_start, parse_name, parse_status, select_species,
@@ -39,7 +39,11 @@ pub(super) fn commit(db: &Connection, flock: &str, writes: &[Write]) -> Result<V
     let mut update_row = db.prepare_cached(UPDATE_ROW)?;
     let mut insert = db.prepare_cached(INSERT)?;
     let now = now();
+    let refused_groups = refused_groups(db, flock, writes)?;
     let write = |write: &Write| {
+        if write.is_in_any(&refused_groups) {
+            return Ok(false);
+        }
         let Write { row, changes, .. } = write;
         let seen = write.condition(inbox::has_all(db, &changes.required_rows)?);
         let Row { stamp, species, wake_at, .. } = row;
@@ -60,6 +64,22 @@ pub(super) fn commit(db: &Connection, flock: &str, writes: &[Write]) -> Result<V
         Ok(is_accepted)
     };
     writes.iter().map(write).collect()
+}
+
+/// No stamp changes between this look and the writes, because the transaction has the only write lock.
+fn refused_groups(db: &Connection, flock: &str, writes: &[Write]) -> Result<Vec<u64>, Failure> {
+    let mut refused = Vec::new();
+    for write in writes {
+        let Some(group) = write.group.filter(|it| !refused.contains(it)) else { continue };
+        let stamp = db
+            .prepare_cached("SELECT stamp FROM flock_birds WHERE flock = ?1 AND name = ?2")?
+            .query_row((flock, write.row.name.as_str()), |row| row.get(0))
+            .optional()?;
+        if !write.fits(stamp, inbox::has_all(db, &write.changes.required_rows)?) {
+            refused.push(group);
+        }
+    }
+    Ok(refused)
 }
 
 pub(super) fn preview(
