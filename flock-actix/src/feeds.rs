@@ -1,7 +1,9 @@
 //! A bird's events for followers on every nest, with presence and topics.
 //!
 //! A species that [`Publishes`] keeps a [`Feed`]. [`BirdRef::follow`](crate::BirdRef::follow) streams a
-//! snapshot and then its events. `docs/build/feeds.md` is the guide.
+//! snapshot and then its events. The manual has a [guide].
+//!
+#![doc = concat!("[guide]: ", env!("CARGO_PKG_REPOSITORY"), "/blob/HEAD/docs/build/feeds.md")]
 
 // For contributors. The files below carry events and presence lists, as `docs/internals/feeds.md` describes.
 //

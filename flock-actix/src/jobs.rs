@@ -2,7 +2,9 @@
 //!
 //! A [`Job`] is an `async fn` with its arguments. [`Stored::run`](crate::Stored::run) commits it with
 //! the turn. It then runs apart from the bird until it succeeds or gives up, and its result comes back
-//! once, as [`Done`]. `docs/build/jobs.md` is the guide.
+//! once, as [`Done`]. The manual has a [guide].
+//!
+#![doc = concat!("[guide]: ", env!("CARGO_PKG_REPOSITORY"), "/blob/HEAD/docs/build/jobs.md")]
 
 pub use crate::durable::jobs::ask::Ask;
 pub use crate::durable::jobs::attempt::{Attempt, AttemptError};

@@ -21,6 +21,7 @@ mod batches;
 mod birds;
 mod calls;
 mod commands;
+#[cfg(feature = "testing")]
 mod dropping;
 pub(crate) mod fake;
 mod lives;
@@ -33,3 +34,25 @@ mod responses;
 mod retries;
 mod same_thread;
 mod within;
+
+/// A folder that is removed on drop. The crate `harness` has one too, but isn't published with these tests.
+pub(crate) struct TempDir(std::path::PathBuf);
+
+impl TempDir {
+    pub(crate) fn new() -> Self {
+        let random = std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), ());
+        let path = std::env::temp_dir().join(format!("flock-{random:x}"));
+        std::fs::create_dir(&path).expect("a folder");
+        Self(path)
+    }
+
+    pub(crate) fn path(&self) -> &std::path::Path {
+        &self.0
+    }
+}
+
+impl Drop for TempDir {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(&self.0);
+    }
+}

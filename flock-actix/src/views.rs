@@ -1,8 +1,9 @@
 //! Views: queries across durable birds, in Rust and in plain SQL.
 //!
 //! [`#[view]`](view) marks a function from a bird's state, or from an entry of its map, to rows. The rows
-//! commit with the state, so a change that was answered is in every later [`Query`]. `docs/build/views.md` is
-//! the guide.
+//! commit with the state, so a change that was answered is in every later [`Query`]. The manual has a [guide].
+//!
+#![doc = concat!("[guide]: ", env!("CARGO_PKG_REPOSITORY"), "/blob/HEAD/docs/build/views.md")]
 //!
 //! ```
 //! use flock_actix::prelude::*;

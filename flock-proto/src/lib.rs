@@ -1,6 +1,8 @@
 //! The protocol of a flock as sans-IO state machines: no clock, socket, thread or global
 //! randomness.
 //!
+//! This crate is internal, and its API may change in any release. Depend on `flock-actix` instead.
+//!
 //! The same inputs and seed give the same effects, byte for byte. In reading order:
 //!
 //! - `base`: names, IDs, times and settings.

@@ -1,4 +1,6 @@
 //! The procedural macros of `flock-actix`, which exports and documents them.
+//!
+//! This crate is internal, and its API may change in any release. Depend on `flock-actix` instead.
 
 // For contributors:
 //

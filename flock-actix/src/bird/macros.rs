@@ -23,7 +23,9 @@
 ///
 /// This implements `Actor`, [`Bird`](crate::Bird) and [`ById`](crate::ById). It defines the message
 /// `CounterAddMessage { amount }` with its `Handler`, and the trait `CounterCalls`, which gives a
-/// [`BirdRef`](crate::BirdRef) the method `add`. `docs/build/methods.md` is the guide.
+/// [`BirdRef`](crate::BirdRef) the method `add`. The manual has a [guide].
+///
+#[doc = concat!("[guide]: ", env!("CARGO_PKG_REPOSITORY"), "/blob/HEAD/docs/build/methods.md")]
 ///
 /// A method takes `&self` or `&mut self`, owned serde values, and optionally `&mut Context<Self>`. It
 /// returns any serde type. In a durable bird, `Err` undoes the turn: see also

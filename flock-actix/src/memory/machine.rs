@@ -43,7 +43,7 @@ mod tests {
 
     /// `limits` are files below `/sys/fs/cgroup`. The machine has 8,192 bytes.
     fn available_with(groups: &str, limits: &[(&str, &str)]) -> Option<u64> {
-        let root = harness::TempDir::new().expect("a folder");
+        let root = crate::tests::TempDir::new();
         let limits = limits.iter().map(|(file, text)| (format!("sys/fs/cgroup/{file}"), *text));
         let own =
             [("proc/self/cgroup".into(), groups), ("proc/meminfo".into(), "MemTotal:  8 kB\n")];

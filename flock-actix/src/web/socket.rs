@@ -43,7 +43,9 @@ pub use crate::web::socket::script::{ClientScript, client_script};
 /// What a WebSocket carries for one user of one bird. Needs the feature `actix-ws` or `axum-ws`.
 ///
 /// [`FollowRequest::socket`] makes it, and `ActixUpgrade::serve` or `AxumUpgrade::serve` turns it into a
-/// response. The other end is [`client_script`]. `docs/build/sockets.md` is the guide.
+/// response. The other end is [`client_script`]. The manual has a [guide].
+///
+#[doc = concat!("[guide]: ", env!("CARGO_PKG_REPOSITORY"), "/blob/HEAD/docs/build/sockets.md")]
 ///
 /// ```
 /// # #[cfg(feature = "actix-ws")] mod handlers {

@@ -53,7 +53,7 @@ impl Throttle {
     }
 }
 
-#[cfg(all(test, feature = "testing"))]
+#[cfg(all(test, feature = "testing", feature = "turmoil"))]
 mod tests {
     use crate::durable::storage::Storage;
     use crate::durable::views::throttle::*;

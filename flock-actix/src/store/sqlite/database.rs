@@ -212,7 +212,7 @@ mod tests {
 
     #[test]
     fn a_transaction_syncs_even_if_the_one_before_has_failed_without_syncing() {
-        let folder = harness::TempDir::new().unwrap();
+        let folder = crate::tests::TempDir::new();
         let location = Location::of(&folder.path().join("flock.db")).unwrap();
         let database = Database::open(&location, Role::Writer).unwrap();
         let level =
