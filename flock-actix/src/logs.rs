@@ -21,7 +21,7 @@
 //! }
 //!
 //! async fn last_fifty(room: &BirdRef<Room>) -> Result<Vec<String>, LogError> {
-//!     Ok(LogReader::new(room, "history").newest(50).await?.items)
+//!     Ok(LogReader::new(room, "history").last_page(50).await?.items)
 //! }
 //! # fn main() {}
 //! ```

@@ -67,8 +67,9 @@ async fn pages_go_in_both_directions_and_have_bounds(site: &Site) {
     wallet(&nest, 1).trim(10, false).await.unwrap().unwrap();
     let log = ledger(&nest, 1);
     for (page, positions) in [
+        (log.last_page(50).await, 1450..1500),
         (log.newest(50).await, 1450..1500),
-        (log.newest(usize::MAX).await, 500..1500),
+        (log.last_page(usize::MAX).await, 500..1500),
         (log.before(13, 50).await, 10..13),
         (log.before(0, 50).await, 10..10),
         (log.from(0, 2).await, 10..12),

@@ -51,7 +51,8 @@ impl Wallet {
 
     /// The length of the ledger, and its newest items.
     pub(crate) fn newest(&self) -> (u64, Vec<i64>) {
-        (self.ledger.len(), self.ledger.newest().collect())
+        assert!(self.ledger.newest().eq(self.ledger.newest_first()));
+        (self.ledger.len(), self.ledger.newest_first().collect())
     }
 
     pub(crate) fn cents(&self) -> i64 {

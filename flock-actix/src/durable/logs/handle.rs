@@ -35,7 +35,7 @@ const STILL_MOVING: &str = "a map is still moving into it, whose entries must co
 /// or is undone with it.
 ///
 /// Each item has a *position*, which counts from 0 and never changes. The bird has only its
-/// [newest](Self::newest) items in memory. Others read all of them with a [`LogReader`](crate::logs::LogReader).
+/// [newest](Self::newest_first) items in memory. Others read all of them with a [`LogReader`](crate::logs::LogReader).
 ///
 /// Get it from `#[hatch(log = "name")]` or [`Hatching::log`].
 ///
@@ -119,7 +119,7 @@ impl<T: Serialize + DeserializeOwned + 'static> StoredLog<T> {
     ///
     /// # Panics
     /// If `T` fails to decode an item that it has decoded before.
-    pub fn newest(&self) -> impl DoubleEndedIterator<Item = T> + ExactSizeIterator + use<T> {
+    pub fn newest_first(&self) -> impl DoubleEndedIterator<Item = T> + ExactSizeIterator + use<T> {
         let decoder = self.decoder.clone();
         let mut items = self.read(LogPart::newest);
         items.retain(|it| !it.is_empty());
@@ -127,6 +127,11 @@ impl<T: Serialize + DeserializeOwned + 'static> StoredLog<T> {
             Ok((item, _)) => item,
             Err(why) => panic!("an item of a log can no longer be read: {why}"),
         })
+    }
+
+    /// The older name of [`newest_first`](Self::newest_first).
+    pub fn newest(&self) -> impl DoubleEndedIterator<Item = T> + ExactSizeIterator + use<T> {
+        self.newest_first()
     }
 
     /// Appends the first entries of a map in the order of their keys, and removes them from it. Returns

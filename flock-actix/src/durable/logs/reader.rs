@@ -87,12 +87,17 @@ impl<T: Serialize + DeserializeOwned + 'static> LogReader<T> {
         Self { bird: bird.to.clone(), species: B::SPECIES, rules, space, item: PhantomData }
     }
 
-    /// Reads the last `count` items.
+    /// Reads the last `count` items. As in every page, the oldest comes first.
     ///
     /// # Errors
     /// See [`LogError`].
-    pub async fn newest(&self, count: usize) -> Result<LogPage<T>, LogError> {
+    pub async fn last_page(&self, count: usize) -> Result<LogPage<T>, LogError> {
         self.before(u64::MAX, count).await
+    }
+
+    /// The older name of [`last_page`](Self::last_page).
+    pub async fn newest(&self, count: usize) -> Result<LogPage<T>, LogError> {
+        self.last_page(count).await
     }
 
     /// Reads the last `count` items before this position.
