@@ -10,7 +10,8 @@ use crate::durable::reminders::cron::Cron;
 pub(crate) const MIN_PERIOD: Duration = Duration::from_millis(100);
 
 /// When a reminder of a [durable](crate::Stored) bird fires. Convert it from a `SystemTime`, or
-/// from a `Duration`, which counts from now.
+/// from a `Duration`, which counts from now. The features `chrono`, `jiff` and `time` add the times of
+/// these crates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Schedule {
     pub(super) first: First,
@@ -62,11 +63,33 @@ impl From<Duration> for Schedule {
     }
 }
 
-/// When a reminder fires: a `SystemTime`, a `Duration` from now, a [`Schedule`], or with the feature
-/// `cron` a `Cron`.
+/// Converts the times of other crates, given their nanoseconds since 1970. Their own conversions to
+/// `SystemTime` need their feature `std`.
+macro_rules! foreign_times {
+    ($($feature:literal $(<$zone:ident: $bound:path>)?, $time:ty, |$it:ident| $nanos:expr;)*) => {$(
+        #[cfg(feature = $feature)]
+        impl$(<$zone: $bound>)? From<$time> for Schedule {
+            fn from($it: $time) -> Self {
+                Self::at(SystemTime::UNIX_EPOCH + Duration::from_nanos_u128($nanos.try_into().unwrap_or(0)))
+            }
+        }
+    )*};
+}
+
+foreign_times! {
+    "chrono" <Zone: chrono::TimeZone>, chrono::DateTime<Zone>, |time| i128::from(time.timestamp_micros()) * 1000;
+    "jiff", jiff::Timestamp, |time| time.as_nanosecond();
+    "jiff", jiff::ZonedDateTime, |time| time.timestamp().as_nanosecond();
+    "time", time::OffsetDateTime, |time| time.unix_timestamp_nanos();
+    "time", time::UtcDateTime, |time| time.unix_timestamp_nanos();
+}
+
+/// When a reminder fires: a [`Schedule`] or what converts into one, such as a `SystemTime` or a
+/// `Duration` from now, or with the feature `cron` a `Cron`.
 #[diagnostic::on_unimplemented(
     message = "a reminder can't fire at a `{Self}`",
-    label = "pass a `SystemTime`, a `Duration`, a `Schedule` or a `Cron`"
+    label = "pass a `SystemTime`, a `Duration`, a `Schedule` or a `Cron`",
+    note = "a time of `chrono`, `jiff` or `time` needs that feature of flock-actix, and a zone or an offset"
 )]
 pub trait When {
     #[doc(hidden)]

@@ -1,8 +1,9 @@
 //! Reminders commit with the state, and take effect once.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use flock_actix::Event;
+use flock_actix::reminders::{Schedule, When};
 use flock_actix::testing::TestClock;
 
 use crate::bench::*;
@@ -225,4 +226,28 @@ async fn a_handler_is_reported_as_cut_off_if_its_last_turn_is_refused_but_not_if
         matches!(event, Event::Crashed { .. })
     })
     .await;
+}
+
+#[test]
+fn a_time_of_another_crate_means_the_same_moment_in_any_zone() {
+    fn schedule(time: impl When + Into<Schedule>) -> Schedule {
+        time.into()
+    }
+
+    // A time before 1970 is simply due.
+    for (micros, expected) in [(1_800_000_000_123_456, 1_800_000_000_123_456), (-1, 0)] {
+        let chrono = chrono::DateTime::from_timestamp_micros(micros).unwrap();
+        let nanos = i128::from(micros) * 1000;
+        let jiff = jiff::Timestamp::from_nanosecond(nanos).unwrap();
+        let time = time::OffsetDateTime::from_unix_timestamp_nanos(nanos).unwrap();
+        let schedules = [
+            schedule(chrono),
+            schedule(chrono.with_timezone(&chrono::FixedOffset::east_opt(3600).unwrap())),
+            schedule(jiff),
+            schedule(jiff.in_tz("Asia/Tokyo").unwrap()),
+            schedule(time.to_utc()),
+            schedule(time.to_offset(time::UtcOffset::from_whole_seconds(-7200).unwrap())),
+        ];
+        assert_eq!(schedules, [Schedule::at(UNIX_EPOCH + Duration::from_micros(expected)); 6]);
+    }
 }
