@@ -19,8 +19,9 @@ use std::time::Duration;
 
 use actix_web::{App, HttpServer, web};
 use anyhow::{Context as _, Result, bail};
+use flock_actix::Flock;
+use flock_actix::nests::Settings;
 use flock_actix::web::client_script;
-use flock_actix::{Flock, Settings};
 
 use crate::room::Room;
 

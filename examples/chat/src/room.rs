@@ -115,7 +115,7 @@ impl Room {
     #[message(type = History)]
     pub(crate) fn history(&self) -> OldSnapshot {
         let Snapshot { drafts, nest } = self.enter();
-        let lines: Vec<_> = self.lines.newest().rev().collect();
+        let lines: Vec<_> = self.lines.newest_first().rev().collect();
         let first = self.lines.positions().end - lines.len() as u64;
         OldSnapshot { lines, first, drafts, nest }
     }
@@ -133,7 +133,7 @@ impl Room {
         if id.len() > MAX_ID_BYTES {
             return Err(format!("An id has at most {MAX_ID_BYTES} bytes.").into());
         }
-        if self.lines.newest().any(|line| line.id == id) {
+        if self.lines.newest_first().any(|line| line.id == id) {
             return Ok(());
         }
         let question = text.strip_prefix("@assistant ").map(str::to_owned);

@@ -1,8 +1,9 @@
 //! Connects one browser's WebSocket to a room.
 
 use actix_web::{HttpResponse, get, web};
+use flock_actix::birds::OnDemand as _;
 use flock_actix::web::{ActixUpgrade, Command, HttpError, HttpResult};
-use flock_actix::{BirdRef, Flock, OnDemand as _};
+use flock_actix::{BirdRef, Flock};
 use serde::Deserialize;
 
 use crate::room::{Enter, Event, Line, Room, RoomCalls};

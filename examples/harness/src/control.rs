@@ -6,7 +6,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 use anyhow::{Context as _, Result, bail};
-use flock_actix::{Event, Flock, NestState};
+use flock_actix::Flock;
+use flock_actix::nests::NestState;
+use flock_actix::watching::Event;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 /// The environment variable that marks a server as part of a [`Cluster`](crate::Cluster).

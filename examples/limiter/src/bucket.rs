@@ -4,7 +4,9 @@ use std::num::NonZeroU32;
 use std::time::{Duration, Instant};
 
 use actix::prelude::*;
-use flock_actix::{Bird, Hatching, Migrate, OnDemand, SnapshotError, bird};
+use flock_actix::bird;
+use flock_actix::birds::{Bird, Hatching, OnDemand};
+use flock_actix::in_memory::{Migrate, SnapshotError};
 use serde::{Deserialize, Serialize};
 
 /// A bucket holds up to `requests` tokens and refills at a steady rate. `per` is the time it takes

@@ -8,7 +8,8 @@ use actix_web::dev::{ServiceRequest, ServiceResponse};
 use actix_web::http::header::RETRY_AFTER;
 use actix_web::middleware::Next;
 use actix_web::{HttpResponse, Result};
-use flock_actix::{CallError, Flock};
+use flock_actix::Flock;
+use flock_actix::calls::CallError;
 
 use crate::bucket::{Bucket, Limit, Take, Verdict};
 

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use actix_web::web::{Bytes, Data, Path};
 use actix_web::{HttpRequest, HttpResponse, get};
+use flock_actix::birds::KeepAwake;
 use flock_actix::web::{HttpError, HttpResult, Sse};
-use flock_actix::{BirdRef, Flock, KeepAwake};
+use flock_actix::{BirdRef, Flock};
 use futures_util::stream;
 
 use crate::ticker::{IDLE_AFTER, Next, Tick, Ticker};

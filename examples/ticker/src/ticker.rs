@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use actix::prelude::*;
-use flock_actix::{Bird, Hatching, OnDemand, bird};
+use flock_actix::bird;
+use flock_actix::birds::{Bird, Hatching, OnDemand};
 use serde::{Deserialize, Serialize};
 
 use crate::store::Store;

@@ -2,7 +2,8 @@
 //! position in the stream.
 
 use actix::{Actor, Context, Handler, Message};
-use flock_actix::{Bird, Hatching, Stored};
+use flock_actix::Stored;
+use flock_actix::birds::{Bird, Hatching};
 use serde::{Deserialize, Serialize};
 
 use crate::old_files::OldFiles;

@@ -147,7 +147,7 @@ fn birds_are_started_called_found_and_stopped_from_a_command_line() {
 fn with_a_key_in_its_environment_a_nest_lets_in_only_birds_that_have_it() {
     let temp = TempFolder::new("keyed");
     let store = temp.0.join("store.db");
-    let key = flock_actix::ClusterKey::generate().unwrap().reveal();
+    let key = flock_actix::nests::ClusterKey::generate().unwrap().reveal();
     let store = store.to_str().unwrap();
     let (_nest, address) = nest(&["--listen", "127.0.0.1:0", "--store", store], Some(&key));
     let start = || {

@@ -7,7 +7,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use flock_actix::{ClusterKey, Event, Flock};
+use flock_actix::Flock;
+use flock_actix::nests::ClusterKey;
+use flock_actix::watching::Event;
 use harness::Process;
 use web_server::{FLOCK, VISITS, Visit, Visits};
 

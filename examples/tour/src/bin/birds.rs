@@ -3,7 +3,8 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use flock_actix::{Event, Events, Flock};
+use flock_actix::Flock;
+use flock_actix::watching::{Event, Events};
 use tour::calls::{Action, Outcome, each};
 use tour::options::{Misuse, Words, misused};
 use tour::progress::thousands;

@@ -6,7 +6,8 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use flock_actix::{Event, Flock};
+use flock_actix::Flock;
+use flock_actix::watching::Event;
 use tour::FLOCK;
 use tour::options::{Misuse, Words, misused};
 use tour::progress::thousands;
