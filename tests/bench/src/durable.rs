@@ -5,7 +5,7 @@
 //!
 //! - `commits`: many birds, one call at a time, and one hot bird.
 //! - `updates`: against one `UPDATE` for each request. `costs`: round trips and WAL.
-//! - `instructions`: reads, and calls to birds that aren't durable.
+//! - `instructions`: reads, writes, and calls to birds that aren't durable.
 //! - `sleepers`: millions of sleeping birds.
 //! - `faults`: the bench `durable-faults`. `once`, `jobs`, `ledgers`, `requests`, `views`: the benches of these names.
 //!

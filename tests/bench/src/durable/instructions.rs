@@ -13,6 +13,9 @@ use super::{Figures, Run, median};
 /// The calls that the program has in flight between two nests. It makes only whole batches.
 const BATCH: u64 = 256;
 
+/// Each write waits for the disk, so its scenes make fewer calls.
+const READS_PER_WRITE: u64 = 32;
+
 pub(super) fn measure(run: &Run<'_>, figures: &mut Figures) -> Result<()> {
     let is_whole = run.calls > 0 && run.calls.is_multiple_of(BATCH);
     ensure!(is_whole, "--calls must be a multiple of {BATCH}");
@@ -31,6 +34,11 @@ pub(super) fn measure(run: &Run<'_>, figures: &mut Figures) -> Result<()> {
     figures.at_most("a durable read ÷ a local call", read / local, 1.3);
     figures.show("the same read by a method", method);
     figures.at_most("a method ÷ a handler", method / read, 1.05);
+    for (scene, what) in [("write", "a write with its commit"), ("keyed", "the same with a key")] {
+        let calls = run.calls / READS_PER_WRITE;
+        let rounds = run.repeat(&format!("{scene}, "), || per_call(&program, scene, calls))?;
+        figures.show(what, median(&rounds, |it| *it));
+    }
     Ok(())
 }
 

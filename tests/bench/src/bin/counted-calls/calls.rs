@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 const BATCH: u64 = 256;
 
 /// Valgrind makes a nest fifty times slower.
-const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "u64")]
@@ -101,11 +101,11 @@ async fn call_in_a_batch(bird: &BirdRef<Counter>) -> Result<()> {
     Ok(())
 }
 
-async fn start<B: Bird<Args = ()>>(flock: &Flock) -> Result<BirdRef<B>> {
+pub(crate) async fn start<B: Bird<Args = ()>>(flock: &Flock) -> Result<BirdRef<B>> {
     Ok(flock.start::<B>("bird", ()).deadline(PATIENCE).await?)
 }
 
-async fn on_worker(
+pub(crate) async fn on_worker(
     flock: &Flock,
     work: impl AsyncFnOnce() -> Result<()> + Send + 'static,
 ) -> Result<()> {
