@@ -2,24 +2,29 @@
 //!
 //! - `birds`: the requests with Flock. `tables`: the same with transactions and a table of jobs.
 //! - `service`: several nests, whose birds are new or asleep. This file has the best case: one nest, all awake.
+//! - `transactions`: transfers and carts as transactions across birds.
+//! - `scenes`: draws requests. `sides`: lets Flock and SQL take turns. `meters`: what the server and this process have used.
 //! - `distance`: a proxy that delays the server's answers.
 //! - `promptness`: reminders, and the work of a dead nest, beside such requests.
 
 mod birds;
 mod distance;
+mod meters;
 pub(crate) mod promptness;
+mod scenes;
 mod service;
+mod sides;
 mod tables;
+mod transactions;
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use flock_actix::Flock;
 use flock_faults::Store;
-use futures_util::future::try_join_all;
 use tokio::task::LocalSet;
 
+use self::scenes::{CALLERS, IDS, Request, Scene};
 use self::service::{Part, Plan};
 use self::tables::Tables;
 use super::database::Database;
@@ -30,7 +35,7 @@ pub(crate) const BENCH: Bench = Bench {
     name: "requests",
     what: "checkouts and transfers on PostgreSQL, beside plain SQL; keeps its data in TMPDIR",
     options: &[
-        ("--only", "service,rush,near,far,promptness"),
+        ("--only", "service,rush,near,far,promptness,transactions,far-transactions"),
         ("--rounds", "3"),
         ("--seconds", "3"),
         ("--nests", "3"),
@@ -39,31 +44,8 @@ pub(crate) const BENCH: Bench = Bench {
     run,
 };
 
-/// The number of orders, and of accounts.
-const IDS: u64 = 20_000;
-const CALLERS: usize = 64;
-
 /// The tables get the best of these.
 const CONNECTIONS: [usize; 3] = [8, 32, CALLERS];
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Scene {
-    /// Changes an order and its index, and starts a job whose result changes both again.
-    Checkout,
-    /// A checkout that creates its order.
-    NewOrder,
-    /// The same, and the order deletes itself later.
-    BriefOrder,
-    Transfer,
-    /// Always pays the same account.
-    HotTransfer,
-}
-
-struct Request {
-    key: String,
-    from: u64,
-    to: u64,
-}
 
 fn run(options: &Options, progress: &Progress) -> Result<Report> {
     let mut figures = Figures::default();
@@ -82,6 +64,7 @@ fn run(options: &Options, progress: &Progress) -> Result<Report> {
             let plan = Plan { part, url: url.clone(), nests, rounds, minutes };
             LocalSet::new().block_on(&runtime, service::measure(plan, progress, &mut figures))
         };
+        let transactions = transactions::Plan { nests, rounds, span, accounts: IDS };
         match part {
             "service" => serve(Part::Service)?,
             "rush" => serve(Part::Rush)?,
@@ -90,6 +73,8 @@ fn run(options: &Options, progress: &Progress) -> Result<Report> {
             "far" => {
                 runtime.block_on(compare(&distance::add_to(&url)?, rounds, span, &mut figures))?
             }
+            "transactions" => runtime.block_on(transactions.near(&url, &mut figures))?,
+            "far-transactions" => runtime.block_on(transactions.far(&url, &mut figures))?,
             "promptness" => promptness::measure(&database, rounds, &mut figures)?,
             _ => return Err(Misuse(format!("--only: unknown part: {part}")).into()),
         }
@@ -122,40 +107,4 @@ async fn compare(url: &str, rounds: usize, span: Duration, figures: &mut Figures
     }
     flock.leave().await?;
     Ok(())
-}
-
-impl Scene {
-    fn draw(self) -> Request {
-        self.draw_among(IDS)
-    }
-
-    /// A random key, and two different ids.
-    fn draw_among(self, ids: u64) -> Request {
-        static DRAWN: AtomicU64 = AtomicU64::new(1);
-        let mix = DRAWN.fetch_add(1, Relaxed).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        let mix = (mix ^ mix >> 31).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let from = 1 + (mix >> 8) % (ids - 1);
-        let other = (from + 1 + (mix >> 36) % (ids - 1)) % ids;
-        let to = if self == Self::HotTransfer { 0 } else { other };
-        Request { key: format!("{mix:016x}{:016x}", !mix), from, to }
-    }
-
-    /// Lets each caller make one request after the other, and returns their number.
-    async fn repeat(
-        self,
-        callers: usize,
-        span: Duration,
-        make: impl AsyncFn(usize, Request) -> Result<()>,
-    ) -> Result<u64> {
-        let begun = Instant::now();
-        let caller = async |number| -> Result<u64> {
-            let mut count = 0;
-            while begun.elapsed() < span {
-                make(number, self.draw()).await?;
-                count += 1;
-            }
-            Ok(count)
-        };
-        Ok(try_join_all((0..callers).map(caller)).await?.iter().sum())
-    }
 }

@@ -2,9 +2,8 @@
 //! wait for earlier answers. The nests share this process, and plain SQL has a pool with a time-out.
 //!
 //! - `ordinary`: costs, latency, rates and connections. `rush`: more requests than can be answered.
-//! - `soak`: a long run. `meters`: what the server and this process have used.
+//! - `soak`: a long run.
 
-mod meters;
 mod ordinary;
 mod rush;
 mod soak;
@@ -21,6 +20,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, sleep_until, timeout};
 use tokio_postgres::Client;
 
+use super::sides::Side;
 use super::tables::{self, Connection};
 use super::{CALLERS, Request, Scene, birds};
 use crate::Progress;
@@ -48,12 +48,6 @@ pub(super) struct Plan {
     pub(super) rounds: usize,
     /// The length of the long run.
     pub(super) minutes: usize,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Side {
-    Flock,
-    Sql,
 }
 
 enum Outcome {

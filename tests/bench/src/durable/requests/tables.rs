@@ -10,8 +10,8 @@ use super::{CALLERS, IDS, Request, Scene};
 pub(super) struct Tables(Vec<Connection>);
 
 pub(super) struct Connection {
-    db: Client,
-    add_key: Statement,
+    pub(super) db: Client,
+    pub(super) add_key: Statement,
     add_order: Statement,
     change_order: Statement,
     add_job: Statement,
@@ -97,7 +97,7 @@ impl Connection {
         Ok(answered)
     }
 
-    async fn transfer(&self, Request { key, from, to }: Request) -> Result<()> {
+    pub(super) async fn transfer(&self, Request { key, from, to }: Request) -> Result<()> {
         let db = &self.db;
         db.batch_execute("BEGIN").await?;
         db.execute(&self.add_key, &[&key]).await?;

@@ -6,9 +6,10 @@ use std::time::Instant;
 use anyhow::{Result, bail, ensure};
 use tokio::time::sleep;
 
-use super::meters::Meters;
 use super::{Outcome, SECOND, Scene, Service, Side};
-use crate::figures::{Figures, median};
+use crate::durable::requests::meters::Meters;
+use crate::durable::requests::sides::{compare, in_turns};
+use crate::figures::Figures;
 
 const RATES: [u32; 6] = [300; 6];
 const SINGLES: usize = 300;
@@ -31,21 +32,6 @@ pub(super) async fn measure(service: &Rc<Service>, figures: &mut Figures) -> Res
     let connections: f64 = service.admin.query_one(sql, &[]).await?.get(0);
     figures.at_most("connections of an idle nest", connections / service.plan.nests as f64, 2.0);
     Ok(())
-}
-
-/// Returns the result of Flock and that of SQL for each round.
-async fn in_turns<T>(rounds: usize, run: impl AsyncFn(Side) -> Result<T>) -> Result<Vec<(T, T)>> {
-    let mut pairs = Vec::new();
-    for _ in 0..rounds {
-        pairs.push((run(Side::Flock).await?, run(Side::Sql).await?));
-    }
-    Ok(pairs)
-}
-
-fn compare<T>(figures: &mut Figures, title: &str, pairs: &[(T, T)], figure: impl Fn(&T) -> f64) {
-    figures.show(title, median(pairs, |(flock, _)| figure(flock)));
-    figures
-        .show(&format!("{title} ÷ SQL"), median(pairs, |(flock, sql)| figure(flock) / figure(sql)));
 }
 
 async fn cost(service: &Rc<Service>, side: Side, scene: Scene) -> Result<Meters> {

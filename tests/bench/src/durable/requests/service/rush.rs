@@ -5,8 +5,8 @@ use std::rc::Rc;
 use anyhow::Result;
 use tokio::time::sleep;
 
-use super::meters::resident_mib;
 use super::{SECOND, Scene, Second, Service, Side};
+use crate::durable::requests::meters::resident_mib;
 use crate::figures::Figures;
 
 const RUSH: usize = 20;

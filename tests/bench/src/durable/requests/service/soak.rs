@@ -5,9 +5,9 @@ use std::rc::Rc;
 
 use anyhow::{Context as _, Result};
 
-use super::meters::resident_mib;
 use super::{Scene, Service, Side};
 use crate::Progress;
+use crate::durable::requests::meters::resident_mib;
 use crate::figures::{Figures, median};
 
 const TABLES: &str = "
