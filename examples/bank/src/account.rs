@@ -1,4 +1,4 @@
-//! The bird: keeps the balance and the ledger of one account, and pays into other accounts.
+//! The bird: keeps the balance and the ledger of one account.
 
 use flock_actix::birds::{Gone, Hatching};
 use flock_actix::logs::StoredLog;
@@ -23,11 +23,11 @@ pub(crate) struct Account {
 }
 
 /// Each outcome is final: a repeat with the same key gets it, too.
-#[derive(Serialize, Deserialize)]
+#[derive(PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Outcome {
     Paid,
     Declined,
-    /// The payment can't be sent, for example because too many others are on their way.
+    /// `pay` can't send the deposit, for example because too many others are on their way.
     Refused(String),
 }
 
@@ -38,7 +38,7 @@ pub(crate) struct Statement {
     pub(crate) paid: usize,
     pub(crate) declined: usize,
     pub(crate) received: usize,
-    /// The payments of this account that may not have arrived yet.
+    /// The deposits of `pay` that may not have arrived yet.
     pub(crate) on_their_way: usize,
 }
 
@@ -49,15 +49,15 @@ impl Account {
         Self::fill(id, bird)
     }
 
-    /// Pays into another account. A refusal is no `Err`, which would also undo its count.
-    pub(crate) fn pay(&mut self, payee: u32, cents: i64) -> Outcome {
-        let outcome = self.transfer(payee, cents);
-        let outcome = outcome.unwrap_or_else(|error| Outcome::Refused(error.to_string()));
-        match outcome {
-            Outcome::Paid => self.book.write().paid += 1,
-            Outcome::Declined | Outcome::Refused(_) => self.book.write().declined += 1,
+    /// The payer's half of a transfer. `deposit` is the payee's.
+    pub(crate) fn withdraw(&mut self, payee: u32, cents: i64) -> Outcome {
+        if !self.has(cents) {
+            self.book.write().declined += 1;
+            return Outcome::Declined;
         }
-        outcome
+        self.post(-cents, format!("paid to account-{payee}"));
+        self.book.write().paid += 1;
+        Outcome::Paid
     }
 
     pub(crate) fn show(&self) -> Statement {
@@ -77,6 +77,28 @@ impl Account {
         self.book.write().received += 1;
     }
 
+    /// Takes money from outside the bank. A refusal is no `Err`, which would hold up later credits.
+    #[message(inbox)]
+    fn credit(&mut self, cents: i64, #[serde(default)] why: String) {
+        if (1..=MAX_CREDIT_CENTS).contains(&cents) {
+            self.post(cents, why);
+        } else {
+            self.post(0, format!("refused {cents} cents: {why}"));
+        }
+    }
+
+    /// A transfer by outbox, for the servers and the keys of the bank of Flock 0.1.4. A new service
+    /// needs neither this nor `refund`.
+    pub(crate) fn pay(&mut self, payee: u32, cents: i64) -> Outcome {
+        if self.has(cents)
+            && let Err(error) = self.send_deposit(payee, cents)
+        {
+            self.book.write().declined += 1;
+            return Outcome::Refused(error.to_string());
+        }
+        self.withdraw(payee, cents)
+    }
+
     #[message(name = "refund")]
     fn refund(&mut self, back: Undelivered<Deposit>) {
         let cents = back.message.cents;
@@ -87,27 +109,15 @@ impl Account {
         self.post(cents, format!("returned from {}", back.to));
         self.book.write().received += 1;
     }
-
-    /// Takes money from outside the bank. A refusal is no `Err`, which would hold up later credits.
-    #[message(inbox)]
-    fn credit(&mut self, cents: i64, #[serde(default)] why: String) {
-        if (1..=MAX_CREDIT_CENTS).contains(&cents) {
-            self.post(cents, why);
-        } else {
-            self.post(0, format!("refused {cents} cents: {why}"));
-        }
-    }
 }
 
 impl Account {
-    fn transfer(&mut self, payee: u32, cents: i64) -> anyhow::Result<Outcome> {
-        if self.book.read().cents() < cents {
-            return Ok(Outcome::Declined);
-        }
-        // The deposit and the new balance commit together.
-        self.book.send(&self.flock.by_id::<Self>(payee)?, Deposit { cents })?;
-        self.post(-cents, format!("paid to account-{payee}"));
-        Ok(Outcome::Paid)
+    fn has(&self, cents: i64) -> bool {
+        self.book.read().cents() >= cents
+    }
+
+    fn send_deposit(&mut self, payee: u32, cents: i64) -> anyhow::Result<()> {
+        Ok(self.book.send(&self.flock.by_id::<Self>(payee)?, Deposit { cents })?)
     }
 
     /// Each change of the balance goes through here, and so commits together with its line.

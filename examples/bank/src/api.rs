@@ -3,13 +3,14 @@
 use actix_web::http::StatusCode;
 use actix_web::web::{Data, Json, Path, Query};
 use actix_web::{Error, Result, error, get, put};
-use flock_actix::{CallError, Flock};
+use flock_actix::{BirdRef, CallError, Flock};
 use serde::Deserialize;
 
 use crate::account::{ACCOUNTS, Account, AccountCalls, Outcome, Statement};
+use crate::transfer::Transfer;
 
 #[derive(Deserialize)]
-pub(crate) struct Transfer {
+pub(crate) struct Request {
     /// The idempotency key, which the client chooses.
     key: String,
     payer: i64,
@@ -20,14 +21,19 @@ pub(crate) struct Transfer {
 #[put("/transfer")]
 pub(crate) async fn put_transfer(
     flock: Data<Flock>,
-    Query(transfer): Query<Transfer>,
+    Query(request): Query<Request>,
 ) -> Result<(String, StatusCode)> {
-    if let Some(mistake) = mistake(&transfer) {
+    if let Some(mistake) = mistake(&request) {
         return Err(error::ErrorBadRequest(mistake));
     }
-    let payer = flock.by_id::<Account>(known(transfer.payer)?).map_err(error::ErrorBadRequest)?;
-    let pay = payer.pay(known(transfer.payee)?, transfer.cents);
-    Ok(match pay.once(&transfer.key).await.map_err(failed)? {
+    let transfer = Transfer {
+        key: request.key,
+        payer: account(&flock, request.payer)?,
+        payee: account(&flock, request.payee)?,
+        payee_id: known(request.payee)?,
+        cents: request.cents,
+    };
+    Ok(match transfer.make().await.map_err(failed)? {
         Outcome::Paid => ("paid\n".into(), StatusCode::OK),
         Outcome::Declined => ("declined\n".into(), StatusCode::PAYMENT_REQUIRED),
         Outcome::Refused(why) => (format!("declined: {why}\n"), StatusCode::PAYMENT_REQUIRED),
@@ -36,8 +42,11 @@ pub(crate) async fn put_transfer(
 
 #[get("/accounts/{id}")]
 pub(crate) async fn get_account(flock: Data<Flock>, id: Path<i64>) -> Result<Json<Statement>> {
-    let account = flock.by_id::<Account>(known(*id)?).map_err(error::ErrorBadRequest)?;
-    account.show().fresh().await.map(Json).map_err(failed)
+    account(&flock, *id)?.show().fresh().await.map(Json).map_err(failed)
+}
+
+fn account(flock: &Flock, id: i64) -> Result<BirdRef<Account>> {
+    flock.by_id::<Account>(known(id)?).map_err(error::ErrorBadRequest)
 }
 
 fn known(id: i64) -> Result<u32> {
@@ -45,7 +54,7 @@ fn known(id: i64) -> Result<u32> {
     id.ok_or_else(|| error::ErrorNotFound("unknown account\n"))
 }
 
-fn mistake(Transfer { key, payer, payee, cents }: &Transfer) -> Option<&'static str> {
+fn mistake(Request { key, payer, payee, cents }: &Request) -> Option<&'static str> {
     if !(1..=64).contains(&key.len()) || !key.bytes().all(|byte| byte.is_ascii_graphic()) {
         Some("key must have 1 to 64 visible ASCII characters\n")
     } else if payer == payee {

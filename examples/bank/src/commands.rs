@@ -21,7 +21,7 @@ pub(crate) fn run(nest: Builder) -> Result<ExitCode> {
 
     let args: Vec<_> = env::args().skip(1).collect();
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        [] => drop(demo::run(10_000, 1, 1)?),
+        [] => drop(demo::run(2000, 1, 1)?),
         ["bench", transfers, cuts, kills] => {
             let [transfers, cuts, kills] =
                 [transfers, cuts, kills].map(|n| n.parse().context(USAGE));

@@ -1,6 +1,7 @@
 //! A bank with one durable bird for each account. This is release 1, and `main_2.rs` is release 2.
 //!
-//! - `account`: the bird, which approves or declines transfers, sends the money and takes credits.
+//! - `account`: the bird, which approves or declines payments, and takes deposits and credits.
+//! - `transfer`: the transaction between two accounts.
 //! - `book`: the bird's state.
 //! - `ledger`: the lines of an account, and the tables in SQL.
 //! - `api`: the HTTP handlers.
@@ -13,6 +14,7 @@ mod book;
 mod commands;
 mod demo;
 mod ledger;
+mod transfer;
 
 use std::process::ExitCode;
 

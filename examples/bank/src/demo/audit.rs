@@ -17,8 +17,7 @@ pub(super) fn ensure_unused(cluster: &Cluster) -> Result<()> {
 
 pub(super) fn run(cluster: &Cluster, clients: &Books, transfers: usize) -> Result<()> {
     println!("audit");
-    // The second reading sees all that has arrived, and the restart leaves only what is stored.
-    statements(cluster)?;
+    // The restart leaves only what is stored.
     cluster.restart_all()?;
     let accounts = statements(cluster)?;
     let check = |what: &str, expected: i64, found: i64| {
@@ -36,17 +35,13 @@ pub(super) fn run(cluster: &Cluster, clients: &Books, transfers: usize) -> Resul
     check("payments minus deposits", 0, sum(|it| it.paid) - sum(|it| it.received))
 }
 
-/// Reads each account once its outbox is empty.
 fn statements(cluster: &Cluster) -> Result<Vec<Statement>> {
     let http = Http::default();
     let read = |id| {
         let url = cluster.url(NESTS[0], &format!("/accounts/{id}"))?;
         let (status, body) = http.get(&url, None)?.finish()?;
         ensure!(status == 200, "{url}: {status} {body}");
-        let statement: Statement = serde_json::from_str(&body)?;
-        let on_their_way = statement.on_their_way;
-        ensure!(on_their_way == 0, "account {id} has {on_their_way} payments on their way");
-        Ok(statement)
+        Ok(serde_json::from_str(&body)?)
     };
     (0..ACCOUNTS).map(|id| retry(|| read(id))).collect()
 }

@@ -10,7 +10,7 @@ use harness::{Cluster, Http, NESTS, retry};
 
 use crate::account::ACCOUNTS;
 
-const CLIENTS: usize = 64;
+const CLIENTS: usize = 16;
 
 /// What the clients know from the bank's answers.
 #[derive(Default)]

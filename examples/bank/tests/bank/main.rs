@@ -4,6 +4,7 @@
 //! - `credits`: the inbox.
 //! - `releases`: a deploy and a rollback under load.
 //! - `released`: the stores of earlier versions of Flock.
+//! - `outbox`: the transfers of those versions.
 //! - `schema`: a database in which the servers may run no DDL.
 //! - `database`, `server`: what these tests run on.
 
@@ -31,6 +32,7 @@ macro_rules! on_both_stores {
 
 mod credits;
 mod database;
+mod outbox;
 mod readme;
 mod released;
 mod releases;

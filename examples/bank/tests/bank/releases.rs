@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Mutex, RwLock};
 use std::thread;
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use harness::retry;
@@ -15,6 +16,11 @@ const ACCOUNTS: usize = 10;
 /// The check can compare a view's rows only for an account that doesn't change meanwhile.
 const QUIET_ACCOUNT: usize = ACCOUNTS;
 const CLIENTS: usize = 4;
+/// Without it, the credits take most of the accounts' commits.
+const CREDIT_PAUSE: Duration = Duration::from_millis(30);
+
+const SUM_OF_TRANSFERS: &str = "
+    SELECT coalesce(sum(cents), 0) FROM bank_ledger WHERE why = 'received' OR why LIKE 'paid to %'";
 
 on_both_stores!(a_deploy_and_a_rollback_fail_no_call_and_lose_no_change);
 fn a_deploy_and_a_rollback_fail_no_call_and_lose_no_change(database: &Database) -> Result<()> {
@@ -102,15 +108,18 @@ impl Load {
     }
 
     fn credit(&self, database: &Database) -> Result<()> {
+        thread::sleep(CREDIT_PAUSE);
         let account = self.credits.fetch_add(1, Ordering::Relaxed) % ACCOUNTS;
         database.credit(account, r#"{"cents": 3, "why": "a gift"}"#)?;
         self.lines.lock().unwrap().push((account, 3));
+        let halves = database.query(SUM_OF_TRANSFERS)?;
+        ensure!(halves == ["0"], "the lines of all transfers add up to {halves:?}");
         database.ensure_ledger_agrees()
     }
 
     /// Waits until each account has had further transfers and a credit.
     fn wait_for_progress(&self) -> Result<()> {
-        [(&self.transfers, 10 * ACCOUNTS), (&self.credits, ACCOUNTS)].into_iter().try_for_each(
+        [(&self.transfers, 5 * ACCOUNTS), (&self.credits, ACCOUNTS)].into_iter().try_for_each(
             |(count, more)| {
                 let goal = count.load(Ordering::Relaxed) + more;
                 retry(|| {

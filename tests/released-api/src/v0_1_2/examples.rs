@@ -66,7 +66,9 @@ fn the_messages_have_their_names_and_shapes() {
     fn names<B: Bird>() -> Vec<&'static str> {
         B::HANDLERS.iter().map(|it| it.name()).filter(|it| !it.starts_with("flock.")).collect()
     }
-    assert_eq!(names::<bank::Account>(), ["Pay", "Show", "Deposit", "refund", "Credit"]);
+    for name in ["Pay", "Show", "Deposit", "refund", "Credit"] {
+        assert!(names::<bank::Account>().contains(&name), "{name}");
+    }
     assert_eq!(
         names::<chat::Room>(),
         ["Enter", "History", "Say", "JobProgress<Answer, String>", "Done<Answer>"]

@@ -1,0 +1,51 @@
+//! Moves money from one account to another.
+
+use flock_actix::transactions::Transact;
+use flock_actix::transactions::TransactionRefusal::{OldNest, StoreLacks};
+use flock_actix::{BirdRef, CallError};
+use serde::{Deserialize, Serialize};
+
+use crate::account::{Account, AccountCalls, Outcome};
+
+pub(crate) struct Transfer {
+    /// The idempotency key, which belongs to the payer.
+    pub(crate) key: String,
+    pub(crate) payer: BirdRef<Account>,
+    pub(crate) payee: BirdRef<Account>,
+    pub(crate) payee_id: u32,
+    pub(crate) cents: i64,
+}
+
+/// A declined transfer is no `Err`, which would also undo its count.
+#[derive(Serialize, Deserialize)]
+enum NoError {}
+
+impl Transfer {
+    /// Both accounts change in one commit. A new service needs only this method.
+    async fn transact(&self) -> Result<Outcome, CallError> {
+        let Self { key, payer, payee, payee_id, cents } = self;
+        let Ok(outcome) = payer
+            .transaction(key, &(payee_id, cents))
+            .with(payee)
+            .run(async |tx| {
+                let outcome = tx.call(payer.withdraw(*payee_id, *cents)).await;
+                if outcome == Outcome::Paid {
+                    tx.call(payee.deposit(*cents)).await;
+                }
+                Ok::<_, NoError>(outcome)
+            })
+            .await?;
+        Ok(outcome)
+    }
+
+    /// Also works after and beside the bank of Flock 0.1.4, whose transfers are calls of `pay`.
+    /// Calls and transactions share a bird's keys, so at most one of the two takes effect.
+    pub(crate) async fn make(&self) -> Result<Outcome, CallError> {
+        match self.transact().await {
+            Err(CallError::KeyReused | CallError::Transaction(OldNest(_) | StoreLacks(_))) => {
+                self.payer.pay(self.payee_id, self.cents).once(&self.key).await
+            }
+            outcome => outcome,
+        }
+    }
+}
