@@ -54,7 +54,7 @@ pub(crate) struct Open {
 }
 
 /// Ends the clients when it is dropped, also by a panic.
-struct Ending<'a>(&'a AtomicBool);
+pub(crate) struct Ending<'a>(pub(crate) &'a AtomicBool);
 
 impl<'a> Clients<'a> {
     pub(crate) fn new(cluster: &'a Cluster) -> Self {

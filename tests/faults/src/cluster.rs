@@ -15,7 +15,9 @@ use serde::de::DeserializeOwned;
 
 use crate::Plan;
 use crate::nest::{Nest, lock};
-use crate::protocol::{ACCOUNTS, BIRDS, Book, FOLLOWED, Link, Order, Settings, Tally, is_resident};
+use crate::protocol::{
+    ACCOUNTS, BIRDS, Book, FOLLOWED, Link, Order, Settings, Tally, Workload, is_resident,
+};
 use crate::provider::Provider;
 
 pub(crate) const PLACES: [usize; 3] = [0, 1, 2];
@@ -31,6 +33,7 @@ pub enum Store {
 
 pub(crate) struct Cluster {
     plan: Plan,
+    workload: Workload,
     /// Declared before the store, so that the nests end first.
     nests: Vec<Mutex<Arc<Nest>>>,
     names_used: AtomicUsize,
@@ -46,13 +49,14 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     /// Starts the store, all nests at once, and the residents.
-    pub(crate) fn start(plan: &Plan) -> Result<Self> {
+    pub(crate) fn start(plan: &Plan, workload: Workload) -> Result<Self> {
         let folder = TempDir::new()?;
         let postgres =
             (plan.store == Store::Postgres).then(Postgres::start_for_nests).transpose()?;
         let file = || format!("sqlite:{}", folder.path().join("birds.db").display());
         let mut cluster = Self {
             plan: plan.clone(),
+            workload,
             nests: Vec::new(),
             names_used: AtomicUsize::new(0),
             earlier: Mutex::default(),
@@ -170,6 +174,20 @@ impl Cluster {
         Nest::start(&self.plan, &Settings { is_stranger: true, ..self.settings(self.new_name()) })
     }
 
+    /// Drops all traffic between two sides, and waits until they have declared each other dead.
+    pub(crate) fn cut(&self, some: &[usize], others: &[usize]) -> Result<()> {
+        for (side, beyond) in [(some, others), (others, some)] {
+            let order = Order::Cut(self.names(beyond));
+            side.iter().try_for_each(|it| self.nest(*it).ask::<()>(&order))?;
+        }
+        self.wait_for_flock(some)?;
+        self.wait_for_flock(others)
+    }
+
+    pub(crate) fn heal(&self) -> Result<()> {
+        PLACES.into_iter().try_for_each(|place| self.nest(place).ask(&Order::Heal))
+    }
+
     pub(crate) fn set_links(&self, link: Link) -> Result<()> {
         PLACES.into_iter().try_for_each(|place| self.nest(place).ask(&Order::SetLink(link)))
     }
@@ -182,10 +200,21 @@ impl Cluster {
                 .query(&format!("BEGIN ISOLATION LEVEL REPEATABLE READ; {sql} COMMIT"))
                 .map(drop),
             None => {
-                let file = rusqlite::Connection::open(self.url.trim_start_matches("sqlite:"))?;
-                Ok(file.execute_batch(&format!("BEGIN IMMEDIATE; {sql} COMMIT"))?)
+                Ok(self.open_file()?.execute_batch(&format!("BEGIN IMMEDIATE; {sql} COMMIT"))?)
             }
         })
+    }
+
+    /// Repeats a query whose result is one number, until the store answers it.
+    pub(crate) fn number(&self, sql: &str) -> Result<i64> {
+        retry(|| match &self.postgres {
+            Some(postgres) => Ok(lock(postgres).query(sql)?.trim().parse()?),
+            None => Ok(self.open_file()?.query_row(sql, [], |row| row.get(0))?),
+        })
+    }
+
+    fn open_file(&self) -> rusqlite::Result<rusqlite::Connection> {
+        rusqlite::Connection::open(self.url.trim_start_matches("sqlite:"))
     }
 
     pub(crate) fn list(&self, bird: usize) -> Result<Vec<u64>> {
@@ -280,6 +309,7 @@ impl Cluster {
 
     fn settings(&self, name: String) -> Settings {
         Settings {
+            workload: self.workload,
             name,
             store: self.url.clone(),
             provider: self.provider.address,

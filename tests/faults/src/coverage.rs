@@ -182,7 +182,7 @@ impl Coverage {
         self
     }
 
-    fn show(&mut self, what: &str, count: u64, least: u64) {
+    pub(crate) fn show(&mut self, what: &str, count: u64, least: u64) {
         self.counts.push((what.into(), count));
         self.require(what, count, least);
     }

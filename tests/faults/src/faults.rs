@@ -188,19 +188,14 @@ impl<'a> Faults<'a> {
 
     fn cut(&self, place: usize, others: &[usize]) -> Result<()> {
         let (cluster, begun) = (self.cluster, self.clients.now());
-        for (side, beyond) in [(&[place][..], others), (others, &[place][..])] {
-            let order = Order::Cut(cluster.names(beyond));
-            side.iter().try_for_each(|it| cluster.nest(*it).ask::<()>(&order))?;
-        }
-        cluster.wait_for_flock(&[place])?;
-        cluster.wait_for_flock(others)?;
+        cluster.cut(&[place], others)?;
         // Both sides reach the store, and write to the same birds.
         self.wait_for_appends(&PLACES, APPENDS)?;
         // Now one side also builds on commits of which the other doesn't know the outcome.
         cluster.set_links(Link::Lossy)?;
         self.wait_for_appends(&PLACES, APPENDS)?;
         cluster.set_links(Link::Sound)?;
-        PLACES.into_iter().try_for_each(|it| cluster.nest(it).ask::<()>(&Order::Heal))?;
+        cluster.heal()?;
         self.clients.note_cut(begun..self.clients.now());
         let reads: Vec<_> =
             PLACES.into_iter().flat_map(|it| self.clients.begin_reads(it)).collect();
@@ -272,7 +267,7 @@ impl<'a> Faults<'a> {
 }
 
 /// Freezes a nest at a moment when it has locked the SQLite file, or when it hasn't.
-fn freeze_when(nest: &Nest, is_locking: bool) -> Result<()> {
+pub(crate) fn freeze_when(nest: &Nest, is_locking: bool) -> Result<()> {
     let begun = Instant::now();
     while begun.elapsed() < PATIENCE {
         nest.freeze()?;

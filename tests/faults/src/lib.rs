@@ -27,7 +27,7 @@
 //! - `coverage`: whether enough has happened for that to mean something.
 //!
 //! `deploys` is a test of its own, in which nothing may fail. `ledgers` is one for logs and the inbox. Both
-//! use their `database` in SQL.
+//! use their `database` in SQL. `transactions` runs its own clients and faults on the `cluster`.
 
 mod accounts;
 mod audit;
@@ -50,6 +50,7 @@ mod protocol;
 mod provider;
 mod stall;
 mod store_link;
+pub mod transactions;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -65,7 +66,7 @@ use crate::cluster::Cluster;
 pub use crate::cluster::Store;
 pub use crate::coverage::Coverage;
 use crate::faults::Faults;
-use crate::protocol::Order;
+use crate::protocol::{Order, Workload};
 
 /// What to run.
 #[derive(Clone, Debug)]
@@ -94,7 +95,7 @@ pub struct Verdict {
 /// # Errors
 /// A process can't be started, or the flock doesn't recover from a fault within a minute.
 pub fn run(plan: &Plan, progress: &dyn Fn(&str)) -> anyhow::Result<Verdict> {
-    let cluster = Cluster::start(plan)?;
+    let cluster = Cluster::start(plan, Workload::Lists)?;
     let clients = Clients::new(&cluster);
     let mut faults = Faults::new(&cluster, &clients, plan.seed);
     clients.run_during(plan.seed, || faults.inject(plan.at_least, progress))?;

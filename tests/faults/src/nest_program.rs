@@ -15,6 +15,7 @@ use flock_workloads::followers::Followers;
 use flock_workloads::list::Whole;
 use flock_workloads::purchases::Ledger;
 use flock_workloads::tenants::{self, Tenant};
+use flock_workloads::transactions::{self, Purse};
 use flock_workloads::views;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
@@ -23,7 +24,9 @@ use crate::accounts::{Account, Pay, Show};
 use crate::birds::{
     Answer, Atomic, InActorFuture, InFuture, ORDERED_PANIC, Plain, Resident, SUPERSEDED, Sleeper,
 };
-use crate::protocol::{Call, FOLLOWED, Kind, Order, Outcome, Settings, Tally, Way, is_resident};
+use crate::protocol::{
+    Call, FOLLOWED, Kind, Order, Outcome, Settings, Tally, Way, Workload, is_resident,
+};
 use crate::provider;
 use crate::stall;
 use crate::store_link::StoreLink;
@@ -68,6 +71,11 @@ async fn join(settings: &Settings, link: &StoreLink, followers: &Followers) -> R
         nest.store(link.clone()).restarts(1000, Duration::from_secs(1)).species::<Resident>();
     if settings.is_stranger {
         return Ok(nest.join().await?);
+    }
+    if settings.workload == Workload::Purses {
+        let flock = transactions::add_to(nest).idle_after::<Purse>(IDLE_AFTER).join().await?;
+        followers.add(0, flock.by_id::<Purse>(0usize)?);
+        return Ok(flock);
     }
     let nest = nest.species::<Sleeper>().idle_after::<Sleeper>(IDLE_AFTER);
     let nest = nest.species::<Tenant>().idle_after::<Tenant>(DEADLINE);
@@ -125,6 +133,8 @@ async fn execute(flock: &Flock, link: &StoreLink, followers: &Followers, order: 
         Order::Let(name, letting) => json!(tenants::execute(flock, &name, letting).await),
         Order::Tenants => json!(as_text(tenants::stored(flock).await)),
         Order::Query(subject, bird) => json!(views::query(flock, subject, bird).await),
+        Order::Operate(it) => json!(transactions::execute(flock, &it, DEADLINE).await),
+        Order::Purses => json!(as_text(transactions::settled(flock).await)),
         Order::Sightings => json!(followers.sightings()),
         Order::Shown(bird) => json!(followers.shown(bird)),
         Order::SetLink(state) => {

@@ -10,6 +10,7 @@ use flock_workloads::list::View;
 use flock_workloads::purchases::Purchase;
 use flock_workloads::queries::Subject;
 use flock_workloads::tenants::Letting;
+use flock_workloads::transactions::Operation;
 use serde::{Deserialize, Serialize};
 
 /// The birds are numbered from 0, and the clerks follow them.
@@ -27,8 +28,19 @@ pub(crate) const FOLLOWED: [usize; 5] = [0, 1, BIRDS - 2, BIRDS - 1, CLERKS.star
 /// The accounts are numbered from 0. The account with this number doesn't exist.
 pub(crate) const ACCOUNTS: usize = 12;
 
+/// The birds that a nest runs beside the residents.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Workload {
+    /// All that take part in no transaction.
+    Lists,
+    /// Those of transactions. They run apart, because a flock that uses transactions fences more often,
+    /// which could hide a fault from the other checks.
+    Purses,
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Settings {
+    pub(crate) workload: Workload,
     pub(crate) name: String,
     pub(crate) store: String,
     pub(crate) provider: SocketAddr,
@@ -64,6 +76,10 @@ pub(crate) enum Order {
     Tenants,
     /// Queries a view for the rows of this bird, or of all. Gives a `Found`.
     Query(Subject, Option<String>),
+    /// Runs a transaction or a call on purses. Gives that workload's `Outcome`.
+    Operate(Operation),
+    /// Gives what the purses have if no job or message is left, as a `Result<Settled, String>`.
+    Purses,
     /// Gives each [`Sighting`] so far.
     Sightings,
     /// Gives what the follower of this bird has now, as an `Option<View>`.

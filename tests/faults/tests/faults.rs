@@ -1,11 +1,11 @@
 //! One round of all faults on each store. `cargo measure durable-faults` runs many.
-//! Also a deploy and a rollback that nobody notices, and logs and the inbox through kills.
+//! Also a deploy and a rollback that nobody notices, logs and the inbox through kills, and transactions.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
 use flock_faults::deploys::{self, Check, Mistake};
-use flock_faults::{Plan, Store};
+use flock_faults::{Plan, Store, transactions};
 use harness::Postgres;
 
 #[test]
@@ -51,6 +51,27 @@ fn ledgers_have_each_commit_once_on_postgres() {
     }
 }
 
+#[test]
+fn transactions_are_whole_and_serializable_on_sqlite() {
+    check_transactions(Store::Sqlite);
+}
+
+#[test]
+fn transactions_are_whole_and_serializable_on_postgres() {
+    if Postgres::is_installed() {
+        check_transactions(Store::Postgres);
+    }
+}
+
+fn check_transactions(store: Store) {
+    let seconds = std::env::var("TRANSACTION_SECONDS").map_or(Ok(0), |it| it.parse());
+    let at_least = Duration::from_secs(seconds.expect("TRANSACTION_SECONDS must be a number"));
+    let coverage = transactions::run(&plan(store, at_least), &|it| println!("{store:?}: {it}"));
+    let coverage = coverage.unwrap_or_else(|error| panic!("{store:?}: {error:#}"));
+    coverage.counts.iter().for_each(|(what, count)| println!("{store:?}: {count:>7} {what}"));
+    assert_eq!(coverage.gaps, [""; 0], "too little has happened");
+}
+
 fn check_ledgers(store: Store) {
     let outcome = flock_faults::ledgers::run(env!("CARGO_BIN_EXE_faults-nest").as_ref(), store);
     let (rows, items) = outcome.unwrap_or_else(|error| panic!("{store:?}: {error:#}"));
@@ -66,13 +87,17 @@ fn failed_check(store: Store, mistake: Option<Mistake>) -> Option<Check> {
 }
 
 fn prove(store: Store) {
-    let given = std::env::var("SEED").map(|seed| seed.parse().expect("SEED must be a number"));
-    let seed = given.unwrap_or_else(|_| RandomState::new().hash_one(0) % 1_000_000);
-    println!("{store:?}: repeat with `SEED={seed} cargo test -p flock-faults --test faults`");
-    let program = (env!("CARGO_BIN_EXE_faults-nest").into(), Vec::new());
-    let plan = Plan { program, store, seed, at_least: Duration::ZERO };
+    let plan = plan(store, Duration::ZERO);
     let verdict = flock_faults::run(&plan, &|fault| println!("{store:?}: {fault}"));
     let verdict = verdict.unwrap_or_else(|error| panic!("{store:?}: {error:#}"));
     println!("{store:?}:\n{verdict}");
     assert!(verdict.is_proven(), "a rule was broken, or too little has happened: see above");
+}
+
+fn plan(store: Store, at_least: Duration) -> Plan {
+    let given = std::env::var("SEED").map(|seed| seed.parse().expect("SEED must be a number"));
+    let seed = given.unwrap_or_else(|_| RandomState::new().hash_one(0) % 1_000_000);
+    println!("{store:?}: repeat with `SEED={seed} cargo test -p flock-faults --test faults`");
+    let program = (env!("CARGO_BIN_EXE_faults-nest").into(), Vec::new());
+    Plan { program, store, seed, at_least }
 }
