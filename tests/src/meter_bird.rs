@@ -6,10 +6,16 @@ use std::time::{Duration, SystemTime};
 
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job, JobPolicy};
 use flock_actix::logs::{LogReader, StoredLog};
+#[cfg(feature = "unreleased")]
+use flock_actix::transactions::{Transact as _, TransactionRefusal};
+#[cfg(feature = "unreleased")]
+use flock_actix::{BirdRef, CallError};
 use flock_actix::{Flock, Hatch, MethodError, NestName, Stored, species};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+#[cfg(feature = "unreleased")]
+use crate::protocol::Shared;
 use crate::protocol::{MeterCommand, Metered};
 
 const PATIENCE: Duration = Duration::from_secs(40);
@@ -97,6 +103,12 @@ async fn execute(flock: &Flock, id: u32, command: MeterCommand) -> anyhow::Resul
     let bird = flock.by_id::<MeterBird>(id)?;
     Ok(match command {
         MeterCommand::Note(reading) => json!(bird.note(reading).deadline(PATIENCE).await??),
+        #[cfg(feature = "unreleased")]
+        MeterCommand::Share { with, reading } => {
+            json!(share([bird, flock.by_id::<MeterBird>(with)?], reading).await?)
+        }
+        #[cfg(not(feature = "unreleased"))]
+        MeterCommand::Share { .. } => anyhow::bail!("not in this release"),
         MeterCommand::Trim(before) => json!(bird.trim(before).deadline(PATIENCE).await?),
         MeterCommand::Work => json!(bird.work().deadline(PATIENCE).await??),
         MeterCommand::Read => json!(Metered {
@@ -106,4 +118,17 @@ async fn execute(flock: &Flock, id: u32, command: MeterCommand) -> anyhow::Resul
             paced: LogReader::new(&bird, "paced").from(0, PAGE).await?.items,
         }),
     })
+}
+
+#[cfg(feature = "unreleased")]
+async fn share([home, other]: [BirdRef<MeterBird>; 2], reading: i64) -> anyhow::Result<Shared> {
+    let transaction = home.transaction(reading.to_string(), &()).with(&other).deadline(PATIENCE);
+    let outcome = transaction.run(async |tx| {
+        tx.call(home.note(reading)).await?;
+        tx.call(other.note(reading)).await
+    });
+    match outcome.await {
+        Err(CallError::Transaction(TransactionRefusal::OldNest(..))) => Ok(Shared::OldNest),
+        outcome => Ok(outcome?.map(|()| Shared::Committed)?),
+    }
 }

@@ -332,12 +332,29 @@ pub enum JournalCommand {
 pub enum MeterCommand {
     /// Append this reading to the log, as the method `note` does for the inbox. A negative one is undone.
     Note(i64),
+    /// Append a reading to this meter's log and to another's, in a transaction whose key is the reading.
+    /// Result: `Shared`.
+    Share {
+        /// The other meter.
+        with: u32,
+        /// Must not be negative.
+        reading: i64,
+    },
     /// Remove the readings before this position.
     Trim(u64),
     /// Start a job of which two run at once in the flock, and one of which ten begin in a second.
     Work,
     /// Wait until the bird has no job, and read its logs. Result: `Metered`.
     Read,
+}
+
+/// How the transaction of two meters has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Shared {
+    /// Both meters have the reading.
+    Committed,
+    /// It was refused because of a nest without transactions.
+    OldNest,
 }
 
 /// What a `MeterBird` has in its logs.

@@ -3,7 +3,7 @@
 //!
 //! - `pair`: the two nests.
 //! - `since_0_1_3`: methods, named maps, `deliver`, jobs, cron and views, on both nests.
-//! - `since_0_1_4`: limits, logs and the inbox, on both nests.
+//! - `since_0_1_4`: limits, logs and the inbox, on both nests; transactions, which that version lacks.
 //! - `format_3`: what version 0.1.2 can't read, and methods that fail.
 //! - `jobs`: jobs, which it can't read either.
 //! - `ledgers`: logs and the inbox beside version 0.1.3, which lacks them.

@@ -1,9 +1,10 @@
-//! Limits, logs and the inbox, which both nests use. Needs version 0.1.4 or later.
+//! Limits, logs and the inbox, which both nests use, and transactions, which only the current one has.
+//! Needs version 0.1.4 or later.
 
 use std::time::{Duration, SystemTime};
 
-use flock_tests::protocol::MeterCommand::{self, Note, Read, Trim, Work};
-use flock_tests::protocol::{Command, Health, Metered, Orders};
+use flock_tests::protocol::MeterCommand::{self, Note, Read, Share, Trim, Work};
+use flock_tests::protocol::{Command, Health, Metered, Orders, Shared};
 use flock_tests::{Build, Nests, eventually};
 use harness::TempDir;
 use serde::de::DeserializeOwned;
@@ -11,7 +12,7 @@ use serde_json::Value;
 
 use crate::NEST;
 use crate::mixed_flock::await_json;
-use crate::mixed_store::pair::{SOON, both_ways_on_each_store, execute};
+use crate::mixed_store::pair::{SOON, both_ways_on_each_store, execute, on_each_store};
 
 /// Two nests with three meters each.
 struct Meters {
@@ -95,6 +96,34 @@ fn calls_and_rows_of_the_inbox_reach_the_logs_of_both_builds_once_and_in_order_a
     });
 }
 
+#[test]
+fn transactions_wait_for_the_release_to_leave_and_it_runs_their_birds_after_a_rollback() {
+    on_each_store(|pair| {
+        let mut meters = Meters::start(pair.store, "released", ["released", "current"]);
+        meters.tell_all("released", &Note(0));
+        assert_eq!(meters.share(1), [Shared::OldNest; 3]);
+        meters.await_readings("current", 0..1);
+
+        // The refusal hasn't used the key up, and a repeat adds nothing.
+        meters.nests.leave("released");
+        eventually(SOON, || match meters.share(1) {
+            all if all == [Shared::Committed; 3] => Ok(()),
+            all => Err(format!("the transactions end as {all:?}")),
+        });
+        for reading in [1, 2] {
+            assert_eq!(meters.share(reading), [Shared::Committed; 3]);
+        }
+        meters.await_readings("current", 0..3);
+
+        meters.join("released");
+        assert_eq!(meters.share(9), [Shared::OldNest; 3]);
+        meters.nests.leave("current");
+        meters.nests.agree();
+        meters.tell_all("released", &Note(3));
+        meters.await_readings("released", 0..4);
+    });
+}
+
 impl Meters {
     fn start(store: String, released: &'static str, names: [&str; 2]) -> Self {
         let mut meters = Self { nests: Nests::keyed(NEST, 0), store, released, ids: Vec::new() };
@@ -137,6 +166,12 @@ impl Meters {
         for id in &self.ids {
             assert_eq!(self.ask(nest, *id, command.clone()), Ok(()), "{nest} to meter {id}");
         }
+    }
+
+    /// Has the current nest give each meter this reading, in transactions of two meters.
+    fn share(&self, reading: i64) -> Vec<Shared> {
+        let share = |ids: &[u32]| self.ask("current", ids[0], Share { with: ids[1], reading });
+        self.ids.chunks(2).map(|ids| share(ids).unwrap()).collect()
     }
 
     fn read(&self, nest: &str) -> Vec<Metered> {
