@@ -245,7 +245,7 @@ pub(crate) struct Restore {
     /// A file of `flockctl store export`, or - for standard input
     #[arg(long, value_name = "FILE")]
     pub(crate) export: Option<PathBuf>,
-    /// Restore although jobs or messages may have begun or ended since
+    /// Restore although jobs, messages or transactions may have begun or ended since
     #[arg(long)]
     pub(crate) force: bool,
     /// Don't ask for confirmation
@@ -269,7 +269,7 @@ pub(crate) struct UndoUpgrade {
     /// Also the birds whose logs or arguments the old build may be unable to read
     #[arg(long)]
     pub(crate) stranded: bool,
-    /// Also the birds whose jobs or messages may have begun or ended since; removes new entries
+    /// Also the birds that may have had jobs, messages or transactions since; removes new entries
     #[arg(long)]
     pub(crate) force: bool,
     /// Don't ask for confirmation

@@ -1,4 +1,5 @@
-//! Tells whether a bird's jobs or outbox messages have begun or ended between two versions of its record.
+//! Tells whether a bird's jobs or outbox messages have begun or ended between two versions of its record,
+//! or a transaction has changed it.
 //!
 //! A restore undoes no effect, so the state from before one could cause it again.
 
@@ -15,6 +16,9 @@ pub(crate) struct Effects {
     pub(crate) mark: Option<u64>,
     /// A hash of the unfinished jobs, messages and returns. These can end without an instance.
     unfinished: u64,
+    /// See [`Record::transaction`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    transaction: Option<u64>,
 }
 
 /// Whether there were effects in between.
@@ -24,6 +28,8 @@ pub(crate) struct Effects {
 pub(crate) enum Since {
     None,
     Some,
+    /// A transaction has changed the bird. There may have been other effects, too.
+    Transaction,
     Unknown,
 }
 
@@ -36,17 +42,46 @@ impl Effects {
         });
         let numbers = messages.chain([record.reminders.returns().count() as u64]);
         let unfinished = numbers.fold(jobs, |hash, it| xxh3_64_with_seed(&it.to_le_bytes(), hash));
-        Self { birth: record.birth, mark: record.effects, unfinished }
+        Self {
+            birth: record.birth,
+            mark: record.effects,
+            unfinished,
+            transaction: record.transaction,
+        }
     }
 
     #[cfg(feature = "http")]
     pub(crate) fn since(self, earlier: Self) -> Since {
         match self {
-            _ if self == earlier => Since::None,
+            // A transaction also changes the mark, so a dropped `transaction` alone means nothing.
+            _ if self == (Self { transaction: self.transaction, ..earlier }) => Since::None,
+            Self { transaction: Some(last), .. } if earlier.transaction != Some(last) => {
+                Since::Transaction
+            }
             _ if self.birth != earlier.birth => Since::Unknown,
             // An older build has written the record.
             Self { mark: None, .. } if self.unfinished == earlier.unfinished => Since::Unknown,
             _ => Since::Some,
         }
+    }
+}
+
+#[cfg(all(test, feature = "http"))]
+mod tests {
+    use crate::durable::format::effects::*;
+
+    #[test]
+    fn an_older_build_that_drops_the_transaction_neither_hides_nor_invents_an_effect() {
+        let effects = |mark, transaction| Effects {
+            birth: Birth::Call(1),
+            mark: Some(mark),
+            unfinished: 0,
+            transaction,
+        };
+        let earlier = effects(1, Some(1));
+        assert_eq!(effects(2, Some(2)).since(earlier), Since::Transaction);
+        assert_eq!(effects(2, Some(1)).since(earlier), Since::Some);
+        assert_eq!(effects(2, None).since(earlier), Since::Some);
+        assert_eq!(effects(1, None).since(earlier), Since::None);
     }
 }

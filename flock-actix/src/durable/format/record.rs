@@ -34,6 +34,10 @@ pub(crate) const WITH_LIMITS: u8 = 5;
 /// The first format with logs.
 pub(crate) const WITH_LOGS: u8 = 6;
 
+/// What a nest announces in its row if it knows transactions. No record has this format, so the next format
+/// of records is 8.
+pub(crate) const WITH_TRANSACTIONS: u8 = 7;
+
 /// All that the store keeps about a bird, apart from the columns of its row.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Record {
@@ -60,10 +64,14 @@ pub(crate) struct Record {
     /// `None` while the bird has no job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) jobs: Option<Box<JobList>>,
-    /// A random number that changes whenever the bird's jobs do, and when it takes a message from an
-    /// outbox. Older builds drop it, which only makes a restore more careful.
+    /// A random number that changes whenever the bird's jobs do, when it takes a message from an outbox, and
+    /// when a transaction changes it. Older builds drop it, which only makes a restore more careful.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) effects: Option<u64>,
+    /// The value of `effects` after the last transaction that has changed the bird. Older builds drop it.
+    /// A restore then still needs force, but can't name the transaction as the reason.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) transaction: Option<u64>,
     /// Set before a wake-up that may have killed a nest. The first commit of the instance removes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) suspicion: Option<Suspicion>,
@@ -108,6 +116,7 @@ impl Record {
             logs: BTreeMap::new(),
             jobs: None,
             effects: None,
+            transaction: None,
             suspicion: None,
         }
     }

@@ -22,6 +22,10 @@ const GROWS_FOR: Duration = Duration::from_secs(3600);
 pub(crate) struct Copies {
     /// See [`Record::effects`].
     mark: Option<u64>,
+    /// See [`Record::transaction`].
+    transaction: Option<u64>,
+    /// Whether a transaction has changed the bird in the open turn.
+    is_in_transaction: bool,
     /// `None` once nothing is left to keep.
     watched: Option<Box<Watched>>,
 }
@@ -52,6 +56,11 @@ impl Copies {
     /// Keeps the entry with this key of the store when a turn first changes or removes it.
     pub(crate) fn watch_entry(&mut self, key: Bytes) {
         self.watch(|it| it.lossy.set_entry(key.clone(), it.loaded.entries.get(&key).cloned()));
+    }
+
+    /// Notes that the open turn's changes are one bird's part of a transaction.
+    pub(crate) const fn note_transaction(&mut self) {
+        self.is_in_transaction = true;
     }
 
     fn watch(&mut self, note: impl FnOnce(&mut Watched)) {
@@ -99,8 +108,14 @@ impl Copies {
         changes_jobs: bool,
         changes: &mut Changes,
     ) {
-        if changes_jobs || changes.receipts.keys().any(|key| is_from_bird(key)) {
+        if changes_jobs
+            || self.is_in_transaction
+            || changes.receipts.keys().any(|key| is_from_bird(key))
+        {
             self.mark = Some(turn.gate.id().cast_unsigned().wrapping_add(turn.version));
+            if std::mem::take(&mut self.is_in_transaction) {
+                self.transaction = self.mark;
+            }
         }
         if self.watched.is_some() && turn.has_changes && !turn.deletes {
             self.keep_overwritten(turn, state, changes);
@@ -203,7 +218,12 @@ impl Participant for Copies {
             let entries = entries.iter().cloned().collect();
             Watched::new(Effects::of(record), Content { state: record.state.clone(), entries })
         });
-        Self { mark: record.effects, watched: watched.map(Box::new) }
+        Self {
+            mark: record.effects,
+            transaction: record.transaction,
+            is_in_transaction: false,
+            watched: watched.map(Box::new),
+        }
     }
 
     fn has_changes(&self) -> bool {
@@ -213,10 +233,12 @@ impl Participant for Copies {
     fn seal(&mut self, _: Turn<'_>, _: &mut Changes) {}
 
     fn discard(&mut self) -> Result<(), String> {
+        self.is_in_transaction = false;
         Ok(())
     }
 
     fn record(&self, record: &mut Record) {
         record.effects = self.mark;
+        record.transaction = self.transaction;
     }
 }

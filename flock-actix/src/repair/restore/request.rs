@@ -72,6 +72,7 @@ pub(crate) enum Refusal {
     #[error("the bird has changed since")]
     Changed,
     #[error("{}", match .0 {
+        Since::Transaction => "a transaction has changed the bird since, and only this bird's part of it goes back",
         Since::Unknown => "it is unknown whether jobs or messages have begun or ended since",
         _ => "jobs or messages have begun or ended since",
     })]

@@ -10,6 +10,7 @@ use crate::delivery::DataPlane;
 use crate::delivery::species::wire_name;
 use crate::durable::format::copies::read::Copies;
 use crate::durable::format::copies::{Content, Head, Part, Reason};
+use crate::durable::format::effects::Since;
 use crate::durable::format::key_space::is_item;
 use crate::durable::format::record::Record;
 use crate::durable::logs::items;
@@ -60,6 +61,8 @@ pub(crate) struct Page {
     pub(crate) undone: usize,
     /// Those of them that lose changes whose calls were answered.
     losing: Vec<BirdName>,
+    /// Those of them that lose their part of a transaction.
+    splitting: Vec<BirdName>,
     /// The birds that stay at the version.
     pub(crate) left: Vec<Left>,
     /// The maps with versioned values that the request doesn't name. The release may have upgraded them, too.
@@ -72,6 +75,12 @@ pub(crate) struct Left {
     name: BirdName,
     cause: &'static str,
     why: String,
+}
+
+/// What it costs to put one bird back.
+struct Undone {
+    loses_changes: bool,
+    splits_transaction: bool,
 }
 
 struct Undo {
@@ -133,8 +142,9 @@ impl Undo {
         for (name, outcome) in birds {
             match outcome {
                 Ok(None) => {}
-                Ok(Some(loses_changes)) => {
+                Ok(Some(Undone { loses_changes, splits_transaction })) => {
                     page.undone += 1;
+                    page.splitting.extend(splits_transaction.then(|| name.clone()));
                     page.losing.extend(loses_changes.then_some(name));
                 }
                 Err(refusal) => page.left.push(Left::new(name, refusal)),
@@ -143,8 +153,8 @@ impl Undo {
         Ok(page)
     }
 
-    /// Returns whether the bird loses changes, or `None` if it has none of the versions.
-    async fn undo(&self, name: BirdName) -> Result<Option<bool>, Refusal> {
+    /// Returns `None` if the bird has none of the versions.
+    async fn undo(&self, name: BirdName) -> Result<Option<Undone>, Refusal> {
         let mut bird = self.read(&name).await?;
         let old_build = (!self.request.stranded).then(|| self.old_build(&name, &bird.content));
         let source = self.source(&name, &mut bird.content).await;
@@ -172,7 +182,8 @@ impl Undo {
             true => restore.apply().await?.0,
             false => restore.plan().await.and_then(|plan| restore.check(&plan).map(|()| plan))?,
         };
-        Ok(Some(plan.loses_changes()))
+        let splits_transaction = plan.target.effects == Since::Transaction;
+        Ok(Some(Undone { loses_changes: plan.loses_changes(), splits_transaction }))
     }
 
     /// A nest that can read one of the values to take back doesn't run the old build.

@@ -12,6 +12,11 @@ use crate::output::{Field, Output, count, json_line};
 const IF_FORCED: &str = "a restore undoes no effect, so the restored state may cause one \
                                     again, or wait for one that is over. Check the bird, and add --force";
 
+const SPLITS: &str =
+    "a transaction has changed the bird since, and only this bird's part of it goes back";
+const IF_SPLIT: &str = "the other birds keep their parts, and jobs or messages may have begun or ended, \
+                        too. Correct the bird with a new transaction, or check them all and add --force";
+
 #[derive(Deserialize)]
 struct Report {
     changes: bool,
@@ -77,12 +82,13 @@ fn agree(output: &Output, Restore { name, force, yes, .. }: &Restore, report: &R
     }
     let effects = match report.effects.as_str() {
         "none" => None,
-        "some" => Some("jobs or messages have begun or ended since"),
-        _ => Some("it is unknown whether jobs or messages have begun or ended since"),
+        "some" => Some(("jobs or messages have begun or ended since", IF_FORCED)),
+        "transaction" => Some((SPLITS, IF_SPLIT)),
+        _ => Some(("it is unknown whether jobs or messages have begun or ended since", IF_FORCED)),
     };
     match effects {
-        Some(why) if !force => return Err(Code::Refused.because(why).hint(IF_FORCED)),
-        Some(why) => output.note(format!("warning: {why}")),
+        Some((why, hint)) if !force => return Err(Code::Refused.because(why).hint(hint)),
+        Some((why, _)) => output.note(format!("warning: {why}")),
         None => {}
     }
     if *yes { Ok(()) } else { output.confirm(format!("Restore {name}?")) }

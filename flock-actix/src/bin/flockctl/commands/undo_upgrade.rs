@@ -17,7 +17,10 @@ const HINTS: [(&str, &str); 5] = [
         "changed",
         "`flockctl restore` shows what one bird would lose; --changed includes all that have changed",
     ),
-    ("effects", "--force includes the birds whose effects may then repeat"),
+    (
+        "effects",
+        "--force includes the birds whose effects may then repeat, or that lose their part of a transaction",
+    ),
     ("new_entries", "--force removes the entries without a copy, and keeps them in a new one"),
     ("no_copy", "a bird without a copy needs a build that knows its version, or an export"),
     ("failed", "run the command again for those that have failed"),
@@ -29,6 +32,8 @@ struct Page {
     undone: u64,
     #[serde(default)]
     losing: Vec<String>,
+    #[serde(default)]
+    splitting: Vec<String>,
     left: Vec<Left>,
     #[serde(default)]
     other_maps: BTreeMap<String, u32>,
@@ -105,6 +110,7 @@ fn pass(
             (all.read + page.read, all.undone + page.undone, page.next);
         all.left.extend(page.left);
         all.losing.extend(page.losing);
+        all.splitting.extend(page.splitting);
         for (map, version) in page.other_maps {
             let highest = all.other_maps.entry(map).or_default();
             *highest = version.max(*highest);
@@ -118,11 +124,19 @@ fn pass(
 }
 
 fn report(output: &Output, wanted: &UndoUpgrade, all: &Page, done: bool) -> Result {
-    let Page { read, undone, losing, left, other_maps, .. } = all;
+    let Page { read, undone, losing, splitting, left, other_maps, .. } = all;
     if !output.is_json && !losing.is_empty() {
         let head = if done { "HAS LOST ANSWERED CHANGES" } else { "LOSES ANSWERED CHANGES" };
         output.table(&[head], losing.iter().map(|it| vec![Field::text(it)]).collect())?;
         output.note(if done { AFTER_A_LOSS } else { BEFORE_A_LOSS });
+    }
+    if !output.is_json && !splitting.is_empty() {
+        let head = if done {
+            "HAS LOST ITS PART OF A TRANSACTION"
+        } else {
+            "LOSES ITS PART OF A TRANSACTION"
+        };
+        output.table(&[head], splitting.iter().map(|it| vec![Field::text(it)]).collect())?;
     }
     if !output.is_json && !left.is_empty() {
         let rows = left.iter().map(|it| [&it.name, &it.why].map(Field::text).into());
@@ -138,7 +152,8 @@ fn report(output: &Output, wanted: &UndoUpgrade, all: &Page, done: bool) -> Resu
     let sentence =
         format!("{verb}: {undone} of {} of the species {}", count(*read, "bird"), wanted.species);
     let document = json!({
-        "done": done, "read": read, "undone": undone, "losing": losing, "left": left, "other_maps": other_maps,
+        "done": done, "read": read, "undone": undone, "losing": losing, "splitting": splitting,
+        "left": left, "other_maps": other_maps,
     });
     output.result(&document, sentence)
 }
