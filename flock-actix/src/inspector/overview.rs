@@ -10,7 +10,7 @@ use tokio::sync::MutexGuard;
 use tokio::time::Instant;
 
 use crate::error::amounts::Count;
-use crate::inspector::report::{Figures, LISTED, Report};
+use crate::inspector::report::{Figures, LISTED, Report, most_waited_for};
 use crate::inspector::species::AllSpecies;
 use crate::inspector::symptom::{Kind, Symptom};
 use crate::inspector::{Absent, Inspector, Query, causes};
@@ -147,6 +147,7 @@ impl Inspector {
         let mut busiest: Vec<_> = reports.fresh().flat_map(|(_, it)| &it.busiest).collect();
         busiest.sort_by(|a, b| b.handled_per_second.total_cmp(&a.handled_per_second));
         busiest.truncate(LISTED);
+        let waited_for = most_waited_for(reports.fresh().flat_map(|(_, it)| &it.waited_for));
         let lost = lock(&self.flock.core().status).lost.clone();
         let problems = reports.problems(&plane.name, &lost);
         let texts = problems
@@ -160,6 +161,7 @@ impl Inspector {
             "problems": texts.collect::<Value>(),
             "causes": causes::document(&problems),
             "busiest": busiest,
+            "waited_for": waited_for,
         }))
     }
 

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use crate::durable::storage::Storage;
 use crate::durable::storage::outage::Operation;
+use crate::durable::transactions::stats::WaitedFor;
 use crate::feeds::Feeds;
 use crate::flock::Flock;
 use crate::inspector::rates::{Tally, WINDOW, Window};
@@ -25,7 +26,7 @@ const REUSED_FOR: Duration = Duration::from_millis(800);
 /// limits the cost on nests with very many birds.
 const REUSED_FOR_TIMES: u32 = 100;
 
-/// The maximum length of the lists `busiest` and `moves` in a report.
+/// The maximum length of the lists `busiest`, `waited_for` and `moves` in a report.
 pub(super) const LISTED: usize = 10;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -41,6 +42,7 @@ pub(super) struct Report {
     problems: Vec<String>,
     symptoms: Option<Vec<Symptom>>,
     pub(super) busiest: Vec<Busy>,
+    pub(super) waited_for: Vec<WaitedFor>,
     pub(super) moves: Vec<Move>,
 }
 
@@ -194,6 +196,8 @@ impl Reporter {
         figures.app_version = plane.settings.app_version.clone();
         figures.memory_bytes = process::memory();
         figures.store = Storage::of(plane).map(|it| StoreFigures::of(it, now, &mut self.commits));
+        let waits = Storage::of(plane).map(|it| it.transactions.stats.waited_for(it.clocks.now()));
+        report.waited_for = most_waited_for(waits.iter().flatten());
         let cpu_before = std::mem::replace(&mut self.cpu_time, process::cpu_time());
         if let Some(rates) = self.calls.add(now, Tally::of(&Calls::sum(kinds.values()))) {
             let (seconds, cpu_times) = (rates.seconds, self.cpu_time.zip(cpu_before));
@@ -217,6 +221,22 @@ impl Reporter {
         }
         Some(report)
     }
+}
+
+/// Adds up the waits for each bird, and returns the longest totals first.
+pub(super) fn most_waited_for<'a>(waits: impl Iterator<Item = &'a WaitedFor>) -> Vec<WaitedFor> {
+    let mut totals = BTreeMap::new();
+    for more in waits {
+        let add = |total: &mut WaitedFor| {
+            total.waits = total.waits.saturating_add(more.waits);
+            total.seconds += more.seconds;
+        };
+        totals.entry(&more.name).and_modify(add).or_insert_with(|| more.clone());
+    }
+    let mut birds: Vec<_> = totals.into_values().collect();
+    birds.sort_by(|a, b| b.seconds.total_cmp(&a.seconds));
+    birds.truncate(LISTED);
+    birds
 }
 
 fn with_moves(mut report: Report, nest: &Nest, me: &NestName) -> Report {

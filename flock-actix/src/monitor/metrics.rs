@@ -1,5 +1,6 @@
 //! The metrics of a nest, as a collector for `prometheus-client`. `docs/reference/metrics.md` lists them.
 
+mod transactions;
 mod views;
 mod work;
 mod writer;
@@ -83,6 +84,7 @@ impl Collector for NestCollector {
         Storage::of(plane).map_or(Ok(()), |storage| store(out, storage))?;
         Storage::of(plane).map_or(Ok(()), |storage| work::write(out, plane, storage))?;
         Storage::of(plane).map_or(Ok(()), |storage| views::write(out, plane, storage))?;
+        Storage::of(plane).map_or(Ok(()), |storage| transactions::write(out, storage))?;
         let read = |nest: &Nest| CoreFigures {
             counters: nest.counters(),
             records: nest.records(),

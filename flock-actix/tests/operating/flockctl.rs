@@ -6,6 +6,7 @@
 //! - `stores`: exports and imports. `exports`: damaged files, and awkward places to export from.
 //! - `restores`, `erasure`: kept copies, and what removes them. `purse`: their bird, in three releases.
 //! - `flags`: what a restore says of the changes that it discards.
+//! - `transactions`: restores that split one, and the birds that they wait for.
 //! - `canary`: a faulty release and its repair, with processes.
 //! - `released`: what scripts for a released version rely on.
 
@@ -27,5 +28,6 @@ mod released;
 mod restores;
 mod sleepers;
 mod stores;
+mod transactions;
 mod upgraded_maps;
 mod views;

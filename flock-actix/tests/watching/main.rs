@@ -25,6 +25,7 @@ mod problems;
 mod proxy;
 mod refusals;
 mod shop;
+mod transactions;
 mod views;
 #[allow(dead_code, reason = "the tests of logs use the rest")]
 #[path = "../views/wallets.rs"]

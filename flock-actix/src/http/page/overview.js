@@ -1,4 +1,4 @@
-// The totals, the table of nests, the store, the busiest birds and the moves.
+// The totals, the table of nests, the store, the busiest birds, those that transactions wait for, and the moves.
 
 import { actionButton } from "./api.js";
 import { byId, html, remark, show, table } from "./dom.js";
@@ -14,6 +14,7 @@ export function showOverview(flock) {
   showNests(flock);
   showStore(flock.nests.filter((nest) => !nest.stale && nest.figures.store));
   showBusiest(flock.cluster.busiest.slice(0, 5));
+  showWaits(flock.cluster.waited_for?.slice(0, 5) ?? []);
   showMoves(flock.moves);
 }
 
@@ -104,6 +105,17 @@ function showBusiest(birds) {
     ["Queue", (it) => number(it.queued), "number"],
   ];
   show(byId("busiest"), birds.length ? table(columns, birds) : remark("No bird is handling messages."));
+}
+
+function showWaits(birds) {
+  const columns = [
+    ["Bird", (it) => birdLink(it.name)],
+    ["Waits", (it) => number(it.waits), "number"],
+    ["Mean", (it) => duration(it.seconds / it.waits), "number"],
+    ["Total", (it) => duration(it.seconds), "number"],
+  ];
+  byId("waits").parentNode.hidden = !birds.length;
+  show(byId("waits"), table(columns, birds), remark("In the last 30 to 60 seconds"));
 }
 
 function showMoves({ moving, waiting, moved, merged, moves }) {

@@ -27,6 +27,8 @@ struct Cluster {
     /// `None` from version 0.1.4 or older.
     causes: Option<Vec<Cause>>,
     busiest: Vec<Busy>,
+    #[serde(default)]
+    waited_for: Vec<WaitedFor>,
 }
 
 #[derive(Deserialize)]
@@ -49,6 +51,13 @@ struct Busy {
     nest: String,
     handled_per_second: f64,
     queued: u64,
+}
+
+#[derive(Deserialize)]
+struct WaitedFor {
+    name: String,
+    waits: u64,
+    seconds: f64,
 }
 
 pub(super) fn run(client: &Client, output: &Output) -> Result {
@@ -111,6 +120,7 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
         });
         let heads = ["NAME", "NEST", "HANDLED/S", "QUEUED"];
         output.section("Busiest birds", &heads, busiest.collect())?;
+        show_waits(output, &cluster.waited_for)?;
     }
     if cluster.problems.is_empty() { Ok(()) } else { Err(Code::Problems.because("")) }
 }
@@ -132,6 +142,16 @@ fn problem_rows(cluster: &Cluster) -> Vec<Vec<Field>> {
         row(&nests, &sentences.into_iter().reduce(join).unwrap_or_default())
     });
     rows.collect()
+}
+
+fn show_waits(output: &Output, birds: &[WaitedFor]) -> Result {
+    let rows = birds.iter().map(|WaitedFor { name, waits, seconds }| {
+        let mean = format!("{:.1} ms", seconds * 1e3 / *waits as f64);
+        let total = format!("{seconds:.3} s");
+        vec![Field::text(name), Field::number(waits), Field::number(mean), Field::number(total)]
+    });
+    let title = "Birds that transactions wait for";
+    output.section(title, &["NAME", "WAITS", "MEAN", "TOTAL"], rows.collect())
 }
 
 fn show_crashes(client: &Client, output: &Output) -> Result {
