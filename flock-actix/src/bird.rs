@@ -326,6 +326,9 @@ pub trait Hears<M: Wire>: Bird + Handler<M> {
     /// Set if a method handles the message.
     #[doc(hidden)]
     const METHOD: Option<method::Method<Self, M>> = None;
+    /// Whether that method takes the actor's context.
+    #[doc(hidden)]
+    const TAKES_CONTEXT: bool = false;
     /// Set if that method takes the result of a job.
     #[doc(hidden)]
     const JOB: Option<crate::durable::jobs::job::JobType> = None;
@@ -533,6 +536,11 @@ macro_rules! bird {
                 use $crate::__private::Otherwise as _;
                 let _ = <$crate::__private::Probe<()>>::STORED_FIELDS;
                 <$crate::__private::Probe<$b>>::STORED_FIELDS
+            };
+            const HAS_PLAIN_FIELDS: bool = {
+                use $crate::__private::Otherwise as _;
+                let _ = <$crate::__private::Probe<()>>::HAS_PLAIN_FIELDS;
+                <$crate::__private::Probe<$b>>::HAS_PLAIN_FIELDS
             };
             const HANDLERS: &'static [$crate::__private::MessageHandler<Self>] = &[
                 $crate::__private::MessageHandler::new::<$crate::Chirp>(),

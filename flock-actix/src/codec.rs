@@ -46,6 +46,4 @@ pub(crate) use crate::codec::versions::{
     refuse_version_of, refuse_versions, split_version, with_version,
 };
 pub(crate) use crate::codec::weight::weigh;
-#[cfg(any(test, all(feature = "testing", feature = "noise")))]
-pub(crate) use crate::codec::write::encode;
-pub(crate) use crate::codec::write::{encode_for, fingerprint};
+pub(crate) use crate::codec::write::{encode, encode_for, fingerprint};

@@ -156,7 +156,7 @@ pub(crate) struct DataPlane {
     pub(crate) store: OnceLock<Box<dyn BirdStore>>,
     pub(crate) service: Box<dyn Service>,
     /// Set with the store.
-    pub(crate) job_service: OnceLock<service::JobService>,
+    pub(crate) store_services: OnceLock<service::StoreServices>,
     pending: PendingCalls,
     parked: Mutex<VecDeque<Parked>>,
     /// The total size of queued messages from other nests. Only large messages are counted.
@@ -206,7 +206,7 @@ impl DataPlane {
             links: OnceLock::new(),
             workers: OnceLock::new(),
             store: OnceLock::new(),
-            job_service: OnceLock::new(),
+            store_services: OnceLock::new(),
             service,
             pending: PendingCalls::new(),
             parked: Mutex::default(),

@@ -73,6 +73,8 @@ pub(crate) struct Directory {
     listing: Mutex<Arc<Listing>>,
     /// The names of the other members of the flock.
     members: Mutex<Vec<NestName>>,
+    /// When one of them has last gone.
+    last_departure: Mutex<Option<Instant>>,
     /// How many readings have begun. They don't overlap.
     readings: AtomicU64,
     /// The number of the last reading that has finished, and whether it succeeded.
@@ -104,6 +106,7 @@ impl Directory {
             is_withdrawn: tokio::sync::Mutex::new(false),
             listing: Mutex::default(),
             members: Mutex::default(),
+            last_departure: Mutex::default(),
             readings: AtomicU64::new(0),
             last_reading: Mutex::new((0, true)),
             reading_finished: Notify::new(),
@@ -128,7 +131,12 @@ impl Directory {
     }
 
     pub(crate) fn set_members(&self, members: impl Iterator<Item = NestName>) {
-        *lock(&self.members) = members.filter(|name| name.as_str() != self.row.name).collect();
+        let members: Vec<_> = members.filter(|name| name.as_str() != self.row.name).collect();
+        let mut known = lock(&self.members);
+        if *known != members && known.iter().any(|it| !members.contains(it)) {
+            *lock(&self.last_departure) = Some(Instant::now());
+        }
+        *known = members;
     }
 
     /// Notes that the store has just taken a write of this nest.
@@ -144,6 +152,13 @@ impl Directory {
     /// The running nests on this store that read only records of an older format than this one.
     pub(crate) fn nests_before_format(&self, format: u8) -> Vec<NestName> {
         self.listing().nests_before_format(format, &lock(&self.members))
+    }
+
+    /// Whether a nest has left or died, or has lost the flock or the store, within this span.
+    pub(crate) fn has_lost_nest(&self, span: Duration) -> bool {
+        let last_departure = *lock(&self.last_departure);
+        last_departure.is_some_and(|it| it.elapsed() < span)
+            || self.listing().has_lost_nest(span, &lock(&self.members))
     }
 
     /// The row's id of the nest that reads the inbox: the lowest among the members with inbox methods.

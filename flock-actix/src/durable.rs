@@ -15,7 +15,7 @@
 //! Each feature has a folder with its API, its stored form, its participant and its runner:
 //!
 //! - `state`: the handles `Stored` and `StoredMap`. Their participants are in `turns`.
-//! - `jobs`, `reminders`, `outbox`, `views`, `logs`, `inbox`.
+//! - `jobs`, `reminders`, `outbox`, `views`, `logs`, `inbox`, `transactions`.
 //!
 //! The rest:
 //!
@@ -49,6 +49,7 @@ pub(crate) mod sleepers;
 pub(crate) mod state;
 pub(crate) mod storage;
 pub(crate) mod strays;
+pub(crate) mod transactions;
 mod turns;
 pub(crate) mod views;
 mod warnings;

@@ -11,6 +11,7 @@
 //! - `jobs`: why a bird couldn't start a job.
 //! - `logs`: why a page of a log can't be read.
 //! - `method`: the error that a method returns to its caller.
+//! - `transactions`: why a transaction is refused.
 //! - `views`: why a query has failed.
 
 pub(crate) mod advice;
@@ -22,6 +23,7 @@ mod http;
 mod jobs;
 mod logs;
 mod method;
+mod transactions;
 mod views;
 mod wire;
 
@@ -40,6 +42,7 @@ pub use crate::error::http::{HttpError, HttpResult};
 pub use crate::error::jobs::JobError;
 pub use crate::error::logs::LogError;
 pub use crate::error::method::MethodError;
+pub use crate::error::transactions::TransactionRefusal;
 pub use crate::error::views::ViewError;
 use crate::store::StoreError;
 
@@ -370,7 +373,7 @@ pub enum RequestError {
 pub enum CallError {
     /// No bird of this name exists. Nothing was handled.
     #[error(
-        "no bird of this name exists; start it, or check that `OnDemand::args` accepts the name"
+        "no bird of this name exists: it isn't started, its `hatch` says that it is gone, or its species doesn't accept the name"
     )]
     NoSuchBird,
     /// The bird's species doesn't match the type of the [`BirdRef`](crate::BirdRef). Nothing was
@@ -529,6 +532,9 @@ pub enum CallError {
     /// The [key](crate::Outgoing::once) is empty or has more than 255 bytes. Nothing was sent.
     #[error("a key has 1 to 255 bytes")]
     BadKey,
+    /// A [transaction](crate::transactions), or a call within one, is refused. Nothing has changed.
+    #[error(transparent)]
+    Transaction(#[from] TransactionRefusal),
 }
 
 impl CallError {
@@ -573,6 +579,7 @@ impl CallError {
             Self::BadKey => "bad_key",
             Self::Erased => "erased",
             Self::Discarded => "discarded",
+            Self::Transaction(_) => "refused",
         }
     }
 }

@@ -31,7 +31,9 @@
 //! }
 //! ```
 //!
-//! The manual, with a tutorial, is in the repository's folder `docs`.
+//! The [manual], with a tutorial, is in the repository's folder `docs`.
+//!
+#![doc = concat!("[manual]: ", env!("CARGO_PKG_REPOSITORY"), "/blob/HEAD/docs/README.md")]
 //!
 //! # What to rely on
 //!
@@ -43,7 +45,9 @@
 //! - In a network partition, each side may run its own instance of a bird, unless a [`Policy`] forbids
 //!   it. The store still gives a durable bird one history.
 //!
-//! The manual's page `docs/reference/guarantees.md` lists the guarantees, each with its test.
+//! The manual lists the [guarantees], each with its test.
+//!
+#![doc = concat!("[guarantees]: ", env!("CARGO_PKG_REPOSITORY"), "/blob/HEAD/docs/reference/guarantees.md")]
 //!
 //! # Where to go on
 //!
@@ -53,6 +57,7 @@
 //! | write one as a plain actix actor | [`Bird`], [`bird!`], [`in_memory`] |
 //! | call a bird | [`Flock::by_id`], [`BirdRef`]; as actix messages, [`Router`], [`Call`] and [`Cast`] |
 //! | do something later, or in the outside world | [`reminders`], [`jobs`] |
+//! | change several birds together | [`transactions`] |
 //! | query across birds | [`views`] |
 //! | call birds from SQL | [`inbox`] |
 //! | send events to browsers, and show who is there | [`feeds`] |
@@ -75,7 +80,7 @@
 //! | `http` | the live page, a JSON API, health probes and metrics: `Builder::http` |
 //! | `metrics` | only the metrics for Prometheus: `Flock::metrics` |
 //! | `cron` | reminders that follow the calendar of a time zone: `reminders::Cron` |
-//! | `uuid`, `chrono`, `jiff`, `time` | the ids and times of these crates as keys and columns of [views] |
+//! | `uuid`, `chrono`, `jiff`, `time` | the ids and times of these crates as keys and columns of [views], and their times for [`Stored::remind`] |
 //! | `testing` | the module `testing` |
 //! | `noise` (default) | encryption between nests with a shared key: `nests::ClusterKey` |
 //! | `tls` | encryption between nests with certificates: `nests::Tls` |
@@ -86,7 +91,7 @@
 // For contributors: the modules from top to bottom. A module mostly uses those below it, and no
 // files of different folders import each other in a circle. A module with a folder begins with a list of its files.
 //
-// - `prelude`, `birds`, `state`, `jobs`, `logs`, `inbox`, `views`, `requests`, `nests`, `watching`, `in_memory`: the
+// - `prelude`, `birds`, `state`, `jobs`, `logs`, `inbox`, `views`, `transactions`, `requests`, `nests`, `watching`, `in_memory`: the
 //   public names, by subject. These modules only re-export.
 // - `api`: what a program calls on `Flock`: build, start, stop, find, leave, rebalance.
 // - `check`: reads a store with this build, before it is deployed.
@@ -161,6 +166,7 @@ pub mod store;
 pub mod testing;
 #[cfg(test)]
 mod tests;
+pub mod transactions;
 #[cfg(feature = "turmoil")]
 pub mod turmoil;
 pub mod views;

@@ -15,6 +15,7 @@ pages! {
     #[cfg(feature = "cron")] BuildReminders "../../docs/build/reminders.md"
     BuildExactlyOnce "../../docs/build/exactly-once.md"
     #[cfg(feature = "testing")] BuildJobs "../../docs/build/jobs.md"
+    BuildTransactions "../../docs/build/transactions.md"
     BuildLimits "../../docs/build/limits.md"
     #[cfg(feature = "testing")] BuildProgress "../../docs/build/progress.md"
     #[cfg(feature = "testing")] BuildViews "../../docs/build/views.md"

@@ -122,7 +122,7 @@ pub(crate) fn attempt(parent: Option<&Bytes>, bird: &BirdName, job: &str, attemp
     span
 }
 
-/// The span of the method that takes a job's result. So the next job stays in the trace, too.
+/// The span of a method that a transaction calls, or that takes a job's result. `parent` is from [`current`].
 pub(crate) fn result(
     parent: Option<&Bytes>,
     (nest, bird): (&NestName, &BirdName),
@@ -131,6 +131,17 @@ pub(crate) fn result(
 ) -> Span {
     let span = || handler(stored_parent(parent).as_ref(), nest, bird, species, message_type);
     if are_on() { span() } else { Span::none() }
+}
+
+/// `bird` is the one on which the transaction was begun.
+pub(crate) fn transaction(bird: &BirdName, birds: usize) -> Span {
+    debug_span!(
+        "flock.transaction",
+        bird = bird.as_str(),
+        birds,
+        outcome = Empty,
+        otel.status_code = Empty
+    )
 }
 
 pub(crate) fn hatch(nest: &NestName, bird: &BirdName, species: &str, attempt: u32) -> Span {

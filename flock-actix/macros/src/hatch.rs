@@ -49,6 +49,7 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
     }
     let (members, values) = (data.fields.members(), fields.iter().map(Field::value));
     let stored = fields.iter().filter_map(Field::stored);
+    let are_plain = fields.iter().filter_map(Field::is_plain);
     let needs = fields.iter().filter_map(|it| match it.source {
         Source::Map(_) => Some(quote!(NAMED_MAPS)),
         Source::Log(_) => Some(quote!(LOGS)),
@@ -63,6 +64,10 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
             const FIELDS_STORE: &'static [::flock_actix::__private::StoredField] = {
                 use ::flock_actix::__private::Otherwise as _;
                 &[#(#stored),*]
+            };
+            const FIELDS_ARE_PLAIN: ::core::primitive::bool = {
+                use ::flock_actix::__private::Otherwise as _;
+                false #(|| #are_plain)*
             };
 
             fn fill(
@@ -169,6 +174,18 @@ impl Field {
         Some(quote_spanned! {span=>
             (::core::option::Option::#name, <::flock_actix::__private::Probe<#ty>>::#part)
         })
+    }
+
+    /// An expression for whether the field can change without being stored. `None` if it can't.
+    fn is_plain(&self) -> Option<TokenStream> {
+        let ty = &self.ty;
+        match self.source {
+            Source::Type => {
+                Some(quote_spanned!(at(ty)=> <::flock_actix::__private::Probe<#ty>>::IS_PLAIN))
+            }
+            Source::Default => Some(quote!(true)),
+            _ => None,
+        }
     }
 
     /// Checks that the bird can have this field beside the earlier ones.

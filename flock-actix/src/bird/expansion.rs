@@ -50,6 +50,8 @@ impl<T: FromHatching> Probe<T> {
     pub const PART: Part = T::PART;
     /// What such a field keeps in the store.
     pub const STORED: Option<StoredPart> = T::STORED;
+    /// Whether such a field can change, and isn't stored.
+    pub const IS_PLAIN: bool = T::IS_PLAIN;
 }
 
 impl<T: Serialize + DeserializeOwned + 'static> Probe<StoredLog<T>> {
@@ -62,6 +64,8 @@ impl<T: Hatch> Probe<T> {
     pub const NEEDS: Capabilities = T::FIELDS_NEED;
     /// What they keep there.
     pub const STORED_FIELDS: &'static [StoredField] = T::FIELDS_STORE;
+    /// Whether one of them can change, and isn't stored.
+    pub const HAS_PLAIN_FIELDS: bool = T::FIELDS_ARE_PLAIN;
 }
 
 impl<T: ById> Probe<T> {
@@ -102,6 +106,10 @@ pub trait Otherwise {
     const STORED_FIELDS: &'static [StoredField] = &[];
     /// Without `Hatch`.
     const NEEDS: Capabilities = Capabilities::NONE;
+    /// Without `Hatch`.
+    const HAS_PLAIN_FIELDS: bool = true;
+    /// Without `FromHatching`.
+    const IS_PLAIN: bool = true;
     /// Without `ById`.
     const ID_PREFIX: Option<&'static str> = None;
     /// For any message but `Done`.

@@ -24,6 +24,8 @@ pub trait Hatch: Bird {
     const FIELDS_NEED: Capabilities = Capabilities::NONE;
     #[doc(hidden)]
     const FIELDS_STORE: &'static [StoredField] = &[];
+    #[doc(hidden)]
+    const FIELDS_ARE_PLAIN: bool = true;
 
     /// Builds the bird. [`#[species]`](macro@crate::species) calls this unless you write `hatch`,
     /// which can call it, too.
@@ -44,6 +46,8 @@ pub trait FromHatching: Sized {
     const PART: Part = Part::Other;
     #[doc(hidden)]
     const STORED: Option<StoredPart> = None;
+    #[doc(hidden)]
+    const IS_PLAIN: bool = matches!(Self::PART, Part::Other);
 
     /// Returns the value for a new instance of the bird.
     ///
@@ -86,6 +90,8 @@ macro_rules! infallible {
     ($bird:ident: $($field:ty = $value:expr;)*) => {
         $(#[diagnostic::do_not_recommend]
         impl FromHatching for $field {
+            const IS_PLAIN: bool = false;
+
             fn from_hatching($bird: &Hatching) -> anyhow::Result<Self> {
                 Ok($value)
             }

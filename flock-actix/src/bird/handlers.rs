@@ -18,6 +18,8 @@ pub(crate) struct Accepted {
     pub(crate) id: MessageId,
     pub(crate) message_type: TypeId,
     pub(crate) is_method: bool,
+    /// Whether the method can change what no undoing reaches: a plain field, or the actor's context.
+    pub(crate) leaves_traces: bool,
     /// Set if the message is the result of a job.
     pub(crate) job: Option<JobType>,
     /// Set if it is a report of this type of job.

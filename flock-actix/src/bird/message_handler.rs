@@ -75,6 +75,8 @@ pub trait SpeciesInfo: Actor<Context = Context<Self>> {
     const NEEDS: Capabilities = Capabilities::NONE;
     /// What its fields keep in the store, as far as that is known before they hatch.
     const STORED_FIELDS: &'static [StoredField] = &[];
+    /// Whether its birds may have values that change, and that aren't stored.
+    const HAS_PLAIN_FIELDS: bool = true;
     /// Set if the species implements [`OnDemand`](crate::OnDemand).
     const DEMAND: Option<super::Demand> = None;
     /// The idle time, unless the nest sets another.
@@ -102,6 +104,7 @@ impl<B: Actor<Context = Context<B>>> MessageHandler<B> {
             id: B::ID,
             message_type: TypeId::of::<M>(),
             is_method: B::METHOD.is_some(),
+            leaves_traces: B::HAS_PLAIN_FIELDS || B::TAKES_CONTEXT,
             job: B::JOB,
             progress_of: B::PROGRESS_OF,
             schedule: None,

@@ -24,6 +24,7 @@ use crate::delivery::missing_labels::Need;
 use crate::delivery::pending_calls::{Completion, DecodeAnswer};
 use crate::delivery::send::{Full, NoRoom, Sent, Target, Way};
 use crate::delivery::stats::{CallKind, CallRoute};
+use crate::durable::transactions::scope;
 use crate::error::CallError;
 use crate::older;
 use crate::overload::shedder::Pass;
@@ -260,6 +261,11 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
         let Some(plane) = to.home() else { return Reply::failed(CallError::Unbound) };
         let within = deadline.unwrap_or(plane.settings.call_deadline);
         let callee = &const { Callee::of::<B, M>() };
+        if B::DURABLE
+            && let Err(error) = scope::refuse_if_held(to.name())
+        {
+            return Reply::failed(error);
+        }
         let pass = match B::DURABLE && !wait {
             true => match callee.admit(plane, &to) {
                 Ok(pass) => pass.map(Box::new),
@@ -475,6 +481,9 @@ impl<R: Send + 'static> Reply<R> {
         decode: DecodeAnswer<R>,
     ) -> Self {
         let Attempt { to, callee, mut info, body, within, wait } = attempt;
+        if let Err(error) = scope::refuse_if_held(to.name()) {
+            return Self::failed(error);
+        }
         // Start the timeout now. Deadlines are checked every 20 ms, and a timeout that started at
         // the next check could end 40 ms late.
         let timeout = Timeout::At(plane.now() + within);

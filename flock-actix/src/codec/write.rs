@@ -85,7 +85,6 @@ fn not_encodable(species: &str, why: String) -> CallError {
 }
 
 /// Encodes a value without checking that it can be decoded.
-#[cfg(any(test, all(feature = "testing", feature = "noise")))]
 pub(crate) fn encode<T: Serialize>(format: Format, value: &T) -> Result<Vec<u8>, CallError> {
     let mut bytes = Vec::new();
     write_value(&mut bytes, format, value).map_err(CallError::NotEncodable)?;

@@ -8,6 +8,9 @@ pub(crate) const NEVER_STARTS: Hlc = Hlc(0);
 /// A message that wakes a sleeping durable bird, but never starts one on demand.
 pub(crate) const WAKE: MessageId = MessageId::of("flock.wake");
 
+/// The request of a transaction for a bird.
+pub(crate) const HOLD: MessageId = MessageId::of("flock.hold");
+
 /// The metadata of a call or cast.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CallInfo {

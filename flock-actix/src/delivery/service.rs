@@ -14,6 +14,7 @@ use crate::codec::Format;
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::envelope::Envelope;
+use crate::delivery::pending_calls::{Completion, DecodeAnswer};
 use crate::delivery::reply::ReplyTo;
 use crate::error::CallError;
 use crate::transport::interface::DataLink;
@@ -31,8 +32,14 @@ pub(crate) const JOBS: MessageId = MessageId::of("flock.jobs");
 /// A call to a nest's service. The answer says how long work waits on that nest.
 pub(crate) const LOAD: MessageId = MessageId::of("flock.load");
 
-/// Answers [`JOBS`].
-pub(crate) type JobService = fn(&Arc<DataPlane>, &[u8], ReplyTo);
+/// A call to a nest's service, with a step for a bird that a transaction holds there.
+pub(crate) const STEP: MessageId = MessageId::of("flock.step");
+
+/// What answers [`JOBS`] and [`STEP`].
+pub(crate) struct StoreServices {
+    pub(crate) jobs: fn(&Arc<DataPlane>, &[u8], ReplyTo),
+    pub(crate) steps: fn(&Arc<DataPlane>, &[u8], ReplyTo),
+}
 
 /// A nest writes every 2 s, and the write may take a while.
 pub(crate) const LATELY: Duration = Duration::from_secs(5);
@@ -62,11 +69,57 @@ impl DataPlane {
         body: &[u8],
         within: Duration,
     ) -> Result<R, CallError> {
-        let Step::Forward { link, .. } = pass_on(&self.view(), dest, 0) else {
+        self.call_over(self.link_to(dest)?, dest, message, body, within).await
+    }
+
+    /// Sends a frequent call to a service at once, and returns a future for its answer. The call may share a write
+    /// with others, and `dest` may be this nest.
+    pub(crate) fn begin_service_call<R: Send + 'static>(
+        self: &Arc<Self>,
+        dest: NestId,
+        message: MessageId,
+        body: &[u8],
+        within: Duration,
+        decode: DecodeAnswer<R>,
+    ) -> impl Future<Output = Result<R, CallError>> + Send + use<R> {
+        let send = || {
+            let link = (!self.members.is_me(dest)).then(|| self.link_to(dest)).transpose()?;
+            let mut info = CallInfo::new(self.me(), SERVICE, message);
+            let answer =
+                self.pending.add(&mut info, decode, within, None, link.as_ref().map(|it| it.id()));
+            let answer = answer.ok_or(CallError::Overloaded)?;
+            let head = self.head(&info, NAME, dest, self.members.load().fingerprint(), within);
+            match link {
+                Some(link) => self.append_service_call(&*link, info.among, head, body)?,
+                None => self.on_service_call(None, &head, body),
+            }
+            Ok(answer)
+        };
+        let answer = send().unwrap_or_else(Completion::failed);
+        poll_fn(move |cx| answer.poll(cx))
+    }
+
+    fn link_to(&self, dest: NestId) -> Result<Arc<dyn DataLink>, CallError> {
+        let Step::Forward { link, .. } = pass_on(&self.members.load(), dest, 0) else {
             return Err(CallError::Interrupted);
         };
-        let link = self.link(link, None).ok_or(CallError::Interrupted)?;
-        self.call_over(link, dest, message, body, within).await
+        self.link(link, None).ok_or(CallError::Interrupted)
+    }
+
+    fn append_service_call(
+        &self,
+        link: &dyn DataLink,
+        among: u32,
+        head: CallHead<'_>,
+        body: &[u8],
+    ) -> Result<(), CallError> {
+        let id = head.id;
+        DataFrame::Call(head, body)
+            .write(|head, body| link.append_one_of(among, head, body))
+            .map_err(|_| {
+                self.pending.remove(id);
+                CallError::Overloaded
+            })
     }
 
     /// Waits until the peer has read all that was sent over this link, or the link has failed.
@@ -89,16 +142,12 @@ impl DataPlane {
         let answer = self.pending.add(&mut info, Self::decode, within, None, Some(link.id()));
         let answer = answer.ok_or(CallError::Overloaded)?;
         let head = self.head(&info, NAME, dest, self.view().fingerprint(), within);
-        let call = DataFrame::Call(head, body);
-        if call.write(|head, body| link.append_one_of(1, head, body)).is_err() {
-            self.pending.remove(info.id);
-            return Err(CallError::Overloaded);
-        }
+        self.append_service_call(&*link, 1, head, body)?;
         drop(link);
         poll_fn(|cx| answer.poll(cx)).await
     }
 
-    #[cold]
+    #[inline(never)]
     pub(super) fn on_service_call(
         self: &Arc<Self>,
         link: Option<&Arc<dyn DataLink>>,
@@ -106,9 +155,9 @@ impl DataPlane {
         body: &[u8],
     ) {
         let Some(Envelope::Encoded(call)) = self.envelope(link, head, &[]) else { return };
-        // No other answer is to be waited for.
         let mut reply = call.into_reply();
-        reply.alone = true;
+        // Only steps are so frequent that their answers should wait for each other.
+        reply.alone |= head.message != STEP;
         #[cfg(feature = "testing")]
         if head.message == PING {
             return reply.fail(CallError::NotHeard);
@@ -120,9 +169,10 @@ impl DataPlane {
         if head.message == LOAD {
             return answer(reply, &self.load());
         }
-        if head.message == JOBS {
-            return match self.job_service.get() {
-                Some(answer) => answer(self, body, reply),
+        if head.message == JOBS || head.message == STEP {
+            return match self.store_services.get() {
+                Some(services) if head.message == JOBS => (services.jobs)(self, body, reply),
+                Some(services) => (services.steps)(self, body, reply),
                 None => reply.fail(CallError::Interrupted),
             };
         }

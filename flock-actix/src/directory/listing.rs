@@ -86,6 +86,15 @@ impl Listing {
         older.filter(runs).filter_map(|it| NestName::new(&it.row.name).ok()).collect()
     }
 
+    /// Whether a row that was written within `span` is stale, or isn't that of one of these `members`. A nest that
+    /// leaves in order removes its row, and one that is restarted has two.
+    pub(super) fn has_lost_nest(&self, span: Duration, members: &[NestName]) -> bool {
+        let recent = || self.rows.values().filter(|it| it.age < span);
+        let is_member = |it: &NestRow| members.iter().any(|name| name.as_str() == it.name);
+        recent().count() > members.len()
+            || recent().any(|it| it.age >= FRESH_FOR || !is_member(&it.row))
+    }
+
     /// The ids of those `members` that have inbox methods, and have written their rows lately.
     pub(super) fn with_inbox(&self, members: &[NestName]) -> impl Iterator<Item = u64> {
         let is_member = |it: &NestRow| members.iter().any(|name| name.as_str() == it.name);

@@ -53,6 +53,8 @@ pub(crate) struct Engine {
     answers: Answers,
     /// The bird's version before the first message of this poll.
     first_version: Cell<u64>,
+    /// Whether a transaction has taken the bird since its jobs and waiters last had their turn.
+    was_taken: Cell<bool>,
     /// `None` while the bird hatches.
     own_work: RefCell<Option<OwnWork>>,
 }
@@ -99,6 +101,7 @@ impl Engine {
             handlers,
             in_flight: Rc::default(),
             first_version: Cell::new(0),
+            was_taken: Cell::new(false),
             own_work: RefCell::new(None),
         })
     }
@@ -189,10 +192,16 @@ impl Engine {
         }
         if is_open {
             self.first_version.set(turns.version());
-            handle_messages(actor, task);
+            match self.was_taken.take() {
+                // The next transaction would take the bird at once, and so starve all other work.
+                true => task.waker().wake_by_ref(),
+                false => handle_messages(actor, task),
+            }
             admission.borrow().end_poll(turns, entry);
             let is_trusted = || admission.borrow().admits_reminder(turns, entry.home.now());
-            if let Some(jobs) = &mut work.jobs
+            if self.was_taken.get() {
+                work.jobs.iter_mut().for_each(|jobs| jobs.hold_back(task));
+            } else if let Some(jobs) = &mut work.jobs
                 && !jobs.poll(actor, in_flight, is_trusted, task)
             {
                 admission.borrow_mut().ask_for_row(turns, entry, task);
@@ -272,7 +281,7 @@ impl Engine {
     /// Runs the handler of an admitted message, unless that is a repeat or one of Flock's own.
     #[inline]
     pub(crate) fn run(&self, envelope: Envelope, actor: &mut dyn AnyActor) {
-        let Self { turns, handlers, in_flight, answers, .. } = self;
+        let Self { turns, entry, handlers, in_flight, answers, was_taken, .. } = self;
         answers.begin_call();
         match envelope {
             Envelope::Encoded(call) => {
@@ -281,7 +290,7 @@ impl Engine {
                 {
                     attempts.woken_at.set(Some(Instant::now()));
                 }
-                Dispatch { turns, handlers, in_flight, answers }.run(call, actor)
+                Dispatch { turns, entry, handlers, in_flight, answers, was_taken }.run(call, actor)
             }
             typed => actor.handle(typed),
         }

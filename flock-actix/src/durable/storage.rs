@@ -6,6 +6,7 @@
 //!   `version`: what one commit writes of a bird.
 //! - `committer`: commits the changes of many birds together, and repeats failed commits.
 //! - `queues`: the committer's lanes, in which small writes pass large ones and those that fail.
+//!   `entrant`: what waits there.
 //! - `held_up`: the birds whose commits fail or wait alone.
 //!
 //! The other parts:
@@ -21,14 +22,15 @@
 pub(crate) mod client;
 pub(crate) mod clocks;
 mod committer;
+pub(crate) mod entrant;
 pub(crate) mod gate;
-mod held_up;
+pub(crate) mod held_up;
 pub(crate) mod history;
 pub(crate) mod key_filter;
 mod loader;
 pub(crate) mod notes;
 pub(crate) mod outage;
-mod queues;
+pub(crate) mod queues;
 pub(crate) mod reads;
 pub(crate) mod trust;
 pub(crate) mod version;
@@ -58,6 +60,7 @@ use crate::durable::storage::queues::Lane;
 use crate::durable::storage::reads::Reads;
 use crate::durable::storage::warned::Warned;
 use crate::durable::strays::KnownStrays;
+use crate::durable::transactions::nest_transactions::NestTransactions;
 use crate::durable::views::kept::NestViews;
 use crate::runtime::threads::Executor;
 use crate::store::Store;
@@ -79,6 +82,7 @@ pub(crate) struct Storage {
     pub(crate) inbox: NestInbox,
     pub(crate) jobs: NestJobs,
     pub(crate) views: NestViews,
+    pub(crate) transactions: NestTransactions,
     pub(crate) deaths: Deaths,
     pub(crate) failing: Findings,
     pub(crate) strays: KnownStrays,
@@ -110,6 +114,7 @@ impl Storage {
             inbox: NestInbox::default(),
             jobs: NestJobs::default(),
             views: NestViews::default(),
+            transactions: NestTransactions::default(),
             failing: Findings::default(),
             strays: KnownStrays::default(),
             flags: Flags::default(),

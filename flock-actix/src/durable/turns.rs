@@ -6,6 +6,7 @@
 //! - `participant`: the interface of all that a turn can change. `parts`: their list.
 //! - `state`, `maps`, `receipts`, `events`, `row`, `copies`: the participants that have no folder of their
 //!   own. `entries`: one map with its types. `stranded_entries`: those that the previous build can't read.
+//! - `held`: a turn that a transaction keeps open.
 //! - `discards`: which turns have seen changes that were discarded.
 //!
 //! [`Turns`] shares the machine among the handles on the bird's thread. It hands versions and answers
@@ -15,6 +16,7 @@ mod copies;
 mod discards;
 pub(crate) mod entries;
 pub(crate) mod events;
+mod held;
 pub(crate) mod machine;
 pub(crate) mod maps;
 pub(crate) mod participant;
@@ -46,6 +48,14 @@ pub(crate) struct Turns {
     machine: RefCell<Machine>,
     is_polled: Cell<bool>,
     stop: Cell<Stop>,
+    waiting: RefCell<Option<Box<Waiting>>>,
+}
+
+/// What waits until a transaction releases the open turn.
+#[derive(Default)]
+struct Waiting {
+    tasks: Vec<Waker>,
+    changes: Vec<PendingChange>,
 }
 
 /// What it means if the actor stops now.
@@ -68,7 +78,13 @@ impl Turns {
     pub(crate) fn new(gate: Arc<Gate>, bird: Committed) -> Rc<Self> {
         let machine = RefCell::new(Machine::new(bird));
         let stop = Cell::new(Stop::EndsBird);
-        Rc::new(Self { gate, machine, is_polled: Cell::new(false), stop })
+        Rc::new(Self {
+            gate,
+            machine,
+            is_polled: Cell::new(false),
+            stop,
+            waiting: RefCell::default(),
+        })
     }
 
     pub(crate) fn current() -> Option<Rc<Self>> {
@@ -108,6 +124,9 @@ impl Turns {
 
     /// Makes a change in the open turn.
     pub(crate) fn change<R>(&self, change: impl FnOnce(&mut Participants, Turn<'_>) -> R) -> R {
+        if !self.is_polled.get() && self.machine().is_held() {
+            self.on_intrusion();
+        }
         self.expect_end();
         self.machine.borrow_mut().change(&self.gate, change)
     }
@@ -165,6 +184,7 @@ impl Turns {
             Outcome::Sealed { was_guarded: true } => self.gate.wake_task(),
             Outcome::Closed => {
                 self.gate.forget_task();
+                self.resume_others();
                 self.publish();
             }
             _ => {}
@@ -208,6 +228,7 @@ impl Turns {
         match self.gate.take_news() {
             None => {}
             Some((_, true)) => _ = self.end(End::Halt(Halt::Superseded)),
+            Some((pending, false)) if self.machine().is_held() => self.postpone(pending),
             Some((pending, false)) => pending.into_iter().for_each(|change| self.grant(change)),
         }
         let outer = CURRENT.replace(Some(self.clone()));

@@ -7,7 +7,9 @@ use std::io::Write as _;
 use flock_proto::{NameError, Shown};
 use tracing::subscriber::NoSubscriber;
 
-use crate::error::{CallError, FollowError, LogError, MethodError, RequestError, ViewError};
+use crate::error::{
+    CallError, FollowError, LogError, MethodError, RequestError, TransactionRefusal, ViewError,
+};
 
 /// The result of an HTTP handler that uses `?` on Flock's errors.
 pub type HttpResult<T> = Result<T, HttpError>;
@@ -25,6 +27,7 @@ pub type HttpResult<T> = Result<T, HttpError>;
 /// | 404 | No such bird exists. |
 /// | 409 | The bird exists already. |
 /// | 410 | The answer for this key was erased with its bird. |
+/// | 413 | A transaction has too many birds or calls. |
 /// | 422 | The key was used for another request. |
 /// | 500 | a panic, a [`MethodError`], an `anyhow::Error`, or a mistake in the program |
 /// | 503 | The bird, the view or the store is unavailable or overloaded. [`CallError::Busy`] adds `Retry-After`, and isn't logged. |
@@ -125,8 +128,13 @@ impl ForClient for CallError {
                 HttpError::fixed(410, "the request was handled, but a restore may have undone it")
             }
             Self::KeyReused => HttpError::fixed(422, "the key was used for another request"),
+            Self::Transaction(TransactionRefusal::OldNest(_)) => HttpError::UNAVAILABLE,
+            Self::Transaction(
+                TransactionRefusal::TooManyBirds | TransactionRefusal::TooManyCalls,
+            ) => HttpError::fixed(413, "the request has too many parts"),
             Self::Crashed
             | Self::Unfinished
+            | Self::Transaction(_)
             | Self::NotDecodable(_)
             | Self::NotEncodable(_)
             | Self::Unbound => HttpError::INTERNAL,

@@ -23,7 +23,8 @@ impl CallError {
             Self::Overloaded | Self::Busy => 9,
             Self::Leaving => 10,
             Self::NotDecodable(_) => 11,
-            Self::NotEncodable(_) => 12,
+            // A transaction's refusal never travels as an error.
+            Self::NotEncodable(_) | Self::Transaction(_) => 12,
             Self::Unbound => 13,
             Self::UnknownSpecies => 14,
             Self::NoQuorum => 15,

@@ -9,6 +9,8 @@ use std::ops::Range;
 use flock_proto::MessageId;
 use smallvec::SmallVec;
 
+use crate::delivery::call_info::HOLD;
+
 #[derive(Default)]
 pub(crate) struct OpenCalls {
     /// 0 until the instance begins to end.
@@ -72,7 +74,8 @@ impl OpenCalls {
     pub(crate) fn describe(&self, name: impl Fn(MessageId) -> Option<&'static str>) -> String {
         let mut counts = std::collections::BTreeMap::<_, u32>::new();
         for group in self.groups.borrow().iter().filter(|it| it.count > 0) {
-            let name = name(group.message).unwrap_or("reminder or idle save");
+            let own = if group.message == HOLD { "transaction" } else { "reminder or idle save" };
+            let name = name(group.message).unwrap_or(own);
             *counts.entry(name).or_default() += group.count;
         }
         let counts = counts.iter().map(|(name, count)| format!("{count} × {name}"));

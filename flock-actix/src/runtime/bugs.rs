@@ -42,6 +42,34 @@ pub enum Bug {
     GoneRows,
     /// A keyed call can be shed when it is repeated.
     ShedRepeats,
+    /// The store judges each write of a transaction alone.
+    SplitGroups,
+    /// A bird that hears no verdict hatches again without a fence.
+    NoFence,
+    /// A fence has the stamp of the write that it should keep out.
+    EqualFence,
+    /// A fence releases the jobs, messages and events of the write that it keeps out.
+    FenceReleases,
+    /// A bird counts as committed although its attempt wasn't accepted.
+    UnknownIsCommitted,
+    /// The successor of a dead bird doesn't fence.
+    TrustingSuccessor,
+    /// A coordinator answers although a bird has neither confirmed nor checked its row.
+    NoConfirmation,
+    /// A bird without a row doesn't fence.
+    NoMarkerFence,
+    /// A transaction's writes are sent however old they are.
+    LateGroups,
+    /// A bird hands over its write without a look for lost commits, and keeps no witness.
+    NoWitness,
+    /// A bird with plain fields goes on after its calls were undone.
+    KeptPlainFields,
+    /// A job repeats its transaction however old its key is.
+    AgelessKeys,
+    /// A transaction first takes the bird on which it was begun.
+    UnorderedTakes,
+    /// A transaction that only reads checks no rows.
+    UncheckedReads,
 }
 
 #[cfg(feature = "turmoil")]

@@ -307,7 +307,7 @@ impl Restarter {
         self.unless_ended(plane.memory.room()).await?;
         let no_store = || InstanceEnd::NotHatched("this nest has no store".into());
         let is_first = self.is_first_hatch();
-        let read = self.stored().ok_or_else(no_store)?.read(is_first);
+        let read = self.stored().ok_or_else(no_store)?.read(self.why, is_first);
         let found = self.unless_ended(read).await??;
         let stored = self.rare.as_mut().and_then(|rare| rare.stored.as_mut());
         stored.ok_or_else(no_store)?.open(found, &self.args, self.why, is_first)

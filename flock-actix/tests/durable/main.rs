@@ -21,6 +21,7 @@
 //! - `budget`: birds that sleep early, because memory has a budget.
 //! - `rush`: calls that are shed, and changes that share a commit.
 //! - `buyer`: a bird with jobs. `jobs`: their tests.
+//! - `transactions`: several birds change together.
 //! - `until_some`: how a wait for an outcome ends.
 //! - `deaths`: work that kills its process. `unborn`: calls that change nothing create no bird.
 //! - `failing_work`: what health says about work that a build can't do.
@@ -71,6 +72,7 @@ mod till;
 mod time;
 mod timers;
 mod unborn;
+mod transactions;
 mod undo;
 mod until_some;
 #[path = "../common/waiting.rs"]

@@ -175,6 +175,7 @@ fn a_species_declares_its_named_maps_even_with_its_own_hatch() {
 async fn hooks_and_hatch_stand_among_the_methods() {
     let bench = jars(1).await;
     assert_eq!(jar(&bench, 0, 100).get().deadline(PATIENCE).await, Err(CallError::NoSuchBird));
+    assert!(CallError::NoSuchBird.to_string().contains("its `hatch` says that it is gone"));
     jar(&bench, 0, 1).add(1).deadline(PATIENCE).await.unwrap();
     bench.nest(0).stop("jar/1").await.unwrap();
     assert_eq!(bench.diary.lines("hook"), ["hook: started", "hook: will end"]);

@@ -37,6 +37,7 @@ pub(super) fn implement(method: &Method, species: &Species) -> TokenStream {
         let name = method.ident.unraw().to_string();
         quote!(const INBOX: ::core::option::Option<&'static str> = ::core::option::Option::Some(#name);)
     });
+    let takes_context = method.context.is_some();
     let not_compared = method.not_compared();
     quote_spanned! {span=>
         #(#cfgs)*
@@ -57,6 +58,7 @@ pub(super) fn implement(method: &Method, species: &Species) -> TokenStream {
                 const ID: #private::MessageId = #private::MessageId::of(#name);
                 const METHOD: ::core::option::Option<#private::Method<Self, #message>> =
                     ::core::option::Option::Some(__call);
+                const TAKES_CONTEXT: ::core::primitive::bool = #takes_context;
                 const NOT_COMPARED: &'static [&'static str] = &[#(#not_compared),*];
                 #job
                 #inbox

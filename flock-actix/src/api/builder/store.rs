@@ -10,12 +10,14 @@ use crate::check::Check;
 use crate::check::reader::{Build, Reader};
 use crate::control::core_handle::Core;
 use crate::delivery::DataPlane;
+use crate::delivery::service::StoreServices;
 use crate::delivery::species::Species;
 use crate::directory::{Directory, row_id};
 use crate::durable::format::record;
 use crate::durable::jobs::limits::{recorder, reporter, service};
 use crate::durable::jobs::pauses;
 use crate::durable::storage::Storage;
+use crate::durable::transactions::member;
 use crate::durable::views::upkeep::OwnViews;
 use crate::durable::{flags, inbox, sleepers};
 use crate::runtime::threads::Executors;
@@ -194,7 +196,7 @@ impl Builder {
         name: &NestName,
         address: Option<String>,
     ) -> Result<(), StartError> {
-        let id = row_id::new(self.host.seed(name.as_str()), record::FORMAT);
+        let id = row_id::new(self.host.seed(name.as_str()), record::WITH_TRANSACTIONS);
         let row = NestRow {
             id: row_id::with_inbox(id, self.species.values().any(|it| it.has_inbox)),
             name: name.to_string(),
@@ -267,7 +269,8 @@ pub(super) fn start(
             .spawn(core.clone().until_closed(inbox::reader::run(plane.clone(), storage.clone())));
     }
     threads.at(None).spawn(core.clone().until_closed(inbox::survey::run(storage.clone())));
-    let _ = plane.job_service.set(service::on_call);
+    let _ =
+        plane.store_services.set(StoreServices { jobs: service::on_call, steps: member::on_step });
     sleepers::start(plane, core, &storage, threads.at(None));
     let _ = plane.store.set(Box::new(storage));
 }

@@ -17,6 +17,7 @@ use crate::delivery::reply::AnswerTo;
 use crate::durable::calls::claims::{Claim, Claimed};
 use crate::durable::calls::methods::note_stop;
 use crate::durable::calls::parked::Parked;
+use crate::durable::transactions::member;
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
 use crate::error::CallError;
@@ -106,6 +107,17 @@ impl Answers {
             return to.finish(Ok(answer));
         }
         let turns = &self.turns;
+        if turns.machine().is_held()
+            && let AnswerTo::Nest(reply, _) = &mut to
+        {
+            return member::answer_method(
+                turns,
+                reply.take(),
+                &answer,
+                error.is_some(),
+                is_stopping,
+            );
+        }
         note_stop(turns, is_stopping);
         let is_kept = if let Some(claimed) = self.take_claim(&mut to) {
             claimed.finish_method(turns, &answer, error)
@@ -173,7 +185,9 @@ impl Answers {
                 news.0.notified().await;
                 answer.try_recv().ok()
             };
-            let outcome = flight.answer(sent).await.and_then(|answer| {
+            let outcome = flight.answer(sent).await;
+            turns.released().await;
+            let outcome = outcome.and_then(|answer| {
                 turns.end(End::Keep);
                 let is_undone = appearance.was_undone(&turns)
                     || undone.is_some_and(|it| it.0.has_happened.get());

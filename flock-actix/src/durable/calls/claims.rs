@@ -95,7 +95,7 @@ pub(crate) fn judge(
             turns.change(|parts, _| parts.receipts.take_row(row));
             return Ok(Ruling::Answer(Ok(fate(true))));
         }
-        Terms::Once { .. } | Terms::Fresh | Terms::Reading(_) => {
+        Terms::Once { .. } | Terms::Fresh | Terms::Reading(_) | Terms::Hold { .. } => {
             let message = KeyedMessage::new(wrapped, handlers);
             let Some(receipt) = receipt else {
                 let short_forms = message.short_forms().map(Box::new);

@@ -1,8 +1,13 @@
 //! Decides what an encoded message means to a durable bird: a wrapped message, one of Flock's own, or a
 //! plain one.
 
+use std::cell::Cell;
+use std::rc::Rc;
+use std::sync::Arc;
+
 use crate::bird::any_actor::AnyActor;
 use crate::bird::handlers::Handlers;
+use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::call_info::WAKE;
 use crate::delivery::envelope::Envelope;
@@ -16,15 +21,19 @@ use crate::durable::signals::deletions::{self, DELETING};
 use crate::durable::signals::remedies::{self, REMEDY};
 use crate::durable::signals::restart::{self, RESTART};
 use crate::durable::signals::wake::{CHECK, CHIRP};
+use crate::durable::transactions::member::Wanted;
 use crate::durable::turns::Turns;
 use crate::error::CallError;
 use crate::in_flight::InFlight;
 
 pub(crate) struct Dispatch<'a> {
-    pub(crate) turns: &'a Turns,
-    pub(crate) handlers: &'a Handlers,
-    pub(crate) in_flight: &'a InFlight,
+    pub(crate) turns: &'a Rc<Turns>,
+    pub(crate) entry: &'a Arc<BirdEntry>,
+    pub(crate) handlers: &'static Handlers,
+    pub(crate) in_flight: &'a Rc<InFlight>,
     pub(crate) answers: &'a Answers,
+    /// Set when a transaction takes the bird.
+    pub(crate) was_taken: &'a Cell<bool>,
 }
 
 impl Dispatch<'_> {
@@ -50,12 +59,23 @@ impl Dispatch<'_> {
     }
 
     fn run_wrapped(&self, mut call: BoxedCall, actor: &mut dyn AnyActor) {
-        let Self { turns, handlers, in_flight, answers } = *self;
+        let Self { turns, handlers, in_flight, answers, .. } = *self;
         // A call that is known by its receipt gets its answer, even if this build can't read it.
         let unreadable = json::translate(&mut call, handlers).err();
         let Some(wrapped) = Wrapped::read(&call.body) else {
             return call.into_reply().fail(CallError::NotHeard);
         };
+        if let Terms::Hold { .. } = wrapped.terms {
+            let key = wrapped.terms.receipt_key();
+            self.was_taken.set(true);
+            let bird = Wanted {
+                turns: turns.clone(),
+                entry: self.entry.clone(),
+                handlers,
+                in_flight: in_flight.clone(),
+            };
+            return bird.take(call, key, actor);
+        }
         let pending = if let Terms::Reading(it) = wrapped.terms { Some(it) } else { None };
         if pending.is_some() && handlers.with_id(wrapped.message).is_some_and(|it| !it.is_method) {
             return call.into_reply().fail(CallError::NotEncodable(ONLY_READS.into()));
@@ -77,7 +97,9 @@ impl Dispatch<'_> {
             Terms::Outbox { .. } | Terms::Inbox(_) => true,
             // A nest of version 0.1.3 doesn't flag each repeat of an ask.
             Terms::Once { key, is_repeat } => is_repeat || key.starts_with(ASK_PREFIX.as_bytes()),
-            Terms::Fresh | Terms::Reading(_) | Terms::Withdrawal { .. } => false,
+            Terms::Fresh | Terms::Reading(_) | Terms::Withdrawal { .. } | Terms::Hold { .. } => {
+                false
+            }
         };
         let _excuse = is_excused.then(|| in_flight.excuses.begin());
         let head = call.body.len() - wrapped.payload.len();

@@ -30,6 +30,8 @@ pub(crate) enum Terms<'a> {
     Reading(Pending),
     /// The bird handles a row of the store's inbox unless it has done so, and removes the row in that commit.
     Inbox(RowId),
+    /// A transaction holds the bird, unless this key has a receipt. The key is empty if another bird keeps it.
+    Hold { key: &'a [u8] },
 }
 
 /// The answer with which a method says that it has no outcome yet. The caller must name it, because `Ok(None)`
@@ -81,10 +83,11 @@ impl<'a> Wrapped<'a> {
             Terms::Reading(Pending::None) => (5, &[]),
             Terms::Reading(Pending::OkNone) => (7, &[]),
             Terms::Inbox(row) => (6, &[row.number.cast_unsigned()]),
+            Terms::Hold { .. } => (8, &[]),
         };
         body.push(kind);
         body.extend([self.message.0].iter().chain(numbers).flat_map(|it| it.to_le_bytes()));
-        if let Terms::Once { key, .. } = self.terms {
+        if let Terms::Once { key, .. } | Terms::Hold { key } = self.terms {
             let length = u8::try_from(key.len()).unwrap_or(u8::MAX);
             body.push(length);
             body.extend_from_slice(&key[..length.into()]);
@@ -115,6 +118,10 @@ impl<'a> Wrapped<'a> {
                 Terms::Inbox(RowId { number, key: *rest.split_off(..16)?.as_array()? })
             }
             7 => Terms::Reading(Pending::OkNone),
+            8 => {
+                let length = usize::from(*rest.split_off_first()?);
+                Terms::Hold { key: rest.split_off(..length)? }
+            }
             _ => return None,
         };
         Some(Self { terms, message, payload: rest })
@@ -125,14 +132,17 @@ impl Terms<'_> {
     /// Whether the handler runs if there is no receipt. Only then does a commit follow, which the store refuses
     /// if there was one after all.
     pub(crate) const fn runs_without_receipt(&self) -> bool {
-        matches!(self, Self::Once { .. } | Self::Inbox(_) | Self::Outbox { after: 0, .. })
+        matches!(
+            self,
+            Self::Once { .. } | Self::Hold { .. } | Self::Inbox(_) | Self::Outbox { after: 0, .. }
+        )
     }
 
     /// The key of the receipt that decides whether the bird handles the message.
     pub(crate) fn receipt_key(&self) -> Option<Bytes> {
         match *self {
-            Self::Fresh | Self::Reading(_) => None,
-            Self::Once { key, .. } => Some(CallReceipt::key(key)),
+            Self::Fresh | Self::Reading(_) | Self::Hold { key: [] } => None,
+            Self::Once { key, .. } | Self::Hold { key } => Some(CallReceipt::key(key)),
             Self::Inbox(row) => Some(of_inbox_row(&row).0),
             Self::Outbox { outbox, .. } | Self::Withdrawal { outbox, .. } => {
                 Some(OutboxReceipt::key(outbox))
@@ -150,6 +160,7 @@ mod tests {
         let number = |n: u64| n.to_le_bytes().to_vec();
         for (terms, kind, fields) in [
             (Terms::Fresh, 0, vec![]),
+            (Terms::Hold { key: b"ab" }, 8, b"\x02ab".to_vec()),
             (Terms::Reading(Pending::None), 5, vec![]),
             (Terms::Reading(Pending::OkNone), 7, vec![]),
             (Terms::Once { key: b"ab", is_repeat: false }, 1, b"\x02ab".to_vec()),
@@ -164,6 +175,6 @@ mod tests {
             assert_eq!(Wrapped::read(&body), Some(wrapped));
             assert!((0..body.len() - 3).all(|length| Wrapped::read(&body[..length]).is_none()));
         }
-        assert_eq!(Wrapped::read(&[8; 40]), None);
+        assert_eq!(Wrapped::read(&[9; 40]), None);
     }
 }

@@ -98,9 +98,7 @@ impl<B: Hears<M> + Durable, M: Wire> Job for Ask<B, M> {
 
     async fn run(self, attempt: Attempt) -> Result<M::Result, AttemptError> {
         let flock = attempt.flock();
-        let age = flock.clock().now().duration_since(attempt.first_began_at()).unwrap_or_default();
-        // Half, because the receiver's clock and the store's may differ from this one.
-        if attempt.number() > 1 && age > flock.plane().settings.keep_keys_for / 2 {
+        if attempt.may_outlive_keys() {
             let why = "the other bird may have forgotten whether an earlier attempt has arrived";
             return Err(AttemptError::too_old(why));
         }

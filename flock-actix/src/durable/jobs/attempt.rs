@@ -17,10 +17,12 @@ use crate::delivery::field_rules::Decoder;
 use crate::durable::format::time::system_time;
 use crate::durable::jobs::checkpoint;
 use crate::durable::jobs::progress::channel::{Channel, Item};
+use crate::durable::jobs::progress::encode_report;
 use crate::durable::jobs::stored::{StoredJob, encode};
 use crate::durable::reminders::schedule::Schedule;
 use crate::durable::retry::shortened;
 use crate::durable::storage::Storage;
+use crate::error::{CallError, TransactionRefusal};
 use crate::flock::Flock;
 
 const IS_OVER: &str =
@@ -82,9 +84,12 @@ impl Attempt {
         system_time(self.started_at)
     }
 
-    /// No attempt at this job has begun before this time.
-    pub(super) fn first_began_at(&self) -> SystemTime {
-        system_time(self.started_at.saturating_add(self.first_wait))
+    /// Whether birds may have forgotten the keys that earlier attempts have used.
+    pub(super) fn may_outlive_keys(&self) -> bool {
+        let first_began_at = system_time(self.started_at.saturating_add(self.first_wait));
+        let age = || self.flock.clock().now().duration_since(first_began_at).unwrap_or_default();
+        // Half, because the receiver's clock and the store's may differ from this one.
+        self.number > 1 && age() > self.flock.plane().settings.keep_keys_for / 2
     }
 
     /// Returns the name of the bird that has started the job.
@@ -101,16 +106,19 @@ impl Attempt {
     /// value as [`JobProgress`](crate::jobs::JobProgress). Each report starts the
     /// [time-out](crate::jobs::JobPolicy::timeout) anew.
     ///
+    /// The value may be borrowed: a `&str` arrives as a `String`. One that the method can't read is lost,
+    /// with a warning in the log.
+    ///
     /// This waits only while the bird is 256 reports or 1 MiB behind.
     ///
     /// # Errors
     /// The attempt is over for its bird, the species has no such method, or the value is larger than a state may be.
-    pub async fn report<T: Serialize + DeserializeOwned>(&self, value: T) -> anyhow::Result<()> {
+    pub async fn report<T: Serialize>(&self, value: T) -> anyhow::Result<()> {
         ensure!(
             self.is_heard,
             "nothing would take the report; give the species a method that takes `JobProgress`"
         );
-        let value = encode(&value, self.flock.plane().settings.snapshot_bytes)
+        let value = encode_report(&value, self.flock.plane().settings.snapshot_bytes)
             .map_err(|why| anyhow!("the report can't be sent: {why}"))?;
         ensure!(self.channel.send(Item { value, stored: None }).await, IS_OVER);
         Ok(())
@@ -192,7 +200,7 @@ pub(crate) enum Next {
         after: Duration,
         is_for_key: bool,
     },
-    /// An ask can't be repeated safely.
+    /// An ask or a transaction can't be repeated safely.
     TooOld,
     /// This build can't read the checkpoint. The job waits for another, and this attempt doesn't count.
     OtherBuild,
@@ -255,8 +263,11 @@ impl AttemptError {
 impl<E: Into<anyhow::Error>> From<E> for AttemptError {
     fn from(error: E) -> Self {
         let error = error.into();
-        let next =
-            if checkpoint::has_caused(&error) { Next::OtherBuild } else { Next::Retry(None) };
+        let next = match error.downcast_ref() {
+            Some(CallError::Transaction(TransactionRefusal::KeyTooOld)) => Next::TooOld,
+            _ if checkpoint::has_caused(&error) => Next::OtherBuild,
+            _ => Next::Retry(None),
+        };
         Self::new(error, next)
     }
 }

@@ -20,6 +20,7 @@ use serde::ser::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::codec::{self, Format};
+use crate::error::amounts::check_size;
 
 /// The message with which a bird gets each [report](crate::jobs::Attempt::report) of its job `J`. Write a
 /// [method](macro@crate::species) that takes it.
@@ -43,6 +44,14 @@ pub struct JobProgress<J, T = String> {
 
 impl<J, T> Message for JobProgress<J, T> {
     type Result = ();
+}
+
+/// Encodes a report. It isn't read back, because it may be borrowed, and only the bird knows the owned type.
+pub(super) fn encode_report<T: Serialize>(value: &T, limit: usize) -> Result<Bytes, String> {
+    codec::refuse_versions(value)?;
+    let bytes = codec::encode(Format::Extended, value).map_err(|it| it.to_string())?;
+    check_size("it", bytes.len(), limit)?;
+    Ok(bytes.into())
 }
 
 /// A [`JobProgress`] whose value is still encoded. Both have the same encoding.

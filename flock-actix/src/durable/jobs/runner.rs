@@ -38,6 +38,7 @@ use crate::durable::jobs::supervised::Supervised;
 use crate::durable::life::loaded::Loaded;
 use crate::durable::retry::unreadable;
 use crate::durable::storage::Storage;
+use crate::durable::transactions::scope;
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
 use crate::flock::Flock;
@@ -351,8 +352,10 @@ impl JobRunner {
             is_heard,
         );
         let channel = attempt.channel.clone();
+        let is_old = attempt.may_outlive_keys();
         let work = (job_type.prepare)(&job.input, attempt)
             .map_err(|why| unreadable("the job", &job.message, &why))?;
+        let work = if is_old { Box::pin(scope::in_old_job(work)) } else { work };
         Ok(Prepared { job_type, work, slot, channel })
     }
 

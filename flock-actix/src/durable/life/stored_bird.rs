@@ -37,6 +37,7 @@ use crate::durable::storage::history::Lineage;
 use crate::durable::storage::key_filter::KeyFilter;
 use crate::durable::storage::reads::FirstRead;
 use crate::durable::storage::trust::Epoch;
+use crate::durable::transactions::orphans;
 use crate::durable::turns::machine::{End, Halt};
 use crate::durable::turns::{Committed, Turns};
 use crate::error::{CallError, RequestError};
@@ -61,6 +62,8 @@ pub(crate) struct StoredBird {
     /// Whether an earlier instance on this nest has read or written a live row.
     had_row: bool,
     was_superseded: bool,
+    /// Whether the row has got a new stamp since the bird came here, which keeps out all earlier writes.
+    is_fenced: bool,
     /// What the previous instance on this nest has committed.
     previous: Option<Box<Lineage>>,
     /// The reminder whose handler an earlier instance on this nest didn't finish.
@@ -79,6 +82,8 @@ pub(crate) struct Found {
     era: u64,
     /// Whether the start request of the registry's record has created its bird, which has ended since.
     is_over: bool,
+    /// Whether a transaction may still commit a write of an earlier instance.
+    must_fence: bool,
 }
 
 impl StoredBird {
@@ -98,6 +103,7 @@ impl StoredBird {
             instance: None,
             had_row: false,
             was_superseded: false,
+            is_fenced: false,
             previous: None,
             interrupted: None,
             attempts: None,
@@ -107,18 +113,22 @@ impl StoredBird {
     /// Reads the bird's row and map. A store that fails costs a first hatch, but no later one.
     pub(crate) fn read(
         &self,
+        why: Why,
         is_first_hatch: bool,
     ) -> impl Future<Output = Result<Found, InstanceEnd>> + use<> {
         let entry = self.entry.clone();
         let storage = self.storage.clone();
         let request = self.origin.request;
+        let is_fenced = self.is_fenced;
         async move {
+            let read = || async {
+                let must_fence =
+                    async { Ok(!is_fenced && orphans::may_exist(&storage, why).await?) };
+                let (found, must_fence) = tokio::try_join!(biased; find(&storage, &entry, request, is_first_hatch), must_fence)?;
+                Ok(found.map(|found| Found { must_fence, ..found }))
+            };
             loop {
-                match storage
-                    .client
-                    .patiently(|| find(&storage, &entry, request, is_first_hatch))
-                    .await
-                {
+                match storage.client.patiently(read).await {
                     Ok(Some(found)) => {
                         if let Some(row) = found.row.as_ref().filter(|_| is_first_hatch)
                             && !wake_ups::may_hatch(&storage, &entry, row).await
@@ -147,7 +157,7 @@ impl StoredBird {
     /// only if the bird is new.
     pub(crate) fn open(
         &mut self,
-        Found { row, entries, items, keys, epoch, era, is_over }: Found,
+        Found { row, entries, items, keys, epoch, era, is_over, must_fence }: Found,
         args: &Bytes,
         why: Why,
         is_first_hatch: bool,
@@ -215,6 +225,9 @@ impl StoredBird {
         if creates_bird || inherits_work {
             turns.change(|parts, turn| parts.state.write(turn));
         }
+        if must_fence {
+            turns.change(|parts, _| parts.receipts.restamp());
+        }
         if let Some(reminder) = &self.interrupted {
             turns.change(|parts, turn| parts.reminders.back_off(turn, reminder));
         }
@@ -262,6 +275,7 @@ impl StoredBird {
         let is_unborn = instance.creates_bird && instance.turns.gate().last_committed() == 0;
         self.had_row |= instance.may_have_row() && !is_unborn;
         self.previous = instance.turns.gate().lineage().map(Box::new);
+        self.is_fenced |= self.previous.is_some();
         self.interrupted =
             instance.turns.parts().reminders.interrupted().or(self.interrupted.take());
     }
@@ -551,5 +565,14 @@ async fn find(
         }
         None => Some(Default::default()),
     };
-    Ok(parts.map(|(items, entries)| Found { row, entries, items, keys, epoch, era, is_over }))
+    Ok(parts.map(|(items, entries)| Found {
+        row,
+        entries,
+        items,
+        keys,
+        epoch,
+        era,
+        is_over,
+        must_fence: false,
+    }))
 }

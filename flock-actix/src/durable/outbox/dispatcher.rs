@@ -134,6 +134,7 @@ impl Dispatcher {
     /// was committed.
     async fn give_up(&self, message: &OutboxMessage, failure: &Failure) -> bool {
         let Self { turns, to, .. } = self;
+        turns.released().await;
         if turns.is_halted() {
             return false;
         }
@@ -147,6 +148,7 @@ impl Dispatcher {
 
     /// Marks messages in a turn of its own. Returns whether that was committed.
     async fn mark(&self, mark: Mark) -> bool {
+        self.turns.released().await;
         if self.turns.is_halted() {
             return false;
         }
@@ -166,6 +168,7 @@ impl Dispatcher {
     async fn tidy(&self) {
         if !self.shared.will_tidy.replace(true) {
             wait_to_tidy(self.turns.gate().storage()).await;
+            self.turns.released().await;
             self.shared.will_tidy.set(false);
             if !self.turns.is_halted() {
                 self.turns.change(|parts, _| parts.outbox.tidy());

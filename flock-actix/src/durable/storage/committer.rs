@@ -12,11 +12,11 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
 use crate::durable::storage::client::{Client, Effort};
-use crate::durable::storage::gate::Gate;
+use crate::durable::storage::entrant::Entrant;
 use crate::durable::storage::held_up::{Cause, HeldUp, Summary};
 use crate::durable::storage::history::History;
 use crate::durable::storage::outage::Operation;
-use crate::durable::storage::queues::{Lane, Place, Queues};
+use crate::durable::storage::queues::{Lane, MAX_ROWS, Place, Queues};
 use crate::overload::gauge::Gauge;
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::lock;
@@ -32,7 +32,7 @@ const LAST_PAUSE: Duration = Duration::from_millis(250);
 pub(crate) struct Committer {
     client: Arc<Client>,
     history: Arc<History>,
-    queues: Mutex<Queues<Arc<Gate>>>,
+    queues: Mutex<Queues<Arc<dyn Entrant>>>,
     /// Wakes each [`Lane`].
     news: [Notify; Lane::ALL.len()],
     pub(super) held_up: HeldUp,
@@ -42,18 +42,18 @@ pub(crate) struct Committer {
     successes: AtomicU32,
 }
 
-/// The gates of one commit, and the write of each.
+/// The entrants of one commit, and their writes.
 #[derive(Default)]
 struct Batch {
-    /// Gates remain only if the task is dropped during a commit, because the nest shuts down.
-    gates: Abandoned,
+    /// Entrants remain only if the task is dropped during a commit, because the nest shuts down.
+    entrants: Abandoned,
     writes: Vec<Write>,
     bytes: usize,
 }
 
-/// Gates that give up their changes, and fail their answers, when this value is dropped.
+/// Entrants that give up their changes, and fail their answers, when this value is dropped.
 #[derive(Default)]
-pub(crate) struct Abandoned(Vec<Arc<Gate>>);
+pub(crate) struct Abandoned(Vec<Arc<dyn Entrant>>);
 
 impl Committer {
     pub(super) fn new(client: Arc<Client>, history: Arc<History>) -> Arc<Self> {
@@ -68,16 +68,16 @@ impl Committer {
         })
     }
 
-    pub(super) fn enqueue(&self, gate: Arc<Gate>, place: Place) {
-        let pushed = lock(&self.queues).push(gate, place);
+    pub(crate) fn enqueue(&self, entrant: Arc<dyn Entrant>, place: Place) {
+        let pushed = lock(&self.queues).push(entrant, place);
         match pushed {
             Ok(Some(ready)) => self.news[ready as usize].notify_one(),
             Ok(None) => {}
-            Err(gate) => gate.abandon(),
+            Err(entrant) => entrant.abandon(),
         }
     }
 
-    /// Call this when somebody begins to wait for a gate that lingers.
+    /// Call this when somebody begins to wait for an entrant that lingers.
     pub(super) fn hurry(&self) {
         let ready = lock(&self.queues).hurry();
         ready.into_iter().for_each(|lane| self.news[lane as usize].notify_one());
@@ -95,9 +95,9 @@ impl Committer {
     }
 
     pub(crate) fn close(&self) -> Abandoned {
-        let gates = lock(&self.queues).close();
+        let entrants = lock(&self.queues).close();
         self.news.iter().for_each(Notify::notify_one);
-        Abandoned(gates)
+        Abandoned(entrants)
     }
 
     pub(super) async fn run(self: Arc<Self>, lane: Lane) {
@@ -136,54 +136,64 @@ impl Committer {
                 let _ = timeout_at(until, self.news[lane as usize].notified()).await;
                 continue;
             }
-            let gates = lock(&self.queues).take(lane, is_failing)?;
-            if gates.is_empty() {
+            let entrants = lock(&self.queues).take(lane, is_failing)?;
+            if entrants.is_empty() {
                 if is_failing {
                     return Some(Batch::default());
                 }
                 self.news[lane as usize].notified().await;
                 continue;
             }
-            let batch = self.fill(lane, gates);
+            let batch = self.fill(lane, entrants);
             if !batch.writes.is_empty() {
                 return Some(batch);
             }
         }
     }
 
-    /// Makes a batch of these gates, and queues those again that don't fit.
-    fn fill(&self, lane: Lane, gates: Vec<Arc<Gate>>) -> Batch {
+    /// Makes a batch of these entrants, and queues those again that don't fit.
+    fn fill(&self, lane: Lane, entrants: Vec<Arc<dyn Entrant>>) -> Batch {
         let mut batch = Batch::default();
         let mut later = Vec::new();
-        let mut names = HashSet::with_capacity(gates.len());
-        for gate in gates {
-            // A name has two gates if a request stops a bird while an instance still writes.
-            if batch.bytes >= MAX_BYTES || !names.insert(gate.name().clone()) {
-                later.push(gate);
-            } else if let Some(write) = gate.begin_commit() {
-                let bytes = write.weight();
-                match lane.passes_on(bytes) {
-                    Some(Lane::Apart) => gate.set_apart(Cause::Size(bytes)),
-                    Some(other) => gate.requeue(None, Place::Last(other)),
-                    None => {
-                        batch.bytes += bytes;
-                        batch.writes.push(write);
-                        batch.gates.0.push(gate);
+        let mut names = HashSet::with_capacity(entrants.len());
+        for entrant in entrants {
+            // A name has two entrants if a request stops a bird while an instance still writes.
+            if batch.bytes >= MAX_BYTES
+                || batch.writes.len() >= MAX_ROWS
+                || !entrant.names().iter().all(|it| names.insert(it.clone()))
+            {
+                later.push(entrant);
+                continue;
+            }
+            let first = batch.writes.len();
+            entrant.clone().begin_commit(&mut batch.writes);
+            let bytes = batch.writes[first..].iter().map(Write::weight).sum();
+            match lane.passes_on(bytes) {
+                Some(other) => {
+                    batch.writes.truncate(first);
+                    match other {
+                        Lane::Apart => entrant.set_apart(Cause::Size(bytes)),
+                        _ => entrant.requeue(None, Place::Last(other)),
                     }
                 }
+                None if batch.writes.len() > first => {
+                    batch.bytes += bytes;
+                    batch.entrants.0.push(entrant);
+                }
+                None => {}
             }
         }
-        later.into_iter().rev().for_each(|gate| self.enqueue(gate, Place::First(lane)));
+        later.into_iter().rev().for_each(|entrant| self.enqueue(entrant, Place::First(lane)));
         batch
     }
 
     async fn commit(&self, lane: Lane, batch: &Batch) -> Result<Vec<bool>, StoreError> {
         let Self { client, history, .. } = self;
-        let Batch { gates, writes, bytes } = batch;
+        let Batch { entrants, writes, bytes } = batch;
         let begun = client.clocks.now();
         // One bird that is slow by itself says nothing about the others.
         let is_shared = lane.is_small() || (lane == Lane::Large && writes.len() > 1);
-        let since = gates.0.first().filter(|_| is_shared).and_then(|it| it.waits_since());
+        let since = entrants.0.first().filter(|_| is_shared).and_then(|it| it.waits_since());
         let timing = since.map(|since| self.gauge.begin(since));
         let unwritten = |why: String| StoreError::new(StoreErrorKind::Unavailable, why);
         let effort = match lane {
@@ -196,8 +206,9 @@ impl Committer {
                 Box::pin(async move {
                     if history.is_in_question() {
                         history.look().await.map_err(|it| unwritten(it.to_string()))?;
-                        // The next batch leaves out the gates that may no longer commit.
-                        if let Some(why) = gates.0.iter().find_map(|gate| gate.obstacle()) {
+                        // The next batch leaves out the entrants that may no longer commit.
+                        if let Some(why) = entrants.0.iter().find_map(|entrant| entrant.obstacle())
+                        {
                             return Err(unwritten(why.into()));
                         }
                     }
@@ -215,32 +226,39 @@ impl Committer {
         Ok(accepted)
     }
 
-    /// Queues the gates of a failed batch again, so that the next batches narrow down the cause.
+    /// Queues the entrants of a failed batch again, so that the next batches narrow down the cause.
     fn on_failed(&self, lane: Lane, mut batch: Batch, error: &StoreError) {
-        let gates = std::mem::take(&mut batch.gates.0);
-        if gates.is_empty() || !error.may_be_due_to_batch() || planted(Bug::SharedLocks) {
-            return gates.iter().for_each(|gate| match lane {
-                Lane::Apart => gate.set_apart(Cause::Error(error.clone())),
-                _ => gate.requeue(Some(error), Place::Last(lane)),
+        let entrants = std::mem::take(&mut batch.entrants.0);
+        if entrants.is_empty() || !error.may_be_due_to_batch() || planted(Bug::SharedLocks) {
+            return entrants.into_iter().for_each(|entrant| match lane {
+                Lane::Apart => entrant.set_apart(Cause::Error(error.clone())),
+                _ => entrant.requeue(Some(error), Place::Last(lane)),
             });
         }
         let named = error.culprits().unwrap_or_default();
-        let rows = gates.len();
-        let (culprits, others): (Vec<_>, Vec<_>) =
-            gates.iter().partition(|gate| rows == 1 || named.contains(gate.name()));
+        let rows = entrants.len();
+        let (culprits, others): (Vec<_>, Vec<_>) = entrants
+            .into_iter()
+            .partition(|entrant| rows == 1 || entrant.names().iter().any(|it| named.contains(it)));
         if culprits.is_empty() || (rows == 1 && error.culprits().is_none()) {
             lock(&self.queues).narrow(lane, rows / 2);
         } else if lane == Lane::Apart && !others.is_empty() {
             // The culprits wait right behind the others.
             lock(&self.queues).narrow(lane, others.len());
         }
-        others.iter().rev().for_each(|gate| gate.requeue(Some(error), Place::First(lane)));
+        others
+            .into_iter()
+            .rev()
+            .for_each(|entrant| entrant.requeue(Some(error), Place::First(lane)));
         let successes = self.successes.load(Ordering::Relaxed);
-        for gate in culprits {
+        for entrant in culprits {
             // Unless the store says so, only the success of others shows that it works.
-            match error.culprits().is_some() || lane == Lane::Apart || gate.fails_alone(successes) {
-                true => gate.set_apart(Cause::Error(error.clone())),
-                false => gate.requeue(Some(error), Place::Last(lane)),
+            match error.culprits().is_some()
+                || lane == Lane::Apart
+                || entrant.fails_alone(successes)
+            {
+                true => entrant.set_apart(Cause::Error(error.clone())),
+                false => entrant.requeue(Some(error), Place::Last(lane)),
             }
         }
     }
@@ -249,15 +267,21 @@ impl Committer {
 impl Batch {
     /// Passes the store's verdicts on, and keeps the smallest accepted write as a witness.
     fn finish(mut self, history: &History, accepted: &[bool]) {
-        let gates = std::mem::take(&mut self.gates.0);
-        gates.iter().zip(accepted).for_each(|(gate, is_accepted)| gate.on_committed(*is_accepted));
-        let written = (gates.iter().zip(&self.writes).zip(accepted))
-            .filter(|((_, write), is_accepted)| {
-                **is_accepted && write.seen != Some(write.row.stamp)
-            })
-            .map(|((gate, write), _)| (gate, write.row.record.len()));
-        if let Some((gate, bytes)) = written.min_by_key(|(_, bytes)| *bytes)
-            && let Some(lineage) = gate.lineage()
+        let entrants = std::mem::take(&mut self.entrants.0);
+        let mut first = 0;
+        let mut smallest = None;
+        for entrant in &entrants {
+            let own = first..first + entrant.names().len();
+            entrant.clone().on_committed(&accepted[own.clone()]);
+            let Write { seen, row, group, .. } = &self.writes[first];
+            let is_witness = accepted[first] && *seen != Some(row.stamp) && group.is_none();
+            if is_witness && smallest.is_none_or(|(_, bytes)| row.record.len() < bytes) {
+                smallest = Some((entrant, row.record.len()));
+            }
+            first = own.end;
+        }
+        if let Some((entrant, bytes)) = smallest
+            && let Some(lineage) = entrant.lineage()
         {
             history.note_commit(lineage, bytes);
         }
@@ -266,6 +290,6 @@ impl Batch {
 
 impl Drop for Abandoned {
     fn drop(&mut self) {
-        self.0.iter().for_each(|gate| gate.abandon());
+        self.0.drain(..).for_each(Entrant::abandon);
     }
 }

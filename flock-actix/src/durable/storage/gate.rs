@@ -4,6 +4,10 @@
 //! The instance numbers its versions from 1; version 0 is the row that it has loaded. The bird's
 //! thread publishes versions and answers here. The committer takes the newest version, and releases
 //! the answers when the store has accepted it. A gate has one commit in flight at a time.
+//!
+//! - `outlets`: how the committer or a transaction gets a write.
+
+mod outlets;
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
@@ -163,7 +167,7 @@ impl Gate {
         Self::with_stamps(row.stamp.wrapping_sub(1), storage, name, species, base)
     }
 
-    fn with_stamps(
+    pub(crate) fn with_stamps(
         stamps: i64,
         storage: Arc<Storage>,
         name: BirdName,
@@ -418,7 +422,7 @@ impl Gate {
             let stamp = self.stamp_of(number)?;
             let row = Row::new(name, species, stamp, version.status, wake_at, record);
             let seen = self.stamp_of(self.last_committed());
-            let write = Write { seen, row, changes: version.into_changes() };
+            let write = Write { seen, row, changes: version.into_changes(), group: None };
             let may_have_landed = false;
             let is_in_doubt = false;
             let failed_alone = None;

@@ -32,7 +32,7 @@ struct Bird {
 }
 
 #[derive(Clone)]
-pub(super) enum Cause {
+pub(crate) enum Cause {
     Error(StoreError),
     /// The weight of a huge write.
     Size(usize),
@@ -95,7 +95,7 @@ impl HeldUp {
 }
 
 impl Cause {
-    pub(super) const fn error(&self) -> Option<&StoreError> {
+    pub(crate) const fn error(&self) -> Option<&StoreError> {
         match self {
             Self::Error(error) => Some(error),
             Self::Size(_) => None,

@@ -62,6 +62,10 @@ pub(crate) async fn commit(storage: &Storage, notes: Vec<Note>) -> Result<(), St
     Err(StoreError::new(StoreErrorKind::Unavailable, why))
 }
 
+pub(crate) async fn read(storage: &Storage, key: Bytes) -> Result<Option<Bytes>, StoreError> {
+    storage.reads.receipt(&owner(), key).await
+}
+
 /// Returns the first notes between these keys.
 ///
 /// This reads the store directly and not through `Client`, which would report a failure as an outage. No call waits for it.

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use crate::store::Write;
 
-const MAX_ROWS: usize = 256;
+pub(super) const MAX_ROWS: usize = 256;
 
 /// A smaller batch waits for the commit that is under way, because its fixed cost would outweigh its rows.
 const MIN_ROWS_TO_OVERLAP: usize = 16;
@@ -23,7 +23,7 @@ const SMALL: usize = 64 << 10;
 
 /// Each lane has one commit under way at a time.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Lane {
+pub(crate) enum Lane {
     /// Every write begins here.
     Small,
     /// A second lane for the writes in the queue of `Small`, so that two commits can run at once.
@@ -35,7 +35,7 @@ pub(super) enum Lane {
 
 /// Where a gate waits.
 #[derive(Clone, Copy)]
-pub(super) enum Place {
+pub(crate) enum Place {
     First(Lane),
     Last(Lane),
     /// Last among the small writes, for a change that nobody waits for.

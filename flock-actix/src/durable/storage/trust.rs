@@ -61,7 +61,7 @@ impl Trust {
     }
 
     /// Makes each instance compare its row once more.
-    pub(super) fn begin_epoch(&self) {
+    pub(crate) fn begin_epoch(&self) {
         self.epoch.fetch_add(1, Ordering::AcqRel);
     }
 

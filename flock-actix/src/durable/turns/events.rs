@@ -26,6 +26,10 @@ pub(crate) trait ItemListener {
 }
 
 impl Events {
+    pub(crate) const fn has_any(&self) -> bool {
+        self.is_undone.is_some()
+    }
+
     /// Returns a flag that is set if the open turn is undone, and the instance goes on.
     pub(crate) fn add(&mut self) -> Arc<AtomicBool> {
         self.is_undone.get_or_insert_default().clone()

@@ -37,6 +37,10 @@ enum Phase {
     Guarded {
         since: u64,
     },
+    /// A transaction has kept the turn open since this one.
+    Held {
+        since: u64,
+    },
     /// The actor must end, and nothing more is sealed.
     Halted(Halt),
     Closed(Option<Halt>),
@@ -53,7 +57,7 @@ pub(crate) enum Halt {
     Deleted,
     /// A method has stopped the actor in a turn that was undone.
     StopUndone,
-    /// An operator wants a new instance.
+    /// An operator wants a new instance, or a transaction was undone.
     Restarted,
 }
 
@@ -90,6 +94,8 @@ pub(crate) enum Outcome {
     Guarded {
         is_new: bool,
     },
+    /// The turn stays open for its transaction.
+    Held,
     Discarded,
     /// The changes are discarded for this reason.
     Unstorable(String),
@@ -180,6 +186,7 @@ impl Machine {
             End::Close { stops_bird } => self.close(gate, stops_bird),
             _ if self.is_halted() => Outcome::Discarded,
             End::Halt(halt) => self.halt(halt),
+            _ if self.is_held() => Outcome::Held,
             End::Undo => self.undo(),
             _ if !self.is_dirty => Outcome::Sealed { was_guarded: false },
             End::Keep => self.try_to_seal(gate, false),
@@ -187,6 +194,20 @@ impl Machine {
         };
         self.discards.next_turn();
         outcome
+    }
+
+    pub(super) fn keep_open(&mut self) -> u64 {
+        let since = self.discards.turn();
+        self.phase = Phase::Held { since };
+        // Keeps the answers of its methods from the short way for reads.
+        self.is_dirty = true;
+        since
+    }
+
+    pub(super) fn release(&mut self) {
+        if self.is_held() {
+            self.phase = Phase::Running;
+        }
     }
 
     fn try_to_seal(&mut self, gate: &Gate, is_method: bool) -> Outcome {
@@ -293,7 +314,9 @@ impl Machine {
 
     /// Enters a phase in which nothing is sealed, so that nobody may wait for the open turn.
     fn leave_running(&mut self, next: Phase) {
-        if let Phase::Guarded { since } = std::mem::replace(&mut self.phase, next) {
+        if let Phase::Guarded { since } | Phase::Held { since } =
+            std::mem::replace(&mut self.phase, next)
+        {
             self.discards.guarded_from(since);
             self.fail_waiters(Self::error_for_discarded);
         }
@@ -354,6 +377,11 @@ impl Machine {
     #[inline]
     pub(crate) const fn is_guarded(&self) -> bool {
         matches!(self.phase, Phase::Guarded { .. })
+    }
+
+    #[inline]
+    pub(crate) const fn is_held(&self) -> bool {
+        matches!(self.phase, Phase::Held { .. })
     }
 
     #[inline]

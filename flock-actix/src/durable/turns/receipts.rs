@@ -33,6 +33,7 @@ pub(crate) struct Receipts {
     taken: Vec<RowId>,
     /// Those of them whose calls it has handled.
     required: Vec<RowId>,
+    restamps: bool,
 }
 
 /// What an instance knows of one receipt.
@@ -106,6 +107,11 @@ impl Receipts {
         self.open.insert(key, receipt);
     }
 
+    /// Makes the open turn give the name's row a new stamp, as a receipt does. That creates no bird.
+    pub(crate) const fn restamp(&mut self) {
+        self.restamps = true;
+    }
+
     /// Makes the open turn remove a row from the inbox, and write its receipt.
     pub(crate) fn take_row(&mut self, row: RowId) {
         self.open.extend([of_inbox_row(&row)]);
@@ -139,10 +145,11 @@ impl Participant for Receipts {
     }
 
     fn has_changes(&self) -> bool {
-        !self.open.is_empty()
+        !self.open.is_empty() || self.restamps
     }
 
     fn seal(&mut self, turn: Turn<'_>, changes: &mut Changes) {
+        self.restamps = false;
         changes.taken_rows.append(&mut self.taken);
         changes.required_rows.append(&mut self.required);
         for (key, receipt) in std::mem::take(&mut self.open) {
@@ -156,6 +163,7 @@ impl Participant for Receipts {
     }
 
     fn discard(&mut self) -> Result<(), String> {
+        self.restamps = false;
         self.open.clear();
         self.taken.clear();
         self.required.clear();

@@ -31,7 +31,7 @@ impl Job for Answer {
     async fn run(self, attempt: Attempt) -> Result<String, AttemptError> {
         let mut text: String = attempt.last_checkpoint()?.unwrap_or_default();
         attempt.data::<Diary>()?.note(format!("begins with {}", text.len()));
-        attempt.report(text.clone()).await?;
+        attempt.report(text.as_str()).await?;
         for letter in TEXT.chars().skip(text.len()) {
             if attempt.number() == 1 && text.len() == self.hangs_after {
                 std::future::pending::<()>().await;

@@ -1,0 +1,34 @@
+//! Transactions across birds. `docs/internals/transactions.md` explains the protocol.
+//!
+//! The caller's task is the *coordinator*:
+//!
+//! - `builder`, `body`: what a program uses. `plan`: the birds and the key.
+//! - `coordinator`: repeats attempts. `attempt`: takes the birds, and commits their writes.
+//! - `hold`: reaches a held bird. `pacer`: bounds each wait, and renews the birds' leases.
+//! - `group`: the writes in the committer's queue. `scope`: what the current task is within.
+//!
+//! Each bird is a *member*:
+//!
+//! - `member`: runs the calls in one open turn, and hands over its write.
+//! - `proposal`: finds out what has become of that write. `orphans`: the writes of birds that have died.
+//! - `desk`: passes steps to the members on a nest.
+//!
+//! Both use `wire`, `limits` and `stats`. `nest_transactions` has what a nest keeps.
+
+mod attempt;
+pub(crate) mod body;
+pub(crate) mod builder;
+mod coordinator;
+mod desk;
+mod group;
+mod hold;
+mod limits;
+pub(crate) mod member;
+pub(crate) mod nest_transactions;
+pub(crate) mod orphans;
+mod pacer;
+mod plan;
+mod proposal;
+pub(crate) mod scope;
+pub(crate) mod stats;
+mod wire;

@@ -1,0 +1,225 @@
+//! One attempt at a transaction: takes the birds, runs the user's code, and commits the birds' writes.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use flock_proto::Time;
+
+use crate::delivery::bird_entry::BirdPhase;
+use crate::delivery::call_info::CallInfo;
+use crate::delivery::send::Way;
+use crate::durable::signals::wake::{CHECK, CHIRP};
+use crate::durable::transactions::body::{Calls, Transaction};
+use crate::durable::transactions::hold::{self, Granted, Hold, ToTheEnd};
+use crate::durable::transactions::limits::{BODY_WITHIN, LEASE, MAX_BYTES, TAKE_WITHIN};
+use crate::durable::transactions::pacer::Pacer;
+use crate::durable::transactions::plan::{Named, Plan};
+use crate::durable::transactions::wire::{
+    HandOver, KeyedAnswer, Returned, SentWrite, Step, Verdict,
+};
+use crate::durable::transactions::{group, scope};
+use crate::error::{CallError, TransactionRefusal};
+use crate::overload::origin::Origin;
+use crate::runtime::bugs::{Bug, planted};
+use crate::store::Write;
+
+/// The body of Flock's own messages to a bird.
+const NIL: &[u8] = &[0xc0];
+
+/// An attempt that holds all its birds. Dropping it undoes their calls.
+pub(super) struct Attempt {
+    plan: Arc<Plan>,
+    /// One for each of the plan's birds.
+    holds: Vec<Hold>,
+}
+
+pub(super) enum Begun {
+    Attempt(Attempt),
+    /// An earlier attempt has left this receipt.
+    Receipt(Bytes),
+}
+
+/// An attempt whose birds have handed over their writes.
+pub(super) struct Prepared {
+    attempt: Attempt,
+    writes: Vec<Write>,
+    since: Time,
+}
+
+impl Attempt {
+    /// Takes the birds in the order of their names, so that transactions can't deadlock.
+    pub(super) async fn begin(
+        plan: &Arc<Plan>,
+        pacer: &mut Pacer,
+        is_repeat: bool,
+    ) -> Result<Begun, CallError> {
+        let Plan { plane, storage, birds, .. } = &**plan;
+        pacer.wait(wake_later_birds(plan, is_repeat)).await?;
+        // In a repeat, all birds have just answered. So it may wait out a long queue, and doesn't starve.
+        let patience = if is_repeat { TAKE_WITHIN } else { LEASE };
+        let mut until = Time::NEVER;
+        let home = || plan.names.binary_search(plan.home.name()).unwrap_or_default();
+        let first = if planted(Bug::UnorderedTakes) { home() } else { 0 };
+        let mut holds = Vec::with_capacity(birds.len());
+        for bird in birds[first..].iter().chain(&birds[..first]) {
+            let key = plan.key_at(bird.name()).map_or(&[][..], |it| &it.bytes);
+            let asked_at = plane.now();
+            let granted =
+                pacer.wait_until(until, hold::take(plane, bird.name(), bird.species, key)).await;
+            let now = plane.now();
+            storage.transactions.stats.note_wait(bird.name(), now.since(asked_at), now);
+            until = until.min(now + patience);
+            match granted?? {
+                Granted::Hold(hold) => {
+                    pacer.leases.push(hold.address);
+                    holds.push(hold);
+                }
+                Granted::Receipt(receipt) => return Ok(Begun::Receipt(receipt)),
+            }
+        }
+        holds.rotate_right(first);
+        Ok(Begun::Attempt(Self { plan: plan.clone(), holds }))
+    }
+
+    pub(super) async fn run<F: Future<Output = Result<Returned, CallError>>>(
+        &self,
+        pacer: &mut Pacer,
+        is_repeat: bool,
+        body: impl FnOnce(Transaction) -> F,
+    ) -> Result<Returned, CallError> {
+        let addresses = self.holds.iter().map(|it| it.address).collect();
+        let (calls, mut interrupted) = Calls::new(self.plan.clone(), addresses, is_repeat);
+        let body = Origin::Inside.of_task(body(Transaction(calls.clone())));
+        let body = async {
+            tokio::select! {
+                biased;
+                Ok(error) = &mut interrupted => Err(error),
+                returned = scope::holding(self.plan.names.clone(), body) => returned,
+            }
+        };
+        let until = self.plan.plane.now() + BODY_WITHIN;
+        let returned = match pacer.wait_until(until, body).await {
+            Err(CallError::TimedOut) if until < pacer.deadline && !calls.are_stuck() => {
+                return Err(TransactionRefusal::TooSlow.into());
+            }
+            ran => ran??,
+        };
+        // The code may have stopped waiting for the call that has failed.
+        if let Ok(error) = interrupted.try_recv() {
+            return Err(error);
+        }
+        calls.close(returned.is_err)?;
+        Ok(returned)
+    }
+
+    /// Ends a transaction that only reads. Each row is unchanged from before the last bird was taken until now.
+    pub(super) async fn check(self) -> Result<(), CallError> {
+        all(Vec::from_iter(self.holds.into_iter().map(|it| it.end(&Step::Check, TAKE_WITHIN))))
+            .await
+            .map(drop)
+    }
+
+    pub(super) async fn prepare(self, returned: &Returned) -> Result<Prepared, CallError> {
+        let plan = &self.plan;
+        let since = plan.plane.now();
+        let mut asked = Vec::with_capacity(self.holds.len());
+        for (hold, name) in self.holds.iter().zip(plan.names.iter()) {
+            let receipt = plan.key_at(name).map(|key| KeyedAnswer {
+                key: key.bytes.clone(),
+                digest: key.digest,
+                answer: returned.answer.clone(),
+            });
+            let step = Step::HandOver(HandOver { undoes: returned.is_err, receipt });
+            asked.push(hold::send::<SentWrite>(&plan.plane, hold.address, &step, LEASE));
+        }
+        let sent = all(asked).await?;
+        if sent.iter().map(SentWrite::size).sum::<usize>() > MAX_BYTES {
+            return Err(TransactionRefusal::TooLarge.into());
+        }
+        let writes = sent
+            .into_iter()
+            .zip(plan.names.iter())
+            .map(|(it, name)| it.of_bird(name.clone()))
+            .collect();
+        Ok(Prepared { attempt: self, writes, since })
+    }
+}
+
+impl Prepared {
+    /// After any error but `NotStored`, the transaction may have taken effect.
+    pub(super) async fn commit(self, pacer: &mut Pacer) -> Result<(), CallError> {
+        let renews_until = self.since + LEASE;
+        let mut commit = ToTheEnd::new(self.attempt.plan.plane.clone(), self.commit_and_tell());
+        if let Ok(outcome) = pacer.wait_until(renews_until, &mut commit).await {
+            return outcome;
+        }
+        // The birds' own nests may have a better way to the store.
+        pacer.leases.clear();
+        pacer.wait(commit).await
+    }
+
+    async fn commit_and_tell(self) -> Result<(), CallError> {
+        let Attempt { plan, mut holds } = self.attempt;
+        holds.iter_mut().for_each(Hold::put_in_doubt);
+        let outcome =
+            group::commit(&plan.storage, plan.names.clone(), self.writes, self.since).await;
+        let end = Step::End(match outcome {
+            Ok(()) => Verdict::Committed,
+            Err(CallError::NotStored { .. }) => Verdict::Aborted,
+            Err(_) => Verdict::Unknown,
+        });
+        let confirmations = Vec::from_iter(holds.into_iter().map(|it| it.end(&end, LEASE)));
+        outcome?;
+        let mut silent = Vec::new();
+        for (confirmation, bird) in confirmations.into_iter().zip(&plan.birds) {
+            if confirmation.await.is_err() {
+                silent.push(bird.clone());
+            }
+        }
+        make_check_rows(&plan, &silent).await;
+        Ok(())
+    }
+}
+
+/// Makes sure that no instance of these birds still has its row from before a commit. One that can't be
+/// reached has no trust, and checks its row anyway.
+pub(super) async fn make_check_rows(plan: &Plan, birds: &[Named]) {
+    if planted(Bug::NoConfirmation) {
+        return;
+    }
+    let plane = &plan.plane;
+    let checks = Vec::from_iter(birds.iter().map(|bird| {
+        let info = CallInfo::new(plane.me(), bird.species, CHECK);
+        plane.call_encoded::<()>(bird.name().as_str(), info, NIL, LEASE)
+    }));
+    for check in checks {
+        let _ = check.await;
+    }
+}
+
+/// Waits until all birds but the first answer. So no bird is held while another wakes, or is out of reach. A first
+/// attempt skips those that run on this nest.
+async fn wake_later_birds(plan: &Plan, is_repeat: bool) -> Result<(), CallError> {
+    let plane = &plan.plane;
+    let mut chirps = Vec::new();
+    for bird in plan.birds.iter().skip(1) {
+        let way = bird.target.way(plane, bird.species);
+        if is_repeat || !matches!(way, Way::Inbox(entry) if entry.phase() == BirdPhase::Running) {
+            let info =
+                CallInfo { made: plane.hlc(), ..CallInfo::new(plane.me(), bird.species, CHIRP) };
+            chirps.push(plane.call_encoded::<()>(bird.name().as_str(), info, NIL, TAKE_WITHIN));
+        }
+    }
+    all(chirps).await.map(drop)
+}
+
+/// Awaits calls that are all under way.
+async fn all<T>(
+    calls: Vec<impl Future<Output = Result<T, CallError>>>,
+) -> Result<Vec<T>, CallError> {
+    let mut answers = Vec::with_capacity(calls.len());
+    for call in calls {
+        answers.push(call.await?);
+    }
+    Ok(answers)
+}

@@ -1,0 +1,178 @@
+//! [`Transaction`], through which the user's code calls the birds of one attempt.
+
+use std::fmt;
+use std::future::pending;
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use flock_proto::{BirdName, SpeciesId, Time};
+use tokio::sync::oneshot;
+
+use crate::bird::field_rules;
+use crate::bird::{Durable, Hears, Wire};
+use crate::calls::request::{Deferred, Outgoing, Unsent};
+use crate::codec::{self, Format};
+use crate::durable::transactions::hold;
+use crate::durable::transactions::limits::{BODY_WITHIN, LEASE, MAX_BYTES, MAX_CALLS};
+use crate::durable::transactions::plan::Plan;
+use crate::durable::transactions::wire::{Address, MethodCall, Returned, Step};
+use crate::error::{CallError, TransactionRefusal};
+use crate::runtime::lock;
+use crate::spans;
+
+/// Calls the birds that a transaction holds. [`run`](crate::transactions::TransactionBuilder::run) passes
+/// it to your closure.
+pub struct Transaction(pub(super) Arc<Calls>);
+
+/// The calls of one attempt.
+pub(super) struct Calls {
+    plan: Arc<Plan>,
+    /// One for each of the plan's birds.
+    addresses: Vec<Address>,
+    is_repeat: bool,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    begun: usize,
+    answered: usize,
+    bytes: usize,
+    last_begun_at: Time,
+    /// The first bird whose method has returned `Err`.
+    failed: Option<BirdName>,
+    /// Makes the coordinator drop the user's code.
+    interrupt: Option<oneshot::Sender<CallError>>,
+    has_returned: bool,
+}
+
+impl Transaction {
+    /// Runs a method of one of the transaction's birds, and returns what the method returns. Pass the call as
+    /// you would await it: `tx.call(wallet.debit(total)).await?`. Its options don't apply.
+    ///
+    /// If the method returns `Err`, the transaction must end with an `Err`, too.
+    ///
+    /// There is no [`CallError`] to handle here. If the call fails, Flock drops your closure's future at this
+    /// point. It then tries again, or returns the error from `run`.
+    ///
+    /// # Panics
+    /// If the closure that got this value has already returned.
+    pub async fn call<B, M>(&self, call: Outgoing<B, M>) -> M::Result
+    where
+        B: Hears<M> + Durable,
+        M: Wire,
+    {
+        assert!(!lock(&self.0.state).has_returned, "`tx` was used after its transaction had ended");
+        let error = match self.try_call(call).await {
+            Ok(answer) => return answer,
+            Err(error) => error,
+        };
+        self.0.interrupt(error);
+        pending().await
+    }
+
+    async fn try_call<B: Hears<M>, M: Wire>(
+        &self,
+        call: Outgoing<B, M>,
+    ) -> Result<M::Result, CallError> {
+        let Deferred::Unsent(Some(Unsent { to, message, .. })) = call.0 else {
+            return Err(TransactionRefusal::UnawaitedCall.into());
+        };
+        if B::METHOD.is_none() {
+            return Err(TransactionRefusal::NotAMethod(B::NAME.into()).into());
+        }
+        let payload =
+            Bytes::copy_from_slice(&codec::encode_for(B::SPECIES, Format::Extended, &message)?.0);
+        let span = spans::are_on().then(|| spans::call(to.name(), B::SHOWN_AS, B::NAME));
+        let trace = span.as_ref().and_then(|it| it.in_scope(spans::current));
+        let call = MethodCall { message: B::ID.0, payload, trace, is_repeat: self.0.is_repeat };
+        let answer = self.0.send(to.name(), const { SpeciesId::of(B::SPECIES) }, call).await;
+        span.inspect(|it| spans::finish(it, answer.as_ref().err().map(CallError::label)));
+        let refusal = "the transaction is undone, because an answer is refused";
+        self.0.plan.plane.decode_by(&const { field_rules::of::<B>() }, refusal, &answer?)
+    }
+}
+
+impl Calls {
+    /// The receiver gets the first error of a call.
+    pub(super) fn new(
+        plan: Arc<Plan>,
+        addresses: Vec<Address>,
+        is_repeat: bool,
+    ) -> (Arc<Self>, oneshot::Receiver<CallError>) {
+        let (interrupt, interrupted) = oneshot::channel();
+        let state = Mutex::new(State { interrupt: Some(interrupt), ..State::default() });
+        (Arc::new(Self { plan, addresses, is_repeat, state }), interrupted)
+    }
+
+    async fn send(
+        &self,
+        bird: &BirdName,
+        species: SpeciesId,
+        call: MethodCall,
+    ) -> Result<Bytes, CallError> {
+        let not_named = |_| TransactionRefusal::NotNamed(bird.as_str().into());
+        let at = self.plan.names.binary_search(bird).map_err(not_named)?;
+        if self.plan.birds[at].species != species {
+            return Err(CallError::WrongSpecies { actual: None });
+        }
+        lock(&self.state).begin(call.payload.len(), self.plan.plane.now())?;
+        let returned = hold::send(&self.plan.plane, self.addresses[at], &Step::Call(call), LEASE);
+        let Returned { answer, is_err } = returned.await?;
+        let mut state = lock(&self.state);
+        state.answered += 1;
+        if is_err {
+            state.failed.get_or_insert_with(|| bird.clone());
+        }
+        Ok(answer)
+    }
+
+    fn interrupt(&self, error: CallError) {
+        if let Some(interrupt) = lock(&self.state).interrupt.take() {
+            let _ = interrupt.send(error);
+        }
+    }
+
+    /// Whether most of the time has gone to one call, for example to a frozen nest.
+    pub(super) fn are_stuck(&self) -> bool {
+        let state = lock(&self.state);
+        state.answered < state.begun
+            && self.plan.plane.now().since(state.last_begun_at) > BODY_WITHIN / 2
+    }
+
+    /// Call this when the user's code has returned. Checks that an `Ok` may be committed.
+    pub(super) fn close(&self, is_err: bool) -> Result<(), TransactionRefusal> {
+        let mut state = lock(&self.state);
+        state.has_returned = true;
+        match is_err {
+            true => Ok(()),
+            false if state.answered < state.begun => Err(TransactionRefusal::UnawaitedCall),
+            false => state.refuse_after_failure(),
+        }
+    }
+}
+
+impl State {
+    fn begin(&mut self, bytes: usize, now: Time) -> Result<(), TransactionRefusal> {
+        self.refuse_after_failure()?;
+        self.begun += 1;
+        self.last_begun_at = now;
+        self.bytes += bytes;
+        if self.begun > MAX_CALLS {
+            return Err(TransactionRefusal::TooManyCalls);
+        }
+        if self.bytes > MAX_BYTES { Err(TransactionRefusal::TooLarge) } else { Ok(()) }
+    }
+
+    fn refuse_after_failure(&self) -> Result<(), TransactionRefusal> {
+        self.failed
+            .as_ref()
+            .map_or(Ok(()), |it| Err(TransactionRefusal::IgnoredError(it.as_str().into())))
+    }
+}
+
+impl fmt::Debug for Transaction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Transaction").field(&self.0.plan.names).finish()
+    }
+}

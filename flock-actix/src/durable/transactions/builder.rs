@@ -1,0 +1,176 @@
+//! [`TransactionBuilder`], which names the birds of a transaction and runs it.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use flock_proto::SpeciesId;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tracing::Instrument as _;
+
+use crate::bird::Durable;
+use crate::calls::bird_ref::BirdRef;
+use crate::calls::durable_call::KEYED_DEADLINE;
+use crate::durable::calls::claims::Encode as _;
+use crate::durable::transactions::body::Transaction;
+use crate::durable::transactions::coordinator::Coordinator;
+use crate::durable::transactions::plan::{Key, Named, Plan};
+use crate::durable::transactions::stats::Ending;
+use crate::durable::transactions::wire::Returned;
+use crate::error::CallError;
+use crate::overload::shedder::Pass;
+use crate::spans;
+
+/// A transaction that hasn't begun. [`Transact`] makes one.
+#[must_use = "a transaction begins when its `run` is awaited"]
+pub struct TransactionBuilder {
+    home: Named,
+    others: Vec<Named>,
+    key: Result<Option<Key>, CallError>,
+    within: Duration,
+    may_be_shed: bool,
+}
+
+/// Begins transactions on the [`BirdRef`] of a durable bird.
+// Neither inherent nor in the prelude, because a species may have methods with these names.
+pub trait Transact {
+    /// Begins a transaction, in which this bird and others change together, or not at all.
+    ///
+    /// It takes effect once for each `key`, as a [keyed call](crate::calls::Outgoing::once) does. This bird
+    /// keeps the key and the answer, so begin each repeat on the same bird. `request` is what the client has
+    /// asked for: a repeat with another one fails with [`CallError::KeyReused`].
+    ///
+    /// ```
+    /// use flock_actix::prelude::*;
+    /// use flock_actix::transactions::Transact;
+    ///
+    /// #[derive(Hatch)]
+    /// struct Account(Stored<u64>);
+    ///
+    /// #[species("account", id = u64)]
+    /// impl Account {
+    ///     fn add(&mut self, cents: i64) -> Result<(), MethodError> {
+    ///         let balance = self.0.read().checked_add_signed(cents).ok_or("too little money")?;
+    ///         *self.0.write() = balance;
+    ///         Ok(())
+    ///     }
+    /// }
+    ///
+    /// async fn pay(key: &str, from: &BirdRef<Account>, to: &BirdRef<Account>) -> anyhow::Result<()> {
+    ///     let paid = from.transaction(key, to).with(to).run(async |tx| {
+    ///         tx.call(from.add(-500)).await?;
+    ///         tx.call(to.add(500)).await
+    ///     });
+    ///     Ok(paid.await??)
+    /// }
+    /// ```
+    fn transaction(
+        &self,
+        key: impl AsRef<[u8]>,
+        request: &(impl Serialize + ?Sized),
+    ) -> TransactionBuilder {
+        TransactionBuilder {
+            key: Key::new(key.as_ref(), &request).map(Some),
+            ..self.read_transaction()
+        }
+    }
+
+    /// Begins a transaction that reads this bird and others as they all were at one moment. It needs no key,
+    /// and writes nothing to the store. A method that changes its bird is refused.
+    fn read_transaction(&self) -> TransactionBuilder;
+}
+
+impl<B: Durable> Transact for BirdRef<B> {
+    fn read_transaction(&self) -> TransactionBuilder {
+        TransactionBuilder {
+            home: named(self),
+            others: Vec::new(),
+            key: Ok(None),
+            within: KEYED_DEADLINE,
+            may_be_shed: true,
+        }
+    }
+}
+
+fn named<B: Durable>(bird: &BirdRef<B>) -> Named {
+    Named { target: bird.to.clone(), species: const { SpeciesId::of(B::SPECIES) } }
+}
+
+impl TransactionBuilder {
+    /// Adds a bird that the transaction may call. Naming a bird twice does no harm.
+    pub fn with<B: Durable>(self, bird: &BirdRef<B>) -> Self {
+        self.with_all([bird])
+    }
+
+    /// Adds several birds of one species. A transaction has at most 128 birds.
+    pub fn with_all<'a, B: Durable>(
+        mut self,
+        birds: impl IntoIterator<Item = &'a BirdRef<B>>,
+    ) -> Self {
+        self.others.extend(birds.into_iter().map(named));
+        self
+    }
+
+    /// Sets how long to wait for the outcome, over all attempts. The default is 30 s.
+    pub const fn deadline(mut self, within: Duration) -> Self {
+        self.within = within;
+        self
+    }
+
+    /// Keeps the transaction from being [shed](crate::Builder::shed_after). Use this for bulk work.
+    pub const fn wait_when_full(mut self) -> Self {
+        self.may_be_shed = false;
+        self
+    }
+
+    /// Holds the birds, runs `body`, and returns its result.
+    ///
+    /// After `Ok`, all changes are committed. After `Err`, all are undone. Either result is stored with the key.
+    ///
+    /// `body` may run several times, for example if a nest dies. It has 2 s, and should only compute and
+    /// [call](Transaction::call) the birds. Dropping this future frees them, but a commit that has begun goes on.
+    ///
+    /// # Errors
+    /// [`CallError::Transaction`] names a mistake or a limit. The others are those of a
+    /// [keyed call](crate::calls::Outgoing::once). After any error it is safe to repeat the transaction with its key.
+    pub async fn run<F, T, E>(
+        self,
+        body: impl FnOnce(Transaction) -> F + Clone,
+    ) -> Result<Result<T, E>, CallError>
+    where
+        F: Future<Output = Result<T, E>>,
+        T: Serialize + DeserializeOwned,
+        E: Serialize + DeserializeOwned,
+    {
+        let plan = Arc::new(Plan::new(self.home, self.others, self.key?)?);
+        let _pass = if self.may_be_shed { admit(&plan)? } else { None };
+        let body = move |tx| async move {
+            let result = body(tx).await;
+            Ok(Returned { answer: result.encode()?, is_err: result.is_err() })
+        };
+        #[cfg(feature = "testing")]
+        if plan.plane.settings.delivers_twice.load(std::sync::atomic::Ordering::Relaxed) {
+            let first = Box::pin(Coordinator::new(plan.clone(), self.within).run(body.clone()));
+            first.await?;
+        }
+        let span = spans::transaction(plan.home.name(), plan.birds.len());
+        let run = Box::pin(Coordinator::new(plan.clone(), self.within).run(body));
+        let answer = run.instrument(span.clone()).await;
+        spans::finish(&span, answer.as_ref().err().map(CallError::label));
+        plan.plane.decode(&answer?)
+    }
+}
+
+/// One pass covers all attempts, so that nothing is refused once it has begun.
+fn admit(Plan { plane, storage, home, .. }: &Plan) -> Result<Option<Pass>, CallError> {
+    let Some(shedder) = &plane.shedder else { return Ok(None) };
+    let pass = shedder.admit(&plane.view(), home.species, home.target.hash(), plane.now());
+    pass.inspect_err(|_| storage.transactions.stats.note_end(Ending::Shed))
+}
+
+impl fmt::Debug for TransactionBuilder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("TransactionBuilder").field(self.home.name()).finish_non_exhaustive()
+    }
+}

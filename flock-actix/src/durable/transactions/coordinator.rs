@@ -1,0 +1,210 @@
+//! Repeats the attempts at a transaction until it has an outcome that another wouldn't change.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use crate::durable::calls::terms::is_in_repeated_job;
+use crate::durable::format::receipts::CallReceipt;
+use crate::durable::format::record::WITH_TRANSACTIONS;
+use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
+use crate::durable::storage::outage::Operation;
+use crate::durable::transactions::attempt::{Attempt, Begun, make_check_rows};
+use crate::durable::transactions::body::Transaction;
+use crate::durable::transactions::pacer::Pacer;
+use crate::durable::transactions::plan::Plan;
+use crate::durable::transactions::stats::Ending;
+use crate::durable::transactions::wire::Returned;
+use crate::durable::transactions::{orphans, scope};
+use crate::error::amounts::check_size;
+use crate::error::{CallError, TransactionRefusal};
+use crate::runtime::bugs::{Bug, planted};
+use crate::store::Capabilities;
+
+/// The pause before another attempt. It doubles each time, up to [`LAST_PAUSE`].
+const FIRST_PAUSE: Duration = Duration::from_millis(5);
+const LAST_PAUSE: Duration = Duration::from_millis(500);
+
+/// The first slow attempt may be due to a pause of the process.
+const SLOW_ATTEMPTS: u32 = 2;
+
+/// A bird that is deleted turns away those who wait for it, but the next attempt can start a new one.
+const ATTEMPTS_WITHOUT_BIRD: u32 = 6;
+
+pub(super) struct Coordinator {
+    plan: Arc<Plan>,
+    pacer: Pacer,
+    pause: Duration,
+    is_repeat: bool,
+    /// Whether the commit of an attempt may have landed.
+    is_in_doubt: bool,
+    crashes: u32,
+    slow_attempts: u32,
+    attempts_without_bird: u32,
+}
+
+/// The end of an attempt after which none follows.
+enum Finished {
+    Ran(Returned),
+    /// An earlier attempt has left this receipt.
+    Before(Bytes),
+}
+
+impl Coordinator {
+    pub(super) fn new(plan: Arc<Plan>, within: Duration) -> Self {
+        Self {
+            pacer: Pacer::new(plan.plane.clone(), plan.plane.now() + within),
+            plan,
+            pause: FIRST_PAUSE,
+            is_repeat: is_in_repeated_job(),
+            is_in_doubt: false,
+            crashes: 0,
+            slow_attempts: 0,
+            attempts_without_bird: 0,
+        }
+    }
+
+    /// Returns the encoded result of `body`.
+    pub(super) async fn run<F: Future<Output = Result<Returned, CallError>>>(
+        mut self,
+        body: impl FnOnce(Transaction) -> F + Clone,
+    ) -> Result<Bytes, CallError> {
+        loop {
+            let attempt = self.attempt(body.clone());
+            let finished = attempt.await;
+            self.pacer.leases.clear();
+            match finished {
+                Err(error) if self.pause_after(&error).await => {}
+                finished => return self.conclude(finished).await,
+            }
+        }
+    }
+
+    async fn attempt<F: Future<Output = Result<Returned, CallError>>>(
+        &mut self,
+        body: impl FnOnce(Transaction) -> F,
+    ) -> Result<Finished, CallError> {
+        self.check_conditions().await?;
+        let attempt = match Attempt::begin(&self.plan, &mut self.pacer, self.is_repeat).await? {
+            Begun::Attempt(attempt) => attempt,
+            Begun::Receipt(receipt) => return Ok(Finished::Before(receipt)),
+        };
+        let returned = attempt.run(&mut self.pacer, self.is_repeat, body).await?;
+        self.finish(attempt, &returned).await?;
+        Ok(Finished::Ran(returned))
+    }
+
+    async fn check_conditions(&mut self) -> Result<(), CallError> {
+        let Plan { plane, storage, key, .. } = &*self.plan;
+        if let Some(nest) = storage.nest_before_format(WITH_TRANSACTIONS) {
+            return Err(TransactionRefusal::OldNest(nest.as_str().into()).into());
+        }
+        if key.is_none() {
+            return Ok(());
+        }
+        let lacks = |why: String| TransactionRefusal::StoreLacks(why.into());
+        storage.store.capabilities().require(Capabilities::TRANSACTIONS).map_err(lacks)?;
+        if scope::is_in_old_job() && !planted(Bug::AgelessKeys) {
+            return Err(TransactionRefusal::KeyTooOld.into());
+        }
+        self.pacer.wait(orphans::announce(plane, storage)).await?;
+        // The birds would be held in vain.
+        let outage = storage.client.lasting_error(Operation::Commit);
+        outage.map_or(Ok(()), |error| Err(CallError::NotStored { reason: error.to_string() }))
+    }
+
+    async fn finish(&mut self, attempt: Attempt, returned: &Returned) -> Result<(), CallError> {
+        if self.plan.key.is_none() {
+            return self.pacer.wait(attempt.check()).await;
+        }
+        let limit = self.plan.plane.settings.snapshot_bytes;
+        check_size("the transaction is undone, because its answer", returned.answer.len(), limit)
+            .map_err(CallError::NotEncodable)?;
+        let prepared = self.pacer.wait(attempt.prepare(returned)).await?;
+        let committed = prepared.commit(&mut self.pacer).await;
+        self.is_in_doubt |= !matches!(committed, Err(CallError::NotStored { .. }));
+        committed
+    }
+
+    /// Returns whether another attempt follows.
+    async fn pause_after(&mut self, error: &CallError) -> bool {
+        let left = self.pacer.deadline.since(self.plan.plane.now());
+        if left <= self.pause || !self.may_pass(error) {
+            return false;
+        }
+        self.plan.storage.transactions.stats.note_abort();
+        tracing::debug!(bird = %self.plan.home.name(), "a transaction is tried again: {error}");
+        self.plan.plane.side.pause(self.pause).await;
+        self.pause = (self.pause * 2).min(LAST_PAUSE);
+        self.is_repeat = true;
+        true
+    }
+
+    fn may_pass(&mut self, error: &CallError) -> bool {
+        let (count, most) = match error {
+            CallError::Crashed => (&mut self.crashes, ATTEMPTS_THAT_CRASH),
+            CallError::NoSuchBird => (&mut self.attempts_without_bird, ATTEMPTS_WITHOUT_BIRD),
+            CallError::Transaction(TransactionRefusal::TooSlow) => {
+                (&mut self.slow_attempts, SLOW_ATTEMPTS)
+            }
+            CallError::NotStored { .. }
+            | CallError::NoQuorum
+            | CallError::NoEligibleNest
+            | CallError::Leaving
+            | CallError::Interrupted
+            | CallError::TimedOut
+            | CallError::OutcomeUnknown
+            | CallError::Overloaded => return !self.plan.plane.is_closed(),
+            _ => return false,
+        };
+        *count += 1;
+        *count < most
+    }
+
+    async fn conclude(
+        &mut self,
+        finished: Result<Finished, CallError>,
+    ) -> Result<Bytes, CallError> {
+        let finished = match finished {
+            Err(error) => self.look_for_receipt(error).await,
+            finished => finished,
+        };
+        let plan = &*self.plan;
+        plan.storage.transactions.stats.note_end(match &finished {
+            Ok(Finished::Ran(_)) if plan.key.is_none() => Ending::Read,
+            Ok(Finished::Ran(Returned { is_err: true, .. })) => Ending::Undone,
+            Ok(Finished::Ran(_)) => Ending::Committed,
+            Ok(Finished::Before(_)) => Ending::Repeated,
+            Err(CallError::Transaction(_)) => Ending::Refused,
+            Err(_) => Ending::Failed,
+        });
+        match finished? {
+            Finished::Ran(returned) => Ok(returned.answer),
+            Finished::Before(receipt) => {
+                let answer = plan.key.as_ref().ok_or(CallError::KeyReused)?.outcome(&receipt)?;
+                // The first coordinator may have died before the birds had confirmed.
+                self.pacer
+                    .wait_until(self.pacer.deadline, make_check_rows(plan, &plan.birds))
+                    .await?;
+                Ok(answer)
+            }
+        }
+    }
+
+    /// An earlier attempt may have taken effect, and even have caused this error, for example by deleting a bird.
+    async fn look_for_receipt(&mut self, error: CallError) -> Result<Finished, CallError> {
+        let Plan { storage, home, key: Some(key), .. } = &*self.plan else { return Err(error) };
+        let receipt = storage.reads.receipt(home.name(), CallReceipt::key(&key.bytes));
+        match (self.pacer.wait_until(self.pacer.deadline, receipt).await, error) {
+            (Ok(Ok(Some(receipt))), _) => Ok(Finished::Before(receipt)),
+            (_, error @ (CallError::TimedOut | CallError::Leaving)) => Err(error),
+            (Ok(Ok(None)), error) | (_, error @ CallError::NotStored { .. })
+                if !self.is_in_doubt =>
+            {
+                Err(error)
+            }
+            _ => Err(CallError::OutcomeUnknown),
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! The writes of one attempt, while the committer has them. They share a batch with those of other birds.
+
+use std::sync::{Arc, Mutex};
+
+use flock_proto::{BirdName, Time};
+use tokio::sync::oneshot;
+
+use crate::durable::storage::Storage;
+use crate::durable::storage::client::PATIENCE;
+use crate::durable::storage::entrant::Entrant;
+use crate::durable::storage::held_up::Cause;
+use crate::durable::storage::history::Lineage;
+use crate::durable::storage::queues::{Lane, Place};
+use crate::durable::transactions::limits::SEND_WITHIN;
+use crate::error::CallError;
+use crate::runtime::bugs::{Bug, planted};
+use crate::runtime::lock;
+use crate::store::{StoreError, StoreErrorKind, Write};
+
+struct Group {
+    storage: Arc<Storage>,
+    names: Arc<[BirdName]>,
+    writes: Vec<Write>,
+    /// A time before the birds have handed over the writes.
+    since: Time,
+    /// How many rollbacks of the store this nest had seen.
+    rollbacks: u64,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    coordinator: Option<oneshot::Sender<Result<(), CallError>>>,
+    /// Whether a commit has ended with an unknown outcome.
+    is_in_doubt: bool,
+    failed_alone: Option<u32>,
+}
+
+/// Commits all writes or none. After `NotStored` they can never land, and after `OutcomeUnknown` they may.
+pub(super) async fn commit(
+    storage: &Arc<Storage>,
+    names: Arc<[BirdName]>,
+    writes: Vec<Write>,
+    since: Time,
+) -> Result<(), CallError> {
+    let (to, outcome) = oneshot::channel();
+    let state = Mutex::new(State { coordinator: Some(to), ..State::default() });
+    let rollbacks = storage.history.rollbacks();
+    let group = Group { storage: storage.clone(), names, writes, since, rollbacks, state };
+    storage.committer.enqueue(Arc::new(group), Place::Last(Lane::Small));
+    outcome.await.unwrap_or(Err(CallError::OutcomeUnknown))
+}
+
+impl Group {
+    fn end(&self, outcome: Result<(), CallError>) {
+        if let Some(coordinator) = lock(&self.state).coordinator.take() {
+            let _ = coordinator.send(outcome);
+        }
+    }
+
+    fn give_up(&self, reason: String) {
+        let is_in_doubt = lock(&self.state).is_in_doubt;
+        self.end(Err(if is_in_doubt {
+            CallError::OutcomeUnknown
+        } else {
+            CallError::NotStored { reason }
+        }));
+    }
+
+    fn is_older_than(&self, age: std::time::Duration) -> bool {
+        self.storage.clocks.now().since(self.since) >= age && !planted(Bug::LateGroups)
+    }
+}
+
+impl Entrant for Group {
+    fn names(&self) -> &[BirdName] {
+        &self.names
+    }
+
+    fn begin_commit(self: Arc<Self>, batch: &mut Vec<Write>) {
+        if let Some(why) = self.obstacle() {
+            return self.give_up(why.into());
+        }
+        let group = Some(batch.len() as u64).filter(|_| !planted(Bug::SplitGroups));
+        batch.extend(self.writes.iter().map(|it| Write { group, ..it.clone() }));
+    }
+
+    fn waits_since(&self) -> Option<Time> {
+        Some(self.since)
+    }
+
+    fn obstacle(&self) -> Option<&'static str> {
+        if self.rollbacks != self.storage.history.rollbacks() {
+            return Some("the store has lost commits that it had confirmed");
+        }
+        self.is_older_than(SEND_WITHIN).then_some("the store was too slow for a transaction")
+    }
+
+    fn on_committed(self: Arc<Self>, accepted: &[bool]) {
+        match (accepted.contains(&true), accepted.contains(&false)) {
+            (_, false) => self.end(Ok(())),
+            (false, true) => self.give_up("another instance has changed one of the birds".into()),
+            (true, true) => {
+                tracing::error!(
+                    birds = ?self.names,
+                    "the store has applied only a part of a transaction; repair these birds, and make \
+                     `Store::commit` obey `Write::group`"
+                );
+                self.end(Err(CallError::OutcomeUnknown));
+            }
+        }
+    }
+
+    fn requeue(self: Arc<Self>, error: Option<&StoreError>, place: Place) {
+        if let Some(error) = error {
+            lock(&self.state).is_in_doubt |= error.kind() == StoreErrorKind::OutcomeUnknown;
+            // One locked row must not hold the other birds for long.
+            if self.is_older_than(PATIENCE) {
+                return self.give_up(error.to_string());
+            }
+        }
+        self.storage.committer.enqueue(self.clone(), place);
+    }
+
+    fn set_apart(self: Arc<Self>, cause: Cause) {
+        self.requeue(cause.error(), Place::Last(Lane::Apart));
+    }
+
+    fn fails_alone(&self, successes: u32) -> bool {
+        lock(&self.state).failed_alone.replace(successes).is_some_and(|before| before != successes)
+    }
+
+    fn abandon(self: Arc<Self>) {
+        self.end(Err(CallError::OutcomeUnknown));
+    }
+
+    /// The nest of each bird keeps the witness.
+    fn lineage(&self) -> Option<Lineage> {
+        None
+    }
+}

@@ -1,0 +1,124 @@
+//! A coordinator's hold on one bird.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::Bytes;
+use flock_proto::{BirdName, SpeciesId};
+use serde::de::DeserializeOwned;
+
+use crate::delivery::DataPlane;
+use crate::delivery::call_info::{CallInfo, HOLD};
+use crate::delivery::service::STEP;
+use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
+use crate::durable::transactions::limits::{ANSWER_MARGIN, LEASE, TAKE_WITHIN};
+use crate::durable::transactions::wire::{self, Address, Step, Taken, Verdict};
+use crate::error::CallError;
+
+/// Dropping this frees the bird.
+pub(super) struct Hold {
+    plane: Arc<DataPlane>,
+    pub(super) address: Address,
+    /// What the bird is told then.
+    verdict: Option<Verdict>,
+}
+
+pub(super) enum Granted {
+    Hold(Hold),
+    Receipt(Bytes),
+}
+
+/// Waits in the bird's mailbox. `key` is empty unless the bird keeps the transaction's key.
+pub(super) fn take(
+    plane: &Arc<DataPlane>,
+    name: &BirdName,
+    species: SpeciesId,
+    key: &[u8],
+) -> ToTheEnd<Result<Granted, CallError>> {
+    let body = Wrapped { terms: Terms::Hold { key }, message: HOLD, payload: &[] }.write();
+    let info = CallInfo { made: plane.hlc(), ..CallInfo::new(plane.me(), species, TERMS) };
+    let within = TAKE_WITHIN + ANSWER_MARGIN;
+    let taken =
+        plane.call_decoding(name.as_str(), info, &body, within, |_, it| wire::read_answer(it));
+    let plane = plane.clone();
+    ToTheEnd::new(plane.clone(), async move {
+        Ok(match taken.await? {
+            Taken::Held(address) => {
+                Granted::Hold(Hold { plane, address, verdict: Some(Verdict::Aborted) })
+            }
+            Taken::Receipt(receipt) => Granted::Receipt(receipt),
+        })
+    })
+}
+
+/// Sends a step at once, and returns a future for its answer.
+pub(super) fn send<R: DeserializeOwned + Send + 'static>(
+    plane: &Arc<DataPlane>,
+    to: Address,
+    step: &Step,
+    within: Duration,
+) -> impl Future<Output = Result<R, CallError>> + Send + use<R> {
+    let body = wire::encode(&(to.ticket, step));
+    plane.begin_service_call(to.nest, STEP, &body, within, |_, it| wire::read_answer(it))
+}
+
+impl Hold {
+    /// Call this before the bird's write may reach the store.
+    pub(super) const fn put_in_doubt(&mut self) {
+        self.verdict = Some(Verdict::Unknown);
+    }
+
+    /// Frees the bird with this step. The future resolves when the bird has carried it out.
+    pub(super) fn end(
+        mut self,
+        step: &Step,
+        within: Duration,
+    ) -> impl Future<Output = Result<(), CallError>> + Send + use<> {
+        self.verdict = None;
+        send(&self.plane, self.address, step, within)
+    }
+}
+
+impl Drop for Hold {
+    fn drop(&mut self) {
+        if let Some(verdict) = self.verdict {
+            drop(send::<()>(&self.plane, self.address, &Step::End(verdict), LEASE));
+        }
+    }
+}
+
+/// A future that the nest finishes if its caller drops it. So a cancelled caller leaves no bird waiting.
+pub(super) struct ToTheEnd<T: 'static> {
+    plane: Arc<DataPlane>,
+    rest: Option<Pin<Box<dyn Future<Output = T> + Send>>>,
+}
+
+impl<T> ToTheEnd<T> {
+    pub(super) fn new(
+        plane: Arc<DataPlane>,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> Self {
+        Self { plane, rest: Some(Box::pin(work)) }
+    }
+}
+
+impl<T> Future for ToTheEnd<T> {
+    type Output = T;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<T> {
+        let Some(rest) = &mut self.rest else { return Poll::Pending };
+        let output = ready!(rest.as_mut().poll(cx));
+        self.rest = None;
+        Poll::Ready(output)
+    }
+}
+
+impl<T> Drop for ToTheEnd<T> {
+    fn drop(&mut self) {
+        if let Some(rest) = self.rest.take() {
+            self.plane.spawn(async move { drop(rest.await) });
+        }
+    }
+}

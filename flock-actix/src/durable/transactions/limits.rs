@@ -1,0 +1,30 @@
+//! The sizes and times of transactions. The texts of `TransactionRefusal` quote some of them.
+
+use std::time::Duration;
+
+pub(super) const MAX_BIRDS: usize = 128;
+pub(super) const MAX_CALLS: usize = 1024;
+
+/// For all messages together, and for all writes together.
+pub(super) const MAX_BYTES: usize = 4 << 20;
+
+/// How long the user's code may take in one attempt.
+pub(super) const BODY_WITHIN: Duration = Duration::from_secs(2);
+
+/// A held bird frees itself if it hears nothing for this long. A plain call's deadline is longer.
+pub(super) const LEASE: Duration = Duration::from_secs(3);
+pub(super) const RENEW_EVERY: Duration = Duration::from_millis(500);
+
+/// How long an attempt waits for its first bird, and at most for all others together.
+pub(super) const TAKE_WITHIN: Duration = Duration::from_secs(10);
+
+/// The coordinator listens this much longer than it waits. Otherwise the head of a long queue would often get
+/// its bird just after it has given up, and block that for a whole lease.
+pub(super) const ANSWER_MARGIN: Duration = Duration::from_secs(1);
+
+/// No commit begins later than this after the birds were asked for their writes. It must be far less than
+/// [`ORPHANS_LIVE_FOR`], and than the life of a deletion marker.
+pub(super) const SEND_WITHIN: Duration = Duration::from_secs(10);
+
+/// For this long after the loss of a nest, the writes that its birds have handed over may still land.
+pub(super) const ORPHANS_LIVE_FOR: Duration = Duration::from_secs(120);

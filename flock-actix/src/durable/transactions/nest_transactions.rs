@@ -1,0 +1,25 @@
+//! What one nest keeps for all its transactions.
+
+use std::sync::Mutex;
+
+use flock_proto::Time;
+
+use crate::durable::transactions::desk::Desk;
+use crate::durable::transactions::stats::Stats;
+
+#[derive(Default)]
+pub(crate) struct NestTransactions {
+    pub(super) desk: Desk,
+    pub(crate) stats: Stats,
+    pub(super) note: Mutex<KnownNote>,
+    /// Locked while this nest writes that note.
+    pub(super) writing_note: tokio::sync::Mutex<()>,
+}
+
+/// What this nest knows of the note which says that the flock uses transactions. See `orphans`.
+#[derive(Clone, Copy, Default)]
+pub(super) struct KnownNote {
+    pub(super) renew_at: Time,
+    pub(super) exists: bool,
+    pub(super) read_again_at: Time,
+}

@@ -1,0 +1,81 @@
+//! Guards against *orphans*: writes whose bird has ended before it knew their fate.
+//!
+//! The bird's next instance may load the old row just before such a write lands, and would then answer from
+//! half a transaction. So an instance that may follow an orphan commits a new stamp before its first answer. A
+//! note in the store spares that commit to all flocks that use no transactions.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use flock_proto::Why;
+use tokio::sync::oneshot;
+
+use crate::delivery::DataPlane;
+use crate::durable::storage::Storage;
+use crate::durable::storage::notes::{self, Note};
+use crate::durable::transactions::limits::ORPHANS_LIVE_FOR;
+use crate::durable::transactions::nest_transactions::KnownNote;
+use crate::error::CallError;
+use crate::runtime::bugs::{Bug, planted};
+use crate::runtime::lock;
+use crate::store::{Capabilities, StoreError};
+
+const KEY: Bytes = Bytes::from_static(b"x");
+const FORMAT: Bytes = Bytes::from_static(&[1]);
+const NOTE_LIFE: Duration = Duration::from_hours(1);
+const RENEW_AFTER: Duration = Duration::from_mins(10);
+
+/// How long a nest relies on having found no note. A bird takes longer to leave an orphan and hatch here.
+const ABSENT_FOR: Duration = Duration::from_millis(500);
+
+/// Makes sure that the store has the note. A coordinator awaits this before it takes a bird.
+pub(super) async fn announce(plane: &DataPlane, storage: &Arc<Storage>) -> Result<(), CallError> {
+    if is_announced(storage) {
+        return Ok(());
+    }
+    let storage = storage.clone();
+    let (to, written) = oneshot::channel();
+    // The caller's runtime may have no timers.
+    plane.spawn(async move { drop(to.send(write_note(&storage).await)) });
+    let written = written.await.or(Err(CallError::Leaving))?;
+    written.map_err(|error| CallError::NotStored { reason: error.to_string() })
+}
+
+fn is_announced(storage: &Storage) -> bool {
+    storage.clocks.now() < lock(&storage.transactions.note).renew_at
+}
+
+async fn write_note(storage: &Storage) -> Result<(), StoreError> {
+    let _alone = storage.transactions.writing_note.lock().await;
+    if !is_announced(storage) {
+        let renew_at = storage.clocks.now() + RENEW_AFTER;
+        notes::commit(storage, vec![Note { key: KEY, value: FORMAT, life: NOTE_LIFE }]).await?;
+        *lock(&storage.transactions.note) =
+            KnownNote { renew_at, exists: true, read_again_at: renew_at };
+    }
+    Ok(())
+}
+
+/// Whether a bird that comes to this nest for this reason may have left an orphan elsewhere.
+pub(crate) async fn may_exist(storage: &Storage, why: Why) -> Result<bool, StoreError> {
+    let has_lost_nest =
+        || storage.directory.as_ref().is_some_and(|it| it.has_lost_nest(ORPHANS_LIVE_FOR));
+    let may_be_cut_off = matches!(why, Why::Move | Why::NestLost) || has_lost_nest();
+    if !may_be_cut_off
+        || !storage.store.capabilities().contains(Capabilities::TRANSACTIONS)
+        || planted(Bug::TrustingSuccessor)
+    {
+        return Ok(false);
+    }
+    let now = storage.clocks.now();
+    let known = *lock(&storage.transactions.note);
+    if now < known.read_again_at {
+        return Ok(known.exists);
+    }
+    let exists = notes::read(storage, KEY).await?.is_some();
+    let mut known = lock(&storage.transactions.note);
+    known.exists = exists;
+    known.read_again_at = now + if exists { RENEW_AFTER } else { ABSENT_FOR };
+    Ok(exists)
+}

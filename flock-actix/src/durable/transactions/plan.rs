@@ -1,0 +1,109 @@
+//! What stays the same in all attempts at a transaction: its birds and its key.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use flock_proto::{BirdName, SpeciesId};
+use serde::Serialize;
+
+use crate::codec::{self, Format};
+use crate::delivery::DataPlane;
+use crate::delivery::call_info::HOLD;
+use crate::delivery::send::Target;
+use crate::durable::calls::terms::MAX_KEY;
+use crate::durable::format::receipts::CallReceipt;
+use crate::durable::storage::Storage;
+use crate::durable::transactions::limits::MAX_BIRDS;
+use crate::durable::transactions::scope;
+use crate::error::{CallError, TransactionRefusal};
+
+pub(super) struct Plan {
+    pub(super) plane: Arc<DataPlane>,
+    pub(super) storage: Arc<Storage>,
+    /// The bird on which the transaction was begun, which keeps its key.
+    pub(super) home: Named,
+    /// All birds, and their names, in the order of these.
+    pub(super) birds: Vec<Named>,
+    pub(super) names: Arc<[BirdName]>,
+    /// `None` if the transaction only reads.
+    pub(super) key: Option<Key>,
+}
+
+#[derive(Clone)]
+pub(super) struct Named {
+    pub(super) target: Target,
+    pub(super) species: SpeciesId,
+}
+
+pub(super) struct Key {
+    pub(super) bytes: Bytes,
+    request: Vec<u8>,
+    pub(super) digest: u64,
+}
+
+impl Plan {
+    pub(super) fn new(
+        home: Named,
+        mut birds: Vec<Named>,
+        key: Option<Key>,
+    ) -> Result<Self, CallError> {
+        if scope::is_in_body() {
+            return Err(TransactionRefusal::Nested.into());
+        }
+        let plane = home.target.home().ok_or(CallError::Unbound)?.clone();
+        let no_store = || {
+            TransactionRefusal::StoreLacks(
+                "this nest has no store; set one with `Builder::store`".into(),
+            )
+        };
+        let storage = Storage::of(&plane).ok_or_else(no_store)?.clone();
+        for bird in &birds {
+            let its_nest = bird.target.home().ok_or(CallError::Unbound)?;
+            if Storage::of(its_nest).is_none_or(|it| it.flock != storage.flock) {
+                return Err(TransactionRefusal::OtherFlock(bird.name().as_str().into()).into());
+            }
+        }
+        birds.push(home.clone());
+        birds.sort_by(|a, b| a.name().cmp(b.name()));
+        birds.dedup_by(|a, b| a.name() == b.name());
+        if birds.len() > MAX_BIRDS {
+            return Err(TransactionRefusal::TooManyBirds.into());
+        }
+        let names = birds.iter().map(|it| it.name().clone()).collect();
+        Ok(Self { plane, storage, home, birds, names, key })
+    }
+
+    /// The key, if this bird keeps it.
+    pub(super) fn key_at(&self, bird: &BirdName) -> Option<&Key> {
+        self.key.as_ref().filter(|_| bird == self.home.name())
+    }
+}
+
+impl Named {
+    pub(super) fn name(&self) -> &BirdName {
+        self.target.name()
+    }
+}
+
+impl Key {
+    pub(super) fn new(key: &[u8], request: &impl Serialize) -> Result<Self, CallError> {
+        if !(1..=MAX_KEY).contains(&key.len()) {
+            return Err(CallError::BadKey);
+        }
+        let encoded = codec::encode(Format::Extended, request)?;
+        let digest = codec::fingerprint(request).unwrap_or_default() ^ HOLD.0;
+        Ok(Self { bytes: Bytes::copy_from_slice(key), request: encoded, digest })
+    }
+
+    /// What a repeat gets from this receipt. Its request may have gained empty fields in a deploy.
+    pub(super) fn outcome(&self, receipt: &Bytes) -> Result<Bytes, CallError> {
+        let first = CallReceipt::decode(receipt)?;
+        let is_repeat = first.digest == self.digest
+            || codec::had_digest(&self.request, &[], |it| it ^ HOLD.0 == first.digest);
+        match first.outcome {
+            Some(Err(gone @ (CallError::Erased | CallError::Discarded))) => Err(gone),
+            Some(outcome) if is_repeat => outcome,
+            _ => Err(CallError::KeyReused),
+        }
+    }
+}

@@ -1,0 +1,229 @@
+//! What a coordinator and its members send each other. `docs/internals/wire.md` specifies it.
+//!
+//! Structs travel as arrays, so a later version may only append fields, and only once all nests read them.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use bytes::Bytes;
+use flock_proto::{BirdName, NestId};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::delivery::reply::ReplyTo;
+use crate::error::{CallError, TransactionRefusal};
+use crate::store::views::{Kept, RowChanges, StoredRow, ViewChanges, ViewId};
+use crate::store::{Changes, Receipt, Row, Status, Write};
+
+/// Where the steps for a held bird go.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Address {
+    pub(super) nest: NestId,
+    pub(super) ticket: u64,
+}
+
+/// The answer to a request for a bird.
+#[derive(Serialize, Deserialize)]
+pub(super) enum Taken {
+    Held(Address),
+    /// The key has this receipt, so the bird stays free.
+    Receipt(Bytes),
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Step {
+    /// Answered with [`Returned`].
+    Call(MethodCall),
+    Renew,
+    /// Answered with a [`SentWrite`].
+    HandOver(HandOver),
+    /// Ends a transaction that only reads.
+    Check,
+    End(Verdict),
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct MethodCall {
+    pub(super) message: u64,
+    pub(super) payload: Bytes,
+    pub(super) trace: Option<Bytes>,
+    /// If so, a panic doesn't count towards the bird's restart limit.
+    pub(super) is_repeat: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Returned {
+    pub(super) answer: Bytes,
+    pub(super) is_err: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct HandOver {
+    /// Whether the calls are undone first. The write then only guards what they have read.
+    pub(super) undoes: bool,
+    /// Set for the bird that keeps the key.
+    pub(super) receipt: Option<KeyedAnswer>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct KeyedAnswer {
+    pub(super) key: Bytes,
+    pub(super) digest: u64,
+    pub(super) answer: Bytes,
+}
+
+/// What has become of one attempt's writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Verdict {
+    Committed,
+    /// They have not landed, and never will.
+    Aborted,
+    Unknown,
+}
+
+/// A [`Write`] without its bird's name.
+#[derive(Serialize, Deserialize)]
+pub(super) struct SentWrite {
+    seen: Option<i64>,
+    species: String,
+    stamp: i64,
+    #[serde(with = "SentStatus")]
+    status: Status,
+    wake_at: Option<i64>,
+    record: Bytes,
+    clears_entries: bool,
+    cleared_ranges: Vec<Range<Bytes>>,
+    trashed_ranges: Vec<Range<Bytes>>,
+    entries: BTreeMap<Bytes, Option<Bytes>>,
+    receipts: Vec<(Bytes, Bytes, Duration)>,
+    /// `None` stands for all views.
+    kept_views: Option<Vec<i64>>,
+    views: Vec<SentView>,
+    erased_rows: usize,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Status")]
+enum SentStatus {
+    Live,
+    Stopped,
+    Deleted,
+}
+
+#[derive(Serialize, Deserialize)]
+struct SentView {
+    id: i64,
+    is_whole: bool,
+    sources: Vec<(Bytes, Vec<SentRow>)>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct SentRow(Bytes, Bytes, String);
+
+pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
+    rmp_serde::to_vec(value).expect("these types have only plain data")
+}
+
+pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {
+    rmp_serde::from_slice(bytes)
+        .map_err(|why| CallError::NotDecodable(format!("a step of a transaction: {why}")))
+}
+
+/// A refusal has no error code, so it travels as an answer.
+pub(super) fn answer<T: Serialize>(reply: ReplyTo, outcome: Result<T, CallError>) {
+    let answer = match outcome {
+        Ok(value) => Ok(value),
+        Err(CallError::Transaction(refusal)) => Err(refusal),
+        Err(error) => return reply.fail(error),
+    };
+    reply.send(Ok(encode(&answer).into()));
+}
+
+pub(super) fn read_answer<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {
+    Ok(decode::<Result<T, TransactionRefusal>>(bytes)??)
+}
+
+impl SentWrite {
+    pub(super) fn new(Write { seen, row, changes, group: _ }: Write) -> Self {
+        // Each field is named, so that a new one can't be forgotten. Rows of the inbox have turns of their own.
+        let Changes {
+            clears_entries,
+            cleared_ranges,
+            trashed_ranges,
+            entries,
+            receipts,
+            views: ViewChanges { kept, rows, erased },
+            taken_rows: _,
+            required_rows: _,
+        } = changes;
+        Self {
+            seen,
+            species: row.species,
+            stamp: row.stamp,
+            status: row.status,
+            wake_at: row.wake_at,
+            record: row.record,
+            clears_entries,
+            cleared_ranges,
+            trashed_ranges,
+            entries,
+            receipts: receipts.into_iter().map(|(key, it)| (key, it.value, it.life)).collect(),
+            kept_views: match kept {
+                Kept::None => Some(Vec::new()),
+                Kept::Only(views) => Some(views.iter().map(|it| it.0).collect()),
+                Kept::All => None,
+            },
+            views: rows.into_iter().map(SentView::new).collect(),
+            erased_rows: erased,
+        }
+    }
+
+    /// The bytes of its record, entries, receipts and view rows.
+    pub(super) fn size(&self) -> usize {
+        let entries =
+            self.entries.iter().map(|(key, it)| key.len() + it.as_ref().map_or(0, Bytes::len));
+        let receipts = self.receipts.iter().map(|(key, value, _)| key.len() + value.len());
+        let sources = self.views.iter().flat_map(|it| &it.sources).map(|(source, rows)| {
+            source.len() + rows.iter().map(|it| it.0.len() + it.1.len() + it.2.len()).sum::<usize>()
+        });
+        self.record.len() + entries.chain(receipts).chain(sources).sum::<usize>()
+    }
+
+    pub(super) fn of_bird(self, name: BirdName) -> Write {
+        let kept = match self.kept_views {
+            None => Kept::All,
+            Some(views) if views.is_empty() => Kept::None,
+            Some(views) => Kept::Only(views.into_iter().map(ViewId).collect()),
+        };
+        let rows = self.views.into_iter().map(SentView::into_changes).collect();
+        let receipts = self.receipts.into_iter();
+        let changes = Changes {
+            clears_entries: self.clears_entries,
+            cleared_ranges: self.cleared_ranges,
+            trashed_ranges: self.trashed_ranges,
+            entries: self.entries,
+            receipts: receipts.map(|(key, value, life)| (key, Receipt { value, life })).collect(),
+            views: ViewChanges { kept, rows, erased: self.erased_rows },
+            ..Changes::default()
+        };
+        let row = Row::new(name, self.species, self.stamp, self.status, self.wake_at, self.record);
+        Write { changes, ..Write::new(self.seen, row) }
+    }
+}
+
+impl SentView {
+    fn new((ViewId(id), RowChanges { is_whole, sources }): (ViewId, RowChanges)) -> Self {
+        let row = |StoredRow { position, value, columns }| SentRow(position, value, columns);
+        let sources =
+            sources.into_iter().map(|(it, rows)| (it, rows.into_iter().map(row).collect()));
+        Self { id, is_whole, sources: sources.collect() }
+    }
+
+    fn into_changes(self) -> (ViewId, RowChanges) {
+        let row = |SentRow(position, value, columns)| StoredRow { position, value, columns };
+        let sources = self.sources.into_iter();
+        let sources = sources.map(|(it, rows)| (it, rows.into_iter().map(row).collect())).collect();
+        (ViewId(self.id), RowChanges { is_whole: self.is_whole, sources })
+    }
+}

@@ -1,0 +1,69 @@
+//! Why a transaction is refused.
+
+use flock_proto::Shown;
+use serde::{Deserialize, Serialize};
+
+/// Why Flock has refused a [transaction](crate::transactions), or a call within one. It has changed nothing.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
+pub enum TransactionRefusal {
+    /// The transaction has called this bird without having named it.
+    #[error("the bird {} isn't part of the transaction; name it with `.with(&bird)` before `run`", Shown(.0))]
+    NotNamed(Box<str>),
+    /// A plain call from within a transaction went to this bird, which the transaction holds.
+    #[error("the bird {} is held by this transaction; write `tx.call(bird.method(…))`", Shown(.0))]
+    HeldBird(Box<str>),
+    /// This bird belongs to another flock than the first.
+    #[error("the bird {} is in another flock; call it from a job instead", Shown(.0))]
+    OtherFlock(Box<str>),
+    /// A transaction was begun within another.
+    #[error("transactions can't be nested; name all birds in the outer one, and pass `tx` on")]
+    Nested,
+    /// This message has a hand-written handler, which may take several turns and can't be undone.
+    #[error("a transaction can't run the hand-written handler of {}; make it a method of `#[species]`", Shown(.0))]
+    NotAMethod(Box<str>),
+    /// A method of this bird has returned `Err`, and the transaction has made another call or returned `Ok`.
+    #[error("a method of {} has returned `Err`, which undoes the whole transaction; pass it on with `?`, or let the method return something like `Ok(false)`", Shown(.0))]
+    IgnoredError(Box<str>),
+    /// The transaction has returned `Ok` while a call was under way, or has passed on a call that was sent already.
+    #[error(
+        "await each call of a transaction once and to its end, as `tx.call(bird.method(…)).await`"
+    )]
+    UnawaitedCall,
+    /// A method has stopped this bird's actor, which can't be undone.
+    #[error("the bird {} can't call `ctx.stop()` in a transaction; use `Stored::delete`", Shown(.0))]
+    Stopped(Box<str>),
+    /// This bird was called after it had deleted itself.
+    #[error("the bird {} has deleted itself in this transaction; make that its last call", Shown(.0))]
+    Deleted(Box<str>),
+    /// A method has changed this bird in a [`read_transaction`](crate::transactions::Transact::read_transaction).
+    #[error("a `read_transaction` can't change the bird {}; use `transaction` with a key", Shown(.0))]
+    ReadOnly(Box<str>),
+    /// The transaction names more than 128 birds.
+    #[error("a transaction has at most 128 birds; split it, or use the outbox")]
+    TooManyBirds,
+    /// The transaction makes more than 1,024 calls.
+    #[error("a transaction makes at most 1,024 calls; let each method do more")]
+    TooManyCalls,
+    /// The transaction's messages have more than 4 MiB, or its birds' states and changes do.
+    #[error(
+        "a transaction sends at most 4 MiB, and writes at most 4 MiB with its birds' states; split it, or move data into a `StoredMap`"
+    )]
+    TooLarge,
+    /// The transaction's own code has twice held its birds for 2 s.
+    #[error(
+        "the transaction has held its birds for 2 s; do slow work before it, or in a job that one of its methods starts"
+    )]
+    TooSlow,
+    /// A job is repeated after half the [life of keys](crate::Builder::keep_keys_for), and its key has no receipt.
+    #[error(
+        "the job is so old that its transaction's key may be forgotten; check whether an earlier attempt has taken effect"
+    )]
+    KeyTooOld,
+    /// This nest runs a version of Flock without transactions.
+    #[error("the nest {} runs a version of Flock without transactions; upgrade all nests first", Shown(.0))]
+    OldNest(Box<str>),
+    /// The calling nest has no store, or one without [`TRANSACTIONS`](crate::store::Capabilities::TRANSACTIONS).
+    #[error("transactions are unavailable: {}", Shown(.0))]
+    StoreLacks(Box<str>),
+}

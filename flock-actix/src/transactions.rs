@@ -1,0 +1,7 @@
+//! Transactions: several durable birds change together, or not at all.
+//!
+//! Begin with [`Transact::transaction`]. `docs/build/transactions.md` is the guide.
+
+pub use crate::durable::transactions::body::Transaction;
+pub use crate::durable::transactions::builder::{Transact, TransactionBuilder};
+pub use crate::error::TransactionRefusal;

@@ -1,0 +1,81 @@
+//! Each mistake is refused, and changes nothing.
+
+use flock_actix::calls::Chirp;
+use flock_actix::prelude::*;
+use flock_actix::transactions::TransactionRefusal::*;
+use flock_actix::transactions::{Transact as _, Transaction};
+use futures_util::FutureExt as _;
+use futures_util::future::LocalBoxFuture;
+
+use crate::bench::*;
+use crate::transactions::purse::*;
+
+type Mistake = for<'a> fn(&'a Transaction, &'a [BirdRef<Purse>; 3]) -> LocalBoxFuture<'a, ()>;
+
+#[simulated::test]
+async fn a_mistake_in_the_body_undoes_all_and_leaves_the_key_unused() {
+    let (flock, _) = town(2).await;
+    let all = purses(flock.nest(0), [1, 2, 3]);
+    let [a, b, _] = &all;
+    let mistakes: [(_, Mistake); _] = [
+        (NotNamed("purse-3".into()), |tx, [.., c]| tx.call(c.coins()).map(drop).boxed_local()),
+        (NotAMethod("flock.chirp".into()), |tx, [a, ..]| tx.call(a.send(Chirp)).boxed_local()),
+        (Stopped("purse-1".into()), |tx, [a, ..]| tx.call(a.halt()).boxed_local()),
+        (IgnoredError("purse-2".into()), |tx, [_, b, _]| {
+            tx.call(b.add(-2 * CREDIT)).map(drop).boxed_local()
+        }),
+        (Deleted("purse-1".into()), |tx, [a, ..]| {
+            tx.call(a.close()).then(|_| tx.call(a.add(1))).map(drop).boxed_local()
+        }),
+        (TooLarge, |tx, [a, ..]| tx.call(a.scribble(90)).boxed_local()),
+        (TooLarge, |tx, [a, b, _]| {
+            tx.call(a.scribble(45)).then(|()| tx.call(b.scribble(45))).boxed_local()
+        }),
+        (TooManyCalls, |tx, [a, ..]| {
+            futures_util::future::join_all((0..1024).map(|_| tx.call(a.coins())))
+                .map(drop)
+                .boxed_local()
+        }),
+    ];
+    for (refusal, mistake) in mistakes {
+        let refused = a.transaction("key", &()).with(b).run(async |tx| {
+            tx.call(a.add(1)).await?;
+            mistake(&tx, &all).await;
+            Outcome::Ok(())
+        });
+        assert_eq!(refused.await, Err(refusal.into()));
+        assert_eq!(coins_of([a, b]).await, [0, 0]);
+    }
+    assert_eq!(pay("key", a, b, 1).await, Ok(Ok(-1)));
+}
+
+#[simulated::test]
+async fn a_plain_call_to_a_held_bird_and_a_nested_transaction_fail_at_once() {
+    let (flock, _) = town(1).await;
+    let [held, free] = purses(flock.nest(0), [1, 2]);
+    let outer = held.transaction("outer", &()).run(async |_| {
+        assert_eq!(held.coins().await, Err(HeldBird("purse-1".into()).into()));
+        assert_eq!(held.coins().once("key").await, Err(HeldBird("purse-1".into()).into()));
+        assert_eq!(pay("inner", &free, &free, 1).await, Err(Nested.into()));
+        Outcome::Ok(free.coins().await?)
+    });
+    assert_eq!(outer.await, Ok(Ok(0)));
+}
+
+#[simulated::test]
+async fn a_write_without_a_key_too_many_birds_and_a_store_without_groups_are_refused() {
+    let store = Valve::without_capabilities();
+    let bench = Bench::with(1, move |nest| nest.store(store.clone()).species::<Numbers>()).await;
+    let all = Vec::from_iter((0..129).map(|id| bench.nest(0).by_id::<Numbers>(id).unwrap()));
+    let first = &all[0];
+    let draw = async |tx: Transaction| Outcome::Ok(tx.call(first.draw()).await);
+    assert_eq!(first.read_transaction().run(draw).await, Err(ReadOnly("numbers-0".into()).into()));
+    assert_eq!(
+        first.transaction("key", &()).with_all(&all).run(draw).await,
+        Err(TooManyBirds.into())
+    );
+    assert_eq!(first.transaction("", &()).run(draw).await, Err(CallError::BadKey));
+    let lacks = first.transaction("key", &()).run(draw).await;
+    assert!(matches!(lacks, Err(CallError::Transaction(StoreLacks(_)))), "{lacks:?}");
+    assert_eq!(first.draw().await, Ok(1));
+}
