@@ -10,6 +10,7 @@
 //! | `views` of clerks and `tenants` | `views` | `queries`: views agree with answers and states |
 //! | `deploys`: accounts in two builds | transfers | `deploys`: nobody notices a deploy or a rollback |
 //! | `ledgers` have logs | calls, and rows of the inbox | `ledgers`: each commit is in the log once |
+//! | `transactions`: purses and a till | transactions and calls | `transactions`: the history is serializable |
 //!
 //! - `list`: the lists of numbers that the birds keep. `followers`: follow these lists.
 //! - `errors`: what an error says about its call.
@@ -36,4 +37,5 @@ pub mod purchases;
 pub mod queries;
 pub mod replay;
 pub mod tenants;
+pub mod transactions;
 pub mod views;
