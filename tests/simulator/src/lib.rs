@@ -28,7 +28,7 @@
 //! - `panics`: distinguishes intended panics from all others.
 //! - `tally`: counts what has happened. `questions`: waits for what a nest answers.
 //! - `work`: the second kind of scenario. `deploys`: the third. `tenants`: the fourth. `ledgers`: the fifth.
-//!   `rush`: the sixth.
+//!   `rush`: the sixth. `transactions`: the seventh.
 #![cfg(feature = "turmoil")]
 
 // First, because other modules use its macro.
@@ -56,6 +56,7 @@ mod scenes;
 mod stale_instances;
 mod store;
 mod tenants;
+mod transactions;
 mod work;
 
 use std::fmt;
@@ -70,6 +71,7 @@ pub use rush::{RushTally, run_rush_scenario};
 pub use scenario_runner::{run_scenario, run_with_dead_connections, run_with_key};
 pub use tally::{Counts, Tally};
 pub use tenants::{TenantTally, run_tenant_scenario};
+pub use transactions::{TransactionStory, TransactionTally, run_transaction_scenario};
 pub use work::{BUGS, PlantedBug, WorkTally, run_work_scenario};
 
 /// An invariant that was violated.

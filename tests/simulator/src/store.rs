@@ -5,7 +5,9 @@
 //!
 //! - `tables`: the content of the store, which can go back in time.
 //! - `views`, `inbox`: the operations on these.
+//! - `detention`: holds up the commits of a host.
 
+mod detention;
 mod inbox;
 mod tables;
 mod views;
@@ -27,6 +29,7 @@ use tokio::time::sleep;
 
 use super::ledger;
 use super::post::FLOCK;
+use detention::Detention;
 use tables::Tables;
 
 /// The longest way to a healthy store or back, in milliseconds.
@@ -67,6 +70,9 @@ struct Way {
     away_until: u64,
     /// The names whose last commit was a deletion.
     erased: BTreeSet<String>,
+    /// The host whose commit each bird has had last.
+    writers: BTreeMap<String, String>,
+    detention: Detention,
     /// The bird whose row another transaction has locked.
     locked: Option<String>,
     /// The store takes this long for each row of a commit, and works on one commit at a time.
@@ -139,6 +145,10 @@ impl Server {
         self.client.way().locked = bird;
     }
 
+    pub(super) fn last_writer(&self, bird: &str) -> Option<String> {
+        self.client.way().writers.get(bird).cloned()
+    }
+
     /// Some birds of these species whose rows have a reminder, a job or a message.
     pub(super) fn birds_with_work(&mut self, species: &[&str]) -> Vec<String> {
         let due = species.iter().flat_map(|it| {
@@ -181,6 +191,7 @@ impl Drop for Server {
     /// A commit that is on its way holds a client, and thereby itself.
     fn drop(&mut self) {
         self.client.way().operations.clear();
+        self.lose_detained_commits();
     }
 }
 
@@ -242,6 +253,7 @@ impl Client {
             return ledger::did(|did| did.refused_writes += 1);
         }
         ledger::committed(write);
+        self.way().writers.insert(name.to_string(), self.host.clone());
         match status {
             Status::Deleted => self.way().erased.insert(name.to_string()),
             _ => self.way().erased.remove(name.as_str()),
@@ -369,7 +381,7 @@ impl Store for Client {
         }
         let work = self.book_work(writes.len());
         let (flock, writes, client) = (flock.to_owned(), Arc::<[_]>::from(writes), self.clone());
-        let commit = self.travel(WRITE, move |tables| {
+        let commit = self.send_commit(move |tables| {
             let batch = writes.clone();
             let accepted =
                 tables.apply(true, move |rows| async move { rows.commit(&flock, &batch).await })?;

@@ -9,4 +9,5 @@ mod rush;
 mod search;
 mod streams;
 mod tenants;
+mod transactions;
 mod work;

@@ -29,4 +29,5 @@ pub(crate) const KINDS: &[Kind] = &[
     Kind { name: "tenants", group: "nests", options: &["--tenants"] },
     Kind { name: "ledgers", group: "nests", options: &["--ledgers"] },
     Kind { name: "rush", group: "nests", options: &["--rush"] },
+    Kind { name: "transactions", group: "nests", options: &["--transactions"] },
 ];

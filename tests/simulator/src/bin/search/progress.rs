@@ -70,10 +70,10 @@ impl<'a> Progress<'a> {
     }
 
     pub(crate) fn print_summary(&self) {
-        println!("\nkind      scenarios  failed  seconds");
+        println!("\nkind         scenarios  failed  seconds");
         for Count { kind, begun, took } in &self.counts {
             let failed = self.failed.iter().filter(|it| it.kind.name == kind.name).count();
-            println!("{:<9} {begun:>9} {failed:>7} {:>8}", kind.name, took.as_secs());
+            println!("{:<12} {begun:>9} {failed:>7} {:>8}", kind.name, took.as_secs());
         }
         self.print_totals();
         for scenario in &self.failed {

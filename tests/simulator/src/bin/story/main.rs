@@ -8,12 +8,12 @@ use std::process::ExitCode;
 
 use flock_simulator::{
     BUGS, Counts, ScenarioResult, run_deploy_scenario, run_ledger_scenario, run_rush_scenario,
-    run_scenario, run_tenant_scenario, run_with_key, run_work_scenario,
+    run_scenario, run_tenant_scenario, run_transaction_scenario, run_with_key, run_work_scenario,
 };
 use serde_json::json;
 
 const USAGE: &str = "\
-usage: story SEED [--keyed | --work [BUG] | --deploys | --tenants | --ledgers | --rush] [--json]
+usage: story SEED [--keyed | --work [BUG] | --deploys | --tenants | --ledgers | --rush | --transactions] [--json]
        story SEED --core KIND [--shrink]
   --keyed    the nests have a key, so their links are encrypted
   --work     a scenario with methods, jobs, views and deploys; the nests have the planted bug BUG
@@ -21,6 +21,8 @@ usage: story SEED [--keyed | --work [BUG] | --deploys | --tenants | --ledgers | 
   --tenants  a scenario with limits, reports and waiters
   --ledgers  a scenario with logs and an inbox
   --rush     a scenario with more calls than the store can take
+  --transactions
+             a scenario with transactions across birds
   --json     prints the results and a digest of the trace as one line of JSON
   --core     a scenario of the core simulator: mixed, restless, thawing, demand or releases
   --shrink   reduces its script to the lines that the failure needs";
@@ -38,6 +40,7 @@ fn main() -> ExitCode {
         (Some(seed), ["--tenants"]) => tell(&run_tenant_scenario(seed, None), in_json),
         (Some(seed), ["--ledgers"]) => tell(&run_ledger_scenario(seed, None), in_json),
         (Some(seed), ["--rush"]) => tell(&run_rush_scenario(seed, None), in_json),
+        (Some(seed), ["--transactions"]) => tell(&run_transaction_scenario(seed, None), in_json),
         (Some(seed), ["--work"]) => tell(&run_work_scenario(seed, None), in_json),
         (Some(seed), ["--work", name]) if let Some(bug) = bug_named(name) => {
             tell(&run_work_scenario(seed, Some(bug)), in_json)

@@ -1,0 +1,219 @@
+//! Scripts that each put a transaction into one rare window.
+
+use flock_actix::turmoil::Bug;
+use flock_workloads::transactions::{self, Action, Operation, PURSES, Transfer};
+
+use super::TransactionTally;
+use super::callers::Manner;
+use super::market::Market;
+use crate::store::{Fault, Server};
+use crate::{ScenarioResult, ledger};
+
+/// The host of the callers. It runs no birds, so that each fault hits only one role.
+const COORDINATOR: usize = 0;
+
+/// After this many milliseconds, the caller has given up, and the leases have ended.
+const GIVEN_UP: u64 = 20_000;
+
+/// This many milliseconds after the loss of a nest, birds hatch without a fence again.
+const WARY: u64 = 135_000;
+
+/// After nests have met, their birds check their rows anyway for this many milliseconds.
+const IN_DOUBT: u64 = 5_000;
+
+/// A caller who starts no second attempt.
+const IMPATIENT: Manner = Manner::Cancels { after: 1_000 };
+
+/// A scripted scenario with transactions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TransactionStory {
+    /// A commit lands after its birds and its caller have given it up.
+    LateCommit,
+    /// The same, for birds without rows.
+    LateFirstCommit,
+    /// A commit lands after the nest of its birds has died.
+    DeadBirds,
+    /// One bird's lease ends while the commit is on its way.
+    CutOffBird,
+    /// The coordinator can't reach the store for minutes, and the nest of its birds dies.
+    StrandedCoordinator,
+    /// The store loses a transaction without any error.
+    LostCommit,
+    /// A nest that the flock doesn't know of commits a transfer, and a read transaction follows.
+    AuditAfterStranger,
+    /// The same, but the transfer is repeated with its key, and a plain read follows.
+    RepeatAfterStranger,
+    /// A transaction takes a number, and is then declined.
+    DeclinedNumber,
+    /// Transactions name the same birds in opposite orders.
+    Crossing,
+}
+
+impl TransactionStory {
+    /// Runs the story in this thread, with nests that have this bug. The seed picks the hosts and the delays.
+    pub fn run(self, seed: u64, bug: Option<Bug>) -> ScenarioResult<TransactionTally> {
+        let program =
+            |host: &str, nest| if host == "anna" { nest } else { transactions::add_to(nest) };
+        Market::play(seed, bug, program, |market| {
+            market.world.run(IN_DOUBT);
+            // So that every nest knows that the flock uses transactions.
+            market.call(Action::Fund { purse: PURSES - 1, voucher: PURSES })?;
+            match self {
+                Self::LateCommit => market.homes().and_then(|_| market.late_commit()),
+                Self::LateFirstCommit => market.late_commit(),
+                Self::DeadBirds => market.dead_birds(),
+                Self::CutOffBird => market.cut_off_bird(),
+                Self::StrandedCoordinator => market.stranded_coordinator(),
+                Self::LostCommit => market.lost_commit(),
+                Self::AuditAfterStranger => market.audit_after_stranger(),
+                Self::RepeatAfterStranger => market.repeat_after_stranger(),
+                Self::DeclinedNumber => market.declined_number(),
+                Self::Crossing => market.homes().and_then(|_| market.cross_transfers()),
+            }
+        })
+    }
+}
+
+fn between(from: usize, to: usize) -> Transfer {
+    Transfer { from, to, ..Transfer::default() }
+}
+
+impl Market<'_> {
+    fn late_commit(&mut self) -> Option<()> {
+        let transfer = Transfer { has_effects: true, ..between(0, 1) };
+        self.follow(COORDINATOR, transfer.to);
+        self.detain(transfer, Manner::Waits)?;
+        self.world.run(GIVEN_UP);
+        self.wait_for_callers()?;
+        self.land_between_reads(transfer)
+    }
+
+    fn dead_birds(&mut self) -> Option<()> {
+        let (transfer, host) = self.pick_purses(|payer, payee| payer == payee)?;
+        self.detain(transfer, IMPATIENT)?;
+        self.kill_and_restart(host);
+        self.world.run(GIVEN_UP);
+        self.land_between_reads(transfer)
+    }
+
+    fn cut_off_bird(&mut self) -> Option<()> {
+        let (transfer, host) = self.pick_purses(|payer, payee| payer != payee)?;
+        self.detain(transfer, Manner::Waits)?;
+        self.world.faults.isolate(&mut self.world.sim, host, 3_500);
+        self.begin(host, Action::Read(transfer.to), Manner::Waits);
+        self.world.run(3_500);
+        self.release_commits();
+        self.wait_for_callers()?;
+        self.call(Action::Append(transfer.to))
+    }
+
+    fn stranded_coordinator(&mut self) -> Option<()> {
+        let (transfer, host) = self.pick_purses(|payer, payee| payer == payee)?;
+        let way = self.world.posts[COORDINATOR].store()?.clone();
+        self.detain(transfer, IMPATIENT)?;
+        self.kill_and_restart(host);
+        way.suffer(Fault::Away, WARY);
+        self.store().lose_detained_commits();
+        self.world.run(WARY + 5_000);
+        self.land_between_reads(transfer)
+    }
+
+    fn lost_commit(&mut self) -> Option<()> {
+        self.homes()?;
+        let since = ledger::now();
+        self.call(Action::Transfer(between(0, 1)))?;
+        // After an error of the store, birds would check their rows anyway.
+        self.store().go_back(since, 0);
+        self.callers.history().records.pop();
+        self.world.run(5_000);
+        self.call(Action::Read(0))?;
+        self.call(Action::Read(1))
+    }
+
+    fn audit_after_stranger(&mut self) -> Option<()> {
+        self.transfer_as_stranger()?;
+        self.call(Action::Audit(vec![0, 1]))
+    }
+
+    fn repeat_after_stranger(&mut self) -> Option<()> {
+        let operation = self.transfer_as_stranger()?;
+        // Now the payer knows the key, and the payee knows nothing.
+        self.call(Action::FreshRead(0))?;
+        let place = self.send(COORDINATOR, operation, Manner::Waits);
+        self.expect_answer(place)?;
+        self.call(Action::Read(1))
+    }
+
+    fn transfer_as_stranger(&mut self) -> Option<Operation> {
+        self.homes()?;
+        let callers = self.callers.clone();
+        let operation = Operation { id: self.next_id(), action: Action::Transfer(between(0, 1)) };
+        let place = callers.begin(operation.clone(), false);
+        let post = self.world.posts[COORDINATOR].clone();
+        self.world.posts[COORDINATOR].with_handle(async move |_| {
+            let nest = post.stranger().expect("the host is up, and has a store");
+            let nest =
+                transactions::add_to(nest).join().await.expect("a nest without peers starts");
+            callers.run(&nest, place, Manner::Waits).await;
+        });
+        self.expect_answer(place).and(Some(operation))
+    }
+
+    fn declined_number(&mut self) -> Option<()> {
+        [false, true, false].into_iter().try_for_each(|is_declined| {
+            self.call(Action::Transfer(Transfer {
+                is_numbered: true,
+                is_declined,
+                ..between(0, 1)
+            }))
+        })
+    }
+
+    fn call(&mut self, action: Action) -> Option<()> {
+        let place = self.begin(COORDINATOR, action, Manner::Waits);
+        self.expect_answer(place)
+    }
+
+    /// While a member is missing, birds would check their rows anyway.
+    fn kill_and_restart(&mut self, host: usize) {
+        self.world.posts[host].kill();
+        self.world.run(1_000);
+        self.world.start(host);
+        self.world.run(2_000);
+    }
+
+    /// Gives each purse a row, and returns the host of each.
+    fn homes(&mut self) -> Option<Vec<usize>> {
+        let home = |purse| {
+            self.call(Action::Append(purse))?;
+            let writer = self.store().last_writer(&format!("purse-{purse}"))?;
+            self.world.posts.iter().position(|it| it.name() == writer)
+        };
+        (0..PURSES).map(home).collect()
+    }
+
+    /// A transfer between two purses whose hosts fit, and the payee's host.
+    fn pick_purses(&mut self, fit: fn(usize, usize) -> bool) -> Option<(Transfer, usize)> {
+        let homes = self.homes()?;
+        let mut all = (0..PURSES).flat_map(|to| (0..to).map(move |from| between(from, to)));
+        all.find(|it| fit(homes[it.from], homes[it.to])).map(|it| (it, homes[it.to]))
+    }
+
+    /// Runs a transfer until its commit is on the way, and keeps that from the store.
+    fn detain(&mut self, transfer: Transfer, manner: Manner) -> Option<()> {
+        self.world.posts[COORDINATOR].store()?.detain_commits();
+        self.begin(COORDINATOR, Action::Transfer(transfer), manner);
+        let is_detained = |it: &Server| it.detained_commits() > 0;
+        self.world.run_until(1_000, |it| it.store.iter().any(is_detained)).then_some(())
+    }
+
+    /// Lets the detained commit arrive while both birds are awake. If it is accepted, only the payee notices.
+    fn land_between_reads(&mut self, transfer: Transfer) -> Option<()> {
+        self.call(Action::Read(transfer.from))?;
+        self.call(Action::Read(transfer.to))?;
+        self.world.posts[COORDINATOR].store()?.suffer(Fault::Away, 1_000);
+        self.release_commits();
+        self.call(Action::FreshRead(transfer.to))?;
+        self.call(Action::Read(transfer.from))
+    }
+}
