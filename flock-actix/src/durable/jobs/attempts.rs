@@ -93,12 +93,11 @@ impl Attempts {
             rollbacks: storage.history.rollbacks(),
             #[cfg(feature = "testing")]
             test: attempt.test.clone(),
-            // Boxed, because tokio would copy this large future several times.
-            task: actix_rt::spawn(Box::pin(attempt.run(
+            task: actix_rt::spawn(attempt.run(
                 turns.gate().clone(),
                 turns.committed(),
                 stop.clone(),
-            ))),
+            )),
             outcome: None,
             recorded_in: None,
             stop,

@@ -45,8 +45,6 @@ impl Jobs {
         }
         Limit::Jobs.watch(turn.gate, count, MAX_JOBS);
         Limit::JobBytes.watch(turn.gate, bytes, MAX_INPUTS);
-        // `push` alone would make room for four.
-        self.edit().list.reserve_exact(1);
         self.edit().list.push(job);
         turn.gate.wake_task();
         Ok(())
@@ -67,13 +65,7 @@ impl Jobs {
 
     /// Replaces the job with the same key.
     pub(crate) fn replace(&mut self, job: StoredJob) {
-        // Most birds have one job, which needn't be copied just to be overwritten.
-        let JobList { list, look_again, queues_for } = self.all();
-        if matches!(&list[..], [only] if only.key == job.key) {
-            let queues_for = queues_for.clone();
-            self.open =
-                Some(JobList { list: vec![job], look_again: *look_again, queues_for }.into());
-        } else if let Some(old) = self.edit().list.iter_mut().find(|it| it.key == job.key) {
+        if let Some(old) = self.edit().list.iter_mut().find(|it| it.key == job.key) {
             *old = job;
         }
     }

@@ -122,9 +122,6 @@ impl Rota {
 
     /// Whether the ticket has its slot. If not, this task is woken when it has.
     pub(super) fn poll(&mut self, ticket: Ticket, key: &str, waker: &Waker) -> bool {
-        if self.waiting == 0 {
-            return true;
-        }
         let waiter = self.lines.get_mut(key).and_then(|it| it.waiters.get_mut(&ticket));
         waiter.map(|(_, own)| own.clone_from(waker)).is_none()
     }
@@ -297,8 +294,7 @@ impl Rota {
 
     /// Call this after any change of a key's line.
     fn on_change(&mut self, key: &Key) {
-        let wants_turn =
-            self.waiting > 0 && !self.limits.has_any() && self.share_of(key).wanted > 0;
+        let wants_turn = !self.limits.has_any() && self.share_of(key).wanted > 0;
         if self.limits.has_any() {
             self.changed.insert(key.clone());
         }
