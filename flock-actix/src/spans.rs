@@ -134,9 +134,10 @@ pub(crate) fn result(
 }
 
 /// `bird` is the one on which the transaction was begun.
-pub(crate) fn transaction(bird: &BirdName, birds: usize) -> Span {
+pub(crate) fn transaction(operation: &str, bird: &BirdName, birds: usize) -> Span {
     debug_span!(
         "flock.transaction",
+        operation,
         bird = bird.as_str(),
         birds,
         outcome = Empty,

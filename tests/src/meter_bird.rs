@@ -122,7 +122,8 @@ async fn execute(flock: &Flock, id: u32, command: MeterCommand) -> anyhow::Resul
 
 #[cfg(feature = "unreleased")]
 async fn share([home, other]: [BirdRef<MeterBird>; 2], reading: i64) -> anyhow::Result<Shared> {
-    let transaction = home.transaction(reading.to_string(), &()).with(&other).deadline(PATIENCE);
+    let transaction =
+        home.transaction("read meters", reading.to_string(), &()).with(&other).deadline(PATIENCE);
     let outcome = transaction.run(async |tx| {
         tx.call(home.note(reading)).await?;
         tx.call(other.note(reading)).await

@@ -25,7 +25,7 @@ impl Transfer {
     async fn transact(&self) -> Result<Outcome, CallError> {
         let Self { key, payer, payee, payee_id, cents } = self;
         let Ok(outcome) = payer
-            .transaction(key, &(payee_id, cents))
+            .transaction("transfer", key, &(payee_id, cents))
             .with(payee)
             .run(async |tx| {
                 let outcome = tx.call(payer.withdraw(*payee_id, *cents)).await;

@@ -84,6 +84,10 @@ impl<B> BirdRef<B> {
     where
         B: Hears<M>,
     {
+        // The refusal ends the transaction from which this is sent.
+        if B::DURABLE && scope::refuse_plain_call(self.name()).is_err() {
+            return;
+        }
         if let Some(plane) = self.to.home() {
             self.cast(plane, message, plane.hlc());
         }
@@ -262,7 +266,7 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
         let within = deadline.unwrap_or(plane.settings.call_deadline);
         let callee = &const { Callee::of::<B, M>() };
         if B::DURABLE
-            && let Err(error) = scope::refuse_if_held(to.name())
+            && let Err(error) = scope::refuse_plain_call(to.name())
         {
             return Reply::failed(error);
         }
@@ -481,7 +485,7 @@ impl<R: Send + 'static> Reply<R> {
         decode: DecodeAnswer<R>,
     ) -> Self {
         let Attempt { to, callee, mut info, body, within, wait } = attempt;
-        if let Err(error) = scope::refuse_if_held(to.name()) {
+        if let Err(error) = scope::refuse_plain_call(to.name()) {
             return Self::failed(error);
         }
         // Start the timeout now. Deadlines are checked every 20 ms, and a timeout that started at

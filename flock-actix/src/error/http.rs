@@ -128,7 +128,9 @@ impl ForClient for CallError {
                 HttpError::fixed(410, "the request was handled, but a restore may have undone it")
             }
             Self::KeyReused => HttpError::fixed(422, "the key was used for another request"),
-            Self::Transaction(TransactionRefusal::OldNest(_)) => HttpError::UNAVAILABLE,
+            Self::Transaction(TransactionRefusal::OldNest(_) | TransactionRefusal::Abandoned) => {
+                HttpError::UNAVAILABLE
+            }
             Self::Transaction(
                 TransactionRefusal::TooManyBirds | TransactionRefusal::TooManyCalls,
             ) => HttpError::fixed(413, "the request has too many parts"),

@@ -10,9 +10,12 @@ pub enum TransactionRefusal {
     /// The transaction has called this bird without having named it.
     #[error("the bird {} isn't part of the transaction; name it with `.with(&bird)` before `run`", Shown(.0))]
     NotNamed(Box<str>),
-    /// A plain call from within a transaction went to this bird, which the transaction holds.
-    #[error("the bird {} is held by this transaction; write `tx.call(bird.method(…))`", Shown(.0))]
-    HeldBird(Box<str>),
+    /// The transaction has called this durable bird, or cast to it, without `tx.call`.
+    #[error("a plain call to {} can't be part of the transaction; write `tx.call(bird.method(…))`, or make the call before `run`", Shown(.0))]
+    PlainCall(Box<str>),
+    /// The transaction has called [`abandon`](crate::transactions::Transaction::abandon).
+    #[error("the transaction has given itself up; repeat the request with the same key")]
+    Abandoned,
     /// This bird belongs to another flock than the first.
     #[error("the bird {} is in another flock; call it from a job instead", Shown(.0))]
     OtherFlock(Box<str>),

@@ -71,8 +71,8 @@ mod rush;
 mod till;
 mod time;
 mod timers;
-mod unborn;
 mod transactions;
+mod unborn;
 mod undo;
 mod until_some;
 #[path = "../common/waiting.rs"]

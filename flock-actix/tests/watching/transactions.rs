@@ -14,7 +14,7 @@ use crate::wallets::{WalletCalls as _, wallet, wallets};
 
 async fn book(nest: &Flock, key: &str, cents: i64) -> Result<Result<i64, String>, CallError> {
     let own = wallet(nest, 1);
-    own.transaction(key, &cents).run(async |tx| tx.call(own.book(cents)).await).await
+    own.transaction("book", key, &cents).run(async |tx| tx.call(own.book(cents)).await).await
 }
 
 async fn hold(nest: &Flock, time: Duration) {
@@ -37,7 +37,7 @@ async fn transactions_are_counted_by_their_outcome() {
     book(nest, "overdraft", -9).await.unwrap().unwrap_err();
     hold(nest, Duration::ZERO).await;
     let [own, unnamed] = [1, 2].map(|id| wallet(nest, id));
-    own.transaction("unnamed", &())
+    own.transaction("book", "unnamed", &())
         .run(async |tx| tx.call(unnamed.book(1)).await)
         .await
         .unwrap_err();

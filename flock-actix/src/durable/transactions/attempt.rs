@@ -94,7 +94,7 @@ impl Attempt {
             tokio::select! {
                 biased;
                 Ok(error) = &mut interrupted => Err(error),
-                returned = scope::holding(self.plan.names.clone(), body) => returned,
+                returned = scope::as_body(body) => returned,
             }
         };
         let until = self.plan.plane.now() + BODY_WITHIN;

@@ -71,6 +71,13 @@ impl Transaction {
         pending().await
     }
 
+    /// Undoes all calls, and leaves the key unused. Use this if the transaction finds that it has named the wrong
+    /// birds. It never returns, and `run` fails with [`TransactionRefusal::Abandoned`].
+    pub async fn abandon(&self) {
+        self.0.interrupt(TransactionRefusal::Abandoned.into());
+        pending().await
+    }
+
     async fn try_call<B: Hears<M>, M: Wire>(
         &self,
         call: Outgoing<B, M>,

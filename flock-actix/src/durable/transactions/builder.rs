@@ -38,8 +38,10 @@ pub trait Transact {
     /// Begins a transaction, in which this bird and others change together, or not at all.
     ///
     /// It takes effect once for each `key`, as a [keyed call](crate::calls::Outgoing::once) does. This bird
-    /// keeps the key and the answer, so begin each repeat on the same bird. `request` is what the client has
-    /// asked for: a repeat with another one fails with [`CallError::KeyReused`].
+    /// keeps the key and the answer, so begin each repeat on the same bird.
+    ///
+    /// `name` says what the transaction does, and `request` is what the client has asked for. A repeat in which
+    /// either differs fails with [`CallError::KeyReused`].
     ///
     /// ```
     /// use flock_actix::prelude::*;
@@ -58,7 +60,7 @@ pub trait Transact {
     /// }
     ///
     /// async fn pay(key: &str, from: &BirdRef<Account>, to: &BirdRef<Account>) -> anyhow::Result<()> {
-    ///     let paid = from.transaction(key, to).with(to).run(async |tx| {
+    ///     let paid = from.transaction("pay", key, to).with(to).run(async |tx| {
     ///         tx.call(from.add(-500)).await?;
     ///         tx.call(to.add(500)).await
     ///     });
@@ -67,11 +69,12 @@ pub trait Transact {
     /// ```
     fn transaction(
         &self,
+        name: &'static str,
         key: impl AsRef<[u8]>,
         request: &(impl Serialize + ?Sized),
     ) -> TransactionBuilder {
         TransactionBuilder {
-            key: Key::new(key.as_ref(), &request).map(Some),
+            key: Key::new(name, key.as_ref(), &request).map(Some),
             ..self.read_transaction()
         }
     }
@@ -154,7 +157,8 @@ impl TransactionBuilder {
             let first = Box::pin(Coordinator::new(plan.clone(), self.within).run(body.clone()));
             first.await?;
         }
-        let span = spans::transaction(plan.home.name(), plan.birds.len());
+        let name = plan.key.as_ref().map_or("read", |it| it.name);
+        let span = spans::transaction(name, plan.home.name(), plan.birds.len());
         let run = Box::pin(Coordinator::new(plan.clone(), self.within).run(body));
         let answer = run.instrument(span.clone()).await;
         spans::finish(&span, answer.as_ref().err().map(CallError::label));

@@ -12,6 +12,7 @@ use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
 use crate::durable::storage::outage::Operation;
 use crate::durable::transactions::attempt::{Attempt, Begun, make_check_rows};
 use crate::durable::transactions::body::Transaction;
+use crate::durable::transactions::limits::MAX_BIRDS;
 use crate::durable::transactions::pacer::Pacer;
 use crate::durable::transactions::plan::Plan;
 use crate::durable::transactions::stats::Ending;
@@ -97,6 +98,9 @@ impl Coordinator {
 
     async fn check_conditions(&mut self) -> Result<(), CallError> {
         let Plan { plane, storage, key, .. } = &*self.plan;
+        if self.plan.birds.len() > MAX_BIRDS {
+            return Err(TransactionRefusal::TooManyBirds.into());
+        }
         if let Some(nest) = storage.nest_before_format(WITH_TRANSACTIONS) {
             return Err(TransactionRefusal::OldNest(nest.as_str().into()).into());
         }

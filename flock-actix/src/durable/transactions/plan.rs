@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flock_proto::{BirdName, SpeciesId};
+use flock_proto::{BirdName, MessageId, SpeciesId};
 use serde::Serialize;
 
 use crate::codec::{self, Format};
@@ -13,7 +13,6 @@ use crate::delivery::send::Target;
 use crate::durable::calls::terms::MAX_KEY;
 use crate::durable::format::receipts::CallReceipt;
 use crate::durable::storage::Storage;
-use crate::durable::transactions::limits::MAX_BIRDS;
 use crate::durable::transactions::scope;
 use crate::error::{CallError, TransactionRefusal};
 
@@ -36,6 +35,8 @@ pub(super) struct Named {
 }
 
 pub(super) struct Key {
+    /// What the transaction does.
+    pub(super) name: &'static str,
     pub(super) bytes: Bytes,
     request: Vec<u8>,
     pub(super) digest: u64,
@@ -47,9 +48,7 @@ impl Plan {
         mut birds: Vec<Named>,
         key: Option<Key>,
     ) -> Result<Self, CallError> {
-        if scope::is_in_body() {
-            return Err(TransactionRefusal::Nested.into());
-        }
+        scope::refuse_in_body(|| TransactionRefusal::Nested)?;
         let plane = home.target.home().ok_or(CallError::Unbound)?.clone();
         let no_store = || {
             TransactionRefusal::StoreLacks(
@@ -66,9 +65,7 @@ impl Plan {
         birds.push(home.clone());
         birds.sort_by(|a, b| a.name().cmp(b.name()));
         birds.dedup_by(|a, b| a.name() == b.name());
-        if birds.len() > MAX_BIRDS {
-            return Err(TransactionRefusal::TooManyBirds.into());
-        }
+
         let names = birds.iter().map(|it| it.name().clone()).collect();
         Ok(Self { plane, storage, home, birds, names, key })
     }
@@ -86,24 +83,33 @@ impl Named {
 }
 
 impl Key {
-    pub(super) fn new(key: &[u8], request: &impl Serialize) -> Result<Self, CallError> {
+    pub(super) fn new(
+        name: &'static str,
+        key: &[u8],
+        request: &impl Serialize,
+    ) -> Result<Self, CallError> {
         if !(1..=MAX_KEY).contains(&key.len()) {
             return Err(CallError::BadKey);
         }
         let encoded = codec::encode(Format::Extended, request)?;
-        let digest = codec::fingerprint(request).unwrap_or_default() ^ HOLD.0;
-        Ok(Self { bytes: Bytes::copy_from_slice(key), request: encoded, digest })
+        let digest = codec::fingerprint(request).unwrap_or_default() ^ id_of(name);
+        Ok(Self { name, bytes: Bytes::copy_from_slice(key), request: encoded, digest })
     }
 
     /// What a repeat gets from this receipt. Its request may have gained empty fields in a deploy.
     pub(super) fn outcome(&self, receipt: &Bytes) -> Result<Bytes, CallError> {
         let first = CallReceipt::decode(receipt)?;
         let is_repeat = first.digest == self.digest
-            || codec::had_digest(&self.request, &[], |it| it ^ HOLD.0 == first.digest);
+            || codec::had_digest(&self.request, &[], |it| it ^ id_of(self.name) == first.digest);
         match first.outcome {
             Some(Err(gone @ (CallError::Erased | CallError::Discarded))) => Err(gone),
             Some(outcome) if is_repeat => outcome,
             _ => Err(CallError::KeyReused),
         }
     }
+}
+
+/// Differs from the id of a method with the same name.
+const fn id_of(name: &str) -> u64 {
+    MessageId::of(name).0 ^ HOLD.0
 }

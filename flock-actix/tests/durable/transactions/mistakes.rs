@@ -20,6 +20,13 @@ async fn a_mistake_in_the_body_undoes_all_and_leaves_the_key_unused() {
     let mistakes: [(_, Mistake); _] = [
         (NotNamed("purse-3".into()), |tx, [.., c]| tx.call(c.coins()).map(drop).boxed_local()),
         (NotAMethod("flock.chirp".into()), |tx, [a, ..]| tx.call(a.send(Chirp)).boxed_local()),
+        (PlainCall("purse-1".into()), |_, [a, ..]| a.coins().map(drop).boxed_local()),
+        (PlainCall("purse-3".into()), |_, [.., c]| c.add(1).once("key").map(drop).boxed_local()),
+        (PlainCall("purse-3".into()), |_, [.., c]| {
+            async { c.do_send(PurseAddMessage { coins: 1 }) }.boxed_local()
+        }),
+        (Nested, |_, [_, b, c]| pay("inner", b, c, 1).map(drop).boxed_local()),
+        (Abandoned, |tx, _| tx.abandon().boxed_local()),
         (Stopped("purse-1".into()), |tx, [a, ..]| tx.call(a.halt()).boxed_local()),
         (IgnoredError("purse-2".into()), |tx, [_, b, _]| {
             tx.call(b.add(-2 * CREDIT)).map(drop).boxed_local()
@@ -38,28 +45,15 @@ async fn a_mistake_in_the_body_undoes_all_and_leaves_the_key_unused() {
         }),
     ];
     for (refusal, mistake) in mistakes {
-        let refused = a.transaction("key", &()).with(b).run(async |tx| {
+        let refused = a.transaction("test", "key", &()).with(b).run(async |tx| {
             tx.call(a.add(1)).await?;
             mistake(&tx, &all).await;
             Outcome::Ok(())
         });
         assert_eq!(refused.await, Err(refusal.into()));
-        assert_eq!(coins_of([a, b]).await, [0, 0]);
+        assert_eq!(coins_of(all.each_ref()).await, [0; 3]);
     }
     assert_eq!(pay("key", a, b, 1).await, Ok(Ok(-1)));
-}
-
-#[simulated::test]
-async fn a_plain_call_to_a_held_bird_and_a_nested_transaction_fail_at_once() {
-    let (flock, _) = town(1).await;
-    let [held, free] = purses(flock.nest(0), [1, 2]);
-    let outer = held.transaction("outer", &()).run(async |_| {
-        assert_eq!(held.coins().await, Err(HeldBird("purse-1".into()).into()));
-        assert_eq!(held.coins().once("key").await, Err(HeldBird("purse-1".into()).into()));
-        assert_eq!(pay("inner", &free, &free, 1).await, Err(Nested.into()));
-        Outcome::Ok(free.coins().await?)
-    });
-    assert_eq!(outer.await, Ok(Ok(0)));
 }
 
 #[simulated::test]
@@ -71,11 +65,11 @@ async fn a_write_without_a_key_too_many_birds_and_a_store_without_groups_are_ref
     let draw = async |tx: Transaction| Outcome::Ok(tx.call(first.draw()).await);
     assert_eq!(first.read_transaction().run(draw).await, Err(ReadOnly("numbers-0".into()).into()));
     assert_eq!(
-        first.transaction("key", &()).with_all(&all).run(draw).await,
+        first.transaction("test", "key", &()).with_all(&all).run(draw).await,
         Err(TooManyBirds.into())
     );
-    assert_eq!(first.transaction("", &()).run(draw).await, Err(CallError::BadKey));
-    let lacks = first.transaction("key", &()).run(draw).await;
+    assert_eq!(first.transaction("test", "", &()).run(draw).await, Err(CallError::BadKey));
+    let lacks = first.transaction("test", "key", &()).run(draw).await;
     assert!(matches!(lacks, Err(CallError::Transaction(StoreLacks(_)))), "{lacks:?}");
     assert_eq!(first.draw().await, Ok(1));
 }

@@ -201,7 +201,7 @@ pub(super) async fn pay(
     to: &BirdRef<Purse>,
     coins: i64,
 ) -> Result<Outcome<i64>, CallError> {
-    let paid = from.transaction(key, &coins).with(to).run(async |tx| {
+    let paid = from.transaction("pay", key, &coins).with(to).run(async |tx| {
         tx.call(to.add(coins)).await?;
         tx.call(from.add(-coins)).await
     });

@@ -19,7 +19,7 @@ async fn all_that_a_turn_can_do_is_committed_or_undone_with_its_transaction() {
     let [host, payer, guest] = purses(flock.nest(0), [far, 1, 2]);
     let mut events = host.follow(PurseCoinsMessage {}).await.unwrap();
     for (coins, outcome) in [(2 * CREDIT, Err("overdrawn".into())), (7, Ok(-7))] {
-        let feast = host.transaction(coins.to_string(), &()).with(&payer).run(async |tx| {
+        let feast = host.transaction("test", coins.to_string(), &()).with(&payer).run(async |tx| {
             tx.call(host.celebrate(coins, guest.clone())).await?;
             let cost = tx.call(host.coins()).await;
             tx.call(payer.add(-cost)).await
@@ -52,6 +52,8 @@ async fn a_key_keeps_its_first_result_also_an_error_and_belongs_to_one_request()
     a.add(1000).await.unwrap().unwrap();
     assert_eq!(pay("much", &a, &b, 1500).await, Ok(Err("overdrawn".into())));
     assert_eq!(pay("much", &a, &b, 1).await, Err(CallError::KeyReused));
+    let refund = a.transaction("refund", "much", &1500).run(async |tx| tx.call(a.add(1)).await);
+    assert_eq!(refund.await, Err(CallError::KeyReused));
     assert_eq!(a.add(1).once("much").await, Err(CallError::KeyReused));
 
     flock.store().lose_answers(2);
@@ -63,7 +65,8 @@ async fn a_key_keeps_its_first_result_also_an_error_and_belongs_to_one_request()
     assert_eq!(coins_of([&a, &b]).await, [990, 10]);
 
     for request in [json!({"coins": 1}), json!({"coins": 1, "since_a_deploy": null})] {
-        let added = b.transaction("grown", &request).run(async |tx| tx.call(b.add(1)).await);
+        let added =
+            b.transaction("test", "grown", &request).run(async |tx| tx.call(b.add(1)).await);
         assert_eq!(added.await, Ok(Ok(11)));
     }
 }
@@ -72,7 +75,7 @@ async fn a_key_keeps_its_first_result_also_an_error_and_belongs_to_one_request()
 async fn a_panic_undoes_all_and_grounds_no_bird() {
     let (flock, _) = town(2).await;
     let [a, b] = purses(flock.nest(0), [1, 2]);
-    let burst = a.transaction("key", &()).with(&b).run(async |tx| {
+    let burst = a.transaction("test", "key", &()).with(&b).run(async |tx| {
         tx.call(a.add(1)).await?;
         tx.call(b.add(1)).await?;
         tx.call(b.burst()).await;
@@ -89,11 +92,12 @@ async fn neither_a_plain_field_nor_a_timer_outlives_an_undoing() {
     let numbers = flock.nest(0).by_id::<Numbers>(1).unwrap();
     let mut drawn = Vec::new();
     for price in [1, 2 * CREDIT, 2] {
-        let bill = purse.transaction(price.to_string(), &()).with(&numbers).run(async |tx| {
-            let number = tx.call(numbers.draw()).await;
-            tx.call(purse.ring_soon()).await;
-            tx.call(purse.add(-price)).await.and(Ok(number))
-        });
+        let bill =
+            purse.transaction("test", price.to_string(), &()).with(&numbers).run(async |tx| {
+                let number = tx.call(numbers.draw()).await;
+                tx.call(purse.ring_soon()).await;
+                tx.call(purse.add(-price)).await.and(Ok(number))
+            });
         drawn.extend(bill.await.unwrap());
         tokio::time::sleep(SOON).await;
     }
@@ -107,7 +111,7 @@ async fn a_deletion_takes_part_and_a_waiting_transaction_gets_the_next_bird() {
     let [old, new, payer] = purses(flock.nest(0), [1, 2, 3]);
     old.add(9).await.unwrap().unwrap();
     let merge = || {
-        old.transaction("merge", &()).with(&new).run(async |tx| {
+        old.transaction("test", "merge", &()).with(&new).run(async |tx| {
             let coins = tx.call(old.close()).await;
             tokio::time::sleep(10 * SOON).await;
             tx.call(new.add(coins)).await
@@ -128,7 +132,7 @@ async fn a_rivals_change_is_seen_also_by_a_bird_that_only_reads() {
     let [a, b] = purses(bench.nest(0), [1, 2]);
     b.add(5).await.unwrap().unwrap();
     let earlier = bench.store.row("purse-2").await.unwrap();
-    for transaction in [a.read_transaction(), a.transaction("key", &())] {
+    for transaction in [a.read_transaction(), a.transaction("test", "key", &())] {
         b.add(1).await.unwrap().unwrap();
         bench.store.overwrite(earlier.clone()).await;
         let read = transaction.with(&b).run(async |tx| Err::<(), _>(tx.call(b.coins()).await));
@@ -180,5 +184,5 @@ async fn a_receipt_has_its_stored_form() {
     pay("key", &a, &b, 5).await.unwrap().unwrap();
     let wanted = [(a.name().clone(), "kkey".into())];
     let receipt = flock.store().receipts("test", &wanted).await.unwrap().remove(0).unwrap();
-    assert_eq!(receipt, &b"\x01\xd5Y\xca\x8d]\xbc{\0\xc1\x02\x81\xa2Ok\xfb"[..]);
+    assert_eq!(receipt, &b"\x1f9\x93\x92\xbc\x10\xd4\xdb\0\xc1\x02\x81\xa2Ok\xfb"[..]);
 }

@@ -15,7 +15,7 @@ const SECOND: Duration = Duration::from_secs(1);
 
 /// Changes the purse, and then awaits what never comes.
 async fn hog(purse: &BirdRef<Purse>, diary: &Diary) -> Result<Outcome, CallError> {
-    let hog = purse.transaction("hog", &()).run(async |tx| {
+    let hog = purse.transaction("test", "hog", &()).run(async |tx| {
         tx.call(purse.add(1)).await?;
         diary.note("hogs");
         pending().await

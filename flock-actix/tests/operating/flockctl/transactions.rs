@@ -21,7 +21,7 @@ fn store_in(folder: &TempDir) -> String {
 /// Puts a coin into two purses, and reads a third, which keeps the key.
 async fn put_twice(nest: &Flock, ids: [u32; 3], outcome: Result<(), ()>) {
     let [one, other, read] = ids.map(|id| nest.by_id::<Purse>(id).unwrap());
-    let ended = read.transaction("put", &ids).with(&one).with(&other).run(async |tx| {
+    let ended = read.transaction("fill", "put", &ids).with(&one).with(&other).run(async |tx| {
         tx.call(one.put("c".into(), 1)).await;
         tx.call(other.put("c".into(), 1)).await;
         tx.call(read.coins()).await;

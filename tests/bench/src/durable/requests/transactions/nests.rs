@@ -152,7 +152,7 @@ async fn transfer(nest: &Flock, request: &Request) -> Result<()> {
     let from = nest.by_id::<Account>(request.from)?;
     let to = nest.by_id::<Account>(request.to)?;
     let outcome = from
-        .transaction(&request.key, &request.to)
+        .transaction("transfer", &request.key, &request.to)
         .with(&to)
         .run(async |tx| {
             tx.call(from.change(-1)).await;
@@ -169,7 +169,7 @@ async fn check_out(nest: &Flock, cart: &Cart) -> Result<()> {
     let items = cart.items.iter().map(|id| nest.by_id::<Item>(*id));
     let items = items.collect::<Result<Vec<_>, _>>()?;
     let outcome = order
-        .transaction(&cart.key, &(cart.account, cart.items))
+        .transaction("check out", &cart.key, &(cart.account, cart.items))
         .with(&account)
         .with_all(&items)
         .run(async |tx| {
