@@ -68,7 +68,7 @@ impl TransactionStory {
                 Self::AuditAfterStranger => market.audit_after_stranger(),
                 Self::RepeatAfterStranger => market.repeat_after_stranger(),
                 Self::DeclinedNumber => market.declined_number(),
-                Self::Crossing => market.homes().and_then(|_| market.cross_transfers()),
+                Self::Crossing => (0..4).try_for_each(|_| market.cross_transfers()),
             }
         })
     }
