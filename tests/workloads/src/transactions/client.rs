@@ -72,7 +72,7 @@ impl Client<'_> {
         let consulted = transfer.consults.map(|it| purse(self.flock, it));
         let till = self.flock.by_id::<Till>(0usize).ok().filter(|_| transfer.is_numbered);
         payer
-            .transaction(self.id.to_string(), &transfer)
+            .transaction("transfer", self.id.to_string(), &transfer)
             .with(&payee)
             .with_all(consulted.as_slice())
             .with_all(till.as_slice())
@@ -99,7 +99,7 @@ impl Client<'_> {
         let payer = purse(self.flock, from);
         let voucher = purse(self.flock, voucher);
         payer
-            .transaction(self.id.to_string(), &from)
+            .transaction("issue", self.id.to_string(), &from)
             .with(&voucher)
             .deadline(self.deadline)
             .run(async |tx| {
@@ -114,7 +114,7 @@ impl Client<'_> {
         let payee = purse(self.flock, to);
         let voucher = purse(self.flock, voucher);
         voucher
-            .transaction(self.id.to_string(), &to)
+            .transaction("redeem", self.id.to_string(), &to)
             .with(&payee)
             .deadline(self.deadline)
             .run(async |tx| {
