@@ -33,7 +33,7 @@ pub(crate) const JOBS: MessageId = MessageId::of("flock.jobs");
 pub(crate) const LOAD: MessageId = MessageId::of("flock.load");
 
 /// A call to a nest's service, with a step for a bird that a transaction holds there.
-pub(crate) const STEP: MessageId = MessageId::of("flock.step");
+const STEP: MessageId = MessageId::of("flock.step");
 
 /// What answers [`JOBS`] and [`STEP`].
 pub(crate) struct StoreServices {
@@ -69,22 +69,23 @@ impl DataPlane {
         body: &[u8],
         within: Duration,
     ) -> Result<R, CallError> {
-        self.call_over(self.link_to(dest)?, dest, message, body, within).await
+        self.call_over(self.link_to(dest, None)?, dest, message, body, within).await
     }
 
-    /// Sends a frequent call to a service at once, and returns a future for its answer. The call may share a write
-    /// with others, and `dest` may be this nest.
-    pub(crate) fn begin_service_call<R: Send + 'static>(
+    /// Sends a [`STEP`] at once, and returns a future for its answer. It goes straight to the thread of the bird with
+    /// this hash. `dest` may be this nest.
+    pub(crate) fn send_step<R: Send + 'static>(
         self: &Arc<Self>,
         dest: NestId,
-        message: MessageId,
+        bird: u64,
         body: &[u8],
         within: Duration,
         decode: DecodeAnswer<R>,
     ) -> impl Future<Output = Result<R, CallError>> + Send + use<R> {
         let send = || {
-            let link = (!self.members.is_me(dest)).then(|| self.link_to(dest)).transpose()?;
-            let mut info = CallInfo::new(self.me(), SERVICE, message);
+            let link =
+                (!self.members.is_me(dest)).then(|| self.link_to(dest, Some(bird))).transpose()?;
+            let mut info = CallInfo::new(self.me(), SERVICE, STEP);
             let answer =
                 self.pending.add(&mut info, decode, within, None, link.as_ref().map(|it| it.id()));
             let answer = answer.ok_or(CallError::Overloaded)?;
@@ -99,11 +100,11 @@ impl DataPlane {
         poll_fn(move |cx| answer.poll(cx))
     }
 
-    fn link_to(&self, dest: NestId) -> Result<Arc<dyn DataLink>, CallError> {
+    fn link_to(&self, dest: NestId, bird: Option<u64>) -> Result<Arc<dyn DataLink>, CallError> {
         let Step::Forward { link, .. } = pass_on(&self.members.load(), dest, 0) else {
             return Err(CallError::Interrupted);
         };
-        self.link(link, None).ok_or(CallError::Interrupted)
+        self.link(link, bird.filter(|_| link == dest)).ok_or(CallError::Interrupted)
     }
 
     fn append_service_call(

@@ -11,7 +11,6 @@ use serde::de::DeserializeOwned;
 
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::{CallInfo, HOLD};
-use crate::delivery::service::STEP;
 use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
 use crate::durable::transactions::limits::{ANSWER_MARGIN, LEASE, TAKE_WITHIN};
 use crate::durable::transactions::wire::{self, Address, Step, Taken, Verdict};
@@ -61,7 +60,7 @@ pub(super) fn send<R: DeserializeOwned + Send + 'static>(
     within: Duration,
 ) -> impl Future<Output = Result<R, CallError>> + Send + use<R> {
     let body = wire::encode(&(to.ticket, step));
-    plane.begin_service_call(to.nest, STEP, &body, within, |_, it| wire::read_answer(it))
+    plane.send_step(to.nest, to.bird, &body, within, |_, it| wire::read_answer(it))
 }
 
 impl Hold {

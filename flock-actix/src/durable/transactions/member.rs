@@ -114,6 +114,7 @@ impl Wanted {
             let steps = self.turns.gate().storage().transactions.desk.open();
             reply.send(Ok(Taken::Held(Address {
                 nest: self.entry.home.me(),
+                bird: self.entry.hash,
                 ticket: steps.ticket,
             })));
             let first_turn = self.turns.keep_open();

@@ -20,6 +20,8 @@ use crate::store::{Changes, Receipt, Row, Status, Write};
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Address {
     pub(super) nest: NestId,
+    /// The hash of its name, which selects the link to its thread.
+    pub(super) bird: u64,
     pub(super) ticket: u64,
 }
 
