@@ -23,6 +23,7 @@ struct Field {
 enum Source {
     /// The type's `FromHatching`.
     Type,
+    Id,
     Args,
     Data,
     Default,
@@ -89,7 +90,8 @@ impl Source {
             attribute.parse_nested_meta(|option| {
                 let word = option.path.require_ident()?;
                 let found = match (word.to_string().as_str(), option.value()) {
-                    ("id" | "args", Err(_)) => Self::Args,
+                    ("id", Err(_)) => Self::Id,
+                    ("args", Err(_)) => Self::Args,
                     ("data", Err(_)) => Self::Data,
                     ("default", Err(_)) => Self::Default,
                     ("map", Ok(name)) => Self::map(name.parse()?, earlier)?,
@@ -120,7 +122,7 @@ impl Source {
 
     fn differs_from(&self, earlier: &Self, word: &Ident) -> Result<()> {
         match (self, earlier) {
-            (Self::Args, Self::Args) => {
+            (Self::Id | Self::Args, Self::Id | Self::Args) => {
                 refuse(word, "another field already takes the id or arguments; keep one of the two")
             }
             (Self::Map(name), Self::Map(other)) if name.value() == other.value() => {
@@ -148,7 +150,7 @@ impl Field {
             Source::Type => {
                 quote_spanned!(span=> <#ty as ::flock_actix::FromHatching>::from_hatching(bird)?)
             }
-            Source::Args => quote_spanned! {span=>
+            Source::Id | Source::Args => quote_spanned! {span=>
                 <#ty as ::flock_actix::__private::HoldsArgs<<Self as ::flock_actix::Bird>::Args>>
                     ::hold(args)
             },
@@ -183,7 +185,7 @@ impl Field {
             Source::Type => {
                 Some(quote_spanned!(at(ty)=> <::flock_actix::__private::Probe<#ty>>::IS_PLAIN))
             }
-            Source::Default => Some(quote!(true)),
+            Source::Args | Source::Default => Some(quote!(true)),
             _ => None,
         }
     }

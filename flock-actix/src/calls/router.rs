@@ -16,6 +16,7 @@ use crate::bird::{Hears, Wire};
 use crate::calls::bird_ref::BirdRef;
 use crate::calls::request::Reply;
 use crate::delivery::stats::CallKind;
+use crate::durable::transactions::scope;
 use crate::error::CallError;
 use crate::flock::router::Router;
 use crate::overload::origin::Origin;
@@ -78,7 +79,7 @@ impl<B: Hears<M>, M: Wire> Call<B, M> {
     pub fn new(to: &BirdRef<B>, message: M) -> Self {
         Self {
             to: to.clone(),
-            message: Queued::new(message),
+            message: queued_for(to, message),
             span: spans::are_on().then(Span::current),
             origin: Origin::current(),
         }
@@ -102,7 +103,7 @@ impl<B: Hears<M>, M: Wire> Cast<B, M> {
     pub fn new(to: &BirdRef<B>, message: M) -> Self {
         Self {
             to: to.clone(),
-            message: Queued::new(message),
+            message: queued_for(to, message),
             span: spans::are_on().then(Span::current),
         }
     }
@@ -110,6 +111,12 @@ impl<B: Hears<M>, M: Wire> Cast<B, M> {
 
 impl<B: Hears<M>, M: Wire> Message for Cast<B, M> {
     type Result = ();
+}
+
+/// Drops a message to a durable bird that is made within a transaction. The refusal ends that transaction.
+fn queued_for<B: Hears<M>, M: Wire>(to: &BirdRef<B>, message: M) -> Queued<M> {
+    let is_refused = B::DURABLE && scope::refuse_plain_call(to.name()).is_err();
+    if is_refused { Queued(None) } else { Queued::new(message) }
 }
 
 /// The maximum number of messages queued for all routers in this process. A message beyond this

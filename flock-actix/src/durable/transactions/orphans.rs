@@ -19,7 +19,7 @@ use crate::durable::transactions::nest_transactions::KnownNote;
 use crate::error::CallError;
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::lock;
-use crate::store::{Capabilities, StoreError};
+use crate::store::StoreError;
 
 const KEY: Bytes = Bytes::from_static(b"x");
 const FORMAT: Bytes = Bytes::from_static(&[1]);
@@ -62,10 +62,7 @@ pub(crate) async fn may_exist(storage: &Storage, why: Why) -> Result<bool, Store
     let has_lost_nest =
         || storage.directory.as_ref().is_some_and(|it| it.has_lost_nest(ORPHANS_LIVE_FOR));
     let may_be_cut_off = matches!(why, Why::Move | Why::NestLost) || has_lost_nest();
-    if !may_be_cut_off
-        || !storage.store.capabilities().contains(Capabilities::TRANSACTIONS)
-        || planted(Bug::TrustingSuccessor)
-    {
+    if !may_be_cut_off || planted(Bug::TrustingSuccessor) {
         return Ok(false);
     }
     let now = storage.clocks.now();

@@ -1,6 +1,6 @@
 //! Each mistake is refused, and changes nothing.
 
-use flock_actix::calls::Chirp;
+use flock_actix::calls::{Call, Chirp};
 use flock_actix::prelude::*;
 use flock_actix::transactions::TransactionRefusal::*;
 use flock_actix::transactions::{Transact as _, Transaction};
@@ -24,6 +24,9 @@ async fn a_mistake_in_the_body_undoes_all_and_leaves_the_key_unused() {
         (PlainCall("purse-3".into()), |_, [.., c]| c.add(1).once("key").map(drop).boxed_local()),
         (PlainCall("purse-3".into()), |_, [.., c]| {
             async { c.do_send(PurseAddMessage { coins: 1 }) }.boxed_local()
+        }),
+        (PlainCall("purse-3".into()), |_, [.., c]| {
+            async { drop(Call::new(c, Chirp)) }.boxed_local()
         }),
         (Nested, |_, [_, b, c]| pay("inner", b, c, 1).map(drop).boxed_local()),
         (Abandoned, |tx, _| tx.abandon().boxed_local()),
