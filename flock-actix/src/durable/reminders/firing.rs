@@ -6,9 +6,12 @@
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use flock_proto::Time;
+
 use crate::bird::any_actor::{NotHandled, PollResult};
 use crate::durable::format::time::micros;
 use crate::durable::reminders::stored::StoredReminder;
+use crate::durable::storage::clocks::Clocks;
 
 /// A handler that takes longer than this counts as failed, so that the bird's other reminders fire.
 const HANDLE_WITHIN: Duration = Duration::from_secs(600);
@@ -23,6 +26,8 @@ pub(super) struct Firing {
     pub(super) is_advanced: bool,
     pub(super) overruled: Overruled,
     pub(super) began: i64,
+    /// When it began by the nest's own clock, which never jumps.
+    since: Time,
     pub(super) deadline: i64,
 }
 
@@ -40,6 +45,7 @@ impl Firing {
         reminder: StoredReminder,
         successor: Option<StoredReminder>,
         now: i64,
+        since: Time,
     ) -> Self {
         let deadline = now.saturating_add(micros(HANDLE_WITHIN));
         Self {
@@ -49,6 +55,7 @@ impl Firing {
             is_advanced: false,
             overruled: Overruled::No,
             began: now,
+            since,
             deadline,
         }
     }
@@ -58,13 +65,20 @@ impl Firing {
         self.successor.clone().or_else(|| self.reminder.next(now))
     }
 
-    pub(super) fn poll(&mut self, now: i64) -> Poll<Result<(), NotHandled>> {
+    pub(super) fn poll(&mut self, clocks: &Clocks) -> Poll<Result<(), NotHandled>> {
         let Some((outcome, task)) = &mut self.outcome else { return Poll::Pending };
-        match outcome(&mut Context::from_waker(task)) {
-            Poll::Pending if now >= self.deadline => Poll::Ready(Err(NotHandled::Unfinished(
-                format!("it took longer than {HANDLE_WITHIN:?}"),
-            ))),
-            polled => polled,
+        let polled = outcome(&mut Context::from_waker(task));
+        let now = clocks.system_time();
+        if polled.is_ready() || now < self.deadline {
+            return polled;
         }
+        // The system clock may have been set ahead. The handler would then take effect, and fire again.
+        let left = HANDLE_WITHIN.saturating_sub(clocks.now_after(self.since).since(self.since));
+        if left.is_zero() {
+            let why = format!("it took longer than {HANDLE_WITHIN:?}");
+            return Poll::Ready(Err(NotHandled::Unfinished(why)));
+        }
+        self.deadline = now.saturating_add(micros(left));
+        Poll::Pending
     }
 }

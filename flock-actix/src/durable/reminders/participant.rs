@@ -251,7 +251,9 @@ impl Reminders {
         if gate.stalls_for(due.setting.version) {
             return Poll::Pending;
         }
-        self.firing = Some(Firing::new(due.clone(), self.list().successor_of(&due), now).into());
+        let successor = self.list().successor_of(&due);
+        let since = gate.storage().clocks.now();
+        self.firing = Some(Firing::new(due.clone(), successor, now, since).into());
         Poll::Ready(Some(due))
     }
 
@@ -352,7 +354,7 @@ impl Participant for Reminders {
     fn prepare(&mut self, turn: Turn<'_>) -> Result<(), Unsealed> {
         // Undoing a method must not take another handler's result with it.
         if let Some(firing) = self.firing.as_mut().filter(|_| !turn.is_method)
-            && let Poll::Ready(outcome) = firing.poll(turn.gate.storage().clocks.system_time())
+            && let Poll::Ready(outcome) = firing.poll(&turn.gate.storage().clocks)
             && let Some(firing) = self.firing.take()
         {
             self.finish(turn.gate, *firing, outcome);

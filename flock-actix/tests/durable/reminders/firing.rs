@@ -2,9 +2,10 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use flock_actix::Event;
-use flock_actix::reminders::{Schedule, When};
+use actix::{ActorFutureExt as _, Context, Handler, ResponseActFuture, WrapFuture as _};
+use flock_actix::reminders::{Reminder, Schedule, When};
 use flock_actix::testing::TestClock;
+use flock_actix::{Event, Hatch, Stored, species};
 
 use crate::bench::*;
 use crate::birds::Step::*;
@@ -250,4 +251,44 @@ fn a_time_of_another_crate_means_the_same_moment_in_any_zone() {
         ];
         assert_eq!(schedules, [Schedule::at(UNIX_EPOCH + Duration::from_micros(expected)); 6]);
     }
+}
+
+/// Its reminder's handler sets the system clock ahead, and writes a second later.
+#[derive(Hatch)]
+struct Bell {
+    rings: Stored<u32>,
+    #[hatch(data)]
+    clock: TestClock,
+}
+
+#[species("bell", id = u8, handlers(Reminder))]
+impl Bell {
+    fn wind(&mut self) {
+        self.rings.remind("ring", Duration::ZERO).unwrap();
+    }
+
+    fn rings(&self) -> u32 {
+        *self.rings.read()
+    }
+}
+
+impl Handler<Reminder> for Bell {
+    type Result = ResponseActFuture<Self, ()>;
+
+    fn handle(&mut self, _: Reminder, _: &mut Context<Self>) -> Self::Result {
+        self.clock.set_ahead(HOUR);
+        let pause = tokio::time::sleep(Duration::from_secs(1)).into_actor(self);
+        Box::pin(pause.map(|(), bell, _| *bell.rings.write() += 1))
+    }
+}
+
+#[simulated::test]
+async fn a_clock_that_is_set_ahead_during_a_handler_does_not_repeat_its_reminder() {
+    let clock = TestClock::default();
+    let bench =
+        Bench::with(1, move |nest| nest.clock(&clock).data(clock.clone()).species::<Bell>()).await;
+    let bell = bench.nest(0).by_id::<Bell>(1).unwrap();
+    bell.wind().await.unwrap();
+    has_no_reminder(&bench, "bell-1").await;
+    assert_eq!(bell.rings().await, Ok(1));
 }
