@@ -21,7 +21,7 @@ mod since_0_1_3;
 mod since_0_1_4;
 mod views;
 
-use flock_actix::{CallError, FollowError};
+use flock_actix::FollowError;
 use flock_tests::eventually;
 use flock_tests::protocol::JournalCommand::{
     self, Delete, Follow, Read, Remind, Start, Stop, Write,
@@ -192,5 +192,6 @@ fn each_build_takes_over_a_store_that_only_the_other_has_written() {
 #[track_caller]
 fn assert_is_free(pair: &Pair, nest: &str, bird: &str) {
     let error = pair.ask::<Journal>(nest, bird, Read).expect_err("the bird has ended");
-    assert_eq!(error, CallError::NoSuchBird.to_string(), "{bird}");
+    // The advice that follows differs between the releases.
+    assert!(error.starts_with("no bird of this name exists"), "{bird}: {error}");
 }
