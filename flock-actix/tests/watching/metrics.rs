@@ -159,6 +159,8 @@ async fn each_outcome_of_calls_is_counted_from_0() {
     let errors = fs::read_to_string(docs("reference/errors.md")).unwrap();
     let table = errors.split("\n## ").find(|it| it.starts_with("CallError")).unwrap();
     let variants = table.lines().filter_map(|row| row.strip_prefix("| `")?.split('`').next());
+    // A refused call is never made, and counts in `flock_transactions_total`.
+    let variants = variants.filter(|it| *it != "Transaction");
     let variants: Vec<_> = variants.chain(["Ok", "Cancelled"]).collect();
     assert!(variants.len() > 20, "{variants:?}");
     for variant in variants {
