@@ -2,7 +2,7 @@
 //!
 //! It consists of *topics*. A topic is a type with its own state. Its methods are given what they
 //! need, so a signature shows all that a method can read and change. Calls go only downwards in the
-//! following list. `tests/tests/repository/layout.rs` refuses any circle.
+//! following list. `tests/repository/src/layout.rs` refuses any circle.
 //!
 //! [`Nest`] connects the topics:
 //!

@@ -8,7 +8,7 @@
 // - `mistakes`: collects errors. `syntax`: reads and rewrites the user's types.
 //
 // A macro sees only tokens. What depends on types is in flock-actix, in `bird/expansion.rs`. The
-// package `tests/mistakes` checks the compiler's errors.
+// package `tests/compile-errors` checks the compiler's errors.
 
 #![forbid(unsafe_code)]
 

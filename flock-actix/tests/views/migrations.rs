@@ -114,7 +114,7 @@ impl<'a> Guarded<'a> {
         let (_, commit, files) = RELEASES.into_iter().find(|it| it.0 == version).unwrap();
         let mut script = "BEGIN; SET LOCAL search_path = flock;\n".to_owned();
         for file in files {
-            let archive = format!("../tests/released/{commit}.tar.gz");
+            let archive = format!("../tests/compatibility/released/{commit}.tar.gz");
             let file = format!("flock-actix/src/store/postgres/schema{file}.sql");
             script += &run(Command::new("tar").args(["-xzOf", &archive, &file]));
         }

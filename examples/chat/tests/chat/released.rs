@@ -9,7 +9,7 @@ use crate::visitor::Visitor;
 /// Never change this fixture: users have such files.
 ///
 /// The example's code of version 0.1.3 has written it, with a later library. Version 0.1.2 stores the same
-/// types. The lobby has 100 lines by Ada, which is the most that a room kept. `tests/released-api` opens
+/// types. The lobby has 100 lines by Ada, which is the most that a room kept. `tests/compatibility/released-api` opens
 /// files that the released libraries have written.
 const STORE: &[u8] = include_bytes!("../fixtures/lines-in-the-state.db");
 

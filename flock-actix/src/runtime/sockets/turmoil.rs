@@ -10,7 +10,7 @@
 //! - If a host crashes, its streams are closed properly, whereas a real host would just become
 //!   silent.
 //!
-//! The test `turmoils_own_streams_would_mislead` in `tests/simulator` shows these differences.
+//! The test `turmoils_own_streams_would_mislead` in `tests/exploration/simulator` shows these differences.
 //!
 //! - `alone`: a host that needs no turmoil simulation.
 //! - `conn`: one end of a connection.

@@ -1,7 +1,7 @@
 //! The commands, options, JSON and exit codes that version 0.1.4 has added. Don't change or remove
 //! anything here or in `v0_1_4.json`. Most of these commands print the JSON of their route.
 
-#[path = "../../../../../tests/released-api/src/v0_1_4/wallet.rs"]
+#[path = "../../../../../tests/compatibility/released-api/src/v0_1_4/wallet.rs"]
 mod wallet;
 
 use flock_actix::Flock;
@@ -17,7 +17,8 @@ use crate::flockctl::released::v0_1_3::deploy_and_upgrade;
 use crate::flockctl::released::{Script, Shapes};
 use crate::flockctl::stores::{on, sqlite};
 
-const ROUTES: &str = include_str!("../../../../../tests/released-api/src/v0_1_4/routes.json");
+const ROUTES: &str =
+    include_str!("../../../../../tests/compatibility/released-api/src/v0_1_4/routes.json");
 
 #[tokio::test]
 async fn a_script_for_the_release_gets_its_json_and_exit_codes() {

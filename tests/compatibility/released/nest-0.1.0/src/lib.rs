@@ -1,0 +1,17 @@
+//! Compiles parts of `flock-tests` against the released crates. Includes only the modules that
+//! `nest-under-test` needs.
+
+#[path = "../../../../processes/cluster/src/checkpointing_bird.rs"]
+pub mod checkpointing_bird;
+#[path = "../../../../processes/cluster/src/counter_bird.rs"]
+pub mod counter_bird;
+#[path = "../../../../processes/cluster/src/counter_commands.rs"]
+pub mod counter_commands;
+#[path = "../../../../processes/cluster/src/key.rs"]
+mod key;
+#[path = "../../../../processes/cluster/src/nest_program.rs"]
+pub mod nest_program;
+#[path = "../../../../processes/cluster/src/protocol.rs"]
+pub mod protocol;
+
+pub use key::{KEY, builder};

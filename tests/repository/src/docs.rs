@@ -1,0 +1,209 @@
+//! Checks that the documentation agrees with itself and with the code.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+pub(crate) fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the repository").to_owned()
+}
+
+pub(crate) fn read(path: impl AsRef<Path>) -> String {
+    let path = root().join(path);
+    fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
+/// All Markdown files of the repository.
+pub(crate) fn pages() -> Vec<PathBuf> {
+    files_below(vec![root()], ".md")
+}
+
+/// Finds all files under `folders` whose names end with `ending`. Skips `target`,
+/// `node_modules` and hidden folders.
+pub(crate) fn files_below(mut folders: Vec<PathBuf>, ending: &str) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(folder).expect("a folder") {
+            let path = entry.expect("an entry").path();
+            let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+            if name.starts_with('.') || name == "target" || name == "node_modules" {
+                continue;
+            }
+            if path.is_dir() {
+                folders.push(path);
+            } else if name.ends_with(ending) {
+                files.push(path);
+            }
+        }
+    }
+    files
+}
+
+/// The text without its code blocks. In code, brackets aren't links, and `#` doesn't begin a
+/// heading.
+fn prose(text: &str) -> String {
+    let mut is_code = false;
+    let lines = text.lines().filter(|line| {
+        let is_fence = line.trim_start().starts_with("```");
+        is_code ^= is_fence;
+        !is_code && !is_fence
+    });
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+/// The anchors of a page's headings, as GitHub makes them.
+fn anchors(text: &str) -> BTreeSet<String> {
+    let prose = prose(text);
+    let headings = prose.lines().filter(|line| line.starts_with('#'));
+    let slug = |heading: &str| {
+        let kept = heading.trim_start_matches('#').trim().chars();
+        let kept = kept.filter(|c| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_'));
+        kept.map(|c| if c == ' ' { '-' } else { c.to_ascii_lowercase() }).collect()
+    };
+    headings.map(slug).collect()
+}
+
+/// The texts and targets of a page's links, pictures included.
+fn links(text: &str) -> Vec<(String, String)> {
+    let prose = prose(text);
+    let parts: Vec<_> = prose.split("](").collect();
+    let pairs = parts.windows(2).filter_map(|pair| {
+        let [before, after] = pair else { return None };
+        let label = before.rsplit_once('[').map_or("", |(_, label)| label);
+        let (target, _) = after.split_once(')')?;
+        Some((label.to_owned(), target.to_owned()))
+    });
+    pairs.collect()
+}
+
+#[test]
+fn every_link_leads_to_a_file_and_a_heading() {
+    let mut dead = Vec::new();
+    for page in pages() {
+        let text = fs::read_to_string(&page).expect("a page");
+        for (_, target) in links(&text) {
+            if target.contains("://") || target.starts_with("mailto:") {
+                continue;
+            }
+            let (file, anchor) = target.split_once('#').unwrap_or((&target, ""));
+            let file = match file {
+                "" => page.clone(),
+                file => page.parent().expect("a folder").join(file),
+            };
+            let is_there = match anchor {
+                "" => file.exists(),
+                anchor => fs::read_to_string(&file).is_ok_and(|it| anchors(&it).contains(anchor)),
+            };
+            if !is_there {
+                dead.push(format!("{}: {target}", page.display()));
+            }
+        }
+    }
+    assert!(dead.is_empty(), "dead links:\n{}", dead.join("\n"));
+}
+
+#[test]
+fn every_guarantee_names_a_test_that_runs() {
+    let text = read("docs/reference/guarantees.md");
+    let mut checked = 0;
+    for row in text
+        .split("| guarantee | tests |\n")
+        .skip(1)
+        .flat_map(|table| table.lines().take_while(|line| !line.is_empty()).skip(1))
+    {
+        let tests = links(row.rsplit(" | ").next().unwrap_or_default());
+        assert!(!tests.is_empty(), "no test proves: {row}");
+        for (name, file) in tests {
+            let code = read(Path::new("docs/reference").join(file));
+            let (before, _) = code
+                .split_once(&format!("fn {name}("))
+                .unwrap_or_else(|| panic!("there is no test {name}"));
+            let attributes = before.rsplit("\n\n").next().unwrap_or_default();
+            assert!(
+                ["test]", "::test(", "on!("].iter().any(|it| attributes.contains(it)),
+                "{name} isn't a test"
+            );
+            // `tests/run` runs all other ignored tests.
+            assert!(!attributes.contains(".ci/long"), "`.ci/run` leaves {name} out");
+            checked += 1;
+        }
+    }
+    assert!(checked > 20, "only {checked} guarantees were found");
+}
+
+#[test]
+fn every_file_of_tests_belongs_to_a_test_program() {
+    for (package, folder) in [
+        ("flock-actix", "flock-actix/tests"),
+        ("flock-proto", "flock-proto/tests"),
+        ("tests/processes/cluster", "tests/processes/cluster/tests/processes"),
+        ("tests/repository", "tests/repository/src"),
+    ] {
+        let mut listed = read(format!("{package}/Cargo.toml")) + &read(format!("{folder}/main.rs"));
+        // The second program with modules in this folder.
+        listed += &fs::read_to_string(root().join(folder).join("isolated.rs")).unwrap_or_default();
+        for file in files_below(vec![root().join(folder)], ".rs") {
+            let name = file.file_stem().unwrap_or_default().to_string_lossy();
+            if name != "main" && file.parent().is_some_and(|it| it.ends_with(folder)) {
+                let ways = [format!("mod {name};"), format!("[[test]]\nname = \"{name}\"")];
+                assert!(
+                    ways.iter().any(|it| listed.contains(it)),
+                    "add {name} to {folder}/main.rs"
+                );
+            }
+        }
+    }
+}
+
+/// The sources of both crates.
+pub(crate) fn sources() -> String {
+    let files =
+        files_below(vec![root().join("flock-proto/src"), root().join("flock-actix/src")], ".rs");
+    files.iter().map(|file| fs::read_to_string(file).expect("a source file")).collect()
+}
+
+/// The variants of a public enum. rustfmt puts each on a line of its own, indented by four spaces.
+fn variants(code: &str, name: &str) -> BTreeSet<String> {
+    let start = format!("pub enum {name} {{\n");
+    let (_, body) = code.split_once(&start).unwrap_or_else(|| panic!("there is no {name}"));
+    let (body, _) = body.split_once("\n}").expect("its end");
+    let variants = body.lines().filter_map(|line| {
+        let line = line.strip_prefix("    ")?;
+        let is_variant = line.starts_with(|c: char| c.is_ascii_uppercase());
+        is_variant.then(|| line.split([' ', '(', '{', ',']).next().unwrap_or(line).to_owned())
+    });
+    variants.collect()
+}
+
+/// The entries in the first column of the tables below a heading, up to the next heading.
+fn first_column(page: &str, heading: &str) -> BTreeSet<String> {
+    let text = format!("\n{}", prose(&read(page)));
+    let (_, section) = text
+        .split_once(&format!("\n{heading}\n"))
+        .unwrap_or_else(|| panic!("no {heading} in {page}"));
+    let section = section.split("\n#").next().unwrap_or_default();
+    let cells = section.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
+    cells.map(str::to_owned).collect()
+}
+
+#[test]
+fn every_error_of_a_call_has_its_row() {
+    let rows = first_column("docs/reference/errors.md", "## CallError");
+    assert_eq!(rows, variants(&sources(), "CallError"), "documented (left), in the code (right)");
+}
+
+#[test]
+fn every_event_has_its_row() {
+    let rows = first_column("docs/reference/events.md", "# Events");
+    let events = variants(&sources(), "Event");
+    assert_eq!(rows, events, "documented (left), in the code (right)");
+}
+
+#[test]
+fn every_page_is_in_the_books_table_of_contents() {
+    let docs = root().join("docs");
+    let listed: BTreeSet<_> =
+        links(&read("docs/SUMMARY.md")).iter().map(|(_, it)| docs.join(it)).collect();
+    let pages = files_below(vec![docs], ".md").into_iter().filter(|it| !it.ends_with("SUMMARY.md"));
+    assert_eq!(listed, pages.collect(), "in SUMMARY.md (left), in docs (right)");
+}
