@@ -16,7 +16,6 @@ pages! {
     BuildExactlyOnce "../../docs/build/exactly-once.md"
     #[cfg(feature = "testing")] BuildJobs "../../docs/build/jobs.md"
     BuildTransactions "../../docs/build/transactions.md"
-    BuildLimits "../../docs/build/limits.md"
     #[cfg(feature = "testing")] BuildProgress "../../docs/build/progress.md"
     #[cfg(feature = "testing")] BuildViews "../../docs/build/views.md"
     #[cfg(feature = "testing")] BuildLogs "../../docs/build/logs.md"

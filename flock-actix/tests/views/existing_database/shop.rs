@@ -7,7 +7,10 @@ use super::old_tables::OldTables;
 use crate::postgres::url;
 use crate::site::{Site, filled};
 
-const GUIDE: &str = include_str!("../../../../docs/build/existing-database.md");
+const GUIDE: &str = concat!(
+    include_str!("../../../../docs/build/existing-database.md"),
+    include_str!("../../../../docs/reference/views.md"),
+);
 
 /// The guide's only block of SQL that begins with these words.
 pub(super) fn guide(first_words: &str) -> &'static str {
