@@ -111,7 +111,7 @@ use crate::delivery::ending::Ending;
 /// # Crashes
 ///
 /// A panic in the bird's code ends only the bird's current instance. The call that panicked fails
-/// with [`CallError::Crashed`](crate::CallError::Crashed). Calls that wait in the inbox are handled
+/// with [`CallError::Crashed`](crate::CallError::Crashed). Calls that wait in the mailbox are handled
 /// by the next instance, and other birds on the thread aren't affected. After a panic, actix's
 /// hooks (`stopping`, `stopped`) don't run.
 ///
@@ -123,8 +123,8 @@ use crate::delivery::ending::Ending;
 ///
 /// # Messages
 ///
-/// Calls through a [`BirdRef`](crate::BirdRef) wait in the bird's inbox, which survives a crash of
-/// the bird. Messages sent to `ctx.address()` wait in actix's mailbox, which is lost with the
+/// Calls through a [`BirdRef`](crate::BirdRef) wait in the bird's mailbox, which survives a crash of
+/// the bird. Messages sent to `ctx.address()` wait in actix's own mailbox, which is lost with the
 /// instance. Messages keep their order within each of the two queues, but not across them.
 ///
 /// `ctx.stop()` ends the bird for good, and its name becomes free.

@@ -5,7 +5,7 @@
 //! - `door::Engine` stands between actix and one instance. Read that file first.
 //! - `life::stored_bird::StoredBird` loads the row before each instance, and waits for its last commit.
 //!
-//! The way of a call, from the bird's inbox to the store:
+//! The way of a call, from the bird's mailbox to the store:
 //!
 //! - `calls`: admits a message, recognises the repeat of a keyed call, and holds the answer.
 //! - `turns`: seals what one run of the bird's code has changed, or discards it. Only this folder's

@@ -390,7 +390,7 @@ pub enum CallError {
     )]
     NotHeard,
     /// The bird crashed while handling the call. What the handler did before the crash isn't
-    /// undone, except for the last turn's changes to a [`Stored`](crate::Stored) state. The restarted bird handles the other calls in its inbox.
+    /// undone, except for the last turn's changes to a [`Stored`](crate::Stored) state. The restarted bird handles the other calls in its mailbox.
     #[error("the bird crashed while it handled the call; its nest has logged the panic")]
     Crashed,
     /// The bird crashed too often. It isn't restarted until [`Flock::revive`](crate::Flock::revive)
@@ -432,7 +432,7 @@ pub enum CallError {
     /// ended without learning whether the call's change was committed.
     #[error("the link broke before the answer came; the bird may have handled the call")]
     OutcomeUnknown,
-    /// The bird's inbox or a buffer on the way to it was full, so the bird hasn't handled the call.
+    /// The bird's mailbox or a buffer on the way to it was full, so the bird hasn't handled the call.
     ///
     /// If the bird runs on another nest, there is a second possible cause: the bird has handled the
     /// call, but its answer was dropped because a buffer on the way back was full.

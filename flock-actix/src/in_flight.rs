@@ -59,7 +59,7 @@ pub(crate) struct InFlight {
     pub(crate) excuses: Excuses,
 }
 
-/// Which messages an instance takes from its inbox while it ends.
+/// Which messages an instance takes from its mailbox while it ends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Admits {
     #[default]

@@ -109,7 +109,7 @@
 // - `control`: runs the nest's core, the state machine `flock_proto::Nest`.
 // - `feeds`: carries the events of birds to their followers.
 // - `in_flight`: the calls that an instance is still handling.
-// - `delivery`: the data plane, which carries a message to an inbox or a link.
+// - `delivery`: the data plane, which carries a message to a mailbox or a link.
 // - `codec`: encodes and decodes messages.
 // - `transport`: the connections between nests. `security`: keys, certificates and encryption.
 // - `directory`: the store's table of nests. `store`: the databases that keep durable birds.

@@ -1,6 +1,6 @@
 //! Starts, restarts and ends the birds of a nest.
 //!
-//! Uses `bird` (the actor's code) and `delivery` (the bird's inbox, and the orders to start and end
+//! Uses `bird` (the actor's code) and `delivery` (the bird's mailbox, and the orders to start and end
 //! birds). Of a durable bird it knows only that it has a `StoredBird`, and each instance an `Engine`.
 //!
 //! - `bird_supervisor`: starts birds, one supervisor per thread.
@@ -10,7 +10,7 @@
 //! - `blueprint`, `context`: hide the type of a species, so that all other files are compiled once.
 //! - `hatch`: creates the actor from its arguments or from a snapshot of its state.
 //! - `instance`: runs the actor, and catches its panics.
-//! - `pump`: passes messages from the inbox to the actor.
+//! - `pump`: passes messages from the mailbox to the actor.
 //! - `failures`: counts the birds that can't hatch.
 //! - `restart_limit`: limits restarts, and computes the delay before each.
 //! - `hatch_reports`: reports hatches to the nest's core, in groups.

@@ -14,7 +14,7 @@
 //! - `same_thread`: calls within one thread.
 //! - `own_task`: checks that handlers run in the bird's own task.
 //! - `within`: calls whose handlers call other birds.
-//! - `responses`: each of actix's response types works through a bird's inbox.
+//! - `responses`: each of actix's response types works through a bird's mailbox.
 //! - `remote`: calls between nests.
 
 mod batches;

@@ -100,7 +100,7 @@ impl Flock {
             let start =
                 move |req, deadline| Input::Start { req, name, species, args, or_get, deadline };
             match flock.ask(within, start).await? {
-                // Made only now, so that a reference to a local bird leads straight to its inbox.
+                // Made only now, so that a reference to a local bird leads straight to its mailbox.
                 Answer::Started { fresh } => {
                     Ok((BirdRef::new(started, Some(flock.plane().clone())), fresh))
                 }
@@ -139,7 +139,7 @@ impl Flock {
     ///
     /// Await the returned request. It resolves when the bird has ended and its name is free.
     ///
-    /// Calls in the bird's inbox fail with [`CallError::NoSuchBird`](crate::CallError::NoSuchBird).
+    /// Calls in the bird's mailbox fail with [`CallError::NoSuchBird`](crate::CallError::NoSuchBird).
     /// Calls in progress have 5 s ([`Builder::drain_timeout`]) to finish, then they fail with
     /// [`CallError::Interrupted`](crate::CallError::Interrupted).
     ///

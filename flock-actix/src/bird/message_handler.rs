@@ -87,7 +87,7 @@ pub trait SpeciesInfo: Actor<Context = Context<Self>> {
 pub struct MessageHandler<B: Actor<Context = Context<B>>> {
     pub(crate) accepted: Accepted,
     run: fn(&mut B, &mut Context<B>, &Shared, BoxedCall),
-    /// Set if the species is durable, whose reminders don't pass through the inbox.
+    /// Set if the species is durable, whose reminders don't pass through the mailbox.
     pub(crate) fire: Option<Fire<B>>,
 }
 

@@ -78,7 +78,7 @@ impl<B> BirdRef<B> {
 
     /// Sends a message without waiting for an answer (a *cast*), as `Addr::do_send` does.
     ///
-    /// The message may be lost silently: if the bird doesn't exist, if its inbox or a buffer on the
+    /// The message may be lost silently: if the bird doesn't exist, if its mailbox or a buffer on the
     /// way is full, or if no link to its nest is open.
     pub fn do_send<M: Wire>(&self, message: M)
     where
@@ -167,8 +167,8 @@ impl<B, M: Wire> Outgoing<B, M> {
         self
     }
 
-    /// Waits for space if a local bird's inbox or a send buffer is full, instead of failing with
-    /// [`CallError::Overloaded`]. The call still fails if a remote bird's inbox is full.
+    /// Waits for space if a local bird's mailbox or a send buffer is full, instead of failing with
+    /// [`CallError::Overloaded`]. The call still fails if a remote bird's mailbox is full.
     ///
     /// Such a call is never [shed](crate::Builder::shed_after), so use this for bulk work.
     pub fn wait_when_full(mut self) -> Self {

@@ -1,4 +1,4 @@
-//! The state of one bird name on this nest: its phase, its instance, its inbox and its commands.
+//! The state of one bird name on this nest: its phase, its instance, its mailbox and its commands.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -66,7 +66,7 @@ pub(crate) struct BirdEntry {
     pub(super) news: AtomicBool,
     /// Set once the entry has been removed from the table.
     gone: AtomicBool,
-    /// Set while the instance is waiting for a message after finding the inbox empty. Only written
+    /// Set while the instance is waiting for a message after finding the mailbox empty. Only written
     /// while `state` is locked.
     pub(super) asleep: AtomicBool,
     pub(crate) home: Arc<DataPlane>,
@@ -79,12 +79,12 @@ pub(crate) struct BirdEntry {
 pub(crate) struct State {
     /// Set when the instance's task has ended. Further commands are then refused.
     pub(super) deaf: bool,
-    /// Whether the instance has taken a message from the inbox.
+    /// Whether the instance has taken a message from the mailbox.
     pub(crate) has_taken: bool,
     /// The instance's species, as its position in `DataPlane::all_species`. An id would make the entry
     /// larger.
     pub(crate) species: u16,
-    /// How many messages the bird has taken from its inbox. The inspector resets this count when it
+    /// How many messages the bird has taken from its mailbox. The inspector resets this count when it
     /// measures the message rate.
     pub(crate) handled: u32,
     pub(crate) phase: BirdPhase,
@@ -101,7 +101,7 @@ pub(super) struct Rare {
     pub(super) commands: VecDeque<Command>,
     /// A pending request to hatch the bird again once the current instance has ended.
     next: Option<HatchOrder>,
-    /// Senders wait on this while the inbox is full. It is notified when the inbox has room again
+    /// Senders wait on this while the mailbox is full. It is notified when the mailbox has room again
     /// or the phase changes.
     room: Option<Arc<Notify>>,
     /// How many times the bird was restarted on this nest, and the reason for the last restart.
@@ -182,7 +182,7 @@ impl State {
         self.rare.as_ref().map(|rare| rare.restarts.clone()).unwrap_or_default()
     }
 
-    /// Takes messages out of the inbox of a bird that may be running.
+    /// Takes messages out of the mailbox of a bird that may be running.
     pub(crate) fn withdraw<R>(&mut self, take: impl FnOnce(&mut Inbox) -> R) -> R {
         let before = self.inbox.len();
         let taken = take(&mut self.inbox);
@@ -330,7 +330,7 @@ impl BirdEntry {
         lock(&self.state).rare.as_ref().is_some_and(|it| it.awake.swap(false, Ordering::Relaxed))
     }
 
-    /// Whether the bird is running, its inbox is empty, and neither its `Awake` handle nor a fired
+    /// Whether the bird is running, its mailbox is empty, and neither its `Awake` handle nor a fired
     /// reminder keeps it awake.
     pub(crate) fn may_sleep(&self) -> bool {
         let state = lock(&self.state);
@@ -367,17 +367,17 @@ impl BirdEntry {
     /// Whether the instance's task has nothing to do until a message or a command wakes it.
     pub(crate) fn is_idle(&self) -> bool {
         let state = lock(&self.state);
-        // An empty inbox doesn't prove that the task is idle: the actor may be waiting for a
+        // An empty mailbox doesn't prove that the task is idle: the actor may be waiting for a
         // future. `is_asleep` confirms that the actor is waiting for a message.
         self.is_asleep() && state.inbox.is_empty() && !state.has_news()
     }
 
-    /// Returns a `Notify` that fires when a full inbox has room again, and when the phase changes.
+    /// Returns a `Notify` that fires when a full mailbox has room again, and when the phase changes.
     pub(crate) fn room(&self) -> Arc<Notify> {
         lock(&self.state).rare().room.get_or_insert_default().clone()
     }
 
-    /// Appends a message to the inbox. If the bird isn't on this nest or its inbox is full, returns
+    /// Appends a message to the mailbox. If the bird isn't on this nest or its mailbox is full, returns
     /// the message and the phase.
     pub(crate) fn push(&self, envelope: Envelope) -> Result<(), (Envelope, BirdPhase)> {
         let mut state = lock(&self.state);
@@ -396,14 +396,14 @@ impl BirdEntry {
         Ok(())
     }
 
-    /// Whether the instance has found the inbox empty and now waits for the next message.
+    /// Whether the instance has found the mailbox empty and now waits for the next message.
     #[inline]
     pub(crate) fn is_asleep(&self) -> bool {
         self.asleep.load(Ordering::Relaxed)
     }
 
     /// Pops the next message for a running instance, and returns whether more are queued. Once the
-    /// inbox is empty, the next message to arrive wakes the instance.
+    /// mailbox is empty, the next message to arrive wakes the instance.
     #[inline(always)]
     pub(crate) fn pop(&self, waker: &Waker) -> (Option<Envelope>, bool) {
         let mut state = lock(&self.state);
@@ -445,7 +445,7 @@ impl BirdEntry {
         envelope
     }
 
-    /// Ready when the inbox holds a message.
+    /// Ready when the mailbox holds a message.
     pub(crate) fn poll_message(&self, cx: &Context<'_>) -> Poll<()> {
         let mut state = lock(&self.state);
         if !state.inbox.is_empty() {
@@ -456,7 +456,7 @@ impl BirdEntry {
         Poll::Pending
     }
 
-    /// Puts a message that [`Self::pop`] has just returned back at the head of the inbox. Returns
+    /// Puts a message that [`Self::pop`] has just returned back at the head of the mailbox. Returns
     /// the message if the entry has been removed meanwhile.
     pub(crate) fn put_back(&self, envelope: Envelope) -> Option<Envelope> {
         let mut state = lock(&self.state);

@@ -1,4 +1,4 @@
-//! The table of bird names that the data plane knows. Each name has an inbox that outlives the
+//! The table of bird names that the data plane knows. Each name has a mailbox that outlives the
 //! bird's instances.
 
 use std::sync::{Arc, Mutex};
@@ -55,7 +55,7 @@ impl BirdTable {
         }
     }
 
-    /// Sets an entry's phase, then drains the inbox and returns its messages. Two phases are
+    /// Sets an entry's phase, then drains the mailbox and returns its messages. Two phases are
     /// special: `BirdPhase::Gone` also removes the entry, and `BirdPhase::Departed` leaves the
     /// messages queued.
     ///

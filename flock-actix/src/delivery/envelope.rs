@@ -216,10 +216,10 @@ pub(crate) fn fail_all(messages: impl IntoIterator<Item = Envelope>, error: &Cal
 pub(crate) type Payload = SmallVec<[u8; 96]>;
 
 /// Messages of at least this size count towards `WaitingBytes`. Counting smaller ones would make
-/// threads contend for the counter, and the message limit per inbox already bounds their memory.
+/// threads contend for the counter, and the message limit per mailbox already bounds their memory.
 const COUNTED: usize = 4096;
 
-/// The total size of messages from other nests that are in an inbox or awaiting a route. Only large
+/// The total size of messages from other nests that are in a mailbox or awaiting a route. Only large
 /// messages are counted.
 #[derive(Debug, Default)]
 pub(crate) struct WaitingBytes(Arc<AtomicUsize>);

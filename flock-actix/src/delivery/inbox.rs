@@ -1,4 +1,4 @@
-//! A bird's inbox (mailbox). Its limits give callers backpressure: if it is full, calls fail with
+//! A bird's mailbox. Its limits give callers backpressure: if it is full, calls fail with
 //! `Overloaded` or wait.
 
 use std::collections::VecDeque;
@@ -11,12 +11,12 @@ use crate::delivery::envelope::Envelope;
 pub(crate) struct InboxLimits {
     /// The maximum number of queued calls and casts.
     pub(crate) messages: usize,
-    /// The maximum total size of messages from other nests, in bytes. An empty inbox accepts one
+    /// The maximum total size of messages from other nests, in bytes. An empty mailbox accepts one
     /// message of any size.
     pub(crate) bytes: usize,
 }
 
-/// What a search does with a message in the inbox.
+/// What a search does with a message in the mailbox.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pick {
     Take,
@@ -118,7 +118,7 @@ impl Inbox {
         self.first.iter().chain(self.rest.iter().flat_map(|rest| &rest.envelopes))
     }
 
-    /// Removes and returns the call with this id, if it is in this inbox.
+    /// Removes and returns the call with this id, if it is in this mailbox.
     pub(crate) fn take_call(&mut self, origin: NestId, id: CallId) -> Option<Envelope> {
         let is_it = |envelope: &Envelope| {
             let info = envelope.info();

@@ -206,7 +206,7 @@ impl Instances<'_> {
         let no_such_bird = Some(CallError::NoSuchBird);
         let ended = |snapshot| Input::Ended { name: entry.name.clone(), fence, snapshot };
         // After a bird stops itself, its queued calls may restart it on demand. Allow this only if
-        // the instance took at least one message from the inbox. A bird that always stops before
+        // the instance took at least one message from the mailbox. A bird that always stops before
         // its first message would otherwise be restarted forever by the same calls.
         let may_restart = matches!(end, InstanceEnd::Itself) && entry.with(|state| state.has_taken);
         let (phase, input, error) = match end {
@@ -256,7 +256,7 @@ impl Instances<'_> {
         }
     }
 
-    /// Removes an idle instance. Messages that have arrived meanwhile stay in the inbox, in order.
+    /// Removes an idle instance. Messages that have arrived meanwhile stay in the mailbox, in order.
     fn instance_idled(self, entry: &Arc<BirdEntry>, fence: Fence) {
         let idled = |called| Input::Idled { name: entry.name.clone(), fence, called };
         self.0.table.enter(entry, BirdPhase::Gone, |state| {

@@ -9,7 +9,7 @@ use crate::error::CallError;
 
 #[derive(Default)]
 pub(crate) struct Losses {
-    /// Messages that were rejected because an inbox or a buffer was full.
+    /// Messages that were rejected because a mailbox or a buffer was full.
     pub(crate) overloaded: AtomicU64,
     bad_frames: AtomicU64,
     lost_casts: AtomicU64,

@@ -20,7 +20,7 @@ use crate::error::CallError;
 use crate::spans::Parent;
 use crate::transport::interface::{DataLink, DataSink};
 
-/// The memory limit for all queued messages from other nests, as a multiple of one inbox's byte
+/// The memory limit for all queued messages from other nests, as a multiple of one mailbox's byte
 /// limit.
 const FULL_INBOXES: usize = 16;
 
@@ -187,7 +187,7 @@ impl DataPlane {
         self.settle(head.id, outcome);
     }
 
-    /// Removes a cancelled call from its inbox. If the call went to another nest, forwards the
+    /// Removes a cancelled call from its mailbox. If the call went to another nest, forwards the
     /// cancel frame there.
     fn on_cancelled(&self, head: &CallHead<'_>) {
         let hash = hash64(head.name);
@@ -199,7 +199,7 @@ impl DataPlane {
                 if let Some(call) = entry.with(|state| state.withdraw(take)) {
                     return call.disarm();
                 }
-                // The call isn't in the inbox. If the bird has moved, forward the cancellation.
+                // The call isn't in the mailbox. If the bird has moved, forward the cancellation.
                 // Otherwise the call can't be cancelled: it is either already running or hasn't
                 // arrived yet.
                 let BirdPhase::Moved(moved) = entry.phase() else { return };

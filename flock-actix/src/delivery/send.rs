@@ -1,4 +1,4 @@
-//! Routes a call or cast: into a bird's inbox on this nest, or over a link to the nest that runs
+//! Routes a call or cast: into a bird's mailbox on this nest, or over a link to the nest that runs
 //! the bird.
 
 use std::borrow::Cow;
@@ -46,7 +46,7 @@ pub(crate) struct NoRoom {
 
 /// What became of a message that this nest has tried to send.
 pub(crate) enum Sent {
-    /// An inbox, a link or a queue has taken it.
+    /// A mailbox, a link or a queue has taken it.
     Accepted,
     NoRoom(NoRoom),
     /// It can't be encoded or, in a test, decoded again.
@@ -144,7 +144,7 @@ impl Target {
         }
     }
 
-    /// Pushes the message into the inbox if `way` leads to one, and otherwise routes it.
+    /// Pushes the message into the mailbox if `way` leads to one, and otherwise routes it.
     #[inline(always)]
     pub(crate) fn dispatch(
         &self,
@@ -332,7 +332,7 @@ impl DataPlane {
                 }
                 Step::Want => match self.ask_core(name, envelope) {
                     Ok(()) => return Ok(()),
-                    // The inbox is full, or the bird's entry has changed since the lookup above.
+                    // The mailbox is full, or the bird's entry has changed since the lookup above.
                     Err(back) => envelope = back,
                 },
                 Step::Forward { dest, link } => {

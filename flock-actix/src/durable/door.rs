@@ -266,8 +266,8 @@ impl Engine {
         has_encoded_enough
     }
 
-    /// Returns the message if the bird may handle it now. Otherwise it goes back to the inbox, until the
-    /// bird has read from the store what the message needs. `now` is a time after it left the inbox.
+    /// Returns the message if the bird may handle it now. Otherwise it goes back to the mailbox, until the
+    /// bird has read from the store what the message needs. `now` is a time after it left the mailbox.
     #[inline]
     pub(crate) fn admit(
         &self,

@@ -24,7 +24,7 @@ use crate::feeds::wire::{
 };
 use crate::runtime::lock;
 
-/// How many calls this nest makes to one bird at a time. They leave room in the bird's inbox.
+/// How many calls this nest makes to one bird at a time. They leave room in the bird's mailbox.
 const CALLS_PER_BIRD: usize = 32;
 
 /// How many calls this nest repeats at a time. After the death of another nest they all wait for a

@@ -26,7 +26,7 @@ pub(crate) struct Census {
     /// How many of the `owned` birds have no eligible nest to run on. An eligible nest must know
     /// the bird's species and have all of its required labels.
     pub(crate) unplaced: usize,
-    /// How many messages wait in inboxes.
+    /// How many messages wait in mailboxes.
     pub(crate) queued: usize,
 }
 

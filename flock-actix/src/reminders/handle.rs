@@ -98,7 +98,7 @@ impl Reminders {
         }
     }
 
-    /// Deletes a reminder, if it exists. A [`Reminder`] that is already in the inbox still arrives.
+    /// Deletes a reminder, if it exists. A [`Reminder`] that is already in the mailbox still arrives.
     ///
     /// # Errors
     /// - [`NoSuchBird`](RequestError::NoSuchBird): this instance has ended or moved away.

@@ -1,5 +1,5 @@
 //! Takes checkpoints: copies of a bird's state that another nest holds. This code runs in the
-//! future that reads the bird's inbox (`Pump`), because that future has access to the actor.
+//! future that reads the bird's mailbox (`Pump`), because that future has access to the actor.
 
 use std::future::Future;
 use std::pin::Pin;

@@ -173,7 +173,7 @@ impl<'a> Drain<'a> {
         };
         let mut run = pin!(self.instance.run());
         let run = poll_fn(|cx| {
-            // Close the inbox first, or the messages that were held back would begin after all.
+            // Close the mailbox first, or the messages that were held back would begin after all.
             if finished(cx).is_ready() {
                 in_flight.admits.set(Admits::Nothing);
             }

@@ -1,7 +1,7 @@
-//! Passes messages from the inbox to the bird.
+//! Passes messages from the mailbox to the bird.
 //!
-//! This is an actor future that calls the handlers directly. It bypasses the actor's mailbox,
-//! because a crash destroys the mailbox. The inbox survives a crash, and the next instance reads
+//! This is an actor future that calls the handlers directly. It bypasses actix's own mailbox,
+//! because a crash destroys that. The bird's mailbox survives a crash, and the next instance reads
 //! it.
 
 use std::sync::Arc;
@@ -35,7 +35,7 @@ pub(super) struct Pump {
     /// Whether the bird hatches again after its process was frozen.
     rehatches: bool,
     /// Whether the next message needs a deadline check, because it may have spent time in the
-    /// inbox.
+    /// mailbox.
     may_have_waited: bool,
 }
 
@@ -48,7 +48,7 @@ impl Pump {
         let species = entry.home.species(handlers.id);
         let idle = species.and_then(|it| it.rules.idle_after).map(IdleTimer::new);
         let rehatches = species.is_some_and(|it| it.rehatches);
-        // The inbox may contain messages from the time before this instance started.
+        // The mailbox may contain messages from the time before this instance started.
         Self { entry, handlers, idle, checkpointer, rehatches, may_have_waited: true }
     }
 
@@ -125,7 +125,7 @@ impl Pump {
             let (envelope, more) = self.entry.pop(task.waker());
             let envelope = envelope.or_else(|| more.then(|| self.pop_while_ending(shared))?);
             let Some(mut envelope) = envelope else {
-                // No message was returned. If `more` is set nevertheless, the inbox has messages
+                // No message was returned. If `more` is set nevertheless, the mailbox has messages
                 // but the bird's phase isn't `Running`. These messages may wait a long time, so the
                 // next poll must check their deadlines.
                 self.may_have_waited = more;

@@ -38,7 +38,7 @@ const ALL_STEPS: u32 = 10;
 /// The numbers of outbox messages are nanoseconds, which overflow in the year 2262.
 const MAX_AHEAD: Duration = Duration::from_secs(36_525 * 24 * 3600);
 
-/// Inboxes and views don't announce their changes, so a survey is repeated after this time at most.
+/// Mailboxes and views don't announce their changes, so a survey is repeated after this time at most.
 const SURVEY_EVERY: Duration = Duration::from_millis(5);
 
 /// The outcome of [`TestFlock::advance`].

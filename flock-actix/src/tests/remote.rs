@@ -104,7 +104,7 @@ async fn a_full_inbox_on_another_nest_rejects_calls() {
     }
 }
 
-/// Sends three messages to a busy bird whose inbox holds 10,000 bytes. The first two have the given
+/// Sends three messages to a busy bird whose mailbox holds 10,000 bytes. The first two have the given
 /// lengths, and the third is short. Returns the results of the three calls.
 async fn wait_together(stem: &str, lengths: [usize; 2]) -> [Result<u64, CallError>; 3] {
     let inbox = crate::delivery::inbox::InboxLimits { messages: 100, bytes: 10_000 };

@@ -1,10 +1,10 @@
-//! Each of actix's response types works through a bird's inbox.
+//! Each of actix's response types works through a bird's mailbox.
 
 use crate::calls::bird_ref::BirdRef;
 use crate::tests::birds::*;
 use crate::tests::fake::*;
 
-/// A [`Probe`] that runs as a bird and is called through its inbox.
+/// A [`Probe`] that runs as a bird and is called through its mailbox.
 struct Probed {
     nest: Plane,
     bird: BirdRef<Probe>,

@@ -244,7 +244,7 @@ async fn a_dropped_call_whose_message_panics_does_no_harm() {
     let wren = nest.start::<Probe>("near-dropped-flaw", Plan::default()).await;
     let made = nest.on_bird_thread(async move {
         drop(wren.send(Flawed(Flaw::DropPanic, 0)).at_once());
-        // Lets the bird's task run while its inbox contains only the abandoned call.
+        // Lets the bird's task run while its mailbox contains only the abandoned call.
         tokio::task::yield_now().await;
         tokio::task::yield_now().await;
         wren.send(Add(1)).await

@@ -196,7 +196,7 @@ async fn after_a_crash_the_next_instance_skips_overdue_messages() {
             tokio::time::sleep(backoff).await;
         }
         gate("near-waits").notify_one();
-        // Lets the second instance run while its inbox contains only the expired cast.
+        // Lets the second instance run while its mailbox contains only the expired cast.
         one_turn().await;
         (crashed, runner.send(Peck).deadline(PATIENCE).await)
     });
@@ -223,7 +223,7 @@ async fn overdue_messages_are_skipped_after_a_long_job() {
                 one_turn().await;
             }
             hook(|_| panic!("a cast past its deadline"));
-            // Lets the bird run while its inbox contains only the expired cast.
+            // Lets the bird run while its mailbox contains only the expired cast.
             one_turn().await;
             let answered = runner.send(Peck).deadline(PATIENCE).await;
             (HOOKS.take().len(), answered)

@@ -3,7 +3,7 @@
 //! It may not while too much waits for the store, or while another instance may have superseded it.
 //! In the second case it reads its row first. That check covers the messages that had arrived when
 //! it began. A fresh read always waits for such a check. A keyed call or an outbox message waits for its
-//! receipt, unless the bird knows that it has none. The receipts of all messages in the inbox are looked up together.
+//! receipt, unless the bird knows that it has none. The receipts of all messages in the mailbox are looked up together.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -39,7 +39,7 @@ pub(crate) struct Admission {
     epoch: Option<Epoch>,
     /// How many more messages the last check covers.
     covered: usize,
-    /// The inbox's count of withdrawals when that check began. After another, `covered` is too large.
+    /// The mailbox's count of withdrawals when that check began. After another, `covered` is too large.
     withdrawals: u32,
     /// Whether a check has succeeded in this poll.
     is_fresh: bool,
@@ -81,7 +81,7 @@ impl Admission {
         }
     }
 
-    /// Whether the bird may read its inbox. If not, its task is woken when that may have changed.
+    /// Whether the bird may read its mailbox. If not, its task is woken when that may have changed.
     #[inline]
     pub(crate) fn is_open(
         &mut self,
@@ -148,7 +148,7 @@ impl Admission {
         false
     }
 
-    /// Returns the message if the bird may handle it. `now` is a time after it has left the inbox.
+    /// Returns the message if the bird may handle it. `now` is a time after it has left the mailbox.
     #[inline]
     pub(crate) fn admit(
         &mut self,
@@ -233,7 +233,7 @@ impl Admission {
         self.epoch.is_some() && turns.gate().storage().client.trust.epoch(now) == self.epoch
     }
 
-    /// Begins to read what the messages need that are in the inbox now.
+    /// Begins to read what the messages need that are in the mailbox now.
     #[cold]
     pub(crate) fn begin(
         &mut self,

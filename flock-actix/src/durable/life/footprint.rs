@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::durable::turns::Turns;
 use crate::memory::{Budget, Charge, Usage};
 
-/// What Flock needs for an awake durable bird: its task, its turns, its gate, its inbox and its record in
+/// What Flock needs for an awake durable bird: its task, its turns, its gate, its mailbox and its record in
 /// the registry. The bench `memory` measures it.
 const BIRD: usize = 5600;
 
