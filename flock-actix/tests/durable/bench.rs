@@ -69,6 +69,8 @@ pub(crate) struct Valve {
     lacks_capabilities: bool,
     /// The bird whose row another transaction has locked.
     pub(crate) locked: Arc<Mutex<Option<&'static str>>>,
+    /// How many commits that lock has refused.
+    locked_out: Arc<AtomicUsize>,
     /// The name of each row that was asked for.
     pub(crate) loaded: Arc<Mutex<Vec<BirdName>>>,
     /// The writes of the last commit.
@@ -94,6 +96,11 @@ impl Valve {
     /// Waits until a commit is held up.
     pub(crate) async fn holds(&self) {
         eventually(async || self.held.load(Ordering::SeqCst) > 0).await;
+    }
+
+    /// Waits until a commit has failed because of the locked row.
+    pub(crate) async fn locks_out(&self) {
+        eventually(async || self.locked_out.load(Ordering::SeqCst) > 0).await;
     }
 
     async fn wait_while(&self, state: Commits) {
@@ -173,6 +180,7 @@ impl Store for Valve {
             }
             let locked = *self.locked.lock().unwrap();
             if let Some(write) = writes.iter().find(|it| Some(it.row.name.as_str()) == locked) {
+                self.locked_out.fetch_add(1, Ordering::SeqCst);
                 let error = StoreError::new(StoreErrorKind::Unavailable, "its row is locked");
                 return Err(error.due_to([write.row.name.clone()]));
             }

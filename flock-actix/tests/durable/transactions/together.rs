@@ -99,6 +99,8 @@ async fn neither_a_plain_field_nor_a_timer_outlives_an_undoing() {
                 tx.call(purse.add(-price)).await.and(Ok(number))
             });
         drawn.extend(bill.await.unwrap());
+        diary.has("rang", drawn.len()).await;
+        // Gives a timer that should have been undone the time to ring.
         tokio::time::sleep(SOON).await;
     }
     assert_eq!(drawn, [1, 2]);
@@ -107,19 +109,23 @@ async fn neither_a_plain_field_nor_a_timer_outlives_an_undoing() {
 
 #[simulated::test]
 async fn a_deletion_takes_part_and_a_waiting_transaction_gets_the_next_bird() {
-    let (flock, _) = town(2).await;
+    let (flock, diary) = town(2).await;
     let [old, new, payer] = purses(flock.nest(0), [1, 2, 3]);
     old.add(9).await.unwrap().unwrap();
     let merge = || {
         old.transaction("test", "merge", &()).with(&new).run(async |tx| {
             let coins = tx.call(old.close()).await;
-            tokio::time::sleep(10 * SOON).await;
+            diary.note("closed");
+            diary.has("waits", 1).await;
             tx.call(new.add(coins)).await
         })
     };
     let late = async {
-        tokio::time::sleep(5 * SOON).await;
-        pay("late", &payer, &old, 1).await
+        diary.has("closed", 1).await;
+        let mut paid = Box::pin(pay("late", &payer, &old, 1));
+        assert!(is_held(&mut paid).await);
+        diary.note("waits");
+        paid.await
     };
     assert_eq!(tokio::join!(merge(), late), (Ok(Ok(9)), Ok(Ok(-1))));
     assert_eq!(merge().await, Ok(Ok(9)));
@@ -167,6 +173,7 @@ async fn only_a_flock_with_the_stored_note_fences_after_a_death() {
         purse.add(1).await.unwrap().unwrap();
         if has_note {
             bench.store.note(b"x", &[1]).await;
+            // For half a second, a nest relies on having found no note.
             tokio::time::sleep(25 * SOON).await;
         }
         let before = bench.store.row(purse.name().as_str()).await.unwrap();

@@ -130,7 +130,7 @@ async fn a_locked_row_delays_only_its_own_transactions() {
     let [a, locked, c] = purses(bench.nest(0), [1, 2, 3]);
     *bench.store.locked.lock().unwrap() = Some("purse-2");
     let neighbour = async {
-        sleep(SECOND).await;
+        bench.store.locks_out().await;
         let begun = Instant::now();
         assert_eq!(pay("free", &a, &c, 1).await, Ok(Ok(-1)));
         assert!(begun.elapsed() < 5 * SECOND);
