@@ -116,7 +116,7 @@ fn two_browsers_end_with_one_history_after_kills_a_deploy_an_offline_spell_and_a
     assert!(both.iter().all(|it| it.count("sockets") >= 2), "a browser never had to reconnect");
 
     bob.cable.cut();
-    ada.browser.wait_for("#people", "ada");
+    poll(|| ada.browser.text("#people"), |people| people == "ada");
     poll(|| bob.count("sent") - bob.count("acknowledged"), |waiting| *waiting > 50);
     ada.run("await room.send({ rename: 'Renamed meanwhile' })");
     ada.goes_on();
