@@ -1,4 +1,4 @@
-//! The data plane of a nest: delivers calls and casts to the inboxes of its birds, or sends them to
+//! The data plane of a nest: delivers calls and casts to the mailboxes of its birds, or sends them to
 //! other nests.
 //!
 //! Uses `transport::interface`, `codec`, `runtime` and `error`. Higher layers call it through
@@ -8,7 +8,7 @@
 //! The path of a call:
 //!
 //! - `pending_calls`: the calls that wait for their outcome.
-//! - `send`: finds the inbox or the link for a message.
+//! - `send`: finds the mailbox or the link for a message.
 //! - `receive`: handles the frames that arrive over links.
 //! - `bird_table`: the bird names that this nest knows.
 //! - `bird_entry`: the state for one name. `inbox`: the messages that wait for its bird.
@@ -155,8 +155,6 @@ pub(crate) struct DataPlane {
     /// Set before the first hatch if the nest has a store.
     pub(crate) store: OnceLock<Box<dyn BirdStore>>,
     pub(crate) service: Box<dyn Service>,
-    /// Set with the store.
-    pub(crate) store_services: OnceLock<service::StoreServices>,
     pending: PendingCalls,
     parked: Mutex<VecDeque<Parked>>,
     /// The total size of queued messages from other nests. Only large messages are counted.
@@ -206,7 +204,6 @@ impl DataPlane {
             links: OnceLock::new(),
             workers: OnceLock::new(),
             store: OnceLock::new(),
-            store_services: OnceLock::new(),
             service,
             pending: PendingCalls::new(),
             parked: Mutex::default(),
@@ -274,7 +271,7 @@ impl DataPlane {
         entries.iter().find(|entry| entry.hash == hash).map(|entry| entry.name.clone())
     }
 
-    /// Whether any call or cast is still queued on this nest, either in an inbox or awaiting a
+    /// Whether any call or cast is still queued on this nest, either in a mailbox or awaiting a
     /// route.
     pub(crate) fn has_waiting_messages(&self) -> bool {
         let waits = |entry: &Arc<BirdEntry>| entry.with(|state| !state.inbox.is_empty());

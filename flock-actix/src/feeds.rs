@@ -67,6 +67,7 @@ use flock_proto::{MessageId, NestId, Time, View};
 use crate::delivery::DataPlane;
 use crate::delivery::reply::ReplyTo;
 use crate::delivery::service::Service;
+use crate::durable::storage::Storage;
 use crate::feeds::follow_calls::FollowCalls;
 use crate::feeds::pending_joins::PendingJoins;
 use crate::feeds::publisher::table::Publishers;
@@ -86,6 +87,8 @@ const INTRODUCED_WITHIN: Duration = Duration::from_secs(2);
 pub(crate) struct Feeds {
     pub(crate) publishers: Publishers,
     servers: PullServers,
+    /// `None` if the nest has no store.
+    storage: Option<Arc<Storage>>,
     row_checks: RowChecks,
     clients: PullClients,
     calls: FollowCalls,
@@ -111,6 +114,10 @@ pub(crate) struct FeedCounts {
 }
 
 impl Feeds {
+    pub(crate) fn new(storage: Option<Arc<Storage>>) -> Self {
+        Self { storage, ..Self::default() }
+    }
+
     /// Returns the feeds of the nest that has this data plane.
     #[inline]
     pub(crate) fn of(plane: &DataPlane) -> &Self {
@@ -135,7 +142,9 @@ impl Service for Feeds {
         self.clients.sweep(plane, &view, now);
         self.servers.sweep(plane, &view, now);
         self.publishers.sweep(now);
-        self.row_checks.sweep(plane, now);
+        if let Some(storage) = &self.storage {
+            self.row_checks.sweep(plane, storage, now);
+        }
     }
 
     fn close(&self, plane: &Arc<DataPlane>) {

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use crate::control::core_handle::Core;
 use crate::delivery::DataPlane;
+use crate::durable::storage::Storage;
 use crate::flock::parts::NestParts;
 use crate::transport::Links;
 
@@ -83,6 +84,11 @@ impl Flock {
 
     pub(crate) fn plane(&self) -> &Arc<DataPlane> {
         &self.parts.plane
+    }
+
+    /// `None` if the nest has no store.
+    pub(crate) fn storage(&self) -> Option<&Arc<Storage>> {
+        self.parts.storage.as_ref()
     }
 
     /// Returns the nest's core (its state machine).

@@ -51,7 +51,6 @@ use serde_json::{Value, json};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use crate::check::reader::Reader;
-use crate::durable::storage::Storage;
 use crate::flock::Flock;
 use crate::runtime::cached::Cached;
 use crate::runtime::lock;
@@ -232,7 +231,7 @@ impl Inspector {
     /// Asks a nest with the store, if possible this one. Returns the default if there is none.
     async fn ask_store<T: DeserializeOwned + Default>(&self, query: Query) -> Result<T, String> {
         let plane = self.flock.plane();
-        let nest = Storage::of(plane).map(|_| plane.me()).or_else(|| self.keeper(None));
+        let nest = self.flock.storage().map(|_| plane.me()).or_else(|| self.keeper(None));
         let Some(nest) = nest else { return Ok(T::default()) };
         let answer =
             tokio::time::timeout(STORE_DEADLINE, self.ask::<Result<T, String>>(nest, query));

@@ -63,6 +63,7 @@ use crate::spans;
 use crate::store::Store;
 use crate::supervision::bird_supervisor::{Launchers, species, start_supervisors};
 use crate::supervision::watchdog::Watchdog;
+use crate::transport::interface::NestHandle;
 use crate::transport::{Identity, LinkConfig, Links};
 
 /// How long a nest without seeds waits before it founds a flock. If the nest has just restarted,
@@ -332,11 +333,11 @@ impl Builder {
         self
     }
 
-    /// Limits the total size of messages from other nests in one bird's inbox. Default: 64 MiB.
+    /// Limits the total size of messages from other nests in one bird's mailbox. Default: 64 MiB.
     ///
     /// Messages beyond the limit fail with [`CallError::Overloaded`](crate::CallError::Overloaded),
-    /// but an empty inbox accepts a message of any size. A second limit, 16 times this value,
-    /// applies to all inboxes of the nest together.
+    /// but an empty mailbox accepts a message of any size. A second limit, 16 times this value,
+    /// applies to all mailboxes of the nest together.
     ///
     /// Messages from this nest don't count, because they aren't encoded and so have no known size.
     pub const fn inbox_bytes(mut self, most: usize) -> Self {
@@ -589,18 +590,20 @@ impl Builder {
         let nest = Nest::new(me, config, seed, clock.now());
         let context = Context::<NestActor>::new();
         let core = Arc::new(Core::new(context.address(), clock, self.events));
-        let (view, settings, feeds) = (nest.view(), self.settings, Box::new(Feeds::default()));
+        let storage = store.map(|store| {
+            let clocks = Clocks::new(clock, system_clock.clone());
+            let core = core.clone();
+            let client = Client::new(self.flock.clone(), store, clocks, move |it| core.event(it));
+            Storage::new(client, self.directory.clone(), self.settings.keep_copies_for)
+        });
+        let feeds = Box::new(Feeds::new(storage.clone()));
+        let (view, settings) = (nest.view(), self.settings);
         let plane =
             DataPlane::new(name.clone(), view, self.species, settings, clock, core.clone(), feeds);
-        if let Some(store) = store {
-            let clocks = Clocks::new(clock, system_clock.clone());
-            let nest = plane.nest.clone();
-            let client = Client::new(self.flock.clone(), store, clocks, move |it| nest.event(it));
-            let storage =
-                Storage::new(client, self.directory.clone(), plane.settings.keep_copies_for);
+        if let Some(storage) = &storage {
             storage.jobs.set_kinds(self.job_kinds);
             storage.jobs.set_paused(&opened.paused_jobs);
-            store::start(storage, &plane, &core, executors, opened.views);
+            store::start(storage.clone(), &plane, &core, executors, opened.views);
         }
         let (flock, id) = (self.flock, nest.id());
         let identity =
@@ -624,6 +627,7 @@ impl Builder {
         let flock = Flock::new(NestParts {
             core: core.clone(),
             plane: plane.clone(),
+            storage: storage.clone(),
             links: Arc::downgrade(&links),
             directory: links.directory().cloned(),
             threads: threads.clone(),
@@ -640,7 +644,9 @@ impl Builder {
             let _ = plane.side.thread.set(executors.at(None).clone());
         }
         directory::start(&core, &links, executors, listener.is_some());
-        executors.at(None).spawn(lost_store::watch(plane.clone(), core.clone()));
+        if let Some(storage) = storage.clone() {
+            executors.at(None).spawn(lost_store::watch(plane.clone(), storage, core.clone()));
+        }
         executors.at(None).spawn(core.clone().until_closed(plane.memory.clone().enforce()));
         if let Some(listener) = listener {
             links.accept(listener);
@@ -652,7 +658,7 @@ impl Builder {
         executors.at(None).spawn(core.clone().until_closed(overload::watch::run(plane.clone())));
         executors.control.spawn(watchdog.watch(Arc::downgrade(&plane)));
         flock.parts().end_with_its_threads();
-        context.run(NestActor::new(nest, (core, links, plane), system_clock, joining));
+        context.run(NestActor::new(nest, (core, links, plane), storage, system_clock, joining));
         flock
     }
 }

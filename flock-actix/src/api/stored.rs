@@ -41,7 +41,7 @@ impl Flock {
     pub fn delete(&self, name: &str) -> Request {
         let (flock, name) = (self.without_keeper(), BirdName::new(name));
         Request::new(move |within| async move {
-            let (name, storage) = (name?, flock.storage()?);
+            let (name, storage) = (name?, flock.require_storage()?);
             let deadline = storage.clocks.now() + within;
             let request = EndRequest { flock: flock.clone(), storage, name, deadline };
             flock.run_detached(within, async move { request.delete().await }).await
@@ -65,7 +65,7 @@ impl Flock {
     pub fn erase(&self, name: &str) -> Request {
         let (flock, name) = (self.without_keeper(), BirdName::new(name));
         Request::new(move |within| async move {
-            let (name, storage) = (name?, flock.storage()?);
+            let (name, storage) = (name?, flock.require_storage()?);
             let capabilities = storage.store.capabilities();
             capabilities.require(Capabilities::COPIES).map_err(RequestError::StoreLacks)?;
             let deadline = storage.clocks.now() + within;
@@ -86,7 +86,7 @@ impl Flock {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<ListedBird>, RequestError> {
-        let (storage, after) = (self.storage()?, after.map(BirdName::new).transpose()?);
+        let (storage, after) = (self.require_storage()?, after.map(BirdName::new).transpose()?);
         let list = async move {
             let (after, limit) = (after.as_ref(), limit.min(MAX_PAGE));
             let page = storage
@@ -127,7 +127,7 @@ impl Flock {
         &self,
         bird: &BirdRef<B>,
     ) -> Result<Option<Record>, RequestError> {
-        let (storage, name) = (self.storage()?, bird.name().clone());
+        let (storage, name) = (self.require_storage()?, bird.name().clone());
         let load = async move { storage.reads.load(&name).await.map_err(RequestError::Store) };
         let row = self.run_detached(DEADLINE, load).await?;
         let record = match row.filter(|row| row.status != Status::Deleted) {
@@ -138,8 +138,8 @@ impl Flock {
         record.map_err(RequestError::UnreadableState)
     }
 
-    pub(crate) fn storage(&self) -> Result<Arc<Storage>, RequestError> {
-        Storage::of(self.plane()).cloned().ok_or(RequestError::NoStore)
+    pub(crate) fn require_storage(&self) -> Result<Arc<Storage>, RequestError> {
+        self.storage().cloned().ok_or(RequestError::NoStore)
     }
 
     /// Runs a request on a thread of the nest, because the caller's runtime may have no timers. The
@@ -173,7 +173,7 @@ impl Flock {
         names: &[(BirdName, T)],
         within: Duration,
     ) -> Option<Vec<Result<(), RequestError>>> {
-        let (storage, flock) = (self.storage().ok()?, self.without_keeper());
+        let (storage, flock) = (self.require_storage().ok()?, self.without_keeper());
         let deadline = storage.clocks.now() + within;
         let stop = |(name, _): &(BirdName, T)| {
             let (flock, storage, name) = (flock.clone(), storage.clone(), name.clone());
@@ -189,7 +189,7 @@ impl Flock {
         &self,
         names: &[(BirdName, T)],
     ) -> Vec<Option<RequestError>> {
-        let storage = self.storage().ok().filter(|it| !B::DURABLE && it.client.problem().is_none());
+        let storage = self.storage().filter(|it| !B::DURABLE && it.client.problem().is_none());
         let Some(storage) = storage else { return Vec::new() };
         let species_of = |(name, _): &(BirdName, T)| {
             let (storage, name) = (storage.clone(), name.clone());

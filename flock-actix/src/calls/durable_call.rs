@@ -18,14 +18,12 @@ use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::pending_calls::DecodeAnswer;
 use crate::delivery::send::Target;
+use crate::durable::calls::outcomes;
 use crate::durable::calls::repeats::KeyedMessage;
 use crate::durable::calls::terms::{MAX_KEY, TERMS, Terms, Wrapped, is_in_repeated_job};
-use crate::durable::format::receipts::{CallReceipt, ShortForms};
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
-use crate::durable::storage::Storage;
 use crate::error::CallError;
 use crate::runtime::bugs::{Bug, planted};
-use crate::store::Status;
 
 /// The default deadline of a keyed call. It outlasts the time that nests take to declare one dead,
 /// even under a quorum policy.
@@ -226,11 +224,13 @@ impl<R: Send + 'static> Call<R> {
                 | CallError::OldNests
                 | CallError::UnknownSpecies => {
                     let error = if is_in_doubt { CallError::OutcomeUnknown } else { error };
-                    let stored = self.stored_outcome(plane, key).await;
+                    let message = || KeyedMessage::new(&self.wrapped(Terms::Fresh), self.handlers);
+                    let stored =
+                        outcomes::stored(&self.to, key, self.is_compared.then(message)).await;
                     return (self.decode)(plane, &stored.unwrap_or(Err(error))?);
                 }
                 CallError::KeyReused if !self.is_compared => {
-                    return (self.decode)(plane, &self.first_answer(plane, key).await?);
+                    return (self.decode)(plane, &outcomes::first_answer(&self.to, key).await?);
                 }
                 _ => return Err(error),
             }
@@ -265,45 +265,5 @@ impl<R: Send + 'static> Call<R> {
 
     fn wrapped<'a>(&'a self, terms: Terms<'a>) -> Wrapped<'a> {
         Wrapped { terms, message: self.message, payload: &self.payload }
-    }
-
-    /// Reads the receipt of a key that the bird has refused. The bird does so only after the receipt's commit, and
-    /// not while the key's handler runs.
-    async fn first_answer(&self, plane: &DataPlane, key: &[u8]) -> Result<bytes::Bytes, CallError> {
-        let storage = Storage::of(plane).ok_or(CallError::OutcomeUnknown)?;
-        let receipt = storage.reads.receipt(self.to.name(), CallReceipt::key(key)).await;
-        let receipt = receipt.ok().flatten().ok_or(CallError::OutcomeUnknown)?;
-        CallReceipt::decode(&receipt)?.outcome.unwrap_or(Err(CallError::Unfinished))
-    }
-
-    /// Looks for the key in this nest's store. The bird may have handled the call before it ended.
-    async fn stored_outcome(
-        &self,
-        plane: &DataPlane,
-        key: &[u8],
-    ) -> Option<Result<bytes::Bytes, CallError>> {
-        let storage = Storage::of(plane)?;
-        let name = self.to.name();
-        let key = CallReceipt::key(key);
-        let (Ok(row), Ok(receipt)) =
-            (storage.reads.load(name).await, storage.reads.receipt(name, key.clone()).await)
-        else {
-            return Some(Err(CallError::OutcomeUnknown));
-        };
-        // A handler that has begun can store its answer only while its bird exists.
-        let is_live = row.is_some_and(|row| row.status == Status::Live);
-        let begun = if is_live { CallError::OutcomeUnknown } else { CallError::Unfinished };
-        let outcome = match CallReceipt::decode(&receipt?) {
-            Ok(first) if self.is_compared => {
-                let Ok(forms) = storage.reads.receipt(name, ShortForms::key(&key)).await else {
-                    return Some(Err(CallError::OutcomeUnknown));
-                };
-                KeyedMessage::new(&self.wrapped(Terms::Fresh), self.handlers)
-                    .outcome(first, forms.as_deref())
-            }
-            Ok(first) => first.outcome,
-            Err(error) => Some(Err(error)),
-        };
-        Some(outcome.unwrap_or(Err(begun)))
     }
 }

@@ -28,9 +28,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// How many hosts of a species are asked at a time. In an outage of the store, all nests ask.
 const ASKED: usize = 4;
 
-/// Runs until the nest shuts down. Ends at once if the nest has no store.
-pub(crate) async fn watch(plane: Arc<DataPlane>, core: Arc<Core>) {
-    let Some(storage) = Storage::of(&plane) else { return };
+/// Runs until the nest shuts down.
+pub(crate) async fn watch(plane: Arc<DataPlane>, storage: Arc<Storage>, core: Arc<Core>) {
     let Some(directory) = &storage.directory else { return };
     let (mut verdict, mut rows) = (Verdict::default(), 0);
     let (mut probes, mut asked) = (JoinSet::new(), BTreeSet::new());
@@ -66,7 +65,10 @@ pub(crate) async fn watch(plane: Arc<DataPlane>, core: Arc<Core>) {
                 rest.iter().cycle().skip(round * ASKED % rest.len().max(1)).take(rest.len());
             for &peer in sure.iter().chain(turns).take(ASKED).filter(|it| asked.insert(**it)) {
                 let plane = plane.clone();
-                probes.spawn(async move { (peer, probes::ask(&plane, peer, species).await) });
+                let storage = storage.clone();
+                probes.spawn(
+                    async move { (peer, probes::ask(&plane, &storage, peer, species).await) },
+                );
             }
         }
     }

@@ -51,6 +51,7 @@ pub(crate) struct NestActor {
     core: Arc<Core>,
     links: Arc<Links>,
     plane: Arc<DataPlane>,
+    storage: Option<Arc<Storage>>,
     requests: PendingRequests,
     /// Birds that are about to be sent to the worker threads that will run them.
     starting: Vec<InstanceOrder>,
@@ -76,6 +77,7 @@ impl NestActor {
     pub(crate) fn new(
         nest: Nest,
         (core, links, plane): (Arc<Core>, Arc<Links>, Arc<DataPlane>),
+        storage: Option<Arc<Storage>>,
         system_clock: SystemClock,
         joining: oneshot::Sender<Result<(), StartError>>,
     ) -> Self {
@@ -86,6 +88,7 @@ impl NestActor {
             core,
             links,
             plane,
+            storage,
             requests: PendingRequests::default(),
             starting: Vec::new(),
             effects: Vec::new(),
@@ -179,8 +182,7 @@ impl NestActor {
                     if matches!(event, Event::Merged(_) | Event::Conflict { .. }) {
                         self.renew_trust(|_| Contact::Split);
                     }
-                    if let (Event::NestDown(_), Some(storage)) = (&event, Storage::of(&self.plane))
-                    {
+                    if let (Event::NestDown(_), Some(storage)) = (&event, &self.storage) {
                         storage.deaths.note();
                     }
                     if let Event::Moved { bird, to } = &event
@@ -291,7 +293,7 @@ impl NestActor {
             Effect::Publish(view) => self.publish(view),
             Effect::WallClock { ahead, system } => {
                 self.links.set_clock(ahead, system);
-                Storage::of(&self.plane).inspect(|storage| storage.clocks.set_agreed_time(ahead));
+                self.storage.as_ref().inspect(|storage| storage.clocks.set_agreed_time(ahead));
             }
             other => tracing::error!(?other, "this driver doesn't know how to carry out an effect"),
         }
@@ -360,7 +362,7 @@ impl NestActor {
 
     /// Tells the durable birds whether another instance may be running unnoticed.
     fn renew_trust(&self, contact: impl FnOnce(&Nest) -> Contact) {
-        if let Some(storage) = Storage::of(&self.plane) {
+        if let Some(storage) = &self.storage {
             storage.client.trust.renew(self.plane.now(), contact(&self.nest));
         }
     }

@@ -35,12 +35,6 @@ pub(crate) const LOAD: MessageId = MessageId::of("flock.load");
 /// A call to a nest's service, with a step for a bird that a transaction holds there.
 const STEP: MessageId = MessageId::of("flock.step");
 
-/// What answers [`JOBS`] and [`STEP`].
-pub(crate) struct StoreServices {
-    pub(crate) jobs: fn(&Arc<DataPlane>, &[u8], ReplyTo),
-    pub(crate) steps: fn(&Arc<DataPlane>, &[u8], ReplyTo),
-}
-
 /// A nest writes every 2 s, and the write may take a while.
 pub(crate) const LATELY: Duration = Duration::from_secs(5);
 
@@ -171,9 +165,9 @@ impl DataPlane {
             return answer(reply, &self.load());
         }
         if head.message == JOBS || head.message == STEP {
-            return match self.store_services.get() {
-                Some(services) if head.message == JOBS => (services.jobs)(self, body, reply),
-                Some(services) => (services.steps)(self, body, reply),
+            return match self.store.get() {
+                Some(store) if head.message == JOBS => store.on_jobs_call(self, body, reply),
+                Some(store) => store.on_step(body, reply),
                 None => reply.fail(CallError::Interrupted),
             };
         }

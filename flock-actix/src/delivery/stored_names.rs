@@ -10,6 +10,7 @@ use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::call_info::{CallInfo, NEVER_STARTS};
 use crate::delivery::envelope::fail_all;
+use crate::delivery::reply::ReplyTo;
 use crate::error::CallError;
 use crate::older;
 use crate::overload::load::Load;
@@ -18,6 +19,12 @@ use crate::overload::load::Load;
 pub(crate) trait BirdStore: Any + Send + Sync {
     /// Reads a bird's row, and passes the result to [`DataPlane::on_looked_up`].
     fn look_up(&self, entry: Arc<BirdEntry>, info: CallInfo);
+
+    /// Answers another nest's call about the limits and pauses of jobs.
+    fn on_jobs_call(&self, plane: &Arc<DataPlane>, body: &[u8], reply: ReplyTo);
+
+    /// Takes a step from a transaction's coordinator.
+    fn on_step(&self, body: &[u8], reply: ReplyTo);
 
     fn has_problem(&self) -> bool;
 

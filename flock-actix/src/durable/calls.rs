@@ -1,7 +1,7 @@
 //! How a durable bird takes a call. A call with an idempotency key becomes a commit in these steps:
 //!
 //! 1. `terms`: the caller wraps the message with its key, and repeats it until it has an answer.
-//! 2. `admission`: the call waits in the inbox until the bird has looked up the key's *receipt*.
+//! 2. `admission`: the call waits in the mailbox until the bird has looked up the key's *receipt*.
 //! 3. `dispatch`: unwraps the message, and asks `claims` about it. If there is a receipt, its answer is the
 //!    call's. Otherwise the call gets a *claim*, and its handler runs.
 //! 4. `answers`: takes the handler's answer. Its claim writes the receipt into the handler's turn, ends the
@@ -17,13 +17,14 @@
 //!
 //! `repeats` recognises a keyed call that another build has sent first. `methods` ends the turns of methods
 //! that no caller waits for. `parked` keeps back the answers for `until_some`. `refusal` says why a bird
-//! hasn't taken a message.
+//! hasn't taken a message. `outcomes` lets a caller read a receipt itself.
 
 pub(crate) mod admission;
 pub(crate) mod answers;
 pub(crate) mod claims;
 pub(crate) mod dispatch;
 pub(crate) mod methods;
+pub(crate) mod outcomes;
 pub(crate) mod parked;
 pub(crate) mod refusal;
 pub(crate) mod repeats;

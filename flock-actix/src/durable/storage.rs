@@ -43,7 +43,7 @@ use std::time::Duration;
 
 use flock_proto::{Event, NestName};
 
-use crate::delivery::DataPlane;
+use crate::delivery::send::Target;
 use crate::directory::Directory;
 use crate::durable::deaths::Deaths;
 use crate::durable::failing::Findings;
@@ -123,9 +123,12 @@ impl Storage {
         })
     }
 
-    /// The storage of this nest, if it has a store.
-    pub(crate) fn of(plane: &DataPlane) -> Option<&Arc<Self>> {
-        let store: &dyn Any = &**plane.store.get()?;
+    /// The storage of the nest that a reference to a bird is bound to, if that nest has a store.
+    ///
+    /// This is a downcast, because a reference holds only the data plane, which can't name this type. All
+    /// other code is handed the storage, or takes it from its `Flock` or its gate.
+    pub(super) fn behind(bird: &Target) -> Option<&Arc<Self>> {
+        let store: &dyn Any = &**bird.home()?.store.get()?;
         store.downcast_ref()
     }
 

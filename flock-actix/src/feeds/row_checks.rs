@@ -32,8 +32,7 @@ struct State {
 }
 
 impl RowChecks {
-    pub(super) fn sweep(&self, plane: &Arc<DataPlane>, now: Time) {
-        let Some(storage) = Storage::of(plane) else { return };
+    pub(super) fn sweep(&self, plane: &Arc<DataPlane>, storage: &Storage, now: Time) {
         let (epoch, mut state) = (storage.client.trust.epoch(now), lock(&self.0));
         if (epoch.is_some() && epoch == state.checked) || now < state.next_round {
             return;

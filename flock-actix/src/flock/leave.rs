@@ -11,7 +11,6 @@ use tokio::sync::watch;
 
 use crate::durable::jobs::leave::CutOffAttempt;
 use crate::durable::jobs::limits::recorder;
-use crate::durable::storage::Storage;
 use crate::error::RequestError;
 use crate::flock::parts::NestParts;
 
@@ -91,7 +90,7 @@ impl NestParts {
     /// The threads keep running.
     async fn hand_over(&self) -> Result<Departure, RequestError> {
         tracing::info!("this nest is leaving the flock");
-        if let Some(storage) = Storage::of(&self.plane) {
+        if let Some(storage) = &self.storage {
             // The rest of the time is for the birds' calls, their last commits and their moves.
             storage.jobs.leave.begin(self.plane.settings.leave_timeout / 3 * 2);
         }
@@ -110,8 +109,7 @@ impl NestParts {
         }
         self.close();
         self.withdraw().await;
-        let cut_off =
-            Storage::of(&self.plane).map(|it| it.jobs.leave.cut_off()).unwrap_or_default();
+        let cut_off = self.storage.as_ref().map(|it| it.jobs.leave.cut_off()).unwrap_or_default();
         tracing::info!(
             left_behind = left_behind.len(),
             cut_off = cut_off.len(),
@@ -123,7 +121,7 @@ impl NestParts {
 
     /// Stores when this nest's attempts have begun. A store that fails doesn't delay the leave.
     async fn hand_over_rates(&self) {
-        let Some(storage) = Storage::of(&self.plane) else { return };
+        let Some(storage) = &self.storage else { return };
         for slots in storage.jobs.types() {
             if let Some(journal) = &slots.journal
                 && storage.client.problem().is_none()

@@ -9,6 +9,7 @@ use tokio::sync::watch;
 use crate::control::core_handle::Core;
 use crate::delivery::DataPlane;
 use crate::directory::Directory;
+use crate::durable::storage::Storage;
 use crate::flock::leave::Leave;
 use crate::flock::router::Router;
 use crate::runtime::threads::Threads;
@@ -18,6 +19,7 @@ use crate::transport::Links;
 pub(crate) struct NestParts {
     pub(crate) core: Arc<Core>,
     pub(crate) plane: Arc<DataPlane>,
+    pub(crate) storage: Option<Arc<Storage>>,
     /// Weak, so that the sockets close when the nest's threads end.
     pub(crate) links: Weak<Links>,
     pub(crate) directory: Option<Arc<Directory>>,

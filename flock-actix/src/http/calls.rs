@@ -43,7 +43,8 @@ pub(super) async fn respond(
     to_the_end(async move {
         let body =
             json::wrap(Terms::Once { key: key.as_bytes(), is_repeat: false }, &method, &args);
-        let outcome = call::send(context.inspector.flock.plane(), &bird, &body).await;
+        let flock = &context.inspector.flock;
+        let outcome = call::send(flock.plane(), flock.storage(), &bird, &body).await;
         let outcome = outcome.map_err(|error| (status(&error), call::explain(&error)));
         let result = outcome.as_ref().map_or_else(|(_, why)| why.as_str(), |_| "answered");
         log(

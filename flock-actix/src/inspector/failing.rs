@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 use crate::durable::failing::{Awaited, FailingWork, WorkKind};
 use crate::durable::inbox::survey::LISTED;
 use crate::durable::outbox::backlog::Stall;
-use crate::durable::storage::Storage;
 use crate::flock::Flock;
 use crate::inspector::{Inspector, Query};
 
@@ -29,7 +28,7 @@ pub(crate) struct Share {
 
 impl Share {
     pub(super) fn of(flock: &Flock) -> Self {
-        let Some(storage) = Storage::of(flock.plane()) else { return Self::default() };
+        let Some(storage) = flock.storage() else { return Self::default() };
         let durable = flock.plane().all_species().filter(|it| it.rules.durable);
         let mut share =
             Self { birds: durable.map(|it| (it.name.into(), 0)).collect(), ..Self::default() };

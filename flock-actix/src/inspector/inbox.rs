@@ -4,7 +4,6 @@ use serde_json::{Value, json};
 
 use crate::durable::failing::{Awaited, WorkKind};
 use crate::durable::inbox::survey::LISTED;
-use crate::durable::storage::Storage;
 use crate::durable::views::progress::within;
 use crate::inspector::{Inspector, Query, STORE_DEADLINE};
 use crate::store::inbox::{Backlog, InboxRow};
@@ -17,7 +16,7 @@ impl Inspector {
 
     /// Reads from this nest's store.
     pub(super) async fn count_inbox(&self) -> Result<Vec<Value>, String> {
-        let storage = Storage::of(self.flock.plane()).ok_or("the nest has no store")?;
+        let storage = self.flock.storage().ok_or("the nest has no store")?;
         let Some(inbox) = storage.store.inbox() else { return Ok(Vec::new()) };
         let methods = within(STORE_DEADLINE, inbox.count(&storage.flock, LISTED)).await?;
         let shown = |Backlog { method, rows, failing, oldest }| json!({ "name": method, "rows": rows, "failing": failing, "oldest_ms": oldest / 1000 });
@@ -26,7 +25,7 @@ impl Inspector {
 
     /// Reads from this nest's store. The rows have the form of `FailingWork`, but their names may be invalid.
     pub(super) async fn list_failing_rows(&self) -> Result<Vec<Value>, String> {
-        let storage = Storage::of(self.flock.plane()).ok_or("the nest has no store")?;
+        let storage = self.flock.storage().ok_or("the nest has no store")?;
         let Some(inbox) = storage.store.inbox() else { return Ok(Vec::new()) };
         let mut rows = within(STORE_DEADLINE, inbox.failing(&storage.flock, LISTED)).await?;
         rows.sort_by_key(|it| it.id);

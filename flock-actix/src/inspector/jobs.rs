@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::durable::jobs::backlog::{Backlog, Pending};
-use crate::durable::storage::Storage;
 use crate::flock::Flock;
 use crate::inspector::{Inspector, Query};
 
@@ -77,7 +76,7 @@ impl Figures {
 /// The attempts that run on this nest, and the jobs that wait in its share of the store.
 pub(super) fn of_nest(flock: &Flock) -> Types {
     let mut types = Types::new();
-    let Some(storage) = Storage::of(flock.plane()) else { return types };
+    let Some(storage) = flock.storage() else { return types };
     for slots in storage.jobs.types() {
         let figures = types.entry(slots.name.into()).or_default();
         figures.is_paused = slots.is_paused();

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::durable::format::record::Record;
 use crate::durable::reminders::stored::StoredReminder;
-use crate::durable::storage::Storage;
 use crate::flock::Flock;
 use crate::inspector::{DEADLINE, Inspector, Query};
 use crate::reminders::reminder::Reminder;
@@ -41,7 +40,7 @@ pub(crate) struct Listing {
 impl Inspector {
     /// Returns `None` if this nest is shut down.
     pub(crate) async fn reminders(&self, name: &BirdName) -> Option<Listing> {
-        let (plane, bird) = (self.flock.plane(), name.clone());
+        let bird = name.clone();
         let read = move |nest: &Nest| (nest.find(&bird), nest.reminders_of(&bird));
         let (bird, in_memory) = self.flock.inspect(read).await?;
         let mut reminders: Vec<Listed> =
@@ -50,7 +49,7 @@ impl Inspector {
         let keeper = self.keeper(species);
         let stored = match keeper {
             None => Some(Vec::new()),
-            Some(_) if Storage::of(plane).is_some() => stored(&self.flock, name).await,
+            Some(_) if self.flock.storage().is_some() => stored(&self.flock, name).await,
             Some(keeper) => self.ask(keeper, Query::StoredReminders(name.clone())).await.ok(),
         };
         let is_complete = stored.is_some();
@@ -62,7 +61,7 @@ impl Inspector {
 
 /// Reads the reminders in a bird's row. Returns `None` if that fails or takes too long.
 pub(super) async fn stored(flock: &Flock, name: &BirdName) -> Option<Vec<Listed>> {
-    let row = tokio::time::timeout(DEADLINE, Storage::of(flock.plane())?.reads.load(name));
+    let row = tokio::time::timeout(DEADLINE, flock.storage()?.reads.load(name));
     let Some(row) = row.await.ok()?.ok()?.filter(|row| row.status == Status::Live) else {
         return Some(Vec::new());
     };

@@ -181,7 +181,7 @@ impl Reporter {
             }
         })?;
         let (now, kinds) = (Instant::now(), Calls::by_kind(plane));
-        let by_species = self.kinds.add(now, plane, &census, &kinds);
+        let by_species = self.kinds.add(now, flock, &census, &kinds);
         let mut report = Report { owned: census.owned, by_species, ..Report::default() };
         report.species = plane.all_species().map(|it| it.name.to_owned()).collect();
         let figures = &mut report.figures;
@@ -195,8 +195,8 @@ impl Reporter {
         }
         figures.app_version = plane.settings.app_version.clone();
         figures.memory_bytes = process::memory();
-        figures.store = Storage::of(plane).map(|it| StoreFigures::of(it, now, &mut self.commits));
-        let waits = Storage::of(plane).map(|it| it.transactions.stats.waited_for(it.clocks.now()));
+        figures.store = flock.storage().map(|it| StoreFigures::of(it, now, &mut self.commits));
+        let waits = flock.storage().map(|it| it.transactions.stats.waited_for(it.clocks.now()));
         report.waited_for = most_waited_for(waits.iter().flatten());
         let cpu_before = std::mem::replace(&mut self.cpu_time, process::cpu_time());
         if let Some(rates) = self.calls.add(now, Tally::of(&Calls::sum(kinds.values()))) {

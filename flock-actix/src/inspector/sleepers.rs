@@ -10,7 +10,6 @@ use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::durable::storage::Storage;
 use crate::durable::views::progress::within;
 use crate::flock::Flock;
 use crate::inspector::birds::{Row, Search};
@@ -108,7 +107,7 @@ pub(super) async fn page(
     species: &str,
     after: &str,
 ) -> Result<(Vec<ListedBird>, Option<String>), String> {
-    let storage = Storage::of(flock.plane()).ok_or("the nest has no store")?;
+    let storage = flock.storage().ok_or("the nest has no store")?;
     // A store in memory never yields.
     tokio::task::yield_now().await;
     let after = BirdName::new(after).ok();

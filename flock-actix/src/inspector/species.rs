@@ -9,8 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::delivery::DataPlane;
-use crate::durable::storage::Storage;
+use crate::flock::Flock;
 use crate::inspector::rates::{Tally, Window, is_failure};
 use crate::monitor::census::{Calls, Census, Kind};
 
@@ -54,17 +53,17 @@ impl Windows {
     pub(super) fn add(
         &mut self,
         now: Instant,
-        plane: &DataPlane,
+        flock: &Flock,
         census: &Census,
         kinds: &BTreeMap<Kind, Calls>,
     ) -> AllSpecies {
         let mut all = BTreeMap::<String, Species>::new();
-        let failing = Storage::of(plane).map(|it| it.failing.each(|name, it| (name, it.lasting)));
+        let failing = flock.storage().map(|it| it.failing.each(|name, it| (name, it.lasting)));
         let failing = failing.unwrap_or_default();
         let handled = |(name, handled): (&str, _)| {
             (name.into(), CallFigures { handled, ..Default::default() })
         };
-        for species in plane.all_species() {
+        for species in flock.plane().all_species() {
             let id = SpeciesId::of(species.name);
             let birds = census.birds.iter().filter(|((its, _), _)| *its == id);
             let figures = Species {

@@ -89,7 +89,7 @@ impl Inspector {
 /// Reads from this nest's store.
 pub(super) async fn read(flock: &Flock, name: BirdName, with_state: bool) -> Option<Lookup> {
     let (plane, (done, result)) = (flock.plane().clone(), oneshot::channel());
-    let storage = Storage::of(&plane)?.clone();
+    let storage = flock.storage()?.clone();
     // In a task of its own, because an operation of the store must run to its end.
     flock.plane().side.thread.get()?.spawn(async move {
         let lookup = async {

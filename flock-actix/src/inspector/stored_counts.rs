@@ -6,7 +6,6 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::durable::storage::Storage;
 use crate::flock::Flock;
 use crate::inspector::sleepers::{only_in_store, page};
 use crate::inspector::{Inspector, Query};
@@ -65,7 +64,7 @@ impl Inspector {
 }
 
 async fn count(flock: Flock, species: Vec<String>) -> Result<Counts, String> {
-    let time_ms = Storage::of(flock.plane()).map(|it| it.clocks.system_time() / 1000);
+    let time_ms = flock.storage().map(|it| it.clocks.system_time() / 1000);
     let mut counts = Counts { time_ms, ..Counts::default() };
     for species in species {
         let (mut count, mut cursor) = (Count::default(), Some(String::new()));

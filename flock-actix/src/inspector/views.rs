@@ -6,7 +6,6 @@ use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::durable::storage::Storage;
 use crate::durable::views::progress;
 use crate::durable::views::progress::within;
 use crate::inspector::{Inspector, Query, STORE_DEADLINE};
@@ -56,7 +55,7 @@ impl Inspector {
     /// Reads from this nest's store.
     pub(super) async fn list_views(&self, patience: Duration) -> Result<Vec<Version>, String> {
         let plane = self.flock.plane();
-        let storage = Storage::of(plane).ok_or("the nest has no store")?;
+        let storage = self.flock.storage().ok_or("the nest has no store")?;
         let Some(views) = storage.store.views() else { return Ok(Vec::new()) };
         progress::renew(plane, storage);
         let mut progress = storage.views.progress.within(patience).await?.unwrap_or_default();

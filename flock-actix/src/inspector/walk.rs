@@ -51,7 +51,7 @@ impl Inspector {
         work: impl FnOnce(Arc<DataPlane>, Arc<Storage>) -> F,
     ) -> Result<T, Refusal> {
         let plane = self.flock.plane();
-        let storage = Storage::of(plane).ok_or(RequestError::NoStore)?.clone();
+        let storage = self.flock.storage().ok_or(RequestError::NoStore)?.clone();
         let thread = plane.side.thread.get().ok_or(RequestError::Closed)?;
         thread.spawn(work(plane.clone(), storage)).await.map_err(|_| RequestError::Closed)?
     }

@@ -334,6 +334,7 @@ impl Flock {
         if plane.is_closed() {
             return Health { alive: false, ready: false, problems: vec![Problem::ShutDown] };
         }
+        let storage = self.storage();
         let status = lock(&self.core().status).clone();
         let alive = status.updated.is_none_or(|at| at.elapsed() < STUCK_AFTER);
         let (leaves, is_alone) =
@@ -358,9 +359,7 @@ impl Flock {
             status.lacks_species.then_some(Problem::UnknownSpecies),
             (status.unplaced > 0).then_some(Problem::NoEligibleNest { birds: status.unplaced }),
             has_lost_store.then_some(Problem::StoreLost { species }),
-            Storage::of(plane)
-                .and_then(|it| it.client.problem())
-                .map(|why| Problem::StoreFails { why }),
+            storage.and_then(|it| it.client.problem()).map(|why| Problem::StoreFails { why }),
         ];
         let mut problems: Vec<_> = problems.into_iter().flatten().collect();
         for MissingLabel { species, label, similar } in plane.missing_labels() {
@@ -380,33 +379,33 @@ impl Flock {
         for (species, field, last) in plane.dropped_fields.all() {
             problems.push(Problem::FieldDropped { species: shown(plane, species), field, last });
         }
-        if let Some(it) = Storage::of(plane).and_then(|it| it.committer.held_up()) {
+        if let Some(it) = storage.and_then(|it| it.committer.held_up()) {
             problems.push(Problem::CommitsHeldUp { birds: it.birds, first: it.first, why: it.why });
         }
-        let rollback = Storage::of(plane).and_then(|it| it.history.last_rollback());
+        let rollback = storage.and_then(|it| it.history.last_rollback());
         let rollback = rollback.filter(|at| plane.now().since(*at) < ROLLBACK_SHOWN_FOR);
         problems.extend(rollback.map(|_| Problem::StoreWentBack));
-        problems.extend(
-            Storage::of(plane).and_then(|it| stalled(&it.outboxes.stalls(it.clocks.now()))),
-        );
-        if let Some(storage) = Storage::of(plane) {
+        problems.extend(storage.and_then(|it| stalled(&it.outboxes.stalls(it.clocks.now()))));
+        if let Some(storage) = storage {
             let found = storage.failing.each(|name, found| {
                 let species = shown(plane, name);
                 [fails(species, found), waits(species, found)]
             });
             problems.extend(found.into_iter().flatten().flatten());
         }
-        let inbox = Storage::of(plane).and_then(|it| it.inbox.problem());
+        let inbox = storage.and_then(|it| it.inbox.problem());
         problems.extend(inbox.map(|(rows, why)| Problem::InboxFails {
             rows,
             why: why.to_string(),
             advice: why.text,
             error: why.error,
         }));
-        problems.extend(strays(plane));
-        problems.extend(flagged(plane));
-        problems.extend(Storage::of(plane).into_iter().flat_map(|it| of_job_types(plane, it)));
-        let views = Storage::of(plane).into_iter().flat_map(|it| it.views.troubles());
+        if let Some(storage) = storage {
+            problems.extend(strays(plane, storage));
+            problems.extend(flagged(plane, storage));
+            problems.extend(of_job_types(plane, storage));
+        }
+        let views = storage.into_iter().flat_map(|it| it.views.troubles());
         problems.extend(views.map(|(view, why)| Problem::ViewNeedsAttention {
             view,
             why: why.to_string(),
@@ -435,8 +434,8 @@ impl Flock {
     }
 }
 
-fn strays(plane: &DataPlane) -> impl Iterator<Item = Problem> {
-    let found = Storage::of(plane).into_iter().flat_map(|it| it.strays.all());
+fn strays(plane: &DataPlane, storage: &Storage) -> impl Iterator<Item = Problem> {
+    let found = storage.strays.all().into_iter();
     found.filter_map(|Strays { species, example, cause }| match cause {
         // A nest with the species has joined since.
         Cause::UnknownSpecies if plane.view().is_durable(SpeciesId::of(&species)) => None,
@@ -445,8 +444,8 @@ fn strays(plane: &DataPlane) -> impl Iterator<Item = Problem> {
     })
 }
 
-fn flagged(plane: &DataPlane) -> impl Iterator<Item = Problem> {
-    let groups = Storage::of(plane).into_iter().flat_map(|it| summary::groups(plane, it));
+fn flagged(plane: &DataPlane, storage: &Storage) -> impl Iterator<Item = Problem> {
+    let groups = summary::groups(plane, storage);
     groups.map(|Group { flag, species, subject, birds, examples }| Problem::BirdsFlagged {
         flag,
         species,

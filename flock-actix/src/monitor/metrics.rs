@@ -81,10 +81,12 @@ impl Collector for NestCollector {
         calls(out, plane)?;
         feeds(out, &Feeds::of(plane).counts)?;
         memory(out, &plane.memory)?;
-        Storage::of(plane).map_or(Ok(()), |storage| store(out, storage))?;
-        Storage::of(plane).map_or(Ok(()), |storage| work::write(out, plane, storage))?;
-        Storage::of(plane).map_or(Ok(()), |storage| views::write(out, plane, storage))?;
-        Storage::of(plane).map_or(Ok(()), |storage| transactions::write(out, storage))?;
+        if let Some(storage) = flock.storage() {
+            store(out, storage)?;
+            work::write(out, plane, storage)?;
+            views::write(out, plane, storage)?;
+            transactions::write(out, storage)?;
+        }
         let read = |nest: &Nest| CoreFigures {
             counters: nest.counters(),
             records: nest.records(),
@@ -102,7 +104,7 @@ impl Collector for NestCollector {
         {
             birds(out, plane, &census)?;
             moves(out, &figures)?;
-            demand(out, plane, &figures)?;
+            demand(out, flock, &figures)?;
             registry(out, core, &figures)?;
             membership(out, core, plane, &figures)?;
             links(out, &all_links, plane, &figures.counters)?;
@@ -257,8 +259,8 @@ fn birds(out: &mut Writer<'_>, plane: &DataPlane, census: &Census) -> fmt::Resul
     out.gauges("queued_messages", "Messages that wait on this nest.", ["queue"], rows)
 }
 
-fn demand(out: &mut Writer<'_>, plane: &DataPlane, figures: &CoreFigures) -> fmt::Result {
-    let stored = Storage::of(plane).map_or(0, |it| it.client.counters.reminders.load(Relaxed));
+fn demand(out: &mut Writer<'_>, flock: &Flock, figures: &CoreFigures) -> fmt::Result {
+    let stored = flock.storage().map_or(0, |it| it.client.counters.reminders.load(Relaxed));
     out.counter(
         "idle_ends",
         "Birds that ended because they were idle.",

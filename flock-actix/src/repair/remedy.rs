@@ -72,7 +72,7 @@ impl Inspector {
         mut selection: Selection,
     ) -> Result<(usize, bool), RequestError> {
         let plane = self.flock.plane().clone();
-        let storage = Storage::of(&plane).cloned().ok_or(RequestError::NoStore)?;
+        let storage = self.flock.require_storage()?;
         selection.species = selection.species.map(|it| wire_name(&plane, &it).into());
         let Share { birds, work, .. } = match selection.bird {
             Some(_) => Share::default(),

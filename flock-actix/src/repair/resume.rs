@@ -39,7 +39,7 @@ impl Flock {
     ) -> Result<usize, RequestError> {
         let from = BirdName::new(from)?;
         let to = BirdName::new(to)?;
-        let storage = self.storage()?;
+        let storage = self.require_storage()?;
         let plane = self.plane().clone();
         let (done, result) = oneshot::channel();
         // In a task of the nest, because the caller's runtime may have no timers. Not `run_detached`,

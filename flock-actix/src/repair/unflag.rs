@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 
 use crate::delivery::species::wire_name;
 use crate::durable::flags::{Flag, Flagged, MAX_KNOWN, stored, summary};
-use crate::durable::storage::Storage;
 use crate::inspector::Inspector;
 use crate::repair::restore::request::Refusal;
 
@@ -21,7 +20,7 @@ pub(crate) enum Request {
 
 impl Inspector {
     pub(crate) async fn flagged(&self) -> Result<Value, Refusal> {
-        if Storage::of(self.flock.plane()).is_none() {
+        if self.flock.storage().is_none() {
             return Ok(json!({ "birds": [], "more": false }));
         }
         self.beside(|plane, storage| async move {

@@ -58,7 +58,7 @@ impl Inspector {
     pub(crate) async fn remove_view(&self, request: &Request) -> Result<bool, RemovalError> {
         let plane = self.flock.plane();
         let name = request.name.clone();
-        let storage = Storage::of(plane).ok_or(RemovalError::NoStore)?;
+        let storage = self.flock.storage().ok_or(RemovalError::NoStore)?;
         let list = storage.store.views().ok_or(RemovalError::NoStore)?.list(&storage.flock);
         let mut versions = within(STORE_DEADLINE, list).await.map_err(RemovalError::Unreadable)?;
         versions.retain(|it| it.name == name);

@@ -184,9 +184,10 @@ impl Restarter {
         }
         if let Some(origin) = order.origin {
             let snapshot = restarter.rare().snapshot.take();
-            restarter.rare().stored =
-                StoredBird::new(restarter.entry(), blueprint.handlers, *origin, snapshot)
-                    .map(Box::new);
+            let entry = restarter.entry();
+            let stored =
+                StoredBird::new(&restarter.flock, entry, blueprint.handlers, *origin, snapshot);
+            restarter.rare().stored = stored.map(Box::new);
         }
         restarter
     }

@@ -89,7 +89,7 @@ pub(crate) struct Plane {
     flock: Flock,
 }
 
-/// Limits an inbox to this many messages, whatever their size.
+/// Limits a mailbox to this many messages, whatever their size.
 pub(super) const fn room(messages: usize) -> InboxLimits {
     InboxLimits { messages, bytes: usize::MAX }
 }
@@ -180,6 +180,7 @@ fn flock_around(plane: &Arc<DataPlane>) -> Flock {
     Flock::new(NestParts {
         core: Arc::new(Core::new(Context::new().address(), Clock::new(), Arc::default())),
         plane: plane.clone(),
+        storage: None,
         links: Weak::new(),
         directory: None,
         router: threads.data.start(Router::default),

@@ -10,14 +10,12 @@ use crate::check::Check;
 use crate::check::reader::{Build, Reader};
 use crate::control::core_handle::Core;
 use crate::delivery::DataPlane;
-use crate::delivery::service::StoreServices;
 use crate::delivery::species::Species;
 use crate::directory::{Directory, row_id};
 use crate::durable::format::record;
 use crate::durable::jobs::limits::{recorder, reporter, service};
 use crate::durable::jobs::pauses;
 use crate::durable::storage::Storage;
-use crate::durable::transactions::member;
 use crate::durable::views::upkeep::OwnViews;
 use crate::durable::{flags, inbox, sleepers};
 use crate::runtime::threads::Executors;
@@ -244,33 +242,28 @@ pub(super) fn start(
     // A single worker loads and commits for itself, and each saves two changes of thread. Among several
     // workers, one that is blocked must not hold up the others.
     storage.start(threads.at((threads.workers() == 1).then_some(0)), threads.at(None));
+    let data_thread = threads.at(None);
     if let Some(upkeep) = views.start(plane.clone(), storage.clone()) {
-        threads.at(None).spawn(core.clone().until_closed(upkeep));
+        data_thread.spawn(core.clone().until_closed(upkeep));
     }
-    threads.at(None).spawn(flags::upkeep::run(plane.clone(), storage.clone()));
-    threads
-        .at(None)
-        .spawn(core.clone().until_closed(service::grant(plane.clone(), storage.clone())));
+    data_thread.spawn(flags::upkeep::run(plane.clone(), storage.clone()));
+    data_thread.spawn(core.clone().until_closed(service::grant(plane.clone(), storage.clone())));
     for slots in storage.jobs.types() {
         let reporter = reporter::run(plane.clone(), storage.clone(), slots.clone());
-        threads.at(None).spawn(core.clone().until_closed(reporter));
+        data_thread.spawn(core.clone().until_closed(reporter));
         if let Some(journal) = slots.journal.clone() {
-            threads
-                .at(None)
+            data_thread
                 .spawn(core.clone().until_closed(recorder::keep_writing(journal, storage.clone())));
         }
     }
     if !storage.jobs.types().is_empty() {
-        threads.at(None).spawn(core.clone().until_closed(pauses::keep_reading(storage.clone())));
+        data_thread.spawn(core.clone().until_closed(pauses::keep_reading(storage.clone())));
     }
     if plane.all_species().any(|it| it.has_inbox) {
-        threads
-            .at(None)
+        data_thread
             .spawn(core.clone().until_closed(inbox::reader::run(plane.clone(), storage.clone())));
     }
-    threads.at(None).spawn(core.clone().until_closed(inbox::survey::run(storage.clone())));
-    let _ =
-        plane.store_services.set(StoreServices { jobs: service::on_call, steps: member::on_step });
-    sleepers::start(plane, core, &storage, threads.at(None));
+    data_thread.spawn(core.clone().until_closed(inbox::survey::run(storage.clone())));
+    sleepers::start(plane, core, &storage, data_thread);
     let _ = plane.store.set(Box::new(storage));
 }

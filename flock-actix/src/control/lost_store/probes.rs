@@ -18,17 +18,26 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 const MAX_NAMES: u64 = 16_384;
 
 /// Whether `peer`, on which `species` is durable, can use the store. `None` if that is unknown.
-pub(crate) async fn ask(plane: &Arc<DataPlane>, peer: NestId, species: SpeciesId) -> Option<bool> {
+pub(crate) async fn ask(
+    plane: &Arc<DataPlane>,
+    storage: &Storage,
+    peer: NestId,
+    species: SpeciesId,
+) -> Option<bool> {
     match plane.call_service(peer, HAS_STORE, &[], ANSWER_WITHIN).await {
-        Err(CallError::NotHeard) => ask_older(plane, peer, species).await,
+        Err(CallError::NotHeard) => ask_older(plane, storage, peer, species).await,
         answer => answer.ok(),
     }
 }
 
 /// Version 0.1.2 doesn't know the question. But it reads the store before it says that a bird doesn't
 /// exist, so it is asked to wake one.
-async fn ask_older(plane: &Arc<DataPlane>, peer: NestId, species: SpeciesId) -> Option<bool> {
-    let storage = Storage::of(plane)?;
+async fn ask_older(
+    plane: &Arc<DataPlane>,
+    storage: &Storage,
+    peer: NestId,
+    species: SpeciesId,
+) -> Option<bool> {
     let view = plane.view();
     // That shows only that the peer can read. If this nest can, too, the store may refuse all writes, and
     // the peer's row tells.

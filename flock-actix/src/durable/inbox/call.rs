@@ -23,6 +23,7 @@ use crate::store::Status;
 /// name without a row it tries the species that only other nests know.
 pub(crate) async fn send(
     plane: &Arc<DataPlane>,
+    storage: Option<&Arc<Storage>>,
     bird: &BirdName,
     body: &[u8],
 ) -> Result<Bytes, CallError> {
@@ -36,7 +37,7 @@ pub(crate) async fn send(
     if let Some(outcome) = try_each(plane, bird, body, by_id).await {
         return outcome;
     }
-    let row = match Storage::of(plane) {
+    let row = match storage {
         Some(storage) => storage.reads.preview(bird).await,
         None => Ok(None),
     };

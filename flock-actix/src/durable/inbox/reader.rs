@@ -106,8 +106,9 @@ impl Reader<'_> {
                 break;
             }
             let plane = self.plane.clone();
+            let storage = self.storage.clone();
             self.under_way.send(row.bird.clone(), async move {
-                let outcome = deliver(&plane, &row).await;
+                let outcome = deliver(&plane, &storage, &row).await;
                 (row, outcome)
             });
         }
@@ -222,12 +223,17 @@ impl Reader<'_> {
     }
 }
 
-async fn deliver(plane: &Arc<DataPlane>, row: &InboxRow) -> Result<(), Failure> {
+async fn deliver(
+    plane: &Arc<DataPlane>,
+    storage: &Arc<Storage>,
+    row: &InboxRow,
+) -> Result<(), Failure> {
     row.check_encoding().map_err(Failure::Final)?;
     let bird = BirdName::new(&row.bird)
         .map_err(|why| Failure::Final(format!("no bird can have this name: {why}")))?;
     let body = json::wrap(Terms::Inbox(row.id), &row.method, &row.args);
-    call::send(plane, &bird, &body).await.map(drop).map_err(|error| match Refusal::of(&error) {
+    let outcome = call::send(plane, Some(storage), &bird, &body).await;
+    outcome.map(drop).map_err(|error| match Refusal::of(&error) {
         Refusal::Other(CallError::NoQuorum) => Failure::NotHere,
         Refusal::Other(CallError::Leaving) if plane.is_closed() => Failure::NotHere,
         Refusal::Undone(_) => Failure::Final(call::explain(&error)),

@@ -21,7 +21,6 @@ use crate::durable::jobs::progress::encode_report;
 use crate::durable::jobs::stored::{StoredJob, encode};
 use crate::durable::reminders::schedule::Schedule;
 use crate::durable::retry::shortened;
-use crate::durable::storage::Storage;
 use crate::error::{CallError, TransactionRefusal};
 use crate::flock::Flock;
 
@@ -165,7 +164,7 @@ impl Attempt {
     /// An attempt that can't finish in that time should tidy up, and return an error that may pass. It then
     /// doesn't count towards the policy's `attempts`, and the next one begins on another nest.
     pub async fn leaving(&self) -> Duration {
-        let Some(storage) = Storage::of(self.flock.plane()) else { return pending().await };
+        let Some(storage) = self.flock.storage() else { return pending().await };
         storage.jobs.leave.begun().await.saturating_duration_since(Instant::now())
     }
 

@@ -41,6 +41,7 @@ use crate::durable::transactions::orphans;
 use crate::durable::turns::machine::{End, Halt};
 use crate::durable::turns::{Committed, Turns};
 use crate::error::{CallError, RequestError};
+use crate::flock::Flock;
 use crate::runtime::panics::caught;
 use crate::store::{Row, Status, StoreError, StoreErrorKind};
 
@@ -88,6 +89,7 @@ pub(crate) struct Found {
 
 impl StoredBird {
     pub(crate) fn new(
+        flock: &Flock,
         entry: &Arc<BirdEntry>,
         handlers: &'static Handlers,
         origin: Origin,
@@ -95,7 +97,7 @@ impl StoredBird {
     ) -> Option<Self> {
         Some(Self {
             entry: entry.clone(),
-            storage: Storage::of(&entry.home)?.clone(),
+            storage: flock.storage()?.clone(),
             handlers,
             origin,
             snapshot,

@@ -144,7 +144,7 @@ impl<T: Serialize + DeserializeOwned + 'static> LogReader<T> {
     ) -> Result<LogPage<T>, LogError> {
         let space = self.space.as_ref().map_err(|why| LogError::UnknownLog(why.clone()))?;
         let plane = self.bird.home().filter(|it| !it.is_closed()).ok_or(LogError::Closed)?;
-        let storage = Storage::of(plane).ok_or(LogError::NoStore)?.clone();
+        let storage = Storage::behind(&self.bird).ok_or(LogError::NoStore)?.clone();
         let bird = self.bird.name();
         let count = count.min(MAX_ITEMS);
         let request = Request {

@@ -1,14 +1,17 @@
-//! Looks for the row of a bird that a call is waiting for. This is how the data plane sees the store.
+//! What the data plane asks of a nest's storage, such as the row of a bird that a call is waiting for.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use flock_proto::{FirstCall, SpeciesId, with_labels};
 
+use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::call_info::CallInfo;
+use crate::delivery::reply::ReplyTo;
 use crate::delivery::stored_names::BirdStore;
 use crate::durable::format::record::Record;
+use crate::durable::jobs::limits::service;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
 use crate::overload::load::{Load, Wait};
@@ -28,6 +31,14 @@ impl BirdStore for Arc<Storage> {
             };
             entry.home.on_looked_up(&entry, &info, found);
         });
+    }
+
+    fn on_jobs_call(&self, plane: &Arc<DataPlane>, body: &[u8], reply: ReplyTo) {
+        service::on_call(plane, self, body, reply);
+    }
+
+    fn on_step(&self, body: &[u8], reply: ReplyTo) {
+        self.transactions.desk.pass_on(body, reply);
     }
 
     fn load(&self) -> Load {

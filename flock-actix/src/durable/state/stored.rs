@@ -19,7 +19,6 @@ use crate::delivery::field_rules::Decoder;
 use crate::durable::flags::subject::Subject;
 use crate::durable::flags::{Flag, Flagged};
 use crate::durable::format::record::State;
-use crate::durable::storage::Storage;
 use crate::durable::turns::Turns;
 use crate::durable::turns::state::{Decode, Typed};
 use crate::error::CallError;
@@ -190,7 +189,7 @@ impl Hatching {
         if round_trip == RoundTrip::Changed {
             let subject = Subject::Version(way_back.version());
             let flagged = Flagged::new(Flag::LossyUpgrade, self.name(), subject);
-            Storage::of(&self.entry.home)?.flags.raise(flagged, self.entry.species()?.name);
+            self.flock.storage()?.flags.raise(flagged, self.entry.species()?.name);
         }
         Some(round_trip)
     }

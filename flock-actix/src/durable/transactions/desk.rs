@@ -14,7 +14,7 @@ use crate::error::CallError;
 use crate::runtime::lock;
 
 #[derive(Clone, Default)]
-pub(super) struct Desk(Arc<Mutex<Tickets>>);
+pub(crate) struct Desk(Arc<Mutex<Tickets>>);
 
 #[derive(Default)]
 struct Tickets {
@@ -44,7 +44,7 @@ impl Desk {
         Steps { desk: self.clone(), ticket, orders }
     }
 
-    pub(super) fn pass_on(&self, body: &[u8], reply: ReplyTo) {
+    pub(crate) fn pass_on(&self, body: &[u8], reply: ReplyTo) {
         let (ticket, step) = match wire::decode::<(u64, Step)>(body) {
             Ok(decoded) => decoded,
             Err(error) => return reply.fail(error),

@@ -13,7 +13,6 @@ use tokio::time::timeout;
 
 use crate::bird::any_actor::{AnyActor, Script};
 use crate::bird::handlers::Handlers;
-use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::call_info::{CallInfo, HOLD};
@@ -22,7 +21,6 @@ use crate::delivery::reply::ReplyTo;
 use crate::durable::calls::claims::Encode;
 use crate::durable::calls::terms::{Terms, Wrapped};
 use crate::durable::format::receipts::CallReceipt;
-use crate::durable::storage::Storage;
 use crate::durable::transactions::desk::{Order, Steps};
 use crate::durable::transactions::limits::{ANSWER_MARGIN, MAX_BYTES};
 use crate::durable::transactions::proposal::Proposal;
@@ -56,14 +54,6 @@ struct Member {
     has_traces: bool,
     /// Makes a move wait.
     _flight: Flight,
-}
-
-/// Takes a step from a coordinator.
-pub(crate) fn on_step(plane: &Arc<DataPlane>, body: &[u8], reply: ReplyTo) {
-    match Storage::of(plane) {
-        Some(storage) => storage.transactions.desk.pass_on(body, reply),
-        None => reply.fail(CallError::Interrupted),
-    }
 }
 
 /// Passes what a held bird's method has returned to the coordinator.

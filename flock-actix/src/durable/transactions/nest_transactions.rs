@@ -9,7 +9,7 @@ use crate::durable::transactions::stats::Stats;
 
 #[derive(Default)]
 pub(crate) struct NestTransactions {
-    pub(super) desk: Desk,
+    pub(crate) desk: Desk,
     pub(crate) stats: Stats,
     pub(super) note: Mutex<KnownNote>,
     /// Locked while this nest writes that note.

@@ -55,10 +55,10 @@ impl Plan {
                 "this nest has no store; set one with `Builder::store`".into(),
             )
         };
-        let storage = Storage::of(&plane).ok_or_else(no_store)?.clone();
+        let storage = Storage::behind(&home.target).ok_or_else(no_store)?.clone();
         for bird in &birds {
-            let its_nest = bird.target.home().ok_or(CallError::Unbound)?;
-            if Storage::of(its_nest).is_none_or(|it| it.flock != storage.flock) {
+            bird.target.home().ok_or(CallError::Unbound)?;
+            if Storage::behind(&bird.target).is_none_or(|it| it.flock != storage.flock) {
                 return Err(TransactionRefusal::OtherFlock(bird.name().as_str().into()).into());
             }
         }

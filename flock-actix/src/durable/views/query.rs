@@ -3,15 +3,12 @@
 use std::fmt;
 use std::marker::PhantomData;
 use std::ops::{Bound, Range, RangeBounds};
-use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
-use crate::delivery::DataPlane;
-use crate::durable::storage::Storage;
 use crate::durable::views::cursor::Cursor;
 use crate::durable::views::definition::View;
 use crate::durable::views::key::{Text, ViewKey};
@@ -39,7 +36,7 @@ pub struct Query<V: ViewRow, Keys = <V as ViewRow>::Key> {
 
 #[derive(Clone)]
 struct Selection {
-    plane: Arc<DataPlane>,
+    nest: Flock,
     /// While further conditions can follow, the start is the prefix of all selected positions.
     positions: Range<Vec<u8>>,
     descends: bool,
@@ -118,10 +115,10 @@ impl Flock {
     /// Begins a query of a [view](crate::views), which selects all its rows in the order of their keys.
     /// It reads the store, and wakes no bird. This nest needs neither the species nor the view.
     pub fn view<V: View>(&self) -> Query<V> {
-        let plane = self.plane().clone();
+        let nest = self.without_keeper();
         let positions = beginning_with(vec![FIRST_BYTE]);
         let selection =
-            Selection { plane, positions, descends: false, after: None, is_partial: false };
+            Selection { nest, positions, descends: false, after: None, is_partial: false };
         Query { selection, types: PhantomData }
     }
 }
@@ -192,7 +189,7 @@ impl<V: View, Keys> Query<V, Keys> {
         let take = if self.selection.descends { Take::Last } else { Take::First };
         let Found { rows, missing, .. } = self.read(take(limit + 1)).await?;
         let next = (rows.len() > limit).then(|| Cursor::at::<V>(&rows[limit - 1].position));
-        let decoder = self.selection.plane.decoder(V::definition().decoders.rules);
+        let decoder = self.selection.nest.plane().decoder(V::definition().decoders.rules);
         let decode = |FoundRow { name, value, .. }| {
             let row = decoder.read::<V>(&value).map(|(row, _)| row);
             row.map_err(|it| ViewError::UnreadableRow {
@@ -231,12 +228,12 @@ impl<V: View, Keys> Query<V, Keys> {
     /// [`Incomplete`](ViewError::Incomplete) once the number of missing birds has stayed the same for
     /// about 30 s, for example because the function fails for a bird, or no nest fills the view.
     pub async fn filled(self) -> Result<(), ViewError> {
-        let plane = &self.selection.plane;
+        let nest = &self.selection.nest;
         let view = self.id()?;
         // A `Read` may stop counting gaps, and so wouldn't show that a large backlog shrinks.
         let look = |pause| async move {
             let progress =
-                ask(plane, pause, view, |views, flock, view| views.progress(flock, *view));
+                ask(nest, pause, view, |views, flock, view| views.progress(flock, *view));
             progress.await?.map(|it| it.missing).ok_or(ViewError::Unknown(V::NAME))
         };
         let mut last = look(Duration::ZERO).await?;
@@ -264,11 +261,11 @@ impl<V: View, Keys> Query<V, Keys> {
     }
 
     fn id(&self) -> Result<ViewId, ViewError> {
-        Ok(V::definition().id(&Storage::of(&self.selection.plane).ok_or(ViewError::NoStore)?.flock))
+        Ok(V::definition().id(&self.selection.nest.storage().ok_or(ViewError::NoStore)?.flock))
     }
 
     async fn read(&self, take: Take) -> Result<Found, ViewError> {
-        let Selection { plane, positions, descends, after, is_partial } = &self.selection;
+        let Selection { nest, positions, descends, after, is_partial } = &self.selection;
         let Range { mut start, mut end } = positions.clone();
         // A cursor can only narrow the range.
         match after.as_ref().map(Cursor::position::<V>).transpose()?.flatten() {
@@ -277,8 +274,7 @@ impl<V: View, Keys> Query<V, Keys> {
             None => {}
         }
         let read = Read { view: self.id()?, positions: start.into()..end.into(), take };
-        match ask(plane, Duration::ZERO, read, |views, flock, read| views.read(flock, read)).await?
-        {
+        match ask(nest, Duration::ZERO, read, |views, flock, read| views.read(flock, read)).await? {
             None => Err(ViewError::Unknown(V::NAME)),
             Some(Found { missing: missing @ 1.., .. }) if !is_partial => {
                 Err(ViewError::Incomplete { view: V::NAME, missing })
@@ -290,13 +286,13 @@ impl<V: View, Keys> Query<V, Keys> {
 
 /// Pauses and asks the store on a thread of the nest, because the caller's runtime may have no timers.
 async fn ask<Q: Send + Sync + 'static, T: Send + 'static>(
-    plane: &DataPlane,
+    nest: &Flock,
     pause: Duration,
     question: Q,
     operation: for<'a> fn(&'a dyn ViewStore, &'a str, &'a Q) -> StoreFuture<'a, T>,
 ) -> Result<T, ViewError> {
-    let storage =
-        Storage::of(plane).filter(|_| !plane.is_closed()).ok_or(ViewError::Closed)?.clone();
+    let plane = nest.plane();
+    let storage = nest.storage().filter(|_| !plane.is_closed()).ok_or(ViewError::Closed)?.clone();
     let found = async move {
         if !pause.is_zero() {
             sleep(pause).await;

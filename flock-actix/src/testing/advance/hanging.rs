@@ -2,11 +2,10 @@
 
 use flock_proto::BirdName;
 
-use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdPhase;
 use crate::durable::format::time::span;
 use crate::durable::jobs::stored::{Stage, StoredJob};
-use crate::durable::storage::Storage;
+use crate::flock::Flock;
 use crate::runtime::test_time::{PendingAttempt, TestTime};
 use crate::store::Row;
 use crate::testing::advance::nests::Nests;
@@ -16,15 +15,13 @@ use crate::testing::advance::survey::Survey;
 pub(super) struct Hanging<'a>(Vec<OnNest<'a>>);
 
 struct OnNest<'a> {
-    plane: &'a DataPlane,
+    nest: &'a Flock,
     attempts: Vec<(BirdName, PendingAttempt)>,
 }
 
 impl<'a> Hanging<'a> {
     pub(super) fn of(nests: &'a Nests<'_>) -> Self {
-        let all = nests
-            .with_times()
-            .map(|(nest, time)| OnNest { plane: nest.plane(), attempts: time.hanging() });
+        let all = nests.with_times().map(|(nest, time)| OnNest { nest, attempts: time.hanging() });
         Self(all.collect())
     }
 
@@ -36,7 +33,7 @@ impl<'a> Hanging<'a> {
 
     /// Notes when a rate has room again, or a key goes on. The error says which slots are on their way.
     pub(super) fn settle_slots(&self, survey: &mut Survey) -> Result<(), String> {
-        for storage in self.0.iter().filter_map(|it| Storage::of(it.plane)) {
+        for storage in self.0.iter().filter_map(|it| it.nest.storage()) {
             let now = storage.clocks.system_time();
             let mut times = vec![storage.jobs.granter.settle(now)?];
             for slots in storage.jobs.types() {
@@ -72,12 +69,12 @@ impl<'a> Hanging<'a> {
 
 impl OnNest<'_> {
     fn runs(&self, bird: &BirdName) -> bool {
-        let entry = self.plane.table.find(bird.as_str(), bird.hash64());
+        let entry = self.nest.plane().table.find(bird.as_str(), bird.hash64());
         entry.is_some_and(|it| it.phase() == BirdPhase::Running)
     }
 
     fn lacks_slot(&self, row: &Row, job: &StoredJob) -> bool {
-        Storage::of(self.plane).map(|it| &it.jobs).is_some_and(|jobs| {
+        self.nest.storage().map(|it| &it.jobs).is_some_and(|jobs| {
             let kind = jobs.kinds_of(&row.species).iter().find(|kind| kind.message == job.message);
             let slots = kind.and_then(|it| jobs.slots(it.type_id));
             slots.is_some_and(|it| it.has_waiter(job.key_or(&row.name), &row.name))

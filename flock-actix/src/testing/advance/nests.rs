@@ -32,8 +32,9 @@ impl<'a> Nests<'a> {
     /// Each durable species once.
     pub(super) fn durable_species(&self) -> impl Iterator<Item = SpeciesHost<'a>> + use<'a> {
         let mut hosts = BTreeMap::new();
-        for plane in self.0.iter().map(|nest| nest.plane()) {
-            let Some(storage) = Storage::of(plane) else { continue };
+        for nest in &self.0 {
+            let plane = nest.plane();
+            let Some(storage) = nest.storage() else { continue };
             for species in plane.all_species().filter(|it| it.rules.durable) {
                 hosts.insert(species.name, SpeciesHost { species, plane, storage });
             }

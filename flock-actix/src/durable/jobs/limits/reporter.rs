@@ -115,7 +115,7 @@ impl Reporter {
             has_journal: self.has_journal,
             shares: shares.into_iter().map(|(key, it)| (key.to_string(), it)).collect(),
         };
-        match service::ask(&self.plane, granter, Request::Report(report)).await {
+        match service::ask(&self.plane, &self.storage, granter, Request::Report(report)).await {
             Ok(Answer::Granted(keys)) => {
                 slots.grant(&keys.into_iter().map(Into::into).collect::<Vec<_>>());
                 self.last = Some((granter, members));

@@ -42,11 +42,12 @@ pub(super) fn members(view: &View) -> Members {
 /// Asks a nest, which may be this one. An older one answers `NotHeard`.
 pub(super) async fn ask(
     plane: &Arc<DataPlane>,
+    storage: &Arc<Storage>,
     nest: NestId,
     request: Request,
 ) -> Result<Answer, CallError> {
     if nest == plane.me() {
-        return answer(plane, request);
+        return Ok(answer(plane, storage, request));
     }
     let body =
         codec::encode_args("", Format::Extended, &request).map_err(CallError::NotEncodable)?;
@@ -57,7 +58,7 @@ pub(super) async fn ask(
 /// are left out, because they would count the message as a bad frame.
 pub(crate) async fn tell_others(
     plane: &Arc<DataPlane>,
-    storage: &Storage,
+    storage: &Arc<Storage>,
     request: impl Fn() -> Request,
 ) {
     let old = storage.nests_before_format(WITH_LIMITS);
@@ -66,26 +67,25 @@ pub(crate) async fn tell_others(
     let mut calls = tokio::task::JoinSet::new();
     for nest in others.map(|it| it.id) {
         let plane = plane.clone();
+        let storage = storage.clone();
         let request = request();
-        calls.spawn(async move { ask(&plane, nest, request).await });
+        calls.spawn(async move { ask(&plane, &storage, nest, request).await });
     }
     calls.join_all().await;
 }
 
 /// Answers another nest.
-pub(crate) fn on_call(plane: &Arc<DataPlane>, body: &[u8], reply: ReplyTo) {
+pub(crate) fn on_call(plane: &Arc<DataPlane>, storage: &Arc<Storage>, body: &[u8], reply: ReplyTo) {
     let request = codec::decode(body).or(Err(CallError::NotHeard));
-    let answer = request.and_then(|it| answer(plane, it));
+    let answer = request.map(|it| answer(plane, storage, it));
     reply.send(answer.and_then(|it| {
         codec::encode_args("", Format::Extended, &it).map_err(CallError::NotEncodable)
     }));
 }
 
-fn answer(plane: &Arc<DataPlane>, request: Request) -> Result<Answer, CallError> {
-    // The nest is starting.
-    let storage = Storage::of(plane).ok_or(CallError::Interrupted)?;
+fn answer(plane: &Arc<DataPlane>, storage: &Arc<Storage>, request: Request) -> Answer {
     let named = |name: &str| storage.jobs.types().iter().find(|it| it.name == name);
-    Ok(match request {
+    match request {
         Request::Report(report) => storage.jobs.granter.on_report(
             &report,
             &members(&plane.view()),
@@ -113,7 +113,7 @@ fn answer(plane: &Arc<DataPlane>, request: Request) -> Result<Answer, CallError>
             plane.spawn(async move { pauses::refresh(&storage).await });
             Answer::Done
         }
-    })
+    }
 }
 
 /// The granter's task. It sleeps while this nest grants nothing.
@@ -156,10 +156,11 @@ async fn read_journal(
 }
 
 async fn nudge(plane: Arc<DataPlane>, storage: Arc<Storage>, job_type: String, nest: NestId) {
-    let standing = match ask(&plane, nest, Request::Nudge { job_type: job_type.clone() }).await {
-        Ok(Answer::Ignores) | Err(CallError::NotHeard) => Standing::Ignores,
-        Ok(Answer::Done) => Standing::Uninvolved,
-        _ => return,
-    };
+    let standing =
+        match ask(&plane, &storage, nest, Request::Nudge { job_type: job_type.clone() }).await {
+            Ok(Answer::Ignores) | Err(CallError::NotHeard) => Standing::Ignores,
+            Ok(Answer::Done) => Standing::Uninvolved,
+            _ => return,
+        };
     storage.jobs.granter.excuse(&job_type, nest, standing);
 }
