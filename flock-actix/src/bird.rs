@@ -11,9 +11,8 @@
 //! - `method`: handlers whose error undoes their turn.
 //! - `handlers`, `any_actor`: a species' messages and its actor, without their types.
 //! - `shared`: what the handlers of one instance share. `responses`: wraps their futures.
-//! - `old_state`: a state as the store has it. `field_rules`: refuses renamed fields in messages.
+//! - `field_rules`: refuses renamed fields in messages.
 //! - `stored_part`: reads a state or an entry without its bird.
-//! - `versioned`: the version and upgrade of a state's type. `way_back`: stores values in the previous version.
 //! - `schedule`: what `#[schedule]` says about a method.
 //! - `feed`: the events that a bird publishes to its followers.
 //! - `migrate`: birds whose state moves with them to another nest.
@@ -39,14 +38,11 @@ pub(crate) mod macros;
 pub(crate) mod message_handler;
 pub(crate) mod method;
 mod migrate;
-pub(crate) mod old_state;
 mod on_demand;
 mod responses;
 pub(crate) mod schedule;
 pub(crate) mod shared;
 pub(crate) mod stored_part;
-pub(crate) mod versioned;
-pub(crate) mod way_back;
 mod wire_name;
 
 use std::future::Future;
@@ -64,7 +60,6 @@ pub use crate::bird::feed::{Feed, PresenceChange, Publishes};
 pub use crate::bird::hatching::{FenceHandle, Gone, HatchWhy, Hatching};
 pub use crate::bird::message_handler::{MessageHandler, SpeciesInfo};
 pub use crate::bird::migrate::{Migrate, MigrateProbe, Migration, NotMigrating, SnapshotError};
-pub use crate::bird::old_state::OldState;
 pub use crate::bird::on_demand::{Demand, DemandProbe, NotOnDemand, OnDemand};
 pub use crate::bird::wire_name::{all_distinct, last_segment};
 use crate::delivery::ending::Ending;

@@ -20,13 +20,14 @@ use std::pin::Pin;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::bird::stored_part::{self, StoredPart};
-use crate::bird::{Durable, OldState};
+use crate::bird::Durable;
+use crate::bird::stored_part::StoredPart;
 use crate::check::reader::{Build, Reader};
 pub use crate::check::report::{Finding, Report, SpeciesReport, Verdict};
 use crate::check::scan::Scan;
 pub use crate::check::views::{ViewReport, ViewVerdict};
 use crate::store::{StoreError, StoreErrorKind, StoreSource};
+use crate::versions::{OldState, rollback};
 
 /// A check that hasn't begun. Await it on a tokio runtime.
 ///
@@ -90,7 +91,7 @@ impl Check {
         version: u32,
         upgrade: impl Fn(OldState) -> anyhow::Result<T> + Send + Sync + 'static,
     ) -> Self {
-        let read = move |old, limit| stored_part::read_state(old, version, &upgrade, limit);
+        let read = move |old, limit| rollback::read_state(old, version, &upgrade, limit);
         self.declare::<B>(|it| {
             it.state = Some(Box::new(read));
             Ok(())

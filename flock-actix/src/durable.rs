@@ -21,7 +21,7 @@
 //!
 //! - `format`: the record, the receipts and the column `wake_at`.
 //! - `sleepers`: finds and wakes the birds that exist only in the store.
-//! - `signals`: Flock's own messages to a bird.
+//! - `signals`: Flock's own messages to a bird. `bird_store`: what `delivery` asks of the storage.
 //! - `handle`: what `Hatching` and feeds hold of an engine. `alarm`: the timer of reminders and jobs.
 //! - `failing`: the work in a row that fails, as operators see it. `retry`: what its kinds share.
 //! - `deaths`: pauses work that kills its process.
@@ -29,6 +29,7 @@
 //! - `strays`: the stored birds that no call reaches. `flags`: birds that operators must look at.
 
 mod alarm;
+mod bird_store;
 pub(crate) mod calls;
 pub(crate) mod deaths;
 pub(crate) mod door;

@@ -104,6 +104,7 @@
 // - `supervision`: starts, restarts and ends birds.
 // - `bird`: what the author of a bird implements.
 // - `durable`: the engine of durable birds, with jobs, reminders, the outbox and views.
+// - `versions`: the upgrades of stored types, and their way back.
 // - `reminders`: the messages and the handle of reminders.
 // - `flock`: the type `Flock`, which holds the parts of a nest. Most of its methods are in `api`.
 // - `control`: runs the nest's core, the state machine `flock_proto::Nest`.
@@ -147,6 +148,7 @@ mod settings;
 mod spans;
 mod supervision;
 mod transport;
+mod versions;
 
 pub mod birds;
 pub mod calls;
@@ -241,7 +243,6 @@ pub mod __private {
     pub use crate::bird::method::{Method, Returned, handle_with};
     pub use crate::bird::schedule::{DeclaredSchedule, HAS_CRON};
     pub use crate::bird::stored_part::{StoredField, StoredPart};
-    pub use crate::bird::versioned::{Registered, StateType};
     pub use crate::bird::{
         Demand, DemandProbe, MessageHandler, MigrateProbe, Migration, Never, NotMigrating,
         NotOnDemand, SpeciesInfo, all_distinct, last_segment,
@@ -252,6 +253,7 @@ pub mod __private {
     pub use crate::durable::jobs::job::JobType;
     #[cfg(feature = "ctl")]
     pub use crate::inspector::plain::plain_json;
+    pub use crate::versions::versioned::{Registered, StateType};
     pub use flock_proto::MessageId;
     pub use {actix, anyhow, inventory, serde};
 

@@ -20,10 +20,10 @@ use crate::api::bulk::window::{End, ask_all};
 use crate::api::placement::labelled;
 use crate::api::request::{DEADLINE, Pending, Request, ReviveAll, StopMany};
 use crate::bird::Bird;
-use crate::bird::way_back;
 use crate::calls::bird_ref::BirdRef;
 use crate::error::RequestError;
 use crate::flock::Flock;
+use crate::versions::way_back;
 
 /// [`Flock::revive_all`] reads the list of birds in pages of this size.
 const PAGE: usize = 1024;

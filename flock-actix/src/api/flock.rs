@@ -12,12 +12,12 @@ use crate::api::placement::labelled;
 use crate::api::request::{Request, Start, StartOrGet};
 use crate::bird::Bird;
 use crate::bird::by_id::{AsId, ById, name_of};
-use crate::bird::way_back;
 use crate::calls::bird_ref::BirdRef;
 use crate::control::events::Events;
 use crate::error::RequestError;
 use crate::flock::Flock;
 use crate::flock::router::Router;
+use crate::versions::way_back;
 
 impl Flock {
     /// Configures a nest. `flock` is the name of the flock, and must be the same for all of its

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{Semaphore, oneshot};
 
 use crate::api::request::{DEADLINE, Request};
-use crate::bird::{Bird, Durable, OldState, field_rules, versioned};
+use crate::bird::{Bird, Durable, field_rules};
 use crate::calls::bird_ref::BirdRef;
 use crate::durable::format::record::Record;
 use crate::durable::storage::Storage;
@@ -19,6 +19,7 @@ use crate::flock::Flock;
 use crate::repair::end_request::EndRequest;
 use crate::repair::erasure;
 use crate::store::{Capabilities, ListedBird, Status};
+use crate::versions::{OldState, versioned};
 
 /// The most birds that [`Flock::stored_birds`] returns at a time.
 const MAX_PAGE: usize = 10_000;

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::bird::{Bird, versioned};
+use crate::bird::Bird;
 use crate::delivery::DataPlane;
 use crate::delivery::field_rules::FieldRules;
 use crate::error::CallError;
+use crate::versions::versioned;
 
 pub(crate) const fn of<B: Bird>() -> FieldRules {
     FieldRules {

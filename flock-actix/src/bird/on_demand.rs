@@ -2,8 +2,9 @@
 
 use std::marker::PhantomData;
 
-use crate::bird::{Bird, way_back};
+use crate::bird::Bird;
 use crate::delivery::species::ArgsOfName;
+use crate::versions::way_back;
 
 /// Starts a bird automatically on the first call or cast to its name, without an explicit
 /// [start](crate::Flock::start).

@@ -6,9 +6,6 @@ use std::ops::Range;
 use bytes::Bytes;
 use flock_proto::BirdName;
 
-use crate::bird::OldState;
-use crate::bird::stored_part::{Reading, Rollback};
-use crate::bird::way_back::RoundTrip;
 use crate::check::reader::{Build, Reader, guarded};
 use crate::check::report::{SpeciesReport, Verdict};
 use crate::codec::{self, Loss};
@@ -17,6 +14,9 @@ use crate::durable::format::record::{Record, State};
 use crate::durable::jobs::stored::{StoredJob, type_name};
 use crate::durable::outbox::stored::OutboxMessage;
 use crate::store::{LOG_KEYS, Row, Status};
+use crate::versions::OldState;
+use crate::versions::rollback::{Reading, Rollback};
+use crate::versions::way_back::RoundTrip;
 
 /// How much the report shows of a state before and after its upgrade.
 const SAMPLE_BYTES: usize = 400;

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use flock_proto::BirdName;
 
-use crate::bird::stored_part::{Read, ReadEntry, Reading, Rollback, StoredPart};
-use crate::bird::{Bird, OldState, field_rules, message_handler, versioned};
+use crate::bird::stored_part::{Read, ReadEntry, StoredPart};
+use crate::bird::{Bird, field_rules, message_handler};
 use crate::codec::{Format, Loss};
 use crate::delivery::field_rules::Decoder;
 use crate::durable::format::key_space::KeySpace;
@@ -18,6 +18,8 @@ use crate::durable::reminders::stored::StoredReminder;
 use crate::durable::views::definition::OwnView;
 use crate::durable::{jobs, reminders};
 use crate::runtime::panics::caught;
+use crate::versions::rollback::{Reading, Rollback};
+use crate::versions::{OldState, versioned};
 
 #[derive(Default)]
 pub(crate) struct Build {

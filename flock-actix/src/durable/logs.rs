@@ -3,16 +3,13 @@
 //! - `stored`: the head of a log in the record, and the keys of its items.
 //! - `handle`: [`StoredLog`](handle::StoredLog), through which a bird appends. `participant`: its part in turns.
 //! - `items`: reads items from the store. `reader`: does so for callers.
-//! - `stranded`: remembers the items that the previous build can't read. `item_type`: finds them.
 //! - `orphans`: finds the items that no record names.
 //!
 //! The tests are in `tests/views/logs.rs` and `tests/releases/items.rs`.
 
 pub(crate) mod handle;
-mod item_type;
 pub(crate) mod items;
 pub(crate) mod orphans;
 pub(crate) mod participant;
 pub(crate) mod reader;
 pub(crate) mod stored;
-pub(crate) mod stranded;

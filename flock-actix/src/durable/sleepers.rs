@@ -1,6 +1,5 @@
 //! The durable birds that are asleep. They exist only in the store, and cost the nests no memory.
 //!
-//! - `look_up`: reads the row of a bird that a call is waiting for.
 //! - `due`: wakes the birds whose rows are due. `search`: one part of the index in which it looks.
 //! - `failing`: finds the work that fails, for operators. `sample`: the rows that it reads.
 //! - `backlog`: counts the jobs that wait for a slot.
@@ -15,7 +14,6 @@
 mod backlog;
 pub(super) mod due;
 pub(crate) mod failing;
-mod look_up;
 mod pace;
 mod paused;
 mod residents;

@@ -5,7 +5,7 @@
 //! - `machine`: the phases of an instance, and the one way to end a turn.
 //! - `participant`: the interface of all that a turn can change. `parts`: their list.
 //! - `state`, `maps`, `receipts`, `events`, `row`, `copies`: the participants that have no folder of their
-//!   own. `entries`: one map with its types. `stranded_entries`: those that the previous build can't read.
+//!   own. `entries`: one map with its types.
 //! - `held`: a turn that a transaction keeps open.
 //! - `discards`: which turns have seen changes that were discarded.
 //!
@@ -24,7 +24,6 @@ mod parts;
 pub(crate) mod receipts;
 mod row;
 pub(crate) mod state;
-mod stranded_entries;
 #[cfg(all(test, feature = "testing"))]
 mod tests;
 

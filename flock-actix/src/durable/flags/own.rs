@@ -1,9 +1,9 @@
 //! The flags that follow from what a bird has stored. Its instance raises and lowers them.
 
-use crate::bird::way_back::WayBack;
 use crate::durable::flags::Flag;
 use crate::durable::flags::subject::Subject;
 use crate::durable::turns::Turns;
+use crate::versions::way_back::WayBack;
 
 #[derive(Default)]
 pub(crate) struct OwnFlags {

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 
-use crate::bird::way_back::WayBack;
 use crate::delivery::DataPlane;
 use crate::durable::flags::subject::Subject;
 use crate::durable::flags::{Flag, Flagged, stored, summary};
 use crate::durable::storage::Storage;
 use crate::store::{Status, StoreError};
+use crate::versions::way_back::WayBack;
 
 const READ_EVERY: Duration = Duration::from_secs(5);
 

@@ -12,17 +12,16 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::bird::hatching::Hatching;
-use crate::bird::versioned;
-use crate::bird::way_back;
 use crate::codec::{Format, Loss};
 use crate::delivery::field_rules::{Decoder, Unfit};
 use crate::durable::format::key_space::KeySpace;
-use crate::durable::logs::item_type::ItemType;
 use crate::durable::logs::participant::{LogId, LogPart};
 use crate::durable::state::stored_map::StoredMap;
 use crate::durable::turns::Turns;
 use crate::error::amounts::check_size;
 use crate::store::Capabilities;
+use crate::versions::item_type::ItemType;
+use crate::versions::{versioned, way_back};
 
 /// How much of a map one call of [`StoredLog::move_from`] takes.
 const MOVED_ENTRIES: usize = 5000;

@@ -10,7 +10,6 @@ use bytes::Bytes;
 use crate::codec::NamedVersion;
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::{Record, WITH_LOGS};
-use crate::durable::logs::item_type::ItemType;
 use crate::durable::logs::items::PAGE_BYTES;
 use crate::durable::logs::stored::{Log, LogHead};
 use crate::durable::storage::gate::Gate;
@@ -21,6 +20,7 @@ use crate::error::UNDONE;
 use crate::error::amounts::Size;
 use crate::runtime::bugs::{Bug, planted};
 use crate::store::Changes;
+use crate::versions::item_type::ItemType;
 
 const MAX_LOGS: usize = 32;
 const MAX_ITEMS_PER_TURN: usize = 50_000;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::durable::format::key_space::KeySpace;
-use crate::durable::logs::stranded::StrandedItems;
+use crate::versions::stranded_items::StrandedItems;
 
 /// What the record has of one log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

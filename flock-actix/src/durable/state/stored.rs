@@ -10,9 +10,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::bird::hatching::Hatching;
-use crate::bird::old_state::OldState;
-use crate::bird::versioned;
-use crate::bird::way_back::{RoundTrip, WayBack};
 use crate::codec::{self, Loss};
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::field_rules::Decoder;
@@ -23,6 +20,8 @@ use crate::durable::turns::Turns;
 use crate::durable::turns::state::{Decode, Typed};
 use crate::error::CallError;
 use crate::runtime::bugs::{Bug, planted};
+use crate::versions::way_back::{RoundTrip, WayBack};
+use crate::versions::{OldState, versioned};
 
 /// The state of a durable bird. No answer leaves the bird before the state that it could have seen
 /// is committed to the nest's [store](crate::Builder::store).

@@ -12,8 +12,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::bird::hatching::Hatching;
-use crate::bird::versioned;
-use crate::bird::way_back::{RoundTrip, WayBack};
 use crate::codec::{self, Loss};
 use crate::delivery::field_rules::{Decoder, Unfit};
 use crate::durable::format::key_space::KeySpace;
@@ -21,6 +19,8 @@ use crate::durable::turns::Turns;
 use crate::durable::turns::entries::{Entries, encode_key};
 use crate::durable::turns::maps::MapId;
 use crate::store::Capabilities;
+use crate::versions::versioned;
+use crate::versions::way_back::{RoundTrip, WayBack};
 
 /// How much of a key an error shows.
 const SHOWN_KEY_BYTES: usize = 120;

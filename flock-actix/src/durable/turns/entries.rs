@@ -9,7 +9,6 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::bird::way_back;
 use crate::codec::{self, Format};
 use crate::durable::headroom::Limit;
 use crate::durable::storage::gate::Gate;
@@ -19,6 +18,7 @@ use crate::error::CallError;
 use crate::error::UNDONE;
 use crate::error::amounts::check_size;
 use crate::store::Changes;
+use crate::versions::way_back;
 
 const MAX_KEY: usize = 512;
 

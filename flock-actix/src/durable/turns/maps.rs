@@ -7,7 +7,6 @@ use std::rc::Rc;
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::bird::way_back::WayBack;
 use crate::durable::format::copies::Part;
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::{Record, WITH_NAMED_MAPS};
@@ -15,11 +14,12 @@ use crate::durable::headroom::Limit;
 use crate::durable::storage::gate::Gate;
 use crate::durable::turns::entries::{AnyEntries, Visit, unstorable};
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
-use crate::durable::turns::stranded_entries::StrandedEntries;
 use crate::durable::warnings;
 use crate::error::amounts::Size;
 use crate::runtime::bugs::{Bug, planted};
 use crate::store::{Capabilities, Changes};
+use crate::versions::stranded_entries::StrandedEntries;
+use crate::versions::way_back::WayBack;
 
 /// A bird reads all its maps before it hatches, and a deletion erases them in one commit. Both must
 /// end well within the time limits of calls and of the store.

@@ -10,7 +10,6 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::bird::way_back::WayBack;
 use crate::codec::{self, Format, Kept};
 use crate::durable::format::record::{Record, State};
 use crate::durable::headroom::Limit;
@@ -20,6 +19,7 @@ use crate::error::CallError;
 use crate::error::UNDONE;
 use crate::error::amounts::Size;
 use crate::store::Changes;
+use crate::versions::way_back::WayBack;
 
 /// Decodes a value when a turn is undone. Only a species with methods needs one.
 pub(crate) type Decode<T> = Box<dyn Fn(&[u8]) -> Result<T, CallError>>;

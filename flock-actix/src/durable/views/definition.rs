@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::bird::by_id::ById;
-use crate::bird::{Durable, OldState, OnDemand, field_rules, versioned};
+use crate::bird::{Durable, OnDemand, field_rules};
 use crate::codec;
 use crate::delivery::field_rules::{Decoder, FieldRules};
 use crate::durable::format::key_space::KeySpace;
@@ -20,6 +20,7 @@ use crate::durable::views::kept::{Function, KeptView, Source};
 use crate::durable::views::key::shape;
 use crate::durable::views::row::{Rows, ViewRow};
 use crate::store::views::{Column, Declaration, Index, ViewId};
+use crate::versions::{OldState, versioned};
 
 /// The rows that a function with [`#[view]`](crate::views::view) returns. Their type stands for the view.
 #[diagnostic::on_unimplemented(

@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use flock_proto::BirdName;
 
-use crate::bird::OldState;
 use crate::codec;
 use crate::durable::flags::subject::Subject;
 use crate::durable::flags::{self, Flag, Flagged};
@@ -19,6 +18,7 @@ use crate::durable::views::recompute::Recompute;
 use crate::runtime::panics::caught;
 use crate::store::views::{Basis, BirdFill, Sources};
 use crate::store::{Preview, Row, Status, StoreError};
+use crate::versions::OldState;
 
 const ITEMS_AT_ONCE: usize = 1000;
 

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use flock_proto::{BirdName, Shown};
 
-use crate::bird::OldState;
 use crate::delivery::DataPlane;
 use crate::delivery::field_rules::Decoder;
 use crate::durable::format::key_space::KeySpace;
@@ -18,6 +17,7 @@ use crate::runtime::job_threads;
 use crate::runtime::panics::caught;
 use crate::store::views::{Declaration, Sources, StoredRow, ViewStore};
 use crate::store::{Bounds, LOG_KEYS, Preview, Row, Status, Store, StoreError, StoreErrorKind};
+use crate::versions::OldState;
 
 /// A bird within these bounds is read together with others.
 const SMALL: Bounds = Bounds::new(256, 16 << 10);

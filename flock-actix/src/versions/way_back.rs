@@ -5,12 +5,12 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::bird::old_state::OldState;
-use crate::bird::versioned::{Downgrade, StateType};
 use crate::codec::{self, Format, NamedVersion};
 use crate::delivery::field_rules::{Decoder, FieldRules};
 use crate::durable::format::record::State;
 use crate::runtime::panics::caught;
+use crate::versions::OldState;
+use crate::versions::versioned::{Downgrade, StateType};
 
 /// The comparison notices a dropped field, so the decoder needn't.
 const LENIENT: FieldRules =

@@ -1,8 +1,8 @@
 //! The type that a log's items have in this build, as far as it matters for a rollback.
 
-use crate::bird::way_back::WayBack;
 use crate::codec;
-use crate::durable::logs::stranded::StrandedItems;
+use crate::versions::stranded_items::StrandedItems;
+use crate::versions::way_back::WayBack;
 
 #[derive(Clone, Copy)]
 pub(crate) struct ItemType {
@@ -11,12 +11,12 @@ pub(crate) struct ItemType {
 }
 
 impl ItemType {
-    pub(super) fn of<T: 'static>() -> Self {
+    pub(crate) fn of<T: 'static>() -> Self {
         Self { version: codec::own_version::<T>().unwrap_or(1), way_back: WayBack::of::<T>() }
     }
 
     /// Takes the log's last items with their positions, the last one first.
-    pub(super) fn note_stranded<'a>(
+    pub(crate) fn note_stranded<'a>(
         self,
         mut items: impl Iterator<Item = (u64, &'a [u8])>,
         stranded: &mut StrandedItems,
@@ -30,7 +30,7 @@ impl ItemType {
     }
 
     /// Whether an item of this version needs a flag, because this build or the one before it can't read it.
-    pub(super) fn flags(self, version: u32) -> bool {
+    pub(crate) fn flags(self, version: u32) -> bool {
         version > self.version || self.way_back.is_some_and(|it| it.strands(version))
     }
 }

@@ -11,11 +11,11 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::bird::OldState;
 use crate::codec::{self, Format, Loss};
 use crate::delivery::field_rules::{Decoder, Unfit};
 use crate::durable::format::record::State;
 use crate::runtime::panics::caught;
+use crate::versions::OldState;
 
 /// The version of a [state](crate::Stored), of a [map](crate::StoredMap)'s values or of a bird's
 /// arguments, and how to upgrade older ones. A type without this trait has version 1.
@@ -253,7 +253,7 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned + 'static>(
 mod tests {
     use std::collections::BTreeMap;
 
-    use crate::bird::versioned::*;
+    use crate::versions::versioned::*;
 
     struct Wallet;
     struct WalletId;

@@ -5,34 +5,34 @@ use std::collections::{BTreeSet, HashSet};
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::bird::way_back::WayBack;
 use crate::codec;
 use crate::store::Changes;
+use crate::versions::way_back::WayBack;
 
-pub(super) struct StrandedEntries {
+pub(crate) struct StrandedEntries {
     way_back: WayBack,
     /// The hashes of their encoded keys.
     sealed: HashSet<u64>,
 }
 
 impl StrandedEntries {
-    pub(super) fn new(way_back: WayBack, loaded: &[(Bytes, Bytes)]) -> Box<Self> {
+    pub(crate) fn new(way_back: WayBack, loaded: &[(Bytes, Bytes)]) -> Box<Self> {
         let mut all = Box::new(Self { way_back, sealed: HashSet::new() });
         loaded.iter().for_each(|(key, value)| all.note(key, Some(value)));
         all
     }
 
     /// The way back, if any sealed entry doesn't fit it.
-    pub(super) fn any(&self) -> Option<WayBack> {
+    pub(crate) fn any(&self) -> Option<WayBack> {
         (!self.sealed.is_empty()).then_some(self.way_back)
     }
 
-    pub(super) const fn strands(&self, value: &[u8]) -> bool {
+    pub(crate) const fn strands(&self, value: &[u8]) -> bool {
         self.way_back.strands(codec::split_version(value).0)
     }
 
     /// The keys of the entries that stop fitting with these changes.
-    pub(super) fn added_by<'a>(&self, changes: &'a Changes) -> BTreeSet<&'a Bytes> {
+    pub(crate) fn added_by<'a>(&self, changes: &'a Changes) -> BTreeSet<&'a Bytes> {
         let added = changes.entries.iter().filter(|(key, value)| {
             value.as_ref().is_some_and(|it| self.strands(it))
                 && !self.sealed.contains(&xxh3_64(key))
@@ -40,7 +40,7 @@ impl StrandedEntries {
         added.map(|(key, _)| key).collect()
     }
 
-    pub(super) fn keep(&mut self, changes: &Changes) {
+    pub(crate) fn keep(&mut self, changes: &Changes) {
         if changes.clears_entries {
             self.sealed.clear();
         }

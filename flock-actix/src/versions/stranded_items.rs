@@ -37,7 +37,7 @@ impl StrandedItems {
         self.0.push(LastItem { type_name: name, version: number, position });
     }
 
-    pub(super) fn trim_before(&mut self, position: u64) {
+    pub(crate) fn trim_before(&mut self, position: u64) {
         self.0.retain(|it| it.position >= position);
     }
 }

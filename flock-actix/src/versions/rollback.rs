@@ -1,0 +1,84 @@
+//! What a stored value means for a deploy and its rollback, as the check before a deploy reports it.
+
+use anyhow::{Error, ensure};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::codec::{self, Format, Loss};
+use crate::durable::format::record::State;
+use crate::error::amounts::check_size;
+use crate::versions::way_back::{RoundTrip, WayBack};
+use crate::versions::{OldState, versioned};
+
+/// What this build makes of a map's value or of a bird's arguments.
+pub(crate) struct Reading {
+    /// The version of this build.
+    pub(crate) version: u32,
+    pub(crate) loss: Loss,
+    pub(crate) rollback: Rollback,
+}
+
+/// What a stored value means for a rollback to the previous build.
+#[derive(Clone, Copy)]
+pub(crate) enum Rollback {
+    Harmless,
+    /// The value is stored in this version, although its type has a way back.
+    Stranded,
+    /// The value will be upgraded, and its type has no way back.
+    OneWay,
+    /// The way back gives another value, or none.
+    Faulty(RoundTrip),
+}
+
+impl Reading {
+    pub(crate) fn of<T: Serialize + 'static>(value: &T, stored: &[u8], loss: Loss) -> Self {
+        let version = codec::own_version::<T>().unwrap_or(1);
+        Self { version, loss, rollback: Rollback::of(value, codec::split_version(stored), version) }
+    }
+}
+
+impl Rollback {
+    /// `value` was read from `stored` by a build with this `version`.
+    fn of<T: Serialize + 'static>(value: &T, stored: (u32, &[u8]), version: u32) -> Self {
+        let Some(way_back) = WayBack::of::<T>() else {
+            return if stored.0 < version { Self::OneWay } else { Self::Harmless };
+        };
+        match way_back.round_trip(value, stored) {
+            None if way_back.strands(stored.0) => Self::Stranded,
+            None if way_back.encode(value, Format::Extended).is_none() => {
+                Self::Faulty(RoundTrip::NoWayBack)
+            }
+            None | Some(RoundTrip::Same) => Self::Harmless,
+            Some(fault) => Self::Faulty(fault),
+        }
+    }
+}
+
+/// Also fails if the upgraded state couldn't be committed.
+pub(crate) fn read_state<T: Serialize + DeserializeOwned + 'static>(
+    old: OldState,
+    version: u32,
+    upgrade: impl FnOnce(OldState) -> anyhow::Result<T>,
+    limit: usize,
+) -> anyhow::Result<(Rollback, Option<State>)> {
+    versioned::check_version::<T>(version)?;
+    let bytes = old.bytes().clone();
+    let stored = old.version();
+    ensure!(
+        stored <= version,
+        "it has version {stored}, but this build knows only version {version}; deploy the newer \
+         build, or undo the upgrade"
+    );
+    if stored == version {
+        let state = old.decode_encodable::<T>()?;
+        codec::refuse_inner_versions(&state).map_err(Error::msg)?;
+        return Ok((Rollback::of(&state, (stored, &bytes), version), None));
+    }
+    let state = versioned::upgrade(old, upgrade)?;
+    let encoded = codec::encode_versioned("the upgraded state", Format::Extended, &state);
+    let encoded = encoded.map_err(Error::msg)?;
+    let value = encoded.slice_ref(codec::split_version(&encoded).1);
+    check_size("the upgraded state", value.len(), limit)
+        .map_err(|why| Error::msg(format!("{why}; raise `snapshot_bytes`")))?;
+    Ok((Rollback::of(&state, (stored, &bytes), version), Some(State { version, value })))
+}
