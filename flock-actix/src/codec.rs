@@ -15,9 +15,11 @@
 //! - `kept`: encodes the values that nests store.
 //! - `versions`: the versions of stored values.
 //! - `digest`: tells whether two encoded messages are the same.
-//! - `loss`: finds the fields that a type drops.
+//! - `loss`: finds the fields that a type drops. `as_json`: shows a value without its type.
 //! - `weight`: estimates the memory of a value. `floats`: finds a NaN in it. `walk`: visits its parts.
 
+#[cfg(feature = "http")]
+pub(crate) mod as_json;
 mod digest;
 mod floats;
 mod format;

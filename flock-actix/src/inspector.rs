@@ -7,7 +7,7 @@
 //! - `symptom`: a problem as a report has it. `causes` combines those of all nests.
 //! - `birds`: searches birds, and describes one bird.
 //! - `reminders`: lists the reminders of one bird.
-//! - `stored`: what the store keeps about one bird. `as_json` shows its state.
+//! - `stored`: what the store keeps about one bird.
 //! - `sleepers`: searches the birds that exist only in the store. `stored_counts` counts them.
 //! - `views`: lists the views.
 //! - `failing`: lists the work that fails. `jobs`: the figures of each type of job.
@@ -17,7 +17,6 @@
 //! - `species`: the figures of each species and message.
 //! - `rates`: turns counters into rates.
 
-mod as_json;
 pub(crate) mod birds;
 mod causes;
 pub(crate) mod copies;

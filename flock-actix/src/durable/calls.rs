@@ -24,6 +24,8 @@ pub(crate) mod answers;
 pub(crate) mod claims;
 pub(crate) mod dispatch;
 pub(crate) mod methods;
+#[cfg(feature = "http")]
+pub(crate) mod operators;
 pub(crate) mod outcomes;
 pub(crate) mod parked;
 pub(crate) mod refusal;

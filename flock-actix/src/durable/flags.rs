@@ -6,12 +6,12 @@
 //! - `stored`: reads and writes them. `upkeep`: the task that does so.
 //! - `own`: the flags that an instance raises and lowers for its bird.
 //! - `subject`: what a flag is about.
-//! - `summary`: the flags as operators see them.
+//! - `operators`: the flags as operators see them.
 
+pub(crate) mod operators;
 pub(crate) mod own;
 pub(crate) mod stored;
 pub(crate) mod subject;
-pub(crate) mod summary;
 pub(crate) mod upkeep;
 
 use std::collections::BTreeMap;

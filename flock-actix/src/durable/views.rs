@@ -6,7 +6,7 @@
 //! - `kept`: the views of this nest. `participant`: runs them when a turn ends.
 //! - `query`, `cursor`: reading a view.
 //! - `upkeep`: declares this nest's views, and decides which it fills and which SQL shows.
-//! - `fill`: fills a view from sleeping birds. `recompute`: makes their rows. `progress`: counts them.
+//! - `fill`: fills a view from sleeping birds. `recompute`: makes their rows. `operators`: counts them.
 //!   `throttle`: paces the fills.
 //! - `indexes`: builds the indexes that a view asks for.
 //! - `sample`: finds a function that has changed without its version.
@@ -26,9 +26,9 @@ mod indexes;
 pub(crate) mod kept;
 pub(crate) mod key;
 mod left_out;
-pub(crate) mod participant;
 #[cfg(feature = "metrics")]
-pub(crate) mod progress;
+pub(crate) mod operators;
+pub(crate) mod participant;
 pub(crate) mod query;
 mod recompute;
 pub(crate) mod row;

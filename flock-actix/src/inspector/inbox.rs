@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::durable::failing::{Awaited, WorkKind};
 use crate::durable::inbox::survey::LISTED;
-use crate::durable::views::progress::within;
+use crate::durable::views::operators::within;
 use crate::inspector::{Inspector, Query, STORE_DEADLINE};
 use crate::store::inbox::{Backlog, InboxRow};
 

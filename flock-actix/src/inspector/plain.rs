@@ -5,13 +5,13 @@ use std::time::SystemTime;
 use serde_json::{Value, json};
 
 use crate::codec;
+use crate::codec::as_json::whole;
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::Record;
 use crate::durable::format::time::span;
 use crate::durable::jobs::stored::type_name;
 use crate::durable::logs::stored::position_of;
 use crate::durable::retry::compact;
-use crate::inspector::as_json::whole;
 use crate::store::transfer::{Item, Piece};
 use crate::store::{Row, Status};
 

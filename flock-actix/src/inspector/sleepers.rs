@@ -10,7 +10,7 @@ use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::durable::views::progress::within;
+use crate::durable::views::operators::within;
 use crate::flock::Flock;
 use crate::inspector::birds::{Row, Search};
 use crate::inspector::{Inspector, Query};

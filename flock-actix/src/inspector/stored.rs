@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
+use crate::codec::as_json;
 use crate::delivery::DataPlane;
 use crate::durable::format::key_space::{KeySpace, is_item};
 use crate::durable::format::record::Record;
@@ -19,7 +20,7 @@ use crate::durable::outbox::stored::Outbox;
 use crate::durable::storage::Storage;
 use crate::durable::storage::outage::Operation;
 use crate::flock::Flock;
-use crate::inspector::{DEADLINE, Inspector, Query, as_json};
+use crate::inspector::{DEADLINE, Inspector, Query};
 use crate::store::{Row, Status, StoreError};
 
 /// The largest encoded state that is shown. As JSON it still fits into an answer between nests.

@@ -6,8 +6,8 @@ use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::durable::views::progress;
-use crate::durable::views::progress::within;
+use crate::durable::views::operators;
+use crate::durable::views::operators::within;
 use crate::inspector::{Inspector, Query, STORE_DEADLINE};
 use crate::store::views::{ListedView, Progress};
 
@@ -57,7 +57,7 @@ impl Inspector {
         let plane = self.flock.plane();
         let storage = self.flock.storage().ok_or("the nest has no store")?;
         let Some(views) = storage.store.views() else { return Ok(Vec::new()) };
-        progress::renew(plane, storage);
+        operators::renew(plane, storage);
         let mut progress = storage.views.progress.within(patience).await?.unwrap_or_default();
         let mut all = within(STORE_DEADLINE, views.list(&storage.flock)).await?;
         all.sort_by(|a, b| a.name.cmp(&b.name));

@@ -14,7 +14,7 @@ use crate::delivery::missing_labels::MissingLabel;
 use crate::delivery::species::shown;
 use crate::durable::failing::{FailingWork, Found, WorkKind};
 use crate::durable::flags::Flag;
-use crate::durable::flags::summary::{self, Group};
+use crate::durable::flags::operators::{self, Group};
 use crate::durable::format::record::WITH_LIMITS;
 use crate::durable::outbox::backlog::Stall;
 use crate::durable::storage::Storage;
@@ -445,7 +445,7 @@ fn strays(plane: &DataPlane, storage: &Storage) -> impl Iterator<Item = Problem>
 }
 
 fn flagged(plane: &DataPlane, storage: &Storage) -> impl Iterator<Item = Problem> {
-    let groups = summary::groups(plane, storage);
+    let groups = operators::groups(plane, storage);
     groups.map(|Group { flag, species, subject, birds, examples }| Problem::BirdsFlagged {
         flag,
         species,

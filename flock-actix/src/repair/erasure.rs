@@ -30,8 +30,9 @@ const MARGIN: Duration = Duration::from_millis(500);
 
 pub(crate) async fn erase(request: EndRequest) -> Result<(), RequestError> {
     // First, so that none of these rows starts the bird again.
-    let had_rows =
-        inbox::orders::erase(&request.storage, &request.name).await.map_err(RequestError::Store)?;
+    let had_rows = inbox::operators::erase(&request.storage, &request.name)
+        .await
+        .map_err(RequestError::Store)?;
     let was_deleted = match request.delete().await {
         Err(RequestError::NoSuchBird) => false,
         deleted => deleted.map(|()| true)?,

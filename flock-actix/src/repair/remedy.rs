@@ -17,7 +17,7 @@ use crate::durable::failing::{FailedWakeUps, FailingWork, WorkKind};
 use crate::durable::format::record::Record;
 use crate::durable::format::time::micros;
 use crate::durable::format::wake_at::{WAKE_AFTER, WakeAt};
-use crate::durable::inbox::orders;
+use crate::durable::inbox::operators;
 use crate::durable::outbox::attempts::Route;
 use crate::durable::outbox::backlog::STALLED_AFTER;
 use crate::durable::retry::Remedy;
@@ -176,7 +176,7 @@ impl Treatment {
             Remedy::Retry => inbox::Order::Retry(rows),
             Remedy::Drop => inbox::Order::Drop(rows),
         };
-        orders::apply(&self.storage, &order, |rows| {
+        operators::apply(&self.storage, &order, |rows| {
             self.changed.send_modify(|count| *count += rows)
         })
         .await

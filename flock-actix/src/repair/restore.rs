@@ -5,12 +5,10 @@
 //!
 //! - `request`: what the API takes and answers.
 //! - `target`: what the bird is, and what it shall become. `differences`: shows that.
-//! - `discarded_keys`: the keyed calls whose effects it discards.
 //! - `undo`: takes back the upgrades of a species. `old_entries`: finds the old values of upgraded entries.
 //! - `old_build`: finds the birds for which that would be in vain.
 
 mod differences;
-mod discarded_keys;
 mod old_build;
 mod old_entries;
 pub(crate) mod request;
@@ -23,6 +21,7 @@ use std::time::Duration;
 use flock_proto::{BirdName, SpeciesId, Time};
 
 use crate::delivery::DataPlane;
+use crate::durable::calls::operators as calls;
 use crate::durable::flags::subject::Subject;
 use crate::durable::flags::{self, Flag, Flagged};
 use crate::durable::format::copies::{CopyId, Head, Reason};
@@ -133,7 +132,7 @@ impl Restore {
             let base = Base::of(now.row.as_ref());
             let gate =
                 Gate::new(self.storage.clone(), self.name.clone(), target.species.clone(), base);
-            if changes.receipts.len() >= discarded_keys::AT_ONCE {
+            if changes.receipts.len() >= calls::AT_ONCE {
                 rewrite
                     .commit(gate, id, Version::unchanged(now.row.as_ref()).after(changes))
                     .await?;
@@ -178,7 +177,7 @@ impl Restore {
             return Ok(Changes::default());
         }
         let life = self.plane.settings.keep_keys_for;
-        discarded_keys::find(&self.storage, &self.name, &self.source.standing_calls(), life).await
+        calls::find(&self.storage, &self.name, &self.source.standing_calls(), life).await
     }
 
     fn keeps_copies(&self) -> Result<(), String> {

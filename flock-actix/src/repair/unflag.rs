@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::delivery::species::wire_name;
-use crate::durable::flags::{Flag, Flagged, MAX_KNOWN, stored, summary};
+use crate::durable::flags::{Flag, Flagged, MAX_KNOWN, operators, stored};
 use crate::inspector::Inspector;
 use crate::repair::restore::request::Refusal;
 
@@ -25,7 +25,7 @@ impl Inspector {
         }
         self.beside(|plane, storage| async move {
             stored::read(&storage).await?;
-            let flags = summary::shown(&plane, &storage);
+            let flags = operators::shown(&plane, &storage);
             let is_full = |flag| flags.keys().filter(|it| it.flag == flag).count() >= MAX_KNOWN;
             let birds = flags.iter().map(|(Flagged { flag, bird, subject }, species)| {
                 let subject = subject.to_string();

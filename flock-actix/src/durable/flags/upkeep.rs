@@ -8,7 +8,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::delivery::DataPlane;
 use crate::durable::flags::subject::Subject;
-use crate::durable::flags::{Flag, Flagged, stored, summary};
+use crate::durable::flags::{Flag, Flagged, operators, stored};
 use crate::durable::storage::Storage;
 use crate::store::{Status, StoreError};
 use crate::versions::way_back::WayBack;
@@ -33,7 +33,7 @@ pub(crate) async fn run(plane: Arc<DataPlane>, storage: Arc<Storage>) {
             tracing::debug!("can't read or write the flags of birds: {error}");
         }
         let earlier = std::mem::take(&mut logged);
-        for group in summary::groups(&plane, &storage) {
+        for group in operators::groups(&plane, &storage) {
             let topic = (group.flag, group.species.clone(), group.subject.clone());
             if !earlier.contains(&topic) {
                 tracing::warn!("{group}");

@@ -6,7 +6,7 @@ use std::fmt;
 use flock_proto::{Event, NestName, Shown};
 
 use crate::delivery::dropped_fields::describe_drop;
-use crate::durable::flags::summary::Group;
+use crate::durable::flags::operators::Group;
 use crate::durable::strays::{Cause, Strays};
 use crate::error::amounts::Count;
 use crate::memory::describe_excess;

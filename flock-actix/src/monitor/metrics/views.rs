@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
-use crate::durable::views::progress;
+use crate::durable::views::operators;
 use crate::monitor::metrics::writer::Writer;
 
 pub(super) fn write(
@@ -16,7 +16,7 @@ pub(super) fn write(
     let views = &storage.views;
     // For the next scrape, so that none waits for the store.
     if views.declarations().next().is_some() {
-        progress::renew(plane, storage);
+        operators::renew(plane, storage);
     }
     let (progress, troubles) = (views.progress.last().unwrap_or_default(), views.troubles());
     let missing = |id| progress.get(&id).map(|it| it.missing.cast_signed());

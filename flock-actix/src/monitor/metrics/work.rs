@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use crate::delivery::DataPlane;
 use crate::delivery::species::shown;
-use crate::durable::flags::{Flag, summary};
+use crate::durable::flags::{Flag, operators};
 use crate::durable::format::time::span;
 use crate::durable::storage::Storage;
 use crate::monitor::metrics::writer::Writer;
@@ -14,7 +14,7 @@ pub(super) fn write(out: &mut Writer<'_>, plane: &DataPlane, storage: &Storage) 
     let rows = storage.failing.each(|species, found| ([shown(plane, species)], found.lasting));
     let help = "Birds in this nest's share whose jobs, reminders or returns keep failing.";
     out.gauges("failing_birds", help, ["species"], rows)?;
-    let flags = summary::shown(plane, storage);
+    let flags = operators::shown(plane, storage);
     let count = |flag: Flag| ([flag.as_str()], flags.keys().filter(|it| it.flag == flag).count());
     let help = "Birds of the whole flock that need attention after a release or a restore.";
     out.gauges("flagged_birds", help, ["flag"], Flag::ALL.map(count))?;

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use flock_proto::{BirdName, SpeciesId};
 
 use crate::codec::{self, NamedVersion};
+use crate::durable::calls::operators::Standing;
 use crate::durable::format::copies::read::Copies;
 use crate::durable::format::copies::{Content, Head, Part, Reason};
 use crate::durable::format::effects::{Effects, Since};
@@ -19,7 +20,6 @@ use crate::durable::storage::Storage;
 use crate::durable::storage::reads::FirstRead;
 use crate::durable::storage::version::Version;
 use crate::error::RequestError;
-use crate::repair::restore::discarded_keys::Standing;
 use crate::repair::restore::request::{Exported, Refusal};
 use crate::store::views::Kept;
 use crate::store::{Capabilities, Changes, Row, Status};

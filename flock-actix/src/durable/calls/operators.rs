@@ -16,7 +16,7 @@ use crate::error::CallError;
 use crate::store::{Changes, StoreError};
 
 /// How many receipts one commit replaces, at least.
-pub(super) const AT_ONCE: usize = 8192;
+pub(crate) const AT_ONCE: usize = 8192;
 
 const PAGE: usize = 2048;
 
@@ -25,7 +25,7 @@ const PAGE: usize = 2048;
 const DOUBT: Duration = Duration::from_secs(1);
 
 /// The calls whose effects are in the values that a restore puts back.
-pub(super) enum Standing<'a> {
+pub(crate) enum Standing<'a> {
     /// Those before this time, in microseconds since 1970.
     Before(i64),
     /// Those whose receipts have these keys.
@@ -34,7 +34,7 @@ pub(super) enum Standing<'a> {
 
 /// Returns the changes to the receipts of the other calls. If it has [`AT_ONCE`] or more, further ones
 /// may be left.
-pub(super) async fn find(
+pub(crate) async fn find(
     storage: &Storage,
     name: &BirdName,
     standing: &Standing<'_>,

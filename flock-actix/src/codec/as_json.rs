@@ -13,14 +13,14 @@ const MAX_DEPTH: usize = 64;
 /// Integers beyond this become strings, because JavaScript would round them.
 const MAX_EXACT: u128 = 1 << 53;
 
-pub(super) fn of(encoded: &[u8]) -> Result<Value, String> {
+pub(crate) fn of(encoded: &[u8]) -> Result<Value, String> {
     let mut value = whole(encoded)?;
     prune(&mut value, MAX_DEPTH);
     Ok(value)
 }
 
 /// Like [`of`], at any depth.
-pub(super) fn whole(encoded: &[u8]) -> Result<Value, String> {
+pub(crate) fn whole(encoded: &[u8]) -> Result<Value, String> {
     let decoded = codec::decode(codec::split_version(encoded).1);
     decoded.map(|Json(value)| value).map_err(|error| error.text().to_owned())
 }
@@ -157,8 +157,8 @@ mod tests {
     use serde::Serialize;
     use serde_json::json;
 
+    use crate::codec::as_json::*;
     use crate::codec::{Format, encode};
-    use crate::inspector::as_json::*;
 
     fn shown(value: impl Serialize) -> Value {
         of(&encode(Format::Extended, &value).unwrap()).unwrap()
