@@ -3,7 +3,8 @@
 //! The connections run on a thread of their own. So a commit is sent whole, and a connection is
 //! looked after, even while a bird blocks the caller's runtime.
 
-use std::sync::Arc;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{io, thread};
 
@@ -11,6 +12,7 @@ use tokio::runtime::{self, Handle};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, timeout_at};
 
+use crate::runtime::lock;
 use crate::store::postgres::access;
 use crate::store::postgres::connection::{Db, Dialer};
 use crate::store::postgres::failure::Failure;
@@ -23,6 +25,8 @@ use crate::store::{StoreError, StoreFuture};
 
 /// How many reads, and how many ordinary writes, run at a time, each on a connection.
 const LANE_WIDTH: usize = 2;
+
+type Attempt<'a> = Pin<Box<dyn Future<Output = Result<(), Failure>> + Send + 'a>>;
 
 /// Reads and writes wait separately, so that no read queues behind a backlog of commits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,20 +97,23 @@ impl Pool {
         F: Future<Output = Result<T, Failure>> + Send,
     {
         Box::pin(async move {
-            let result = self.run_in_time(lane, OPERATION_LIMIT + longer, query).await;
-            result.map_err(|error| error.of(self.supply.dialer.settings()))
+            let answer = Mutex::new(None);
+            let attempt = |db| -> Attempt<'_> {
+                Box::pin(async { query(db).await.map(|value| *lock(&answer) = Some(value)) })
+            };
+            let result = self.run_in_time(lane, OPERATION_LIMIT + longer, &attempt).await;
+            result.map_err(|error| error.of(self.supply.dialer.settings()))?;
+            Ok(lock(&answer).take().expect("a successful attempt has left its answer"))
         })
     }
 
-    async fn run_in_time<T, F>(
+    /// Isn't generic, so that it is compiled once and not for each query.
+    async fn run_in_time<'a>(
         &self,
         lane: Lane,
         silence: Duration,
-        query: impl Fn(Db) -> F,
-    ) -> Result<T, StoreError>
-    where
-        F: Future<Output = Result<T, Failure>>,
-    {
+        query: &(dyn Fn(Db) -> Attempt<'a> + Sync),
+    ) -> Result<(), StoreError> {
         // A query may wait behind others that take long.
         let deadline = Instant::now() + if lane == Lane::Query { silence } else { OPERATION_LIMIT };
         let ready = async {
@@ -121,9 +128,9 @@ impl Pool {
         let failure = loop {
             let result = connection.activity.unless_silent(silence, query(connection.client()));
             match result.await.unwrap_or(Err(Failure::TimedOut)) {
-                Ok(value) => {
+                Ok(()) => {
                     ticket.give_back(connection);
-                    return Ok(value);
+                    return Ok(());
                 }
                 Err(failure) if failure.is_conflict() && Instant::now() < deadline => {}
                 Err(failure) => break failure,
