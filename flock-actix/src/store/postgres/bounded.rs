@@ -9,7 +9,7 @@ use tokio_postgres::types::Type;
 
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::functions::Functions;
-use crate::store::postgres::queries::{bird, birds};
+use crate::store::postgres::queries::{bird, birds, read_rows};
 use crate::store::postgres::session::{Session, Values};
 use crate::store::sql::integer;
 use crate::store::{Bounds, Preview, PreviewsWithKeys, Receipt};
@@ -123,10 +123,9 @@ pub(super) async fn entries(
         (&integer(bounds.entries), Type::INT8),
         (&integer(bounds.bytes), Type::INT8),
     ];
-    db.select_often(ENTRIES, values, |row| {
+    read_rows(&db.query_often(ENTRIES, values).await?, |row| {
         Ok((Bytes::copy_from_slice(row.try_get(0)?), Bytes::copy_from_slice(row.try_get(1)?)))
     })
-    .await
 }
 
 pub(super) async fn receipts(
@@ -143,10 +142,9 @@ pub(super) async fn receipts(
         (&keys, Type::BYTEA_ARRAY),
         (&integer(bytes), Type::INT8),
     ];
-    db.select_often(RECEIPTS, values, |row| {
+    read_rows(&db.query_often(RECEIPTS, values).await?, |row| {
         Ok(row.try_get::<_, Option<&[u8]>>(0)?.map(Bytes::copy_from_slice))
     })
-    .await
 }
 
 pub(super) async fn list_receipts(
@@ -164,10 +162,9 @@ pub(super) async fn list_receipts(
         (&integer(bounds.entries), Type::INT8),
         (&integer(bounds.bytes), Type::INT8),
     ];
-    db.select_often(LISTED_RECEIPTS, values, |row| {
+    read_rows(&db.query_often(LISTED_RECEIPTS, values).await?, |row| {
         let [key, value] = [row.try_get(0)?, row.try_get(1)?].map(Bytes::copy_from_slice);
         let life = Duration::from_micros(row.try_get::<_, i64>(2)?.unsigned_abs());
         Ok((key, Receipt { value, life }))
     })
-    .await
 }

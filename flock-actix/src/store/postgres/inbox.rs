@@ -22,7 +22,7 @@ pub(super) use crate::store::postgres::inbox::upkeep::Upkeep;
 use crate::store::postgres::locks::literal;
 use crate::store::postgres::migrations::{Migration, Part};
 use crate::store::postgres::pool::Lane;
-use crate::store::postgres::queries::{column, select};
+use crate::store::postgres::queries::{column, read_rows};
 use crate::store::postgres::schema::{self, OR_BY_HAND, Step};
 use crate::store::postgres::session::Values;
 use crate::store::sql::integer;
@@ -139,7 +139,7 @@ impl InboxStore for PostgresStore {
     fn count<'a>(&'a self, flock: &'a str, limit: usize) -> StoreFuture<'a, Vec<Backlog>> {
         self.on_inbox(Lane::Query, move |db| async move {
             let values: &Values<'_> = &[(&flock, Type::TEXT), (&integer(limit), Type::INT8)];
-            select(&db, &sql::count(bytes, micros), values, |row| {
+            read_rows(&db.query_typed(&sql::count(bytes, micros), values).await?, |row| {
                 let count = |column| row.try_get(column).map(i64::cast_unsigned);
                 Ok(Backlog {
                     method: encoding::method(row.try_get(0)?),
@@ -148,7 +148,6 @@ impl InboxStore for PostgresStore {
                     oldest: row.try_get(3)?,
                 })
             })
-            .await
         })
     }
 
@@ -237,7 +236,7 @@ pub(super) async fn rows(
     let sql = format!(
         "SELECT id, key, {texts}, error, failures, failed_at, retry_at, {time} FROM {source}"
     );
-    select(db, &sql, values, |row| {
+    read_rows(&db.query_typed(&sql, values).await?, |row| {
         let setback = |error| -> Result<_, Failure> {
             let failures = row.try_get::<_, i32>(6)?.unsigned_abs();
             let failed_at = row.try_get::<_, Option<_>>(7)?.unwrap_or(0);
@@ -252,5 +251,4 @@ pub(super) async fn rows(
             inserted_at: row.try_get(9)?,
         })
     })
-    .await
 }

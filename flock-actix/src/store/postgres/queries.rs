@@ -107,8 +107,8 @@ async fn send(
     let views = schema.has_views.then(|| Commit::of(in_order(), schema.has_trash()));
     let mut values = values.to_vec();
     let sql = changes.query(schema, views.as_ref(), &mut values);
-    let mut rows: Vec<Vec<i64>> = db.select_often(&sql, &values, |row| Ok(row.try_get(0)?)).await?;
-    Ok(rows.pop().unwrap_or_default())
+    let rows = db.query_often(&sql, &values).await?;
+    Ok(read_rows(&rows, |row| Ok(row.try_get(0)?))?.pop().unwrap_or_default())
 }
 
 /// Collects one field of each row, as an array parameter for `unnest`.
@@ -123,7 +123,7 @@ pub(super) async fn load(
 ) -> Result<Vec<Row>, Failure> {
     let names: Vec<_> = names.iter().map(BirdName::as_str).collect();
     let values: &Values<'_> = &[(&flock, Type::TEXT), (&names, Type::TEXT_ARRAY)];
-    birds(db, LOAD, values).await?.iter().map(bird).collect()
+    read_rows(&birds(db, LOAD, values).await?, bird)
 }
 
 /// Runs a query that reports row-level security like [`LOAD`].
@@ -166,10 +166,9 @@ pub(super) async fn due(
         (&i32::from(query.slots.end), Type::INT4),
         (&integer(query.limit), Type::INT8),
     ];
-    db.select_often(sql, values, |row| {
+    read_rows(&db.query_often(sql, values).await?, |row| {
         Ok(WakeUp { at: row.try_get(0)?, name: parse_name(row.try_get(1)?)? })
     })
-    .await
 }
 
 pub(super) async fn any_due(
@@ -191,7 +190,7 @@ pub(super) async fn any_due(
         (&column(queries, |it| i32::from(it.slots.start)), Type::INT4_ARRAY),
         (&column(queries, |it| i32::from(it.slots.end)), Type::INT4_ARRAY),
     ];
-    db.select_often(sql, values, |row| Ok(row.try_get(0)?)).await
+    read_rows(&db.query_often(sql, values).await?, |row| Ok(row.try_get(0)?))
 }
 
 pub(super) async fn list(
@@ -208,13 +207,12 @@ pub(super) async fn list(
         (&after, Type::TEXT),
         (&integer(limit), Type::INT8),
     ];
-    db.select_often(sql, values, |row| {
+    read_rows(&db.query_often(sql, values).await?, |row| {
         Ok(ListedBird {
             name: parse_name(row.try_get(0)?)?,
             status: parse_status(row.try_get(1)?)?,
         })
     })
-    .await
 }
 
 /// Has no function, so that it works with the tables of every version. Its settings need one message
@@ -249,12 +247,11 @@ pub(super) async fn withdraw(db: &Client, flock: &str, id: u64) -> Result<(), Fa
 pub(super) async fn nests(db: &Session, flock: &str) -> Result<Vec<ListedNest>, Failure> {
     let sql = "SELECT id, name, address, (extract(epoch FROM now() - announced_at) * 1e6)::bigint
                FROM flock_announced($1)";
-    db.select_often(sql, &[(&flock, Type::TEXT)], |row| {
+    read_rows(&db.query_often(sql, &[(&flock, Type::TEXT)]).await?, |row| {
         let id = row.try_get::<_, i64>(0)?.cast_unsigned();
         let nest = NestRow { id, name: row.try_get(1)?, address: row.try_get(2)? };
         Ok(ListedNest { row: nest, age: age(row.try_get(3)?) })
     })
-    .await
 }
 
 /// Returns whether rows may be left.
@@ -279,13 +276,16 @@ pub(super) async fn expire(
     Ok(db.query_typed_one("SELECT flock_sweep($1, $2)", values).await?.try_get(0)? || has_more)
 }
 
-pub(super) async fn select<T>(
-    db: &Client,
-    sql: &str,
-    values: &Values<'_>,
+pub(super) fn read_rows<T>(
+    rows: &[tokio_postgres::Row],
     read: impl Fn(&tokio_postgres::Row) -> Result<T, Failure>,
 ) -> Result<Vec<T>, Failure> {
-    db.query_typed(sql, values).await?.iter().map(read).collect()
+    // A loop, because collecting into a `Result` generates much more code for each caller.
+    let mut values = Vec::with_capacity(rows.len());
+    for row in rows {
+        values.push(read(row)?);
+    }
+    Ok(values)
 }
 
 /// Sends several statements as one message, and returns the first column of their rows, without `NULL`s.

@@ -51,16 +51,6 @@ impl Session {
         Ok(self.client.query(&statement, &values).await?)
     }
 
-    /// Like [`Self::query_often`], and converts each row.
-    pub(super) async fn select_often<T>(
-        &self,
-        sql: &str,
-        values: &Values<'_>,
-        read: impl Fn(&Row) -> Result<T, Failure>,
-    ) -> Result<Vec<T>, Failure> {
-        self.query_often(sql, values).await?.iter().map(read).collect()
-    }
-
     async fn statement(
         &self,
         sql: &str,

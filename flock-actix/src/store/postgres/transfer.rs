@@ -14,7 +14,7 @@ use crate::store::credentials::Credentials;
 use crate::store::items::{Item, PAGE, PAGE_BYTES, Piece, RUNNING_FOR, Table};
 use crate::store::postgres::connection::{Connection, Dialer, Purpose};
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::queries::{column, select};
+use crate::store::postgres::queries::{column, read_rows};
 use crate::store::postgres::session::Values;
 use crate::store::postgres::transfer::views::Views;
 use crate::store::postgres::views::catalog;
@@ -139,7 +139,9 @@ impl Transaction {
                 return Ok(Vec::new());
             }
             let sql = table.count_query(self.has_trash);
-            select(&db, &sql, &[], |row| Ok((row.try_get(0)?, row.try_get(1)?))).await
+            read_rows(&db.query_typed(&sql, &[]).await?, |row| {
+                Ok((row.try_get(0)?, row.try_get(1)?))
+            })
         })
         .await
     }
@@ -193,7 +195,8 @@ impl Transaction {
                  SELECT *, sum(octet_length(value)) OVER (ROWS UNBOUNDED PRECEDING) AS bytes FROM ({sql}) AS page
              ) AS page WHERE bytes - octet_length(value) < {PAGE_BYTES}"
         );
-        self.run(select(&db, &sql, values, |row| item(table, row))).await
+        self.run(async { read_rows(&db.query_typed(&sql, values).await?, |row| item(table, row)) })
+            .await
     }
 
     /// Returns the names that have no row.
@@ -206,7 +209,11 @@ impl Transaction {
         let sql = "SELECT wanted FROM unnest($2) AS wanted
                    WHERE NOT EXISTS (SELECT FROM flock_birds WHERE flock = $1 AND name = wanted OFFSET 0)";
         let values: &Values<'_> = &[(&flock, Type::TEXT), (&names, Type::TEXT_ARRAY)];
-        self.run(select(&self.connection.client(), sql, values, |row| Ok(row.try_get(0)?))).await
+        let db = self.connection.client();
+        self.run(async {
+            read_rows(&db.query_typed(sql, values).await?, |row| Ok(row.try_get(0)?))
+        })
+        .await
     }
 
     /// Returns how many of the rows were new.

@@ -27,7 +27,7 @@ use crate::store::postgres::failure::Failure;
 use crate::store::postgres::functions::Functions;
 use crate::store::postgres::migrations::{Migration, Part};
 use crate::store::postgres::pool::Lane;
-use crate::store::postgres::queries::{column, select};
+use crate::store::postgres::queries::{column, read_rows};
 use crate::store::postgres::session::Values;
 use crate::store::postgres::views::arguments::Put;
 use crate::store::postgres::views::indexes::FoundIndex;
@@ -158,7 +158,8 @@ impl ViewStore for PostgresStore {
     fn columns<'a>(&'a self, _: &'a str, view: ViewId) -> StoreFuture<'a, Option<String>> {
         self.on_views(Lane::Query, move |db| async move {
             let sql = "SELECT columns::text FROM flock_view_rows WHERE view_id = $1 LIMIT 1";
-            Ok(select(&db, sql, &[(&view.0, Type::INT8)], |row| Ok(row.try_get(0)?)).await?.pop())
+            let rows = db.query_typed(sql, &[(&view.0, Type::INT8)]).await?;
+            Ok(read_rows(&rows, |row| Ok(row.try_get(0)?))?.pop())
         })
     }
 
@@ -172,10 +173,10 @@ impl ViewStore for PostgresStore {
         self.on_views(Lane::Upkeep, move |db| async move {
             let values: &Values<'_> =
                 &[(&view.0, Type::INT8), (&after, Type::TEXT), (&integer(limit), Type::INT8)];
-            select(&db, "SELECT * FROM flock_view_list_gaps($1, $2, $3)", values, |row| {
+            let sql = "SELECT * FROM flock_view_list_gaps($1, $2, $3)";
+            read_rows(&db.query_typed(sql, values).await?, |row| {
                 Ok(Gap { name: parse_name(row.try_get(0)?)?, has_error: row.try_get(1)? })
             })
-            .await
         })
     }
 

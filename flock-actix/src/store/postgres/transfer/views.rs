@@ -6,7 +6,7 @@ use tokio_postgres::types::Type;
 
 use crate::store::items::{AGE_OF_VIEWS, Item, PAGE, Piece, Table, ViewGap, ViewRow, ViewVersion};
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::queries::{column, select};
+use crate::store::postgres::queries::{column, read_rows};
 use crate::store::postgres::session::Values;
 use crate::store::postgres::views::catalog;
 use crate::store::postgres::views::witnesses::{self, Finding};
@@ -48,7 +48,7 @@ pub(super) async fn read(
     if table == Table::Views {
         let sql = "SELECT id, name, species, scanned_to, unscanned FROM flock_views
                    WHERE flock = $1 AND is_active ORDER BY number";
-        select(db, sql, &values[..1], |row| {
+        read_rows(&db.query_typed(sql, &values[..1]).await?, |row| {
             Ok(Item::View(ViewVersion {
                 id: row.try_get(0)?,
                 name: row.try_get(1)?,
@@ -57,24 +57,22 @@ pub(super) async fn read(
                 unscanned: row.try_get(4)?,
             }))
         })
-        .await
     } else if table == Table::ViewGaps {
         let sql = format!(
             "SELECT view_id, name, error FROM flock_view_gaps
              WHERE (view_id, name) > ($2, $3) AND {OF_FLOCK} ORDER BY view_id, name LIMIT {PAGE}"
         );
-        select(db, &sql, &values[..3], |row| {
+        read_rows(&db.query_typed(&sql, &values[..3]).await?, |row| {
             let name = parse_name(row.try_get(1)?)?;
             Ok(Item::ViewGap(ViewGap { view: row.try_get(0)?, name, error: row.try_get(2)? }))
         })
-        .await
     } else {
         let sql = format!(
             "SELECT view_id, name, source, value, number, place, columns::text FROM flock_view_rows AS r
              WHERE (view_id, name, source, number) > ($2, $3, $4, $5) AND {OF_FLOCK} AND {kept}
              ORDER BY view_id, name, source, number LIMIT {PAGE}"
         );
-        select(db, &sql, values, |row| {
+        read_rows(&db.query_typed(&sql, values).await?, |row| {
             Ok(Item::ViewRow(ViewRow {
                 view: row.try_get(0)?,
                 piece: Piece {
@@ -87,7 +85,6 @@ pub(super) async fn read(
                 columns: row.try_get(6)?,
             }))
         })
-        .await
     }
 }
 

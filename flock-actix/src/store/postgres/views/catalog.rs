@@ -7,7 +7,7 @@ use tokio_postgres::types::Type;
 use crate::store::StoreError;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::migrations::Part;
-use crate::store::postgres::queries::select;
+use crate::store::postgres::queries::read_rows;
 use crate::store::postgres::schema::{self, OR_BY_HAND};
 use crate::store::sql::age;
 use crate::store::views::sql::{FORMAT, unknown_format};
@@ -80,7 +80,7 @@ pub(super) async fn list(db: &Client, flock: &str) -> Result<Vec<ListedView>, Fa
         SELECT id, name, species, scanned_to, filler, abs(extract(epoch FROM now() - declared_at) * 1e6)::bigint,
             is_shown, is_active
         FROM flock_views WHERE flock = $1 ORDER BY number";
-    select(db, sql, &[(&flock, Type::TEXT)], |row| {
+    read_rows(&db.query_typed(sql, &[(&flock, Type::TEXT)]).await?, |row| {
         Ok(ListedView {
             id: ViewId(row.try_get(0)?),
             name: row.try_get(1)?,
@@ -92,5 +92,4 @@ pub(super) async fn list(db: &Client, flock: &str) -> Result<Vec<ListedView>, Fa
             is_active: row.try_get(7)?,
         })
     })
-    .await
 }
