@@ -85,7 +85,7 @@ fn run<'a, T: Send + 'static>(
     query: impl FnOnce(&Connection, &str) -> Result<T, Failure> + Send + 'static,
 ) -> StoreFuture<'a, T> {
     let flock = flock.to_owned();
-    Box::pin(worker.run(move |db| query(db, &flock)))
+    worker.run(move |db| query(db, &flock))
 }
 
 impl Store for SqliteStore {
@@ -159,9 +159,9 @@ impl Store for SqliteStore {
 
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
         let (longer, flock, writes) = (sql::time_for(writes), flock.to_owned(), writes.to_vec());
-        Box::pin(self.writer.run_longer(longer, move |db| {
+        self.writer.run_longer(longer, move |db| {
             views::commit::with_views(db, &flock, &writes, || queries::commit(db, &flock, &writes))
-        }))
+        })
     }
 
     fn entries<'a>(

@@ -13,7 +13,14 @@ pub(super) fn select<T>(
     values: impl Params,
     read: impl Fn(&rusqlite::Row<'_>) -> Result<T, Failure>,
 ) -> Result<Vec<T>, Failure> {
-    db.prepare_cached(sql)?.query_and_then(values, read)?.collect()
+    let mut statement = db.prepare_cached(sql)?;
+    let mut rows = statement.query(values)?;
+    // A loop, because collecting into a `Result` generates much more code for each caller.
+    let mut found = Vec::new();
+    while let Some(row) = rows.next()? {
+        found.push(read(row)?);
+    }
+    Ok(found)
 }
 
 /// The store's clock is that of the machine, which all its nests share.

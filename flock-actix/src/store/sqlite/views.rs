@@ -131,7 +131,7 @@ impl ViewStore for SqliteStore {
     }
 
     fn has_index<'a>(&'a self, &index: &'a Index) -> StoreFuture<'a, bool> {
-        Box::pin(self.reader.run(move |db| indexes::exists(db, &index)))
+        self.reader.run(move |db| indexes::exists(db, &index))
     }
 
     fn build_index<'a>(&'a self, &index: &'a Index) -> StoreFuture<'a, ()> {

@@ -5,6 +5,7 @@
 //! for seconds. The wait for a file lock has no time limit. So a job stays in the queue until the
 //! thread has the lock, and a caller that gives up takes its job back.
 
+use std::any::Any;
 use std::collections::VecDeque;
 use std::fs::File;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
@@ -20,16 +21,24 @@ use crate::store::sql::OPERATION_LIMIT;
 use crate::store::sqlite::database::{Database, Role};
 use crate::store::sqlite::failure::Failure;
 use crate::store::sqlite::location::{Location, refusal};
-use crate::store::{StoreError, StoreErrorKind};
+use crate::store::{StoreError, StoreErrorKind, StoreFuture};
 
 /// How long dropping a worker waits for its connection to close. With this wait, a program that
 /// ends normally leaves all data in the one file.
 const CLOSE_LIMIT: Duration = Duration::from_secs(1);
 
-type Job = Box<dyn FnOnce(Result<&Database, StoreError>) -> Reply + Send>;
+/// What a query returns. Its type is erased, so that the code around the queries is compiled once.
+type Answer = Box<dyn Any + Send>;
 
-/// Sends a job's result to its caller.
-type Reply = Box<dyn FnOnce()>;
+type Query = Box<dyn FnOnce(&Connection) -> Result<Answer, Failure> + Send>;
+
+type Caller = oneshot::Sender<Result<Answer, StoreError>>;
+
+enum Job {
+    Transact(Query),
+    TransactWithoutSync(Query),
+    Checkpoint,
+}
 
 pub(super) struct Worker(Arc<Shared>);
 
@@ -43,7 +52,7 @@ struct Shared {
 #[derive(Default)]
 struct Queue {
     /// One job for each future that waits.
-    jobs: VecDeque<(u64, Job)>,
+    jobs: VecDeque<(u64, Job, Caller)>,
     last_id: u64,
     waits_for_lock: bool,
     is_closed: bool,
@@ -68,44 +77,45 @@ impl Worker {
     }
 
     /// Runs `query` in one transaction.
-    pub(super) async fn run<T: Send + 'static>(
+    pub(super) fn run<T: Send + 'static>(
         &self,
         query: impl FnOnce(&Connection) -> Result<T, Failure> + Send + 'static,
-    ) -> Result<T, StoreError> {
-        self.run_longer(Duration::ZERO, query).await
+    ) -> StoreFuture<'_, T> {
+        self.run_longer(Duration::ZERO, query)
     }
 
     /// Like [`Self::run`], for a query that may take longer once it has begun.
-    pub(super) async fn run_longer<T: Send + 'static>(
+    pub(super) fn run_longer<T: Send + 'static>(
         &self,
         longer: Duration,
         query: impl FnOnce(&Connection) -> Result<T, Failure> + Send + 'static,
-    ) -> Result<T, StoreError> {
-        self.with_database(longer, |database| database.transact(query)).await
+    ) -> StoreFuture<'_, T> {
+        self.submit(longer, Job::Transact(Box::new(|db| Ok(Box::new(query(db)?)))))
     }
 
     /// Like [`Self::run`], with [`Database::transact_without_sync`].
-    pub(super) async fn run_without_sync<T: Send + 'static>(
+    pub(super) fn run_without_sync<T: Send + 'static>(
         &self,
         query: impl FnOnce(&Connection) -> Result<T, Failure> + Send + 'static,
-    ) -> Result<T, StoreError> {
-        self.with_database(Duration::ZERO, |database| database.transact_without_sync(query)).await
+    ) -> StoreFuture<'_, T> {
+        let job = Job::TransactWithoutSync(Box::new(|db| Ok(Box::new(query(db)?))));
+        self.submit(Duration::ZERO, job)
     }
 
-    pub(super) async fn checkpoint(&self) -> Result<(), StoreError> {
-        self.with_database(Duration::ZERO, Database::checkpoint).await
+    pub(super) fn checkpoint(&self) -> StoreFuture<'_, ()> {
+        self.submit(Duration::ZERO, Job::Checkpoint)
     }
 
-    async fn with_database<T: Send + 'static>(
-        &self,
-        longer: Duration,
-        job: impl FnOnce(&Database) -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<T, StoreError> {
-        let (sender, mut result) = oneshot::channel();
-        let ticket = self.0.push(Box::new(move |database| {
-            let result = database.and_then(job);
-            Box::new(move || drop(sender.send(result)))
-        }));
+    fn submit<T: 'static>(&self, longer: Duration, job: Job) -> StoreFuture<'_, T> {
+        Box::pin(async move {
+            let answer = self.run_in_time(longer, job).await?;
+            Ok(*answer.downcast().expect("an answer has the type that its job returns"))
+        })
+    }
+
+    async fn run_in_time(&self, longer: Duration, job: Job) -> Result<Answer, StoreError> {
+        let (caller, mut result) = oneshot::channel();
+        let ticket = self.0.push(job, caller);
         let result = match timeout(OPERATION_LIMIT, &mut result).await {
             Ok(result) => result.unwrap_or_else(|_| Err(ticket.give_up(true))),
             Err(_) if ticket.take_back() => Err(ticket.give_up(false)),
@@ -134,11 +144,11 @@ impl fmt::Debug for Worker {
 }
 
 impl Shared {
-    fn push(&self, job: Job) -> Ticket<'_> {
+    fn push(&self, job: Job, caller: Caller) -> Ticket<'_> {
         let mut queue = lock(&self.queue);
         queue.last_id += 1;
         let id = queue.last_id;
-        queue.jobs.push_back((id, job));
+        queue.jobs.push_back((id, job, caller));
         drop(queue);
         self.changed.notify_all();
         Ticket { shared: self, id }
@@ -149,15 +159,18 @@ impl Shared {
         while self.wait_for_job() {
             let turn = self.take_turn(&mut lock_file);
             let job = lock(&self.queue).jobs.pop_front();
-            let reply = job.map(|(_, job)| job(turn.and_then(|()| self.connect(&mut database))));
+            let reply = job.map(|(_, job, caller)| {
+                let result = turn.and_then(|()| job.run(self.connect(&mut database)?));
+                (caller, result)
+            });
             // Unlock before the reply, so that other nests get their turn before our next commit.
             // Closing the file unlocks it, too. Until the database is open, do that, because
             // somebody may still replace the folder.
             if database.is_none() || lock_file.as_ref().is_some_and(|it| it.unlock().is_err()) {
                 lock_file = None;
             }
-            if let Some(reply) = reply {
-                reply();
+            if let Some((caller, result)) = reply {
+                let _ = caller.send(result);
             }
         }
     }
@@ -189,6 +202,16 @@ impl Shared {
     }
 }
 
+impl Job {
+    fn run(self, database: &Database) -> Result<Answer, StoreError> {
+        match self {
+            Self::Transact(query) => database.transact(query),
+            Self::TransactWithoutSync(query) => database.transact_without_sync(query),
+            Self::Checkpoint => database.checkpoint().map(|()| Box::new(()) as Answer),
+        }
+    }
+}
+
 /// A job's place in the queue. Dropping it removes the job, unless that has begun.
 struct Ticket<'a> {
     shared: &'a Shared,
@@ -199,7 +222,7 @@ impl Ticket<'_> {
     /// Returns whether the job was still in the queue.
     fn take_back(&self) -> bool {
         let jobs = &mut lock(&self.shared.queue).jobs;
-        let position = jobs.iter().position(|(id, _)| *id == self.id);
+        let position = jobs.iter().position(|(id, ..)| *id == self.id);
         position.and_then(|position| jobs.remove(position)).is_some()
     }
 
