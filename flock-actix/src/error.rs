@@ -33,6 +33,7 @@ use std::net::SocketAddr;
 
 use flock_proto::{BirdName, CheckpointFailure, NameError, NestName, Shown};
 
+use crate::collections::SortedSet;
 use crate::error::amounts::Size;
 #[cfg(feature = "cron")]
 pub use crate::error::cron::CronError;
@@ -548,7 +549,19 @@ impl CallError {
             Self::NotHatched { reason: String::new() },
         ];
         let all = (1..=u8::MAX).map(|code| Self::from_code(code, "")).chain(share_a_code);
-        all.map(|error| error.label()).collect::<std::collections::BTreeSet<_>>().into_iter()
+        all.map(|error| error.label()).collect::<SortedSet<_>>().into_iter()
+    }
+
+    /// Whether a repeat may succeed, although the call may already have taken effect.
+    pub(crate) const fn leaves_doubt(&self) -> bool {
+        use CallError::{Interrupted, Leaving, OutcomeUnknown, Overloaded, TimedOut};
+        matches!(self, Leaving | Interrupted | TimedOut | OutcomeUnknown | Overloaded)
+    }
+
+    /// Whether the cause lies in the flock or its store, so that a repeat may succeed.
+    pub(crate) const fn is_transient(&self) -> bool {
+        self.leaves_doubt()
+            || matches!(self, Self::NotStored { .. } | Self::NoQuorum | Self::NoEligibleNest)
     }
 
     /// The error as a label for metrics and spans.

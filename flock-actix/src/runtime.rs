@@ -2,8 +2,8 @@
 
 pub(crate) mod activity;
 pub(crate) mod around;
+pub(crate) mod backoff;
 pub(crate) mod bugs;
-#[cfg(feature = "metrics")]
 pub(crate) mod cached;
 mod callers;
 pub(crate) mod clock;
@@ -18,6 +18,7 @@ pub(crate) mod persistent_actor;
 pub(crate) mod process;
 pub(crate) mod signals;
 pub(crate) mod sockets;
+pub(crate) mod tasks;
 #[cfg(feature = "testing")]
 pub(crate) mod test_time;
 pub(crate) mod threads;

@@ -206,7 +206,7 @@ impl Builder {
         let taken = self
             .species
             .values()
-            .find_map(|it| it.names().intersection(&new.names()).next().copied());
+            .find_map(|it| it.names().into_iter().find(|name| new.names().contains(name)));
         self.species.insert(SpeciesId::of(B::SPECIES), new);
         self.launchers.add::<B>();
         if B::DURABLE {
@@ -629,7 +629,6 @@ impl Builder {
             plane: plane.clone(),
             storage: storage.clone(),
             links: Arc::downgrade(&links),
-            directory: links.directory().cloned(),
             threads: threads.clone(),
             router: threads.data.start(Router::default),
             address,

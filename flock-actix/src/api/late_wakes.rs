@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use flock_proto::{BirdName, SpeciesId};
 
+use crate::delivery::call_info::NEVER_STARTS;
 use crate::durable::signals::wake;
+use crate::error::CallError;
 use crate::flock::Flock;
 
 /// Several times as long as a wake waits for its batch.
@@ -19,7 +21,8 @@ pub(super) async fn catch_up(flock: &Flock, name: &BirdName) -> bool {
     let Some(species) = species_to_ask_for(flock, name) else { return false };
     let plane = flock.plane();
     let deadline = plane.now() + PATIENCE;
-    let is_awake = wake::is_awake(plane, name, species, PATIENCE).await;
+    let answer = wake::chirp(plane, name, species, NEVER_STARTS, PATIENCE).await;
+    let is_awake = matches!(answer, Ok(()) | Err(CallError::WrongSpecies { .. }));
     let lacks = |name: BirdName| flock.inspect(move |nest| nest.find(&name).is_none());
     while is_awake && plane.now() < deadline && lacks(name.clone()).await == Some(true) {
         plane.side.pause(LOOK_EVERY).await;

@@ -120,14 +120,6 @@ impl Flock {
         &self,
         bird: &BirdRef<B>,
     ) -> Result<Option<OldState>, RequestError> {
-        let state = self.stored_record(bird).await?.and_then(|record| record.state);
-        Ok(state.map(|it| OldState::new(it, self.plane().decoder(field_rules::of::<B>()))))
-    }
-
-    async fn stored_record<B: Bird>(
-        &self,
-        bird: &BirdRef<B>,
-    ) -> Result<Option<Record>, RequestError> {
         let (storage, name) = (self.require_storage()?, bird.name().clone());
         let load = async move { storage.reads.load(&name).await.map_err(RequestError::Store) };
         let row = self.run_detached(DEADLINE, load).await?;
@@ -136,7 +128,8 @@ impl Flock {
             Some(row) if row.species == B::SPECIES => Record::decode(&row.record).map(Some),
             Some(row) => Err(format!("its species is {:?}, not {:?}", row.species, B::SPECIES)),
         };
-        record.map_err(RequestError::UnreadableState)
+        let state = record.map_err(RequestError::UnreadableState)?.and_then(|it| it.state);
+        Ok(state.map(|it| OldState::new(it, self.plane().decoder(field_rules::of::<B>()))))
     }
 
     pub(crate) fn require_storage(&self) -> Result<Arc<Storage>, RequestError> {

@@ -23,15 +23,12 @@ use crate::durable::calls::repeats::KeyedMessage;
 use crate::durable::calls::terms::{MAX_KEY, TERMS, Terms, Wrapped, is_in_repeated_job};
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
 use crate::error::CallError;
+use crate::runtime::backoff::Backoff;
 use crate::runtime::bugs::{Bug, planted};
 
 /// The default deadline of a keyed call. It outlasts the time that nests take to declare one dead,
 /// even under a quorum policy.
 pub(crate) const KEYED_DEADLINE: Duration = Duration::from_secs(30);
-
-/// The pause before a keyed call is repeated. It doubles each time, up to [`LAST_PAUSE`].
-const FIRST_PAUSE: Duration = Duration::from_millis(5);
-const LAST_PAUSE: Duration = Duration::from_millis(500);
 
 impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
     /// Gives the call an idempotency key, so that it takes effect once. Flock repeats the call through
@@ -194,7 +191,7 @@ impl<R: Send + 'static> Call<R> {
         // All attempts count as made now, so that none starts a bird that is stopped meanwhile.
         let made = plane.hlc();
         let deadline = plane.now() + self.deadline.unwrap_or(KEYED_DEADLINE);
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = Backoff::CALLS;
         let mut crashes = 0;
         let mut is_in_doubt = false;
         let mut is_repeat = is_in_repeated_job();
@@ -208,14 +205,9 @@ impl<R: Send + 'static> Call<R> {
             };
             crashes += u32::from(error == CallError::Crashed);
             match error {
-                CallError::NotStored { .. } | CallError::NoQuorum | CallError::NoEligibleNest => {}
                 CallError::Crashed if crashes < ATTEMPTS_THAT_CRASH => {}
                 CallError::Leaving if plane.is_closed() => return Err(error),
-                CallError::Leaving
-                | CallError::Interrupted
-                | CallError::TimedOut
-                | CallError::OutcomeUnknown
-                | CallError::Overloaded => is_in_doubt = true,
+                _ if error.is_transient() => is_in_doubt |= error.leaves_doubt(),
                 CallError::NoSuchBird
                 | CallError::WrongSpecies { .. }
                 | CallError::Grounded { .. }
@@ -235,11 +227,11 @@ impl<R: Send + 'static> Call<R> {
                 _ => return Err(error),
             }
             let left = deadline.since(plane.now());
+            let pause = backoff.advance();
             plane.side.pause(pause.min(left)).await;
             if left <= pause {
                 return Err(if is_in_doubt { CallError::TimedOut } else { error });
             }
-            pause = (pause * 2).min(LAST_PAUSE);
             if planted(Bug::ShedRepeats) {
                 self.callee.admit(plane, &self.to)?;
             }

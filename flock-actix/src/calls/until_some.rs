@@ -22,11 +22,8 @@ use crate::durable::calls::parked::{ASK_EVERY, OVERLAP};
 use crate::durable::calls::terms::{Pending, TERMS, Terms, Wrapped};
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
 use crate::error::CallError;
+use crate::runtime::backoff::Backoff;
 use crate::runtime::bugs::{Bug, planted};
-
-/// The pause after an error. It doubles each time, up to [`LAST_PAUSE`].
-const FIRST_PAUSE: Duration = Duration::from_millis(5);
-const LAST_PAUSE: Duration = Duration::from_millis(500);
 
 /// What a method returns for [`until_some`](Outgoing::until_some): an `Option<T>`, or a `Result<Option<T>, E>`.
 #[diagnostic::on_unimplemented(
@@ -225,7 +222,7 @@ impl<T: Send + 'static> Waiting<'_, T> {
 
     async fn insist(&self) -> Result<T, CallError> {
         let Self { plane, deadline, .. } = *self;
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = Backoff::CALLS;
         let mut crashes = 0;
         loop {
             let error = match self.watch().await {
@@ -245,12 +242,11 @@ impl<T: Send + 'static> Waiting<'_, T> {
                     return Err(error);
                 }
                 Some(error) => {
-                    plane.side.pause(pause.min(deadline.since(plane.now()))).await;
-                    pause = (pause * 2).min(LAST_PAUSE);
+                    plane.side.pause(backoff.advance().min(deadline.since(plane.now()))).await;
                     error
                 }
                 None => {
-                    pause = FIRST_PAUSE;
+                    backoff = Backoff::CALLS;
                     CallError::TimedOut
                 }
             };
@@ -273,17 +269,5 @@ async fn last_word<T>(
 }
 
 fn may_pass(error: &CallError) -> bool {
-    !planted(Bug::ImpatientWaiters)
-        && matches!(
-            error,
-            CallError::NotStored { .. }
-                | CallError::NoQuorum
-                | CallError::NoEligibleNest
-                | CallError::Crashed
-                | CallError::Leaving
-                | CallError::Interrupted
-                | CallError::TimedOut
-                | CallError::OutcomeUnknown
-                | CallError::Overloaded
-        )
+    !planted(Bug::ImpatientWaiters) && (error.is_transient() || *error == CallError::Crashed)
 }

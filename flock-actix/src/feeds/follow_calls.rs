@@ -4,7 +4,7 @@
 //! stays present and holds up nobody. Each bird has a queue, which a few tasks work off. While the
 //! bird doesn't answer, only one of the returning followers calls it.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use flock_proto::{BirdName, Hlc, SpeciesId, Time};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
+use crate::collections::SortedMap;
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
@@ -38,7 +39,7 @@ const LAST_PAUSE: Duration = Duration::from_secs(1);
 type Key = (BirdName, SpeciesId);
 
 pub(super) struct FollowCalls {
-    queues: Mutex<BTreeMap<Key, Queue>>,
+    queues: Mutex<SortedMap<Key, Queue>>,
     returns: Semaphore,
 }
 
@@ -257,13 +258,7 @@ const fn is_passing(error: &CallError) -> bool {
 
 /// Whether the error is transient. The call is then retried, even if it is a follower's first.
 const fn is_on_the_way(error: &CallError) -> bool {
-    matches!(
-        error,
-        CallError::Overloaded
-            | CallError::OutcomeUnknown
-            | CallError::Interrupted
-            | CallError::Leaving
-    )
+    error.leaves_doubt() && !matches!(error, CallError::TimedOut)
 }
 
 /// The pause after this many failures. `jitter` shortens it by up to half.

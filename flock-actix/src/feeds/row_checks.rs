@@ -6,14 +6,15 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use flock_proto::{BirdName, MessageId, SpeciesId, Time};
+use flock_proto::{BirdName, SpeciesId, Time};
 
 use crate::delivery::DataPlane;
-use crate::delivery::call_info::CallInfo;
+use crate::delivery::call_info::NEVER_STARTS;
+use crate::durable::signals::wake;
 use crate::durable::storage::Storage;
 use crate::durable::storage::trust::Epoch;
 use crate::error::CallError;
-use crate::feeds::{Feeds, wire};
+use crate::feeds::Feeds;
 use crate::runtime::lock;
 
 /// The pause between two rounds of checks while this nest is in doubt, or the store fails.
@@ -56,11 +57,10 @@ impl RowChecks {
 
 /// Sends each bird a `Chirp` that can't start it. Returns whether all that still exist have answered.
 async fn call_all(plane: &Arc<DataPlane>, birds: &[(BirdName, SpeciesId)]) -> bool {
-    let (body, mut is_done) = (wire::encode(&()).unwrap_or_default(), true);
+    let mut is_done = true;
     for birds in birds.chunks(CHECKS_AT_ONCE) {
         let calls = birds.iter().map(|(name, species)| {
-            let info = CallInfo::new(plane.me(), *species, MessageId::of("flock.chirp"));
-            plane.call_encoded::<()>(name.as_str(), info, &body, plane.settings.call_deadline)
+            wake::chirp(plane, name, *species, NEVER_STARTS, plane.settings.call_deadline)
         });
         for call in calls.collect::<Vec<_>>() {
             is_done &= matches!(call.await, Ok(()) | Err(CallError::NoSuchBird));

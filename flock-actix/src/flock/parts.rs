@@ -8,7 +8,6 @@ use tokio::sync::watch;
 
 use crate::control::core_handle::Core;
 use crate::delivery::DataPlane;
-use crate::directory::Directory;
 use crate::durable::storage::Storage;
 use crate::flock::leave::Leave;
 use crate::flock::router::Router;
@@ -22,7 +21,6 @@ pub(crate) struct NestParts {
     pub(crate) storage: Option<Arc<Storage>>,
     /// Weak, so that the sockets close when the nest's threads end.
     pub(crate) links: Weak<Links>,
-    pub(crate) directory: Option<Arc<Directory>>,
     pub(crate) threads: Arc<Threads>,
     pub(crate) router: Addr<Router>,
     pub(crate) address: Option<SocketAddr>,
@@ -93,7 +91,8 @@ impl NestParts {
 
     /// Removes this nest's row from the store, if it has one. Peers refuse the nest from then on.
     pub(crate) async fn withdraw(&self) {
-        let Some(directory) = self.directory.clone() else { return };
+        let directory = self.storage.as_ref().and_then(|it| it.directory.clone());
+        let Some(directory) = directory else { return };
         let withdrawn = async move { directory.withdraw().await };
         // Ignore the error: it means that the data thread has ended.
         let _ = self.threads.executors.at(None).spawn(withdrawn).await;

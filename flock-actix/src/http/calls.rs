@@ -7,12 +7,12 @@ use flock_proto::BirdName;
 use serde::Deserialize;
 use serde_json::json;
 
+use crate::codec::as_json;
 use crate::durable::calls::terms::{MAX_KEY, Terms};
 use crate::durable::inbox::{call, json};
 use crate::error::CallError;
 use crate::http::actions::{answer, log, refuse, to_the_end};
 use crate::http::{Context, error};
-use crate::inspector::stored;
 
 /// The largest encoded answer that is shown.
 const MAX_ANSWER: usize = 1 << 20;
@@ -53,7 +53,7 @@ pub(super) async fn respond(
             &format!("call {bird} {method} with the key {key}"),
             result,
         );
-        answer(outcome.map(|it| json!({ "done": true, "answer": stored::part(&it, MAX_ANSWER) })))
+        answer(outcome.map(|it| json!({ "done": true, "answer": as_json::part(&it, MAX_ANSWER) })))
     })
     .await
 }
@@ -62,12 +62,7 @@ fn status(error: &CallError) -> StatusCode {
     match error {
         CallError::NoSuchBird => StatusCode::NOT_FOUND,
         CallError::NotDecodable(_) => StatusCode::BAD_REQUEST,
-        // After these, the call may have taken effect.
-        CallError::TimedOut
-        | CallError::OutcomeUnknown
-        | CallError::Interrupted
-        | CallError::Leaving
-        | CallError::Overloaded => StatusCode::GATEWAY_TIMEOUT,
+        _ if error.leaves_doubt() => StatusCode::GATEWAY_TIMEOUT,
         _ => StatusCode::CONFLICT,
     }
 }

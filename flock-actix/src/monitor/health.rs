@@ -13,12 +13,13 @@ use crate::delivery::failed_hatches::RecentFailures;
 use crate::delivery::missing_labels::MissingLabel;
 use crate::delivery::species::shown;
 use crate::durable::failing::{FailingWork, Found, WorkKind};
-use crate::durable::flags::Flag;
-use crate::durable::flags::operators::{self, Group};
-use crate::durable::format::record::WITH_LIMITS;
-use crate::durable::outbox::backlog::Stall;
+use crate::durable::flags::operators::{self as flags, Flag, Group};
+use crate::durable::inbox::operators as inbox;
+use crate::durable::jobs::operators as jobs;
+use crate::durable::outbox::operators as outbox;
 use crate::durable::storage::Storage;
 use crate::durable::strays::{Cause, Strays};
+use crate::durable::views::operators as views;
 use crate::flock::Flock;
 use crate::overload::load::Bottleneck;
 use crate::runtime::lock;
@@ -341,7 +342,7 @@ impl Flock {
             (self.parts().leave.has_begun(), !status.unreached_seeds.is_empty());
         let cut: Vec<_> =
             status.lost.into_iter().filter(|it| !it.has_ended).map(|it| it.name).collect();
-        let directory = self.parts().directory.as_ref();
+        let directory = storage.and_then(|it| it.directory.as_ref());
         let refusals = directory.map(|it| lock(&it.standing).refusals()).unwrap_or_default();
         let is_refused = !refusals.is_empty();
         let withheld = status.withheld.iter().filter_map(|id| plane.species(*id));
@@ -379,45 +380,7 @@ impl Flock {
         for (species, field, last) in plane.dropped_fields.all() {
             problems.push(Problem::FieldDropped { species: shown(plane, species), field, last });
         }
-        if let Some(it) = storage.and_then(|it| it.committer.held_up()) {
-            problems.push(Problem::CommitsHeldUp { birds: it.birds, first: it.first, why: it.why });
-        }
-        let rollback = storage.and_then(|it| it.history.last_rollback());
-        let rollback = rollback.filter(|at| plane.now().since(*at) < ROLLBACK_SHOWN_FOR);
-        problems.extend(rollback.map(|_| Problem::StoreWentBack));
-        problems.extend(storage.and_then(|it| stalled(&it.outboxes.stalls(it.clocks.now()))));
-        if let Some(storage) = storage {
-            let found = storage.failing.each(|name, found| {
-                let species = shown(plane, name);
-                [fails(species, found), waits(species, found)]
-            });
-            problems.extend(found.into_iter().flatten().flatten());
-        }
-        let inbox = storage.and_then(|it| it.inbox.problem());
-        problems.extend(inbox.map(|(rows, why)| Problem::InboxFails {
-            rows,
-            why: why.to_string(),
-            advice: why.text,
-            error: why.error,
-        }));
-        if let Some(storage) = storage {
-            problems.extend(strays(plane, storage));
-            problems.extend(flagged(plane, storage));
-            problems.extend(of_job_types(plane, storage));
-        }
-        let views = storage.into_iter().flat_map(|it| it.views.troubles());
-        problems.extend(views.map(|(view, why)| Problem::ViewNeedsAttention {
-            view,
-            why: why.to_string(),
-            advice: why.text,
-            error: why.error,
-        }));
-        let troubles = directory.map(|it| lock(&it.upkeep).troubles()).unwrap_or_default();
-        problems.extend(troubles.into_iter().map(|why| Problem::StoreNeedsAttention {
-            why: why.to_string(),
-            advice: why.text,
-            error: why.error,
-        }));
+        problems.extend(storage.into_iter().flat_map(|it| of_storage(plane, it)));
         let (excess, budget) = (plane.memory.lasting_excess(), plane.memory.limit);
         problems.extend(excess.map(|used| Problem::OverBudget { used, budget }));
         let bottleneck = plane.shedder.as_ref().and_then(|it| it.bottleneck(plane.now()));
@@ -434,6 +397,50 @@ impl Flock {
     }
 }
 
+fn of_storage(plane: &DataPlane, storage: &Storage) -> Vec<Problem> {
+    let mut all = Vec::new();
+    if let Some(it) = storage.committer.held_up() {
+        all.push(Problem::CommitsHeldUp { birds: it.birds, first: it.first, why: it.why });
+    }
+    let is_recent = |at| plane.now().since(at) < ROLLBACK_SHOWN_FOR;
+    if storage.history.last_rollback().is_some_and(is_recent) {
+        all.push(Problem::StoreWentBack);
+    }
+    all.extend(stalled(&outbox::stalls(storage)));
+    let found = storage.failing.each(|name, found| {
+        let species = shown(plane, name);
+        [fails(species, found), waits(species, found)]
+    });
+    all.extend(found.into_iter().flatten().flatten());
+    if let Some((rows, it)) = inbox::problem(storage) {
+        let why = it.to_string();
+        all.push(Problem::InboxFails { rows, why, advice: it.text, error: it.error });
+    }
+    all.extend(strays(plane, storage));
+    for Group { flag, species, subject, birds, examples } in flags::groups(plane, storage) {
+        all.push(Problem::BirdsFlagged { flag, species, subject, birds, examples });
+    }
+    for (job_type, it) in jobs::outages(storage) {
+        all.push(Problem::JobsFail { job_type, attempts: it.attempts, error: it.last_error });
+    }
+    for (job_type, ignored_by) in jobs::paused(storage) {
+        all.push(Problem::JobsPaused { job_type, ignored_by });
+    }
+    for (job_type, nest) in jobs::ignored_limits(storage) {
+        let nest = plane.view().member(nest).map(|it| it.name.clone());
+        all.extend(nest.map(|nest| Problem::JobLimitsIgnored { job_type, nest }));
+    }
+    for (view, it) in views::troubles(storage) {
+        let why = it.to_string();
+        all.push(Problem::ViewNeedsAttention { view, why, advice: it.text, error: it.error });
+    }
+    for it in storage.directory.iter().flat_map(|it| lock(&it.upkeep).troubles()) {
+        let why = it.to_string();
+        all.push(Problem::StoreNeedsAttention { why, advice: it.text, error: it.error });
+    }
+    all
+}
+
 fn strays(plane: &DataPlane, storage: &Storage) -> impl Iterator<Item = Problem> {
     let found = storage.strays.all().into_iter();
     found.filter_map(|Strays { species, example, cause }| match cause {
@@ -444,21 +451,10 @@ fn strays(plane: &DataPlane, storage: &Storage) -> impl Iterator<Item = Problem>
     })
 }
 
-fn flagged(plane: &DataPlane, storage: &Storage) -> impl Iterator<Item = Problem> {
-    let groups = operators::groups(plane, storage);
-    groups.map(|Group { flag, species, subject, birds, examples }| Problem::BirdsFlagged {
-        flag,
-        species,
-        subject,
-        birds,
-        examples,
-    })
-}
-
-fn stalled(stalls: &[Stall]) -> Option<Problem> {
-    let Stall { from, to, number, why, .. } = stalls.first()?.clone();
+fn stalled(stalls: &[outbox::Stall]) -> Option<Problem> {
+    let outbox::Stall { from, to, number, why, .. } = stalls.first()?.clone();
     let messages = stalls.iter().map(|it| it.messages).sum();
-    let parked = stalls.iter().filter(|it| it.is_parked()).map(|it| it.messages).sum();
+    let parked = outbox::parked(stalls);
     Some(Problem::OutboxStalled { messages, parked, from, to, number, why: why.to_string() })
 }
 
@@ -480,27 +476,6 @@ fn fails(species: &'static str, found: &Found) -> Option<Problem> {
         error: error.clone(),
         job_type,
     })
-}
-
-fn of_job_types(plane: &DataPlane, storage: &Storage) -> Vec<Problem> {
-    let view = plane.view();
-    let paused = storage.jobs.types().iter().filter(|it| it.is_paused());
-    let paused = paused.map(|it| Problem::JobsPaused {
-        job_type: it.name,
-        ignored_by: storage.nest_before_format(WITH_LIMITS),
-    });
-    let ignored = storage.jobs.granter.ignored().into_iter().filter_map(|(job_type, nest)| {
-        Some(Problem::JobLimitsIgnored { job_type, nest: view.member(nest)?.name.clone() })
-    });
-    let failing = storage.jobs.types().iter().filter_map(|it| {
-        let outage = it.counts.streak.outage(storage.clocks.system_time())?;
-        Some(Problem::JobsFail {
-            job_type: it.name,
-            attempts: outage.attempts,
-            error: outage.last_error,
-        })
-    });
-    failing.chain(paused).chain(ignored).collect()
 }
 
 fn waits(species: &'static str, found: &Found) -> Option<Problem> {

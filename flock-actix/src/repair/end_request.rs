@@ -15,7 +15,7 @@ use crate::durable::signals::deletions::Deletion;
 use crate::durable::signals::{deletions, wake};
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::PATIENCE;
-use crate::error::{CallError, RequestError};
+use crate::error::RequestError;
 use crate::flock::Flock;
 use crate::store::{Row, Status};
 
@@ -92,12 +92,8 @@ impl EndRequest {
     /// A call may have hatched the bird from the old row just before that was replaced.
     async fn check_instance(&self, species: SpeciesId) -> Result<(), RequestError> {
         let within = self.time_left().unwrap_or_default().max(PATIENCE);
-        match wake::check_row(self.flock.plane(), &self.name, species, within).await {
-            Err(CallError::TimedOut | CallError::OutcomeUnknown | CallError::NotStored { .. }) => {
-                Err(RequestError::TimedOut)
-            }
-            _ => Ok(()),
-        }
+        let is_checked = wake::check_row(self.flock.plane(), &self.name, species, within).await;
+        is_checked.then_some(()).ok_or(RequestError::TimedOut)
     }
 
     async fn stop_registered(&self) -> Result<(), RequestError> {

@@ -21,22 +21,21 @@ use std::time::Duration;
 use flock_proto::{BirdName, SpeciesId, Time};
 
 use crate::delivery::DataPlane;
+use crate::documents::repairs::{Differences, Report, Since};
 use crate::durable::calls::operators as calls;
-use crate::durable::flags::subject::Subject;
-use crate::durable::flags::{self, Flag, Flagged};
+use crate::durable::flags::operators as flags;
 use crate::durable::format::copies::{CopyId, Head, Reason};
-use crate::durable::format::effects::Since;
+use crate::durable::logs::operators as logs;
 use crate::durable::signals::rewrite::Rewrite;
 use crate::durable::signals::wake;
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::PATIENCE;
 use crate::durable::storage::gate::{Base, Gate};
 use crate::durable::storage::version::Version;
-use crate::error::{CallError, RequestError};
+use crate::error::RequestError;
 use crate::inspector::{Inspector, stored};
-use crate::repair::restore::differences::Differences;
 use crate::repair::restore::old_build::OldBuild;
-use crate::repair::restore::request::{Refusal, Report, Request};
+use crate::repair::restore::request::{Refusal, Request};
 use crate::repair::restore::target::{Bird, Source, Target};
 use crate::store::{Capabilities, Changes, StoreError};
 
@@ -159,8 +158,8 @@ impl Restore {
     /// The bird's next instance raises these flags again if they still hold. Those of its logs stay, as the
     /// logs do.
     fn lower_stranded(&self, bird: &Bird) {
-        self.storage.flags.retain(Flag::Stranded, &self.name, |subject| {
-            matches!(subject, Subject::Version(version) if bird.may_have_items_of(version))
+        flags::unstrand(&self.storage, &self.name, |version| {
+            logs::may_have_version(bird.record.as_ref(), &bird.items, version)
         });
     }
 
@@ -168,8 +167,7 @@ impl Restore {
         if !target.loses_changes {
             return Ok(());
         }
-        let flagged = Flagged::new(Flag::LostChanges, &self.name, Subject::Bird);
-        flags::stored::raise(&self.storage, flagged, &target.species).await
+        flags::raise_loss(&self.storage, &self.name, &target.species).await
     }
 
     async fn discarded_keys(&self, plan: &Plan) -> Result<Changes, StoreError> {
@@ -177,7 +175,7 @@ impl Restore {
             return Ok(Changes::default());
         }
         let life = self.plane.settings.keep_keys_for;
-        calls::find(&self.storage, &self.name, &self.source.standing_calls(), life).await
+        calls::discard(&self.storage, &self.name, &self.source.standing_calls(), life).await
     }
 
     fn keeps_copies(&self) -> Result<(), String> {
@@ -213,18 +211,13 @@ impl Restore {
         species: SpeciesId,
         deadline: Time,
     ) -> Result<(), RequestError> {
-        loop {
-            match wake::check_row(&self.plane, &self.name, species, PATIENCE).await {
-                Err(
-                    CallError::TimedOut | CallError::OutcomeUnknown | CallError::NotStored { .. },
-                ) => {}
-                _ => return Ok(()),
-            }
+        while !wake::check_row(&self.plane, &self.name, species, PATIENCE).await {
             if self.plane.now() >= deadline {
                 return Err(RequestError::TimedOut);
             }
             self.plane.side.pause(PATIENCE / 20).await;
         }
+        Ok(())
     }
 
     fn report(&self, plan: &Plan, done: bool, undo: Option<CopyId>) -> Report {
@@ -233,13 +226,14 @@ impl Restore {
         Report {
             done,
             changes: !plan.changes_nothing(),
-            loses_changes: plan.loses_changes(),
+            loses_changes: Some(plan.loses_changes()),
             differences: Differences::between(&now.content, &target.content, withheld),
             notes: target
                 .notes
                 .iter()
                 .copied()
                 .chain(self.keeps_copies().err().map(|_| KEYS_STAY))
+                .map(String::from)
                 .collect(),
             effects: target.effects,
             digest: format!("{:x}", now.content.digest()),

@@ -182,7 +182,6 @@ fn flock_around(plane: &Arc<DataPlane>) -> Flock {
         plane: plane.clone(),
         storage: None,
         links: Weak::new(),
-        directory: None,
         router: threads.data.start(Router::default),
         threads: Arc::new(threads),
         address: None,

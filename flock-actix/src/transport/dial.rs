@@ -9,6 +9,7 @@ use flock_proto::{DialFailure, Event, Input, NestId, NestName, Peer};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
+use crate::runtime::backoff::Backoff;
 use crate::runtime::lock;
 use crate::runtime::sockets::{self, Stream};
 use crate::runtime::threads::{Lane, WorkerIndex};
@@ -21,11 +22,9 @@ use crate::transport::hello::{HandshakeFrame, Hello, LinkKind, Reason, Refusal};
 use crate::transport::link_table::Ends;
 use crate::transport::links::Links;
 
-/// The pause before the seeds are first redialled to look for a separate flock. The pause doubles
-/// each time, up to [`LAST_PAUSE`]. It starts short, because nests that start at the same time may
-/// form separate flocks, which should merge quickly.
-const FIRST_PAUSE: Duration = Duration::from_secs(2);
-const LAST_PAUSE: Duration = Duration::from_secs(60);
+/// The pauses before the seeds are redialled to look for a separate flock. The first is short, because
+/// nests that start at the same time may form separate flocks, which should merge quickly.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(60));
 
 impl Links {
     /// Opens control links to the nests behind `address`, which may be a host name with several
@@ -108,10 +107,9 @@ impl Links {
     pub(crate) fn watch(&self, seeds: Vec<String>) {
         let Some(links) = self.this.upgrade().filter(|_| !seeds.is_empty()) else { return };
         self.spawn(async move {
-            let mut pause = FIRST_PAUSE;
+            let mut backoff = BACKOFF;
             for check in 0.. {
-                tokio::time::sleep(pause).await;
-                pause = (pause * 2).min(LAST_PAUSE);
+                tokio::time::sleep(backoff.advance()).await;
                 for seed in &seeds {
                     links.check_seed(seed, check).await;
                 }

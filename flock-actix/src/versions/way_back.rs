@@ -10,7 +10,7 @@ use crate::delivery::field_rules::{Decoder, FieldRules};
 use crate::durable::format::record::State;
 use crate::runtime::panics::caught;
 use crate::versions::OldState;
-use crate::versions::versioned::{Downgrade, StateType};
+use crate::versions::versioned::StateType;
 
 /// The comparison notices a dropped field, so the decoder needn't.
 const LENIENT: FieldRules =
@@ -47,7 +47,7 @@ impl WayBack {
     /// Encodes the value in the previous version, if it fits. One for which the user's code panics doesn't.
     pub(crate) fn encode<T: Serialize + 'static>(self, value: &T, latest: Format) -> Option<Bytes> {
         let attempt = || {
-            let old = (self.downgrade()?.encode)(value, latest)?;
+            let old = (self.0.downgrade?.encode)(value, latest)?;
             let state = State { version: self.previous_version(), value: old.clone() };
             let again = (self.0.upgrade)(OldState::new(state, Decoder::unbound(LENIENT))).ok()?;
             let again = codec::fingerprint(again.downcast_ref::<T>()?)?;
@@ -62,7 +62,7 @@ impl WayBack {
         upgraded: &T,
         (stored, bytes): (u32, &[u8]),
     ) -> Option<RoundTrip> {
-        let gives = self.downgrade().filter(|_| stored == self.previous_version())?.gives;
+        let gives = self.0.downgrade.filter(|_| stored == self.previous_version())?.gives;
         Some(match self.encode(upgraded, Format::Extended) {
             None => RoundTrip::NoWayBack,
             Some(_) if caught(|| gives(upgraded, bytes)) == Ok(true) => RoundTrip::Same,
@@ -80,10 +80,6 @@ impl WayBack {
         let named = || inventory::iter::<StateType>().filter(|it| short_name(it) == name);
         named().any(|it| it.version >= *number)
             && !named().any(|it| it.version == *number && it.downgrade.is_some())
-    }
-
-    const fn downgrade(self) -> Option<Downgrade> {
-        self.0.downgrade
     }
 }
 

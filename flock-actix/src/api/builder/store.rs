@@ -252,16 +252,16 @@ pub(super) fn start(
         let reporter = reporter::run(plane.clone(), storage.clone(), slots.clone());
         data_thread.spawn(core.clone().until_closed(reporter));
         if let Some(journal) = slots.journal.clone() {
-            data_thread
-                .spawn(core.clone().until_closed(recorder::keep_writing(journal, storage.clone())));
+            let recorder = recorder::keep_writing(journal, storage.clone());
+            data_thread.spawn(core.clone().until_closed(recorder));
         }
     }
     if !storage.jobs.types().is_empty() {
         data_thread.spawn(core.clone().until_closed(pauses::keep_reading(storage.clone())));
     }
     if plane.all_species().any(|it| it.has_inbox) {
-        data_thread
-            .spawn(core.clone().until_closed(inbox::reader::run(plane.clone(), storage.clone())));
+        let reader = inbox::reader::run(plane.clone(), storage.clone());
+        data_thread.spawn(core.clone().until_closed(reader));
     }
     data_thread.spawn(core.clone().until_closed(inbox::survey::run(storage.clone())));
     sleepers::start(plane, core, &storage, data_thread);

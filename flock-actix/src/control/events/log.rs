@@ -10,6 +10,7 @@ use std::time::Duration;
 use flock_proto::{Event, Time};
 use tracing::Level;
 
+use crate::runtime::backoff::Backoff;
 use crate::runtime::lock;
 
 /// How many events of one kind are logged individually. Further events are only counted.
@@ -35,7 +36,7 @@ struct Kind {
     last_seen: Time,
     /// When the next summary of suppressed events is due.
     next: Time,
-    pause: Duration,
+    backoff: Backoff,
 }
 
 impl EventLog {
@@ -56,7 +57,7 @@ impl EventLog {
             counted: None,
             last_seen: now,
             next: now + FIRST_PAUSE,
-            pause: FIRST_PAUSE * 2,
+            backoff: Backoff::new(FIRST_PAUSE * 2, LAST_PAUSE),
         });
         kind.last_seen = now;
         if kind.lines < MAX_LINES {
@@ -85,8 +86,7 @@ impl EventLog {
         for kind in kinds.values_mut().filter(|kind| kind.next <= now) {
             if let Some(counted) = kind.counted.take() {
                 due.push(counted);
-                kind.next = now + kind.pause;
-                kind.pause = (kind.pause * 2).min(LAST_PAUSE);
+                kind.next = now + kind.backoff.advance();
             }
         }
         kinds.retain(|_, kind| kind.counted.is_some() || now < kind.last_seen + LAST_PAUSE);

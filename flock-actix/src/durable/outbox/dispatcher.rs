@@ -14,10 +14,11 @@ use crate::durable::outbox::stored::{Batch, Failure, Mark, OutboxMessage};
 use crate::durable::storage::Storage;
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
+use crate::runtime::backoff::Backoff;
+use crate::runtime::tasks;
 
-/// The pause after a failed attempt. It doubles with each further failure, up to [`LAST_PAUSE`].
-const FIRST_PAUSE: Duration = Duration::from_millis(10);
-const LAST_PAUSE: Duration = Duration::from_secs(5);
+/// The pauses after failed attempts.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_secs(5));
 
 /// How long the removal of a delivered message waits for a commit that the bird makes anyway.
 const TIDY_AFTER: Duration = Duration::from_millis(100);
@@ -46,7 +47,7 @@ pub(crate) fn start(turns: &Rc<Turns>, plane: &Arc<DataPlane>, era: u64) {
     let start = Box::new(move |to| {
         if let Some((turns, plane)) = weak.upgrade().zip(plane.upgrade()) {
             let task = Dispatcher { turns, plane, shared: shared.clone(), to };
-            actix_rt::spawn(async move {
+            tasks::spawn_local(async move {
                 task.deliver().await;
                 let gate = task.turns.gate();
                 gate.storage().outboxes.forget_stall(gate.name(), &task.to);
@@ -66,7 +67,7 @@ impl Dispatcher {
         let gate = self.turns.gate();
         let storage = gate.storage();
         let mut window = WINDOW;
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = BACKOFF;
         while let Some(batch) = self.next_batch(window).await {
             // After an interruption, the store may no longer have these messages.
             let era = storage.client.era();
@@ -84,7 +85,7 @@ impl Dispatcher {
                 Round::Delivered(number) => {
                     turns.parts().outbox.on_delivered(gate, to, number);
                     window = WINDOW;
-                    pause = FIRST_PAUSE;
+                    backoff = BACKOFF;
                 }
                 Round::GivenUp(failure) => {
                     if !self.give_up(&batch.first, &failure).await {
@@ -99,8 +100,7 @@ impl Dispatcher {
                     window = tried;
                 }
                 Round::Failed(_) => {
-                    wait_for_attempt(&route, pause).await;
-                    pause = (pause * 2).min(LAST_PAUSE);
+                    wait_for_attempt(&route, backoff.advance()).await;
                     if turns.is_halted() || plane.is_closed() {
                         return;
                     }

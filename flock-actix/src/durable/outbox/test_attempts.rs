@@ -21,15 +21,7 @@ const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// Whether the error ends by itself, as after a move, or means that something hangs. In both cases the
 /// time must not move.
 pub(crate) const fn holds_time_up(error: &CallError) -> bool {
-    matches!(
-        error,
-        CallError::Overloaded
-            | CallError::OutcomeUnknown
-            | CallError::Interrupted
-            | CallError::Leaving
-            | CallError::TimedOut
-            | CallError::NotStored { .. }
-    )
+    error.leaves_doubt() || matches!(error, CallError::NotStored { .. })
 }
 
 pub(super) struct TestAttempt<'a> {

@@ -11,6 +11,7 @@ use crate::delivery::DataPlane;
 use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::call_info::CallInfo;
 use crate::durable::format::time::micros;
+use crate::durable::signals::wake::NIL;
 use crate::durable::storage::Storage;
 use crate::durable::storage::gate::Gate;
 use crate::error::CallError;
@@ -20,9 +21,6 @@ pub(crate) const DELETING: MessageId = MessageId::of("flock.deleting");
 /// The id of the deletion, and its deadline twice: as milliseconds after that of this message, which a
 /// stalled link extends, and as microseconds since 1970, which a wrong clock extends. The earlier counts.
 type Body = (u64, u32, i64);
-
-/// The answer `()`, encoded.
-pub(super) const NOTED: &[u8] = &[0xc0];
 
 /// A request to delete a bird.
 pub(crate) struct Deletion<'a> {
@@ -57,7 +55,7 @@ pub(crate) fn note(call: BoxedCall, gate: &Gate) {
         let left = at.saturating_sub(storage.clocks.system_time()).try_into().unwrap_or(0);
         let deadline = deadline.min(storage.clocks.now() + Duration::from_micros(left));
         storage.deletions.add(gate.name(), request, deadline, storage.clocks.now());
-        bytes::Bytes::from_static(NOTED)
+        bytes::Bytes::from_static(NIL)
     });
     call.into_reply().send(noted);
 }

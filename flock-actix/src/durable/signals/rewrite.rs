@@ -14,29 +14,28 @@ use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
 use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::call_info::CallInfo;
-use crate::durable::signals::deletions::NOTED;
+use crate::durable::signals::wake::NIL;
 use crate::durable::storage::gate::Gate;
 use crate::durable::storage::version::Version;
 use crate::error::{CallError, RequestError};
+use crate::runtime::backoff::Backoff;
 
 pub(crate) const PAUSE: MessageId = MessageId::of("flock.pause");
 
-/// Each further pause is twice as long, up to the longest.
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const LONGEST_PAUSE: Duration = Duration::from_secs(3);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(3));
 
 /// The writes of one request to one row.
 pub(crate) struct Rewrite<'a> {
     plane: &'a Arc<DataPlane>,
     name: &'a BirdName,
     deadline: Time,
-    next_pause: Duration,
+    backoff: Backoff,
     paused_until: Time,
 }
 
 impl<'a> Rewrite<'a> {
     pub(crate) fn new(plane: &'a Arc<DataPlane>, name: &'a BirdName, deadline: Time) -> Self {
-        Self { plane, name, deadline, next_pause: FIRST_PAUSE, paused_until: plane.now() }
+        Self { plane, name, deadline, backoff: BACKOFF, paused_until: plane.now() }
     }
 
     /// Commits through a gate of its own. Returns `false` if somebody else was faster: read the row
@@ -58,19 +57,18 @@ impl<'a> Rewrite<'a> {
     /// Call this before another attempt. It wakes and starts no bird. One on an older nest doesn't know
     /// the message, and goes on.
     pub(crate) async fn pause_bird(&mut self, species: SpeciesId) -> Result<(), RequestError> {
-        let Self { plane, name, next_pause: pause, .. } = *self;
-        let within = self.deadline.since(plane.now()).min(LONGEST_PAUSE);
+        let Self { plane, name, backoff, .. } = *self;
+        let within = self.deadline.since(plane.now()).min(BACKOFF.longest);
         if within.is_zero() {
             return Err(RequestError::TimedOut);
         }
-        let body = codec::encode_for("", Format::Extended, &(pause.as_millis() as u64));
+        let body = codec::encode_for("", Format::Extended, &(backoff.next.as_millis() as u64));
         if let Ok(body) = body.map(|it| it.0.to_vec())
             && plane.now() >= self.paused_until
         {
             let info = CallInfo::new(plane.me(), species, PAUSE);
             let _ = plane.call_encoded::<()>(name.as_str(), info, &body, within).await;
-            self.paused_until = plane.now() + pause;
-            self.next_pause = LONGEST_PAUSE.min(2 * pause);
+            self.paused_until = plane.now() + self.backoff.advance();
         }
         Ok(())
     }
@@ -80,7 +78,7 @@ impl<'a> Rewrite<'a> {
 #[cold]
 pub(crate) fn grant_pause(call: BoxedCall) -> Duration {
     let asked = call.reply.plane.decode(&call.body).map(Duration::from_millis);
-    let pause = asked.as_ref().map_or(Duration::ZERO, |it| LONGEST_PAUSE.min(*it));
-    call.into_reply().send(asked.map(|_| Bytes::from_static(NOTED)));
+    let pause = asked.as_ref().map_or(Duration::ZERO, |it| BACKOFF.longest.min(*it));
+    call.into_reply().send(asked.map(|_| Bytes::from_static(NIL)));
     pause
 }

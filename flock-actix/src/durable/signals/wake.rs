@@ -1,11 +1,11 @@
 //! The messages that wake a durable bird, or make it check its row. The bird handles both as a `Chirp`.
+//! The functions that aren't `async` send at once, so that a caller can have many calls under way.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use flock_proto::{BirdName, Hlc, MessageId, SpeciesId};
 
-use crate::codec;
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::{CallInfo, WAKE};
 use crate::error::CallError;
@@ -15,6 +15,9 @@ pub(crate) const CHECK: MessageId = MessageId::of("flock.check");
 
 pub(crate) const CHIRP: MessageId = MessageId::of("flock.chirp");
 
+/// The body of these messages, and the answer to others.
+pub(super) const NIL: &[u8] = &[0xc0];
+
 /// Calls a bird, so that it wakes if it is asleep. It doesn't if it was stopped after `made`.
 pub(crate) async fn wake(
     plane: &Arc<DataPlane>,
@@ -23,28 +26,21 @@ pub(crate) async fn wake(
     made: Hlc,
     within: Duration,
 ) -> Result<(), CallError> {
-    signal(plane, name, CallInfo { made, ..CallInfo::new(plane.me(), species, WAKE) }, within).await
+    let info = CallInfo { made, ..CallInfo::new(plane.me(), species, WAKE) };
+    plane.call_encoded(name.as_str(), info, NIL, within).await
 }
 
-/// Makes sure that no instance of a bird runs on a row that has been replaced.
-pub(crate) async fn check_row(
+/// Makes sure that no instance of a bird runs on a row that has been replaced. Gives false if one still may.
+pub(crate) fn check_row(
     plane: &Arc<DataPlane>,
     name: &BirdName,
     species: SpeciesId,
     within: Duration,
-) -> Result<(), CallError> {
-    signal(plane, name, CallInfo::new(plane.me(), species, CHECK), within).await
-}
-
-/// Whether a bird of this name answers, whatever its species. Wakes and starts no bird.
-pub(crate) async fn is_awake(
-    plane: &Arc<DataPlane>,
-    name: &BirdName,
-    species: SpeciesId,
-    within: Duration,
-) -> bool {
-    let answer = signal(plane, name, CallInfo::new(plane.me(), species, CHIRP), within).await;
-    matches!(answer, Ok(()) | Err(CallError::WrongSpecies { .. }))
+) -> impl Future<Output = bool> + Send + use<> {
+    use CallError::{NotStored, OutcomeUnknown, TimedOut};
+    let info = CallInfo::new(plane.me(), species, CHECK);
+    let answer = plane.call_encoded::<()>(name.as_str(), info, NIL, within);
+    async { !matches!(answer.await, Err(TimedOut | OutcomeUnknown | NotStored { .. })) }
 }
 
 /// Starts the bird that follows the declared schedules of a species, unless it runs.
@@ -54,16 +50,17 @@ pub(crate) async fn start_scheduled(
     within: Duration,
 ) -> Result<(), CallError> {
     let name = BirdName::new(species).or(Err(CallError::NoSuchBird))?;
-    let info = CallInfo::new(plane.me(), SpeciesId::of(species), CHIRP);
-    signal(plane, &name, CallInfo { made: plane.hlc(), ..info }, within).await
+    chirp(plane, &name, SpeciesId::of(species), plane.hlc(), within).await
 }
 
-async fn signal(
+/// Sends a plain `Chirp`. It wakes or starts the bird as any call that was `made` then.
+pub(crate) fn chirp(
     plane: &Arc<DataPlane>,
     name: &BirdName,
-    info: CallInfo,
+    species: SpeciesId,
+    made: Hlc,
     within: Duration,
-) -> Result<(), CallError> {
-    let body = codec::encode_for("", plane.members.format(), &())?.0.to_vec();
-    plane.call_encoded(name.as_str(), info, &body, within).await
+) -> impl Future<Output = Result<(), CallError>> + Send + use<> {
+    let info = CallInfo { made, ..CallInfo::new(plane.me(), species, CHIRP) };
+    plane.call_encoded(name.as_str(), info, NIL, within)
 }

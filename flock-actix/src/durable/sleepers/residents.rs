@@ -11,14 +11,14 @@ use crate::control::core_handle::Core;
 use crate::durable::sleepers::pace::{INTERVAL, Pace};
 use crate::durable::sleepers::share;
 use crate::durable::storage::outage::Operation;
+use crate::runtime::backoff::Backoff;
 use crate::store::{Row, Status};
 
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-/// The pause after a pass that has found nothing missing, unless this nest's slots change. After
-/// other passes it grows from [`FIRST_PAUSE`].
-const LAST_PAUSE: Duration = Duration::from_secs(60);
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
+/// The pauses between passes, unless this nest's slots change. A pass that has found nothing missing
+/// is followed by the longest.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 
 const PAGE: usize = 1024;
 
@@ -26,18 +26,18 @@ pub(super) async fn keep_running(pace: Arc<Pace>, core: Arc<Core>, species: &'st
     let plane = &pace.plane;
     let mut view = plane.view().fingerprint();
     let mut next = plane.now();
-    let mut pause = FIRST_PAUSE;
+    let mut backoff = BACKOFF;
     while !plane.is_closed() {
         let current = plane.view().fingerprint();
         if std::mem::replace(&mut view, current) != current {
             next = plane.now();
-            pause = FIRST_PAUSE;
+            backoff = BACKOFF;
         }
         if next <= plane.now()
             && let Some(missing) = pass(&pace, &core, species).await
         {
-            next = plane.now() + if missing == 0 { LAST_PAUSE } else { pause };
-            pause = (pause * 2).min(LAST_PAUSE);
+            let pause = backoff.advance();
+            next = plane.now() + if missing == 0 { BACKOFF.longest } else { pause };
         }
         sleep(LOOK_EVERY).await;
     }

@@ -18,6 +18,7 @@ use crate::durable::storage::history::History;
 use crate::durable::storage::outage::Operation;
 use crate::durable::storage::queues::{Lane, MAX_ROWS, Place, Queues};
 use crate::overload::gauge::Gauge;
+use crate::runtime::backoff::Backoff;
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::lock;
 use crate::store::{StoreError, StoreErrorKind, Write};
@@ -25,9 +26,8 @@ use crate::store::{StoreError, StoreErrorKind, Write};
 /// A batch takes no further row once its records and changes have this size.
 const MAX_BYTES: usize = 4 << 20;
 
-/// The pause after a failed commit. It doubles with each further failure, up to [`LAST_PAUSE`].
-const FIRST_PAUSE: Duration = Duration::from_millis(10);
-const LAST_PAUSE: Duration = Duration::from_millis(250);
+/// The pauses after failed commits.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(250));
 
 pub(crate) struct Committer {
     client: Arc<Client>,
@@ -101,12 +101,12 @@ impl Committer {
     }
 
     pub(super) async fn run(self: Arc<Self>, lane: Lane) {
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = BACKOFF;
         let mut is_failing = false;
         while let Some(batch) = self.next_batch(lane, is_failing).await {
             match self.commit(lane, &batch).await {
                 Ok(accepted) => {
-                    pause = FIRST_PAUSE;
+                    backoff = BACKOFF;
                     is_failing = false;
                     self.successes.fetch_add((!accepted.is_empty()).into(), Ordering::Relaxed);
                     lock(&self.queues).widen(lane);
@@ -119,8 +119,7 @@ impl Committer {
                     let must_pause = is_outage || lane == Lane::Apart || batch.writes.is_empty();
                     self.on_failed(lane, batch, &error);
                     if must_pause {
-                        tokio::time::sleep(pause).await;
-                        pause = (pause * 2).min(LAST_PAUSE);
+                        tokio::time::sleep(backoff.advance()).await;
                     }
                 }
             }

@@ -6,9 +6,8 @@ use bytes::Bytes;
 use flock_proto::Time;
 
 use crate::delivery::bird_entry::BirdPhase;
-use crate::delivery::call_info::CallInfo;
 use crate::delivery::send::Way;
-use crate::durable::signals::wake::{CHECK, CHIRP};
+use crate::durable::signals::wake;
 use crate::durable::transactions::body::{Calls, Transaction};
 use crate::durable::transactions::hold::{self, Granted, Hold, ToTheEnd};
 use crate::durable::transactions::limits::{BODY_WITHIN, LEASE, MAX_BYTES, TAKE_WITHIN};
@@ -22,9 +21,6 @@ use crate::error::{CallError, TransactionRefusal};
 use crate::overload::origin::Origin;
 use crate::runtime::bugs::{Bug, planted};
 use crate::store::Write;
-
-/// The body of Flock's own messages to a bird.
-const NIL: &[u8] = &[0xc0];
 
 /// An attempt that holds all its birds. Dropping it undoes their calls.
 pub(super) struct Attempt {
@@ -187,11 +183,8 @@ pub(super) async fn make_check_rows(plan: &Plan, birds: &[Named]) {
     if planted(Bug::NoConfirmation) {
         return;
     }
-    let plane = &plan.plane;
-    let checks = Vec::from_iter(birds.iter().map(|bird| {
-        let info = CallInfo::new(plane.me(), bird.species, CHECK);
-        plane.call_encoded::<()>(bird.name().as_str(), info, NIL, LEASE)
-    }));
+    let send = |bird: &Named| wake::check_row(&plan.plane, bird.name(), bird.species, LEASE);
+    let checks = Vec::from_iter(birds.iter().map(send));
     for check in checks {
         let _ = check.await;
     }
@@ -205,9 +198,7 @@ async fn wake_later_birds(plan: &Plan, is_repeat: bool) -> Result<(), CallError>
     for bird in plan.birds.iter().skip(1) {
         let way = bird.target.way(plane, bird.species);
         if is_repeat || !matches!(way, Way::Inbox(entry) if entry.phase() == BirdPhase::Running) {
-            let info =
-                CallInfo { made: plane.hlc(), ..CallInfo::new(plane.me(), bird.species, CHIRP) };
-            chirps.push(plane.call_encoded::<()>(bird.name().as_str(), info, NIL, TAKE_WITHIN));
+            chirps.push(wake::chirp(plane, bird.name(), bird.species, plane.hlc(), TAKE_WITHIN));
         }
     }
     all(chirps).await.map(drop)

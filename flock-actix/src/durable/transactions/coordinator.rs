@@ -20,12 +20,9 @@ use crate::durable::transactions::wire::Returned;
 use crate::durable::transactions::{orphans, scope};
 use crate::error::amounts::check_size;
 use crate::error::{CallError, TransactionRefusal};
+use crate::runtime::backoff::Backoff;
 use crate::runtime::bugs::{Bug, planted};
 use crate::store::Capabilities;
-
-/// The pause before another attempt. It doubles each time, up to [`LAST_PAUSE`].
-const FIRST_PAUSE: Duration = Duration::from_millis(5);
-const LAST_PAUSE: Duration = Duration::from_millis(500);
 
 /// The first slow attempt may be due to a pause of the process.
 const SLOW_ATTEMPTS: u32 = 2;
@@ -36,7 +33,7 @@ const ATTEMPTS_WITHOUT_BIRD: u32 = 6;
 pub(super) struct Coordinator {
     plan: Arc<Plan>,
     pacer: Pacer,
-    pause: Duration,
+    backoff: Backoff,
     is_repeat: bool,
     /// Whether the commit of an attempt may have landed.
     is_in_doubt: bool,
@@ -57,7 +54,7 @@ impl Coordinator {
         Self {
             pacer: Pacer::new(plan.plane.clone(), plan.plane.now() + within),
             plan,
-            pause: FIRST_PAUSE,
+            backoff: Backoff::CALLS,
             is_repeat: is_in_repeated_job(),
             is_in_doubt: false,
             crashes: 0,
@@ -134,13 +131,12 @@ impl Coordinator {
     /// Returns whether another attempt follows.
     async fn pause_after(&mut self, error: &CallError) -> bool {
         let left = self.pacer.deadline.since(self.plan.plane.now());
-        if left <= self.pause || !self.may_pass(error) {
+        if left <= self.backoff.next || !self.may_pass(error) {
             return false;
         }
         self.plan.storage.transactions.stats.note_abort();
         tracing::debug!(bird = %self.plan.home.name(), "a transaction is tried again: {error}");
-        self.plan.plane.side.pause(self.pause).await;
-        self.pause = (self.pause * 2).min(LAST_PAUSE);
+        self.plan.plane.side.pause(self.backoff.advance()).await;
         self.is_repeat = true;
         true
     }
@@ -152,14 +148,7 @@ impl Coordinator {
             CallError::Transaction(TransactionRefusal::TooSlow) => {
                 (&mut self.slow_attempts, SLOW_ATTEMPTS)
             }
-            CallError::NotStored { .. }
-            | CallError::NoQuorum
-            | CallError::NoEligibleNest
-            | CallError::Leaving
-            | CallError::Interrupted
-            | CallError::TimedOut
-            | CallError::OutcomeUnknown
-            | CallError::Overloaded => return !self.plan.plane.is_closed(),
+            _ if error.is_transient() => return !self.plan.plane.is_closed(),
             _ => return false,
         };
         *count += 1;

@@ -3,7 +3,6 @@
 //! Most birds are filled in batches, on condition of their stamps. A bird that is large, or too busy for
 //! that, is filled alone under a claim.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,6 +11,7 @@ use bytes::Bytes;
 use flock_proto::BirdName;
 use tokio::time::{Instant, sleep};
 
+use crate::collections::SortedMap;
 use crate::durable::format::record::Record;
 use crate::durable::logs::stored::just_before;
 use crate::durable::views::kept::Trouble;
@@ -20,6 +20,7 @@ use crate::durable::views::throttle::Throttle;
 use crate::durable::views::{left_out, sample};
 use crate::error::advice::Advice;
 use crate::error::amounts::Count;
+use crate::runtime::backoff::Backoff;
 use crate::runtime::watched::Watched;
 use crate::store::views::{
     Basis, BirdFill, EntriesFill, EntryFill, Filled, ScanStep, Sources, StoredRow, ViewId,
@@ -36,9 +37,8 @@ const COUNTED_AT_ONCE: usize = 4096;
 /// The pause between two passes.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
-/// The pause before failing birds are tried again doubles from the first to the last.
-const FIRST_RETRY: Duration = Duration::from_secs(1);
-const LAST_RETRY: Duration = Duration::from_secs(60);
+/// The pauses before failing birds are tried again.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 
 /// After this many failed passes in a row, the nest's health says so.
 const FAILURES_TO_REPORT: u32 = 10;
@@ -63,7 +63,7 @@ pub(super) struct Fill {
     /// Where this nest has left the scan, and how many birds came after that.
     counted: Option<(String, u64)>,
     retry_at: Instant,
-    retry_pause: Duration,
+    backoff: Backoff,
     has_failing_birds: bool,
     is_sampled: bool,
     failures: u32,
@@ -84,7 +84,7 @@ impl Fill {
             had_rival: false,
             counted: None,
             retry_at: Instant::now(),
-            retry_pause: FIRST_RETRY,
+            backoff: BACKOFF,
             has_failing_birds: false,
             is_sampled: false,
             failures: 0,
@@ -229,12 +229,11 @@ impl Fill {
             }
         }
         if retries {
-            self.retry_pause = if self.has_failing_birds || has_left_out {
-                LAST_RETRY.min(self.retry_pause * 2)
-            } else {
-                FIRST_RETRY
-            };
-            self.retry_at = Instant::now() + self.retry_pause;
+            match self.has_failing_birds || has_left_out {
+                true => _ = self.backoff.advance(),
+                false => self.backoff = BACKOFF,
+            }
+            self.retry_at = Instant::now() + self.backoff.next;
         }
         outcome.map(|()| !after.is_empty())
     }
@@ -247,7 +246,7 @@ impl Fill {
         };
         let most_weight = WEIGHT_AT_ONCE * self.throttle.scale();
         let make = move |source: &Recompute| {
-            let found: BTreeMap<_, _> = found.iter().map(|it| (&it.row.name, it)).collect();
+            let found: SortedMap<_, _> = found.iter().map(|it| (&it.row.name, it)).collect();
             let mut names = names.into_iter();
             let mut birds = Vec::new();
             let mut weight = 0;

@@ -10,6 +10,7 @@ use crate::durable::storage::Storage;
 use crate::durable::views::kept::Trouble;
 use crate::durable::views::recompute::views_of;
 use crate::error::advice::Advice;
+use crate::runtime::backoff::Backoff;
 use crate::store::StoreError;
 use crate::store::views::{Declaration, Index};
 
@@ -19,8 +20,8 @@ const LACKS_INDEX: &str = "SQL lacks an index that it asks for, so queries read 
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 const LOOK_WHEN_DONE_EVERY: Duration = Duration::from_secs(60);
 
-/// A build that fails may have read the whole table, so the pause after it doubles up to this.
-const LAST_PAUSE: Duration = Duration::from_secs(600);
+/// A build that fails may have read the whole table, so the pause after it grows.
+const BACKOFF: Backoff = Backoff::new(LOOK_EVERY, Duration::from_secs(600));
 
 /// Lets a nest build one index at a time.
 #[derive(Clone, Default)]
@@ -31,12 +32,12 @@ pub(super) struct Indexer {
     view: Declaration,
     turn: BuildTurn,
     build_at: Instant,
-    pause: Duration,
+    backoff: Backoff,
 }
 
 impl Indexer {
     pub(super) fn new(storage: Arc<Storage>, view: Declaration, turn: BuildTurn) -> Self {
-        Self { storage, view, turn, build_at: Instant::now(), pause: LOOK_EVERY }
+        Self { storage, view, turn, build_at: Instant::now(), backoff: BACKOFF }
     }
 
     pub(super) async fn run(mut self) {
@@ -72,8 +73,7 @@ impl Indexer {
             error = error.or(self.build_one(index).await.err());
         }
         if error.is_some() {
-            self.build_at = Instant::now() + self.pause;
-            self.pause = LAST_PAUSE.min(self.pause * 2);
+            self.build_at = Instant::now() + self.backoff.advance();
         }
         self.report(error);
     }

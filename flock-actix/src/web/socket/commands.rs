@@ -18,12 +18,12 @@ use tokio::time::{Instant, Sleep, sleep};
 use crate::calls::bird_ref::BirdRef;
 use crate::error::{HttpError, HttpResult};
 use crate::feeds::upstream::Asked;
+use crate::runtime::backoff::Backoff;
 use crate::runtime::panics::caught;
 use crate::web::socket::protocol;
 
-/// The pause before a command is repeated doubles from the first to the last of these.
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const LAST_PAUSE: Duration = Duration::from_secs(5);
+/// The pauses before a command is repeated.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
 
 /// A command of the type `C` from a client that follows a `B`. Needs the feature `actix-ws` or `axum-ws`.
 ///
@@ -126,7 +126,7 @@ struct Pending {
     received: Instant,
     /// The command's age on arrival, counted from the client's first sending.
     age: Duration,
-    pause: Duration,
+    backoff: Backoff,
     /// Whether an attempt has used the key, or has said that it needs none.
     is_safe_to_repeat: Arc<AtomicBool>,
 }
@@ -153,7 +153,7 @@ impl Commands {
             text,
             received: Instant::now(),
             age,
-            pause: FIRST_PAUSE,
+            backoff: BACKOFF,
             is_safe_to_repeat: Arc::default(),
         });
     }
@@ -181,8 +181,7 @@ impl Commands {
                 Some(first)
                     if is_in_doubt(&outcome) && first.is_safe_to_repeat.load(Ordering::Relaxed) =>
                 {
-                    self.step = Some(Step::Pause(Box::pin(sleep(first.pause))));
-                    first.pause = (first.pause * 2).min(LAST_PAUSE);
+                    self.step = Some(Step::Pause(Box::pin(sleep(first.backoff.advance()))));
                 }
                 _ => return self.settle(outcome),
             }
