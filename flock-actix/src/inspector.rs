@@ -53,6 +53,7 @@ use crate::check::reader::Reader;
 use crate::flock::Flock;
 use crate::runtime::cached::Cached;
 use crate::runtime::lock;
+use crate::runtime::tasks::{self, BoxFuture};
 
 /// How long another nest may take to answer a query.
 const DEADLINE: Duration = Duration::from_millis(500);
@@ -185,7 +186,7 @@ impl Inspector {
             Some(Ok(Post::Query(number, query))) => {
                 let Ok(permit) = queries.clone().try_acquire_owned() else { return };
                 let this = self.clone();
-                tokio::spawn(async move {
+                tasks::spawn(async move {
                     let answer = tokio::time::timeout(DEADLINE, this.answer(query, true)).await;
                     if let Ok(Some(answer)) = answer {
                         this.post(from, &Post::Answer(number, answer));
@@ -209,8 +210,10 @@ impl Inspector {
         view: &'a View,
         query: impl Fn(NestId) -> Query,
     ) -> Vec<(&'a Member, Result<T, Absent>)> {
-        let answers = join_all(view.members().iter().map(|it| self.ask(it.id, query(it.id))));
-        view.members().iter().zip(answers.await).collect()
+        let ask = |it: &Member| self.ask_for_json(it.id, query(it.id));
+        let questions: Vec<_> = view.members().iter().map(ask).collect();
+        let answers = join_all(questions).await;
+        view.members().iter().zip(answers.into_iter().map(parse_answer)).collect()
     }
 
     pub(crate) async fn ask<T: DeserializeOwned>(
@@ -218,13 +221,17 @@ impl Inspector {
         nest: NestId,
         query: Query,
     ) -> Result<T, Absent> {
-        let answer = if nest == self.flock.plane().me() {
-            self.answer(query, false).await.ok_or(Absent::Silent)?
-        } else {
+        parse_answer(self.ask_for_json(nest, query).await)
+    }
+
+    fn ask_for_json(&self, nest: NestId, query: Query) -> BoxFuture<'_, Result<Value, Absent>> {
+        tasks::erased(async move {
+            if nest == self.flock.plane().me() {
+                return self.answer(query, false).await.ok_or(Absent::Silent);
+            }
             let answer = tokio::time::timeout(DEADLINE, self.ask_peer(nest, query)).await;
-            answer.map_err(|_| Absent::Silent)??
-        };
-        serde_json::from_value(answer).map_err(|_| Absent::Silent)
+            answer.map_err(|_| Absent::Silent)?
+        })
     }
 
     /// Asks a nest with the store, if possible this one. Returns the default if there is none.
@@ -314,4 +321,8 @@ impl Inspector {
             })
             .await
     }
+}
+
+fn parse_answer<T: DeserializeOwned>(answer: Result<Value, Absent>) -> Result<T, Absent> {
+    serde_json::from_value(answer?).map_err(|_| Absent::Silent)
 }

@@ -1,6 +1,5 @@
 //! Judges what one bird has stored.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -9,6 +8,7 @@ use flock_proto::BirdName;
 use crate::check::reader::{Build, Reader, guarded};
 use crate::check::report::{SpeciesReport, Verdict};
 use crate::codec::{self, Loss};
+use crate::collections::SortedSet;
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::{Record, State};
 use crate::durable::jobs::stored::{StoredJob, type_name};
@@ -28,14 +28,14 @@ pub(super) struct Examination<'a> {
     bird: &'a BirdName,
     report: &'a mut SpeciesReport,
     /// Those for which the bird is counted already.
-    verdicts: BTreeSet<Verdict>,
+    verdicts: SortedSet<Verdict>,
 }
 
 impl<'a> Examination<'a> {
     pub(super) fn new(build: &'a Build, row: &'a Row, report: &'a mut SpeciesReport) -> Self {
         report.birds += 1;
         let reader = build.reader(&row.species);
-        Self { build, reader, bird: &row.name, report, verdicts: BTreeSet::new() }
+        Self { build, reader, bird: &row.name, report, verdicts: SortedSet::new() }
     }
 
     /// Returns the keys of the bird's maps and logs, which must be read, too.
@@ -217,7 +217,7 @@ impl<'a> Examination<'a> {
         if self.verdicts.insert(verdict) {
             self.report.count_bird(verdict);
         }
-        self.report.add(verdict, what, self.bird, why);
+        self.report.add(verdict, what, self.bird, Box::new(why));
     }
 }
 

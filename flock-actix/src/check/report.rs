@@ -1,12 +1,12 @@
 //! What a check has found.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::process::ExitCode;
 
 use flock_proto::{BirdName, Shown};
 
 use crate::check::views::{ViewReport, ViewVerdict};
+use crate::collections::SortedMap;
 
 /// The most findings of one species and verdict. One more counts all others.
 const MAX_FINDINGS: usize = 32;
@@ -47,7 +47,7 @@ pub struct SpeciesReport {
     pub birds: u64,
     /// Ordered by verdict. Beyond 32 of one verdict, a single finding counts the rest.
     pub findings: Vec<Finding>,
-    birds_by_verdict: BTreeMap<Verdict, u64>,
+    birds_by_verdict: SortedMap<Verdict, u64>,
 }
 
 /// Stored values of one kind that have the same verdict.
@@ -130,8 +130,8 @@ impl Report {
 }
 
 impl SpeciesReport {
-    pub(super) const fn new(name: String) -> Self {
-        Self { name, birds: 0, findings: Vec::new(), birds_by_verdict: BTreeMap::new() }
+    pub(super) fn new(name: String) -> Self {
+        Self { name, birds: 0, findings: Vec::new(), birds_by_verdict: SortedMap::new() }
     }
 
     /// Returns how many birds have a value with this verdict.
@@ -148,7 +148,7 @@ impl SpeciesReport {
         verdict: Verdict,
         what: &str,
         bird: &BirdName,
-        why: impl FnOnce() -> String,
+        why: Box<dyn FnOnce() -> String + '_>,
     ) {
         let start = self.findings.partition_point(|it| it.verdict < verdict);
         let end = self.findings.partition_point(|it| it.verdict <= verdict);
@@ -228,9 +228,9 @@ mod tests {
     fn findings_are_few_and_count_everything() {
         let (mut report, bird) = (SpeciesReport::new("a".into()), BirdName::new("a-1").unwrap());
         for n in 0..1000 {
-            report.add(Verdict::Upgraded, &(n % 100).to_string(), &bird, String::new);
+            report.add(Verdict::Upgraded, &(n % 100).to_string(), &bird, Box::new(String::new));
         }
-        report.add(Verdict::Unreadable, "the row", &bird, String::new);
+        report.add(Verdict::Unreadable, "the row", &bird, Box::new(String::new));
         let counts: Vec<_> = report.findings.iter().map(|it| it.count).collect();
         assert_eq!(counts, [&[1][..], &[10; MAX_FINDINGS], &[680]].concat());
     }

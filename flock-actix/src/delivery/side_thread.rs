@@ -4,8 +4,10 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
+use crate::runtime::tasks;
 use crate::runtime::threads::Executor;
 
 #[derive(Default)]
@@ -36,7 +38,7 @@ impl SideThread {
         match self.thread.get() {
             Some(thread) => _ = thread.spawn(task),
             // There is no runtime while a simulated host is being dropped.
-            None => drop(tokio::runtime::Handle::try_current().map(|it| it.spawn(task))),
+            None => drop(Handle::try_current().map(|it| it.spawn(tasks::erased(task)))),
         }
     }
 

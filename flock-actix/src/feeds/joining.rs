@@ -26,6 +26,7 @@ use crate::feeds::wire::{
 };
 use crate::in_flight::LazyInFlight;
 use crate::in_flight::blame::Blame;
+use crate::runtime::tasks;
 
 type Snapshot = oneshot::Receiver<Result<Bytes, CallError>>;
 
@@ -68,7 +69,7 @@ pub(crate) fn on_follow(
     let granted =
         follow.extras.as_ref().map(|it| Granted { log: it.log.as_deref().and_then(bird.log) });
     let admission = Admission::begin(publisher, nest, follow, granted);
-    actix_rt::spawn(async move {
+    tasks::spawn_local(async move {
         let snapshot = match early {
             Some(snapshot) => snapshot,
             None => snapshot.await.unwrap_or(Err(CallError::Interrupted)),

@@ -10,6 +10,7 @@ use crate::delivery::envelope::EncodedCall;
 use crate::feeds::Feeds;
 use crate::feeds::publisher::Step;
 use crate::feeds::wire::{self, Locate};
+use crate::runtime::tasks;
 
 /// Must run in the bird's task.
 #[cold]
@@ -25,5 +26,5 @@ pub(crate) fn on_locate(call: EncodedCall) {
         Some(publisher) => publisher.take(Step::Locate { subscription, to }, || None),
         None => drop(to),
     }
-    actix_rt::spawn(async move { reply.send(wire::encode(&records.await.ok())) });
+    tasks::spawn_local(async move { reply.send(wire::encode(&records.await.ok())) });
 }

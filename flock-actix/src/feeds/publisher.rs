@@ -8,7 +8,6 @@ pub(crate) mod held;
 mod subscription;
 pub(super) mod table;
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -16,6 +15,7 @@ use std::time::Duration;
 use flock_proto::{BirdName, NestId, Time};
 use tokio::sync::oneshot;
 
+use crate::collections::SortedMap;
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::error::CallError;
@@ -29,7 +29,7 @@ use crate::feeds::replica::Replica;
 use crate::feeds::wire::{
     Extras, FeedId, Inherited, Item, Presence, Refusal, Session, check_presence_size,
 };
-use crate::runtime::lock;
+use crate::runtime::{lock, tasks};
 
 /// Names that a feed inherits at a greater age come from a rival instance, and are news to its bird.
 const SUCCEEDS_WITHIN: Duration = Duration::from_secs(10);
@@ -189,7 +189,7 @@ impl Publisher {
         state.held.push(step, hold);
         drop(state);
         if is_first && let Ok(runtime) = tokio::runtime::Handle::try_current() {
-            runtime.spawn(self.clone().release_held());
+            runtime.spawn(tasks::erased(self.clone().release_held()));
         }
     }
 
@@ -355,7 +355,7 @@ impl Publisher {
         let feeds = Feeds::of(self.plane());
         let id = feeds.fresh_number();
         let server = feeds.servers.open_subscription(self.plane(), nest, id);
-        let nobody = Record::list(BTreeMap::new());
+        let nobody = Record::list(SortedMap::new());
         for item in [Item::Opened(self.id, nobody), Item::Joined(join_id), Item::Stopped] {
             server.push(id, item);
         }

@@ -15,6 +15,7 @@ use crate::repair::remedy::Selection;
 use crate::repair::restore::request::Refusal;
 use crate::repair::view_removal;
 use crate::repair::view_removal::RemovalError;
+use crate::runtime::tasks;
 
 pub(super) const NAMES: [&str; 19] = [
     "stop",
@@ -156,7 +157,7 @@ pub(super) async fn to_the_end(
     action: impl Future<Output = HttpResponse> + 'static,
 ) -> HttpResponse {
     let closed = |_| error(StatusCode::SERVICE_UNAVAILABLE, "the server is shutting down");
-    actix_rt::spawn(action).await.unwrap_or_else(closed)
+    tasks::spawn_local(action).await.unwrap_or_else(closed)
 }
 
 pub(super) fn answer(outcome: Result<impl Serialize, (StatusCode, String)>) -> HttpResponse {

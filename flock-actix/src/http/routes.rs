@@ -16,6 +16,7 @@ use crate::http::access::Content;
 use crate::http::public_problems::without_names;
 use crate::http::{Context, access, actions, calls, error, event_stream, restores};
 use crate::inspector::birds::Search;
+use crate::runtime::tasks;
 
 macro_rules! files {
     ($($path:literal $kind:literal,)*) => {
@@ -154,7 +155,7 @@ async fn metrics(state: State) -> HttpResponse {
     // the result of the next scrape. Each scrape runs in its own task, so a client that disconnects
     // doesn't release the lock early.
     let asked = Instant::now();
-    let scrape = actix_rt::spawn(async move {
+    let scrape = tasks::spawn_local(async move {
         match &mut *state.site.scrape.lock().await {
             Some((begun, text)) if *begun >= asked => text.clone(),
             last => last.insert((Instant::now(), state.inspector.flock.metrics().await)).1.clone(),

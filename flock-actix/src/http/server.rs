@@ -12,6 +12,7 @@ use flock_proto::Shown;
 
 use crate::flock::Flock;
 use crate::http::{ErrorKind, Site};
+use crate::runtime::tasks;
 
 /// Limits HTTP connections, so that they can't use up the file descriptors needed for links between
 /// nests.
@@ -45,7 +46,7 @@ async fn serve(flock: &Flock, site: Arc<Site>, listener: TcpListener) -> io::Res
     // clients could occupy all connections and lock out the probes.
     let server = server.keep_alive(None).listen(listener)?.run();
     let handle = server.handle();
-    actix_rt::spawn(async move {
+    tasks::spawn_local(async move {
         watched.core().closed().await;
         // Give the event streams a moment to finish, then stop the server forcibly. actix-web's
         // graceful shutdown would take a whole second.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use flock_proto::BirdName;
 use futures_util::future::join_all;
+use tokio::sync::oneshot;
 
 use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
@@ -12,6 +13,7 @@ use crate::durable::storage::outage::Operation;
 use crate::error::RequestError;
 use crate::inspector::Inspector;
 use crate::repair::restore::request::Refusal;
+use crate::store::Capabilities;
 
 /// The limits of one page: its number of birds, and the time after which no further visit begins.
 const PAGE: usize = 2048;
@@ -53,6 +55,13 @@ impl Inspector {
         let plane = self.flock.plane();
         let storage = self.flock.storage().ok_or(RequestError::NoStore)?.clone();
         let thread = plane.side.thread.get().ok_or(RequestError::Closed)?;
-        thread.spawn(work(plane.clone(), storage)).await.map_err(|_| RequestError::Closed)?
+        let work = work(plane.clone(), storage);
+        let (answer, answered) = oneshot::channel();
+        thread.spawn(async move { _ = answer.send(work.await) });
+        answered.await.map_err(|_| RequestError::Closed)?
     }
+}
+
+pub(crate) fn require(storage: &Storage, needed: Capabilities) -> Result<(), RequestError> {
+    storage.store.capabilities().require(needed).map_err(RequestError::StoreLacks)
 }

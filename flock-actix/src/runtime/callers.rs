@@ -14,7 +14,7 @@ use std::sync::Mutex;
 
 use tokio::runtime::{Handle, Id};
 
-use crate::runtime::lock;
+use crate::runtime::{lock, tasks};
 
 /// How many runtimes of a process can have a number at the same time.
 const NUMBERS: u8 = 64;
@@ -74,7 +74,7 @@ fn look_up(runtime: &Handle) -> Option<u8> {
     // A runtime that is shutting down drops a new task at once, which takes the lock.
     drop(all);
     if known.is_none() {
-        runtime.spawn(Listed(id).until_the_end());
+        runtime.spawn(tasks::erased(Listed(id).until_the_end()));
     }
     LAST.set(Some((id, number)));
     number

@@ -9,6 +9,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
 
 use crate::runtime::host::Host;
+use crate::runtime::tasks;
 use crate::runtime::threads::cores;
 
 /// On a small machine, one job that blocks its thread must leave some for the others.
@@ -28,6 +29,7 @@ pub(crate) fn spawn<T: Send + 'static>(
     host: &Host,
     task: impl Future<Output = T> + Send + 'static,
 ) -> Result<JoinSet<T>, String> {
+    let task = tasks::erased(task);
     let mut tasks = JoinSet::new();
     if host.has_threads() {
         let runtime = RUNTIME.as_ref().map_err(|it| format!("no thread for jobs starts: {it}"))?;

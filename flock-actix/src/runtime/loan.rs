@@ -17,7 +17,7 @@ use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::runtime::sockets::tcp::Socket;
-use crate::runtime::{callers, lock};
+use crate::runtime::{callers, lock, tasks};
 
 /// The work is lent after this many polls, so that a few calls don't move it.
 const BUSY: u32 = 32;
@@ -110,7 +110,7 @@ impl Work {
             let is_busy = || self.polls.load(Ordering::Relaxed) >= BUSY;
             poll_fn(|_| if is_busy() { Poll::Ready(()) } else { Poll::Pending }).await;
             if let Some(runtime) = callers::runtime(number)
-                && runtime.spawn(async {}).await.is_ok()
+                && runtime.spawn(tasks::erased(async {})).await.is_ok()
             {
                 return runtime;
             }

@@ -30,7 +30,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::{AbortHandle, JoinHandle};
 
 use crate::runtime::host::Host;
-use crate::runtime::{callers, persistent_actor};
+use crate::runtime::{callers, persistent_actor, tasks};
 
 /// Handles for spawning tasks on the threads of a nest. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -168,7 +168,7 @@ impl Executor {
         &self,
         task: impl Future<Output = T> + Send + 'static,
     ) -> JoinHandle<T> {
-        let task = self.runtime.spawn(task);
+        let task = self.runtime.spawn(tasks::erased(task));
         #[cfg(feature = "turmoil")]
         if let Some(tasks) = &self.tasks {
             tasks.add(task.abort_handle());

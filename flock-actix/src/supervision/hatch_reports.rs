@@ -9,6 +9,7 @@ use std::sync::Arc;
 use flock_proto::Input;
 
 use crate::delivery::DataPlane;
+use crate::runtime::tasks;
 
 /// The maximum number of hatch reports per batch. Kept small, because one bird that blocks the
 /// thread delays the whole batch.
@@ -35,7 +36,7 @@ pub(super) fn add(plane: &Arc<DataPlane>, hatched: Input) {
     match count {
         // The first report schedules the flush. Tasks run in spawn order, so all bird tasks that
         // are already spawned run before the flush.
-        1 => drop(actix_rt::spawn(async { flush() })),
+        1 => drop(tasks::spawn_local(async { flush() })),
         MAX_REPORTS => flush(),
         _ => {}
     }

@@ -15,6 +15,7 @@ use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::ending::Ending;
 use crate::delivery::save_limit::SaveTurn;
 use crate::in_flight::{Flight, InFlight};
+use crate::runtime::tasks;
 use crate::supervision::saving::saved;
 
 /// How long messages wait for a save. A longer one may be waiting for one of these messages itself, as
@@ -77,7 +78,7 @@ impl IdleSave {
         }
         // The future isn't dropped, because it may hold changes that the actor no longer has. It
         // leaves the actor's context, where an `AtomicResponse` could block it.
-        actix_rt::spawn(async move {
+        tasks::spawn_local(async move {
             tokio::select! {
                 biased;
                 _ = &mut self.instance => {}

@@ -22,7 +22,7 @@ use crate::durable::jobs::limits::wire::Share;
 use crate::durable::jobs::slots::rota::{Applicant, Key, Rota, Ticket};
 use crate::durable::jobs::stored::type_name;
 use crate::durable::jobs::streak::Streak;
-use crate::runtime::lock;
+use crate::runtime::{lock, tasks};
 
 /// How long a slot rests after many failures.
 const REST: Duration = Duration::from_secs(1);
@@ -56,7 +56,7 @@ pub(crate) struct Slots {
     pub(super) must_report: AtomicBool,
     /// Set while that task waits for an answer.
     pub(super) is_talking: AtomicBool,
-    pub(crate) counts: Counts,
+    pub(super) counts: Counts,
 }
 
 /// The figures for metrics and health.
@@ -162,8 +162,7 @@ impl Slots {
     }
 
     /// Each attempt that runs, with the time at which it began.
-    #[cfg(any(feature = "http", feature = "metrics"))]
-    pub(crate) fn running(&self) -> Vec<(Applicant, i64)> {
+    pub(super) fn running(&self) -> Vec<(Applicant, i64)> {
         lock(&self.rota).running().map(|(it, since)| (it.clone(), since)).collect()
     }
 
@@ -220,7 +219,7 @@ impl Slot {
     /// an error that may pass.
     pub(super) fn free(self, may_pass: bool) {
         if lock(&self.of.rota).must_rest(self.ticket, &self.key, may_pass) {
-            tokio::spawn(async move {
+            tasks::spawn(async move {
                 sleep(REST).await;
                 drop(self);
             });

@@ -1,13 +1,14 @@
 //! A sample of the birds whose work may fail. There can be millions, and only their rows tell.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flock_proto::BirdName;
 use tokio::task::JoinSet;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::collections::{SortedMap, SortedSet};
 use crate::durable::storage::Storage;
+use crate::runtime::tasks;
 use crate::store::{Row, StoreError};
 
 const MAX_BIRDS: usize = 400;
@@ -16,7 +17,7 @@ const MAX_BIRDS: usize = 400;
 /// pauses, and random ones would change the operator's list with each search.
 #[derive(Default)]
 pub(super) struct Sample {
-    chosen: BTreeSet<(u64, BirdName)>,
+    chosen: SortedSet<(u64, BirdName)>,
     others: usize,
 }
 
@@ -43,13 +44,13 @@ impl Sample {
 pub(super) async fn read_all(
     storage: &Arc<Storage>,
     names: impl IntoIterator<Item = BirdName>,
-) -> Result<BTreeMap<BirdName, Row>, StoreError> {
+) -> Result<SortedMap<BirdName, Row>, StoreError> {
     let begin = |name| {
         let storage = storage.clone();
-        async move { storage.reads.load(&name).await }
+        tasks::erased(async move { storage.reads.load(&name).await })
     };
     let mut reads: JoinSet<_> = names.into_iter().map(begin).collect();
-    let mut rows = BTreeMap::new();
+    let mut rows = SortedMap::new();
     while let Some(Ok(row)) = reads.join_next().await {
         rows.extend(row?.map(|row| (row.name.clone(), row)));
     }

@@ -1,5 +1,6 @@
 //! Runs the operations of the store: limits their time, catches their panics, and notes how they end.
 
+use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::Poll;
@@ -100,20 +101,36 @@ impl Client {
     }
 
     /// Runs an operation of the store, and records how it ended. The future must run to its end.
-    pub(crate) async fn run<'a, T>(
+    pub(crate) async fn run<'a, T: Send>(
         &'a self,
         operation: Operation,
-        begin: impl FnOnce(&'a dyn Store, &'a str) -> StoreFuture<'a, T>,
+        begin: impl FnOnce(&'a dyn Store, &'a str) -> StoreFuture<'a, T> + Send,
     ) -> Result<T, StoreError> {
         self.run_with(operation, Effort::Small(0), begin).await
     }
 
-    pub(super) async fn run_with<'a, T>(
+    pub(super) async fn run_with<'a, T: Send>(
         &'a self,
         operation: Operation,
         effort: Effort,
-        begin: impl FnOnce(&'a dyn Store, &'a str) -> StoreFuture<'a, T>,
+        begin: impl FnOnce(&'a dyn Store, &'a str) -> StoreFuture<'a, T> + Send,
     ) -> Result<T, StoreError> {
+        let mut output = None;
+        let future = async {
+            output = Some(begin(&*self.store, &self.flock).await?);
+            Ok(())
+        };
+        self.supervise(operation, effort, pin!(future)).await?;
+        Ok(output.expect("the operation has succeeded"))
+    }
+
+    /// Not generic, so that all operations share its code.
+    async fn supervise(
+        &self,
+        operation: Operation,
+        effort: Effort,
+        mut future: Pin<&mut (dyn Future<Output = Result<(), StoreError>> + Send)>,
+    ) -> Result<(), StoreError> {
         let (Effort::Small(bytes) | Effort::Large(bytes) | Effort::Apart(bytes)) = effort;
         let limit =
             OPERATION_TIMEOUT + Duration::from_secs((bytes / SLOWEST_BYTES_PER_SECOND) as u64);
@@ -122,7 +139,6 @@ impl Client {
         }
         let era = self.era();
         // The store may be the user's code. Its panic must not end the task that serves all birds.
-        let mut future = std::pin::pin!(async { begin(&*self.store, &self.flock).await });
         let future = std::future::poll_fn(|cx| match caught(|| future.as_mut().poll(cx)) {
             Ok(polled) => polled.map(Ok),
             Err(panic) => Poll::Ready(Err(format!("the store {panic}"))),
@@ -193,4 +209,10 @@ impl Client {
             None => {}
         }
     }
+}
+
+/// Unlike [`Client::run`], this takes no failure for an outage: looking must not fail any call.
+pub(crate) async fn within<T>(limit: Duration, operation: StoreFuture<'_, T>) -> Result<T, String> {
+    let result = timeout(limit, operation).await;
+    result.map_err(|_| "the store didn't answer in time")?.map_err(|error| error.to_string())
 }

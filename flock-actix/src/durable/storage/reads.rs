@@ -1,6 +1,5 @@
 //! Reads rows, maps and receipts. Each read is bounded in bytes, and small ones pass large ones.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -8,6 +7,7 @@ use bytes::Bytes;
 use flock_proto::{BirdName, Time};
 use tokio::sync::Semaphore;
 
+use crate::collections::{SortedMap, SortedSet};
 use crate::durable::format::key_space::is_item;
 use crate::durable::format::record::Record;
 use crate::durable::storage::client::{Client, Effort};
@@ -16,6 +16,7 @@ use crate::durable::storage::loader::{Id, Loader};
 use crate::durable::storage::outage::Operation;
 use crate::overload::gauge::Gauge;
 use crate::overload::load::Wait;
+use crate::runtime::tasks;
 use crate::runtime::threads::Executor;
 use crate::store::{
     Bounds, Preview, PreviewsWithKeys, Receipt, Row, Status, StoreError, StoreErrorKind,
@@ -156,7 +157,7 @@ impl Reads {
 
     /// Like [`Self::load`], but tries again for as long as the client's patience lasts.
     pub(crate) async fn load_patiently(&self, name: &BirdName) -> Result<Option<Row>, StoreError> {
-        self.client.patiently(|| self.load(name)).await
+        tasks::erased(self.client.patiently(|| self.load(name))).await
     }
 
     /// Reads a row, without its record if that is large.
@@ -259,7 +260,7 @@ impl Id for Small {
     type Found = Preview;
     type Owner = Reads;
 
-    async fn read(reads: &Reads, ids: &[Self]) -> Result<BTreeMap<Self, Preview>, StoreError> {
+    async fn read(reads: &Reads, ids: &[Self]) -> Result<SortedMap<Self, Preview>, StoreError> {
         let names: Vec<_> = ids.iter().map(|it| it.0.clone()).collect();
         let bounds = Bounds::new(0, SMALL.bytes);
         let found = reads
@@ -275,7 +276,7 @@ impl Id for Waking {
     type Found = (Option<Preview>, Option<Vec<Bytes>>);
     type Owner = Reads;
 
-    async fn read(reads: &Reads, ids: &[Self]) -> Result<BTreeMap<Self, Self::Found>, StoreError> {
+    async fn read(reads: &Reads, ids: &[Self]) -> Result<SortedMap<Self, Self::Found>, StoreError> {
         let names: Vec<_> = ids.iter().map(|it| it.0.clone()).collect();
         let read = reads.client.run(Operation::Read, |store, flock| {
             store.preview_with_keys(flock, &names, SMALL, MOST_KEYS)
@@ -283,7 +284,7 @@ impl Id for Waking {
         let PreviewsWithKeys { previews, receipt_keys } = read.await?;
         reads.count(&previews);
         let keys = receipt_keys.into_iter().map(|keys| (None, keys));
-        let mut found: BTreeMap<_, Self::Found> = ids.iter().cloned().zip(keys).collect();
+        let mut found: SortedMap<_, Self::Found> = ids.iter().cloned().zip(keys).collect();
         for preview in previews {
             let name = Self(preview.row.name.clone());
             found.entry(name).or_default().0 = Some(preview);
@@ -300,8 +301,8 @@ impl Id for Large {
         ids.map(|it| it.1).sum::<usize>() >= BATCH_BYTES
     }
 
-    async fn read(reads: &Reads, ids: &[Self]) -> Result<BTreeMap<Self, Row>, StoreError> {
-        let names = Vec::from_iter(ids.iter().map(|it| it.0.clone()).collect::<BTreeSet<_>>());
+    async fn read(reads: &Reads, ids: &[Self]) -> Result<SortedMap<Self, Row>, StoreError> {
+        let names = Vec::from_iter(ids.iter().map(|it| it.0.clone()).collect::<SortedSet<_>>());
         let effort = Effort::Large(ids.iter().map(|it| it.1).sum());
         let _permit = reads.large.acquire().await;
         let rows = reads
@@ -319,7 +320,7 @@ impl Id for (BirdName, Bytes) {
     type Found = Bytes;
     type Owner = Reads;
 
-    async fn read(reads: &Reads, ids: &[Self]) -> Result<BTreeMap<Self, Bytes>, StoreError> {
+    async fn read(reads: &Reads, ids: &[Self]) -> Result<SortedMap<Self, Bytes>, StoreError> {
         let mut values = Vec::with_capacity(ids.len());
         while let Some(rest @ [_, ..]) = ids.get(values.len()..) {
             let read = reads.client.run(Operation::Read, |store, flock| {

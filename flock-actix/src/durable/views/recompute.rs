@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use flock_proto::{BirdName, Shown};
+use tokio::sync::oneshot;
 
+use crate::collections::btree_map;
 use crate::delivery::DataPlane;
 use crate::delivery::field_rules::Decoder;
 use crate::durable::format::key_space::KeySpace;
@@ -58,12 +60,10 @@ impl Recompute {
     ) -> Result<T, StoreError> {
         let this = self.clone();
         let failed = |why| StoreError::new(StoreErrorKind::Unavailable, why);
-        let mut task = job_threads::spawn(self.storage.clocks.host(), async move { work(&this) })
-            .map_err(failed)?;
-        task.join_next()
-            .await
-            .and_then(Result::ok)
-            .ok_or_else(|| failed("making rows has panicked".into()))
+        let (answer, answered) = oneshot::channel();
+        let task = async move { _ = answer.send(work(&this)) };
+        let _running = job_threads::spawn(self.storage.clocks.host(), task).map_err(failed)?;
+        answered.await.map_err(|_| failed("making rows has panicked".into()))
     }
 
     /// All rows of a bird. `None` if the preview lacks something that they need.
@@ -80,14 +80,14 @@ impl Recompute {
         Some(match (self.map(), record.state) {
             (None, Some(state)) => {
                 let rows = self.view.rows_of_state(self.decoder(), name, state);
-                rows.map(|it| [(Bytes::new(), it)].into())
+                rows.map(|it| btree_map([(Bytes::new(), it)]))
             }
             (Some(_), _) if !keys.is_empty() => {
                 let rows = |(key, value): &(Bytes, Bytes)| {
                     Some(self.entry(name, key, value)?.map(|it| (key.clone(), it)))
                 };
                 let own = preview.entries.as_ref()?.iter().filter(|(key, _)| keys.contains(key));
-                own.filter_map(rows).collect()
+                own.filter_map(rows).collect::<Result<Vec<_>, _>>().map(btree_map)
             }
             _ => Ok(Sources::new()),
         })

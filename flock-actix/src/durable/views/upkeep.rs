@@ -2,7 +2,6 @@
 //!
 //! One nest at a time is the filler of each version. That only saves work: any number could fill it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::collections::SortedMap;
 use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
 use crate::durable::views::definition::OwnView;
@@ -20,6 +20,7 @@ use crate::durable::views::kept::Trouble;
 use crate::durable::views::recompute::{Recompute, views_of};
 use crate::durable::views::throttle::Throttle;
 use crate::error::advice::Advice;
+use crate::runtime::tasks;
 use crate::runtime::watched::Watched;
 use crate::store::views::{Declaration, LEASE, ListedView, ViewId, ViewStore};
 use crate::store::{Store, StoreError};
@@ -54,9 +55,9 @@ struct Upkeep {
     storage: Arc<Storage>,
     nest: i64,
     throttle: Arc<Throttle>,
-    duties: BTreeMap<ViewId, Duty>,
+    duties: SortedMap<ViewId, Duty>,
     /// The end of the pause after a failed attempt to add each view.
-    add_at: BTreeMap<ViewId, Instant>,
+    add_at: SortedMap<ViewId, Instant>,
     removal: JoinSet<Result<(), StoreError>>,
     build_turn: BuildTurn,
 }
@@ -200,15 +201,15 @@ impl Upkeep {
         );
         if duty.indexer.is_empty() && !declaration.indexes.is_empty() {
             let turn = self.build_turn.clone();
-            duty.indexer.spawn(Indexer::new(storage.clone(), declaration.clone(), turn).run());
+            let indexer = Indexer::new(storage.clone(), declaration.clone(), turn);
+            duty.indexer.spawn(tasks::erased(indexer.run()));
         }
         // A fill ends only if a store of the user's panics.
         duty.fill.try_join_next();
         if duty.fill.is_empty() {
             let source = Recompute { view: view.clone(), plane, storage: storage.clone() };
-            duty.fill.spawn(
-                Fill::new(source, self.throttle.clone(), self.nest, duty.situation.clone()).run(),
-            );
+            let fill = Fill::new(source, self.throttle.clone(), self.nest, duty.situation.clone());
+            duty.fill.spawn(tasks::erased(fill.run()));
         }
         let views = views_of(&*storage.store)?;
         let flock = &storage.flock;

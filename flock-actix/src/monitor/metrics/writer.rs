@@ -32,6 +32,7 @@ impl Writer<'_> {
         labels: [&str; N],
         rows: impl IntoIterator<Item = ([&'a str; N], impl EncodeGaugeValue)>,
     ) -> fmt::Result {
+        let rows = &mut rows.into_iter();
         self.family((name, help, MetricType::Gauge), labels, rows, |to, it| to.encode_gauge(&it))
     }
 
@@ -42,6 +43,7 @@ impl Writer<'_> {
         labels: [&str; N],
         rows: impl IntoIterator<Item = ([&'a str; N], impl EncodeCounterValue)>,
     ) -> fmt::Result {
+        let rows = &mut rows.into_iter();
         self.family((name, help, MetricType::Counter), labels, rows, |to, count| {
             to.encode_counter::<NoLabelSet, _, u64>(&count, None)
         })
@@ -54,6 +56,7 @@ impl Writer<'_> {
         labels: [&str; N],
         rows: impl IntoIterator<Item = ([&'a str; N], Histogram)>,
     ) -> fmt::Result {
+        let rows = &mut rows.into_iter();
         self.family((name, help, MetricType::Histogram), labels, rows, histogram::<1>)
     }
 
@@ -65,6 +68,7 @@ impl Writer<'_> {
         labels: [&str; N],
         rows: impl IntoIterator<Item = ([&'a str; N], Histogram)>,
     ) -> fmt::Result {
+        let rows = &mut rows.into_iter();
         self.family((name, help, MetricType::Histogram), labels, rows, histogram::<5>)
     }
 
@@ -72,18 +76,20 @@ impl Writer<'_> {
         &mut self,
         (name, help, kind): (&str, &str, MetricType),
         labels: [&str; N],
-        rows: impl IntoIterator<Item = ([&'a str; N], T)>,
+        rows: &mut dyn Iterator<Item = ([&'a str; N], T)>,
         write: fn(&mut MetricEncoder<'_>, T) -> fmt::Result,
     ) -> fmt::Result {
         let name = format!("flock_{name}");
         let mut family = self.0.encode_descriptor(&name, help, None, kind)?;
-        rows.into_iter().try_for_each(|(values, value)| {
+        for (values, value) in rows {
             if N == 0 {
-                return write(&mut family, value);
+                write(&mut family, value)?;
+            } else {
+                let labels: Vec<_> = labels.into_iter().zip(values).collect();
+                write(&mut family.encode_family(&labels)?, value)?;
             }
-            let labels: Vec<_> = labels.into_iter().zip(values).collect();
-            write(&mut family.encode_family(&labels)?, value)
-        })
+        }
+        Ok(())
     }
 }
 

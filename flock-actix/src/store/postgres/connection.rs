@@ -10,6 +10,7 @@ use tokio::time::{sleep, timeout};
 use tokio_postgres::config::{LoadBalanceHosts, SslMode, SslNegotiation};
 use tokio_postgres::{Client, Config};
 
+use crate::runtime::tasks;
 use crate::store::credentials::Credentials;
 use crate::store::postgres::activity::Activity;
 use crate::store::postgres::failure::Failure;
@@ -180,7 +181,7 @@ impl Dialer {
 
         let ((keep_open, dropped), activity) = (oneshot::channel(), Activity::new());
         let driver = activity.clone().watch(driver);
-        tokio::spawn(async move {
+        tasks::spawn(async move {
             tokio::select! {
                 // The driver ends by itself once the client is gone and the server has answered.
                 _ = driver => {}

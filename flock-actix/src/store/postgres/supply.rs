@@ -14,7 +14,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use crate::runtime::lock;
+use crate::runtime::{lock, tasks};
 use crate::store::StoreError;
 use crate::store::postgres::connection::{Connection, Dialer};
 use crate::store::postgres::supply::line::{Hold, Line, PERIOD};
@@ -67,7 +67,7 @@ impl Supply {
     pub(super) fn new(dialer: Dialer, runtime: Handle) -> Arc<Self> {
         let this =
             Arc::new(Self { dialer, runtime, state: Mutex::default(), changed: Notify::new() });
-        this.runtime.spawn(close_spare_connections(Arc::downgrade(&this)));
+        this.runtime.spawn(tasks::erased(close_spare_connections(Arc::downgrade(&this))));
         this
     }
 
@@ -128,7 +128,7 @@ impl Supply {
         let may_dial =
             open < self.dialer.settings().max_connections && state.line.wants_more(open, now);
         if may_dial && !std::mem::replace(&mut state.is_dialing, true) {
-            self.runtime.spawn(self.clone().dial(start));
+            self.runtime.spawn(tasks::erased(self.clone().dial(start)));
         }
         None
     }

@@ -9,6 +9,7 @@ use tokio::time::timeout;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::codec::{self, Format};
+use crate::collections::sort_by;
 use crate::delivery::DataPlane;
 use crate::delivery::reply::ReplyTo;
 use crate::delivery::service::JOBS;
@@ -21,6 +22,7 @@ use crate::durable::jobs::limits::wire::{Answer, Request};
 use crate::durable::jobs::pauses;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
+use crate::runtime::tasks;
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 
@@ -34,7 +36,7 @@ pub(super) fn hosts(view: &View) -> impl Iterator<Item = &Member> {
 
 pub(super) fn members(view: &View) -> Members {
     let mut states: Vec<_> = hosts(view).map(|it| (it.id, it.state as u8)).collect();
-    states.sort_unstable();
+    sort_by(&mut states, Ord::cmp);
     let hash = states.iter().fold(0, |hash, (id, state)| xxh3_64_with_seed(&[*state], hash ^ id.0));
     Members { ids: states.into_iter().map(|(id, _)| id).collect(), hash }
 }
@@ -69,7 +71,7 @@ pub(crate) async fn tell_others(
         let plane = plane.clone();
         let storage = storage.clone();
         let request = request();
-        calls.spawn(async move { ask(&plane, &storage, nest, request).await });
+        calls.spawn(tasks::erased(async move { ask(&plane, &storage, nest, request).await }));
     }
     calls.join_all().await;
 }

@@ -1,0 +1,32 @@
+//! Hides the types of futures from the code that runs them, which shortens the build.
+//!
+//! The compiler copies tokio's code for a task for each type of future that is spawned. It also copies
+//! an `async fn`, with all that it awaits, into each codegen unit that awaits it. A box prevents both,
+//! for one allocation. The tasks of actors and of data links have no box, because calls poll them.
+
+use std::pin::Pin;
+
+pub(crate) type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// Boxes a future that is about to be spawned, or a large one that is awaited in many places.
+// If this were inlined, each caller's codegen unit would get its copy of the future again.
+#[inline(never)]
+pub(crate) fn erased<'a, T>(future: impl Future<Output = T> + Send + 'a) -> BoxFuture<'a, T> {
+    Box::pin(future)
+}
+
+/// Like [`tokio::spawn`].
+pub(crate) fn spawn<T: Send + 'static>(
+    task: impl Future<Output = T> + Send + 'static,
+) -> tokio::task::JoinHandle<T> {
+    tokio::spawn(erased(task))
+}
+
+/// Like [`actix_rt::spawn`].
+#[inline(never)]
+pub(crate) fn spawn_local<T: 'static>(
+    task: impl Future<Output = T> + 'static,
+) -> actix_rt::task::JoinHandle<T> {
+    let task: Pin<Box<dyn Future<Output = T>>> = Box::pin(task);
+    actix_rt::spawn(task)
+}
