@@ -18,7 +18,6 @@
 //! - `loss`: finds the fields that a type drops. `as_json`: shows a value without its type.
 //! - `weight`: estimates the memory of a value. `floats`: finds a NaN in it. `walk`: visits its parts.
 
-#[cfg(feature = "http")]
 pub(crate) mod as_json;
 mod digest;
 mod floats;

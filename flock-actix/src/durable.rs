@@ -17,6 +17,8 @@
 //! - `state`: the handles `Stored` and `StoredMap`. Their participants are in `turns`.
 //! - `jobs`, `reminders`, `outbox`, `views`, `logs`, `inbox`, `transactions`.
 //!
+//! `repair`, `inspector` and `monitor` use a feature only through its module `operators`.
+//!
 //! The rest:
 //!
 //! - `format`: the record, the receipts and the column `wake_at`.

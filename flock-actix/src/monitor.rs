@@ -2,7 +2,6 @@
 //!
 //! - `health`: whether the nest is alive and ready, and what is wrong.
 //! - `census` (feature `metrics`): counts birds and calls.
-//! - `view_progress` (feature `metrics`): counts the birds that views lack.
 //! - `metrics` (feature `metrics`): the metrics for Prometheus.
 
 #[cfg(feature = "metrics")]

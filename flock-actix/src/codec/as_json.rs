@@ -13,13 +13,22 @@ const MAX_DEPTH: usize = 64;
 /// Integers beyond this become strings, because JavaScript would round them.
 const MAX_EXACT: u128 = 1 << 53;
 
-pub(crate) fn of(encoded: &[u8]) -> Result<Value, String> {
+/// Like [`of`], with the reason in place of a value that can't be shown.
+pub(crate) fn part(encoded: &[u8], limit: usize) -> Value {
+    of(encoded, limit).unwrap_or_else(|why| format!("({why})").into())
+}
+
+/// Refuses a value of more than `limit` bytes.
+pub(crate) fn of(encoded: &[u8], limit: usize) -> Result<Value, String> {
+    if encoded.len() > limit {
+        return Err(format!("it is larger than {} KiB", limit >> 10));
+    }
     let mut value = whole(encoded)?;
     prune(&mut value, MAX_DEPTH);
     Ok(value)
 }
 
-/// Like [`of`], at any depth.
+/// Like [`of`], at any size and depth.
 pub(crate) fn whole(encoded: &[u8]) -> Result<Value, String> {
     let decoded = codec::decode(codec::split_version(encoded).1);
     decoded.map(|Json(value)| value).map_err(|error| error.text().to_owned())
@@ -161,7 +170,7 @@ mod tests {
     use crate::codec::{Format, encode};
 
     fn shown(value: impl Serialize) -> Value {
-        of(&encode(Format::Extended, &value).unwrap()).unwrap()
+        of(&encode(Format::Extended, &value).unwrap(), usize::MAX).unwrap()
     }
 
     #[test]

@@ -17,17 +17,16 @@
 //!
 //! `repeats` recognises a keyed call that another build has sent first. `methods` ends the turns of methods
 //! that no caller waits for. `parked` keeps back the answers for `until_some`. `refusal` says why a bird
-//! hasn't taken a message. `outcomes` lets a caller read a receipt itself.
+//! hasn't taken a message. `operators` replaces receipts in a restore or an erasure. `outcomes` lets a caller read a receipt itself.
 
-pub(crate) mod admission;
+pub(super) mod admission;
 pub(crate) mod answers;
-pub(crate) mod claims;
-pub(crate) mod dispatch;
-pub(crate) mod methods;
-#[cfg(feature = "http")]
+pub(super) mod claims;
+pub(super) mod dispatch;
+pub(super) mod methods;
 pub(crate) mod operators;
 pub(crate) mod outcomes;
 pub(crate) mod parked;
-pub(crate) mod refusal;
+pub(super) mod refusal;
 pub(crate) mod repeats;
 pub(crate) mod terms;

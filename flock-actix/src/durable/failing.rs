@@ -1,12 +1,12 @@
 //! The work in a bird's row that fails, as operators see it, and what they can do about it.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 
 use crate::codec;
+use crate::collections::SortedMap;
 use crate::durable::format::record::Record;
 use crate::durable::format::spellings::Cause;
 use crate::durable::jobs::backlog::Backlogs;
@@ -61,27 +61,7 @@ pub(crate) enum Awaited {
     Other(String),
 }
 
-/// One piece of work that fails. This is also its form in the JSON API.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct FailingWork {
-    pub(crate) bird: BirdName,
-    pub(crate) kind: WorkKind,
-    /// The name of the job or the reminder, or the receiver of the message, also if that returns.
-    pub(crate) name: String,
-    /// Tells it from the bird's other work of its kind: a job's key, a message's number, or a reminder's name.
-    pub(crate) id: String,
-    /// The type of the job, or the wire name of the message.
-    #[serde(rename = "type")]
-    pub(crate) type_name: String,
-    /// `None` if they aren't counted.
-    pub(crate) attempts: Option<u32>,
-    pub(crate) error: String,
-    /// In milliseconds since 1970.
-    pub(crate) since_ms: i64,
-    /// Set if the work waits for a time. Otherwise `waits_for` says what it waits for.
-    pub(crate) next_attempt_ms: Option<i64>,
-    pub(crate) waits_for: Option<Awaited>,
-}
+pub(crate) type FailingWork = crate::documents::FailingWork<BirdName, WorkKind, Awaited>;
 
 /// The wake-ups of one bird that have failed in a row.
 #[derive(Clone, Debug)]
@@ -94,7 +74,7 @@ pub(crate) struct FailedWakeUps {
 
 /// What the last search of the store has found, for each species in this nest's slots.
 #[derive(Debug, Default)]
-pub(crate) struct Findings(Mutex<BTreeMap<&'static str, Found>>);
+pub(crate) struct Findings(Mutex<SortedMap<&'static str, Found>>);
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Found {
@@ -140,7 +120,7 @@ impl FailingWork {
         jobs.chain(reminders).collect()
     }
 
-    pub(crate) fn of_job(row: &Row, job: &StoredJob) -> Self {
+    pub(super) fn of_job(row: &Row, job: &StoredJob) -> Self {
         let is_stopped = row.status != Status::Live;
         let next = match job.stage {
             _ if is_stopped => Err(Awaited::NextBird),
@@ -241,16 +221,6 @@ impl WorkKind {
 impl Findings {
     pub(crate) fn set(&self, species: &'static str, found: Found) {
         lock(&self.0).insert(species, found);
-    }
-
-    /// The jobs that wait for a slot or a time, in all species.
-    #[cfg(any(feature = "http", feature = "metrics"))]
-    pub(crate) fn backlogs(&self) -> Backlogs {
-        let mut all = Backlogs::new();
-        for (name, backlog) in lock(&self.0).values().flat_map(|it| it.backlogs.clone()) {
-            all.entry(name).or_default().merge(backlog);
-        }
-        all
     }
 
     /// Calls `read` for each species.

@@ -6,20 +6,20 @@
 //! - `stored`: reads and writes them. `upkeep`: the task that does so.
 //! - `own`: the flags that an instance raises and lowers for its bird.
 //! - `subject`: what a flag is about.
-//! - `operators`: the flags as operators see them.
+//! - `operators`: what operators read and change.
 
 pub(crate) mod operators;
-pub(crate) mod own;
-pub(crate) mod stored;
-pub(crate) mod subject;
+pub(super) mod own;
+pub(super) mod stored;
+pub(super) mod subject;
 pub(crate) mod upkeep;
 
-use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use flock_proto::BirdName;
 use tokio::sync::Notify;
 
+use crate::collections::SortedMap;
 use crate::durable::flags::subject::Subject;
 use crate::runtime::lock;
 
@@ -56,10 +56,10 @@ pub(crate) struct Flagged {
 }
 
 /// Each flag with the wire name of its bird's species.
-pub(crate) type Known = BTreeMap<Flagged, String>;
+pub(crate) type Known = SortedMap<Flagged, String>;
 
 /// Like [`Known`], with `None` for a flag that is lowered.
-type Unwritten = BTreeMap<Flagged, Option<String>>;
+type Unwritten = SortedMap<Flagged, Option<String>>;
 
 #[derive(Default)]
 pub(crate) struct Flags {
@@ -124,7 +124,7 @@ impl Flags {
     pub(crate) fn retain(&self, flag: Flag, bird: &BirdName, holds: impl Fn(&Subject) -> bool) {
         let state = lock(&self.state);
         let first = Flagged::new(flag, bird, Subject::Bird);
-        let from_bird = state.known.range(first..).map(|(it, _)| it);
+        let from_bird = state.known.iter_from(&first).map(|(it, _)| it);
         let own = from_bird.take_while(|it| it.flag == flag && it.bird == *bird);
         let outdated: Vec<_> = own.filter(|it| !holds(&it.subject)).cloned().collect();
         drop(state);

@@ -8,7 +8,7 @@
 //! - `json`: turns that into the method's message, at the bird. `method`: encodes that.
 //! - `arguments`: reads the JSON that databases and drivers write.
 //! - `survey`: counts the rows, for health and the metrics. `nest_inbox`: keeps the result.
-//! - `operators`: retries, drops and erases rows.
+//! - `operators`: what operators read and change.
 //! - `row`: [`InboxRow`](row::InboxRow), for programs that insert from Rust.
 //!
 //! The tests are in `tests/views/inbox.rs`.
@@ -17,7 +17,7 @@ pub(crate) mod arguments;
 pub(crate) mod call;
 pub(crate) mod json;
 pub(crate) mod method;
-pub(crate) mod nest_inbox;
+pub(super) mod nest_inbox;
 pub(crate) mod operators;
 pub(crate) mod reader;
 pub(crate) mod row;

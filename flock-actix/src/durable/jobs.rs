@@ -27,34 +27,36 @@
 //! - `streak`: the attempts at a type since its last success.
 //! - `search`: where a nest looks for sleeping birds with jobs.
 //! - `test_attempt` (feature `testing`): how an attempt follows the time of a test.
+//! - `operators`: what operators read and change.
 //!
 //! The tests are in `tests/durable/jobs`.
 
 pub(crate) mod ask;
 pub(crate) mod attempt;
-pub(crate) mod attempts;
-pub(crate) mod backlog;
+pub(super) mod attempts;
+pub(super) mod backlog;
 pub(crate) mod checkpoint;
-pub(crate) mod cuts;
+mod cuts;
 mod delayed_move;
 pub(crate) mod done;
 pub(crate) mod job;
 pub(crate) mod leave;
 pub(crate) mod limits;
 pub(crate) mod nest_jobs;
+pub(crate) mod operators;
 mod outcome;
-pub(crate) mod participant;
+pub(super) mod participant;
 mod patience;
 pub(crate) mod pauses;
 pub(crate) mod policy;
 pub(crate) mod progress;
 pub(crate) mod runner;
-pub(crate) mod search;
-pub(crate) mod slots;
+pub(super) mod search;
+pub(super) mod slots;
 mod steps;
 pub(crate) mod stored;
-pub(crate) mod streak;
+mod streak;
 mod supervised;
 #[cfg(feature = "testing")]
 mod test_attempt;
-pub(crate) mod waits;
+pub(super) mod waits;

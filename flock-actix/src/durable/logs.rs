@@ -4,12 +4,14 @@
 //! - `handle`: [`StoredLog`](handle::StoredLog), through which a bird appends. `participant`: its part in turns.
 //! - `items`: reads items from the store. `reader`: does so for callers.
 //! - `orphans`: finds the items that no record names.
+//! - `operators`: what operators read and change.
 //!
 //! The tests are in `tests/views/logs.rs` and `tests/releases/items.rs`.
 
 pub(crate) mod handle;
-pub(crate) mod items;
-pub(crate) mod orphans;
-pub(crate) mod participant;
+pub(super) mod items;
+pub(crate) mod operators;
+pub(super) mod orphans;
+pub(super) mod participant;
 pub(crate) mod reader;
 pub(crate) mod stored;

@@ -7,13 +7,15 @@
 //! - `attempts`: one attempt at the messages to one receiver, and when to give up.
 //! - `backlog`: what waits on this nest, for operators.
 //! - `test_attempts`: when a message is tried again while a test moves the time.
+//! - `operators`: what operators read and change.
 //!
 //! The receiver's side is in `calls/claims`. The tests are in `tests/durable/outbox`.
 
 pub(crate) mod attempts;
-pub(crate) mod backlog;
-pub(crate) mod dispatcher;
-pub(crate) mod participant;
+pub(super) mod backlog;
+pub(super) mod dispatcher;
+pub(crate) mod operators;
+pub(super) mod participant;
 mod send;
 pub(crate) mod sleeping;
 pub(crate) mod stored;

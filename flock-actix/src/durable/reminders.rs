@@ -7,6 +7,7 @@
 //! - `participant`: how turns change and fire them. `firing`: the reminder that is being handled.
 //! - `at_risk`: the handlers that nothing repeats.
 //! - `runner`: fires the reminders of a bird that is awake.
+//! - `operators`: what operators read and change.
 //!
 //! A sleeping bird needs no search of its own: its row is due at the time of its first reminder, and
 //! `sleepers` wakes all due rows. The tests are in `tests/durable/reminders`.
@@ -15,8 +16,9 @@ mod at_risk;
 mod changed_times;
 pub(crate) mod cron;
 pub(crate) mod declared;
-pub(crate) mod firing;
-pub(crate) mod participant;
+mod firing;
+pub(crate) mod operators;
+pub(super) mod participant;
 mod remind;
 pub(crate) mod runner;
 pub(crate) mod schedule;

@@ -10,16 +10,18 @@
 //! - `strays`: finds the stored birds that no nest runs, and takes over those of a former name.
 //! - `share`: which nest looks after which birds.
 //! - `pace`: limits the wake-ups, so that callers go first.
+//! - `operators`: finds the birds to which a remedy may apply.
 
 mod backlog;
 pub(super) mod due;
-pub(crate) mod failing;
+mod failing;
+pub(crate) mod operators;
 mod pace;
 mod paused;
 mod residents;
 mod sample;
 mod scheduled;
-pub(crate) mod search;
+pub(super) mod search;
 mod share;
 mod strays;
 mod unwoken;

@@ -78,15 +78,15 @@ pub(crate) struct Storage {
     pub(crate) keep_copies_for: Duration,
 
     // What each feature keeps for the whole nest.
-    pub(crate) outboxes: Backlog,
-    pub(crate) inbox: NestInbox,
+    pub(super) outboxes: Backlog,
+    pub(super) inbox: NestInbox,
     pub(crate) jobs: NestJobs,
     pub(crate) views: NestViews,
-    pub(crate) transactions: NestTransactions,
+    pub(super) transactions: NestTransactions,
     pub(crate) deaths: Deaths,
     pub(crate) failing: Findings,
     pub(crate) strays: KnownStrays,
-    pub(crate) flags: Flags,
+    pub(super) flags: Flags,
     pub(crate) deletions: AnnouncedDeletions,
     pub(super) warned: Warned,
 }

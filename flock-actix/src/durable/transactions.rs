@@ -13,7 +13,7 @@
 //! - `proposal`: finds out what has become of that write. `orphans`: the writes of birds that have died.
 //! - `desk`: passes steps to the members on a nest.
 //!
-//! Both use `wire`, `limits` and `stats`. `nest_transactions` has what a nest keeps.
+//! Both use `wire`, `limits` and `stats`. `nest_transactions` has what a nest keeps, and `operators` reads it.
 
 mod attempt;
 pub(crate) mod body;
@@ -23,12 +23,14 @@ mod desk;
 mod group;
 mod hold;
 mod limits;
-pub(crate) mod member;
-pub(crate) mod nest_transactions;
-pub(crate) mod orphans;
+pub(super) mod member;
+pub(super) mod nest_transactions;
+#[cfg(feature = "metrics")]
+pub(crate) mod operators;
+pub(super) mod orphans;
 mod pacer;
 mod plan;
 mod proposal;
 pub(crate) mod scope;
-pub(crate) mod stats;
+mod stats;
 mod wire;

@@ -6,12 +6,12 @@
 //! - `kept`: the views of this nest. `participant`: runs them when a turn ends.
 //! - `query`, `cursor`: reading a view.
 //! - `upkeep`: declares this nest's views, and decides which it fills and which SQL shows.
-//! - `fill`: fills a view from sleeping birds. `recompute`: makes their rows. `operators`: counts them.
-//!   `throttle`: paces the fills.
+//! - `fill`: fills a view from sleeping birds. `recompute`: makes their rows. `throttle`: paces the fills.
 //! - `indexes`: builds the indexes that a view asks for.
 //! - `sample`: finds a function that has changed without its version.
 //! - `continuation`: a view that keeps the rows of an earlier version. `comparison`: whether it may.
 //! - `left_out`: the birds that only a withdrawn build can read.
+//! - `operators`: what operators read.
 //!
 //! The tests are in `tests/views`.
 
@@ -23,12 +23,11 @@ pub(crate) mod definition;
 pub(crate) mod field;
 mod fill;
 mod indexes;
-pub(crate) mod kept;
+pub(super) mod kept;
 pub(crate) mod key;
 mod left_out;
-#[cfg(feature = "metrics")]
 pub(crate) mod operators;
-pub(crate) mod participant;
+pub(super) mod participant;
 pub(crate) mod query;
 mod recompute;
 pub(crate) mod row;

@@ -5,12 +5,15 @@ use flock_proto::BirdName;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::codec::as_json;
 use crate::delivery::DataPlane;
 use crate::delivery::species::wire_name;
+use crate::documents::copies::{Bird, Head, KeptCopy, OfBird, OfSpecies, PageOfCopy, Values};
 use crate::durable::format::copies::read::{Copies, Listed};
 use crate::durable::format::copies::{Part, Reason};
 use crate::durable::storage::Storage;
 use crate::error::RequestError;
+use crate::inspector::walk::require;
 use crate::inspector::{Inspector, stored, walk};
 use crate::repair::restore::request::Refusal;
 use crate::store::Capabilities;
@@ -39,8 +42,7 @@ impl Inspector {
         with_values: bool,
     ) -> Result<Value, Refusal> {
         self.beside(|plane, storage| async move {
-            let capabilities = storage.store.capabilities();
-            capabilities.require(Capabilities::COPIES).map_err(RequestError::StoreLacks)?;
+            require(&storage, Capabilities::COPIES)?;
             match wanted {
                 Request { name: Some(name), species: None, copy, after } => {
                     let row = storage.client.patiently(|| storage.reads.preview(&name)).await?;
@@ -65,16 +67,18 @@ impl Inspector {
 async fn of_bird(copies: Copies<'_>, withheld: Option<&str>) -> Result<Value, Refusal> {
     let (all, mut shown) = (copies.list().await?, Vec::new());
     for copy in all.iter().take(LISTED) {
-        let mut listed = describe(copy, copies.storage.clocks.system_time());
+        let head = describe(copy, copies.storage.clocks.system_time());
+        let mut listed = KeptCopy { head, more_entries: None, values: None };
         if withheld.is_none() && shown.len() < WITH_VALUES {
             let mut parts = copies.parts(copy.id, ENTRIES + 1).await?;
             let entries = parts.iter().filter(|it| matches!(it, Part::Entry(..))).count();
-            listed["more_entries"] = parts.pop_if(|_| entries > ENTRIES).is_some().into();
-            add_values(&mut listed, parts, [stored::MAX_STATE, stored::MAX_VALUE]);
+            listed.more_entries = Some(parts.pop_if(|_| entries > ENTRIES).is_some());
+            listed.values = Some(values(parts, [stored::MAX_STATE, stored::MAX_VALUE]));
         }
         shown.push(listed);
     }
-    Ok(json!({ "copies": shown, "more": all.len() > LISTED, "withheld": withheld }))
+    let withheld = withheld.map(String::from);
+    Ok(json!(OfBird { copies: shown, more: all.len() > LISTED, withheld }))
 }
 
 async fn page_of_copy(
@@ -90,9 +94,8 @@ async fn page_of_copy(
     let after = after.map_err(|_| Refusal::Invalid("`after` isn't a page's `next`".into()))?;
     let copy = copies.find(id).await?.ok_or(Refusal::NoSuchCopy)?;
     let (parts, next) = copies.page(copy.id, &after).await?;
-    let mut page = json!({ "next": next.map(|it| BASE64URL_NOPAD.encode(&it)) });
-    add_values(&mut page, parts, [usize::MAX; 2]);
-    Ok(page)
+    let next = next.map(|it| BASE64URL_NOPAD.encode(&it));
+    Ok(json!(PageOfCopy { next, values: values(parts, [usize::MAX; 2]) }))
 }
 
 async fn page_of_species(
@@ -106,35 +109,35 @@ async fn page_of_species(
     let summary = |name: BirdName| async move {
         let all = Copies { storage, name: &name }.list().await?;
         let newest = all.first().map(|it| describe(it, storage.clocks.system_time()));
-        Ok(newest.map(|it| json!({ "name": name, "copies": all.len(), "newest": it })))
+        Ok(newest.map(|newest| Bird { name, copies: all.len(), newest }))
     };
     let page = walk::page(storage, wire_name(plane, species), after.as_ref(), summary).await?;
     let (read, next) = (page.len(), page.last().map(|(name, _)| name.clone()));
     let birds: Result<Vec<_>, Refusal> =
         page.into_iter().filter_map(|(_, it)| it.transpose()).collect();
-    Ok(json!({ "birds": birds?, "read": read, "next": next }))
+    Ok(json!(OfSpecies { birds: birds?, read: read as u64, next }))
 }
 
-fn describe(Listed { id, head, expires_in }: &Listed, now: i64) -> Value {
+fn describe(Listed { id, head, expires_in }: &Listed, now: i64) -> Head {
     let reason = match head.reason {
         Reason::Upgrade { from, to, .. } => format!("upgrade from version {from} to {to}"),
         Reason::ChangedType => "dropped field or upgraded entry".into(),
         Reason::Restore => "restore".into(),
     };
     let expires_ms = now.unsigned_abs() / 1000 + expires_in.as_millis() as u64;
-    json!({ "id": id.to_string(), "made_ms": head.made_at / 1000, "expires_ms": expires_ms, "reason": reason })
+    Head { id: id.to_string(), made_ms: head.made_at / 1000, expires_ms, reason }
 }
 
-fn add_values(copy: &mut Value, parts: Vec<Part>, [max_state, max_value]: [usize; 2]) {
-    let mut entries = Vec::new();
+fn values(parts: Vec<Part>, [max_state, max_value]: [usize; 2]) -> Values {
+    let mut all = Values::default();
     for part in parts {
         match part {
-            Part::State(Some(state)) => copy["state"] = stored::part(&state.value, max_state),
+            Part::State(Some(state)) => all.state = Some(as_json::part(&state.value, max_state)),
             Part::Entry(key, Some(value)) => {
-                entries.push(stored::entry_within(&(key, value), max_value))
+                all.entries.push(stored::entry_within(&(key, value), max_value))
             }
             _ => {}
         }
     }
-    copy["entries"] = entries.into();
+    all
 }

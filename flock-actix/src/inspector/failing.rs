@@ -1,14 +1,14 @@
 //! Lists the failing work of the whole flock.
 
-use std::collections::BTreeMap;
-
 use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::durable::failing::{Awaited, FailingWork, WorkKind};
-use crate::durable::inbox::survey::LISTED;
-use crate::durable::outbox::backlog::Stall;
+use crate::collections::{SortedMap, sort_by};
+use crate::documents::work::{Failing, FailingBirds};
+use crate::durable::failing::{Awaited, FailingWork};
+use crate::durable::inbox::operators::LISTED;
+use crate::durable::outbox::operators as outbox;
 use crate::flock::Flock;
 use crate::inspector::{Inspector, Query};
 
@@ -21,7 +21,7 @@ const MAX_LISTED: usize = 1000;
 #[serde(default)]
 pub(crate) struct Share {
     /// For each durable species of the nest: its birds with failing jobs, reminders or returns.
-    pub(crate) birds: BTreeMap<String, usize>,
+    pub(crate) birds: SortedMap<String, usize>,
     pub(crate) work: Vec<FailingWork>,
     has_more: bool,
 }
@@ -34,32 +34,16 @@ impl Share {
             Self { birds: durable.map(|it| (it.name.into(), 0)).collect(), ..Self::default() };
         for (species, found) in storage.failing.each(|species, found| (species, found.clone())) {
             let mut listed: Vec<&BirdName> = found.work.iter().map(|it| &it.bird).collect();
-            listed.sort();
+            sort_by(&mut listed, Ord::cmp);
             listed.dedup();
             share.has_more |= listed.len() < found.birds;
             share.birds.insert(species.into(), found.birds);
             share.work.extend(found.work);
         }
-        share.work.extend(storage.outboxes.stalls(storage.clocks.now()).into_iter().map(of_stall));
+        share.work.extend(outbox::stalls(storage).into_iter().map(outbox::as_work));
         share.has_more |= share.work.len() > MAX_OF_NEST;
         share.work.truncate(MAX_OF_NEST);
         share
-    }
-}
-
-fn of_stall(stall: Stall) -> FailingWork {
-    let waits_for = if stall.is_parked() { Awaited::Resume } else { Awaited::Repeat };
-    FailingWork {
-        bird: stall.from,
-        kind: WorkKind::Message,
-        name: stall.to.as_str().into(),
-        id: stall.number.to_string(),
-        type_name: stall.message,
-        attempts: None,
-        error: stall.why.to_string(),
-        since_ms: stall.sent_at / 1000,
-        next_attempt_ms: None,
-        waits_for: Some(waits_for),
     }
 }
 
@@ -111,7 +95,7 @@ impl Inspector {
     pub(crate) async fn failing(&self) -> Value {
         let (Share { mut birds, mut work, has_more }, silent) = self.shares().await;
         birds.retain(|_, count| *count > 0);
-        work.sort_by(|a, b| (a.since_ms, &a.bird, &a.id).cmp(&(b.since_ms, &b.bird, &b.id)));
+        sort_by(&mut work, |a, b| (a.since_ms, &a.bird, &a.id).cmp(&(b.since_ms, &b.bird, &b.id)));
         // While the members change, two nests may have found the same row.
         work.dedup_by(|a, b| (&a.bird, a.kind, &a.id) == (&b.bird, b.kind, &b.id));
         // A store that fails is a problem of its own, and an older nest has no inbox.
@@ -119,9 +103,9 @@ impl Inspector {
         let more = has_more || work.len() > MAX_LISTED || rows.len() >= LISTED;
         let rows = rows.into_iter().map(|it| Remedies::BOTH.beside(it));
         let work = work.iter().take(MAX_LISTED).map(|it| Remedies::of(it).beside(json!(it)));
-        let work: Value = work.chain(rows).collect();
-        let birds = birds.into_iter().map(|(name, birds)| json!({ "name": name, "birds": birds }));
-        json!({ "species": birds.collect::<Value>(), "work": work, "more": more, "silent": silent })
+        let work = work.chain(rows).collect();
+        let species = birds.into_iter().map(|(name, birds)| FailingBirds { name, birds }).collect();
+        json!(Failing { species, work, more, silent })
     }
 }
 

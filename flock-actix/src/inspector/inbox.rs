@@ -2,9 +2,11 @@
 
 use serde_json::{Value, json};
 
+use crate::collections::sort_by_key;
+use crate::documents::work::Method;
 use crate::durable::failing::{Awaited, WorkKind};
-use crate::durable::inbox::survey::LISTED;
-use crate::durable::views::operators::within;
+use crate::durable::inbox::operators::LISTED;
+use crate::durable::storage::client::within;
 use crate::inspector::{Inspector, Query, STORE_DEADLINE};
 use crate::store::inbox::{Backlog, InboxRow};
 
@@ -19,7 +21,9 @@ impl Inspector {
         let storage = self.flock.storage().ok_or("the nest has no store")?;
         let Some(inbox) = storage.store.inbox() else { return Ok(Vec::new()) };
         let methods = within(STORE_DEADLINE, inbox.count(&storage.flock, LISTED)).await?;
-        let shown = |Backlog { method, rows, failing, oldest }| json!({ "name": method, "rows": rows, "failing": failing, "oldest_ms": oldest / 1000 });
+        let shown = |Backlog { method, rows, failing, oldest }| {
+            json!(Method { name: method, rows, failing, oldest_ms: oldest / 1000 })
+        };
         Ok(methods.into_iter().map(shown).collect())
     }
 
@@ -28,7 +32,7 @@ impl Inspector {
         let storage = self.flock.storage().ok_or("the nest has no store")?;
         let Some(inbox) = storage.store.inbox() else { return Ok(Vec::new()) };
         let mut rows = within(STORE_DEADLINE, inbox.failing(&storage.flock, LISTED)).await?;
-        rows.sort_by_key(|it| it.id);
+        sort_by_key(&mut rows, |it| it.id);
         let shown = |row: &InboxRow| {
             let failure = row.failure()?;
             Some(json!({

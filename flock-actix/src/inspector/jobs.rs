@@ -1,13 +1,12 @@
 //! The figures of each type of job, for the whole flock.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::Ordering::Relaxed;
 
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::durable::jobs::backlog::{Backlog, Pending};
+use crate::collections::{SortedSet, sort_by_key};
+use crate::documents::work::{JobType, JobTypes, Key, LastError, Oldest};
+use crate::durable::jobs::operators::{self as jobs, Backlog, Figures, Types};
 use crate::flock::Flock;
 use crate::inspector::{Inspector, Query};
 
@@ -15,88 +14,45 @@ use crate::inspector::{Inspector, Query};
 const KEYS_OF_NEST: usize = 100;
 const KEYS_LISTED: usize = 10;
 
-/// By the name of each type.
-pub(crate) type Types = BTreeMap<String, Figures>;
-
-#[derive(Default, Serialize, Deserialize)]
-#[serde(default)]
-pub(crate) struct Figures {
-    running: Backlog,
-    #[serde(flatten)]
-    pending: Pending,
-    /// Since the nest began.
-    given_up: u64,
-    /// The last error that no success has followed, after its time in microseconds since 1970.
-    last_error: Option<(i64, String)>,
-    is_paused: bool,
-}
-
 impl Figures {
-    fn merge(&mut self, other: Self) {
-        self.running.merge(other.running);
-        self.pending.merge(other.pending);
-        self.given_up = self.given_up.saturating_add(other.given_up);
-        self.last_error = self.last_error.take().max(other.last_error);
-        self.is_paused |= other.is_paused;
+    fn document(&self, name: &str) -> JobType {
+        let oldest = |(since, bird)| Oldest { bird, since_ms: since / 1000 };
+        let last_error = self.last_error.clone();
+        JobType {
+            name: name.into(),
+            paused: self.is_paused,
+            running: self.running.jobs,
+            waiting: self.pending.waiting.jobs,
+            put_off: Some(self.pending.put_off as u64),
+            retrying: Some(self.pending.retrying as u64),
+            given_up: Some(self.given_up),
+            last_error: last_error.map(|(at, text)| LastError { text, time_ms: at / 1000 }),
+            oldest_running: self.running.oldest.clone().map(oldest),
+            oldest_waiting: self.pending.waiting.oldest.clone().map(oldest),
+            keys: self.busiest_keys(),
+        }
     }
 
-    fn document(&self, name: &str) -> Value {
-        let oldest = |it: &Backlog| {
-            it.oldest
-                .as_ref()
-                .map(|(since, bird)| json!({ "bird": bird, "since_ms": since / 1000 }))
-        };
-        let last_error = self.last_error.as_ref();
-        json!({
-            "name": name,
-            "paused": self.is_paused,
-            "running": self.running.jobs,
-            "waiting": self.pending.waiting.jobs,
-            "put_off": self.pending.put_off,
-            "retrying": self.pending.retrying,
-            "given_up": self.given_up,
-            "last_error": last_error.map(|(at, text)| json!({ "text": text, "time_ms": at / 1000 })),
-            "oldest_running": oldest(&self.running),
-            "oldest_waiting": oldest(&self.pending.waiting),
-            "keys": self.busiest_keys(),
-        })
-    }
-
-    fn busiest_keys(&self) -> Value {
+    fn busiest_keys(&self) -> Vec<Key> {
         let both = [&self.running.keys, &self.pending.waiting.keys];
         let counts = |key: &str| both.map(|it| it.get(key).copied().unwrap_or(0));
-        let keys: BTreeSet<_> = both.iter().flat_map(|it| it.keys()).collect();
+        let keys: SortedSet<_> = both.iter().flat_map(|it| it.keys()).collect();
         let mut keys: Vec<_> = keys.into_iter().map(|key| (key, counts(key))).collect();
-        keys.sort_by_key(|(_, [running, waiting])| Reverse(running.saturating_add(*waiting)));
+        sort_by_key(&mut keys, |(_, [running, waiting])| Reverse(running.saturating_add(*waiting)));
         let keys = keys.into_iter().take(KEYS_LISTED);
-        keys.map(|(key, it)| json!({ "key": key, "running": it[0], "waiting": it[1] })).collect()
+        keys.map(|(key, [running, waiting])| Key { key: key.clone(), running, waiting }).collect()
     }
 }
 
-/// The attempts that run on this nest, and the jobs that wait in its share of the store.
+/// This nest's figures, with only the busiest keys.
 pub(super) fn of_nest(flock: &Flock) -> Types {
-    let mut types = Types::new();
-    let Some(storage) = flock.storage() else { return types };
-    for slots in storage.jobs.types() {
-        let figures = types.entry(slots.name.into()).or_default();
-        figures.is_paused = slots.is_paused();
-        figures.given_up += slots.counts.given_up.load(Relaxed);
-        let failures = slots.counts.streak.recent(storage.clocks.system_time());
-        figures.last_error =
-            figures.last_error.take().max(failures.map(|it| (it.last_at, it.last_error)));
-        slots
-            .running()
-            .iter()
-            .for_each(|(it, since)| figures.running.add(&it.bird, &it.key, *since, 1));
-    }
-    for (name, backlog) in storage.failing.backlogs() {
-        types.entry(name).or_default().pending = backlog;
-    }
+    let Some(storage) = flock.storage() else { return Types::new() };
+    let mut types = jobs::figures(storage);
     for Backlog { keys, .. } in
         types.values_mut().flat_map(|it| [&mut it.running, &mut it.pending.waiting])
     {
         let mut all: Vec<_> = std::mem::take(keys).into_iter().collect();
-        all.sort_by_key(|(_, jobs)| Reverse(*jobs));
+        sort_by_key(&mut all, |(_, jobs)| Reverse(*jobs));
         keys.extend(all.into_iter().take(KEYS_OF_NEST));
     }
     types
@@ -121,6 +77,6 @@ impl Inspector {
     pub(crate) async fn jobs(&self) -> Value {
         let (types, silent) = self.job_types().await;
         let types = types.iter().map(|(name, figures)| figures.document(name));
-        json!({ "types": types.collect::<Value>(), "silent": silent })
+        json!(JobTypes { types: types.collect(), silent })
     }
 }

@@ -3,22 +3,17 @@
 use std::time::{Duration, SystemTime};
 
 use flock_proto::{BirdName, Nest, SpeciesId};
-use serde::{Deserialize, Serialize};
 
+use crate::collections::sort_by_key;
+use crate::documents::birds::ListedReminder;
 use crate::durable::format::record::Record;
-use crate::durable::reminders::stored::StoredReminder;
+use crate::durable::reminders::operators as reminders;
 use crate::flock::Flock;
 use crate::inspector::{DEADLINE, Inspector, Query};
 use crate::reminders::reminder::Reminder;
 use crate::store::Status;
 
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Listed {
-    pub(crate) name: String,
-    due_ms: u64,
-}
-
-impl From<Reminder> for Listed {
+impl From<Reminder> for ListedReminder {
     fn from(Reminder { name, due, .. }: Reminder) -> Self {
         let due = due.duration_since(SystemTime::UNIX_EPOCH).unwrap_or(Duration::ZERO);
         Self { name, due_ms: u64::try_from(due.as_millis()).unwrap_or(u64::MAX) }
@@ -27,7 +22,7 @@ impl From<Reminder> for Listed {
 
 /// The reminders of a bird, the earliest first.
 pub(crate) struct Listing {
-    pub(crate) reminders: Vec<Listed>,
+    pub(crate) reminders: Vec<ListedReminder>,
     /// `None` if the registry lacks the name.
     pub(super) species: Option<SpeciesId>,
     /// Whether the bird is durable. A name that the registry lacks may be that of a sleeping
@@ -43,7 +38,7 @@ impl Inspector {
         let bird = name.clone();
         let read = move |nest: &Nest| (nest.find(&bird), nest.reminders_of(&bird));
         let (bird, in_memory) = self.flock.inspect(read).await?;
-        let mut reminders: Vec<Listed> =
+        let mut reminders: Vec<ListedReminder> =
             in_memory.iter().map(|it| Reminder::of(it).into()).collect();
         let species = bird.map(|it| it.species);
         let keeper = self.keeper(species);
@@ -54,17 +49,17 @@ impl Inspector {
         };
         let is_complete = stored.is_some();
         reminders.extend(stored.into_iter().flatten());
-        reminders.sort_by_key(|reminder| reminder.due_ms);
+        sort_by_key(&mut reminders, |reminder| reminder.due_ms);
         Some(Listing { reminders, species, is_durable: keeper.is_some(), is_complete })
     }
 }
 
 /// Reads the reminders in a bird's row. Returns `None` if that fails or takes too long.
-pub(super) async fn stored(flock: &Flock, name: &BirdName) -> Option<Vec<Listed>> {
+pub(super) async fn stored(flock: &Flock, name: &BirdName) -> Option<Vec<ListedReminder>> {
     let row = tokio::time::timeout(DEADLINE, flock.storage()?.reads.load(name));
     let Some(row) = row.await.ok()?.ok()?.filter(|row| row.status == Status::Live) else {
         return Some(Vec::new());
     };
     let record = Record::decode(&row.record).ok()?;
-    Some(record.reminders.own().map(|it| StoredReminder::message(it).into()).collect())
+    Some(reminders::list(&record).map(ListedReminder::from).collect())
 }

@@ -1,6 +1,5 @@
 //! The figures that a nest reports about itself. Rates are computed from consecutive reports.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -8,9 +7,13 @@ use flock_proto::{BirdName, Nest, NestName};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use crate::collections::{SortedMap, sort_by, sort_by_key};
+use crate::documents::WaitedFor;
+use crate::documents::nests::{Busy, Figures, StoreFigures};
+use crate::durable::outbox::operators as outbox;
 use crate::durable::storage::Storage;
 use crate::durable::storage::outage::Operation;
-use crate::durable::transactions::stats::WaitedFor;
+use crate::durable::transactions::operators as transactions;
 use crate::feeds::Feeds;
 use crate::flock::Flock;
 use crate::inspector::rates::{Tally, WINDOW, Window};
@@ -53,45 +56,6 @@ impl Report {
     }
 }
 
-/// The part of a report that the API shows unchanged. Rates are `None` in the first report.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub(super) struct Figures {
-    version: String,
-    app_version: Option<String>,
-    /// How many cores the process has kept busy since the previous report.
-    cpu_cores: Option<f64>,
-    memory_bytes: Option<usize>,
-    /// `None` if the nest has no store.
-    store: Option<StoreFigures>,
-    birds: BTreeMap<String, usize>,
-    calls_per_second: Option<f64>,
-    failures_per_second: Option<f64>,
-    handled_per_second: Option<f64>,
-    p99_seconds: Option<f64>,
-    queued: usize,
-    restarts: u64,
-    idle_ends: u64,
-    /// The followers on the nest. `None` from a version without feeds.
-    followers: Option<usize>,
-    pub(super) moving: usize,
-    pub(super) waiting_to_move: usize,
-    pub(super) moved: u64,
-    pub(super) merged: u64,
-}
-
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-struct StoreFigures {
-    problem: Option<String>,
-    commits_per_second: Option<f64>,
-    commit_p99_seconds: Option<f64>,
-    /// Failed reads and commits since the nest began.
-    errors: u64,
-    backlog: usize,
-    outbox_messages: usize,
-}
-
 impl StoreFigures {
     fn of(storage: &Storage, now: Instant, commits: &mut Window) -> Self {
         let (counters, times) =
@@ -104,7 +68,7 @@ impl StoreFigures {
             commit_p99_seconds: rates.and_then(|it| it.p99_seconds),
             errors: errors.iter().map(|count| count.load(Relaxed)).sum(),
             backlog: storage.committer.backlog(),
-            outbox_messages: storage.outboxes.sum().0,
+            outbox_messages: outbox::waiting(storage).0,
         }
     }
 }
@@ -113,14 +77,6 @@ impl Figures {
     pub(super) fn grounded(&self) -> usize {
         self.birds.get("grounded").copied().unwrap_or(0)
     }
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Busy {
-    name: BirdName,
-    nest: NestName,
-    pub(super) handled_per_second: f64,
-    queued: usize,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -196,7 +152,7 @@ impl Reporter {
         figures.app_version = plane.settings.app_version.clone();
         figures.memory_bytes = process::memory();
         figures.store = flock.storage().map(|it| StoreFigures::of(it, now, &mut self.commits));
-        let waits = flock.storage().map(|it| it.transactions.stats.waited_for(it.clocks.now()));
+        let waits = flock.storage().map(|it| transactions::stats(it).waited_for(it.clocks.now()));
         report.waited_for = most_waited_for(waits.iter().flatten());
         let cpu_before = std::mem::replace(&mut self.cpu_time, process::cpu_time());
         if let Some(rates) = self.calls.add(now, Tally::of(&Calls::sum(kinds.values()))) {
@@ -208,7 +164,7 @@ impl Reporter {
             figures.p99_seconds = rates.p99_seconds;
             let handled = busy.iter().map(|it| u64::from(it.0)).sum::<u64>();
             figures.handled_per_second = Some(handled as f64 / seconds);
-            busy.sort_unstable_by_key(|(handled, queued, _)| {
+            sort_by_key(&mut busy, |(handled, queued, _)| {
                 (*handled as usize).saturating_add(*queued)
             });
             let busiest = busy.into_iter().rev().take(LISTED).map(|(handled, queued, name)| Busy {
@@ -225,16 +181,17 @@ impl Reporter {
 
 /// Adds up the waits for each bird, and returns the longest totals first.
 pub(super) fn most_waited_for<'a>(waits: impl Iterator<Item = &'a WaitedFor>) -> Vec<WaitedFor> {
-    let mut totals = BTreeMap::new();
+    let mut totals = SortedMap::<_, WaitedFor>::new();
     for more in waits {
-        let add = |total: &mut WaitedFor| {
+        if let Some(total) = totals.get_mut(&more.name) {
             total.waits = total.waits.saturating_add(more.waits);
             total.seconds += more.seconds;
-        };
-        totals.entry(&more.name).and_modify(add).or_insert_with(|| more.clone());
+        } else {
+            totals.insert(&more.name, more.clone());
+        }
     }
     let mut birds: Vec<_> = totals.into_values().collect();
-    birds.sort_by(|a, b| b.seconds.total_cmp(&a.seconds));
+    sort_by(&mut birds, |a, b| b.seconds.total_cmp(&a.seconds));
     birds.truncate(LISTED);
     birds
 }

@@ -3,16 +3,17 @@
 //! No index finds a part of a name, so a search reads names in small pages, and no transaction is long.
 //! When its time is up, it says how far it has come.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::durable::views::operators::within;
+use crate::collections::{SortedSet, sort_by};
+use crate::documents::birds::Row;
+use crate::durable::storage::client::within;
 use crate::flock::Flock;
-use crate::inspector::birds::{Row, Search};
+use crate::inspector::birds::Search;
 use crate::inspector::{Inspector, Query};
 use crate::store::views::QUERY_LIMIT;
 use crate::store::{ListedBird, Status};
@@ -66,7 +67,7 @@ impl Inspector {
         // Only the first page of a search by name reads on, for its total.
         let counts_all = !part.is_empty() && search.after.is_empty();
         // The species that is furthest behind goes next, so all names up to its cursor have been seen.
-        let mut cursors: BTreeSet<_> =
+        let mut cursors: SortedSet<_> =
             species.iter().map(|it| (search.after.clone(), it)).collect();
         while let Some((after, species)) = cursors.pop_first() {
             let is_full = found.birds.get(search.limit()).is_some_and(|it| it.name <= after);
@@ -96,7 +97,7 @@ impl Sleepers {
             nest: None,
             state: state(it).into(),
         }));
-        self.birds.sort_by(|a, b| a.name.cmp(&b.name));
+        sort_by(&mut self.birds, |a, b| a.name.cmp(&b.name));
         self.birds.truncate(most);
     }
 }

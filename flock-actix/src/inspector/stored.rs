@@ -1,22 +1,21 @@
 //! Shows what the store keeps about a bird, without waking it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use flock_proto::{BirdName, NestId, SpeciesId};
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
-use crate::codec::as_json;
+use crate::codec::as_json::{self, part};
+use crate::collections::SortedMap;
 use crate::delivery::DataPlane;
+use crate::documents::stored::{Kept, MapEntry};
 use crate::durable::format::key_space::{KeySpace, is_item};
 use crate::durable::format::record::Record;
-use crate::durable::jobs::stored::{Stage, StoredJob, type_name};
-use crate::durable::logs::items;
-use crate::durable::logs::stored::position_of;
-use crate::durable::outbox::stored::Outbox;
+use crate::durable::jobs::operators as jobs;
+use crate::durable::logs::operators as logs;
+use crate::durable::outbox::operators as outbox;
 use crate::durable::storage::Storage;
 use crate::durable::storage::outage::Operation;
 use crate::flock::Flock;
@@ -30,30 +29,8 @@ pub(super) const MAX_STATE: usize = 256 << 10;
 const LISTED: usize = 20;
 const LISTED_MAPS: usize = 32;
 
-/// The largest encoded value of a map, and the largest message, that are shown.
+/// The largest encoded value of a map or a log that is shown.
 pub(super) const MAX_VALUE: usize = 8 << 10;
-const MAX_MESSAGE: usize = 1 << 10;
-
-/// What the store keeps under one name.
-#[derive(Default, Serialize, Deserialize)]
-#[serde(default)]
-pub(super) struct Kept {
-    pub(super) species: String,
-    pub(super) stopped: bool,
-    state_bytes: usize,
-    state_version: Option<u32>,
-    state: Value,
-    /// The first entries of each map. `None` if there is no map, or if it isn't shown.
-    entries: Option<Vec<Value>>,
-    more_entries: bool,
-    /// Each log with its length and its newest items.
-    logs: Vec<Value>,
-    /// Why the state or the map isn't shown.
-    withheld: Option<String>,
-    outbox_messages: usize,
-    outbox: Vec<Value>,
-    jobs: Vec<Value>,
-}
 
 /// `Ok(None)` if the store has no such bird. The error says why the store couldn't be read.
 pub(super) type Lookup = Result<Option<Kept>, String>;
@@ -128,15 +105,18 @@ impl Kept {
             Ok(record) => record,
             Err(why) => return Ok(Self { withheld: Some(why), ..kept }),
         };
-        record.outbox.as_deref().inspect(|outbox| kept.add_outbox(outbox, withheld.is_none()));
-        kept.jobs = record.jobs.iter().flat_map(|it| &it.list).map(job).collect();
+        kept.outbox_messages = outbox::count(&record);
+        kept.outbox = outbox::list(&record, LISTED, withheld.is_none());
+        kept.jobs = jobs::list(&record);
         kept.state_bytes = record.state.as_ref().map_or(0, |state| state.value.len());
         kept.state_version = record.state.as_ref().map(|state| state.version);
         if let Some(why) = withheld {
             return Ok(Self { withheld: Some(why.to_owned()), ..kept });
         }
-        kept.add_logs(storage, &name, &record).await.map_err(|error| error.to_string())?;
-        match record.state.map(|state| shown(&state.value, MAX_STATE)) {
+        let logs =
+            logs::list(storage, &name, &record, room_for_each(logs::count(&record)), MAX_VALUE);
+        kept.logs = logs.await.map_err(|error| error.to_string())?;
+        match record.state.map(|state| as_json::of(&state.value, MAX_STATE)) {
             Some(Ok(state)) => kept.state = state,
             Some(Err(why)) => kept.withheld = Some(why),
             None => {}
@@ -149,102 +129,38 @@ impl Kept {
 
     /// Reads the first entries of each map, and skips the rest of it.
     async fn add_maps(&mut self, storage: &Storage, name: &BirdName) -> Result<(), StoreError> {
-        let (mut maps, mut after) = (BTreeMap::<_, Vec<_>>::new(), Bytes::new());
+        let (mut maps, mut after) = (SortedMap::<_, Vec<_>>::new(), Bytes::new());
         while maps.len() <= LISTED_MAPS {
             let read = storage.client.run(Operation::Read, |store, flock| {
                 store.entries(flock, name, &after, LISTED + 1)
             });
             let mut page = read.await?;
             page.retain(|(key, _)| !is_item(key));
-            page.iter()
-                .for_each(|it| maps.entry(KeySpace::split(&it.0).0).or_default().push(entry(it)));
+            for it in &page {
+                maps.entry(KeySpace::split(&it.0).0).or_default().push(entry_within(it, MAX_VALUE));
+            }
             let Some((last, _)) = page.get(LISTED) else { break };
             let space = KeySpace::split(last).0;
             let rest = space.ranges().into_iter().find(|it| it.contains(last));
-            after = rest.filter(|_| maps[&space].len() > LISTED).map_or(last.clone(), |it| it.end);
+            let is_full = maps.get(&space).is_some_and(|it| it.len() > LISTED);
+            after = rest.filter(|_| is_full).map_or(last.clone(), |it| it.end);
         }
-        // Several maps share the room of two.
-        let each = LISTED.min(2 * LISTED / maps.len().clamp(1, LISTED_MAPS));
+        let each = room_for_each(maps.len());
         self.more_entries = maps.len() > LISTED_MAPS || maps.values().any(|it| it.len() > each);
         self.entries = Some(
             maps.into_values().take(LISTED_MAPS).flat_map(|it| it.into_iter().take(each)).collect(),
         );
         Ok(())
     }
-
-    async fn add_logs(
-        &mut self,
-        storage: &Storage,
-        name: &BirdName,
-        record: &Record,
-    ) -> Result<(), StoreError> {
-        // Several logs share the room of two.
-        let each = LISTED.min(2 * LISTED / record.logs.len().clamp(1, LISTED_MAPS));
-        for log in record.stored_logs() {
-            let last = log.head.last(each.min(log.head.newest.into()) as u64);
-            let newest = items::first(storage, name, &log, last, each).await?.into_iter().rev();
-            let newest = newest.map(
-                |(key, it)| json!({ "position": position_of(&key), "value": part(&it, MAX_VALUE) }),
-            );
-            let length = log.head.end.saturating_sub(log.head.first);
-            self.logs.push(json!({ "name": log.name(), "length": length, "newest": newest.collect::<Value>() }));
-        }
-        Ok(())
-    }
-
-    fn add_outbox(&mut self, outbox: &Outbox, with_values: bool) {
-        for to in outbox.receivers() {
-            let messages = outbox.messages_to(to).count();
-            self.outbox_messages += messages;
-            if let Some(oldest) =
-                outbox.messages_to(to).next().filter(|_| self.outbox.len() < LISTED)
-            {
-                let next = outbox.messages_to(to).take(LISTED).map(|it| {
-                    let value = with_values.then(|| part(&it.body, MAX_MESSAGE));
-                    json!({ "number": it.number.to_string(), "name": it.name, "value": value })
-                });
-                self.outbox.push(json!({
-                    "to": to, "messages": messages, "oldest": oldest.name, "sent_ms": oldest.sent_at / 1000,
-                    "next": next.collect::<Vec<_>>(),
-                }));
-            }
-        }
-    }
 }
 
-fn job(job: &StoredJob) -> Value {
-    let (stage, time) = match job.stage {
-        Stage::Ready { since } => ("waiting", since),
-        Stage::Running { since, .. } => ("running", since),
-        Stage::Parked => ("parked", job.failed_at),
-        Stage::Pausing { until } if job.put_off_because.is_some() => ("put off", until),
-        Stage::Pausing { until } => ("pausing", until),
-        Stage::Ended { until, .. } => ("result not taken", until),
-    };
-    json!({
-        "name": job.name, "type": type_name(&job.message), "id": job.key, "limit_key": job.limit_key, "stage": stage,
-        "time_ms": time / 1000, "attempts": job.number(), "error": job.error_text().or(job.put_off_because.as_deref()),
-    })
-}
-
-fn entry(entry: &(Bytes, Bytes)) -> Value {
-    entry_within(entry, MAX_VALUE)
+/// Several maps or logs share the room of two.
+fn room_for_each(count: usize) -> usize {
+    LISTED.min(2 * LISTED / count.clamp(1, LISTED_MAPS))
 }
 
 pub(super) fn entry_within((key, value): &(Bytes, Bytes), limit: usize) -> Value {
     let (space, key) = KeySpace::split(key);
-    let mut entry = json!({ "key": part(&key, MAX_VALUE), "value": part(value, limit) });
-    space.name().into_iter().for_each(|name| entry["map"] = name.into());
-    entry
-}
-
-pub(crate) fn part(encoded: &[u8], limit: usize) -> Value {
-    shown(encoded, limit).unwrap_or_else(|why| format!("({why})").into())
-}
-
-fn shown(encoded: &[u8], limit: usize) -> Result<Value, String> {
-    if encoded.len() > limit {
-        return Err(format!("it is larger than {} KiB", limit >> 10));
-    }
-    as_json::of(encoded)
+    let map = space.name().map(String::from);
+    json!(MapEntry { key: part(&key, MAX_VALUE), value: part(value, limit), map })
 }

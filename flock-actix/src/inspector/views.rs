@@ -2,39 +2,18 @@
 
 use std::time::Duration;
 
-use flock_proto::BirdName;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::durable::views::operators;
-use crate::durable::views::operators::within;
+use crate::collections::sort_by;
+use crate::documents::work::{FailingBird, Version};
+use crate::durable::storage::client::within;
+use crate::durable::views::operators as views;
 use crate::inspector::{Inspector, Query, STORE_DEADLINE};
 use crate::store::views::{ListedView, Progress};
 
 /// The most versions, and characters of each error, so that the list fits an answer between nests.
 const MAX_LISTED: usize = 1000;
 const MAX_ERROR: usize = 500;
-
-#[derive(Default, Serialize, Deserialize)]
-#[serde(default)]
-pub(super) struct Version {
-    name: String,
-    version: String,
-    species: String,
-    state: String,
-    missing: Option<u64>,
-    birds: Option<u64>,
-    failing: Option<u64>,
-    first_failure: Option<FailingBird>,
-    in_use: bool,
-    in_sql: bool,
-}
-
-#[derive(Serialize, Deserialize)]
-struct FailingBird {
-    bird: BirdName,
-    error: String,
-}
 
 impl Inspector {
     /// The answer to `/api/views`.
@@ -57,10 +36,9 @@ impl Inspector {
         let plane = self.flock.plane();
         let storage = self.flock.storage().ok_or("the nest has no store")?;
         let Some(views) = storage.store.views() else { return Ok(Vec::new()) };
-        operators::renew(plane, storage);
-        let mut progress = storage.views.progress.within(patience).await?.unwrap_or_default();
+        let mut progress = views::progress(plane, storage, patience).await?;
         let mut all = within(STORE_DEADLINE, views.list(&storage.flock)).await?;
-        all.sort_by(|a, b| a.name.cmp(&b.name));
+        sort_by(&mut all, |a, b| a.name.cmp(&b.name));
         Ok(all
             .into_iter()
             .take(MAX_LISTED)

@@ -1,11 +1,8 @@
 //! The metrics of a nest, as a collector for `prometheus-client`. `docs/reference/metrics.md` lists them.
 
-mod transactions;
-mod views;
 mod work;
 mod writer;
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -15,9 +12,11 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, text};
 use prometheus_client::registry::Registry;
 
+use crate::collections::SortedMap;
 use crate::control::core_handle::Core;
 use crate::delivery::DataPlane;
 use crate::delivery::species::{Restart, shown};
+use crate::durable::outbox::operators as outbox;
 use crate::durable::storage::Storage;
 use crate::durable::storage::outage::Operation;
 use crate::feeds::{FeedCounts, Feeds};
@@ -84,8 +83,8 @@ impl Collector for NestCollector {
         if let Some(storage) = flock.storage() {
             store(out, storage)?;
             work::write(out, plane, storage)?;
-            views::write(out, plane, storage)?;
-            transactions::write(out, storage)?;
+            work::write_views(out, plane, storage)?;
+            work::write_transactions(out, storage)?;
         }
         let read = |nest: &Nest| CoreFigures {
             counters: nest.counters(),
@@ -143,7 +142,7 @@ fn process(out: &mut Writer<'_>, plane: &DataPlane) -> fmt::Result {
 fn calls(out: &mut Writer<'_>, plane: &DataPlane) -> fmt::Result {
     const ROUTES: [&str; 2] = ["local", "remote"];
     let kinds = Calls::by_kind(plane).into_iter();
-    let kinds: BTreeMap<_, _> =
+    let kinds: SortedMap<_, _> =
         kinds.map(|([species, message], it)| ([shown(plane, species), message], it)).collect();
     let Calls { outcomes, times } = Calls::sum(kinds.values());
     let rows = outcomes.into_iter().map(|((route, how), n)| ([ROUTES[route as usize], how], n));
@@ -222,18 +221,16 @@ fn store(out: &mut Writer<'_>, storage: &Storage) -> fmt::Result {
     ];
     let rows = rows.map(|(outcome, count)| (outcome, count.load(Relaxed)));
     out.counters("outbox_settled", "Messages that have left an outbox.", ["outcome"], rows)?;
-    let (messages, oldest) = storage.outboxes.sum();
+    let (messages, oldest) = outbox::waiting(storage);
     out.gauge("outbox_messages", "Messages in the outboxes of birds that are awake.", messages)?;
-    let parked =
-        storage.outboxes.stalls(storage.clocks.now()).into_iter().filter(|it| it.is_parked());
-    let parked: usize = parked.map(|it| it.messages).sum();
+    let parked = outbox::parked(&outbox::stalls(storage));
     out.gauge("outbox_parked_messages", "Messages in outboxes that wait for an operator.", parked)?;
     let age = oldest.map_or(0, |at| storage.clocks.system_time().saturating_sub(at).max(0));
     out.gauge("outbox_age_seconds", "The age of the oldest of those messages.", age as f64 / 1e6)
 }
 
 fn birds(out: &mut Writer<'_>, plane: &DataPlane, census: &Census) -> fmt::Result {
-    let (mut birds, mut restarts) = (BTreeMap::new(), Vec::new());
+    let (mut birds, mut restarts) = (SortedMap::new(), Vec::new());
     for species in plane.all_species() {
         for state in ["hatching", "retrying", "running", "ending", "grounded", "asleep"] {
             let count = census.birds.get(&(SpeciesId::of(species.name), state));

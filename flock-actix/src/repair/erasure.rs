@@ -4,24 +4,22 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use flock_proto::{BirdName, SpeciesId};
 use tokio::time::timeout;
 
-use crate::durable::format::receipts::CallReceipt;
+use crate::durable::calls::operators as calls;
+use crate::durable::flags::operators as flags;
 use crate::durable::format::record::Record;
-use crate::durable::logs::orphans;
+use crate::durable::inbox::operators as inbox;
+use crate::durable::logs::operators as logs;
+use crate::durable::outbox::operators as outbox;
 use crate::durable::signals::rewrite::Rewrite;
 use crate::durable::storage::Storage;
 use crate::durable::storage::gate::{Base, Gate};
 use crate::durable::storage::version::Version;
-use crate::durable::{flags, inbox};
 use crate::error::RequestError;
 use crate::repair::end_request::EndRequest;
 use crate::store::{Changes, MARKER_LIFE, Row, Status};
-
-/// How many answers one commit replaces.
-const PAGE: usize = 2048;
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
@@ -30,15 +28,14 @@ const MARGIN: Duration = Duration::from_millis(500);
 
 pub(crate) async fn erase(request: EndRequest) -> Result<(), RequestError> {
     // First, so that none of these rows starts the bird again.
-    let had_rows = inbox::operators::erase(&request.storage, &request.name)
-        .await
-        .map_err(RequestError::Store)?;
+    let had_rows =
+        inbox::erase(&request.storage, &request.name).await.map_err(RequestError::Store)?;
     let was_deleted = match request.delete().await {
         Err(RequestError::NoSuchBird) => false,
         deleted => deleted.map(|()| true)?,
     };
     let had_traces = erase_answers(&request).await?;
-    let lowered = flags::stored::lower(&request.storage, |it, _| it.bird == request.name).await;
+    let lowered = flags::lower(&request.storage, |it, _| it.bird == request.name).await;
     lowered.map_err(RequestError::Store)?;
     let had_items = erase_items(&request).await?;
     await_outbox(&request).await?;
@@ -52,23 +49,16 @@ pub(crate) async fn erase(request: EndRequest) -> Result<(), RequestError> {
 async fn erase_answers(request: &EndRequest) -> Result<bool, RequestError> {
     let EndRequest { flock, storage, name, deadline } = request;
     let mut rewrite = Rewrite::new(flock.plane(), name, *deadline);
-    let mut after = Bytes::from_static(CallReceipt::KEYS.0);
-    let before = CallReceipt::KEYS.1;
+    let mut after = None;
     loop {
         // In this order, so that the store refuses the write if a receipt has changed.
         let row = storage.reads.load_patiently(name).await.map_err(RequestError::Store)?;
-        let page = storage.reads.list_receipts(name, (&after, before), PAGE).await;
-        let page = page.map_err(RequestError::Store)?;
-        let Some((last, _)) = page.last().cloned() else {
-            return Ok(row.is_some() || after != CallReceipt::KEYS.0);
+        let page = calls::erase_page(storage, name, after.as_deref()).await;
+        let Some((changes, last)) = page.map_err(RequestError::Store)? else {
+            return Ok(row.is_some() || after.is_some());
         };
-        let mut changes = Changes::default();
-        for (key, receipt) in page {
-            let erased = CallReceipt::ERASED.encode(receipt.life);
-            changes.receipts.extend((erased != receipt).then_some((key, erased)));
-        }
         if changes.is_empty() || commit(storage, name, &mut rewrite, row.as_ref(), changes).await? {
-            after = last;
+            after = Some(last);
         }
     }
 }
@@ -81,12 +71,9 @@ async fn erase_items(request: &EndRequest) -> Result<bool, RequestError> {
     loop {
         // In this order, so that the store refuses the write if the next bird has begun a log.
         let row = storage.reads.load_patiently(name).await.map_err(RequestError::Store)?;
-        let record = row.as_ref().and_then(|it| Record::decode(&it.record).ok());
-        let logs =
-            orphans::find(storage, name, record.as_ref()).await.map_err(RequestError::Store)?;
-        if logs.is_empty() {
-            return Ok(are_trashed);
-        } else if storage.clocks.now() + MARGIN >= *deadline {
+        let trashing = logs::trash_orphans(storage, name, row.as_ref()).await;
+        let Some(changes) = trashing.map_err(RequestError::Store)? else { return Ok(are_trashed) };
+        if storage.clocks.now() + MARGIN >= *deadline {
             return Err(RequestError::ItemsLeft);
         } else if are_trashed {
             let left = deadline.since(storage.clocks.now() + MARGIN);
@@ -95,7 +82,6 @@ async fn erase_items(request: &EndRequest) -> Result<bool, RequestError> {
             flock.plane().side.pause(LOOK_EVERY).await;
         } else {
             // The deletion has done so, but an export by an older version forgets what is trash.
-            let changes = orphans::trashing(&logs);
             are_trashed = commit(storage, name, &mut rewrite, row.as_ref(), changes).await?;
         }
     }
@@ -127,8 +113,8 @@ async fn await_outbox(request: &EndRequest) -> Result<(), RequestError> {
     loop {
         let row = storage.reads.load_patiently(name).await.map_err(RequestError::Store)?;
         let marker = row.filter(|it| it.status == Status::Deleted);
-        let outbox = marker.and_then(|it| Record::decode(&it.record).ok()?.outbox);
-        match outbox.map_or(0, |it| it.messages().count()) {
+        let record = marker.and_then(|it| Record::decode(&it.record).ok());
+        match record.as_ref().map_or(0, outbox::count) {
             0 => return Ok(()),
             left if storage.clocks.now() + MARGIN >= *deadline => {
                 return Err(RequestError::MessagesLeft(left));

@@ -1,15 +1,13 @@
 //! Pauses and resumes a type of job, and restarts an attempt or a bird.
 
-use flock_proto::{BirdName, SpeciesId};
+use flock_proto::BirdName;
 
-use crate::codec::{self, Format};
-use crate::delivery::call_info::CallInfo;
-use crate::durable::jobs::limits::service;
-use crate::durable::jobs::limits::wire::Request;
-use crate::durable::jobs::pauses;
+use crate::durable::jobs::operators as jobs;
 use crate::durable::signals::restart::RESTART;
 use crate::error::{CallError, RequestError};
 use crate::inspector::Inspector;
+use crate::inspector::walk::require;
+use crate::repair::remedy::send_order;
 use crate::repair::restore::request::Refusal;
 use crate::store::{Capabilities, Status};
 
@@ -29,15 +27,8 @@ impl Inspector {
             )));
         }
         self.beside(move |plane, storage| async move {
-            storage
-                .store
-                .capabilities()
-                .require(Capabilities::COPIES)
-                .map_err(RequestError::StoreLacks)?;
-            pauses::write(&storage, &job_type, is_paused).await?;
-            pauses::refresh(&storage).await;
-            service::tell_others(&plane, &storage, || Request::PausesChanged).await;
-            Ok(())
+            require(&storage, Capabilities::COPIES)?;
+            Ok(jobs::set_paused(&plane, &storage, &job_type, is_paused).await?)
         })
         .await
     }
@@ -46,10 +37,8 @@ impl Inspector {
     pub(crate) async fn restart(&self, name: BirdName, job: Option<String>) -> Result<(), Refusal> {
         self.beside(|plane, storage| async move {
             let row = storage.reads.load_patiently(&name).await?.filter(|it| it.status == Status::Live);
-            let species = SpeciesId::of(&row.ok_or(RequestError::NoSuchBird)?.species);
-            let body = codec::encode_args("", Format::Extended, &job).map_err(Refusal::Impossible)?;
-            let info = CallInfo { made: plane.hlc(), ..CallInfo::new(plane.me(), species, RESTART) };
-            let why = match plane.call_encoded::<usize>(name.as_str(), info, &body, plane.settings.call_deadline).await {
+            let row = row.ok_or(RequestError::NoSuchBird)?;
+            let why = match send_order(&plane, &row, RESTART, &job).await {
                 Ok(0) if job.is_some() => {
                     "no attempt at such a job runs, or the job has only one; `flockctl drop` ends a job".into()
                 }

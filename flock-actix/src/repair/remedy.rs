@@ -1,37 +1,37 @@
 //! Carries out an operator's request to retry or drop failing work.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flock_proto::{BirdName, Shown, SpeciesId};
-use serde::Deserialize;
+use flock_proto::{BirdName, MessageId, Shown, SpeciesId};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 
 use crate::codec::{self, Format};
+use crate::collections::SortedSet;
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::species::wire_name;
 use crate::durable::failing::{FailedWakeUps, FailingWork, WorkKind};
 use crate::durable::format::record::Record;
-use crate::durable::format::time::micros;
-use crate::durable::format::wake_at::{WAKE_AFTER, WakeAt};
-use crate::durable::inbox::operators;
-use crate::durable::outbox::attempts::Route;
-use crate::durable::outbox::backlog::STALLED_AFTER;
+use crate::durable::inbox::operators as inbox;
+use crate::durable::jobs::operators as jobs;
+use crate::durable::outbox::operators as outbox;
+use crate::durable::reminders::operators as reminders;
 use crate::durable::retry::Remedy;
 use crate::durable::signals::remedies::{Order, REMEDY};
 use crate::durable::signals::wake;
-use crate::durable::sleepers::failing::Scan;
+use crate::durable::sleepers::operators as sleepers;
 use crate::durable::storage::Storage;
 use crate::durable::storage::gate::Gate;
 use crate::durable::storage::version::Version;
 use crate::error::{CallError, RequestError};
 use crate::inspector::Inspector;
 use crate::inspector::failing::Share;
-use crate::store::inbox::{self, Failing};
-use crate::store::{Row, SLOTS, Status, StoreError, StoreErrorKind};
+use crate::store::inbox::{Failing, Order as InboxOrder};
+use crate::store::{Row, Status, StoreError, StoreErrorKind, WakeUp};
 
 /// How long a request waits for a remedy, which then goes on without it.
 const ANSWER_WITHIN: Duration = Duration::from_secs(8);
@@ -129,7 +129,7 @@ impl Treatment {
     pub(super) async fn run(
         self: &Arc<Self>,
         species: Vec<String>,
-        unwoken: BTreeSet<BirdName>,
+        unwoken: SortedSet<BirdName>,
     ) -> Result<(), RequestError> {
         self.treat_inbox().await.map_err(RequestError::Store)?;
         if self.selection.kind == Some(WorkKind::Inbox) {
@@ -144,14 +144,12 @@ impl Treatment {
         }
         let mut birds = JoinSet::new();
         let mut outcome = Ok(());
-        let stalled = self.began - micros(STALLED_AFTER) + 2 * WAKE_AFTER;
         for species in species {
-            let mut scan = Scan::new(&self.storage, &species, 0..SLOTS);
+            let mut scan = sleepers::scan(&self.storage, &species);
             while let Some(page) = scan.next_page().await.map_err(RequestError::Store)? {
-                for row in page.into_iter().filter(|it| {
-                    let wake_at = WakeAt::decode(it.at);
-                    wake_at.may_fail || wake_at.time <= stalled || unwoken.contains(&it.name)
-                }) {
+                let is_suspect =
+                    |it: &WakeUp| sleepers::may_fail(it, self.began) || unwoken.contains(&it.name);
+                for row in page.into_iter().filter(is_suspect) {
                     if birds.len() >= AT_ONCE {
                         outcome = outcome
                             .and(birds.join_next().await.and_then(Result::ok).unwrap_or(Ok(())));
@@ -173,13 +171,11 @@ impl Treatment {
         let bird = bird.as_ref().map(|it| it.as_str().into());
         let rows = Failing { bird, work: work.clone(), until: self.began };
         let order = match self.remedy {
-            Remedy::Retry => inbox::Order::Retry(rows),
-            Remedy::Drop => inbox::Order::Drop(rows),
+            Remedy::Retry => InboxOrder::Retry(rows),
+            Remedy::Drop => InboxOrder::Drop(rows),
         };
-        operators::apply(&self.storage, &order, |rows| {
-            self.changed.send_modify(|count| *count += rows)
-        })
-        .await
+        let on_step = |rows| self.changed.send_modify(|count| *count += rows);
+        inbox::apply(&self.storage, &order, on_step).await
     }
 
     async fn treat(&self, bird: &BirdName) -> Result<(), RequestError> {
@@ -251,10 +247,10 @@ impl Treatment {
             && self.selection.bird.is_some()
             && self.selection.work.is_some()
         {
-            let jobs = record.jobs.iter().flat_map(|it| &it.list);
-            let others: Vec<_> =
-                jobs.filter(|job| work.iter().all(|it| it.id != job.key)).collect();
-            work.extend(others.into_iter().map(|job| FailingWork::of_job(row, job)));
+            let others: Vec<_> = jobs::as_work(row, record)
+                .filter(|job| work.iter().all(|it| it.id != job.id))
+                .collect();
+            work.extend(others);
         }
         work.retain(|it| self.selection.has(row, it.kind, [&it.name, &it.type_name, &it.id]));
         if self.remedy == Remedy::Retry && self.selection.bird.is_none() {
@@ -266,7 +262,7 @@ impl Treatment {
     /// The bird applies the order itself if it can run, because a write from here would supersede it.
     async fn apply(&self, row: &Row, record: Record, order: Order) -> Result<usize, RequestError> {
         if row.status == Status::Live {
-            match self.send(row, &order).await {
+            match send_order(&self.plane, row, REMEDY, &order).await {
                 Ok(changed) => return Ok(changed),
                 Err(CallError::TimedOut | CallError::OutcomeUnknown) => {
                     return Err(RequestError::TimedOut);
@@ -281,20 +277,12 @@ impl Treatment {
         &self,
         row: &Row,
         mut record: Record,
-        Order { remedy, jobs, reminders }: Order,
+        order: Order,
         cannot_wake: bool,
     ) -> Result<usize, RequestError> {
         let now = self.storage.clocks.system_time();
-        let is_live = row.status == Status::Live;
-        let mend = |name: &&String| match remedy {
-            Remedy::Drop if cannot_wake => record.reminders.drop_overdue(name, now),
-            _ => record.reminders.mend(name, remedy, now),
-        };
-        let mut changed = reminders.iter().filter(mend).count();
-        if let Some(list) = record.jobs.as_mut().filter(|_| is_live || remedy == Remedy::Drop) {
-            changed += jobs.iter().filter(|key| list.mend(key, remedy, now, |_| is_live)).count();
-        }
-        record.jobs.take_if(|it| it.list.is_empty());
+        let changed = reminders::mend(&mut record, &order, cannot_wake, now)
+            + jobs::mend(&mut record, &order, row.status, now);
         if changed > 0 {
             let gate = Gate::replacing(self.storage.clone(), row);
             gate.set_deadline(self.storage.clocks.now() + self.plane.settings.call_deadline);
@@ -304,45 +292,33 @@ impl Treatment {
         Ok(changed)
     }
 
-    async fn send(&self, row: &Row, order: &Order) -> Result<usize, CallError> {
-        let plane = &self.plane;
-        let species = SpeciesId::of(&row.species);
-        let body =
-            codec::encode_args("", Format::Extended, order).map_err(CallError::NotEncodable)?;
-        let info = CallInfo { made: plane.hlc(), ..CallInfo::new(plane.me(), species, REMEDY) };
-        plane.call_encoded(row.name.as_str(), info, &body, plane.settings.call_deadline).await
-    }
-
-    /// Sends or withdraws the oldest message to each receiver, if it has stalled. Its sender learns of that
-    /// at its next attempt. A parked message stays: it may have arrived, and a withdrawal would release
-    /// those behind it.
     async fn treat_messages(&self, row: &Row, record: &Record) -> Result<(), RequestError> {
-        let Some(outbox) = &record.outbox else { return Ok(()) };
-        let Self { plane, storage, .. } = self;
-        for (to, first) in
-            outbox.receivers().filter_map(|to| Some((to, outbox.messages_to(to).next()?)))
-        {
-            let route = Route { plane, storage, from: &row.name, outbox: outbox.id, to };
-            let number = first.number.to_string();
-            let is_meant =
-                self.selection.has(row, WorkKind::Message, [to.as_str(), &first.name, &number]);
-            if !is_meant || !route.is_older(first, STALLED_AFTER) || route.may_be_forgotten(first) {
-                continue;
-            }
-            let is_treated = match self.remedy {
-                Remedy::Retry => route.send_again(first).await,
-                Remedy::Drop => {
-                    let is_handled = route.withdraw(first, first.number, true).await;
-                    !is_handled.ok_or(RequestError::TimedOut)?
+        for oldest in outbox::oldest(&self.plane, &self.storage, &row.name, record) {
+            let [to, message, number] = oldest.names();
+            if self.selection.has(row, WorkKind::Message, [&to, &message, &number])
+                && oldest.treat(self.remedy).await?
+            {
+                self.changed.send_modify(|count| *count += 1);
+                if self.remedy == Remedy::Drop {
+                    log_drop(&row.name, WorkKind::Message, &to, &number);
                 }
-            };
-            self.changed.send_modify(|count| *count += usize::from(is_treated));
-            if is_treated && self.remedy == Remedy::Drop {
-                log_drop(&row.name, WorkKind::Message, to.as_str(), &number);
             }
         }
         Ok(())
     }
+}
+
+/// Sends an order to the bird of this row. Returns how much of its work has changed.
+pub(super) async fn send_order(
+    plane: &Arc<DataPlane>,
+    row: &Row,
+    message: MessageId,
+    order: &(impl Serialize + DeserializeOwned),
+) -> Result<usize, CallError> {
+    let species = SpeciesId::of(&row.species);
+    let body = codec::encode_args("", Format::Extended, order).map_err(CallError::NotEncodable)?;
+    let info = CallInfo { made: plane.hlc(), ..CallInfo::new(plane.me(), species, message) };
+    plane.call_encoded(row.name.as_str(), info, &body, plane.settings.call_deadline).await
 }
 
 fn log_drop(bird: &BirdName, kind: WorkKind, name: &str, id: &str) {

@@ -1,15 +1,11 @@
 //! What an operator does with the messages that wait in an outbox.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use flock_proto::{BirdName, Shown};
+use flock_proto::BirdName;
 use tokio::sync::oneshot;
 
-use crate::delivery::DataPlane;
-use crate::durable::format::record::Record;
-use crate::durable::outbox::attempts::Route;
-use crate::durable::storage::Storage;
+use crate::durable::outbox::operators::resume;
 use crate::error::RequestError;
 use crate::flock::Flock;
 
@@ -51,36 +47,4 @@ impl Flock {
         });
         result.await.unwrap_or(Err(RequestError::Closed))
     }
-}
-
-async fn resume(
-    plane: Arc<DataPlane>,
-    storage: &Arc<Storage>,
-    from: &BirdName,
-    to: &BirdName,
-    number: u64,
-) -> Result<usize, RequestError> {
-    let row = storage.reads.load_patiently(from).await.map_err(RequestError::Store)?;
-    let outbox = row.and_then(|row| Record::decode(&row.record).ok()?.outbox);
-    let (outbox, last) = outbox.zip(number.checked_sub(1)).ok_or(RequestError::NoSuchMessage)?;
-    // A number that is too high would also drop messages that have yet to be sent.
-    let named = outbox.messages_to(to).find(|it| (last..=number).contains(&it.number));
-    let named = named.ok_or(RequestError::NoSuchMessage)?;
-    let route = Route { plane: &plane, storage, from, outbox: outbox.id, to };
-    let dropped: Vec<_> = outbox.messages_to(to).take_while(|it| it.number < number).collect();
-    if let Some(returning) =
-        dropped.iter().find(|it| !it.never_gives_up && !route.may_be_forgotten(it))
-    {
-        return Err(RequestError::MessageReturns(returning.number));
-    }
-    // The stored outbox may still have messages that have arrived.
-    let settled = route.receipt().await.ok_or(RequestError::TimedOut)?.number;
-    let is_handled = route.withdraw(named, last, true).await.ok_or(RequestError::TimedOut)?;
-    let dropped = dropped.iter().filter(|it| it.number > settled && !is_handled).count();
-    let from = Shown(from.as_str());
-    let to = Shown(to.as_str());
-    tracing::warn!(
-        "the outbox of {from} goes on with message {number} to {to}; dropped: {dropped}"
-    );
-    Ok(dropped)
 }

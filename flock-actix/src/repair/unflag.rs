@@ -7,7 +7,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::delivery::species::wire_name;
-use crate::durable::flags::{Flag, Flagged, MAX_KNOWN, operators, stored};
+use crate::documents::repairs::{FlaggedBird, Flags};
+use crate::durable::flags::operators::{self as flags, Flag, Flagged};
 use crate::inspector::Inspector;
 use crate::repair::restore::request::Refusal;
 
@@ -21,17 +22,18 @@ pub(crate) enum Request {
 impl Inspector {
     pub(crate) async fn flagged(&self) -> Result<Value, Refusal> {
         if self.flock.storage().is_none() {
-            return Ok(json!({ "birds": [], "more": false }));
+            return Ok(json!(Flags { birds: Vec::new(), more: false }));
         }
         self.beside(|plane, storage| async move {
-            stored::read(&storage).await?;
-            let flags = operators::shown(&plane, &storage);
-            let is_full = |flag| flags.keys().filter(|it| it.flag == flag).count() >= MAX_KNOWN;
-            let birds = flags.iter().map(|(Flagged { flag, bird, subject }, species)| {
-                let subject = subject.to_string();
-                json!({ "name": bird, "species": species, "flag": flag.as_str(), "subject": subject })
-            });
-            Ok(json!({ "birds": birds.collect::<Value>(), "more": Flag::ALL.into_iter().any(is_full) }))
+            let (flags, more) = flags::read(&plane, &storage).await?;
+            let birds =
+                flags.iter().map(|(Flagged { flag, bird, subject }, species)| FlaggedBird {
+                    name: bird.to_string(),
+                    species: species.to_string(),
+                    flag: flag.as_str().into(),
+                    subject: subject.to_string(),
+                });
+            Ok(json!(Flags { birds: birds.collect(), more }))
         })
         .await
     }
@@ -45,7 +47,7 @@ impl Inspector {
                 Request::Name(name) => flagged.bird == *name,
                 Request::Species(name) => species == wire_name(&plane, name),
             };
-            Ok(stored::lower(&storage, is_meant).await?)
+            Ok(flags::lower(&storage, is_meant).await?)
         })
         .await
     }

@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::durable::storage::Storage;
-use crate::durable::views::operators::within;
+use crate::durable::storage::client::within;
 use crate::inspector::{Inspector, STORE_DEADLINE, State};
 use crate::store::views::{ListedView, QUERY_LIMIT, ViewId};
 

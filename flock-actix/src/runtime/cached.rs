@@ -12,7 +12,6 @@ const KEPT_FOR: u32 = 9;
 const ERROR_KEPT_FOR: Duration = Duration::from_secs(1);
 
 /// A figure that has been due for this long would mislead, even until the next is there.
-#[cfg(feature = "http")]
 const USELESS_AFTER: Duration = Duration::from_secs(60);
 
 pub(crate) struct Cached<T>(watch::Sender<Slot<T>>);
@@ -57,7 +56,6 @@ impl<T: Clone + Send + Sync + 'static> Cached<T> {
     }
 
     /// Waits this long for a read in progress, and then makes do with a recent result.
-    #[cfg(feature = "http")]
     pub(crate) async fn within(&self, wait: Duration) -> Result<Option<T>, String> {
         let mut slot = self.0.subscribe();
         drop(tokio::time::timeout(wait, slot.wait_for(|it| !it.is_reading)).await);

@@ -231,6 +231,57 @@ fn delivery_knows_nothing_of_the_engine_and_supervision_only_its_door() {
     assert_eq!(engine_files_used_by("supervision"), door.into());
 }
 
+/// The parts of `durable` that belong to no feature, and that operators' code may use directly.
+const SHARED_WITH_OPERATORS: [&str; 11] = [
+    "storage",
+    "signals",
+    "life::row_end",
+    "format::record",
+    "format::copies",
+    "format::effects",
+    "format::key_space",
+    "format::time",
+    "failing",
+    "retry",
+    "strays",
+];
+
+/// The features' fields in `Storage` and `Record`. A field needs no import.
+const FEATURE_FIELDS: [&str; 6] = ["jobs", "reminders", "outbox", "logs", "views", "inbox"];
+
+#[test]
+fn operators_use_a_feature_of_the_engine_only_through_its_module_for_them() {
+    let files = source_of("flock-actix");
+    let mut through_doors = 0;
+    let mut bypasses = BTreeSet::new();
+    for (module, code) in &files.modules {
+        if !module.first().is_some_and(|it| ["repair", "inspector", "monitor"].contains(&&**it)) {
+            continue;
+        }
+        let file = module.join("/");
+        // The paths as they are written, because a door may export a type of an inner module.
+        let imported = imports(code).into_iter().flat_map(|(_, tree)| expand(&tree));
+        for path in imported.chain(inline_paths(code)) {
+            let Some(path) = files.absolute(module, &path) else { continue };
+            let [folder, inner @ ..] = &path[..] else { continue };
+            let is_within = |part: &&str| inner.join("::").starts_with(part);
+            match inner {
+                _ if folder != "durable" || SHARED_WITH_OPERATORS.iter().any(is_within) => {}
+                [_, door, ..] if door == "operators" => through_doors += 1,
+                _ => _ = bypasses.insert(format!("{file}: {}", path.join("::"))),
+            }
+        }
+        let code: String = code.split_whitespace().collect();
+        for owner in ["storage", "record"] {
+            let fields = FEATURE_FIELDS.iter().map(|field| format!("{owner}.{field}"));
+            let used = fields.filter(|it| code.contains(it));
+            bypasses.extend(used.map(|it| format!("{file}: {it}")));
+        }
+    }
+    assert!(bypasses.is_empty(), "use the feature's module `operators` for {bypasses:#?}");
+    assert!(through_doors > 30, "few imports were found");
+}
+
 #[test]
 fn no_circle_of_imports_on_the_durable_side_has_more_than_three_files() {
     let files = source_of("flock-actix");

@@ -1,19 +1,18 @@
-//! Finds the keyed calls whose effects a restore discards.
-//!
-//! Their receipts must not keep their answers, which would say that the effect stands. Nor may they go,
-//! because a repeat would double the jobs and messages that the restore leaves. So they get a final error.
+//! What restores and erasures do with the receipts of keyed calls.
 
-use std::collections::BTreeSet;
+#![cfg_attr(not(feature = "ctl"), allow(dead_code, reason = "most callers are optional"))]
+
 use std::time::Duration;
 
 use bytes::Bytes;
 use flock_proto::BirdName;
 
-use crate::durable::format::receipts::CallReceipt;
+use crate::collections::SortedSet;
+use crate::durable::format::receipts::{CallReceipt, FROM_BIRDS};
 use crate::durable::format::time::micros;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
-use crate::store::{Changes, StoreError};
+use crate::store::{Capabilities, Changes, StoreError};
 
 /// How many receipts one commit replaces, at least.
 pub(crate) const AT_ONCE: usize = 8192;
@@ -29,12 +28,15 @@ pub(crate) enum Standing<'a> {
     /// Those before this time, in microseconds since 1970.
     Before(i64),
     /// Those whose receipts have these keys.
-    Listed(&'a BTreeSet<Bytes>),
+    Listed(&'a SortedSet<Bytes>),
 }
 
 /// Returns the changes to the receipts of the other calls. If it has [`AT_ONCE`] or more, further ones
 /// may be left.
-pub(crate) async fn find(
+///
+/// These receipts must not keep their answers, which would say that the effect stands. Nor may they go,
+/// because a repeat would double the jobs and messages that the restore leaves. So they get a final error.
+pub(crate) async fn discard(
     storage: &Storage,
     name: &BirdName,
     standing: &Standing<'_>,
@@ -61,4 +63,35 @@ pub(crate) async fn find(
         }
     }
     Ok(changes)
+}
+
+/// Returns the changes that erase the next answers, and the key after which more may follow.
+pub(crate) async fn erase_page(
+    storage: &Storage,
+    name: &BirdName,
+    after: Option<&[u8]>,
+) -> Result<Option<(Changes, Bytes)>, StoreError> {
+    let (first, end) = CallReceipt::KEYS;
+    let page = storage.reads.list_receipts(name, (after.unwrap_or(first), end), PAGE).await?;
+    let Some((last, _)) = page.last().cloned() else { return Ok(None) };
+    let mut changes = Changes::default();
+    for (key, receipt) in page {
+        let erased = CallReceipt::ERASED.encode(receipt.life);
+        changes.receipts.extend((erased != receipt).then_some((key, erased)));
+    }
+    Ok(Some((changes, last)))
+}
+
+/// Whether the bird has a receipt for an outbox or an ask. An older build notes these nowhere else.
+pub(crate) async fn may_have_received(
+    storage: &Storage,
+    name: &BirdName,
+) -> Result<bool, StoreError> {
+    let can_list = storage.store.capabilities().contains(Capabilities::COPIES);
+    for keys in FROM_BIRDS {
+        if !can_list || !storage.reads.list_receipts(name, keys, 1).await?.is_empty() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }

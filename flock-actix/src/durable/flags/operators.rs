@@ -1,15 +1,21 @@
-//! The flags as operators see them.
+//! What operators read and change of flags.
 
-use std::collections::BTreeMap;
+#![cfg_attr(not(feature = "ctl"), allow(dead_code, reason = "most callers are optional"))]
+
 use std::fmt;
 
 use flock_proto::{BirdName, Shown, SpeciesId};
 
+use crate::codec::NamedVersion;
+use crate::collections::SortedMap;
 use crate::delivery::DataPlane;
+pub(crate) use crate::durable::flags::stored::lower;
 use crate::durable::flags::subject::Subject;
-use crate::durable::flags::{Flag, Flagged, Known};
+pub(crate) use crate::durable::flags::{Flag, Flagged};
+use crate::durable::flags::{Known, MAX_KNOWN, stored};
 use crate::durable::storage::Storage;
 use crate::error::amounts::Count;
+use crate::store::StoreError;
 
 /// How many birds a [`Group`] names.
 const EXAMPLES: usize = 3;
@@ -37,7 +43,7 @@ pub(crate) fn shown(plane: &DataPlane, storage: &Storage) -> Known {
 }
 
 pub(crate) fn groups(plane: &DataPlane, storage: &Storage) -> impl Iterator<Item = Group> + use<> {
-    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    let mut groups = SortedMap::<_, Vec<_>>::new();
     for (Flagged { flag, bird, subject }, species) in shown(plane, storage) {
         groups.entry((flag, species, subject)).or_default().push(bird);
     }
@@ -46,6 +52,31 @@ pub(crate) fn groups(plane: &DataPlane, storage: &Storage) -> impl Iterator<Item
         examples.truncate(EXAMPLES);
         Group { flag, species, subject: subject.to_string(), birds, examples }
     })
+}
+
+/// Like [`shown`], after a read of the store. Also returns whether the store may have more.
+pub(crate) async fn read(
+    plane: &DataPlane,
+    storage: &Storage,
+) -> Result<(Known, bool), StoreError> {
+    stored::read(storage).await?;
+    let flags = shown(plane, storage);
+    let is_full = |flag| flags.keys().filter(|it| it.flag == flag).count() >= MAX_KNOWN;
+    let has_more = Flag::ALL.into_iter().any(is_full);
+    Ok((flags, has_more))
+}
+
+pub(crate) async fn raise_loss(
+    storage: &Storage,
+    bird: &BirdName,
+    species: &str,
+) -> Result<(), StoreError> {
+    stored::raise(storage, Flagged::new(Flag::LostChanges, bird, Subject::Bird), species).await
+}
+
+/// Lowers the bird's [`Flag::Stranded`], except for the versions that it still `has`.
+pub(crate) fn unstrand(storage: &Storage, bird: &BirdName, has: impl Fn(&NamedVersion) -> bool) {
+    storage.flags.retain(Flag::Stranded, bird, |it| matches!(it, Subject::Version(it) if has(it)));
 }
 
 impl fmt::Display for Group {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_128;
 
+use crate::collections::btree_map;
 use crate::error::CallError;
 use crate::store::inbox::RowId;
 use crate::store::{Changes, MARKER_LIFE, Receipt};
@@ -101,7 +102,7 @@ impl RequestReceipt {
             Self::TakeOver => TAKE_OVER_LIFE,
         };
         let receipt = Receipt { value: Bytes::from_static(&[1]), life };
-        Changes { receipts: [(self.key(), receipt)].into(), ..Changes::default() }
+        Changes { receipts: btree_map([(self.key(), receipt)]), ..Changes::default() }
     }
 }
 
@@ -131,7 +132,6 @@ impl CallReceipt {
     pub(crate) const ERASED: Self = Self { digest: 0, outcome: Some(Err(CallError::Erased)) };
 
     /// What is left after a restore has gone back to before the call.
-    #[cfg(feature = "http")]
     pub(crate) const DISCARDED: Self = Self { digest: 0, outcome: Some(Err(CallError::Discarded)) };
 
     /// The keys of all such receipts lie between these two.

@@ -1,10 +1,9 @@
 //! The stored format of a bird: the `record` of its row. `docs/internals/durable.md` specifies it.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::collections::SortedMap;
 use crate::durable::deaths::Suspicion;
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::wake_at::WakeAt;
@@ -59,8 +58,8 @@ pub(crate) struct Record {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_named_maps: bool,
     /// The logs that the bird has ever written, by their names.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) logs: BTreeMap<String, LogHead>,
+    #[serde(default, skip_serializing_if = "SortedMap::is_empty")]
+    pub(crate) logs: SortedMap<String, LogHead>,
     /// `None` while the bird has no job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) jobs: Option<Box<JobList>>,
@@ -113,7 +112,7 @@ impl Record {
             outbox: None,
             has_map: false,
             has_named_maps: false,
-            logs: BTreeMap::new(),
+            logs: SortedMap::new(),
             jobs: None,
             effects: None,
             transaction: None,
@@ -132,6 +131,13 @@ impl Record {
     pub(crate) fn deleted(self) -> Option<Self> {
         let outbox = self.outbox.filter(|it| !it.is_empty())?.without_sender();
         Some(Self { outbox: Some(outbox), ..Self::new(self.birth, Bytes::new(), Vec::new()) })
+    }
+
+    /// What a bird gets back from an export. The messages of its deletion marker are still on their way.
+    #[cfg(feature = "http")]
+    pub(crate) fn revived(&self, marker: Option<Self>) -> Self {
+        let outbox = marker.and_then(|it| it.outbox);
+        Self { outbox, reminders: self.reminders.without_returns(), jobs: None, ..self.clone() }
     }
 
     pub(crate) fn stored_logs(&self) -> impl Iterator<Item = Log> {

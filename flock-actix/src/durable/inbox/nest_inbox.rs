@@ -2,7 +2,6 @@
 
 use std::sync::Mutex;
 use std::sync::atomic::AtomicU64;
-use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -10,16 +9,13 @@ use crate::error::advice::Advice;
 use crate::runtime::lock;
 use crate::store::StoreError;
 
-/// A failure to read the inbox is a problem once it has lasted this long.
-const UNREADABLE_AFTER: Duration = Duration::from_secs(5);
-
 #[derive(Debug, Default)]
 pub(crate) struct NestInbox {
     /// How many rows this nest has delivered.
-    pub(crate) delivered: AtomicU64,
+    pub(super) delivered: AtomicU64,
     pub(super) survey: Mutex<Survey>,
     /// Since when the reader's operations have been failing, and the last error.
-    unreadable: Mutex<Option<(Instant, String)>>,
+    pub(super) unreadable: Mutex<Option<(Instant, String)>>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -34,20 +30,6 @@ pub(crate) struct Survey {
 }
 
 impl NestInbox {
-    pub(crate) fn survey(&self) -> Survey {
-        lock(&self.survey).clone()
-    }
-
-    /// How many rows need an operator, and why.
-    pub(crate) fn problem(&self) -> Option<(u64, Advice)> {
-        let Survey { rows, problem, .. } = self.survey();
-        let unreadable =
-            lock(&self.unreadable).clone().filter(|(since, _)| since.elapsed() >= UNREADABLE_AFTER);
-        let Some((_, why)) = unreadable else { return problem };
-        let advice = "It can't be read. Check its table and the nest's rights on it.";
-        Some((rows, Advice::with_error(advice, why)))
-    }
-
     pub(super) fn note_reading(&self, error: Option<&StoreError>) {
         let mut unreadable = lock(&self.unreadable);
         let since = unreadable.as_ref().map_or_else(Instant::now, |(since, _)| *since);

@@ -1,13 +1,47 @@
-//! Retries, drops and erases rows of the inbox, a few at a time.
+//! What operators read and change of the inbox.
+
+#![cfg_attr(not(feature = "ctl"), allow(dead_code, reason = "most callers are optional"))]
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use flock_proto::BirdName;
 
+use crate::durable::inbox::nest_inbox::Survey;
 use crate::durable::storage::Storage;
+use crate::error::advice::Advice;
+use crate::runtime::lock;
 use crate::store::StoreError;
 use crate::store::inbox::Order;
 
 /// Commits may wait for one step.
 const AT_ONCE: usize = 500;
+
+/// How many methods are counted, and how many failing rows are read.
+pub(crate) const LISTED: usize = 200;
+
+/// A failure to read the inbox is a problem once it has lasted this long.
+const UNREADABLE_AFTER: Duration = Duration::from_secs(5);
+
+/// How many rows this nest has delivered.
+pub(crate) fn delivered(storage: &Storage) -> u64 {
+    storage.inbox.delivered.load(Relaxed)
+}
+
+pub(crate) fn survey(storage: &Storage) -> Survey {
+    lock(&storage.inbox.survey).clone()
+}
+
+/// How many rows need an operator, and why.
+pub(crate) fn problem(storage: &Storage) -> Option<(u64, Advice)> {
+    let Survey { rows, problem, .. } = survey(storage);
+    let unreadable = lock(&storage.inbox.unreadable)
+        .clone()
+        .filter(|(since, _)| since.elapsed() >= UNREADABLE_AFTER);
+    let Some((_, why)) = unreadable else { return problem };
+    let advice = "It can't be read. Check its table and the nest's rights on it.";
+    Some((rows, Advice::with_error(advice, why)))
+}
 
 /// Carries out the order for all rows that it selects. Tells `on_step` how many each step has changed.
 pub(crate) async fn apply(

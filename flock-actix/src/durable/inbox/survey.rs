@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::durable::inbox::nest_inbox::Survey;
+use crate::durable::inbox::operators::LISTED;
 use crate::durable::storage::Storage;
 use crate::error::advice::Advice;
 use crate::runtime::lock;
@@ -17,9 +18,6 @@ const SURVEY_EVERY: Duration = Duration::from_secs(5);
 
 /// Most flocks without a reader have no inbox either.
 const WITHOUT_READER_EVERY: Duration = Duration::from_secs(30);
-
-/// How many methods are counted, and how many failing rows are read.
-pub(crate) const LISTED: usize = 200;
 
 /// A row is a problem once it has failed this often, or waits for an operator.
 const LASTING_FAILURES: u32 = 3;

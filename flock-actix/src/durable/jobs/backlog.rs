@@ -1,15 +1,14 @@
 //! How many jobs of each type wait for a slot or a time, for operators. There can be millions, so a nest
 //! estimates that from the index of `wake_at` and a sample of the rows.
 
-use std::collections::BTreeMap;
-
 use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};
 
+use crate::collections::SortedMap;
 use crate::durable::jobs::stored::{JobList, Stage, type_name};
 
 /// By the name of each type.
-pub(crate) type Backlogs = BTreeMap<String, Pending>;
+pub(crate) type Backlogs = SortedMap<String, Pending>;
 
 /// The jobs of one type whose next attempt hasn't begun.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -30,7 +29,7 @@ pub(crate) struct Backlog {
     /// Since when the oldest waits or runs, in microseconds since 1970, and its bird.
     pub(crate) oldest: Option<(i64, BirdName)>,
     /// The number of jobs of some keys.
-    pub(crate) keys: BTreeMap<String, usize>,
+    pub(crate) keys: SortedMap<String, usize>,
 }
 
 impl Backlog {
@@ -51,7 +50,6 @@ impl Backlog {
 }
 
 impl Pending {
-    #[cfg(any(feature = "http", feature = "metrics"))]
     pub(crate) fn merge(&mut self, other: Self) {
         self.waiting.merge(other.waiting);
         self.put_off = self.put_off.saturating_add(other.put_off);

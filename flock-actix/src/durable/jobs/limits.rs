@@ -11,13 +11,13 @@
 //! - `journal`: when attempts have begun. `recorder`: stores that. `past`: what a granter has read of it.
 //! - `granter`: the tables of the types that this nest grants. `table`: one of them. `tally`: one limit in it.
 
-pub(crate) mod granter;
-pub(crate) mod journal;
-pub(crate) mod limit;
+pub(super) mod granter;
+pub(super) mod journal;
+pub(super) mod limit;
 mod past;
 pub(crate) mod recorder;
 pub(crate) mod reporter;
 pub(crate) mod service;
 mod table;
 mod tally;
-pub(crate) mod wire;
+pub(super) mod wire;

@@ -45,8 +45,7 @@ pub(crate) async fn keep_reading(storage: Arc<Storage>) {
     }
 }
 
-#[cfg(feature = "http")]
-pub(crate) async fn write(
+pub(super) async fn write(
     storage: &Storage,
     job_type: &str,
     is_paused: bool,

@@ -43,34 +43,3 @@ pub(crate) fn trashing(logs: &[Log]) -> Changes {
     logs.iter().for_each(|log| changes.trash(log.keys(log.head.positions())));
     changes
 }
-
-/// Makes the heads of an older `record` agree with the items that the store has now.
-#[cfg(feature = "http")]
-pub(crate) async fn recover(
-    storage: &Storage,
-    bird: &BirdName,
-    record: &mut Record,
-) -> Result<(), StoreError> {
-    let found = find(storage, bird, None).await?;
-    record
-        .logs
-        .retain(|name, head| found.iter().any(|it| it.name() == name && it.head.id == head.id));
-    for log in found {
-        let Some(head) = record.logs.get_mut(log.name()).filter(|it| it.id == log.head.id) else {
-            continue;
-        };
-        // A binary search for the end.
-        let mut unknown = log.head.positions();
-        while !unknown.is_empty() {
-            let middle = unknown.start.midpoint(unknown.end);
-            match super::items::first(storage, bird, &log, middle..u64::MAX, 1).await?.is_empty() {
-                true => unknown.end = middle,
-                false => unknown.start = middle + 1,
-            }
-        }
-        let mut stranded = std::mem::take(&mut head.stranded);
-        stranded.trim_before(log.head.first);
-        *head = LogHead { end: unknown.end, newest: 1, stranded, ..log.head };
-    }
-    Ok(())
-}

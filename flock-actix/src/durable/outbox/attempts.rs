@@ -115,12 +115,11 @@ impl Route<'_> {
 
     /// Sends the oldest message beside the attempts of its sender, as a rival instance might. Returns
     /// `false` if it was withdrawn.
-    #[cfg(feature = "http")]
-    pub(crate) async fn send_again(&self, first: &OutboxMessage) -> bool {
+    pub(super) async fn send_again(&self, first: &OutboxMessage) -> bool {
         self.send(first, 0).await != Ok(false)
     }
 
-    pub(crate) fn may_be_forgotten(&self, message: &OutboxMessage) -> bool {
+    pub(super) fn may_be_forgotten(&self, message: &OutboxMessage) -> bool {
         self.is_older(message, OUTBOX_RECEIPT_LIFE / 2)
     }
 
@@ -230,7 +229,7 @@ impl Route<'_> {
     }
 
     /// Reads the receiver's receipt for this outbox. `None` if that fails.
-    pub(crate) async fn receipt(&self) -> Option<OutboxReceipt> {
+    pub(super) async fn receipt(&self) -> Option<OutboxReceipt> {
         let receipt =
             self.storage.reads.receipt(self.to, OutboxReceipt::key(self.outbox)).await.ok()?;
         OutboxReceipt::decode(receipt.as_ref()).ok()
@@ -264,7 +263,7 @@ impl Route<'_> {
         Box::pin(plane.call_encoded(self.to.as_str(), info, &wrapped.write(), within))
     }
 
-    pub(crate) fn is_older(&self, message: &OutboxMessage, age: Duration) -> bool {
+    pub(super) fn is_older(&self, message: &OutboxMessage, age: Duration) -> bool {
         self.storage.clocks.system_time().saturating_sub(message.sent_at) >= micros(age)
     }
 
@@ -300,7 +299,7 @@ impl Route<'_> {
     ///
     /// If the receiver `may_run`, it is asked to write the receipt itself, because a write from here
     /// would supersede its instance.
-    pub(crate) async fn withdraw(
+    pub(super) async fn withdraw(
         &self,
         message: &OutboxMessage,
         number: u64,

@@ -1,12 +1,13 @@
 //! What waits in the outboxes that this nest delivers, for health and metrics.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::fmt;
 use std::sync::Mutex;
 use std::time::Duration;
 
 use flock_proto::{BirdName, Shown, Time};
 
+use crate::collections::{SortedMap, sort_by_key};
 use crate::durable::outbox::stored::{Batch, Outbox};
 use crate::runtime::lock;
 
@@ -21,9 +22,9 @@ const MAX_STALLS: usize = 10_000;
 #[derive(Debug, Default)]
 pub(crate) struct Backlog {
     /// For each instance with messages: their number, and when the oldest was sent.
-    instances: Mutex<HashMap<i64, (usize, i64)>>,
+    pub(super) instances: Mutex<HashMap<i64, (usize, i64)>>,
     /// By sender and receiver.
-    stalls: Mutex<BTreeMap<(BirdName, BirdName), Stall>>,
+    stalls: Mutex<SortedMap<(BirdName, BirdName), Stall>>,
 }
 
 /// The messages of one sender to one receiver, whose oldest can't be delivered.
@@ -36,7 +37,6 @@ pub(crate) struct Stall {
     pub(crate) number: u64,
     pub(crate) sent_at: i64,
     /// The wire name of that message.
-    #[cfg_attr(not(feature = "http"), expect(dead_code, reason = "only the API shows it"))]
     pub(crate) message: String,
     pub(crate) why: Obstacle,
     noted: Time,
@@ -124,14 +124,7 @@ impl Backlog {
         let mut all = lock(&self.stalls);
         all.retain(|_, it| now.since(it.noted) < FORGET_AFTER);
         let mut stalls: Vec<_> = all.values().cloned().collect();
-        stalls.sort_by_key(|it| (!it.is_parked(), it.sent_at));
+        sort_by_key(&mut stalls, |it| (!it.is_parked(), it.sent_at));
         stalls
-    }
-
-    /// The number of all messages, and when the oldest was sent.
-    #[cfg(feature = "metrics")]
-    pub(crate) fn sum(&self) -> (usize, Option<i64>) {
-        let all = lock(&self.instances);
-        (all.values().map(|(count, _)| count).sum(), all.values().map(|(_, at)| *at).min())
     }
 }

@@ -1,6 +1,5 @@
 //! The reminders of one durable bird. They are part of its record, so they commit with its state.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
@@ -9,6 +8,7 @@ use flock_proto::{BirdName, MAX_REMINDERS, reminder_backoff};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
+use crate::collections::SortedSet;
 use crate::durable::deaths::Deaths;
 use crate::durable::format::spellings::Cause;
 use crate::durable::format::time::{micros, span, system_time};
@@ -289,8 +289,7 @@ impl ReminderList {
     }
 
     /// Drops the firing with this name, which is due but whose bird can't wake. Returns whether there is one.
-    #[cfg(feature = "http")]
-    pub(crate) fn drop_overdue(&mut self, name: &str, now: i64) -> bool {
+    pub(super) fn drop_overdue(&mut self, name: &str, now: i64) -> bool {
         let is_meant = |it: &&StoredReminder| it.name.as_str() == name && it.due <= now;
         let Some(old) = self.0.iter().find(is_meant).cloned() else { return false };
         self.put(&old.name, self.successor_of(&old).or_else(|| old.next(now)));
@@ -305,7 +304,7 @@ impl ReminderList {
 
     /// How many reminders count towards the bird's limit.
     pub(super) fn count(&self) -> usize {
-        self.own().map(|it| &it.name).collect::<BTreeSet<_>>().len()
+        self.own().map(|it| &it.name).collect::<SortedSet<_>>().len()
     }
 
     pub(super) fn named(&self, name: &BirdName) -> impl Iterator<Item = &StoredReminder> {

@@ -10,7 +10,7 @@ use crate::durable::transactions::stats::Stats;
 #[derive(Default)]
 pub(crate) struct NestTransactions {
     pub(crate) desk: Desk,
-    pub(crate) stats: Stats,
+    pub(super) stats: Stats,
     pub(super) note: Mutex<KnownNote>,
     /// Locked while this nest writes that note.
     pub(super) writing_note: tokio::sync::Mutex<()>,

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use flock_proto::{BirdName, Histogram, Time};
-use serde::{Deserialize, Serialize};
 
+use crate::documents::WaitedFor;
 use crate::runtime::lock;
 
 /// A bird's waits count in the period in which they end, and in the next one.
@@ -38,14 +38,6 @@ pub(crate) struct Stats {
     aborts: AtomicU64,
     expired_holds: AtomicU64,
     waits: Mutex<Waits>,
-}
-
-/// How often transactions have waited for a bird, and how long in all. Nests send this to each other.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct WaitedFor {
-    pub(crate) name: BirdName,
-    pub(crate) waits: u64,
-    pub(crate) seconds: f64,
 }
 
 #[derive(Default)]
@@ -83,22 +75,22 @@ impl Ending {
 }
 
 impl Stats {
-    pub(crate) fn note_end(&self, ending: Ending) {
+    pub(super) fn note_end(&self, ending: Ending) {
         self.endings[ending as usize].fetch_add(1, Relaxed);
     }
 
     /// An attempt was given up, and Flock tries again.
-    pub(crate) fn note_abort(&self) {
+    pub(super) fn note_abort(&self) {
         self.aborts.fetch_add(1, Relaxed);
     }
 
     /// A bird on this nest has lost its coordinator.
-    pub(crate) fn note_expired_hold(&self) {
+    pub(super) fn note_expired_hold(&self) {
         self.expired_holds.fetch_add(1, Relaxed);
     }
 
     /// A transaction has taken this bird. `now` is by the nest's own clock.
-    pub(crate) fn note_wait(&self, bird: &BirdName, wait: Duration, now: Time) {
+    pub(super) fn note_wait(&self, bird: &BirdName, wait: Duration, now: Time) {
         let mut waits = lock(&self.waits);
         waits.times.add(wait, 1);
         if wait >= NOTABLE {

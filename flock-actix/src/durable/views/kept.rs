@@ -1,20 +1,17 @@
 //! The views of this nest, as the turns of its birds need them.
 
 use std::any::Any;
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
 
 use flock_proto::BirdName;
 
+use crate::collections::SortedMap;
 use crate::durable::format::key_space::KeySpace;
 use crate::error::advice::Advice;
-#[cfg(feature = "metrics")]
 use crate::runtime::cached::Cached;
 use crate::runtime::lock;
 use crate::runtime::panics::{caught, explained};
-use crate::store::views::{Declaration, Kept, StoredRow};
-#[cfg(feature = "metrics")]
-use crate::store::views::{Progress, ViewId};
+use crate::store::views::{Declaration, Kept, Progress, StoredRow, ViewId};
 
 /// A hash of one source's rows.
 pub(crate) type Digest = u128;
@@ -60,11 +57,10 @@ pub(crate) struct SpeciesViews {
 
 #[derive(Default)]
 pub(crate) struct NestViews {
-    species: OnceLock<BTreeMap<&'static str, Arc<SpeciesViews>>>,
-    troubles: Mutex<BTreeMap<(&'static str, Trouble), Advice>>,
+    species: OnceLock<SortedMap<&'static str, Arc<SpeciesViews>>>,
+    pub(super) troubles: Mutex<SortedMap<(&'static str, Trouble), Advice>>,
     /// Of all views of the flock, for operators.
-    #[cfg(feature = "metrics")]
-    pub(crate) progress: Cached<BTreeMap<ViewId, Progress>>,
+    pub(super) progress: Cached<SortedMap<ViewId, Progress>>,
 }
 
 /// What can be wrong with a view.
@@ -114,7 +110,7 @@ impl SpeciesViews {
 impl NestViews {
     /// Call this once, before the first bird hatches.
     pub(crate) fn set(&self, views: impl Iterator<Item = Arc<KeptView>>) {
-        let mut lists = BTreeMap::<_, Vec<_>>::new();
+        let mut lists = SortedMap::<_, Vec<_>>::new();
         views.for_each(|view| lists.entry(view.declaration.species).or_default().push(view));
         let of_species = |(species, views): (_, Vec<Arc<KeptView>>)| {
             let kept = Kept::Only(views.iter().map(|it| it.declaration.id).collect());
@@ -128,7 +124,7 @@ impl NestViews {
     }
 
     pub(crate) fn declarations(&self) -> impl Iterator<Item = &Declaration> {
-        let species = self.species.get().into_iter().flat_map(BTreeMap::values);
+        let species = self.species.get().into_iter().flat_map(SortedMap::values);
         species.flat_map(|it| &it.views).map(|it| &it.declaration)
     }
 
@@ -143,9 +139,5 @@ impl NestViews {
 
     pub(crate) fn forget_troubles(&self, view: &str) {
         lock(&self.troubles).retain(|(name, _), _| *name != view);
-    }
-
-    pub(crate) fn troubles(&self) -> Vec<(&'static str, Advice)> {
-        lock(&self.troubles).iter().map(|((view, _), why)| (*view, why.clone())).collect()
     }
 }

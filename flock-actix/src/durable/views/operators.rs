@@ -1,20 +1,48 @@
-//! Counts the birds that the flock's views lack, for the metrics and the JSON API.
+//! What operators read of views.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+#![cfg_attr(not(feature = "ctl"), allow(dead_code, reason = "most callers are optional"))]
+
 use std::time::Duration;
 
+use crate::collections::SortedMap;
 use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
-use crate::store::StoreFuture;
-use crate::store::views::QUERY_LIMIT;
+use crate::durable::storage::client::within;
+use crate::error::advice::Advice;
+use crate::runtime::lock;
+use crate::store::views::{Progress, QUERY_LIMIT, ViewId};
+
+pub(crate) fn troubles(storage: &Storage) -> Vec<(&'static str, Advice)> {
+    lock(&storage.views.troubles).iter().map(|((view, _), why)| (*view, why.clone())).collect()
+}
+
+/// This nest's views, each with the birds that it lacked at the last count.
+pub(crate) fn missing(plane: &DataPlane, storage: &Storage) -> Vec<(&'static str, Option<u64>)> {
+    let views = &storage.views;
+    // For the next call, so that none waits for the store.
+    if views.declarations().next().is_some() {
+        renew(plane, storage);
+    }
+    let progress = views.progress.last().unwrap_or_default();
+    views.declarations().map(|it| (it.name, progress.get(&it.id).map(|it| it.missing))).collect()
+}
+
+/// The progress of all views of the flock. Waits for a count no longer than `patience`.
+pub(crate) async fn progress(
+    plane: &DataPlane,
+    storage: &Storage,
+    patience: Duration,
+) -> Result<SortedMap<ViewId, Progress>, String> {
+    renew(plane, storage);
+    Ok(storage.views.progress.within(patience).await?.unwrap_or_default())
+}
 
 /// Begins a count for `storage.views.progress`, if one is due.
-pub(crate) fn renew(plane: &DataPlane, storage: &Arc<Storage>) {
+fn renew(plane: &DataPlane, storage: &Storage) {
     let store = storage.store.clone();
     let flock = storage.flock.clone();
     let count = async move {
-        let mut all = BTreeMap::new();
+        let mut all = SortedMap::new();
         let Some(views) = store.views() else { return Ok(all) };
         for view in within(QUERY_LIMIT, views.list(&flock)).await? {
             let progress = within(QUERY_LIMIT, views.progress(&flock, view.id)).await?;
@@ -25,10 +53,4 @@ pub(crate) fn renew(plane: &DataPlane, storage: &Arc<Storage>) {
     if let Some(task) = storage.views.progress.renewal(count) {
         plane.spawn(task);
     }
-}
-
-/// Unlike `Storage::run`, this takes no failure for an outage: looking must not fail any call.
-pub(crate) async fn within<T>(limit: Duration, operation: StoreFuture<'_, T>) -> Result<T, String> {
-    let result = tokio::time::timeout(limit, operation).await;
-    result.map_err(|_| "the store didn't answer in time")?.map_err(|error| error.to_string())
 }

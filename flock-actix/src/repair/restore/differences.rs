@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use serde::Serialize;
 use serde_json::{Value, json};
 
+use crate::codec::as_json;
+use crate::documents::repairs::Differences;
 use crate::durable::format::copies::{Content, Part};
 use crate::durable::format::key_space::KeySpace;
-use crate::inspector::stored;
 
 /// Further differences are only counted.
 const LISTED: usize = 100;
@@ -19,18 +19,9 @@ const MAX_SHOWN: usize = 400;
 /// The largest encoded value that is compared field by field. No state is larger.
 const MAX_COMPARED: usize = 4 << 20;
 
-#[derive(Default, Serialize)]
-pub(super) struct Differences {
-    /// Each has a `place`, and its value `now` and `restored`, unless there is none.
-    differences: Vec<Value>,
-    more_differences: usize,
-    /// Why the values aren't shown.
-    withheld: Option<&'static str>,
-}
-
 impl Differences {
     pub(super) fn between(now: &Content, target: &Content, withheld: Option<&'static str>) -> Self {
-        let mut all = Self { withheld, ..Self::default() };
+        let mut all = Self { withheld: withheld.map(String::from), ..Self::default() };
         for part in target.parts_unlike(now) {
             match part {
                 Part::State(_) => {
@@ -41,7 +32,7 @@ impl Differences {
                 Part::Entry(..) if all.differences.len() == LISTED => all.more_differences += 1,
                 Part::Entry(key, value) => {
                     let (space, own) = KeySpace::split(&key);
-                    let own = stored::part(&own, MAX_COMPARED);
+                    let own = as_json::part(&own, MAX_COMPARED);
                     let place = format!("{}[{own}]", space.name().unwrap_or("map"));
                     all.compare_encoded(&place, [now.entries.get(&key), value.as_ref()]);
                 }
@@ -55,7 +46,7 @@ impl Differences {
         match self.withheld {
             Some(_) => self.more_differences += 1,
             None => {
-                self.compare(place, values.map(|it| it.map(|it| stored::part(it, MAX_COMPARED))))
+                self.compare(place, values.map(|it| it.map(|it| as_json::part(it, MAX_COMPARED))))
             }
         }
     }

@@ -10,7 +10,7 @@ use flock_proto::BirdName;
 use crate::check::reader::Reader;
 use crate::codec;
 use crate::durable::format::key_space::KeySpace;
-use crate::durable::logs::stored::position_of;
+use crate::durable::logs::operators::position_of;
 use crate::repair::restore::request::Refusal;
 use crate::repair::restore::target::Bird;
 use crate::store::Status;

@@ -1,25 +1,24 @@
 //! What a bird is, and what a restore makes of it.
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
 use flock_proto::{BirdName, SpeciesId};
 
-use crate::codec::{self, NamedVersion};
-use crate::durable::calls::operators::Standing;
+use crate::collections::{SortedSet, btree_map};
+use crate::documents::repairs::Since;
+use crate::durable::calls::operators::{Standing, may_have_received};
 use crate::durable::format::copies::read::Copies;
 use crate::durable::format::copies::{Content, Head, Part, Reason};
-use crate::durable::format::effects::{Effects, Since};
+use crate::durable::format::effects::Effects;
 use crate::durable::format::key_space::{KeySpace, is_item};
-use crate::durable::format::receipts::FROM_BIRDS;
 use crate::durable::format::record::{FORMAT, Record, WITH_NAMED_MAPS};
-use crate::durable::logs::items::{self, Items};
-use crate::durable::logs::orphans;
+use crate::durable::jobs::operators as jobs;
+use crate::durable::logs::operators as logs;
+use crate::durable::outbox::operators as outbox;
 use crate::durable::signals::rewrite::Rewrite;
 use crate::durable::storage::Storage;
 use crate::durable::storage::reads::FirstRead;
 use crate::durable::storage::version::Version;
-use crate::error::RequestError;
+use crate::inspector::walk::require;
 use crate::repair::restore::request::{Exported, Refusal};
 use crate::store::views::Kept;
 use crate::store::{Capabilities, Changes, Row, Status};
@@ -46,7 +45,7 @@ pub(super) struct Bird {
     pub(super) record: Option<Record>,
     pub(super) content: Content,
     /// The newest items of its logs.
-    pub(super) items: Items,
+    pub(super) items: logs::Items,
 }
 
 pub(super) enum Source {
@@ -56,7 +55,7 @@ pub(super) enum Source {
         status: Status,
         record: Box<Record>,
         content: Content,
-        receipts: BTreeSet<Bytes>,
+        receipts: SortedSet<Bytes>,
     },
 }
 
@@ -84,8 +83,7 @@ impl Bird {
             let Some(own) = row.as_ref().filter(|it| it.status != Status::Deleted) else {
                 return Ok(Self { row, ..Self::default() });
             };
-            let items =
-                storage.client.patiently(|| items::newest(storage, own, entries.as_ref())).await?;
+            let items = logs::newest(storage, own, entries.as_ref()).await?;
             let (record, entries) = match Record::decode(&own.record) {
                 Ok(record) => (Some(record), storage.reads.map(own, entries).await?),
                 Err(why) if own.record.first() > Some(&FORMAT) => {
@@ -96,7 +94,7 @@ impl Bird {
             };
             if let Some((entries, items)) = entries.zip(items) {
                 let state = record.as_ref().and_then(|it| it.state.clone());
-                let content = Content { state, entries: entries.into_iter().collect() };
+                let content = Content { state, entries: btree_map(entries) };
                 return Ok(Self { row, record, content, items });
             }
             rewrite.pause_bird(SpeciesId::of(&own.species)).await?;
@@ -113,17 +111,6 @@ impl Bird {
 
     pub(super) fn effects(&self) -> Option<Effects> {
         self.record.as_ref().map(Effects::of)
-    }
-
-    /// A record that version 0.1.4 has written names no stranded items. Then only the version of the newest
-    /// items can tell, without their type.
-    pub(super) fn may_have_items_of(&self, version: &NamedVersion) -> bool {
-        let heads = self.record.iter().flat_map(|it| it.logs.values());
-        let named: Vec<_> = heads.flat_map(|it| it.stranded.versions()).collect();
-        match named.is_empty() {
-            true => self.items.iter().any(|(_, it)| codec::split_version(it).0 == version.number),
-            false => named.contains(version),
-        }
     }
 
     pub(super) fn damage(&self) -> Option<Part> {
@@ -144,8 +131,7 @@ impl Source {
     ) -> Result<Self, Refusal> {
         match (copy, export) {
             (Some(id), None) => {
-                let capabilities = storage.store.capabilities();
-                capabilities.require(Capabilities::COPIES).map_err(RequestError::StoreLacks)?;
+                require(storage, Capabilities::COPIES)?;
                 let copies = Copies { storage, name };
                 let copy = copies.find(&id).await?.ok_or(Refusal::NoSuchCopy)?;
                 Ok(Self::Copy(copy.head, copies.parts(copy.id, usize::MAX).await?))
@@ -168,7 +154,7 @@ impl Source {
         // Entries may be left from an earlier bird.
         let entries = entries.into_iter().map(|(key, it)| (key.0, it.0));
         let entries = entries.filter(|(key, _)| record.has_map && !is_item(key));
-        let content = Content { state: record.state.clone(), entries: entries.collect() };
+        let content = Content { state: record.state.clone(), entries: btree_map(entries) };
         let status = if is_stopped { Status::Stopped } else { Status::Live };
         let receipts = receipts.into_iter().map(|it| it.0).collect();
         Ok(Self::Export { species, status, record, content, receipts })
@@ -209,15 +195,12 @@ impl Source {
         let (record, notes) = match &now.record {
             Some(own) => (own.clone(), notes_on_logs(own)),
             None => {
-                // A deleted bird's messages are still on their way.
-                let outbox =
-                    now.row.as_ref().and_then(|it| Record::decode(&it.record).ok()?.outbox);
-                let reminders = record.reminders.without_returns();
-                let mut revived = Record { outbox, reminders, jobs: None, ..Record::clone(record) };
+                let marker = now.row.as_ref().and_then(|it| Record::decode(&it.record).ok());
+                let mut revived = record.revived(marker);
                 let mut notes = vec![if now.exists() { IS_DAMAGED } else { COMES_BACK }];
                 if now.exists() {
-                    orphans::recover(storage, name, &mut revived).await?;
-                } else if !std::mem::take(&mut revived.logs).is_empty() {
+                    logs::recover(storage, name, &mut revived).await?;
+                } else if logs::forget(&mut revived) {
                     notes.push(WITHOUT_LOGS);
                 }
                 (revived, notes)
@@ -232,18 +215,7 @@ impl Source {
 }
 
 fn notes_on_logs(record: &Record) -> Vec<&'static str> {
-    Vec::from_iter((!record.logs.is_empty()).then_some(LOGS_STAY))
-}
-
-/// Whether the bird has a receipt for an outbox or an ask. An older build notes these nowhere else.
-async fn may_have_received(storage: &Storage, name: &BirdName) -> Result<bool, Refusal> {
-    let can_list = storage.store.capabilities().contains(Capabilities::COPIES);
-    for keys in FROM_BIRDS {
-        if !can_list || !storage.reads.list_receipts(name, keys, 1).await?.is_empty() {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+    Vec::from_iter((logs::count(record) > 0).then_some(LOGS_STAY))
 }
 
 impl Target {
@@ -261,7 +233,7 @@ impl Target {
                 Part::Damaged(bytes) => record = Err(bytes),
             }
         }
-        if record.is_err() && (own.jobs.is_some() || own.outbox.iter().any(|it| !it.is_empty())) {
+        if record.is_err() && (!jobs::list(own).is_empty() || outbox::count(own) > 0) {
             let why = "the copy's damaged record would replace the bird's jobs or messages; wait for their end";
             return Err(Refusal::Impossible(why.into()));
         }
@@ -290,8 +262,7 @@ impl Target {
             Err(_) => return Ok(()),
         };
         if self.has_named_maps() {
-            let capabilities = storage.store.capabilities();
-            capabilities.require(Capabilities::NAMED_MAPS).map_err(RequestError::StoreLacks)?;
+            require(storage, Capabilities::NAMED_MAPS)?;
         }
         let is_new =
             format >= WITH_NAMED_MAPS && now.record.as_ref().is_none_or(|it| it.format() < format);

@@ -3,20 +3,21 @@
 use std::sync::{Arc, Mutex};
 
 use flock_proto::BirdName;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use crate::check::reader::Reader;
+use crate::collections::btree_map;
 use crate::delivery::DataPlane;
 use crate::delivery::species::wire_name;
+use crate::documents::repairs::{Left, Page, Since};
 use crate::durable::format::copies::read::Copies;
 use crate::durable::format::copies::{Content, Head, Part, Reason};
-use crate::durable::format::effects::Since;
 use crate::durable::format::key_space::is_item;
 use crate::durable::format::record::Record;
-use crate::durable::logs::items;
+use crate::durable::logs::operators as logs;
 use crate::durable::storage::Storage;
 use crate::durable::storage::reads::FirstRead;
-use crate::error::RequestError;
+use crate::inspector::walk::require;
 use crate::inspector::{Inspector, walk};
 use crate::repair::restore::Restore;
 use crate::repair::restore::old_build::OldBuild;
@@ -51,30 +52,6 @@ pub(crate) struct Request {
     /// Whether to include the birds that the old build may still be unable to hatch.
     #[serde(default)]
     pub(crate) stranded: bool,
-}
-
-#[derive(Default, Serialize)]
-pub(crate) struct Page {
-    /// How many birds of the species it has looked at.
-    read: usize,
-    /// How many were put back, or would be.
-    pub(crate) undone: usize,
-    /// Those of them that lose changes whose calls were answered.
-    losing: Vec<BirdName>,
-    /// Those of them that lose their part of a transaction.
-    splitting: Vec<BirdName>,
-    /// The birds that stay at the version.
-    pub(crate) left: Vec<Left>,
-    /// The maps with versioned values that the request doesn't name. The release may have upgraded them, too.
-    other_maps: MapVersions,
-    next: Option<BirdName>,
-}
-
-#[derive(Serialize)]
-pub(crate) struct Left {
-    name: BirdName,
-    cause: &'static str,
-    why: String,
 }
 
 /// What it costs to put one bird back.
@@ -127,16 +104,12 @@ impl Undo {
     async fn page(self) -> Result<Page, Refusal> {
         let storage = &self.storage;
         let Request { species, after, .. } = &self.request;
-        storage
-            .store
-            .capabilities()
-            .require(Capabilities::COPIES)
-            .map_err(RequestError::StoreLacks)?;
+        require(storage, Capabilities::COPIES)?;
         let birds = walk::page(storage, species, after.as_ref(), |name| self.undo(name)).await?;
         let mut page = Page {
-            read: birds.len(),
+            read: birds.len() as u64,
             next: birds.last().map(|(name, _)| name.clone()),
-            other_maps: lock(&self.other_maps).clone(),
+            other_maps: btree_map(lock(&self.other_maps).clone()),
             ..Page::default()
         };
         for (name, outcome) in birds {
@@ -207,15 +180,13 @@ impl Undo {
             return Ok(Bird::default());
         };
         let record = Record::decode(&row.record).map_err(Refusal::Impossible)?;
-        let newest = || items::newest(storage, &row, entries.as_ref());
-        let items = storage.client.patiently(newest).await?.unwrap_or_default();
+        let items = logs::newest(storage, &row, entries.as_ref()).await?.unwrap_or_default();
         let entries = match entries {
             _ if !record.has_map => Vec::new(),
             Some(entries) => entries.into_iter().filter(|(key, _)| !is_item(key)).collect(),
             None => storage.reads.pages(name).await?,
         };
-        let content =
-            Content { state: record.state.clone(), entries: entries.into_iter().collect() };
+        let content = Content { state: record.state.clone(), entries: btree_map(entries) };
         Ok(Bird { row: Some(row), record: Some(record), content, items })
     }
 
@@ -304,6 +275,6 @@ impl Left {
             }
             _ => ("failed", format!("{:#}", anyhow::Error::from(refusal))),
         };
-        Self { name, cause, why }
+        Self { name, cause: cause.into(), why }
     }
 }

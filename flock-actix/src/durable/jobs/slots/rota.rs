@@ -3,12 +3,13 @@
 //! Each *key* has a line of waiters, and the keys take turns. For a type with limits, the granter decides
 //! instead, and this file only tells it what has changed.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 use std::task::Waker;
 
 use flock_proto::BirdName;
 
+use crate::collections::{SortedMap, SortedSet};
 use crate::durable::format::wake_at::Queue;
 use crate::durable::jobs::limits::limit::{Limits, is_fair};
 use crate::durable::jobs::limits::wire::{MAX_SHARES, Share};
@@ -37,7 +38,6 @@ pub(super) struct Ticket {
 /// Who asks for a slot.
 #[derive(Clone, Debug)]
 pub(crate) struct Applicant {
-    #[cfg_attr(not(any(feature = "http", feature = "testing")), expect(dead_code))]
     pub(crate) bird: BirdName,
     pub(crate) key: Key,
     /// When the bird has started the job.
@@ -58,12 +58,12 @@ pub(super) struct Rota {
     turns: VecDeque<Key>,
     holders: BTreeMap<Ticket, Holder>,
     waiting: usize,
-    waiting_by_queue: BTreeMap<Queue, usize>,
+    waiting_by_queue: SortedMap<Queue, usize>,
     failures_in_a_row: u32,
     /// When each key that is put off goes on.
-    put_offs: BTreeSet<(i64, Key)>,
+    put_offs: SortedSet<(i64, Key)>,
     /// The keys whose shares the granter has yet to learn.
-    changed: BTreeSet<Key>,
+    changed: SortedSet<Key>,
     /// The tasks to wake once the lock is released.
     pub(super) wakers: Vec<Waker>,
 }
@@ -192,7 +192,7 @@ impl Rota {
             self.lines
                 .keys()
                 .cloned()
-                .collect::<BTreeSet<_>>()
+                .collect::<SortedSet<_>>()
                 .iter()
                 .for_each(|it| self.on_change(it));
         }
@@ -212,7 +212,7 @@ impl Rota {
     /// Returns up to [`MAX_SHARES`] shares that have changed. With `wants_all`, every share counts as changed,
     /// and those that hold slots are returned in addition.
     pub(super) fn take_shares(&mut self, wants_all: bool) -> Vec<(Key, Share)> {
-        let mut keys = BTreeSet::new();
+        let mut keys = SortedSet::new();
         if wants_all {
             keys.extend(self.holders.values().map(|it| it.applicant.key.clone()));
             self.changed = self.lines.keys().filter(|it| !keys.contains(*it)).cloned().collect();
@@ -264,7 +264,6 @@ impl Rota {
     }
 
     /// Each attempt that runs, with the time at which it began.
-    #[cfg(any(feature = "http", feature = "metrics"))]
     pub(super) fn running(&self) -> impl Iterator<Item = (&Applicant, i64)> {
         self.holders.values().filter_map(|it| match it.stage {
             Held::Running { since } => Some((&it.applicant, since)),

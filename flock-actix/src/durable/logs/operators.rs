@@ -1,0 +1,112 @@
+//! What operators read and change of logs.
+
+#![cfg_attr(not(feature = "ctl"), allow(dead_code, reason = "most callers are optional"))]
+
+use flock_proto::BirdName;
+use serde_json::{Value, json};
+
+use crate::codec::{self, NamedVersion, as_json};
+use crate::documents::stored::{Item, Log};
+use crate::durable::format::record::Record;
+pub(crate) use crate::durable::logs::items::Items;
+use crate::durable::logs::stored::LogHead;
+pub(crate) use crate::durable::logs::stored::position_of;
+use crate::durable::logs::{items, orphans};
+use crate::durable::storage::Storage;
+use crate::store::{Changes, Row, StoreError};
+
+pub(crate) fn count(record: &Record) -> usize {
+    record.logs.len()
+}
+
+/// Shows each log with its length, and up to `most` of its newest items.
+pub(crate) async fn list(
+    storage: &Storage,
+    bird: &BirdName,
+    record: &Record,
+    most: usize,
+    max_value: usize,
+) -> Result<Vec<Value>, StoreError> {
+    let mut all = Vec::new();
+    for log in record.stored_logs() {
+        let last = log.head.last(most.min(log.head.newest.into()) as u64);
+        let newest = items::first(storage, bird, &log, last, most).await?.into_iter().rev();
+        let newest = newest.map(|(key, it)| {
+            let value = as_json::part(&it, max_value);
+            Item { position: position_of(&key), value }
+        });
+        let length = log.head.end.saturating_sub(log.head.first);
+        all.push(json!(Log { name: log.name().into(), length, newest: newest.collect() }));
+    }
+    Ok(all)
+}
+
+/// Like [`items::newest`], but waits for a store that fails.
+pub(crate) async fn newest(
+    storage: &Storage,
+    row: &Row,
+    known: Option<&Items>,
+) -> Result<Option<Items>, StoreError> {
+    storage.client.patiently(|| items::newest(storage, row, known)).await
+}
+
+/// A record that version 0.1.4 has written names no stranded items. Then only the version of the newest
+/// items can tell, without their type.
+pub(crate) fn may_have_version(
+    record: Option<&Record>,
+    newest: &Items,
+    version: &NamedVersion,
+) -> bool {
+    let heads = record.iter().flat_map(|it| it.logs.values());
+    let named: Vec<_> = heads.flat_map(|it| it.stranded.versions()).collect();
+    match named.is_empty() {
+        true => newest.iter().any(|(_, it)| codec::split_version(it).0 == version.number),
+        false => named.contains(version),
+    }
+}
+
+/// The changes that remove the logs of the name's earlier birds. `None` if the store has no such items.
+pub(crate) async fn trash_orphans(
+    storage: &Storage,
+    bird: &BirdName,
+    row: Option<&Row>,
+) -> Result<Option<Changes>, StoreError> {
+    let record = row.and_then(|it| Record::decode(&it.record).ok());
+    let logs = orphans::find(storage, bird, record.as_ref()).await?;
+    Ok((!logs.is_empty()).then(|| orphans::trashing(&logs)))
+}
+
+/// Removes the logs from a record whose items are gone. Returns whether it had any.
+pub(crate) fn forget(record: &mut Record) -> bool {
+    !std::mem::take(&mut record.logs).is_empty()
+}
+
+/// Makes the heads of an older `record` agree with the items that the store has now.
+pub(crate) async fn recover(
+    storage: &Storage,
+    bird: &BirdName,
+    record: &mut Record,
+) -> Result<(), StoreError> {
+    let found = orphans::find(storage, bird, None).await?;
+    record
+        .logs
+        .retain(|name, head| found.iter().any(|it| it.name() == name && it.head.id == head.id));
+    for log in found {
+        let Some(head) = record.logs.get_mut(log.name()).filter(|it| it.id == log.head.id) else {
+            continue;
+        };
+        // A binary search for the end.
+        let mut unknown = log.head.positions();
+        while !unknown.is_empty() {
+            let middle = unknown.start.midpoint(unknown.end);
+            match items::first(storage, bird, &log, middle..u64::MAX, 1).await?.is_empty() {
+                true => unknown.end = middle,
+                false => unknown.start = middle + 1,
+            }
+        }
+        let mut stranded = std::mem::take(&mut head.stranded);
+        stranded.trim_before(log.head.first);
+        *head = LogHead { end: unknown.end, newest: 1, stranded, ..log.head };
+    }
+    Ok(())
+}

@@ -1,0 +1,40 @@
+//! What operators read and change of stored reminders.
+
+#![cfg_attr(not(feature = "ctl"), allow(dead_code, reason = "most callers are optional"))]
+
+use flock_proto::BirdName;
+use serde_json::{Value, json};
+
+use crate::codec::as_json::whole;
+use crate::durable::format::record::Record;
+use crate::durable::format::time::{rfc3339, span};
+use crate::durable::retry::{Remedy, compact};
+use crate::durable::signals::remedies::Order;
+use crate::reminders::reminder::Reminder;
+
+/// The reminders that the bird has set, without its returning messages.
+pub(crate) fn list(record: &Record) -> impl Iterator<Item = Reminder> {
+    record.reminders.own().map(|it| it.message())
+}
+
+/// Carries out an order without the bird. Returns how many reminders have changed.
+pub(crate) fn mend(record: &mut Record, order: &Order, cannot_wake: bool, now: i64) -> usize {
+    let mend = |name: &&String| match order.remedy {
+        Remedy::Drop if cannot_wake => record.reminders.drop_overdue(name, now),
+        remedy => record.reminders.mend(name, remedy, now),
+    };
+    order.reminders.iter().filter(mend).count()
+}
+
+/// Adds the objects of a plain export to `all`.
+pub(crate) fn export(name: &BirdName, record: &Record, all: &mut Vec<Value>) -> Result<(), String> {
+    for it in record.reminders.all() {
+        all.push(json!({
+            "type": "reminder", "bird": name, "name": it.name, "due": rfc3339(it.due),
+            "every_seconds": it.every.map(|micros| span(micros).as_secs_f64()), "cron": it.cron,
+            "message": it.value.as_ref().map(|it| compact(&it.message)),
+            "value": it.value.as_ref().filter(|it| !it.bytes.is_empty()).map(|it| whole(&it.bytes)).transpose()?,
+        }));
+    }
+    Ok(())
+}
