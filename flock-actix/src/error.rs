@@ -33,7 +33,6 @@ use std::net::SocketAddr;
 
 use flock_proto::{BirdName, CheckpointFailure, NameError, NestName, Shown};
 
-use crate::collections::SortedSet;
 use crate::error::amounts::Size;
 #[cfg(feature = "cron")]
 pub use crate::error::cron::CronError;
@@ -549,7 +548,7 @@ impl CallError {
             Self::NotHatched { reason: String::new() },
         ];
         let all = (1..=u8::MAX).map(|code| Self::from_code(code, "")).chain(share_a_code);
-        all.map(|error| error.label()).collect::<SortedSet<_>>().into_iter()
+        all.map(|error| error.label()).collect::<crate::collections::SortedSet<_>>().into_iter()
     }
 
     /// Whether a repeat may succeed, although the call may already have taken effect.

@@ -41,10 +41,10 @@ mod store_check;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crate::collections::SortedMap;
 use crate::runtime::lock;
 pub(crate) use crate::transport::config::LinkConfig;
 pub(crate) use crate::transport::hello::Identity;
@@ -59,7 +59,7 @@ pub(crate) struct LinkCounts {
     /// Connections that were closed because the peer violated the protocol.
     pub(crate) bad: AtomicU64,
     /// Handshakes that this nest refused, by reason.
-    pub(crate) refusals: Mutex<BTreeMap<&'static str, u64>>,
+    pub(crate) refusals: Mutex<SortedMap<&'static str, u64>>,
     /// Unauthenticated connections that were closed because there were too many.
     pub(crate) crowded: AtomicU64,
 }

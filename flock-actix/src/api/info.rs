@@ -5,6 +5,7 @@ use std::fmt;
 use flock_proto::{BirdName, Cause, NameError, Nest, NestName, NestState};
 
 use crate::api::late_wakes;
+use crate::collections::sort_by;
 use crate::delivery::DataPlane;
 use crate::error::RequestError;
 use crate::flock::Flock;
@@ -299,6 +300,6 @@ fn nests(nest: &Nest) -> Vec<NestInfo> {
         }
     };
     let mut nests: Vec<_> = view.members().iter().map(info).collect();
-    nests.sort_by(|a, b| a.name.cmp(&b.name));
+    sort_by(&mut nests, |a, b| a.name.cmp(&b.name));
     nests
 }

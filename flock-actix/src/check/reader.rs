@@ -1,6 +1,6 @@
 //! The types of a build's species, erased.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use flock_proto::BirdName;
@@ -8,6 +8,7 @@ use flock_proto::BirdName;
 use crate::bird::stored_part::{Read, ReadEntry, StoredPart};
 use crate::bird::{Bird, field_rules, message_handler};
 use crate::codec::{Format, Loss};
+use crate::collections::SortedMap;
 use crate::delivery::field_rules::Decoder;
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::{Birth, Record, State};
@@ -43,7 +44,7 @@ pub(crate) struct Reader {
     pub(super) decoder: Decoder,
     pub(super) state: Option<ReadState>,
     /// With the logs.
-    maps: BTreeMap<KeySpace, ReadEntry>,
+    maps: SortedMap<KeySpace, ReadEntry>,
     /// Whether a call can start a bird of this name. `None` if the species isn't on demand.
     accepts_name: fn(&BirdName) -> Option<bool>,
     args: fn(&Decoder, &[u8]) -> Result<Reading, String>,
@@ -75,7 +76,7 @@ impl Reader {
             stored_as: [&[B::SPECIES][..], B::ALSO_STORED_AS].concat(),
             decoder: Decoder::unbound(field_rules::of::<B>().allowing(allow_renames)),
             state: None,
-            maps: BTreeMap::new(),
+            maps: SortedMap::new(),
             accepts_name: |name| {
                 let args = B::DEMAND?.0;
                 Some(matches!(caught(|| args(name.as_str(), Format::Extended)), Ok(Some(Ok(_)))))

@@ -1,6 +1,6 @@
 //! Reads a store page by page. It holds one page of rows and one of entries at a time.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use flock_proto::{BirdName, Shown};
@@ -11,6 +11,7 @@ use crate::check::examination::Examination;
 use crate::check::reader::Build;
 use crate::check::report::{Report, SpeciesReport};
 use crate::check::views::ViewCheck;
+use crate::collections::{SortedMap, sort_by};
 use crate::durable::format::wake_at::Rows;
 use crate::durable::logs::stored::just_before;
 use crate::store::{Bounds, Preview, SLOTS, Status, Store, StoreError, StoreFuture};
@@ -74,7 +75,7 @@ impl<'a> Scan<'a> {
         if let Some(views) = store.views().filter(|_| !build.views.is_empty()) {
             self.views = ViewCheck::all(build, &patiently(|| views.list(flock)).await);
         }
-        let mut reports = BTreeMap::new();
+        let mut reports = SortedMap::new();
         for name in &names {
             let shown = build.reader(name).map_or(name.as_str(), |it| it.shown_as);
             let report = reports.entry(shown).or_insert_with(|| SpeciesReport::new(shown.into()));
@@ -141,7 +142,7 @@ impl<'a> Scan<'a> {
         let (store, flock) = (self.store, self.flock);
         let bounds = if is_deleted { Bounds::new(0, 0) } else { SMALL_BIRD };
         let mut previews = patiently(|| store.preview(flock, names, bounds)).await?;
-        previews.sort_by(|a, b| a.row.name.cmp(&b.row.name));
+        sort_by(&mut previews, |a, b| a.row.name.cmp(&b.row.name));
         // A running flock may change a row at any time.
         let is_wanted = |it: &Preview| {
             it.row.species == species && (it.row.status == Status::Deleted) == is_deleted

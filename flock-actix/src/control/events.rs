@@ -4,7 +4,7 @@
 pub(crate) mod journal;
 mod log;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -12,6 +12,7 @@ use std::time::Duration;
 use flock_proto::{Event, NestName, Time};
 use tokio::sync::Notify;
 
+use crate::collections::SortedMap;
 use crate::control::events::log::EventLog;
 use crate::runtime::lock;
 use crate::runtime::log_interest::may_want_debug;
@@ -51,7 +52,7 @@ struct RateLimits {
     names_taken: LogLimiter,
     skewed_clocks: LogLimiter,
     /// When each peer's clock skew was last reported.
-    reported_clocks: Mutex<BTreeMap<NestName, Time>>,
+    reported_clocks: Mutex<SortedMap<NestName, Time>>,
 }
 
 impl RateLimits {

@@ -8,7 +8,6 @@
 mod probes;
 mod verdict;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -17,6 +16,7 @@ use flock_proto::{Input, Member, Needs, NestId, SpeciesId, View};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
+use crate::collections::{SortedMap, SortedSet};
 use crate::control::core_handle::Core;
 use crate::control::lost_store::verdict::Verdict;
 use crate::delivery::DataPlane;
@@ -32,7 +32,7 @@ const ASKED: usize = 4;
 pub(crate) async fn watch(plane: Arc<DataPlane>, storage: Arc<Storage>, core: Arc<Core>) {
     let Some(directory) = &storage.directory else { return };
     let (mut verdict, mut rows) = (Verdict::default(), 0);
-    let (mut probes, mut asked) = (JoinSet::new(), BTreeSet::new());
+    let (mut probes, mut asked) = (JoinSet::new(), SortedSet::new());
     for round in 0.. {
         sleep(LOOK_EVERY).await;
         if plane.is_closed() {
@@ -75,7 +75,7 @@ pub(crate) async fn watch(plane: Arc<DataPlane>, storage: Arc<Storage>, core: Ar
 }
 
 /// For each durable species of this nest, the other members that could take its birds.
-fn other_hosts(view: &View, plane: &DataPlane) -> BTreeMap<SpeciesId, Vec<NestId>> {
+fn other_hosts(view: &View, plane: &DataPlane) -> SortedMap<SpeciesId, Vec<NestId>> {
     let durable = plane.all_species().filter(|it| it.rules.durable);
     let hosts_of = |species| {
         let can_take = |it: &&Member| {

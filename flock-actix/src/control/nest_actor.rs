@@ -2,7 +2,6 @@
 //! sets its timer. Once a second, this actor also checks the system's clock and logs how many
 //! messages were lost.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +15,7 @@ use flock_proto::{
 };
 use tokio::sync::oneshot;
 
+use crate::collections::SortedMap;
 use crate::control::core_handle::{Core, CoreMessage};
 use crate::control::pending_requests::PendingRequests;
 use crate::control::status;
@@ -57,7 +57,7 @@ pub(crate) struct NestActor {
     starting: Vec<InstanceOrder>,
     /// A buffer for the core's effects. Empty between inputs, and kept to reuse its allocation.
     effects: Vec<Effect>,
-    watchers: BTreeMap<BirdName, Vec<oneshot::Sender<Cause>>>,
+    watchers: SortedMap<BirdName, Vec<oneshot::Sender<Cause>>>,
     joining: Option<oneshot::Sender<Result<(), StartError>>>,
     up_since: Option<Time>,
     timer: Option<(Time, SpawnHandle)>,
@@ -69,7 +69,7 @@ pub(crate) struct NestActor {
     /// A copy of `Status::has_settled`, which can be read without the lock.
     has_settled: bool,
     /// The tracing span of each bird that is moving to another nest.
-    moves: BTreeMap<BirdName, tracing::Span>,
+    moves: SortedMap<BirdName, tracing::Span>,
 }
 
 impl NestActor {
@@ -92,14 +92,14 @@ impl NestActor {
             requests: PendingRequests::default(),
             starting: Vec::new(),
             effects: Vec::new(),
-            watchers: BTreeMap::new(),
+            watchers: SortedMap::new(),
             joining: Some(joining),
             up_since: None,
             timer: None,
             audience: true,
             lost: ([0; 2], Time::default()),
             has_settled: false,
-            moves: BTreeMap::new(),
+            moves: SortedMap::new(),
         }
     }
 

@@ -1,10 +1,9 @@
 //! The requests that the nest's core hasn't answered yet.
 
-use std::collections::BTreeMap;
-
 use flock_proto::{Answer, ReqId};
 use tokio::sync::mpsc;
 
+use crate::collections::SortedMap;
 use crate::control::core_handle::Answered;
 
 /// Requests awaiting an answer from the nest's core. Requests that were sent together share one
@@ -17,7 +16,7 @@ use crate::control::core_handle::Answered;
 pub(crate) struct PendingRequests {
     last: u64,
     /// The pending batches, keyed by the id of their first request.
-    batches: BTreeMap<ReqId, Batch>,
+    batches: SortedMap<ReqId, Batch>,
     /// The keys of those `batches` that have answers to send.
     answered: Vec<ReqId>,
 }
@@ -49,7 +48,8 @@ impl PendingRequests {
     /// Buffers the core's answer to one request. [`send_answers`](Self::send_answers) sends it
     /// later.
     pub(crate) fn answer(&mut self, req: ReqId, answer: Answer) {
-        let Some((&first, batch)) = self.batches.range_mut(..=req).next_back() else { return };
+        let Some((&first, _)) = self.batches.last_up_to(&req) else { return };
+        let Some(batch) = self.batches.get_mut(&first) else { return };
         if batch.unsent.is_empty() {
             self.answered.push(first);
         }

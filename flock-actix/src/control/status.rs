@@ -1,11 +1,10 @@
 //! The part of the core's state that health checks need. The core publishes it, so that a check
 //! never waits for the core.
 
-use std::collections::BTreeMap;
-
 use flock_proto::{LostNest, Nest, NestName, NestState, SpeciesId, Time, Via};
 use tokio::time::Instant;
 
+use crate::collections::SortedMap;
 use crate::delivery::DataPlane;
 use crate::durable::storage::trust::Contact;
 use crate::older;
@@ -32,7 +31,7 @@ pub(crate) struct Status {
     /// The durable species that this nest leaves to others, because it has lost the store.
     pub(crate) withheld: Vec<SpeciesId>,
     /// The state of each known nest, and when this nest saw it enter that state.
-    pub(crate) states: BTreeMap<NestName, (&'static str, Time)>,
+    pub(crate) states: SortedMap<NestName, (&'static str, Time)>,
 }
 
 impl Status {

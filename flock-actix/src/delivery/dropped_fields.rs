@@ -1,10 +1,11 @@
 //! The stored fields that this build drops, although the program hasn't declared that.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Mutex;
 
 use flock_proto::{BirdName, Shown};
 
+use crate::collections::SortedMap;
 use crate::runtime::lock;
 
 /// The most fields of one species that are remembered.
@@ -12,7 +13,7 @@ const MAX_FIELDS: usize = 32;
 
 /// By the wire name of the species, and by field: the bird that has last hatched without the field.
 #[derive(Debug, Default)]
-pub(crate) struct DroppedFields(Mutex<BTreeMap<&'static str, BTreeMap<String, BirdName>>>);
+pub(crate) struct DroppedFields(Mutex<SortedMap<&'static str, SortedMap<String, BirdName>>>);
 
 impl DroppedFields {
     /// Notes the fields that a hatching bird drops, and logs each of them once.

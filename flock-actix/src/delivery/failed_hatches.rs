@@ -1,12 +1,12 @@
 //! Reports the failed hatches that the nest doesn't retry: those of birds that a call starts or
 //! wakes. Otherwise only the callers would learn of them, and for a cast nobody.
 
-use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
 use flock_proto::{BirdName, Event, SpeciesId, Time};
 
+use crate::collections::SortedMap;
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdPhase;
 use crate::runtime::lock;
@@ -22,13 +22,13 @@ const MAX_REASON: usize = 1000;
 
 /// The failures of each species, by its wire name.
 #[derive(Debug, Default)]
-pub(crate) struct FailedHatches(Mutex<BTreeMap<&'static str, Failures>>);
+pub(crate) struct FailedHatches(Mutex<SortedMap<&'static str, Failures>>);
 
 #[derive(Debug, Default)]
 struct Failures {
     total: u64,
     /// For each bird, when its hatch last failed, and why.
-    recent: BTreeMap<BirdName, (Time, String)>,
+    recent: SortedMap<BirdName, (Time, String)>,
 }
 
 /// The birds of one species whose hatch has failed lately.

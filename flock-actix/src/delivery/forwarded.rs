@@ -1,11 +1,12 @@
 //! Tracks the calls that go through a third nest, so that their callers learn of a broken link.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Mutex;
 use std::time::Duration;
 
 use flock_proto::{ReplyHead, Time};
 
+use crate::collections::SortedMap;
 use crate::runtime::lock;
 use crate::transport::interface::LinkId;
 
@@ -22,7 +23,7 @@ pub(super) struct Forwarded {
     /// The calls that this nest forwarded, grouped by outgoing link. Each item holds a call's deadline
     /// and a report header. If the link breaks, the header is used to notify the caller's nest. Some of
     /// these calls may already be answered, because replies can bypass this nest.
-    calls: Mutex<BTreeMap<LinkId, Calls>>,
+    calls: Mutex<SortedMap<LinkId, Calls>>,
     /// Links to peers that have left the flock, each with a deadline. Our calls over such a link
     /// don't fail when it closes, because the peer may have forwarded them. The peer has until the
     /// deadline to report where each call went. After that, the unreported calls fail.

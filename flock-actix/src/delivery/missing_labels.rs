@@ -1,11 +1,11 @@
 //! Finds the labels that birds need and no nest has, and remembers them for health checks.
 
-use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
 use flock_proto::{Event, NestName, NestState, Profile, SpeciesId, Time, View};
 
+use crate::collections::{SortedMap, sort_by};
 use crate::delivery::DataPlane;
 use crate::older;
 use crate::runtime::lock;
@@ -18,7 +18,7 @@ const MAX_NEEDS: usize = 64;
 
 /// The needs that no nest has met lately, each with the time at which it was last seen.
 #[derive(Debug, Default)]
-pub(crate) struct UnmetNeeds(Mutex<BTreeMap<Need, Time>>);
+pub(crate) struct UnmetNeeds(Mutex<SortedMap<Need, Time>>);
 
 /// The labels that one nest must have to run a bird.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,7 +79,7 @@ impl DataPlane {
     pub(crate) fn missing_labels(&self) -> Vec<MissingLabel> {
         let needs = self.unmet_needs.recent(self.now());
         let mut missing: Vec<_> = needs.iter().flat_map(|need| self.missing_from(need)).collect();
-        missing.sort();
+        sort_by(&mut missing, Ord::cmp);
         missing.dedup();
         missing
     }

@@ -1,7 +1,7 @@
 //! What a nest knows about each species that it can run.
 
 use std::any::TypeId;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -10,6 +10,7 @@ use flock_proto::{MessageId, SpeciesId, Time};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::bird::schedule::DeclaredSchedule;
+use crate::collections::SortedSet;
 use crate::delivery::DataPlane;
 use crate::delivery::field_rules::FieldRules;
 use crate::delivery::handled::Handled;
@@ -91,7 +92,7 @@ pub(crate) fn wire_name<'a>(plane: &DataPlane, name: &'a str) -> &'a str {
 
 impl Species {
     /// All names that the species has or had.
-    pub(crate) fn names(&self) -> BTreeSet<&'static str> {
+    pub(crate) fn names(&self) -> SortedSet<&'static str> {
         [self.name, self.shown_as].iter().chain(self.also_stored_as).copied().collect()
     }
 

@@ -1,12 +1,12 @@
 //! What the data plane counts for metrics.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
 use flock_proto::{CallId, Histogram, MessageId, SpeciesId};
 
+use crate::collections::SortedMap;
 use crate::runtime::lock;
 
 /// The number of shards for call counters. Threads use different shards to avoid contention.
@@ -26,7 +26,7 @@ pub(crate) enum CallRoute {
 pub(crate) struct Stats {
     pub(crate) calls: CallTable,
     /// How long tasks waited to be scheduled, for each kind of thread.
-    pub(crate) thread_lag: Mutex<BTreeMap<&'static str, Histogram>>,
+    pub(crate) thread_lag: Mutex<SortedMap<&'static str, Histogram>>,
     /// For each blocked worker thread: what blocks it, and how long it has been blocked.
     pub(crate) blocked: Mutex<Vec<(String, Duration)>>,
 }
@@ -36,7 +36,7 @@ pub(crate) struct Stats {
 #[repr(align(128))]
 pub(crate) struct CallStats {
     pub(crate) answered: [AtomicU64; 2],
-    pub(crate) failed: Mutex<BTreeMap<(CallRoute, &'static str), u64>>,
+    pub(crate) failed: Mutex<SortedMap<(CallRoute, &'static str), u64>>,
     pub(crate) times: Mutex<[Histogram; 2]>,
 }
 

@@ -1,13 +1,13 @@
 //! What one reading of the table of nests shows. The rows are outside data: their number is
 //! limited, and their texts are checked.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use flock_proto::{MAX_HINTS, NestName};
 use tokio::time::Instant;
 
+use crate::collections::{SortedMap, SortedSet, sort_by_key};
 use crate::directory::row_id;
 use crate::store::{ListedNest, NestRow};
 
@@ -22,7 +22,7 @@ const MAX_ROWS: usize = 1024;
 #[derive(Debug, Default)]
 pub(crate) struct Listing {
     /// Includes rows that aren't fresh: a nest that can't reach the store still shares it.
-    rows: BTreeMap<u64, ListedNest>,
+    rows: SortedMap<u64, ListedNest>,
     /// When the reading began.
     begun: Option<Instant>,
     /// The names in the fresh rows.
@@ -33,10 +33,10 @@ pub(crate) struct Listing {
 impl Listing {
     pub(super) fn new(mut rows: Vec<ListedNest>, own: &NestRow, begun: Instant) -> Self {
         rows.retain(|it| it.row.id != own.id);
-        rows.sort_by_key(|it| it.age);
+        sort_by_key(&mut rows, |it| it.age);
         rows.truncate(MAX_ROWS);
         let fresh = || rows.iter().filter(|it| it.age < FRESH_FOR).map(|it| &it.row);
-        let mut seen = BTreeSet::new();
+        let mut seen = SortedSet::new();
         // An address is dialled and logged, so it is checked like the one in a hello. A row with
         // this nest's address is from its previous run.
         let addresses = fresh()

@@ -4,10 +4,11 @@
 //! It must not become ready, or a rolling deploy would go on to replace the nests that work. A refusal
 //! is mutual, so what tells the two sides apart is who was there first.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
+
+use crate::collections::SortedMap;
 
 /// How long a nest still counts without a fresh row. After an outage of the store, all rows are old.
 const UNLISTED_FOR: Duration = Duration::from_secs(3);
@@ -18,7 +19,7 @@ pub(crate) enum Standing {
     #[default]
     Unknown,
     /// Holds the nests that have a say, by address.
-    Starting(BTreeMap<String, Other>),
+    Starting(SortedMap<String, Other>),
     /// An accepted nest has let this one in, or no nest refuses it. This is final.
     Accepted,
 }
@@ -61,7 +62,7 @@ impl Standing {
         // While this nest is refused, later nests count too: they may replace those that refuse it.
         let adds = matches!(self, Self::Unknown) || !self.refusals().is_empty();
         if matches!(self, Self::Unknown) {
-            *self = Self::Starting(BTreeMap::new());
+            *self = Self::Starting(SortedMap::new());
         }
         let Self::Starting(others) = self else { return };
         for address in addresses.iter().filter(|_| adds) {

@@ -3,11 +3,11 @@
 //! The snapshot comes as the call's answer, and the position among the events comes over the
 //! subscription. Either may be first. Both carry the same *join id*.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 
 use tokio::sync::oneshot;
 
+use crate::collections::SortedMap;
 use crate::feeds::follower::Follower;
 use crate::feeds::record::Record;
 use crate::feeds::replica::Cursor;
@@ -17,7 +17,7 @@ use crate::runtime::lock;
 type Waiter = (Weak<Follower>, oneshot::Sender<(Cursor, Record)>);
 
 #[derive(Default)]
-pub(super) struct PendingJoins(Mutex<BTreeMap<u64, Waiter>>);
+pub(super) struct PendingJoins(Mutex<SortedMap<u64, Waiter>>);
 
 /// Is valid until it is taken or dropped.
 pub(super) struct PendingJoin<'a> {

@@ -7,13 +7,13 @@
 
 mod hidden;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use flock_proto::Time;
 
+use crate::collections::SortedMap;
 use crate::feeds::presence::hidden::Hidden;
 use crate::feeds::record::{Change, Record, entry_weight};
 
@@ -55,12 +55,12 @@ const NO_HOLD: Hold = Hold::Until(Time::from_micros(0));
 
 #[derive(Default)]
 pub(super) struct PresenceList {
-    connections: BTreeMap<Connection, Bytes>,
+    connections: SortedMap<Connection, Bytes>,
     connected_weight: usize,
-    shown: BTreeMap<Arc<str>, Bytes>,
+    shown: SortedMap<Arc<str>, Bytes>,
     shown_weight: usize,
     /// The names for which `shown` may differ from `connections`.
-    unsettled: BTreeMap<Arc<str>, Hold>,
+    unsettled: SortedMap<Arc<str>, Hold>,
     returns_until: Time,
     hidden: Hidden,
 }
@@ -147,7 +147,7 @@ impl PresenceList {
     /// Shows what is due. Returns the change, unless it is empty.
     pub(super) fn settle(&mut self, now: Time) -> Option<Change> {
         let (shown, returns_until) = (&self.shown, self.returns_until);
-        let due = self.unsettled.extract_if(.., |name, hold| {
+        let due = self.unsettled.remove_if(|name, hold| {
             let until = if let Hold::Until(until) = *hold { until } else { returns_until };
             until <= now || !shown.contains_key(name)
         });
@@ -177,7 +177,7 @@ impl PresenceList {
     fn newest(&self, name: &Arc<str>) -> Option<&Bytes> {
         let last =
             Connection { name: name.clone(), since: u64::MAX, follower: (u64::MAX, u64::MAX) };
-        let (connection, value) = self.connections.range(..=last).next_back()?;
+        let (connection, value) = self.connections.last_up_to(&last)?;
         (connection.name == *name).then_some(value)
     }
 
@@ -233,7 +233,9 @@ mod tests {
     #[test]
     fn inherited_names_keep_their_values_and_wait_while_others_return() {
         let (mut presence, names) = (PresenceList::default(), ["ada", "bob", "cy"]);
-        let list = Record::list(names.map(|name| (name.to_owned(), Bytes::from("new"))).into());
+        let list = Record::list(SortedMap::from_iter(
+            names.map(|name| (name.to_owned(), Bytes::from("new"))),
+        ));
         assert_eq!(presence.inherit(&list, |_, _| true, at(0)).map(|it| it.joined.len()), Some(3));
         presence.join(connection("ada", 1), "old".into(), true, at(1500));
         assert_eq!(settled(&mut presence, 3000), "");

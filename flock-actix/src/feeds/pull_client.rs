@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
+use crate::collections::SortedMap;
 use crate::delivery::DataPlane;
 use crate::error::CallError;
 use crate::feeds::pull_server::{HOLD_FOR, PULL_WITHIN};
@@ -132,7 +133,7 @@ impl PullClient {
 /// The pull clients of this nest.
 #[derive(Default)]
 pub(super) struct PullClients {
-    by_session: Mutex<BTreeMap<Session, Arc<PullClient>>>,
+    by_session: Mutex<SortedMap<Session, Arc<PullClient>>>,
     /// The ended followers of birds on this nest, which need no pull client.
     pub(super) ended_here: Arc<EndedFollowers>,
 }

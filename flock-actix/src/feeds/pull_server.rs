@@ -11,6 +11,7 @@ use bytes::Bytes;
 use flock_proto::{MessageId, NestId, Time, View};
 
 use crate::codec;
+use crate::collections::SortedMap;
 use crate::delivery::DataPlane;
 use crate::delivery::reply::ReplyTo;
 use crate::error::CallError;
@@ -184,7 +185,7 @@ fn end_session(pull: ReplyTo) {
 
 /// The pull servers of this nest, by the nest that pulls and by their numbers.
 #[derive(Default)]
-pub(super) struct PullServers(Mutex<BTreeMap<(NestId, u64), Arc<PullServer>>>);
+pub(super) struct PullServers(Mutex<SortedMap<(NestId, u64), Arc<PullServer>>>);
 
 impl PullServers {
     /// Adds a subscription to the pull server for this nest, which is opened if necessary.
@@ -196,7 +197,7 @@ impl PullServers {
     ) -> Arc<PullServer> {
         let queue = Queue { items: VecDeque::new(), backlog: Backlog::new(&plane.memory) };
         let mut servers = lock(&self.0);
-        let newest = servers.range((nest, 0)..=(nest, u64::MAX)).next_back();
+        let newest = servers.last_up_to(&(nest, u64::MAX)).filter(|((it, _), _)| *it == nest);
         let open = newest.map(|(_, server)| server.clone()).filter(|it| !it.is_closed());
         let server = open.unwrap_or_else(|| {
             let (number, now) = (Feeds::of(plane).fresh_number(), plane.now());

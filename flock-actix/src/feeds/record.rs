@@ -2,12 +2,13 @@
 //! share one copy, one decoded value, and one text for browsers.
 
 use std::any::Any;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::collections::SortedMap;
 use crate::error::CallError;
 use crate::runtime::panics::caught;
 
@@ -61,7 +62,7 @@ pub(crate) struct Signal {
 /// A change of presence. A whole list is a change in which everybody joins.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Change {
-    pub(crate) joined: BTreeMap<String, Bytes>,
+    pub(crate) joined: SortedMap<String, Bytes>,
     pub(crate) left: BTreeSet<String>,
 }
 
@@ -92,7 +93,7 @@ impl Record {
     }
 
     /// Makes the record of a whole presence list.
-    pub(super) fn list(joined: BTreeMap<String, Bytes>) -> Self {
+    pub(super) fn list(joined: SortedMap<String, Bytes>) -> Self {
         Self::new(Content::Presence(Change { joined, left: BTreeSet::new() }))
     }
 

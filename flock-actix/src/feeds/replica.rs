@@ -4,7 +4,7 @@
 //! A follower has only a position in the ring. A record stays until the last follower has read it,
 //! or until the ring is too heavy. The followers that still needed it then get a new snapshot.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, Weak};
 use std::task::{Poll, Waker};
 
@@ -12,6 +12,7 @@ use bytes::Bytes;
 use slab::Slab;
 use tokio::sync::Notify;
 
+use crate::collections::SortedMap;
 use crate::delivery::DataPlane;
 use crate::feeds::Feeds;
 use crate::feeds::backlog::Backlog;
@@ -32,7 +33,7 @@ pub(super) struct Replica {
 struct State {
     /// Set by the subscription's first item.
     feed: Option<FeedId>,
-    present: BTreeMap<String, Bytes>,
+    present: SortedMap<String, Bytes>,
     /// A copy of `present` that all followers share who begin before its next change.
     list: Option<Record>,
     ring: Ring,
@@ -108,7 +109,7 @@ impl Replica {
         let backlog = Backlog::new(&plane.memory);
         let state = Mutex::new(State {
             feed: None,
-            present: BTreeMap::new(),
+            present: SortedMap::new(),
             list: None,
             ring: Ring { records: VecDeque::new(), first: 0, at_end: 0, backlog },
             slots: Slab::new(),

@@ -9,6 +9,7 @@ use std::ops::Range;
 use flock_proto::MessageId;
 use smallvec::SmallVec;
 
+use crate::collections::SortedMap;
 use crate::delivery::call_info::HOLD;
 
 #[derive(Default)]
@@ -72,7 +73,7 @@ impl OpenCalls {
 
     /// Lists the open calls for the log, as in `2 × Poll, 1 × Export`.
     pub(crate) fn describe(&self, name: impl Fn(MessageId) -> Option<&'static str>) -> String {
-        let mut counts = std::collections::BTreeMap::<_, u32>::new();
+        let mut counts = SortedMap::<_, u32>::new();
         for group in self.groups.borrow().iter().filter(|it| it.count > 0) {
             let own = if group.message == HOLD { "transaction" } else { "reminder or idle save" };
             let name = name(group.message).unwrap_or(own);

@@ -1,11 +1,11 @@
 //! Counts the birds and calls of this nest. Birds are counted from scratch each time, so the
 //! numbers can't drift. Counting birds blocks the calling thread.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use flock_proto::{BirdSummary, Histogram, NestId, SpeciesId, View};
 
+use crate::collections::SortedMap;
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase, State};
 use crate::delivery::stats::{CallRoute, CallStats};
@@ -20,7 +20,7 @@ const BIRDS_PER_STEP: usize = 1024;
 #[derive(Debug, Default)]
 pub(crate) struct Census {
     /// The number of birds by species and state.
-    pub(crate) birds: BTreeMap<(SpeciesId, &'static str), usize>,
+    pub(crate) birds: SortedMap<(SpeciesId, &'static str), usize>,
     /// How many names the hash ring assigns to this nest.
     pub(crate) owned: usize,
     /// How many of the `owned` birds have no eligible nest to run on. An eligible nest must know
@@ -101,7 +101,7 @@ pub(crate) fn scan(
 /// The calls that were made on this nest since its start.
 #[derive(Debug, Default)]
 pub(crate) struct Calls {
-    pub(crate) outcomes: BTreeMap<(CallRoute, &'static str), u64>,
+    pub(crate) outcomes: SortedMap<(CallRoute, &'static str), u64>,
     /// Indexed by [`CallRoute`].
     pub(crate) times: [Histogram; 2],
 }
@@ -111,7 +111,7 @@ pub(crate) type Kind = [&'static str; 2];
 
 impl Calls {
     /// The calls of each kind that has occurred.
-    pub(crate) fn by_kind(plane: &DataPlane) -> BTreeMap<Kind, Self> {
+    pub(crate) fn by_kind(plane: &DataPlane) -> SortedMap<Kind, Self> {
         let kinds = plane.stats.calls.all().map(|stats| {
             let mut calls = Self::default();
             stats.shards.iter().for_each(|shard| calls.add_shard(shard));
@@ -139,7 +139,11 @@ impl Calls {
         self.add(&lock(&shard.failed), &times);
     }
 
-    fn add(&mut self, outcomes: &BTreeMap<(CallRoute, &'static str), u64>, times: &[Histogram; 2]) {
+    fn add(
+        &mut self,
+        outcomes: &SortedMap<(CallRoute, &'static str), u64>,
+        times: &[Histogram; 2],
+    ) {
         for (key, count) in outcomes {
             *self.outcomes.entry(*key).or_default() += count;
         }
@@ -147,8 +151,8 @@ impl Calls {
     }
 
     /// The counts by outcome, over both routes.
-    pub(crate) fn by_outcome(&self) -> BTreeMap<&'static str, u64> {
-        let mut counts = BTreeMap::new();
+    pub(crate) fn by_outcome(&self) -> SortedMap<&'static str, u64> {
+        let mut counts = SortedMap::new();
         for ((_, outcome), count) in &self.outcomes {
             *counts.entry(*outcome).or_default() += count;
         }

@@ -1,11 +1,11 @@
 //! Admits or refuses the calls that are made on this nest.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use flock_proto::{Needs, NestId, SpeciesId, Time, View};
 
+use crate::collections::SortedMap;
 use crate::error::CallError;
 use crate::overload::load::{Bottleneck, Load};
 use crate::overload::origin::Origin;
@@ -26,7 +26,7 @@ pub(crate) struct Shedder {
 
 #[derive(Default)]
 struct State {
-    windows: BTreeMap<NestId, Window>,
+    windows: SortedMap<NestId, Window>,
     /// The reason for the last refusal, and its time.
     refusal: Option<(Bottleneck, Time)>,
 }

@@ -1,6 +1,5 @@
 //! Asks the nests to which many calls are on their way for their load, and logs when shedding begins and ends.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +7,7 @@ use flock_proto::NestId;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use crate::collections::SortedSet;
 use crate::delivery::DataPlane;
 use crate::delivery::service::LOAD;
 use crate::error::CallError;
@@ -19,9 +19,9 @@ const ASK_EVERY: Duration = Duration::from_millis(50);
 pub(crate) async fn run(plane: Arc<DataPlane>) {
     let Some(shedder) = &plane.shedder else { return };
     let mut questions = JoinSet::<(NestId, bool)>::new();
-    let mut asked = BTreeSet::new();
+    let mut asked = SortedSet::new();
     // Nests up to version 0.1.4 don't know the question. They share the store, so this nest's load stands for theirs.
-    let mut older = BTreeSet::new();
+    let mut older = SortedSet::new();
     let mut sheds = false;
     loop {
         let view = plane.view();

@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use crate::api::request::{DEADLINE, Pending};
 use crate::bird::fields::FromHatching;
 use crate::bird::{FenceHandle, Hatching};
+use crate::collections::sort_by_key;
 use crate::delivery::species::Species;
 use crate::durable::handle::EngineHandle;
 use crate::durable::reminders::schedule::MIN_PERIOD;
@@ -162,7 +163,7 @@ impl Reminders {
             self.ask_core(ReminderAction::Cancel { key }).await?;
         }
         all.extend(stored);
-        all.sort_by_key(|reminder| reminder.due);
+        sort_by_key(&mut all, |reminder| reminder.due);
         Ok(all)
     }
 

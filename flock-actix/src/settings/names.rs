@@ -1,8 +1,7 @@
 //! Finds the field that a name stands for, or the name that was probably meant, and gives the field
 //! its value.
 
-use std::collections::BTreeSet;
-
+use crate::collections::SortedSet;
 use crate::settings::field::{Field, Input};
 use crate::settings::{FEATURES, FIELDS, Settings, secrets, text};
 
@@ -56,7 +55,7 @@ pub(super) fn nearest(unknown: &str) -> Nearest {
 #[derive(Default)]
 pub(super) struct Reader {
     pub(super) settings: Settings,
-    given: BTreeSet<&'static str>,
+    given: SortedSet<&'static str>,
 }
 
 impl Reader {

@@ -1,11 +1,11 @@
 //! Reads the settings from environment variables.
 
-use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fmt;
 
 use flock_proto::Shown;
 
+use crate::collections::SortedMap;
 use crate::settings::field::Input;
 use crate::settings::names::{Reader, nearest};
 use crate::settings::{Settings, text};
@@ -45,7 +45,7 @@ impl Settings {
     }
 }
 
-fn read(variables: BTreeMap<String, OsString>) -> Result<Settings, SettingsError> {
+fn read(variables: SortedMap<String, OsString>) -> Result<Settings, SettingsError> {
     let services: Vec<_> =
         variables.keys().filter_map(|name| name.strip_suffix("_SERVICE_HOST")).collect();
     let (mut reader, mut faults) = (Reader::default(), Vec::new());

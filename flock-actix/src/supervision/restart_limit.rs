@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use flock_proto::{Rng, Time};
 
+use crate::collections::sort_by;
+
 /// The longest backoff, as a multiple of the first one.
 const LAST_BACKOFF: u32 = 200;
 
@@ -32,7 +34,7 @@ impl CrashLog {
         let at = |age: &Duration| now.as_micros().saturating_sub(age.as_micros() as u64);
         let recent = ages.iter().filter(|age| **age < window);
         let mut times: Vec<_> = recent.map(at).map(Time::from_micros).collect();
-        times.sort_unstable();
+        sort_by(&mut times, Ord::cmp);
         let rng = Rng::new(seed ^ now.as_micros());
         Self { limit: limit as usize, window, times: times.into(), rng, excuse: None }
     }

@@ -1,11 +1,11 @@
 //! The data links that this nest has dialled for its own calls, and which threads use each.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flock_proto::NestId;
 use tokio::sync::Semaphore;
 
+use crate::collections::SortedMap;
 use crate::runtime::threads::{Lane, WorkerIndex};
 use crate::transport::connection::Connection;
 
@@ -37,7 +37,7 @@ impl Ends {
 
 /// Each change copies the table. The copies share the peers and rows that haven't changed.
 #[derive(Clone, Debug, Default)]
-pub(super) struct LinkTable(BTreeMap<NestId, Arc<PeerLinks>>);
+pub(super) struct LinkTable(SortedMap<NestId, Arc<PeerLinks>>);
 
 #[derive(Clone, Debug)]
 struct PeerLinks {

@@ -1,6 +1,6 @@
 //! All links of this nest: opening, replacing and closing them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
@@ -9,6 +9,7 @@ use arc_swap::ArcSwap;
 use flock_proto::{Input, NestId, Peer, Time, View};
 use tokio::task::AbortHandle;
 
+use crate::collections::{SortedMap, SortedSet};
 use crate::runtime::lock;
 use crate::runtime::threads::Executors;
 use crate::transport::LinkCounts;
@@ -58,20 +59,20 @@ pub(crate) struct Links {
 
 #[derive(Default)]
 pub(super) struct OpenLinks {
-    pub(super) control: BTreeMap<NestId, Arc<Connection>>,
+    pub(super) control: SortedMap<NestId, Arc<Connection>>,
     /// Incoming data links, and links that are flushing their last frames before closing.
     pub(super) others: Vec<Arc<Connection>>,
     pub(super) dialling: BTreeSet<String>,
-    pub(super) failed: BTreeMap<NestId, Time>,
+    pub(super) failed: SortedMap<NestId, Time>,
     /// Peers that have left but are still in the published view. These peers must not be dialled. A
     /// new link would break when the peer exits, and its pending calls would fail even if the peer
     /// had already forwarded them to other nests.
-    pub(super) departed: BTreeSet<NestId>,
+    pub(super) departed: SortedSet<NestId>,
     /// Addresses at which this nest was refused because of its clock. Each address is reported
     /// once.
     pub(super) refused_for_clock: BTreeSet<String>,
     /// The incarnations that the protocol core has excluded, each with the reason.
-    pub(super) excluded: BTreeMap<NestId, String>,
+    pub(super) excluded: SortedMap<NestId, String>,
     tasks: Vec<AbortHandle>,
     pub(super) closed: bool,
 }
@@ -381,7 +382,7 @@ impl Links {
         open: &mut OpenLinks,
         which: impl Fn(&Arc<Connection>) -> bool,
     ) -> Vec<Arc<Connection>> {
-        let control = open.control.extract_if(.., |_, link| which(link));
+        let control = open.control.remove_if(|_, link| which(link));
         let mut removed: Vec<_> = control.map(|(_, link)| link).collect();
         removed.extend(open.others.extract_if(.., |link| which(link)));
         removed.extend(self.remove_outgoing(which));

@@ -3,12 +3,13 @@
 //! No link opens without a proof. While the store is away, a new peer is told to try again. A proof
 //! holds for as long as both processes run, so members reconnect whatever happens to the store.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use flock_proto::{DialFailure, Input, NestId};
 use tokio::time::Instant;
 
+use crate::collections::SortedMap;
 use crate::directory::standing::Answer;
 use crate::directory::{Directory, Listing, Proof};
 use crate::runtime::lock;
@@ -32,7 +33,7 @@ pub(super) struct Proofs {
     /// The rows that handshakes have found, the latest first.
     rows: VecDeque<u64>,
     /// Since when each member has been known. `None` once its row has been renewed.
-    members: BTreeMap<NestId, Option<Instant>>,
+    members: SortedMap<NestId, Option<Instant>>,
 }
 
 impl Proofs {

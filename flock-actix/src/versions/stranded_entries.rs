@@ -1,11 +1,12 @@
 //! The entries of one map that don't fit the way back of their type.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::HashSet;
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::codec;
+use crate::collections::SortedSet;
 use crate::store::Changes;
 use crate::versions::way_back::WayBack;
 
@@ -32,7 +33,7 @@ impl StrandedEntries {
     }
 
     /// The keys of the entries that stop fitting with these changes.
-    pub(crate) fn added_by<'a>(&self, changes: &'a Changes) -> BTreeSet<&'a Bytes> {
+    pub(crate) fn added_by<'a>(&self, changes: &'a Changes) -> SortedSet<&'a Bytes> {
         let added = changes.entries.iter().filter(|(key, value)| {
             value.as_ref().is_some_and(|it| self.strands(it))
                 && !self.sealed.contains(&xxh3_64(key))

@@ -3,6 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use crate::api::builder::Builder;
+use crate::collections::sort_by;
 use crate::error::StartError;
 
 impl Builder {
@@ -13,7 +14,7 @@ impl Builder {
         }
         let mut found = self.machine_addresses.clone().unwrap_or_else(|| self.host.addresses());
         found.retain(|ip| ip.is_ipv4() == listener.is_ipv4() && reaches_far(ip));
-        found.sort();
+        sort_by(&mut found, Ord::cmp);
         found.dedup();
         if let [only] = found[..] {
             tracing::info!("other nests will dial {only}, the only address of this machine");

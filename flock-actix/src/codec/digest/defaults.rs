@@ -6,12 +6,12 @@
 
 use std::any::TypeId;
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use crate::codec::digest::{Digest, digest};
 use crate::codec::format::{ESCAPE, EXTENDED, NIL};
 use crate::codec::read::raw::Raw;
+use crate::collections::{SortedMap, SortedSet};
 
 /// One message gets at most this many trials, which decode at most this many bytes together. A field that
 /// gets no trial stays in the short form.
@@ -28,7 +28,7 @@ const MAP: u8 = 0xdf;
 
 thread_local! {
     /// By the type of message, and a hash of the position in that type.
-    static FINDINGS: RefCell<BTreeMap<(TypeId, u64), Finding>> = const { RefCell::new(BTreeMap::new()) };
+    static FINDINGS: RefCell<SortedMap<(TypeId, u64), Finding>> = RefCell::default();
 }
 
 /// The type of a message in this build.
@@ -66,7 +66,7 @@ struct Search<'a> {
     route: Vec<Step<'a>>,
     trials_left: usize,
     /// The positions whose trial has proved nothing. The other items of a list would fare no better.
-    undecided: BTreeSet<u64>,
+    undecided: SortedSet<u64>,
     edits: Vec<Edit>,
 }
 
@@ -90,7 +90,7 @@ impl MessageType {
             payload,
             route: Vec::new(),
             trials_left,
-            undecided: BTreeSet::new(),
+            undecided: SortedSet::new(),
             edits: Vec::new(),
         };
         search.visit(Raw::root(payload), Digest::NIL);

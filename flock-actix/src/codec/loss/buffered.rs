@@ -3,11 +3,12 @@
 //!
 //! A set is encoded in any order. So the elements of a list aren't compared in pairs, but all at once.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::codec::loss::trial::{Payload, Swap, Trial};
 use crate::codec::loss::{Search, add_name};
 use crate::codec::read::raw::Raw;
+use crate::collections::{SortedMap, SortedSet};
 
 /// The entries of some maps that have the same key.
 #[derive(Default)]
@@ -17,7 +18,7 @@ struct Field<'p> {
 }
 
 /// By the encoded key.
-type Fields<'p> = BTreeMap<&'p [u8], Field<'p>>;
+type Fields<'p> = SortedMap<&'p [u8], Field<'p>>;
 
 struct Comparison<'c, 'a> {
     search: &'c mut Search<'a>,
@@ -47,7 +48,7 @@ impl Comparison<'_, '_> {
         let added = new.iter().filter(|(key, it)| it.values.len() > count(&old, key));
         let added: Vec<_> = added.map(|(_, field)| field).collect();
         let added_values: Vec<_> = added.iter().flat_map(|it| &it.values).copied().collect();
-        let added_bytes: BTreeSet<_> = added_values.iter().map(|it| it.bytes()).collect();
+        let added_bytes: SortedSet<_> = added_values.iter().map(|it| it.bytes()).collect();
         let (mut dropped, mut aliases) = (BTreeSet::new(), 0);
         for (key, field) in &old {
             let mut kept = new.get(key).map_or(&[][..], |it| &it.values);
@@ -72,7 +73,12 @@ impl Comparison<'_, '_> {
     }
 
     /// Judges a field that has fewer values in the new encoding.
-    fn is_dropped(&mut self, field: &Field<'_>, kept: &[Raw<'_>], added: &BTreeSet<&[u8]>) -> bool {
+    fn is_dropped(
+        &mut self,
+        field: &Field<'_>,
+        kept: &[Raw<'_>],
+        added: &SortedSet<&[u8]>,
+    ) -> bool {
         let notes = &self.payload.notes;
         // A zero may be left out by `skip_serializing_if`, and an alias has the same value.
         let is_filled = |value: &Raw<'_>| !value.is_zero() && !added.contains(value.bytes());

@@ -1,10 +1,11 @@
 //! Decides when a nest withholds its durable species, and when it takes them back.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flock_proto::{NestId, SpeciesId};
 use tokio::time::Instant;
+
+use crate::collections::SortedMap;
 
 /// A nest writes every 2 s. After this time without a write, it asks the others.
 const DOUBT_AFTER: Duration = Duration::from_secs(3);
@@ -30,7 +31,7 @@ pub(super) struct Verdict {
     /// Since when the store has worked without an interruption.
     works_since: Option<Instant>,
     /// The last answer of each nest that was asked.
-    answers: BTreeMap<NestId, Answer>,
+    answers: SortedMap<NestId, Answer>,
     trial: Duration,
     is_withholding: bool,
     returned: Option<Instant>,
@@ -82,7 +83,7 @@ impl Verdict {
         &self,
         now: Instant,
         withheld: &[SpeciesId],
-        hosts: &BTreeMap<SpeciesId, Vec<NestId>>,
+        hosts: &SortedMap<SpeciesId, Vec<NestId>>,
     ) -> Vec<SpeciesId> {
         let has_passed = self.works_since.is_some_and(|since| now >= since + self.trial);
         let is_better = |nest| match self.answers.get(nest) {
@@ -108,7 +109,7 @@ mod tests {
     /// The seconds in which a nest withholds its species, if it and its peer lack the store in these.
     fn withheld(own: &[Range<u64>], peers: &[Range<u64>]) -> Vec<Range<u64>> {
         let (mut verdict, start, peer) = (Verdict::default(), Instant::now(), NestId(2));
-        let hosts = BTreeMap::from([(SpeciesId(1), vec![peer])]);
+        let hosts = SortedMap::from_iter([(SpeciesId(1), vec![peer])]);
         let (mut species, mut spans) = (Vec::new(), Vec::<Range<u64>>::new());
         for second in 0..2000 {
             let now = start + Duration::from_secs(second);

@@ -5,7 +5,6 @@
 //! it began. A fresh read always waits for such a check. A keyed call or an outbox message waits for its
 //! receipt, unless the bird knows that it has none. The receipts of all messages in the mailbox are looked up together.
 
-use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -16,6 +15,7 @@ use bytes::Bytes;
 use flock_proto::Time;
 use tokio::time::{Sleep, sleep};
 
+use crate::collections::SortedSet;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::envelope::{Envelope, fail_all};
 use crate::durable::calls::repeats;
@@ -312,7 +312,7 @@ fn look_up_receipts(turns: &Turns, inbox: &BirdEntry) -> Check {
         let key = wrapped.terms.receipt_key()?;
         Some(second_receipt(&wrapped, &key, turns).into_iter().chain([key]))
     };
-    let keys: BTreeSet<_> =
+    let keys: SortedSet<_> =
         inbox.with(|state| state.inbox.iter().filter_map(keys_of).flatten().collect());
     let receipts = &mut turns.parts().receipts;
     receipts.begin_look_up(turns.gate().storage().clocks.now());

@@ -3,9 +3,9 @@
 //!
 //! Times are in microseconds since 1970.
 
-use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard};
 
+use crate::collections::SortedSet;
 use crate::runtime::lock;
 
 /// How long a job's first probation lasts, and its longest.
@@ -30,7 +30,7 @@ pub(crate) struct Probations(Mutex<State>);
 #[derive(Default)]
 struct State {
     /// The times at which jobs will ask for a probation, in units of [`SPACING`].
-    reserved: BTreeSet<i64>,
+    reserved: SortedSet<i64>,
     /// When the current probation ends.
     ends_at: i64,
     /// No probation begins until then, because other marked work runs.
@@ -41,7 +41,9 @@ impl Probations {
     /// Returns when a job should ask for its probation. `None` if too many jobs wait for one.
     pub(crate) fn reserve(&self, earliest: i64, now: i64) -> Option<i64> {
         let reserved = &mut self.state(now).reserved;
-        *reserved = reserved.split_off(&(now / SPACING));
+        while reserved.first().is_some_and(|it| *it < now / SPACING) {
+            reserved.pop_first();
+        }
         let first = earliest / SPACING + 1;
         let free = (first..first + LONGEST_QUEUE).find(|it| reserved.insert(*it))?;
         Some(free.saturating_mul(SPACING))

@@ -1,11 +1,11 @@
 //! The task that writes this nest's flags, reads those of the others, and lowers those that are over.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 
+use crate::collections::SortedSet;
 use crate::delivery::DataPlane;
 use crate::durable::flags::subject::Subject;
 use crate::durable::flags::{Flag, Flagged, operators, stored};
@@ -21,7 +21,7 @@ const LOOKED_UP_AT_ONCE: usize = 16;
 pub(crate) async fn run(plane: Arc<DataPlane>, storage: Arc<Storage>) {
     let mut read_at = Instant::now();
     let mut looked_up = None;
-    let mut logged = BTreeSet::new();
+    let mut logged = SortedSet::new();
     while !plane.is_closed() {
         let mut outcome = stored::write(&storage).await;
         if Instant::now() >= read_at {

@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
+use crate::collections::btree_map;
 use crate::store::{Changes, LOG_KEYS};
 
 /// Begins the keys of all named maps. No payload begins like this, so no key of the unnamed map does.
@@ -66,7 +67,7 @@ impl KeySpace {
     pub(crate) fn confine(&self, own: Changes) -> Changes {
         let cleared_ranges = if own.clears_entries { self.ranges() } else { Vec::new() };
         let stored = |(key, value): (Bytes, _)| (self.stored_key(&key), value);
-        let entries = own.entries.into_iter().map(stored).collect();
+        let entries = btree_map(own.entries.into_iter().map(stored));
         Changes { cleared_ranges, entries, ..Changes::default() }
     }
 

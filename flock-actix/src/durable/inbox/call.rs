@@ -1,12 +1,12 @@
 //! Sends a call to a bird of which only the name is known.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use flock_proto::{BirdName, SpeciesId};
 
 use crate::codec::Format;
+use crate::collections::SortedSet;
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::species::Species;
@@ -43,7 +43,7 @@ pub(crate) async fn send(
     };
     let row = row.map_err(|error| CallError::NotStored { reason: error.to_string() })?;
     let others = match row.filter(|it| it.row.status == Status::Live) {
-        Some(it) => [SpeciesId::of(&it.row.species)].into(),
+        Some(it) => SortedSet::from_iter([SpeciesId::of(&it.row.species)]),
         None => {
             let view = plane.view();
             let durable =
@@ -59,7 +59,7 @@ async fn try_each(
     plane: &Arc<DataPlane>,
     bird: &BirdName,
     body: &[u8],
-    species: BTreeSet<SpeciesId>,
+    species: SortedSet<SpeciesId>,
 ) -> Option<Result<Bytes, CallError>> {
     for species in species {
         let info = CallInfo { made: plane.hlc(), ..CallInfo::new(plane.me(), species, TERMS) };

@@ -3,7 +3,6 @@
 //! The reader goes round the birds in the order of their names, and never follows the rows' numbers. So it
 //! also finds a row whose transaction commits late. Behind a backlog, it looks at the newest rows as well.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -11,6 +10,7 @@ use std::time::Duration;
 use flock_proto::{BirdName, Time};
 use tokio::time::sleep;
 
+use crate::collections::SortedSet;
 use crate::delivery::DataPlane;
 use crate::durable::calls::refusal::Refusal;
 use crate::durable::calls::terms::Terms;
@@ -150,7 +150,7 @@ impl Reader<'_> {
         self.after = last.unwrap_or_default();
         rows.extend(round);
         rows.retain(|it| !planted(Bug::SkippedLateRows) || it.id.number > self.passed);
-        let mut taken = BTreeSet::new();
+        let mut taken = SortedSet::new();
         let is_due = |it: &Setback| it.retry_at.is_some_and(|at| at <= now);
         rows.retain(|row| {
             row.setback.as_ref().is_none_or(is_due)

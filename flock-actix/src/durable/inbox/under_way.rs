@@ -1,11 +1,11 @@
 //! The rows that are on their way to their birds, and the room for further ones.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::collections::SortedMap;
 use crate::store::inbox::InboxRow;
 
 /// How many rows are on their way at a time, apart from those that linger.
@@ -21,12 +21,12 @@ const MAX_ROWS: usize = 1024;
 pub(super) struct UnderWay<T> {
     calls: JoinSet<(InboxRow, T)>,
     /// When the head of each bird was sent.
-    birds: BTreeMap<String, Instant>,
+    birds: SortedMap<String, Instant>,
 }
 
 impl<T: Send + 'static> UnderWay<T> {
     pub(super) fn new() -> Self {
-        Self { calls: JoinSet::new(), birds: BTreeMap::new() }
+        Self { calls: JoinSet::new(), birds: SortedMap::new() }
     }
 
     pub(super) fn has(&self, bird: &str) -> bool {

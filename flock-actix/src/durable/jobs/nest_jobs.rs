@@ -1,8 +1,9 @@
 //! [`NestJobs`]: what the jobs of one nest share.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
+use crate::collections::SortedMap;
 use crate::durable::format::wake_at::Queue;
 use crate::durable::jobs::leave::Leave;
 use crate::durable::jobs::limits::granter::Granter;
@@ -11,7 +12,7 @@ use crate::durable::jobs::stored::type_name;
 use crate::error::StartError;
 
 /// By the wire name of each species: the types of job whose results it takes, also under their former names.
-pub(crate) type JobKinds = BTreeMap<&'static str, Vec<JobKind>>;
+pub(crate) type JobKinds = SortedMap<&'static str, Vec<JobKind>>;
 
 #[derive(Debug, Default)]
 pub(crate) struct NestJobs {

@@ -1,12 +1,12 @@
 //! Delivers the outbox of a bird that can't wake: it was stopped or deleted, is grounded, or can't
 //! hatch. A bird that does wake delivers its own.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 use flock_proto::{BirdName, SpeciesId};
 use tokio::task::JoinSet;
 
+use crate::collections::SortedSet;
 use crate::delivery::DataPlane;
 use crate::durable::format::record::Record;
 use crate::durable::outbox::attempts::{Round, Route, WINDOW};
@@ -21,7 +21,7 @@ use crate::store::{Row, Status};
 
 /// The birds whose outboxes this nest is delivering.
 #[derive(Default)]
-pub(crate) struct Outboxes(Mutex<BTreeSet<BirdName>>);
+pub(crate) struct Outboxes(Mutex<SortedSet<BirdName>>);
 
 /// An attempt at the oldest messages to one receiver.
 struct Attempt {

@@ -1,7 +1,7 @@
 //! The messages that a bird has sent through its state, until their fate is known. They
 //! are part of its record, so they commit with the turn that sends them.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use flock_proto::BirdName;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::codec::{self, Format};
+use crate::collections::SortedMap;
 use crate::durable::deaths::Suspicion;
 use crate::durable::format::wake_at::WakeAt;
 use crate::durable::reminders::schedule::Schedule;
@@ -29,7 +30,7 @@ pub(crate) struct Outbox {
     last: u64,
     /// The messages for each receiver, oldest first. No list is empty.
     #[serde(rename = "letters")]
-    messages: BTreeMap<BirdName, Line>,
+    messages: SortedMap<BirdName, Line>,
 }
 
 /// Each version of the record is a clone, so the messages are shared.
@@ -96,7 +97,7 @@ pub(crate) struct EncodedUndelivered {
 
 impl Outbox {
     pub(crate) fn new(id: u64) -> Box<Self> {
-        Box::new(Self { id, last: 0, messages: BTreeMap::new() })
+        Box::new(Self { id, last: 0, messages: SortedMap::new() })
     }
 
     pub(crate) fn is_empty(&self) -> bool {

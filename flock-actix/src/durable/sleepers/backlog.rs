@@ -1,10 +1,10 @@
 //! Finds out what the birds in the queues of jobs wait for. The search for failing work supplies their rows.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flock_proto::BirdName;
 
+use crate::collections::SortedMap;
 use crate::durable::format::record::Record;
 use crate::durable::format::wake_at::{Queue, WakeAt};
 use crate::durable::jobs::backlog::{self, Backlogs};
@@ -18,7 +18,7 @@ use crate::store::{Status, StoreError};
 const READ: usize = 100;
 
 #[derive(Default)]
-pub(super) struct Waiting(BTreeMap<Group, Rows>);
+pub(super) struct Waiting(SortedMap<Group, Rows>);
 
 /// Each group has its own sample, so that one's backlog hides no other.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]

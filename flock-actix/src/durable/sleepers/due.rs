@@ -1,7 +1,7 @@
 //! Wakes the birds whose reminders or jobs are due, or whose outboxes hold old messages. A bird that is
 //! awake looks after all these by itself.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use flock_proto::{BirdName, Fingerprint, SpeciesId, Time, reminder_backoff};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use crate::collections::SortedMap;
 use crate::durable::format::wake_at::{Queue, WakeAt};
 use crate::durable::jobs;
 use crate::durable::sleepers::pace::Pace;
@@ -41,7 +42,7 @@ struct Woken {
     /// Set if the nest had no room for the rest of the last pass: the last queue that had its turn.
     resumes_after: Option<Queue>,
     /// For each queue that this pass hasn't read to its end: the first row that it has left out.
-    left_out: BTreeMap<Option<Queue>, i64>,
+    left_out: SortedMap<Option<Queue>, i64>,
 }
 
 struct Attempts {

@@ -1,7 +1,6 @@
 //! Searches this nest's slots for work that fails, whether its birds are awake or asleep. It reads the
 //! store's index of `wake_at`, and only a few of the rows.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,6 +8,7 @@ use std::time::Duration;
 use flock_proto::{BirdName, SpeciesId, reminder_backoff};
 use tokio::time::{Instant, sleep};
 
+use crate::collections::{SortedMap, sort_by_key};
 use crate::delivery::species::Species;
 use crate::durable::failing::{FailedWakeUps, FailingWork, Found};
 use crate::durable::format::record::Record;
@@ -119,7 +119,7 @@ async fn search(pace: &Pace, species: &Species) -> Result<Found, StoreError> {
         all.work.extend(work);
     }
     let now = storage.clocks.system_time();
-    all.work.sort_by_key(|it| (!it.is_lasting(now), it.since_ms));
+    sort_by_key(&mut all.work, |it| (!it.is_lasting(now), it.since_ms));
     all.work.truncate(MAX_LISTED);
     Ok(all)
 }
@@ -128,7 +128,7 @@ async fn search(pace: &Pace, species: &Species) -> Result<Found, StoreError> {
 async fn examine(
     storage: &Arc<Storage>,
     sample: &Sample,
-    unwoken: &BTreeMap<BirdName, FailedWakeUps>,
+    unwoken: &SortedMap<BirdName, FailedWakeUps>,
 ) -> Result<Found, StoreError> {
     let mut found = Found::default();
     let mut read = 0;

@@ -1,12 +1,12 @@
 //! The birds that this nest fails to wake. They can't store why their work isn't done, so the nest
 //! remembers it.
 
-use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
 use flock_proto::{BirdName, SpeciesId, Time};
 
+use crate::collections::SortedMap;
 use crate::durable::failing::FailedWakeUps;
 use crate::durable::retry::shortened;
 use crate::durable::storage::Storage;
@@ -21,7 +21,7 @@ const MIN_FAILURES: u32 = 2;
 const FORGET_AFTER: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
-pub(super) struct Unwoken(Mutex<BTreeMap<BirdName, Entry>>);
+pub(super) struct Unwoken(Mutex<SortedMap<BirdName, Entry>>);
 
 struct Entry {
     species: SpeciesId,
@@ -45,7 +45,7 @@ impl Unwoken {
         lock(&self.0).remove(bird);
     }
 
-    pub(super) fn of(&self, species: SpeciesId, now: Time) -> BTreeMap<BirdName, FailedWakeUps> {
+    pub(super) fn of(&self, species: SpeciesId, now: Time) -> SortedMap<BirdName, FailedWakeUps> {
         let mut all = lock(&self.0);
         all.retain(|_, it| now.since(it.noted) < FORGET_AFTER);
         all.iter()

@@ -1,10 +1,10 @@
 //! The birds whose commits fail or wait alone, as calls, the log, health checks and metrics show them.
 
-use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use flock_proto::{BirdName, Shown, Time};
 
+use crate::collections::SortedMap;
 use crate::durable::storage::client::PATIENCE;
 use crate::error::amounts::Size;
 use crate::runtime::lock;
@@ -21,7 +21,7 @@ pub(super) struct HeldUp(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    birds: BTreeMap<GateId, Bird>,
+    birds: SortedMap<GateId, Bird>,
     logged: usize,
 }
 

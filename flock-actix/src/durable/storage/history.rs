@@ -7,13 +7,14 @@
 //! A loss supersedes all instances on this nest. Even one whose row is intact may have removed an outbox message
 //! whose receipt is lost, or handled one that its sender no longer has.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use flock_proto::{BirdName, Event, Time};
 
+use crate::collections::{SortedMap, SortedSet};
 use crate::durable::format::receipts::{OUTBOX_RECEIPT_LIFE, OutboxReceipt};
 use crate::durable::storage::client::Client;
 use crate::durable::storage::clocks::Clocks;
@@ -87,9 +88,9 @@ impl Id for Witnesses {
     type Found = ();
     type Owner = History;
 
-    async fn read(history: &History, _: &[Self]) -> Result<BTreeMap<Self, ()>, StoreError> {
+    async fn read(history: &History, _: &[Self]) -> Result<SortedMap<Self, ()>, StoreError> {
         history.client.run(Operation::Read, |_, _| Box::pin(history.look())).await?;
-        Ok(BTreeMap::new())
+        Ok(SortedMap::new())
     }
 }
 
@@ -225,7 +226,7 @@ impl History {
         let State { commits, mut deliveries, anchor, .. } = lock(&self.state).clone();
         let commits: Vec<_> = commits.into_iter().map(|(it, _)| it).chain(anchor).collect();
         if !commits.is_empty() {
-            let names: BTreeSet<_> = commits.iter().map(|it| it.name.clone()).collect();
+            let names: SortedSet<_> = commits.iter().map(|it| it.name.clone()).collect();
             let rows = store.preview(flock, &Vec::from_iter(names), Bounds::new(0, 0)).await?;
             lock(&self.state).anchor = commits.first().cloned();
             for lineage in &commits {

@@ -1,12 +1,13 @@
 //! Reads the rows, or the receipts, of many birds together. What is asked for during one read makes
 //! the next batch.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 
 use flock_proto::Time;
 use tokio::sync::{Notify, oneshot};
 
+use crate::collections::SortedMap;
 use crate::durable::storage::clocks::Clocks;
 use crate::overload::gauge::Gauge;
 use crate::runtime::lock;
@@ -29,7 +30,7 @@ pub(super) trait Id: Clone + Ord + Send + Sync + 'static {
     fn read(
         owner: &Self::Owner,
         ids: &[Self],
-    ) -> impl Future<Output = Result<BTreeMap<Self, Self::Found>, StoreError>> + Send;
+    ) -> impl Future<Output = Result<SortedMap<Self, Self::Found>, StoreError>> + Send;
 }
 
 struct Reader<I: Id> {
@@ -37,7 +38,7 @@ struct Reader<I: Id> {
     since: Time,
 }
 
-type Batch<I> = BTreeMap<I, Vec<Reader<I>>>;
+type Batch<I> = SortedMap<I, Vec<Reader<I>>>;
 
 type Queue<I> = VecDeque<(I, Reader<I>)>;
 

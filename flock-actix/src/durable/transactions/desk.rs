@@ -1,12 +1,12 @@
 //! Passes the steps of coordinators to the birds that they hold on this nest. They bypass the birds' mailboxes,
 //! in which other calls wait meanwhile.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
+use crate::collections::SortedMap;
 use crate::delivery::reply::ReplyTo;
 use crate::durable::transactions::limits::{LEASE, MAX_CALLS};
 use crate::durable::transactions::wire::{self, Step};
@@ -19,7 +19,7 @@ pub(crate) struct Desk(Arc<Mutex<Tickets>>);
 #[derive(Default)]
 struct Tickets {
     last: u64,
-    open: BTreeMap<u64, mpsc::Sender<Box<Order>>>,
+    open: SortedMap<u64, mpsc::Sender<Box<Order>>>,
 }
 
 pub(super) struct Order {

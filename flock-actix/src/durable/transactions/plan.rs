@@ -7,6 +7,7 @@ use flock_proto::{BirdName, MessageId, SpeciesId};
 use serde::Serialize;
 
 use crate::codec::{self, Format};
+use crate::collections::sort_by;
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::HOLD;
 use crate::delivery::send::Target;
@@ -63,7 +64,7 @@ impl Plan {
             }
         }
         birds.push(home.clone());
-        birds.sort_by(|a, b| a.name().cmp(b.name()));
+        sort_by(&mut birds, |a, b| a.name().cmp(b.name()));
         birds.dedup_by(|a, b| a.name() == b.name());
 
         let names = birds.iter().map(|it| it.name().clone()).collect();

@@ -11,6 +11,7 @@ use flock_proto::{BirdName, NestId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::collections::btree_map;
 use crate::delivery::reply::ReplyTo;
 use crate::error::{CallError, TransactionRefusal};
 use crate::store::views::{Kept, RowChanges, StoredRow, ViewChanges, ViewId};
@@ -198,14 +199,14 @@ impl SentWrite {
             Some(views) if views.is_empty() => Kept::None,
             Some(views) => Kept::Only(views.into_iter().map(ViewId).collect()),
         };
-        let rows = self.views.into_iter().map(SentView::into_changes).collect();
+        let rows = btree_map(self.views.into_iter().map(SentView::into_changes));
         let receipts = self.receipts.into_iter();
         let changes = Changes {
             clears_entries: self.clears_entries,
             cleared_ranges: self.cleared_ranges,
             trashed_ranges: self.trashed_ranges,
             entries: self.entries,
-            receipts: receipts.map(|(key, value, life)| (key, Receipt { value, life })).collect(),
+            receipts: btree_map(receipts.map(|(key, value, life)| (key, Receipt { value, life }))),
             views: ViewChanges { kept, rows, erased: self.erased_rows },
             ..Changes::default()
         };
@@ -225,7 +226,8 @@ impl SentView {
     fn into_changes(self) -> (ViewId, RowChanges) {
         let row = |SentRow(position, value, columns)| StoredRow { position, value, columns };
         let sources = self.sources.into_iter();
-        let sources = sources.map(|(it, rows)| (it, rows.into_iter().map(row).collect())).collect();
+        let sources =
+            btree_map(sources.map(|(it, rows)| (it, rows.into_iter().map(row).collect())));
         (ViewId(self.id), RowChanges { is_whole: self.is_whole, sources })
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use flock_proto::Time;
 
+use crate::collections::btree_map;
 use crate::durable::format::copies::{Content, CopyId, Head, Part, Reason};
 use crate::durable::format::effects::Effects;
 use crate::durable::format::receipts::is_from_bird;
@@ -215,7 +216,7 @@ impl Participant for Copies {
     fn load(bird: &mut Committed) -> Self {
         let Committed { record, entries, .. } = bird;
         let watched = (record.state.is_some() || !entries.is_empty()).then(|| {
-            let entries = entries.iter().cloned().collect();
+            let entries = btree_map(entries.iter().cloned());
             Watched::new(Effects::of(record), Content { state: record.state.clone(), entries })
         });
         Self {

@@ -10,6 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::{self, Format};
+use crate::collections::SortedSet;
 use crate::durable::headroom::Limit;
 use crate::durable::storage::gate::Gate;
 use crate::durable::turns::participant::Unsealed;
@@ -58,7 +59,7 @@ pub(crate) trait AnyEntries {
     fn visit_written(&self, visit: &mut Visit<'_>) -> Result<(), String>;
     /// The entries with these keys before the open turn, encoded as for the store. Follows a successful
     /// call of `changes`.
-    fn before_turn(&self, keys: &BTreeSet<&Bytes>) -> Vec<(Bytes, Bytes)>;
+    fn before_turn(&self, keys: &SortedSet<&Bytes>) -> Vec<(Bytes, Bytes)>;
     fn restore(&self) -> Result<(), String>;
 }
 
@@ -175,7 +176,7 @@ where
         written.try_for_each(|(key, value)| visit(&encode_key(key)?, Some((key, value))))
     }
 
-    fn before_turn(&self, keys: &BTreeSet<&Bytes>) -> Vec<(Bytes, Bytes)> {
+    fn before_turn(&self, keys: &SortedSet<&Bytes>) -> Vec<(Bytes, Bytes)> {
         let map = RefCell::borrow(self);
         let Some(undo) = &map.undo else { return Vec::new() };
         let before = undo.before.iter().filter_map(|(key, value)| {

@@ -1,12 +1,13 @@
 //! The bird's maps as a participant of turns. They share the bird's entries in the store, and their limits.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::fmt::Display;
 use std::rc::Rc;
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::collections::SortedMap;
 use crate::durable::format::copies::Part;
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::{Record, WITH_NAMED_MAPS};
@@ -32,7 +33,7 @@ const MAX_BYTES_PER_TURN: usize = 16 << 20;
 
 pub(crate) struct Maps {
     /// The stored maps that `hatch` has yet to ask for.
-    loaded: BTreeMap<KeySpace, Vec<(Bytes, Bytes)>>,
+    loaded: SortedMap<KeySpace, Vec<(Bytes, Bytes)>>,
     open: Vec<Map>,
     /// The number and the size of all sealed entries, also of the maps that aren't open.
     usage: Usage,
@@ -169,7 +170,7 @@ impl Maps {
 
 impl Participant for Maps {
     fn load(bird: &mut Committed) -> Self {
-        let mut loaded = BTreeMap::<_, Vec<_>>::new();
+        let mut loaded = SortedMap::<_, Vec<_>>::new();
         let mut usage = Usage::default();
         for (key, value) in std::mem::take(&mut bird.entries) {
             let (space, key) = KeySpace::split(&key);

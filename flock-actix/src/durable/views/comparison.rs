@@ -3,7 +3,7 @@
 //! The flock may keep running. So a bird's rows differ only if its stamp is still the same after both sides
 //! have been read.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use flock_proto::BirdName;
@@ -11,6 +11,7 @@ use serde::de::IgnoredAny;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::codec;
+use crate::collections::{SortedMap, SortedSet};
 use crate::delivery::field_rules::Decoder;
 use crate::durable::format::record::Record;
 use crate::durable::views::definition::OwnView;
@@ -27,7 +28,7 @@ pub(crate) struct Comparison<'a> {
     view: &'a OwnView,
     decoder: Decoder,
     pub(crate) with: ViewId,
-    birds: BTreeMap<BirdName, Balance>,
+    birds: SortedMap<BirdName, Balance>,
     /// The first bird for which the view fails, and why.
     failure: Option<(BirdName, String)>,
 }
@@ -48,8 +49,8 @@ pub(crate) enum Outcome {
 }
 
 impl<'a> Comparison<'a> {
-    pub(crate) const fn new(view: &'a OwnView, decoder: Decoder, with: ViewId) -> Self {
-        Self { view, decoder, with, birds: BTreeMap::new(), failure: None }
+    pub(crate) fn new(view: &'a OwnView, decoder: Decoder, with: ViewId) -> Self {
+        Self { view, decoder, with, birds: SortedMap::new(), failure: None }
     }
 
     /// Call this for each bird of the view's species, before its entries.
@@ -123,7 +124,7 @@ impl<'a> Comparison<'a> {
         flock: &str,
     ) -> Result<Option<String>, StoreError> {
         let Some(json) = views_of(store)?.columns(flock, self.with).await? else { return Ok(None) };
-        let stored: BTreeMap<String, IgnoredAny> = serde_json::from_str(&json).unwrap_or_default();
+        let stored: SortedMap<String, IgnoredAny> = serde_json::from_str(&json).unwrap_or_default();
         let stored: BTreeSet<_> = stored.into_keys().collect();
         let own = self.view.kept.declaration.columns.iter().map(Column::key).collect();
         let different: Vec<_> = stored.symmetric_difference(&own).map(String::as_str).collect();
@@ -136,11 +137,11 @@ impl<'a> Comparison<'a> {
         &mut self,
         store: &dyn Store,
         flock: &str,
-    ) -> Result<Option<BTreeSet<BirdName>>, StoreError> {
+    ) -> Result<Option<SortedSet<BirdName>>, StoreError> {
         let all = beginning_with(vec![FIRST_BYTE]);
         let positions = all.start.into()..all.end.into();
         let mut read = Read { view: self.with, positions, take: Take::First(ROWS_AT_ONCE) };
-        let mut with_rows = BTreeSet::new();
+        let mut with_rows = SortedSet::new();
         loop {
             let found = views_of(store)?.read(flock, &read).await?;
             let Some(found) = found.filter(|it| it.missing == 0) else { return Ok(None) };

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::collections::btree_map;
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::logs::participant::Logs;
 use crate::durable::turns::entries::Visit;
@@ -113,7 +114,7 @@ impl Run<'_> {
             );
         }
         self.weigh(&rows)?;
-        Ok(Some(RowChanges { is_whole: true, sources: [(Bytes::new(), rows)].into() }))
+        Ok(Some(RowChanges { is_whole: true, sources: btree_map([(Bytes::new(), rows)]) }))
     }
 
     /// `each` visits what the turn has written, and returns whether that replaces all entries.

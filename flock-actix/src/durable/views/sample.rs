@@ -1,12 +1,12 @@
 //! Compares a few birds with their stored rows. That finds a function whose helpers have changed
 //! without its version, and one that depends on more than its arguments.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use flock_proto::BirdName;
 
+use crate::collections::SortedMap;
 use crate::durable::views::query::beginning_with;
 use crate::durable::views::recompute::Recompute;
 use crate::durable::views::row::FIRST_BYTE;
@@ -27,7 +27,7 @@ pub(super) async fn compare(
     let storage = &source.storage;
     let species = source.declaration().species;
     let first = storage.store.list(&storage.flock, species, None, OF_EACH).await?;
-    let mut birds: BTreeMap<_, _> = first.into_iter().map(|it| (it.name, Vec::new())).collect();
+    let mut birds: SortedMap<_, _> = first.into_iter().map(|it| (it.name, Vec::new())).collect();
     for take in [Take::First(OF_EACH), Take::Last(OF_EACH)] {
         let Some(found) = read(source, &[FIRST_BYTE], take).await? else { return Ok(None) };
         found.rows.into_iter().for_each(|it| birds.entry(it.name).or_default().push(it.position));
@@ -54,7 +54,7 @@ async fn differs(
     let Some(before) = preview().await? else { return Ok(false) };
     let stamp = before.row.stamp;
     let Some(Ok(rows)) = source.apart(move |it| it.bird(&before)).await? else { return Ok(false) };
-    let rows: BTreeMap<_, _> =
+    let rows: SortedMap<_, _> =
         rows.into_values().flatten().map(|it| (it.position, digest(&it.value))).collect();
     positions.extend(
         rows.keys().take(4).filter(|it| !positions.contains(it)).cloned().collect::<Vec<_>>(),

@@ -3,13 +3,13 @@
 //! The followers get a new list anyway. The bird isn't told that these names have left, so it isn't
 //! told either that they have joined when they come back.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use flock_proto::Time;
 
+use crate::collections::SortedMap;
 use crate::feeds::record::Change;
 
 /// How long a name is waited for at most, even if one recheck follows another.
@@ -17,7 +17,7 @@ const AT_MOST: Duration = Duration::from_secs(30);
 
 /// Each name with its value, and the time at which it has surely left.
 #[derive(Default)]
-pub(super) struct Hidden(BTreeMap<Arc<str>, (Bytes, Time)>);
+pub(super) struct Hidden(SortedMap<Arc<str>, (Bytes, Time)>);
 
 impl Hidden {
     pub(super) fn is_empty(&self) -> bool {
@@ -28,7 +28,7 @@ impl Hidden {
         self.0.contains_key(name)
     }
 
-    pub(super) fn add(&mut self, names: BTreeMap<Arc<str>, Bytes>, now: Time) {
+    pub(super) fn add(&mut self, names: SortedMap<Arc<str>, Bytes>, now: Time) {
         self.0.extend(names.into_iter().map(|(name, value)| (name, (value, now + AT_MOST))));
     }
 
@@ -48,7 +48,7 @@ impl Hidden {
             }
             news.left.clone_from(left);
         }
-        let gone = self.0.extract_if(.., |_, (_, until)| are_all_back || *until <= now);
+        let gone = self.0.remove_if(|_, (_, until)| are_all_back || *until <= now);
         news.left.extend(gone.map(|(name, _)| name.to_string()));
         news
     }

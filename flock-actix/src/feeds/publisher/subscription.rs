@@ -1,10 +1,11 @@
 //! The followers that a feed has on one nest, and the records that go there.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flock_proto::NestId;
 
+use crate::collections::SortedMap;
 use crate::delivery::DataPlane;
 use crate::feeds::presence::Connection;
 use crate::feeds::pull_server::PullServer;
@@ -16,7 +17,7 @@ pub(super) struct Subscription {
     pub(super) id: u64,
     sink: Sink,
     /// By join id.
-    pub(super) followers: BTreeMap<u64, Option<Box<Connection>>>,
+    pub(super) followers: SortedMap<u64, Option<Box<Connection>>>,
     /// Whether a follower has asked for [`Extras`]. A nest of version 0.1.4 never does, and can't decode them.
     has_extras: bool,
     /// The logs that followers have asked for.
@@ -30,8 +31,8 @@ pub(super) enum Sink {
 }
 
 impl Subscription {
-    pub(super) const fn new(id: u64, sink: Sink) -> Self {
-        let followers = BTreeMap::new();
+    pub(super) fn new(id: u64, sink: Sink) -> Self {
+        let followers = SortedMap::new();
         Self { id, sink, followers, has_extras: false, logs: BTreeSet::new(), records: 0 }
     }
 

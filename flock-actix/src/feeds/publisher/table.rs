@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use flock_proto::{BirdName, NestId, SpeciesId, Time};
 
+use crate::collections::SortedMap;
 use crate::feeds::presence::LeaveReason;
 use crate::feeds::publisher::{Publisher, Step};
 use crate::feeds::record::Signal;
@@ -70,7 +71,7 @@ impl Publishers {
             let species = publisher.entry.species().filter(|it| it.rules.durable)?;
             Some((publisher.name().clone(), SpeciesId::of(species.name)))
         });
-        durable.collect::<BTreeMap<_, _>>().into_iter().collect()
+        durable.collect::<SortedMap<_, _>>().into_iter().collect()
     }
 
     fn of_subscription(&self, subscription: u64) -> Option<Arc<Publisher>> {

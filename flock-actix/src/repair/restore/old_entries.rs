@@ -3,18 +3,18 @@
 //! An entry is upgraded in the store only when it is written, so the old values may be in many copies.
 
 use std::cmp::Ordering;
-use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
 use crate::codec;
+use crate::collections::{SortedMap, SortedSet};
 use crate::durable::format::copies::read::{Copies, Listed};
 use crate::durable::format::copies::{Content, Head, Part, Reason};
 use crate::durable::format::key_space::KeySpace;
 use crate::store::StoreError;
 
 /// Versions of maps' values, by the map's name. The unnamed map has the empty name.
-pub(super) type MapVersions = BTreeMap<String, u32>;
+pub(super) type MapVersions = SortedMap<String, u32>;
 
 /// The name of the entry's map, and the version of its value.
 pub(super) fn version_of(key: &Bytes, value: &[u8]) -> (String, u32) {
@@ -28,7 +28,7 @@ pub(super) struct OldEntries {
     /// The head of the oldest copy that was needed.
     pub(super) head: Option<Head>,
     /// The keys that have a new version, and no older value: they were added, or their copy has expired.
-    pub(super) without_copy: BTreeSet<Bytes>,
+    pub(super) without_copy: SortedSet<Bytes>,
 }
 
 impl OldEntries {
@@ -44,7 +44,7 @@ impl OldEntries {
         now: &Content,
         new: &MapVersions,
     ) -> Result<Self, StoreError> {
-        let mut wanted: BTreeSet<Bytes> = upgraded(now, new).cloned().collect();
+        let mut wanted: SortedSet<Bytes> = upgraded(now, new).cloned().collect();
         let mut found = Self::default();
         for Listed { id, head, .. } in listed {
             if wanted.is_empty() {
@@ -52,7 +52,10 @@ impl OldEntries {
             }
             for part in copies.parts(*id, usize::MAX).await? {
                 let Part::Entry(key, value) = &part else { continue };
-                let Some(key) = wanted.take(key) else { continue };
+                if !wanted.remove(key) {
+                    continue;
+                }
+                let key = key.clone();
                 let version = value.as_ref().map(|it| version_of(&key, it));
                 match version.map(|(map, it)| Some(&it).cmp(&new.get(&map))) {
                     Some(Ordering::Less) => {
@@ -68,7 +71,7 @@ impl OldEntries {
                 }
             }
         }
-        found.without_copy.append(&mut wanted);
+        found.without_copy.extend(std::mem::take(&mut wanted));
         Ok(found)
     }
 }

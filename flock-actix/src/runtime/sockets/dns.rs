@@ -3,7 +3,6 @@
 //! The operating system's resolver may block its thread for many seconds. Each lookup gets its own
 //! thread, because a `spawn_blocking` task would delay the tokio runtime's shutdown.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -12,6 +11,7 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
+use crate::collections::{SortedMap, SortedSet};
 use crate::runtime::lock;
 
 #[derive(Clone)]
@@ -19,7 +19,7 @@ pub(crate) struct Resolver {
     lookup: Arc<Lookup>,
     /// The lookups in progress, each with the callers that wait for it. Concurrent lookups of one
     /// name are merged, so a resolver that hangs occupies only one thread per name.
-    waiting: Arc<Mutex<BTreeMap<String, Vec<oneshot::Sender<Found>>>>>,
+    waiting: Arc<Mutex<SortedMap<String, Vec<oneshot::Sender<Found>>>>>,
 }
 
 type Lookup = dyn Fn(&str) -> io::Result<Vec<SocketAddr>> + Send + Sync;
@@ -54,7 +54,7 @@ impl Resolver {
         let late = || io::Error::new(io::ErrorKind::TimedOut, "the name server doesn't answer");
         let found = found.map_err(|_| late())?.map_err(io::Error::other)?;
         let mut found = found.map_err(|(kind, why)| io::Error::new(kind, why))?;
-        let mut seen = std::collections::BTreeSet::new();
+        let mut seen = SortedSet::new();
         found.retain(|address| seen.insert(*address));
         Ok(found)
     }

@@ -1,8 +1,9 @@
 //! The options of a URL under libpq's names, and the `PG*` variables that complete them.
 
-use std::collections::BTreeMap;
 use std::env;
 use std::str::FromStr;
+
+use crate::collections::SortedMap;
 
 /// Continues the sentence "the PostgreSQL URL …". It repeats no value.
 pub(super) type Mistake = String;
@@ -82,9 +83,9 @@ const VARIABLES: [(&str, &str); 28] = [
 #[derive(Default)]
 pub(super) struct Options {
     /// For each option, the name under which it was given, and its value.
-    given: BTreeMap<String, (String, String)>,
+    given: SortedMap<String, (String, String)>,
     /// The variables that are set and not used, by their options.
-    ignored: BTreeMap<&'static str, &'static str>,
+    ignored: SortedMap<&'static str, &'static str>,
     warnings: Vec<String>,
     /// Whether an error must not name an unknown option.
     pub(super) hides_names: bool,
@@ -179,7 +180,7 @@ impl Options {
     /// Takes sqlx's `options[NAME]=VALUE`, as names and values.
     pub(super) fn take_session_settings(&mut self) -> Vec<(String, String)> {
         let name = |key: &str| Some(key.strip_prefix("options[")?.strip_suffix(']')?.to_owned());
-        let settings = self.given.extract_if(.., |key, _| name(key).is_some());
+        let settings = self.given.remove_if(|key, _| name(key).is_some());
         settings.filter_map(|(key, (_, value))| Some((name(&key)?, value))).collect()
     }
 
@@ -189,7 +190,7 @@ impl Options {
 
     /// Refuses the options that nobody has taken, and returns the warnings.
     pub(super) fn finish(mut self) -> Result<Vec<String>, Mistake> {
-        let ignored = self.given.extract_if(.., |key, _| WITHOUT_EFFECT.contains(&key.as_str()));
+        let ignored = self.given.remove_if(|key, _| WITHOUT_EFFECT.contains(&key.as_str()));
         // Its value may have swallowed an option that asks for security.
         if let Some((name, _)) = ignored.map(|(_, it)| it).find(|(_, value)| value.contains('=')) {
             return Err(format!("has a `=` in the value of `{name}`. Separate options with `&`"));

@@ -1,7 +1,6 @@
 //! Turns the items of a socket's follower into messages. Each record becomes JSON once for all sockets of a nest.
 
 use std::any::TypeId;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
@@ -10,6 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::bird::PresenceChange;
+use crate::collections::SortedMap;
 use crate::delivery::DataPlane;
 use crate::error::CallError;
 use crate::feeds::follower::{Read, Reader, Start};
@@ -46,7 +46,7 @@ impl FeedTypes {
             event: |plane, event| Message::Event(&plane.decode::<E>(event)?).json(),
             list: |plane, list| {
                 let list = list.joined().map(|(name, it)| Ok((name, plane.decode::<V>(it)?)));
-                json(&list.collect::<Result<BTreeMap<_, _>, CallError>>()?)
+                json(&list.collect::<Result<SortedMap<_, _>, CallError>>()?)
             },
             change: |plane, change| {
                 Message::Presence(&PresenceChange::<V>::decode(plane, change)?).json()

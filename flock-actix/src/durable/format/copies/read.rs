@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use flock_proto::BirdName;
 
+use crate::collections::sort_by_key;
 use crate::durable::format::copies::{CopyId, FORMAT, HEAD, Head, PART, Part};
 use crate::durable::storage::Storage;
 use crate::store::{Receipt, StoreError, StoreErrorKind};
@@ -43,7 +44,7 @@ impl Copies<'_> {
         };
         let all: Option<Vec<_>> = heads.into_iter().map(listed).collect();
         let mut all = all.ok_or_else(|| self.unreadable())?;
-        all.sort_by_key(|it| std::cmp::Reverse(it.head.made_at));
+        sort_by_key(&mut all, |it| std::cmp::Reverse(it.head.made_at));
         Ok(all)
     }
 

@@ -1,6 +1,5 @@
 //! The tables of the types whose slots this nest grants.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -8,6 +7,7 @@ use flock_proto::NestId;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use crate::collections::{SortedMap, SortedSet};
 use crate::durable::jobs::limits::journal::Start;
 use crate::durable::jobs::limits::past::Epoch;
 use crate::durable::jobs::limits::table::Table;
@@ -25,7 +25,7 @@ const TIDY_EVERY: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(crate) struct Granter {
-    tables: Mutex<BTreeMap<String, Kept>>,
+    tables: Mutex<SortedMap<String, Kept>>,
     /// Wakes the task that nudges nests.
     pub(super) news: Notify,
 }
@@ -37,7 +37,7 @@ struct Kept {
     reported_at: Instant,
     tidied_at: Instant,
     /// The nests that were nudged since their last report, and since the last tidying.
-    nudged: BTreeSet<NestId>,
+    nudged: SortedSet<NestId>,
 }
 
 /// What the granter has to do.
@@ -62,7 +62,7 @@ impl Granter {
             table: Table::default(),
             reported_at: Instant::now(),
             tidied_at: Instant::now(),
-            nudged: BTreeSet::new(),
+            nudged: SortedSet::new(),
         });
         kept.reported_at = Instant::now();
         // A nest that sees other members would answer each nudge at once, and in vain.

@@ -1,7 +1,6 @@
 //! What a granter knows of the attempts that have begun under other granters. It has no clock and no lock.
 
-use std::collections::BTreeMap;
-
+use crate::collections::SortedMap;
 use crate::durable::jobs::limits::journal::{KeyHash, Start};
 use crate::durable::jobs::limits::limit::Rate;
 
@@ -11,7 +10,7 @@ pub(super) struct Past {
     state: State,
     epoch: Epoch,
     /// The starts that were read, until their keys have tallies.
-    by_key: BTreeMap<KeyHash, Vec<i64>>,
+    by_key: SortedMap<KeyHash, Vec<i64>>,
     /// When the last of these stops counting.
     counts_until: i64,
 }

@@ -1,7 +1,6 @@
 //! The task of one type of job on a nest. It reports to the granter, and tells the other nests of keys that
 //! are put off. For a type without limits, it sleeps unless a key is put off.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
@@ -10,6 +9,7 @@ use flock_proto::{NestId, NestState, View};
 use tokio::time::{Instant, sleep, timeout};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
+use crate::collections::SortedSet;
 use crate::delivery::DataPlane;
 use crate::durable::format::time::span;
 use crate::durable::jobs::limits::recorder;
@@ -37,7 +37,7 @@ struct Reporter {
     has_journal: bool,
     reported_at: Instant,
     /// The nests of an older version, which can't grant.
-    unable: BTreeSet<NestId>,
+    unable: SortedSet<NestId>,
 }
 
 pub(crate) async fn run(plane: Arc<DataPlane>, storage: Arc<Storage>, slots: Arc<Slots>) {
@@ -50,7 +50,7 @@ pub(crate) async fn run(plane: Arc<DataPlane>, storage: Arc<Storage>, slots: Arc
         is_in_step: false,
         has_journal: true,
         reported_at: Instant::now(),
-        unable: BTreeSet::new(),
+        unable: SortedSet::new(),
     };
     let has_limits = slots.kind.limits.has_any();
     loop {

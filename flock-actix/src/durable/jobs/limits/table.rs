@@ -1,9 +1,10 @@
 //! What the granter knows about one type, and to whom it grants the next slot. It has no clock and no lock.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use flock_proto::NestId;
 
+use crate::collections::{SortedMap, SortedSet};
 use crate::durable::jobs::limits::journal::Start;
 use crate::durable::jobs::limits::limit::{Limits, is_fair};
 use crate::durable::jobs::limits::past::{Epoch, Past};
@@ -22,14 +23,14 @@ pub(crate) struct Members {
 #[derive(Debug, Default)]
 pub(super) struct Table {
     members: Members,
-    accounts: BTreeMap<NestId, Account>,
+    accounts: SortedMap<NestId, Account>,
     /// The order in which the nests are served.
     nest_turns: VecDeque<NestId>,
     limits: Limits,
     flock: Tally,
-    keys: BTreeMap<Key, Tally>,
+    keys: SortedMap<Key, Tally>,
     /// When the rate of each key that waits for it has room.
-    timers: BTreeSet<(i64, Key)>,
+    timers: SortedSet<(i64, Key)>,
     /// The same for the flock's rate.
     flock_timer: Option<i64>,
     past: Past,
@@ -48,11 +49,11 @@ struct Account {
     lacks_journal: bool,
     /// Includes the promised slots.
     taken: usize,
-    entries: BTreeMap<Key, Entry>,
+    entries: SortedMap<Key, Entry>,
     /// The keys that want a slot, unless their own limit holds them up.
     turns: VecDeque<Key>,
     /// The keys with slots that the nest gets in the next answer.
-    promised: BTreeSet<Key>,
+    promised: SortedSet<Key>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -84,7 +85,7 @@ impl Table {
         let gone = self.accounts.keys().filter(|it| !members.ids.contains(it));
         for nest in gone.copied().collect::<Vec<_>>() {
             if !planted(Bug::LeakedSlots) {
-                self.clear(nest, &BTreeSet::new(), now);
+                self.clear(nest, &SortedSet::new(), now);
             }
             self.accounts.remove(&nest);
         }
@@ -151,7 +152,7 @@ impl Table {
         let Some(starts) = starts.filter(|it| !it.is_empty()) else { return };
         self.flock.recall(starts.iter().map(|it| it.at.min(now)), epoch.since);
         self.past.keep_for_keys(starts, self.limits.key.rate, now);
-        for (key, tally) in &mut self.keys {
+        for (key, tally) in self.keys.iter_mut() {
             tally.recall(self.past.take_starts_of(key), epoch.since);
         }
     }
@@ -279,7 +280,7 @@ impl Table {
     }
 
     /// Frees the slots of a nest, except for these keys.
-    fn clear(&mut self, nest: NestId, kept: &BTreeSet<&str>, now: i64) {
+    fn clear(&mut self, nest: NestId, kept: &SortedSet<&str>, now: i64) {
         let keys = self.accounts.get(&nest).into_iter().flat_map(|it| it.entries.keys());
         let keys: Vec<_> = keys.filter(|it| !kept.contains(&***it)).cloned().collect();
         keys.iter().for_each(|key| self.set_share(nest, key, Share::default(), now));

@@ -1,9 +1,10 @@
 //! Decides which waiting operation gets the next connection, and how many connections a nest needs.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
+
+use crate::collections::SortedMap;
 
 /// A nest opens this many connections as soon as it has a use for them, and keeps them.
 pub(in crate::store::postgres) const KEPT: usize = 2;
@@ -27,8 +28,8 @@ pub(in crate::store::postgres) enum Hold {
 pub(super) struct Line {
     tickets: u64,
     /// In the order of their arrival, each with its time.
-    waiting: BTreeMap<u64, (Hold, Instant)>,
-    served: BTreeMap<u64, (Hold, Instant)>,
+    waiting: SortedMap<u64, (Hold, Instant)>,
+    served: SortedMap<u64, (Hold, Instant)>,
     /// The sums of this period.
     waited: Duration,
     used: Duration,
