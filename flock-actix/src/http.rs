@@ -27,8 +27,9 @@ use std::sync::Arc;
 
 use actix_web::http::StatusCode;
 use actix_web::{HttpResponse, Scope};
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use crate::documents::errors::{Kind as ErrorKind, Refusal};
 use crate::flock::Flock;
 use crate::flock::parts::HttpSite;
 use crate::inspector::{self, Inspector};
@@ -94,20 +95,9 @@ impl HttpSite for Site {
     }
 }
 
-/// Tells apart errors that have the same status.
-///
-/// A flockctl of version 0.1.4 or older goes by the first words of their texts, so those must stay.
-#[derive(serde::Serialize)]
-#[serde(rename_all = "snake_case")]
-enum ErrorKind {
-    UnknownPath,
-    UnknownAction,
-    Other,
-}
-
 impl ErrorKind {
     fn response(self, status: StatusCode, text: impl std::fmt::Display) -> HttpResponse {
-        HttpResponse::build(status).json(json!({ "error": text.to_string(), "kind": self }))
+        HttpResponse::build(status).json(Refusal { error: text.to_string(), kind: Some(self) })
     }
 }
 

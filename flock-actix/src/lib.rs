@@ -118,15 +118,20 @@
 // - `spans`: the spans for traces.
 // - `runtime`: the sockets, threads and clock of a nest, real or simulated. `error`: the errors
 //   that programs see.
+// - `documents`: the answers of the JSON API, which `flockctl` shares.
+// - `collections`: maps, sets and sorting that are quick to compile.
 // - `older`: what exists only for older releases.
 // - `testing`: several nests in one process. `turmoil`: nests in a network simulation.
 
 mod api;
 mod bird;
 mod codec;
+mod collections;
 mod control;
 mod delivery;
 mod directory;
+#[doc(hidden)]
+mod documents;
 mod durable;
 mod error;
 mod flock;
@@ -256,6 +261,10 @@ pub mod __private {
     pub use crate::versions::versioned::{Registered, StateType};
     pub use flock_proto::MessageId;
     pub use {actix, anyhow, inventory, serde};
+
+    pub mod documents {
+        pub use crate::documents::*;
+    }
 
     pub mod views {
         pub use crate::durable::views::cell::Cell;

@@ -13,7 +13,7 @@
 //! | 0.1.0 | A test can make a nest announce itself as this release. | the callers of [`poses_as_0_1_0`] |
 //! | 0.1.1 | The number of links to one peer is limited. | [`MAX_DIALLED_LINKS`], [`MAX_ACCEPTED_LINKS`] |
 //! | 0.1.1 | A nest answers `NotHeard` to a follower, a keyed call or a withdrawal, and relays the calls of a feed by name. | `feeds/follow_calls.rs`, `feeds/pull_server.rs`, `durable/outbox/attempts.rs` |
-//! | 0.1.1 | The HTTP API lacks newer routes, parameters and figures. | `bin/flockctl/commands/status.rs`, `inspector/birds.rs`, `inspector/report.rs` |
+//! | 0.1.1 | The HTTP API lacks newer routes, parameters and figures. | `documents`, `bin/flockctl/commands/status.rs`, `inspector/birds.rs`, `inspector/report.rs` |
 //! | 0.1.1 | `/api/config` repeats some settings under their former names. | `released_fields` in `api/builder/http.rs` |
 //! | 0.1.2 | No bird begins to use named maps, starts a job, or sends a message that never gives up. | the callers of `Storage::nest_before_format` |
 //! | 0.1.2 | The reasons for which a bird refuses a keyed call or an outbox message share codes with errors. | `Refusal` in `durable/calls/terms.rs` |

@@ -3,7 +3,6 @@
 //! Each event id encodes the client's position in every nest's event journal. The server therefore
 //! needs no per-client state, and a client can resume on another nest.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,9 +15,10 @@ use futures_util::stream;
 use serde::Deserialize;
 use serde_json::json;
 
+use crate::collections::{SortedMap, sort_by_key};
 use crate::control::events::journal::Excerpt;
+use crate::documents::birds::Event;
 use crate::http::{Context, error};
-use crate::inspector::birds::Reported;
 use crate::inspector::{Inspector, Query};
 
 const POLL_EVERY: Duration = Duration::from_millis(500);
@@ -76,7 +76,7 @@ pub(super) async fn respond(
 }
 
 /// For each nest, the sequence number of the last event that the client has received.
-struct Cursor(BTreeMap<NestId, u64>);
+struct Cursor(SortedMap<NestId, u64>);
 
 impl Cursor {
     fn parse(id: &str) -> Self {
@@ -98,12 +98,15 @@ impl Cursor {
                 let marker = json!({ "nest": member.name, "count": dropped });
                 messages.push(format!("event: dropped\ndata: {marker}\n"));
             }
-            events.extend(lines.into_iter().map(|line| Reported { nest: &member.name, line }));
+            events.extend(lines.into_iter().map(|line| Event { nest: member.name.clone(), line }));
         }
         // Evict the oldest departed nests first: `NestId`s sort by start time.
         let excess = self.0.len().saturating_sub(view.members().len() + MAX_ABSENT);
-        self.0.extract_if(.., |id, _| view.member(*id).is_none()).take(excess).for_each(drop);
-        events.sort_by_key(|event| event.line.time_ms);
+        let gone = self.0.keys().copied().filter(|id| view.member(*id).is_none());
+        for id in Vec::from_iter(gone.take(excess)) {
+            self.0.remove(&id);
+        }
+        sort_by_key(&mut events, |event| event.line.time_ms);
         messages.extend(events.iter().map(|event| format!("data: {}\n", json!(event))));
         // Send the id even if there are no events. It doubles as a keep-alive.
         let id: Vec<_> = self.0.iter().map(|(nest, last)| format!("{:x}-{last}", nest.0)).collect();

@@ -3,19 +3,20 @@
 
 use std::collections::BinaryHeap;
 
-use flock_proto::{BirdName, BirdSummary, Nest, NestId, NestName, SpeciesId, View};
+use flock_proto::{BirdName, BirdSummary, Nest, NestId, SpeciesId, View};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::control::events::journal::Line;
+use crate::collections::{sort_by, sort_by_key};
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdPhase;
 use crate::delivery::species::wire_name;
+use crate::documents::birds::{Bird, Event, Instance, Line, Page, Row};
+use crate::documents::stored::Kept;
 use crate::feeds::Feeds;
 use crate::flock::Flock;
 use crate::inspector::sleepers::Sleepers;
-use crate::inspector::stored::Kept;
 use crate::inspector::{Inspector, Query};
 use crate::monitor::census;
 
@@ -52,15 +53,6 @@ pub(super) struct Found {
     /// The first matches after `Search::after`. An extra row beyond the page size indicates that
     /// there is a next page.
     birds: Vec<Row>,
-}
-
-#[derive(Serialize, Deserialize)]
-pub(super) struct Row {
-    pub(super) name: String,
-    pub(super) species: Option<String>,
-    /// `None` if the bird exists only in the store.
-    pub(super) nest: Option<NestName>,
-    pub(super) state: String,
 }
 
 impl Search {
@@ -149,20 +141,6 @@ pub(super) struct Details {
     #[serde(default)]
     asleep: bool,
     events: Vec<Line>,
-}
-
-#[derive(Serialize, Deserialize)]
-struct Instance {
-    nest: NestName,
-    state: String,
-    /// The fencing token. It is a string, because JavaScript can't represent every 64-bit number.
-    fence: String,
-    queued: usize,
-    restarts: u32,
-    last_restart: String,
-    /// Set if the instance has a feed.
-    #[serde(default)]
-    followers: Option<usize>,
 }
 
 pub(super) async fn describe(flock: &Flock, name: BirdName, for_peer: bool) -> Option<Details> {
@@ -254,17 +232,17 @@ impl Inspector {
         let Sleepers { birds, total, is_total_partial, searched_to } = sleepers.unwrap_or_default();
         all.birds.extend(birds);
         all.birds.retain(|it| searched_to.as_ref().is_none_or(|last| it.name <= *last));
-        all.birds.sort_by(|a, b| a.name.cmp(&b.name));
+        sort_by(&mut all.birds, |a, b| a.name.cmp(&b.name));
         all.birds.dedup_by(|a, b| a.name == b.name);
         let has_more = all.birds.len() > search.limit();
         all.birds.truncate(search.limit());
-        let next = all.birds.last().filter(|_| has_more).map(|bird| &bird.name);
-        Some(json!({
-            "total": all.total.saturating_add(total),
-            "total_is_partial": is_total_partial || store_error.is_some(),
-            "birds": all.birds,
-            "next": next.or(searched_to.as_ref()),
-            "store_error": store_error,
+        let next = all.birds.last().filter(|_| has_more).map(|bird| bird.name.clone());
+        Some(json!(Page {
+            total: all.total.saturating_add(total),
+            total_is_partial: is_total_partial || store_error.is_some(),
+            birds: all.birds,
+            next: next.or(searched_to),
+            store_error,
         }))
     }
 
@@ -311,43 +289,31 @@ impl Inspector {
                         state = "asleep";
                     }
                     waits_for.extend(details.waits_for);
-                    events.extend(
-                        details
-                            .events
-                            .into_iter()
-                            .map(|line| Reported { nest: &member.name, line }),
-                    );
+                    let event = |line| Event { nest: member.name.clone(), line };
+                    events.extend(details.events.into_iter().map(event));
                 }
                 Err(_) if nest.as_ref() == Some(&member.name) => state = "unknown",
                 Err(_) => {}
             }
         }
-        events.sort_by_key(|event| event.line.time_ms);
+        sort_by_key(&mut events, |event| event.line.time_ms);
         let state = instances.first().map_or(state, |instance| &instance.state);
-        let kept = stored.as_ref().ok().and_then(Option::as_ref);
-        Ok(Some(json!({
-            "name": name,
-            "species": species.as_ref().or(kept.map(|it| &it.species)),
-            "nest": nest,
-            "state": if grounded.is_some() { "grounded" } else { state },
-            "grounded": grounded,
-            "labels": labels,
-            "stored": kept,
-            "store_error": stored.as_ref().err(),
-            "durable": listing.is_durable,
-            "reminders": listing.reminders,
-            "reminders_complete": listing.is_complete,
-            "instances": instances,
-            "waits_for": waits_for,
-            "events": events,
+        let state = if grounded.is_some() { "grounded" } else { state }.into();
+        let store_error = stored.as_ref().err().cloned();
+        let stored = stored.ok().flatten();
+        let species = species.or_else(|| stored.as_ref().map(|it| it.species.clone()));
+        Ok(Some(json!(Bird {
+            row: Row { name: name.to_string(), species, nest, state },
+            grounded,
+            labels,
+            stored,
+            store_error,
+            durable: Some(listing.is_durable),
+            reminders: listing.reminders,
+            reminders_complete: Some(listing.is_complete),
+            instances,
+            waits_for,
+            events,
         })))
     }
-}
-
-/// An event with the nest that reported it.
-#[derive(Serialize)]
-pub(crate) struct Reported<'a> {
-    pub(crate) nest: &'a NestName,
-    #[serde(flatten)]
-    pub(crate) line: Line,
 }

@@ -1,23 +1,22 @@
 //! Combines the problems of all nests, so that an operator reads of each cause once.
 
-use std::collections::BTreeSet;
-
 use flock_proto::NestName;
-use serde_json::{Value, json};
 
+use crate::collections::SortedSet;
+use crate::documents::nests::Cause;
 use crate::error::advice::Advice;
 use crate::inspector::symptom::Symptom;
 
 /// A problem with all nests that have it. Its example and its error are those of the first.
 struct Shared<'a> {
-    nests: BTreeSet<&'a NestName>,
+    nests: SortedSet<&'a NestName>,
     symptom: Symptom,
     /// The text of the first nest. An older nest sends no topic, but may send the same text.
     first_text: String,
 }
 
 /// The field `causes` of `/api/cluster`.
-pub(super) fn document(symptoms: &[(&NestName, Symptom)]) -> Value {
+pub(super) fn document(symptoms: &[(&NestName, Symptom)]) -> Vec<Cause> {
     let all = merged(symptoms);
     let cause_of = |effect: &Shared<'_>| {
         let mut topics = effect.symptom.explained_by.iter();
@@ -28,8 +27,8 @@ pub(super) fn document(symptoms: &[(&NestName, Symptom)]) -> Value {
         let effects = all.iter().filter(|it| cause_of(it) == Some(at));
         let effects: Vec<_> = effects.map(|it| it.symptom.wording.advice().text).collect();
         let Advice { text, error } = symptom.wording.advice();
-        let kind = symptom.topic.kind;
-        json!({ "kind": kind, "nests": nests, "text": text, "error": error, "effects": effects })
+        let nests = nests.iter().map(ToString::to_string).collect();
+        Cause { kind: symptom.topic.kind, nests, text, error, effects }
     });
     causes.collect()
 }
@@ -45,7 +44,7 @@ fn merged<'a>(symptoms: &[(&'a NestName, Symptom)]) -> Vec<Shared<'a>> {
                 shared.symptom.explained_by.retain(|it| symptom.explained_by.contains(it));
             }
             None => all.push(Shared {
-                nests: [*nest].into(),
+                nests: SortedSet::from_iter([*nest]),
                 symptom: symptom.clone(),
                 first_text: text,
             }),
@@ -56,6 +55,8 @@ fn merged<'a>(symptoms: &[(&'a NestName, Symptom)]) -> Vec<Shared<'a>> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use crate::inspector::causes::*;
     use crate::monitor::health::Problem;
 
@@ -63,7 +64,7 @@ mod tests {
     fn causes(symptoms: [Symptom; 3]) -> Vec<Value> {
         let nests = ["a", "b", "c"].map(|it| NestName::new(it).expect("a name"));
         let all: Vec<_> = nests.iter().zip(symptoms).collect();
-        serde_json::from_value(document(&all)).expect("a list")
+        serde_json::from_value(json!(document(&all))).expect("a list")
     }
 
     fn fail(job_type: &'static str) -> Symptom {

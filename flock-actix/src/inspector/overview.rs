@@ -1,7 +1,6 @@
 //! Combines the reports of all nests into the JSON API's responses for `cluster`, `nests`,
 //! `species`, `moves` and `ring`.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use flock_proto::{Fingerprint, LostNest, NestName};
@@ -9,10 +8,12 @@ use serde_json::{Value, json};
 use tokio::sync::MutexGuard;
 use tokio::time::Instant;
 
+use crate::collections::{SortedMap, SortedSet, sort_by, sort_by_key};
+use crate::documents::nests::{Cluster, Figures, Kind, Nest, Problem};
 use crate::error::amounts::Count;
-use crate::inspector::report::{Figures, LISTED, Report, most_waited_for};
+use crate::inspector::report::{LISTED, Report, most_waited_for};
 use crate::inspector::species::AllSpecies;
-use crate::inspector::symptom::{Kind, Symptom};
+use crate::inspector::symptom::Symptom;
 use crate::inspector::{Absent, Inspector, Query, causes};
 use crate::monitor::census;
 use crate::monitor::health::wording::Wording;
@@ -36,7 +37,7 @@ const SILENT: &str =
 #[derive(Default)]
 pub(super) struct Reports {
     gathered: Option<Instant>,
-    nests: BTreeMap<NestName, Known>,
+    nests: SortedMap<NestName, Known>,
 }
 
 #[derive(Default)]
@@ -68,7 +69,7 @@ impl Reports {
         // The other lost nests may still run, and each nest reports that it is cut off from them.
         let dead = lost.iter().filter(|it| it.has_ended);
         let mut problems: Vec<_> = dead.map(|it| (&it.name, Symptom::plain(DOWN))).collect();
-        problems.sort_by_key(|(nest, _)| *nest);
+        sort_by_key(&mut problems, |(nest, _)| *nest);
         for (nest, report) in self.fresh() {
             problems.extend(report.symptoms().into_iter().map(|it| (nest, it)));
             if my_view.is_some_and(|view| view != report.view) {
@@ -143,25 +144,26 @@ impl Inspector {
 
     pub(crate) async fn cluster(&self) -> Option<Value> {
         let (reports, plane) = (self.reports().await?, self.flock.plane());
-        let species: BTreeSet<_> = reports.fresh().flat_map(|(_, it)| &it.species).collect();
+        let species: SortedSet<_> = reports.fresh().flat_map(|(_, it)| &it.species).collect();
         let mut busiest: Vec<_> = reports.fresh().flat_map(|(_, it)| &it.busiest).collect();
-        busiest.sort_by(|a, b| b.handled_per_second.total_cmp(&a.handled_per_second));
+        sort_by(&mut busiest, |a, b| b.handled_per_second.total_cmp(&a.handled_per_second));
         busiest.truncate(LISTED);
         let waited_for = most_waited_for(reports.fresh().flat_map(|(_, it)| &it.waited_for));
         let lost = lock(&self.flock.core().status).lost.clone();
         let problems = reports.problems(&plane.name, &lost);
-        let texts = problems
-            .iter()
-            .map(|(nest, it)| json!({ "nest": nest, "text": it.wording.advice().to_string() }));
-        Some(json!({
-            "nest": plane.name,
-            "view": format!("{:016x}", plane.view().fingerprint().0),
-            "birds": self.flock.count().await,
-            "species": species,
-            "problems": texts.collect::<Value>(),
-            "causes": causes::document(&problems),
-            "busiest": busiest,
-            "waited_for": waited_for,
+        let texts = problems.iter().map(|(nest, it)| Problem {
+            nest: nest.to_string(),
+            text: it.wording.advice().to_string(),
+        });
+        Some(json!(Cluster {
+            nest: plane.name.clone(),
+            view: format!("{:016x}", plane.view().fingerprint().0),
+            birds: self.flock.count().await,
+            species: species.into_iter().cloned().collect(),
+            problems: texts.collect(),
+            causes: Some(causes::document(&problems)),
+            busiest: busiest.into_iter().cloned().collect(),
+            waited_for,
         }))
     }
 
@@ -174,22 +176,23 @@ impl Inspector {
             let profile = member.and_then(|it| it.profile.as_ref());
             let lost = status.lost.iter().find(|it| it.name == *name);
             let known = reports.nests.get(name).unwrap_or(&unknown);
-            json!({
-                "name": name,
-                "address": member.map(|it| &*it.address).or(lost.map(|it| &*it.address)),
-                "state": state,
-                "state_seconds": plane.now().since(*since).as_secs(),
-                "weight": member.map_or(0, |it| it.weight),
-                "labels": profile.map(|it| &it.labels),
-                "zone": profile.and_then(|it| it.zone.as_ref()),
-                "pending_weight": member.map_or(0, |it| it.due),
-                "ring_share": member.map_or(0.0, |it| view.ring().share(it.id)),
-                "birds": known.owned,
-                "bird_share": known.owned as f64 / birds as f64,
-                "stale": !known.is_fresh,
-                "stale_reason": known.absent.map(|why| why.to_string()),
-                "age_seconds": known.last.as_ref().map(|(_, at)| at.elapsed().as_secs_f64()),
-                "figures": known.last.as_ref().map(|(report, _)| &report.figures),
+            let address = member.map(|it| &*it.address).or(lost.map(|it| &*it.address));
+            json!(Nest {
+                name: name.to_string(),
+                address: address.map(String::from),
+                state: state.to_string(),
+                state_seconds: plane.now().since(*since).as_secs(),
+                weight: member.map_or(0, |it| it.weight),
+                labels: profile.map(|it| it.labels.iter().cloned().collect()),
+                zone: profile.and_then(|it| it.zone.clone()),
+                pending_weight: member.map_or(0, |it| it.due),
+                ring_share: member.map_or(0.0, |it| view.ring().share(it.id)),
+                birds: known.owned,
+                bird_share: known.owned as f64 / birds as f64,
+                stale: !known.is_fresh,
+                stale_reason: known.absent.map(|why| why.to_string()),
+                age_seconds: known.last.as_ref().map(|(_, at)| at.elapsed().as_secs_f64()),
+                figures: known.last.as_ref().map(|(report, _)| report.figures.clone()),
             })
         });
         Some(nests.collect())
@@ -205,7 +208,7 @@ impl Inspector {
     pub(super) async fn durable_species(&self) -> Vec<String> {
         let Some(reports) = self.reports().await else { return Vec::new() };
         let last = reports.nests.values().filter_map(|it| it.last.as_ref());
-        let names: BTreeSet<_> = last.flat_map(|(it, _)| it.by_species.durable()).collect();
+        let names: SortedSet<_> = last.flat_map(|(it, _)| it.by_species.durable()).collect();
         names.into_iter().cloned().collect()
     }
 

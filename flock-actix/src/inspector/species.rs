@@ -9,13 +9,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use crate::collections::{SortedMap, btree_map};
+use crate::documents::nests::{self, CallFigures, Named};
 use crate::flock::Flock;
 use crate::inspector::rates::{Tally, Window, is_failure};
 use crate::monitor::census::{Calls, Census, Kind};
 
 /// The figures by the wire name of each species.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct AllSpecies(BTreeMap<String, Species>);
+pub(super) struct AllSpecies(SortedMap<String, Species>);
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -27,26 +29,12 @@ struct Species {
     restarts: u64,
     /// The birds whose jobs, reminders or returns keep failing.
     failing: u64,
-    messages: BTreeMap<String, CallFigures>,
-}
-
-/// The calls with one message, or with all messages of a species.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-struct CallFigures {
-    calls: u64,
-    /// How many the birds have taken. Casts, outbox messages, reminders and results of jobs count, too.
-    handled: u64,
-    /// The failed calls, by their outcome.
-    failures: BTreeMap<String, u64>,
-    calls_per_second: Option<f64>,
-    failures_per_second: Option<f64>,
-    p99_seconds: Option<f64>,
+    messages: SortedMap<String, CallFigures>,
 }
 
 /// The recent tallies of each kind of call.
 #[derive(Default)]
-pub(super) struct Windows(BTreeMap<Kind, Window>);
+pub(super) struct Windows(SortedMap<Kind, Window>);
 
 impl Windows {
     /// The figures of this nest.
@@ -55,9 +43,9 @@ impl Windows {
         now: Instant,
         flock: &Flock,
         census: &Census,
-        kinds: &BTreeMap<Kind, Calls>,
+        kinds: &SortedMap<Kind, Calls>,
     ) -> AllSpecies {
-        let mut all = BTreeMap::<String, Species>::new();
+        let mut all = SortedMap::<String, Species>::new();
         let failing = flock.storage().map(|it| it.failing.each(|name, it| (name, it.lasting)));
         let failing = failing.unwrap_or_default();
         let handled = |(name, handled): (&str, _)| {
@@ -69,7 +57,7 @@ impl Windows {
             let figures = Species {
                 renamed_to: (species.shown_as != species.name).then(|| species.shown_as.into()),
                 durable: species.rules.durable,
-                birds: birds.map(|((_, state), count)| ((*state).into(), *count as u64)).collect(),
+                birds: btree_map(birds.map(|((_, state), it)| ((*state).into(), *it as u64))),
                 restarts: species.restarts.iter().map(|count| count.load(Relaxed)).sum(),
                 failing: failing
                     .iter()
@@ -88,7 +76,7 @@ impl Windows {
             let figures = CallFigures {
                 calls,
                 handled: 0,
-                failures: failures.map(|(how, count)| (how.into(), count)).collect(),
+                failures: btree_map(failures.map(|(how, count)| (how.into(), count))),
                 calls_per_second: rates.as_ref().map(|it| it.per_second),
                 failures_per_second: rates.as_ref().map(|it| it.failures_per_second),
                 p99_seconds: rates.and_then(|it| it.p99_seconds),
@@ -125,25 +113,16 @@ impl AllSpecies {
     }
 
     /// The answer to `/api/species`.
-    pub(super) fn document(&self) -> Value {
-        let species = self.0.iter().map(
-            |(name, Species { renamed_to, durable, birds, restarts, failing, messages })| {
-                let mut all = CallFigures::default();
-                messages.values().for_each(|calls| all.merge(calls));
-                let messages =
-                    messages.iter().map(|(name, calls)| calls.with(json!({ "name": name })));
-                all.with(json!({
-                    "name": name,
-                    "renamed_to": renamed_to,
-                    "durable": durable,
-                    "birds": birds,
-                    "restarts": restarts,
-                    "failing": failing,
-                    "messages": messages.collect::<Value>(),
-                }))
-            },
-        );
-        species.collect()
+    pub(super) fn document(self) -> Value {
+        let species = self.0.into_iter().map(|(name, species)| {
+            let Species { renamed_to, durable, birds, restarts, failing, messages } = species;
+            let mut all = CallFigures::default();
+            messages.values().for_each(|calls| all.merge(calls));
+            let messages =
+                messages.into_iter().map(|(name, figures)| Named { name, figures }).collect();
+            nests::Species { name, renamed_to, durable, birds, restarts, failing, messages, all }
+        });
+        json!(species.collect::<Vec<_>>())
     }
 }
 
@@ -159,14 +138,6 @@ impl CallFigures {
         self.failures_per_second =
             both(self.failures_per_second, more.failures_per_second, f64::add);
         self.p99_seconds = both(self.p99_seconds, more.p99_seconds, f64::max);
-    }
-
-    /// Adds these figures to the fields of an object.
-    fn with(&self, mut object: Value) -> Value {
-        if let (Some(fields), Value::Object(figures)) = (object.as_object_mut(), json!(self)) {
-            fields.extend(figures);
-        }
-        object
     }
 }
 

@@ -1,11 +1,12 @@
 //! Counts the birds in the store. That takes time for each, so requests share a recent count.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::collections::SortedMap;
+use crate::documents::nests::{Count, Named, StoredBirds};
 use crate::flock::Flock;
 use crate::inspector::sleepers::{only_in_store, page};
 use crate::inspector::{Inspector, Query};
@@ -14,18 +15,9 @@ use crate::store::Status;
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Counts {
-    pub(super) species: BTreeMap<String, Count>,
+    pub(super) species: SortedMap<String, Count>,
     /// When the count began, in milliseconds since 1970.
     time_ms: Option<i64>,
-}
-
-#[derive(Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub(super) struct Count {
-    /// Includes those that are awake.
-    pub(super) stored: usize,
-    pub(super) asleep: usize,
-    pub(super) stopped: usize,
 }
 
 impl Inspector {
@@ -34,10 +26,8 @@ impl Inspector {
         let counts = self.stored_counts().await?;
         let (counting, Counts { species, time_ms }) =
             (counts.is_none(), counts.unwrap_or_default());
-        let species = species.iter().map(|(name, Count { stored, asleep, stopped })| json!({ "name": name, "stored": stored, "asleep": asleep, "stopped": stopped }));
-        Ok(
-            json!({ "species": species.collect::<Value>(), "counting": counting, "time_ms": time_ms }),
-        )
+        let species = species.into_iter().map(|(name, figures)| Named { name, figures }).collect();
+        Ok(json!(StoredBirds { species, counting, time_ms }))
     }
 
     /// `None` until a count has ended.

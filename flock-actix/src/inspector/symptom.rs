@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::documents::nests::Kind;
 use crate::monitor::health::Problem;
 use crate::monitor::health::wording::Wording;
 
@@ -20,32 +21,6 @@ pub(super) struct Topic {
     pub(super) kind: Kind,
     /// For example a species, or a type of job.
     subject: String,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(super) enum Kind {
-    BirdsFlagged,
-    BirdsGrounded,
-    BirdsWithoutId,
-    CommitsHeldUp,
-    FieldDropped,
-    HatchesFail,
-    InboxFails,
-    JobsFail,
-    JobsPaused,
-    JobsWait,
-    NoEligibleNest,
-    NotHatched,
-    OutboxStalled,
-    StoreFails,
-    StoreNeedsAttention,
-    UnknownStoredSpecies,
-    WorkFails,
-    /// A problem whose text is the same on all nests that share it, or one from another version of Flock.
-    #[default]
-    #[serde(other)]
-    Other,
 }
 
 impl Kind {

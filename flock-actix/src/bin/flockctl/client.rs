@@ -4,6 +4,7 @@ use std::io::{BufReader, ErrorKind};
 use std::sync::Arc;
 use std::time::Duration;
 
+use flock_actix::__private::documents::errors::{Kind, Refusal};
 use flock_actix::__private::exact_json;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -12,7 +13,6 @@ use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use ureq::{Agent, Body, BodyReader, Error, RequestBuilder, Timeout};
 
 use crate::failure::{Code, Failure, Result};
-use crate::refusal::{Kind, Refusal};
 
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 
@@ -86,9 +86,13 @@ impl Client {
         Ok(BufReader::new(body.into_reader()))
     }
 
-    /// Reads the fields that a command needs from an answer.
+    /// Reads an answer, or a part of one.
     pub(crate) fn read<T: DeserializeOwned>(&self, answer: &Value) -> Result<T> {
         T::deserialize(answer).map_err(|why| self.foreign(why))
+    }
+
+    pub(crate) fn read_each<T: DeserializeOwned>(&self, parts: &[Value]) -> Result<Vec<T>> {
+        parts.iter().map(|it| self.read(it)).collect()
     }
 
     fn address(&self, path: &str) -> String {

@@ -4,7 +4,7 @@
 //! - `commands`: what each command does.
 //! - `client`: sends requests to a nest. `environment`: reads the variables.
 //! - `output`: prints text, tables and JSON, and asks for confirmation.
-//! - `failure`: errors, and their exit codes. `refusal`: an error as a nest sends it.
+//! - `failure`: errors, and their exit codes.
 
 mod arguments;
 mod client;
@@ -12,7 +12,6 @@ mod commands;
 mod environment;
 mod failure;
 mod output;
-mod refusal;
 
 use std::process::ExitCode;
 

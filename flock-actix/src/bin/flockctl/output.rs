@@ -212,7 +212,8 @@ pub(crate) fn json_line(document: &impl serde::Serialize) -> String {
 }
 
 /// Writes milliseconds since 1970 as a time in UTC.
-pub(crate) fn time(milliseconds: u64) -> String {
+pub(crate) fn time(milliseconds: impl TryInto<u64>) -> String {
+    let milliseconds = milliseconds.try_into().unwrap_or(0);
     let time = UNIX_EPOCH + Duration::from_millis(milliseconds.min(LAST_MILLISECOND));
     humantime::format_rfc3339_seconds(time).to_string()
 }

@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 use tracing::Level;
 
 use super::log::level;
+use crate::collections::sort_by_key;
+use crate::documents::birds::Line;
 use crate::runtime::lock;
 
 /// How many entries each queue keeps.
@@ -49,16 +51,6 @@ enum Content {
     Event(Event),
     /// An action that an operator performed through the HTTP API.
     Action(String),
-}
-
-/// A journal entry in the form that the HTTP API returns.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Line {
-    pub(crate) time_ms: u64,
-    kind: String,
-    level: String,
-    bird: Option<BirdName>,
-    text: String,
 }
 
 /// The entries after a sequence number.
@@ -132,7 +124,7 @@ impl Journal {
         for queue in [&queues.routine, &queues.bird_problems, &queues.notable] {
             entries.extend(queue.iter().rev().filter(|entry| wanted(entry)).take(limit).cloned());
         }
-        entries.sort_by_key(|entry| entry.number);
+        sort_by_key(&mut entries, |entry| entry.number);
         (entries, queues.last)
     }
 }

@@ -6,6 +6,8 @@
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+#[cfg(feature = "http")]
+use crate::documents::repairs::Since;
 use crate::durable::format::record::{Birth, Record};
 
 /// What a record shows of its bird's effects. Kept copies store this.
@@ -19,18 +21,6 @@ pub(crate) struct Effects {
     /// See [`Record::transaction`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     transaction: Option<u64>,
-}
-
-/// Whether there were effects in between.
-#[cfg(feature = "http")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Since {
-    None,
-    Some,
-    /// A transaction has changed the bird. There may have been other effects, too.
-    Transaction,
-    Unknown,
 }
 
 impl Effects {

@@ -1,13 +1,12 @@
-//! What the API takes and answers for a restore.
+//! What the API takes for a restore, and why it refuses one.
 
 use bytes::Bytes;
 use data_encoding::BASE64;
 use flock_proto::{BirdName, Shown};
-use serde::{Deserialize, Deserializer, Serialize, de};
+use serde::{Deserialize, Deserializer, de};
 
-use crate::durable::format::effects::Since;
+use crate::documents::repairs::Since;
 use crate::error::RequestError;
-use crate::repair::restore::differences::Differences;
 use crate::store::StoreError;
 
 #[derive(Deserialize)]
@@ -40,23 +39,6 @@ pub(super) struct Exported {
 }
 
 pub(super) struct Base64(pub(super) Bytes);
-
-#[derive(Serialize)]
-pub(crate) struct Report {
-    pub(crate) done: bool,
-    /// Whether the bird differs from the source.
-    pub(crate) changes: bool,
-    /// Whether it may lose changes whose calls were answered.
-    pub(super) loses_changes: bool,
-    #[serde(flatten)]
-    pub(super) differences: Differences,
-    pub(super) notes: Vec<&'static str>,
-    pub(super) effects: Since,
-    /// That of the bird before the restore.
-    pub(super) digest: String,
-    /// The copy that undoes the restore.
-    pub(crate) undo: Option<String>,
-}
 
 /// Why a bird wasn't restored.
 #[derive(Debug, thiserror::Error)]

@@ -111,3 +111,24 @@ fn the_jobs_of_a_nest_of_version_0_1_4_are_listed_without_the_counts_that_it_lac
     let list = json_server("200 OK", &json!({ "types": [mail], "silent": [] })).ok("jobs");
     assert_eq!(row(&list, "Mail"), ["Mail", "1", "2", "-", "-", "-", "-", "-"]);
 }
+
+#[test]
+fn a_bird_of_a_nest_of_version_0_1_1_is_shown() {
+    let bird = json!({
+        "name": "ada", "state": "pending", "labels": [], "reminders": [], "instances": [],
+        "waits_for": [], "events": [],
+    });
+    let facts = json_server("200 OK", &bird).ok("bird ada");
+    assert_eq!(row(&facts, "durable"), ["durable", "no"]);
+}
+
+#[test]
+fn failing_work_of_a_kind_that_a_later_version_has_added_is_listed() {
+    let work = json!({
+        "bird": "ada", "kind": "voyage", "name": "south", "id": "1", "type": "Sail", "error": "calm",
+        "since_ms": 0, "waits_for": "wind", "knots": 0,
+    });
+    let all = json!({ "species": [], "work": [work], "more": false, "silent": [] });
+    let list = json_server("200 OK", &all).ok("failing");
+    assert!(list.contains("voyage south") && list.contains("waits for wind"), "{list}");
+}

@@ -1,65 +1,17 @@
 //! `birds` and `bird`: a list of birds, and all that is known about one.
 
-use serde::{Deserialize, Serialize};
+use flock_actix::__private::documents::birds::{Bird, Page, Row};
 use serde_json::{Value, json};
 
 use crate::arguments::Search;
 use crate::client::Client;
-use crate::commands::NO_SUCH_BIRD;
-use crate::commands::events::{Event, folded};
-use crate::commands::stored::Stored;
+use crate::commands::events::folded;
+use crate::commands::{NO_SUCH_BIRD, stored};
 use crate::failure::{Code, Result};
 use crate::output::{Field, Output, time};
 
 /// The most birds that the API returns at a time.
 const PAGE: usize = 1000;
-
-#[derive(Serialize, Deserialize)]
-struct Page {
-    total: u64,
-    #[serde(default)]
-    total_is_partial: bool,
-    store_error: Option<String>,
-    birds: Vec<Value>,
-    next: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct Bird {
-    name: String,
-    species: Option<String>,
-    nest: Option<String>,
-    state: String,
-}
-
-#[derive(Deserialize)]
-struct Details {
-    #[serde(flatten)]
-    bird: Bird,
-    grounded: Option<String>,
-    labels: Vec<String>,
-    durable: Option<bool>,
-    reminders: Vec<Reminder>,
-    instances: Vec<Instance>,
-    waits_for: Vec<String>,
-    events: Vec<Event>,
-}
-
-#[derive(Deserialize)]
-struct Reminder {
-    name: String,
-    due_ms: u64,
-}
-
-#[derive(Deserialize)]
-struct Instance {
-    nest: String,
-    state: String,
-    queued: u64,
-    restarts: u64,
-    last_restart: String,
-    followers: Option<u64>,
-}
 
 pub(super) fn list(client: &Client, output: &Output, search: &Search) -> Result {
     // Scripts for version 0.1.2 rely on each bird having a nest.
@@ -75,8 +27,9 @@ pub(super) fn list(client: &Client, output: &Output, search: &Search) -> Result 
         return output.json(&json!(all));
     }
     let row = |bird| {
-        let Bird { name, species, nest, state } = client.read(bird)?;
-        let [species, nest] = [species, nest].map(|it| Field::text(it.unwrap_or_default()));
+        let Row { name, species, nest, state } = client.read(bird)?;
+        let [species, nest] =
+            [species, nest.map(|it| it.to_string())].map(|it| Field::text(it.unwrap_or_default()));
         Ok(vec![Field::text(name), species, nest, Field::state(&state)])
     };
     let rows = all.birds.iter().map(row).collect::<Result<_>>()?;
@@ -98,9 +51,9 @@ pub(super) fn list(client: &Client, output: &Output, search: &Search) -> Result 
 }
 
 /// Joins pages up to the limit. In a large store, even an empty page may have a next one.
-fn find(client: &Client, search: &Search, with_store: bool) -> Result<Page> {
+fn find(client: &Client, search: &Search, with_store: bool) -> Result<Page<Value>> {
     let (limit, stored) = (search.limit as usize, with_store.then(|| "true".to_owned()));
-    let read = |after: &Option<String>, wanted: usize| -> Result<Page> {
+    let read = |after: &Option<String>, wanted: usize| -> Result<Page<Value>> {
         let size = Some(wanted.min(PAGE).to_string());
         let query = [
             ("name", &search.part),
@@ -121,9 +74,9 @@ fn find(client: &Client, search: &Search, with_store: bool) -> Result<Page> {
         all.next = page.next.filter(|next| Some(next) > all.next.as_ref());
         all.store_error = all.store_error.or(page.store_error);
         all.birds.extend(page.birds);
-        all.total = all.total.max(all.birds.len() as u64);
+        all.total = all.total.max(all.birds.len());
         if all.next.is_none() && all.store_error.is_none() {
-            (all.total, all.total_is_partial) = (all.birds.len() as u64, false);
+            (all.total, all.total_is_partial) = (all.birds.len(), false);
         }
     }
     Ok(all)
@@ -132,17 +85,17 @@ fn find(client: &Client, search: &Search, with_store: bool) -> Result<Page> {
 pub(super) fn show(client: &Client, output: &Output, name: &str) -> Result {
     let document = client.get("bird", &[("name", name)]);
     let document = document.map_err(|it| it.hint_for(Code::NotFound, NO_SUCH_BIRD))?;
-    let Details { bird, grounded, labels, durable, reminders, instances, waits_for, events } =
-        &client.read(&document)?;
+    let details: Bird = client.read(&document)?;
     if output.is_json {
         return output.json(&document);
     }
+    let Bird { row: bird, grounded, labels, durable, instances, waits_for, .. } = &details;
     let followers = instances.iter().find_map(|it| it.followers);
     output.facts([
         ("name", Field::text(&bird.name)),
         ("species", Field::text(bird.species.as_deref().unwrap_or_default())),
         ("durable", Field::text(if *durable == Some(true) { "yes" } else { "no" })),
-        ("nest", Field::text(bird.nest.as_deref().unwrap_or_default())),
+        ("nest", Field::text(bird.nest.as_ref().map_or("", |it| it.as_str()))),
         ("state", Field::state(&bird.state)),
         ("last crash", Field::text(grounded.as_deref().unwrap_or_default())),
         ("waits for", Field::text(waits_for.join("; "))),
@@ -150,25 +103,28 @@ pub(super) fn show(client: &Client, output: &Output, name: &str) -> Result {
         ("followers", Field::text(followers.map(|it| it.to_string()).unwrap_or_default())),
     ])?;
     let instances = instances.iter().map(|it| {
-        let [queued, restarts] = [it.queued, it.restarts].map(Field::number);
+        let [queued, restarts] = [it.queued, it.restarts as usize].map(Field::number);
         let last = Field::text(&it.last_restart);
         vec![Field::text(&it.nest), Field::state(&it.state), queued, restarts, last]
     });
     let heads = ["NEST", "STATE", "QUEUED", "RESTARTS", "LAST RESTART"];
     output.section("Instances", &heads, instances.collect())?;
-    let reminders =
-        reminders.iter().map(|it| vec![Field::text(time(it.due_ms)), Field::text(&it.name)]);
+    let reminders = details
+        .reminders
+        .iter()
+        .map(|it| vec![Field::text(time(it.due_ms)), Field::text(&it.name)]);
     output.section("Reminders", &["DUE", "NAME"], reminders.collect())?;
-    let stored: Option<Stored> = client.read(&document["stored"])?;
-    stored.map_or(Ok(()), |stored| stored.show(output))?;
-    let events = folded(events, |it| (&it.nest, &it.text)).into_iter().map(|(it, count)| {
+    details.stored.iter().try_for_each(|kept| stored::show(client, output, kept))?;
+    let events = folded(&details.events, |it| (&it.nest, &it.line.text));
+    let events = events.into_iter().map(|(it, count)| {
         let times = if count > 1 { format!(" ({count} times)") } else { String::new() };
-        [time(it.time_ms), it.nest.clone(), it.text.clone() + &times].map(Field::text).into()
+        let text = it.line.text.clone() + &times;
+        [time(it.line.time_ms), it.nest.to_string(), text].map(Field::text).into()
     });
     output.section("Events", &[], events.collect())?;
-    if let Some(why) = document["store_error"].as_str() {
+    if let Some(why) = &details.store_error {
         output.note(format!("the stored state and reminders can't be read: {why}"));
-    } else if document["reminders_complete"] == false {
+    } else if details.reminders_complete == Some(false) {
         output.note("the store didn't answer in time, so reminders may be missing");
     }
     Ok(())

@@ -1,6 +1,6 @@
 //! `copies`: what the store has kept of a bird, or of a species.
 
-use serde::{Deserialize, Serialize};
+use flock_actix::__private::documents::copies::{Head, KeptCopy, OfBird, OfSpecies, Values};
 use serde_json::{Value, json};
 
 use crate::arguments::Copies;
@@ -8,58 +8,6 @@ use crate::client::Client;
 use crate::commands::{NO_SUCH_BIRD, NO_SUCH_COPY, no_bird_of};
 use crate::failure::{Code, Result};
 use crate::output::{Field, Output, count, json_line, time};
-
-#[derive(Deserialize)]
-struct OfBird {
-    copies: Vec<Copy>,
-    more: bool,
-    withheld: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct Copy {
-    #[serde(flatten)]
-    head: Head,
-    #[serde(flatten)]
-    values: Values,
-    #[serde(default)]
-    more_entries: bool,
-}
-
-#[derive(Serialize, Deserialize)]
-struct Head {
-    id: String,
-    made_ms: u64,
-    expires_ms: u64,
-    reason: String,
-}
-
-#[derive(Default, Serialize, Deserialize)]
-struct Values {
-    state: Option<Value>,
-    #[serde(default)]
-    entries: Vec<Value>,
-}
-
-/// A nest that ignores the parameter `copy` answers without `entries`, which must be an error.
-#[derive(Deserialize)]
-struct PageOfCopy {
-    state: Option<Value>,
-    entries: Vec<Value>,
-}
-
-#[derive(Default, Serialize, Deserialize)]
-struct OfSpecies {
-    birds: Vec<Bird>,
-    read: u64,
-}
-
-#[derive(Serialize, Deserialize)]
-struct Bird {
-    name: String,
-    copies: u64,
-    newest: Head,
-}
 
 pub(super) fn run(client: &Client, output: &Output, wanted: &Copies) -> Result {
     let name = wanted.name.as_deref().unwrap_or_default();
@@ -77,11 +25,12 @@ fn of_bird(client: &Client, output: &Output, name: &str) -> Result {
     if output.is_json || copies.is_empty() {
         return output.result(&answer, format!("the store keeps no copy of {name}"));
     }
-    let rows = copies.iter().map(|it| it.head.fields().into());
+    let rows = copies.iter().map(|it| fields(&it.head).into());
     output.table(&["COPY", "MADE", "BEFORE", "EXPIRES"], rows.collect())?;
-    for Copy { head, values, more_entries } in &copies {
-        let part = if *more_entries { ", in part; --copy shows all" } else { "" };
-        output.section(&format!("Copy {}{part}", head.id), &["PLACE", "VALUE"], values.rows())?;
+    for KeptCopy { head, values, more_entries } in copies {
+        let rows = value_rows(&values.unwrap_or_default());
+        let part = if more_entries == Some(true) { ", in part; --copy shows all" } else { "" };
+        output.section(&format!("Copy {}{part}", head.id), &["PLACE", "VALUE"], rows)?;
     }
     withheld.inspect(|why| output.note(format!("the values aren't shown: {why}")));
     if more {
@@ -93,22 +42,22 @@ fn of_bird(client: &Client, output: &Output, name: &str) -> Result {
 fn whole(client: &Client, output: &Output, name: &str, id: &str) -> Result {
     let mut all = Values::default();
     let read = each_page(client, &[("name", name), ("copy", id)], |page| {
-        let PageOfCopy { state, entries } = client.read(page)?;
+        let Values { state, entries } = client.read(page)?;
         all.state = all.state.take().or(state);
         all.entries.extend(entries);
         Ok(())
     });
     read.map_err(|it| it.hint_for(Code::NotFound, NO_SUCH_COPY))?;
     match output.is_json {
-        true => output.json(&json!(all)),
-        false => output.table(&["PLACE", "VALUE"], all.rows()),
+        true => output.json(&json!({ "state": all.state, "entries": all.entries })),
+        false => output.table(&["PLACE", "VALUE"], value_rows(&all)),
     }
 }
 
 fn of_species(client: &Client, output: &Output, species: &str) -> Result {
     let (bar, mut all) = (output.progress("reading", 0), OfSpecies::default());
     each_page(client, &[("species", species)], |page| {
-        let OfSpecies { birds, read } = client.read(page)?;
+        let OfSpecies { birds, read, .. } = client.read(page)?;
         all.birds.extend(birds);
         all.read += read;
         bar.inc_length(read);
@@ -121,13 +70,13 @@ fn of_species(client: &Client, output: &Output, species: &str) -> Result {
     }
     if !output.is_json && !all.birds.is_empty() {
         let rows = all.birds.iter().map(|it| {
-            let bird = [Field::text(&it.name), Field::number(it.copies)];
-            bird.into_iter().chain(it.newest.fields()).collect()
+            let bird = [Field::text(it.name.as_str()), Field::number(it.copies)];
+            bird.into_iter().chain(fields(&it.newest)).collect()
         });
         output.table(&["BIRD", "COPIES", "NEWEST", "MADE", "BEFORE", "EXPIRES"], rows.collect())?;
     }
     let sentence = format!("with copies: {} of {}", all.birds.len(), count(all.read, "bird"));
-    output.result(&json!(all), sentence)
+    output.result(&json!({ "birds": all.birds, "read": all.read }), sentence)
 }
 
 fn each_page(
@@ -144,20 +93,16 @@ fn each_page(
     Ok(())
 }
 
-impl Head {
-    fn fields(&self) -> [Field; 4] {
-        [&self.id, &time(self.made_ms), &self.reason, &time(self.expires_ms)].map(Field::text)
-    }
+fn fields(head: &Head) -> [Field; 4] {
+    [&head.id, &time(head.made_ms), &head.reason, &time(head.expires_ms)].map(Field::text)
 }
 
-impl Values {
-    fn rows(&self) -> Vec<Vec<Field>> {
-        let state = self.state.iter().map(|it| ("state".to_owned(), it));
-        let entries = self.entries.iter().map(|it| {
-            let map = it["map"].as_str().unwrap_or("map");
-            (format!("{map}[{}]", json_line(&it["key"])), &it["value"])
-        });
-        let all = state.chain(entries);
-        all.map(|(place, it)| [place, json_line(it)].map(Field::text).into()).collect()
-    }
+fn value_rows(values: &Values) -> Vec<Vec<Field>> {
+    let state = values.state.iter().map(|it| ("state".to_owned(), it));
+    let entries = values.entries.iter().map(|it| {
+        let map = it["map"].as_str().unwrap_or("map");
+        (format!("{map}[{}]", json_line(&it["key"])), &it["value"])
+    });
+    let all = state.chain(entries);
+    all.map(|(place, it)| [place, json_line(it)].map(Field::text).into()).collect()
 }

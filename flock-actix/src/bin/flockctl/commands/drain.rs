@@ -3,12 +3,13 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use flock_actix::__private::documents::nests::Nest;
 use serde_json::json;
 
 use crate::arguments::Drain;
 use crate::client::Client;
 use crate::commands::NO_SUCH_NEST;
-use crate::commands::nests::Nest;
+use crate::commands::nests::fresh_figures;
 use crate::failure::{Code, Result};
 use crate::output::{Output, count};
 
@@ -58,7 +59,7 @@ fn wait(client: &Client, output: &Output, Drain { name, timeout, .. }: &Drain) -
 /// The names that a nest owns change hands at once, so this also counts the birds that are still
 /// there or on their way. `None` if the nest doesn't report.
 fn birds_left(nest: &Nest) -> Option<u64> {
-    let figures = nest.fresh_figures()?;
-    let present: u64 = figures.birds.values().sum();
-    Some(nest.birds.max(present).max(figures.moving + figures.waiting_to_move))
+    let figures = fresh_figures(nest)?;
+    let present: usize = figures.birds.values().sum();
+    Some(nest.birds.max(present).max(figures.moving + figures.waiting_to_move) as u64)
 }

@@ -5,7 +5,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use clap::ValueEnum;
-use serde::Deserialize;
+use flock_actix::__private::documents::birds::{Event, Line};
 use serde_json::Value;
 
 use crate::arguments::{Events, Level};
@@ -20,16 +20,6 @@ const PAUSE: Duration = Duration::from_millis(500);
 
 /// The most bytes between two positions in the stream.
 const MAX_BATCH: u64 = 64 << 20;
-
-#[derive(Deserialize)]
-pub(super) struct Event {
-    pub(super) time_ms: u64,
-    pub(super) nest: String,
-    pub(super) text: String,
-    pub(super) kind: String,
-    level: String,
-    pub(super) bird: Option<String>,
-}
 
 /// The messages up to a position, from which another stream can go on.
 struct Batch {
@@ -106,9 +96,10 @@ fn print(client: &Client, output: &Output, wanted: &Events, message: &Value) -> 
         output.note(format!("{nest} has skipped {}", count(dropped, "event")));
         return Ok(());
     }
-    let Event { time_ms, nest, text, level, bird, .. } = client.read(message)?;
+    let Event { nest, line: Line { time_ms, text, level, bird, .. } } = client.read(message)?;
+    let bird = bird.as_ref().map(|it| it.as_str());
     let is_minor = Level::from_str(&level, true).is_ok_and(|level| level < wanted.level);
-    if is_minor || (wanted.bird.is_some() && wanted.bird != bird) {
+    if is_minor || (wanted.bird.is_some() && wanted.bird.as_deref() != bird) {
         Ok(())
     } else if output.is_json {
         output.json(message)

@@ -1,6 +1,7 @@
 //! `failing`, `retry` and `drop`: the jobs, reminders, outbox messages, returns and rows of the inbox that fail.
 
-use serde::Deserialize;
+use flock_actix::__private::documents::FailingWork;
+use flock_actix::__private::documents::work::Failing;
 use serde_json::json;
 
 use crate::arguments::Work;
@@ -10,36 +11,9 @@ use crate::output::{Field, Output, count, time};
 
 const TOO_OLD: &str = "check the bird's name, and that the nest isn't older than this command";
 
-#[derive(Deserialize)]
-struct List {
-    species: Vec<Species>,
-    work: Vec<Failing>,
-    more: bool,
-    silent: Vec<String>,
-}
-
-#[derive(Deserialize)]
-struct Species {
-    name: String,
-    birds: u64,
-}
-
-#[derive(Deserialize)]
-struct Failing {
-    bird: String,
-    kind: String,
-    name: String,
-    #[serde(rename = "type")]
-    type_name: String,
-    attempts: Option<u64>,
-    error: String,
-    next_attempt_ms: Option<u64>,
-    waits_for: Option<String>,
-}
-
 pub(super) fn list(client: &Client, output: &Output) -> Result {
     let document = client.get("failing", &[])?;
-    let List { species, work, more, silent } = client.read(&document)?;
+    let Failing::<FailingWork> { species, work, more, silent } = client.read(&document)?;
     if output.is_json {
         return output.json(&document);
     }
@@ -63,7 +37,8 @@ pub(super) fn list(client: &Client, output: &Output) -> Result {
         rows.collect(),
     )?;
     if more {
-        let all = species.iter().map(|it| format!("{} of {}", count(it.birds, "bird"), it.name));
+        let all =
+            species.iter().map(|it| format!("{} of {}", count(it.birds as u64, "bird"), it.name));
         output
             .note(format!("this is a part; work fails in {}", all.collect::<Vec<_>>().join(", ")));
     }

@@ -1,6 +1,6 @@
 //! `flagged` and `unflag`: the birds that need attention after a release or a restore.
 
-use serde::Deserialize;
+use flock_actix::__private::documents::repairs::{FlaggedBird, Flags};
 use serde_json::json;
 
 use crate::arguments::Unflag;
@@ -9,28 +9,14 @@ use crate::commands::TOO_OLD;
 use crate::failure::{Code, Result};
 use crate::output::{Field, Output, count};
 
-#[derive(Deserialize)]
-struct List {
-    birds: Vec<Flagged>,
-    more: bool,
-}
-
-#[derive(Deserialize)]
-struct Flagged {
-    name: String,
-    species: String,
-    flag: String,
-    subject: String,
-}
-
 pub(super) fn list(client: &Client, output: &Output) -> Result {
     let document = client.get("flagged", &[]).map_err(|it| it.hint_for(Code::NotFound, TOO_OLD))?;
-    let List { birds, more } = client.read(&document)?;
+    let Flags { birds, more } = client.read(&document)?;
     let outcome = if birds.is_empty() { Ok(()) } else { Err(Code::Problems.because("")) };
     if output.is_json || birds.is_empty() {
         return output.result(&document, "no bird is flagged").and(outcome);
     }
-    let row = |it: Flagged| [it.name, it.species, it.flag.replace('_', " "), it.subject];
+    let row = |it: FlaggedBird| [it.name, it.species, it.flag.replace('_', " "), it.subject];
     let rows = birds.into_iter().map(|it| row(it).map(Field::text).into());
     output.table(&["BIRD", "SPECIES", "FLAG", "ABOUT"], rows.collect())?;
     if more {

@@ -2,7 +2,7 @@
 
 use std::hash::{BuildHasher as _, RandomState};
 
-use serde::Deserialize;
+use flock_actix::__private::documents::work::Method;
 use serde_json::json;
 
 use crate::arguments::Call;
@@ -10,14 +10,6 @@ use crate::client::Client;
 use crate::commands::TOO_OLD;
 use crate::failure::{Code, Result};
 use crate::output::{Field, Output, json_line, time};
-
-#[derive(Deserialize)]
-struct Method {
-    name: String,
-    rows: u64,
-    failing: u64,
-    oldest_ms: u64,
-}
 
 pub(super) fn list(client: &Client, output: &Output) -> Result {
     let document = client.get("inbox", &[]).map_err(|it| it.hint_for(Code::NotFound, TOO_OLD))?;

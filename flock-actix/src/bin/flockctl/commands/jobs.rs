@@ -1,6 +1,6 @@
 //! `jobs` and `restart`: the types of job, their pauses, and new starts of attempts and birds.
 
-use serde::Deserialize;
+use flock_actix::__private::documents::work::{JobTypes, LastError, Oldest};
 use serde_json::json;
 
 use crate::client::Client;
@@ -8,61 +8,21 @@ use crate::commands::TOO_OLD;
 use crate::failure::{Code, Result};
 use crate::output::{Field, Output, time};
 
-#[derive(Deserialize)]
-struct List {
-    types: Vec<Type>,
-    silent: Vec<String>,
-}
-
-#[derive(Deserialize)]
-struct Type {
-    name: String,
-    paused: bool,
-    running: u64,
-    waiting: u64,
-    /// This and the next two are `None` from version 0.1.4.
-    put_off: Option<u64>,
-    retrying: Option<u64>,
-    given_up: Option<u64>,
-    last_error: Option<LastError>,
-    oldest_running: Option<Oldest>,
-    oldest_waiting: Option<Oldest>,
-    keys: Vec<Key>,
-}
-
-#[derive(Deserialize)]
-struct LastError {
-    text: String,
-    time_ms: u64,
-}
-
-#[derive(Deserialize)]
-struct Oldest {
-    bird: String,
-    since_ms: u64,
-}
-
-#[derive(Deserialize)]
-struct Key {
-    key: String,
-    running: u64,
-    waiting: u64,
-}
-
 pub(super) fn list(client: &Client, output: &Output) -> Result {
     let document = client.get("jobs", &[]).map_err(|it| it.hint_for(Code::NotFound, TOO_OLD))?;
-    let List { types, silent } = client.read(&document)?;
+    let JobTypes { types, silent } = client.read(&document)?;
     if !silent.is_empty() && !output.is_json {
         output.note(format!("the jobs of these nests are missing: {}", silent.join(", ")));
     }
     if output.is_json || types.is_empty() {
         return output.result(&document, "no nest has a type of job");
     }
-    let oldest = |it: &Option<Oldest>| {
-        Field::text(
-            it.as_ref().map_or("-".into(), |it| format!("{} since {}", it.bird, time(it.since_ms))),
-        )
-    };
+    let oldest =
+        |it: &Option<Oldest>| {
+            Field::text(it.as_ref().map_or("-".into(), |it| {
+                format!("{} since {}", it.bird.as_str(), time(it.since_ms))
+            }))
+        };
     let rows = types.iter().map(|it| {
         let name =
             Field::text(if it.paused { format!("{} (paused)", it.name) } else { it.name.clone() });

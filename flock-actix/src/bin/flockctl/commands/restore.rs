@@ -1,6 +1,6 @@
 //! `restore`: puts a bird back, from a kept copy or an export.
 
-use serde::Deserialize;
+use flock_actix::__private::documents::repairs::{Differences, Report, Since};
 use serde_json::{Value, json};
 
 use crate::arguments::Restore;
@@ -16,20 +16,6 @@ const SPLITS: &str =
     "a transaction has changed the bird since, and only this bird's part of it goes back";
 const IF_SPLIT: &str = "the other birds keep their parts, and jobs or messages may have begun or ended, \
                         too. Correct the bird with a new transaction, or check them all and add --force";
-
-#[derive(Deserialize)]
-struct Report {
-    changes: bool,
-    /// `None` from version 0.1.3.
-    loses_changes: Option<bool>,
-    differences: Vec<Value>,
-    more_differences: u64,
-    withheld: Option<String>,
-    notes: Vec<String>,
-    effects: String,
-    digest: String,
-    undo: Option<String>,
-}
 
 pub(super) fn run(client: &Client, output: &Output, wanted: &Restore) -> Result {
     let Restore { name, copy, export, force, yes } = wanted;
@@ -74,17 +60,19 @@ pub(super) fn run(client: &Client, output: &Output, wanted: &Restore) -> Result 
 /// Shows what will change, and fails unless the restore may go on.
 fn agree(output: &Output, Restore { name, force, yes, .. }: &Restore, report: &Report) -> Result {
     if !output.is_json {
-        report.show(output)?;
+        show(output, report)?;
         if report.loses_changes == Some(true) {
             output.line(format!("{name} loses the answered changes since these values."))?;
             output.note(BEFORE_A_LOSS);
         }
     }
-    let effects = match report.effects.as_str() {
-        "none" => None,
-        "some" => Some(("jobs or messages have begun or ended since", IF_FORCED)),
-        "transaction" => Some((SPLITS, IF_SPLIT)),
-        _ => Some(("it is unknown whether jobs or messages have begun or ended since", IF_FORCED)),
+    let effects = match report.effects {
+        Since::None => None,
+        Since::Some => Some(("jobs or messages have begun or ended since", IF_FORCED)),
+        Since::Transaction => Some((SPLITS, IF_SPLIT)),
+        Since::Unknown => {
+            Some(("it is unknown whether jobs or messages have begun or ended since", IF_FORCED))
+        }
     };
     match effects {
         Some((why, hint)) if !force => return Err(Code::Refused.because(why).hint(hint)),
@@ -94,21 +82,19 @@ fn agree(output: &Output, Restore { name, force, yes, .. }: &Restore, report: &R
     if *yes { Ok(()) } else { output.confirm(format!("Restore {name}?")) }
 }
 
-impl Report {
-    fn show(&self, output: &Output) -> Result {
-        let rows = self.differences.iter().map(|it| {
-            let values = ["now", "restored"].map(|when| it.get(when).map_or("-".into(), json_line));
-            let place = it["place"].as_str().unwrap_or_default().to_owned();
-            [place].into_iter().chain(values).map(Field::text).collect()
-        });
-        if !self.differences.is_empty() {
-            output.table(&["PLACE", "NOW", "RESTORED"], rows.collect())?;
-        }
-        if self.more_differences > 0 {
-            let why = self.withheld.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
-            output
-                .line(format!("not shown: {}{why}", count(self.more_differences, "difference")))?;
-        }
-        self.notes.iter().try_for_each(|note| output.line(note))
+fn show(output: &Output, report: &Report) -> Result {
+    let Differences { differences, more_differences, withheld } = &report.differences;
+    let rows = differences.iter().map(|it| {
+        let values = ["now", "restored"].map(|when| it.get(when).map_or("-".into(), json_line));
+        let place = it["place"].as_str().unwrap_or_default().to_owned();
+        [place].into_iter().chain(values).map(Field::text).collect()
+    });
+    if !differences.is_empty() {
+        output.table(&["PLACE", "NOW", "RESTORED"], rows.collect())?;
     }
+    if *more_differences > 0 {
+        let why = withheld.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
+        output.line(format!("not shown: {}{why}", count(*more_differences, "difference")))?;
+    }
+    report.notes.iter().try_for_each(|note| output.line(note))
 }

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize;
+use flock_actix::__private::documents::WaitedFor;
+use flock_actix::__private::documents::nests::{Cause, Cluster, Nest, Species};
 use serde_json::json;
 
 use crate::client::Client;
 use crate::commands::events::{self, folded};
-use crate::commands::nests::Nest;
-use crate::commands::sleepers::{self, Counts};
-use crate::commands::species::{self, Species};
+use crate::commands::nests::fresh_figures;
+use crate::commands::{sleepers, species};
 use crate::failure::{Code, Result};
 use crate::output::{Field, Output, tally, time};
 
@@ -18,47 +18,6 @@ const MAX_CRASHES: usize = 5;
 
 /// If more nests have a problem, only their number is shown.
 const MAX_NAMED_NESTS: usize = 3;
-
-#[derive(Deserialize)]
-struct Cluster {
-    nest: String,
-    species: Vec<String>,
-    problems: Vec<Problem>,
-    /// `None` from version 0.1.4 or older.
-    causes: Option<Vec<Cause>>,
-    busiest: Vec<Busy>,
-    #[serde(default)]
-    waited_for: Vec<WaitedFor>,
-}
-
-#[derive(Deserialize)]
-struct Problem {
-    nest: String,
-    text: String,
-}
-
-#[derive(Deserialize)]
-struct Cause {
-    nests: Vec<String>,
-    text: String,
-    error: Option<String>,
-    effects: Vec<String>,
-}
-
-#[derive(Deserialize)]
-struct Busy {
-    name: String,
-    nest: String,
-    handled_per_second: f64,
-    queued: u64,
-}
-
-#[derive(Deserialize)]
-struct WaitedFor {
-    name: String,
-    waits: u64,
-    seconds: f64,
-}
 
 pub(super) fn run(client: &Client, output: &Output) -> Result {
     let mut document = client.get("cluster", &[])?;
@@ -77,11 +36,11 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
     for nest in &nests {
         *nest_states.entry(nest.state.as_str()).or_default() += 1;
     }
-    let figures = nests.iter().filter_map(Nest::fresh_figures);
+    let figures = nests.iter().filter_map(fresh_figures);
     for (state, birds) in figures.clone().flat_map(|it| &it.birds) {
-        *bird_states.entry(state.as_str()).or_default() += birds;
+        *bird_states.entry(state.as_str()).or_default() += *birds as u64;
     }
-    let moving: u64 = figures.map(|it| it.moving + it.waiting_to_move).sum();
+    let moving: usize = figures.map(|it| it.moving + it.waiting_to_move).sum();
 
     let drained = nests.iter().filter(|it| it.state == "up" && it.weight == 0);
     let drained: Vec<_> = drained.map(|it| it.name.as_str()).collect();
@@ -112,11 +71,12 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
         output.section("Problems", &[], problem_rows(&cluster))?;
         species::show_failures(output, &all_species)?;
         show_crashes(client, output)?;
-        let stored: Option<Counts> = client.read(&sleepers::fetch(client, output))?;
-        stored.map_or(Ok(()), |it| it.show(output))?;
+        let stored: Option<_> = client.read(&sleepers::fetch(client, output))?;
+        stored.map_or(Ok(()), |it| sleepers::show(output, &it))?;
         let busiest = cluster.busiest.iter().map(|it| {
             let rate = Field::number(format!("{:.1}", it.handled_per_second));
-            vec![Field::text(&it.name), Field::text(&it.nest), rate, Field::number(it.queued)]
+            let [name, nest] = [it.name.as_str(), it.nest.as_str()].map(Field::text);
+            vec![name, nest, rate, Field::number(it.queued)]
         });
         let heads = ["NAME", "NEST", "HANDLED/S", "QUEUED"];
         output.section("Busiest birds", &heads, busiest.collect())?;
@@ -130,7 +90,7 @@ fn problem_rows(cluster: &Cluster) -> Vec<Vec<Field>> {
     let Some(causes) = &cluster.causes else {
         return cluster.problems.iter().map(|it| row(&it.nest, &it.text)).collect();
     };
-    let rows = causes.iter().map(|Cause { nests, text, error, effects }| {
+    let rows = causes.iter().map(|Cause { nests, text, error, effects, .. }| {
         let nests = match nests.len() {
             ..=MAX_NAMED_NESTS => nests.join(", "),
             many => format!("{many} nests"),
@@ -148,7 +108,8 @@ fn show_waits(output: &Output, birds: &[WaitedFor]) -> Result {
     let rows = birds.iter().map(|WaitedFor { name, waits, seconds }| {
         let mean = format!("{:.1} ms", seconds * 1e3 / *waits as f64);
         let total = format!("{seconds:.3} s");
-        vec![Field::text(name), Field::number(waits), Field::number(mean), Field::number(total)]
+        let name = Field::text(name.as_str());
+        vec![name, Field::number(waits), Field::number(mean), Field::number(total)]
     });
     let title = "Birds that transactions wait for";
     output.section(title, &["NAME", "WAITS", "MEAN", "TOTAL"], rows.collect())
@@ -160,11 +121,11 @@ fn show_crashes(client: &Client, output: &Output) -> Result {
         output.note(format!("recent crashes are missing: {}", failure.text));
         Vec::new()
     });
-    let crashes = events.iter().filter(|it| matches!(&*it.kind, "Crashed" | "Grounded"));
-    let birds = folded(crashes, |it| &it.bird).into_iter().rev().take(MAX_CRASHES);
+    let crashes = events.iter().filter(|it| matches!(&*it.line.kind, "Crashed" | "Grounded"));
+    let birds = folded(crashes, |it| &it.line.bird).into_iter().rev().take(MAX_CRASHES);
     let rows = birds.map(|(last, _)| {
-        let name = last.bird.clone().unwrap_or_default();
-        [name, last.nest.clone(), time(last.time_ms)].map(Field::text).into()
+        let name = last.line.bird.as_ref().map_or("", |it| it.as_str());
+        [name, last.nest.as_str(), &time(last.line.time_ms)].map(Field::text).into()
     });
     let title = "Birds that have crashed (`flockctl bird NAME` says why)";
     output.section(title, &["NAME", "NEST", "LAST TIME"], rows.collect())

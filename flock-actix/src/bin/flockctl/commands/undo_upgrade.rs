@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
+use flock_actix::__private::documents::repairs::Page;
 use serde_json::json;
 
 use crate::arguments::UndoUpgrade;
@@ -25,27 +25,6 @@ const HINTS: [(&str, &str); 5] = [
     ("no_copy", "a bird without a copy needs a build that knows its version, or an export"),
     ("failed", "run the command again for those that have failed"),
 ];
-
-#[derive(Default, Deserialize)]
-struct Page {
-    read: u64,
-    undone: u64,
-    #[serde(default)]
-    losing: Vec<String>,
-    #[serde(default)]
-    splitting: Vec<String>,
-    left: Vec<Left>,
-    #[serde(default)]
-    other_maps: BTreeMap<String, u32>,
-    next: Option<String>,
-}
-
-#[derive(Serialize, Deserialize)]
-struct Left {
-    name: String,
-    cause: String,
-    why: String,
-}
 
 pub(super) fn run(client: &Client, output: &Output, wanted: &UndoUpgrade) -> Result {
     let UndoUpgrade { species, changed, yes, .. } = wanted;
@@ -127,7 +106,7 @@ fn report(output: &Output, wanted: &UndoUpgrade, all: &Page, done: bool) -> Resu
     let Page { read, undone, losing, splitting, left, other_maps, .. } = all;
     if !output.is_json && !losing.is_empty() {
         let head = if done { "HAS LOST ANSWERED CHANGES" } else { "LOSES ANSWERED CHANGES" };
-        output.table(&[head], losing.iter().map(|it| vec![Field::text(it)]).collect())?;
+        output.table(&[head], losing.iter().map(|it| vec![Field::text(it.as_str())]).collect())?;
         output.note(if done { AFTER_A_LOSS } else { BEFORE_A_LOSS });
     }
     if !output.is_json && !splitting.is_empty() {
@@ -136,10 +115,11 @@ fn report(output: &Output, wanted: &UndoUpgrade, all: &Page, done: bool) -> Resu
         } else {
             "LOSES ITS PART OF A TRANSACTION"
         };
-        output.table(&[head], splitting.iter().map(|it| vec![Field::text(it)]).collect())?;
+        output
+            .table(&[head], splitting.iter().map(|it| vec![Field::text(it.as_str())]).collect())?;
     }
     if !output.is_json && !left.is_empty() {
-        let rows = left.iter().map(|it| [&it.name, &it.why].map(Field::text).into());
+        let rows = left.iter().map(|it| [it.name.as_str(), &it.why].map(Field::text).into());
         output.table(&["LEFT ALONE", "WHY"], rows.collect())?;
     }
     for (map, version) in other_maps.iter().filter(|_| !output.is_json) {

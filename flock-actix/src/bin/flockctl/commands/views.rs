@@ -1,32 +1,12 @@
 //! `views` and `views remove`.
 
-use serde::Deserialize;
+use flock_actix::__private::documents::work::{FailingBird, Version};
 use serde_json::{Value, json};
 
 use crate::arguments::Confirmed;
 use crate::client::Client;
 use crate::failure::{Code, Result};
 use crate::output::{Field, Output};
-
-#[derive(Deserialize)]
-struct Version {
-    name: String,
-    version: String,
-    species: String,
-    state: String,
-    missing: Option<u64>,
-    birds: Option<u64>,
-    failing: Option<u64>,
-    first_failure: Option<FailingBird>,
-    in_use: bool,
-    in_sql: bool,
-}
-
-#[derive(Deserialize)]
-struct FailingBird {
-    bird: String,
-    error: String,
-}
 
 pub(super) fn list(client: &Client, output: &Output) -> Result {
     let document = fetch(client)?;
@@ -35,9 +15,9 @@ pub(super) fn list(client: &Client, output: &Output) -> Result {
         return output.result(&document, "the flock has no views");
     }
     let heads = ["NAME", "VERSION", "SPECIES", "STATE", "MISSING BIRDS", "ON A NEST", "IN SQL"];
-    output.table(&heads, all.iter().map(Version::row).collect())?;
+    output.table(&heads, all.iter().map(row).collect())?;
     let heads = ["VIEW", "VERSION", "BIRDS", "FIRST", "ERROR"];
-    output.section("Failing birds", &heads, all.iter().filter_map(Version::failure_row).collect())
+    output.section("Failing birds", &heads, all.iter().filter_map(failure_row).collect())
 }
 
 pub(super) fn remove(
@@ -74,33 +54,26 @@ fn fetch(client: &Client) -> Result<Value> {
     })
 }
 
-impl Version {
-    fn row(&self) -> Vec<Field> {
-        let missing = match (self.missing, self.birds) {
-            (Some(missing), Some(birds)) => format!("{missing} of {birds}"),
-            (Some(missing), None) => missing.to_string(),
-            (None, _) => String::new(),
-        };
-        let [name, version] = self.title();
-        let [in_use, in_sql] =
-            [self.in_use, self.in_sql].map(|it| Field::text(if it { "yes" } else { "no" }));
-        let (species, state) = (Field::text(&self.species), Field::state(&self.state));
-        vec![name, version, species, state, Field::number(missing), in_use, in_sql]
-    }
+fn row(view: &Version) -> Vec<Field> {
+    let missing = match (view.missing, view.birds) {
+        (Some(missing), Some(birds)) => format!("{missing} of {birds}"),
+        (Some(missing), None) => missing.to_string(),
+        (None, _) => String::new(),
+    };
+    let [name, version] = title(view);
+    let [in_use, in_sql] =
+        [view.in_use, view.in_sql].map(|it| Field::text(if it { "yes" } else { "no" }));
+    let (species, state) = (Field::text(&view.species), Field::state(&view.state));
+    vec![name, version, species, state, Field::number(missing), in_use, in_sql]
+}
 
-    fn failure_row(&self) -> Option<Vec<Field>> {
-        let (FailingBird { bird, error }, [name, version]) =
-            (self.first_failure.as_ref()?, self.title());
-        Some(vec![
-            name,
-            version,
-            Field::number(self.failing?),
-            Field::text(bird),
-            Field::text(error),
-        ])
-    }
+fn failure_row(view: &Version) -> Option<Vec<Field>> {
+    let FailingBird { bird, error } = view.first_failure.as_ref()?;
+    let [name, version] = title(view);
+    let birds = Field::number(view.failing?);
+    Some(vec![name, version, birds, Field::text(bird.as_str()), Field::text(error)])
+}
 
-    fn title(&self) -> [Field; 2] {
-        [Field::text(&self.name), Field::text(format!("{:.8}", self.version))]
-    }
+fn title(view: &Version) -> [Field; 2] {
+    [Field::text(&view.name), Field::text(format!("{:.8}", view.version))]
 }
