@@ -4,10 +4,10 @@
 //! so a list or map is rejected if it declares more values than there are bytes left. The values
 //! still missing from the enclosing lists and maps count too, so nesting can't defeat this check.
 //!
-//! - This file decodes all values except enum variants.
-//! - `variant`: decodes enum variants.
+//! - `variant`: decodes enum variants. `ext`: MessagePack's extension types. This file: all other values.
 //! - `notes`: notices values that a type may drop. `raw`: walks through a payload.
 
+mod ext;
 pub(super) mod notes;
 pub(super) mod raw;
 mod variant;
@@ -16,8 +16,7 @@ use std::cell::RefCell;
 
 use serde::de::value::SeqDeserializer;
 use serde::de::{
-    Deserialize, DeserializeOwned, DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess,
-    Visitor,
+    Deserialize, DeserializeOwned, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor,
 };
 
 use crate::codec::format::{
@@ -97,8 +96,8 @@ enum Head<'de> {
     Some,
     U128(&'de [u8; 16]),
     I128(&'de [u8; 16]),
-    /// A MessagePack `ext`. Contains all bytes of the value, including the marker.
-    Ext(&'de [u8]),
+    /// A MessagePack `ext`, with its tag and its data.
+    Ext(i8, &'de [u8]),
 }
 
 impl<'de> Input<'de> {
@@ -138,7 +137,6 @@ impl<'de> Input<'de> {
     }
 
     fn head(&mut self) -> Result<Head<'de>, Error> {
-        let start = self.rest;
         let [mark] = *self.array()?;
         Ok(match mark {
             0x00..=0x7f => Head::Unsigned(mark.into()),
@@ -165,9 +163,7 @@ impl<'de> Input<'de> {
                     0xc7..=0xc9 => self.number(1 << (mark - 0xc7))? as usize,
                     _ => 1 << (mark - 0xd4),
                 };
-                // The extra byte is the `ext` type tag, which precedes the data.
-                self.take(len + 1)?;
-                Head::Ext(start.get(..start.len() - self.rest.len()).unwrap_or_default())
+                Head::Ext(i8::from_be_bytes(*self.array()?), self.take(len)?)
             }
         })
     }
@@ -192,6 +188,11 @@ fn cut_off() -> Error {
     Error::new("the payload is truncated")
 }
 
+#[cold]
+fn extra_elements(count: u32) -> Error {
+    Error::new(format!("a list or map has {count} extra elements"))
+}
+
 #[inline]
 fn text(bytes: &[u8]) -> Result<&str, Error> {
     str::from_utf8(bytes).map_err(|_| Error::new("a string isn't valid UTF-8"))
@@ -211,6 +212,12 @@ impl<'de> Reader<'_, 'de> {
     fn any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         let head = self.input.head()?;
         self.visit(head, visitor)
+    }
+
+    /// Decodes a value that a fast path has missed. Inlining would copy this into each field's decoder.
+    #[inline(never)]
+    fn slowly<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.any(visitor)
     }
 
     /// Decodes a struct, or the fields of a variant.
@@ -244,9 +251,7 @@ impl<'de> Reader<'_, 'de> {
             Head::Some => visitor.visit_some(self.in_some()?),
             Head::U128(bytes) => visitor.visit_u128(u128::from_be_bytes(*bytes)),
             Head::I128(bytes) => visitor.visit_i128(i128::from_be_bytes(*bytes)),
-            Head::Ext(bytes) => rmp_serde::Deserializer::from_read_ref(bytes)
-                .deserialize_any(visitor)
-                .map_err(Error::custom),
+            Head::Ext(tag, data) => ext::visit(tag, data, visitor),
         }
     }
 
@@ -260,7 +265,7 @@ impl<'de> Reader<'_, 'de> {
             [0xce, a, b, c, d, rest @ ..] => {
                 (u64::from(u32::from_be_bytes([*a, *b, *c, *d])), rest)
             }
-            _ => return self.any(visitor),
+            _ => return self.slowly(visitor),
         };
         self.input.rest = rest;
         visitor.visit_u64(number)
@@ -276,7 +281,7 @@ impl<'de> Reader<'_, 'de> {
             self.input.rest = rest;
             return visitor.visit_borrowed_str(text);
         }
-        self.any(visitor)
+        self.slowly(visitor)
     }
 
     /// Decodes a list or map. `left` is the number of values that it declares.
@@ -294,7 +299,7 @@ impl<'de> Reader<'_, 'de> {
         let value = read(&mut parts)?;
         match parts.left {
             0 => Ok(value),
-            left => Err(Error::new(format!("a list or map has {left} extra elements"))),
+            left => Err(extra_elements(left)),
         }
     }
 
@@ -436,11 +441,9 @@ impl<'de> Deserializer<'de> for Reader<'_, 'de> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         if name == EXT
-            && let Head::Ext(bytes) = self.input.head()?
+            && let Head::Ext(tag, data) = self.input.head()?
         {
-            return rmp_serde::Deserializer::from_read_ref(bytes)
-                .deserialize_newtype_struct(name, visitor)
-                .map_err(Error::custom);
+            return ext::visit(tag, data, visitor);
         }
         visitor.visit_newtype_struct(self)
     }
