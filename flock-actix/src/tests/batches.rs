@@ -1,6 +1,6 @@
 //! Birds that are started in one batch.
 
-use flock_proto::{EndWhy, Fence, Input, SpeciesId};
+use flock_proto::{Input, SpeciesId};
 
 use crate::tests::birds::*;
 use crate::tests::fake::*;
@@ -100,13 +100,7 @@ async fn a_bird_that_stops_or_panics_in_started_is_reported_at_once() {
         assert_eq!(nest.reports_about(bird), ["hatched", "ended"], "{bird}");
     }
     for bird in &panics {
-        let failed = |input: &Input| match input {
-            Input::HatchFailed { name, reason, .. } if name.as_str() == bird => {
-                Some(reason.clone())
-            }
-            _ => None,
-        };
-        assert!(nest.wait_for_input(failed).await.contains("started"));
+        assert!(nest.hatch_failed(bird).await.contains("started"));
         assert_eq!(nest.reports_about(bird), ["not hatched"], "{bird}");
     }
 }
@@ -131,11 +125,7 @@ async fn a_bird_that_cannot_start_is_reported_and_affects_no_other() {
 async fn a_bird_that_is_ended_before_it_starts_never_hatches() {
     let nest = alone();
     let birds = names("unwanted", 3);
-    nest.start_together(&birds, Whim::None, || {
-        let end =
-            |bird: &String| nest.plane.instances().end(&name(bird), Fence(1), EndWhy::Stopped);
-        birds.iter().for_each(end);
-    });
+    nest.start_together(&birds, Whim::None, || birds.iter().for_each(|it| nest.stop(it)));
     for bird in &birds {
         nest.ended(bird).await;
         assert_eq!(nest.reports_about(bird), ["ended"], "{bird}");

@@ -1,17 +1,19 @@
 //! The birds of these tests, and the faults that they can have.
 
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use actix::prelude::*;
 use flock_proto::SpeciesId;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tokio::sync::Notify;
+use tokio::task::yield_now;
 
 use crate::bird::{Bird, Hatching};
 use crate::calls::bird_ref::BirdRef;
 use crate::delivery::species::SpeciesTable;
+use crate::runtime::lock;
 use crate::supervision::bird_supervisor::{Launchers, species};
 use crate::tests::rehatching::Cache;
 use crate::tests::within::Runner;
@@ -72,26 +74,24 @@ pub(super) fn plan(fault: Fault, lives: usize) -> Plan {
 }
 
 /// What happened to each bird, by name, across instances and threads.
-static DIARY: Mutex<Option<HashMap<String, Vec<String>>>> = Mutex::new(None);
+static DIARY: Mutex<BTreeMap<String, Vec<String>>> = Mutex::new(BTreeMap::new());
 
 pub(super) fn diary(name: &str) -> Vec<String> {
-    let diary = DIARY.lock().unwrap_or_else(PoisonError::into_inner);
-    diary.as_ref().and_then(|diary| diary.get(name).cloned()).unwrap_or_default()
+    lock(&DIARY).get(name).cloned().unwrap_or_default()
 }
 
 fn note(name: &str, what: impl Into<String>) -> usize {
-    let mut diary = DIARY.lock().unwrap_or_else(PoisonError::into_inner);
-    let entries = diary.get_or_insert_default().entry(name.into()).or_default();
+    let mut diary = lock(&DIARY);
+    let entries = diary.entry(name.into()).or_default();
     entries.push(what.into());
     entries.len()
 }
 
 /// Named signals ("gates"). A handler or a hatch waits at a gate until the test opens it.
-static GATES: Mutex<Option<HashMap<String, Arc<Notify>>>> = Mutex::new(None);
+static GATES: Mutex<BTreeMap<String, Arc<Notify>>> = Mutex::new(BTreeMap::new());
 
 pub(super) fn gate(name: &str) -> Arc<Notify> {
-    let mut gates = GATES.lock().unwrap_or_else(PoisonError::into_inner);
-    gates.get_or_insert_default().entry(name.into()).or_default().clone()
+    lock(&GATES).entry(name.into()).or_default().clone()
 }
 
 pub(super) struct Probe {
@@ -143,7 +143,7 @@ impl Bird for Probe {
             _ => {}
         }
         assert_eq!(bird.attempt() > 1, bird.why() == HatchWhy::Crash);
-        tokio::task::yield_now().await;
+        yield_now().await;
         Ok(Self { name, total: 0, fault, fence: Some(bird.fence()) })
     }
 }
@@ -285,13 +285,8 @@ impl Handler<ActLater> for Probe {
 
 impl Handler<Atomic> for Probe {
     type Result = AtomicResponse<Self, u64>;
-    fn handle(&mut self, Atomic(key): Atomic, _: &mut Context<Self>) -> Self::Result {
-        note(&self.name, format!("begun {key}"));
-        let wait = async move { gate(&key).notified().await };
-        AtomicResponse::new(Box::pin(wait.into_actor(self).map(|(), me, _| {
-            me.total += 1;
-            me.total
-        })))
+    fn handle(&mut self, Atomic(key): Atomic, ctx: &mut Context<Self>) -> Self::Result {
+        AtomicResponse::new(<Self as Handler<ActLater>>::handle(self, ActLater(key), ctx))
     }
 }
 
@@ -305,21 +300,17 @@ impl Handler<Boom> for Probe {
     }
 }
 
-async fn soon() {
-    tokio::task::yield_now().await;
-}
-
 impl Handler<ActBoom> for Probe {
     type Result = ResponseActFuture<Self, u64>;
     fn handle(&mut self, _: ActBoom, _: &mut Context<Self>) -> Self::Result {
-        Box::pin(soon().into_actor(self).map(|(), _, _| panic!("boom")))
+        Box::pin(yield_now().into_actor(self).map(|(), _, _| panic!("boom")))
     }
 }
 
 impl Handler<AtomicBoom> for Probe {
     type Result = AtomicResponse<Self, u64>;
     fn handle(&mut self, _: AtomicBoom, _: &mut Context<Self>) -> Self::Result {
-        AtomicResponse::new(Box::pin(soon().into_actor(self).map(|(), _, _| panic!("boom"))))
+        AtomicResponse::new(Box::pin(yield_now().into_actor(self).map(|(), _, _| panic!("boom"))))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flock_proto::{EndWhy, Fence, Input};
+use flock_proto::Input;
 
 use crate::calls::bird_ref::BirdRef;
 use crate::calls::router::{Call, Cast};
@@ -14,16 +14,14 @@ use crate::{Chirp, codec};
 
 #[actix::test]
 async fn every_bird_handles_a_chirp() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("chirper", Plan::default()).await;
+    let (_nest, wren) = lone_probe("chirper").await;
     assert_eq!(wren.send(Chirp).await, Ok(()));
 }
 
 #[actix::test]
 async fn calls_and_casts_go_through_the_router_actor_in_order() {
     use actix::Actor;
-    let nest = alone();
-    let wren = nest.start::<Probe>("routed", Plan::default()).await;
+    let (_nest, wren) = lone_probe("routed").await;
     let router = Router::default().start();
     for _ in 0..20 {
         router.do_send(Cast::new(&wren, Add(1)));
@@ -50,7 +48,7 @@ async fn a_reference_reaches_the_bird_that_has_the_name_now() {
     nest.start::<Probe>("phoenix", Plan::default()).await;
     let kept = nest.bird::<Probe>("phoenix");
     assert_eq!(kept.send(Add(1)).await, Ok(1));
-    nest.plane.instances().end(&name("phoenix"), Fence(1), EndWhy::Stopped);
+    nest.stop("phoenix");
     nest.ended("phoenix").await;
     assert_eq!(kept.send(Add(1)).await, Err(CallError::NoSuchBird));
     nest.start::<Probe>("phoenix", Plan::default()).await;
@@ -105,8 +103,7 @@ async fn a_full_inbox_rejects_calls_or_lets_them_wait() {
 
 #[actix::test]
 async fn a_call_ends_at_its_deadline_and_is_not_handled_later() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("late", Plan::default()).await;
+    let (nest, wren) = lone_probe("late").await;
     let holding = wren.send(Atomic("late".into())).at_once();
     let soon = Duration::from_millis(30);
     assert_eq!(wren.send(Add(9)).deadline(soon).await, Err(CallError::TimedOut));
@@ -122,8 +119,7 @@ async fn a_call_ends_at_its_deadline_and_is_not_handled_later() {
 
 #[actix::test]
 async fn a_dropped_call_is_not_handled() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("dropped-call", Plan::default()).await;
+    let (nest, wren) = lone_probe("dropped-call").await;
     let holding = wren.send(Atomic("dropped-call".into())).at_once();
     drop(wren.send(Add(9)).at_once());
     gate("dropped-call").notify_one();
@@ -134,8 +130,7 @@ async fn a_dropped_call_is_not_handled() {
 
 #[actix::test]
 async fn a_call_that_is_not_awaited_is_not_sent() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("unmade", Plan::default()).await;
+    let (_nest, wren) = lone_probe("unmade").await;
     drop(wren.send(Add(9)));
     let later = wren.send(Add(1));
     assert_eq!(wren.send(Add(0)).await, Ok(0));
@@ -144,8 +139,7 @@ async fn a_call_that_is_not_awaited_is_not_sent() {
 
 #[actix::test]
 async fn a_reference_is_bound_by_the_flock_that_decodes_it() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("bound", Plan::default()).await;
+    let (nest, wren) = lone_probe("bound").await;
     let bytes = codec::encode(codec::Format::Plain, &wren).expect("encodable");
     let stray: BirdRef<Probe> = rmp_serde::from_slice(&bytes).expect("decodable");
     assert_eq!(stray.name(), wren.name());
@@ -174,8 +168,7 @@ async fn futures_of_calls_may_cross_threads() {
     fn sendable<T: Send>(value: T) -> T {
         value
     }
-    let nest = alone();
-    let wren = nest.start::<Probe>("threads", Plan::default()).await;
+    let (_nest, wren) = lone_probe("threads").await;
     let calls = (sendable(wren.send(Add(1)).at_once()), sendable(wren.send(Add(1))));
     let heard = sendable(wren.recipient().send(Add(1)));
     let other = std::thread::spawn(move || {

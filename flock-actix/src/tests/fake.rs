@@ -10,8 +10,8 @@ use std::time::Duration;
 use actix::{AsyncContext, Context, System};
 use bytes::Bytes;
 use flock_proto::{
-    BirdName, Event, Fence, Input, Member, NestId, NestName, NestState, Route, SpeciesId, Via,
-    View, Why,
+    BirdName, EndWhy, Event, Fence, Input, Member, NestId, NestName, NestState, Route, SpeciesId,
+    Suspension, Via, View, Why,
 };
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
@@ -20,6 +20,7 @@ use crate::calls::bird_ref::BirdRef;
 use crate::codec;
 use crate::control::core_handle::Core;
 use crate::delivery::DataPlane;
+use crate::delivery::commands::Command;
 use crate::delivery::inbox::InboxLimits;
 use crate::delivery::orders::HatchOrder;
 use crate::delivery::settings::Settings;
@@ -33,7 +34,7 @@ use crate::runtime::host::Host;
 use crate::runtime::lock;
 use crate::runtime::threads::Threads;
 use crate::supervision::bird_supervisor::{self, start_supervisors};
-use crate::tests::birds;
+use crate::tests::birds::{self, Plan, Probe};
 use crate::transport::interface::{DataLink, DataSink, LinkError, LinkId, Links, NestHandle};
 
 /// A timeout so long that only a hang reaches it.
@@ -107,6 +108,13 @@ pub(super) fn settings() -> Settings {
 
 pub(crate) fn alone() -> Plane {
     with_settings(settings())
+}
+
+/// A nest on which one [`Probe`] without faults runs.
+pub(super) async fn lone_probe(name: &str) -> (Plane, BirdRef<Probe>) {
+    let nest = alone();
+    let probe = nest.start::<Probe>(name, Plan::default()).await;
+    (nest, probe)
 }
 
 pub(super) fn with_settings(settings: Settings) -> Plane {
@@ -241,6 +249,21 @@ impl Plane {
         self.bird(name)
     }
 
+    pub(super) fn hatch_probe(&self, bird: &str, plan: &Plan, fence: u64, why: Why) {
+        self.plane.instances().hatch(HatchOrder { why, ..self.order::<Probe>(bird, plan, fence) });
+    }
+
+    /// Tells the instance with the fencing token 1 to end.
+    pub(super) fn stop(&self, bird: &str) {
+        self.plane.instances().end(&name(bird), Fence(1), EndWhy::Stopped);
+    }
+
+    /// Tells the instance with the fencing token 1 to leave the nest.
+    pub(super) fn depart(&self, bird: &str) {
+        let command = Command::Depart(Suspension::Heal);
+        self.plane.instances().send_command(&name(bird), Fence(1), command);
+    }
+
     /// Runs a future on the worker thread of the birds.
     pub(super) async fn on_bird_thread<R: Send + 'static>(
         &self,
@@ -271,6 +294,16 @@ impl Plane {
             _ => None,
         })
         .await;
+    }
+
+    pub(super) async fn hatch_failed(&self, bird: &str) -> String {
+        self.wait_for_input(|input| match input {
+            Input::HatchFailed { name, reason, .. } if name.as_str() == bird => {
+                Some(reason.clone())
+            }
+            _ => None,
+        })
+        .await
     }
 
     pub(super) async fn ended(&self, bird: &str) {

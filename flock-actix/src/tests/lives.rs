@@ -10,8 +10,7 @@ use crate::tests::fake::*;
 
 #[actix::test]
 async fn a_panic_in_a_handler_ends_one_instance_and_one_call() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("wren", Plan::default()).await;
+    let (nest, wren) = lone_probe("wren").await;
     assert_eq!(wren.send(Add(5)).await, Ok(5));
     let (boom, after) = tokio::join!(wren.send(Boom::Handler), wren.send(Add(1)));
     assert_eq!(boom, Err(CallError::Crashed));
@@ -22,8 +21,7 @@ async fn a_panic_in_a_handler_ends_one_instance_and_one_call() {
 
 #[actix::test]
 async fn a_panic_in_an_actor_future_ends_one_instance() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("wren-act", Plan::default()).await;
+    let (nest, wren) = lone_probe("wren-act").await;
     assert_eq!(wren.send(ActBoom).await, Err(CallError::Crashed));
     assert_eq!(wren.send(AtomicBoom).await, Err(CallError::Crashed));
     assert_eq!(wren.send(Add(1)).await, Ok(1));
@@ -32,8 +30,7 @@ async fn a_panic_in_an_actor_future_ends_one_instance() {
 
 #[actix::test]
 async fn a_panic_in_a_spawned_future_ends_one_instance_and_no_call() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("wren-spawn", Plan::default()).await;
+    let (nest, wren) = lone_probe("wren-spawn").await;
     assert_eq!(wren.send(Boom::CtxSpawn).await, Ok(999));
     until("the instance has crashed", || nest.crashes("wren-spawn") == 1).await;
     assert_eq!(wren.send(Add(1)).await, Ok(1));
@@ -67,14 +64,7 @@ async fn a_failed_first_hatch_reports_the_reason_and_is_not_repeated() {
     ] {
         let plan = plan(fault, 9);
         nest.plane.instances().hatch(nest.order::<Probe>(name, &plan, 1));
-        let reason = nest
-            .wait_for_input(|input| match input {
-                Input::HatchFailed { name: bird, reason, .. } if bird.as_str() == name => {
-                    Some(reason.clone())
-                }
-                _ => None,
-            })
-            .await;
+        let reason = nest.hatch_failed(name).await;
         assert!(reason.contains(words), "{reason}");
         assert_eq!(nest.bird::<Probe>(name).send(Add(1)).await, Err(CallError::NoSuchBird));
         assert!(diary(name).len() <= 1);
@@ -89,9 +79,7 @@ async fn a_later_hatch_that_fails_or_panics_is_repeated() {
         ("later-panic", Fault::HatchPanic),
         ("later-started", Fault::StartedPanic),
     ] {
-        let mut order = nest.order::<Probe>(name, &plan(fault, 1), 1);
-        order.why = Why::NestLost;
-        nest.plane.instances().hatch(order);
+        nest.hatch_probe(name, &plan(fault, 1), 1, Why::NestLost);
         nest.hatched(name, 1).await;
         assert_eq!(nest.bird::<Probe>(name).send(Add(1)).await, Ok(1));
         assert_eq!(diary(name), ["NestLost 1", "Crash 2"]);
@@ -106,7 +94,7 @@ async fn a_hatch_that_takes_too_long_fails() {
     });
     let plan = plan(Fault::HatchForEver, 9);
     nest.plane.instances().hatch(nest.order::<Probe>("slow-egg", &plan, 1));
-    nest.wait_for_input(|input| matches!(input, Input::HatchFailed { .. }).then_some(())).await;
+    nest.hatch_failed("slow-egg").await;
 }
 
 #[actix::test]
@@ -160,8 +148,7 @@ async fn a_bird_past_its_restart_limit_is_grounded_and_others_are_unaffected() {
 
 #[actix::test]
 async fn calls_that_wait_for_a_bird_fail_when_it_is_grounded() {
-    let nest = alone();
-    let crow = nest.start::<Probe>("crow-queue", Plan::default()).await;
+    let (_nest, crow) = lone_probe("crow-queue").await;
     let booms: Vec<_> = (0..3).map(|_| crow.send(Boom::Handler).at_once()).collect();
     let waiting = crow.send(Add(1)).at_once();
     for boom in booms {
@@ -172,15 +159,12 @@ async fn calls_that_wait_for_a_bird_fail_when_it_is_grounded() {
 
 #[actix::test]
 async fn a_grounded_bird_can_be_revived() {
-    let nest = alone();
-    let crow = nest.start::<Probe>("phoenix", Plan::default()).await;
+    let (nest, crow) = lone_probe("phoenix").await;
     for _ in 0..3 {
         assert_eq!(crow.send(Boom::Handler).await, Err(CallError::Crashed));
     }
     nest.wait_for_input(|input| matches!(input, Input::Grounded { .. }).then_some(())).await;
-    let mut order = nest.order::<Probe>("phoenix", &Plan::default(), 2);
-    order.why = Why::Revive;
-    nest.plane.instances().hatch(order);
+    nest.hatch_probe("phoenix", &Plan::default(), 2, Why::Revive);
     nest.hatched("phoenix", 2).await;
     assert_eq!(crow.send(Add(1)).await, Ok(1));
     assert_eq!(diary("phoenix").last().map(String::as_str), Some("Revive 1"));
@@ -202,8 +186,7 @@ async fn crashes_on_another_nest_count_after_a_move() {
 
 #[actix::test]
 async fn a_crash_event_has_the_text_of_the_panic() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("teller", Plan::default()).await;
+    let (nest, wren) = lone_probe("teller").await;
     let _ = wren.send(ActBoom).await;
     let words = nest
         .event(|event| match event {
@@ -216,8 +199,7 @@ async fn a_crash_event_has_the_text_of_the_panic() {
 
 #[actix::test]
 async fn a_bird_that_stops_itself_does_not_count_as_crashed() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("gentle", Plan::default()).await;
+    let (nest, wren) = lone_probe("gentle").await;
     let pending = wren.send(ActLater("gentle".into())).at_once();
     let (stop, late) = tokio::join!(wren.send(Stop), wren.send(Add(1)));
     assert_eq!(stop, Ok(()));
@@ -230,12 +212,11 @@ async fn a_bird_that_stops_itself_does_not_count_as_crashed() {
 
 #[actix::test]
 async fn an_end_waits_for_unfinished_answers_up_to_the_drain_timeout() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("patient", Plan::default()).await;
+    let (nest, wren) = lone_probe("patient").await;
     let quick = wren.send(Later("patient-quick".into())).at_once();
     let stuck = wren.send(Later("patient-stuck".into())).at_once();
     until("both calls are being handled", || diary("patient").len() == 3).await;
-    nest.plane.instances().end(&name("patient"), Fence(1), EndWhy::Stopped);
+    nest.stop("patient");
     gate("patient-quick").notify_one();
     assert_eq!(quick.await, Ok(0));
     assert_eq!(stuck.await, Err(CallError::Interrupted));
@@ -248,7 +229,7 @@ async fn an_end_stops_a_bird_that_refuses_to_stop() {
     let mule = nest.start::<Probe>("mule", plan(Fault::Stubborn, 9)).await;
     assert_eq!(mule.send(Stop).await, Ok(()));
     assert_eq!(mule.send(Add(3)).await, Ok(3), "the bird continues after `Running::Continue`");
-    nest.plane.instances().end(&name("mule"), Fence(1), EndWhy::Stopped);
+    nest.stop("mule");
     nest.ended("mule").await;
     assert_eq!(mule.send(Add(3)).await, Err(CallError::NoSuchBird));
 }
@@ -266,8 +247,7 @@ async fn an_end_for_an_unknown_instance_is_reported_too() {
 
 #[actix::test]
 async fn a_second_instance_waits_for_the_end_of_the_first() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("second", Plan::default()).await;
+    let (nest, wren) = lone_probe("second").await;
     assert_eq!(wren.send(Add(5)).await, Ok(5));
     nest.plane.instances().hatch(nest.order::<Probe>("second", &Plan::default(), 1));
     assert_eq!(
@@ -287,7 +267,7 @@ async fn an_unknown_species_fails_the_hatch() {
     let mut order = nest.order::<Probe>("alien", &Plan::default(), 1);
     order.species = flock_proto::SpeciesId(7);
     nest.plane.instances().hatch(order);
-    nest.wait_for_input(|input| matches!(input, Input::HatchFailed { .. }).then_some(())).await;
+    nest.hatch_failed("alien").await;
     nest.answer_wanted(|_| Some(Route::UnknownSpecies(flock_proto::SpeciesId(7))));
     let alien = nest.bird::<Probe>("alien");
     assert_eq!(alien.send(Add(1)).await, Err(CallError::UnknownSpecies));

@@ -1,9 +1,8 @@
 //! Birds that leave a nest, their fencing tokens, and what happens to calls during a move.
 
-use flock_proto::{EndWhy, Fence, Input, NestId, Route, Suspension, Why};
+use flock_proto::{EndWhy, Fence, Input, NestId, Route, Why};
 
 use crate::delivery::bird_entry::BirdPhase;
-use crate::delivery::commands::Command;
 use crate::error::CallError;
 use crate::tests::birds::*;
 use crate::tests::fake::*;
@@ -25,7 +24,7 @@ async fn a_departing_bird_finishes_answers_and_keeps_unhandled_calls() {
     let slow = leaver.send(ActLater("leaver-slow".into())).at_once();
     let stuck = leaver.send(Later("leaver-stuck".into())).at_once();
     until("both calls are being handled", || diary(bird.as_str()).len() == 4).await;
-    nests[0].plane.instances().send_command(&bird, Fence(1), Command::Depart(Suspension::Heal));
+    nests[0].depart(bird.as_str());
     // The bird takes messages until its own thread has seen the command.
     let entry = nests[0].plane.table.find(bird.as_str(), bird.hash64()).expect("an entry");
     until("the bird departs", || entry.phase() != BirdPhase::Running).await;
@@ -64,33 +63,21 @@ async fn a_nest_that_has_left_returns_the_calls_that_wait_for_its_core() {
 
 #[actix::test]
 async fn a_departed_bird_may_hatch_again_on_its_old_inbox() {
-    let nest = alone();
-    let bird = nest.start::<Probe>("returner", Plan::default()).await;
-    nest.plane.instances().send_command(
-        &name("returner"),
-        Fence(1),
-        Command::Depart(Suspension::Heal),
-    );
+    let (nest, bird) = lone_probe("returner").await;
+    nest.depart("returner");
     departed(&nest, "returner").await;
     let waiting = bird.send(Add(2)).at_once();
-    let mut order = nest.order::<Probe>("returner", &Plan::default(), 5);
-    order.why = Why::Move;
-    nest.plane.instances().hatch(order);
+    nest.hatch_probe("returner", &Plan::default(), 5, Why::Move);
     assert_eq!(waiting.await, Ok(2));
 }
 
 #[actix::test]
 async fn an_end_after_a_departure_fails_the_waiting_calls() {
-    let nest = alone();
-    let bird = nest.start::<Probe>("ended-away", Plan::default()).await;
-    nest.plane.instances().send_command(
-        &name("ended-away"),
-        Fence(1),
-        Command::Depart(Suspension::Heal),
-    );
+    let (nest, bird) = lone_probe("ended-away").await;
+    nest.depart("ended-away");
     departed(&nest, "ended-away").await;
     let waiting = bird.send(Add(2)).at_once();
-    nest.plane.instances().end(&name("ended-away"), Fence(1), EndWhy::Stopped);
+    nest.stop("ended-away");
     assert_eq!(waiting.await, Err(CallError::NoSuchBird));
     nest.ended("ended-away").await;
 }
@@ -112,8 +99,7 @@ async fn calls_to_a_duplicate_that_ends_go_to_the_other_instance() {
 
 #[actix::test]
 async fn the_fence_of_a_running_instance_can_be_raised() {
-    let nest = alone();
-    let bird = nest.start::<Probe>("fenced", Plan::default()).await;
+    let (nest, bird) = lone_probe("fenced").await;
     nest.plane.instances().set_fence(&name("fenced"), Fence(9), Fence(10));
     nest.plane.instances().set_fence(&name("fenced"), Fence(1), Fence(11));
     assert_eq!(bird.send(ReadFence).await, Ok(Some(11)), "the bird sees the new fence");
@@ -135,34 +121,21 @@ async fn a_bird_can_depart_during_its_backoff_and_its_hatch() {
     });
     let bird = nest.start::<Probe>("backing-off", Plan::default()).await;
     assert_eq!(bird.send(Boom::Handler).await, Err(CallError::Crashed));
-    nest.plane.instances().send_command(
-        &name("backing-off"),
-        Fence(1),
-        Command::Depart(Suspension::Heal),
-    );
+    nest.depart("backing-off");
     assert_eq!(departed(&nest, "backing-off").await, 1);
 
     nest.plane.instances().hatch(nest.order::<Probe>("hatching", &plan(Fault::HatchForEver, 9), 1));
     until("the bird is hatching", || diary("hatching").len() == 1).await;
-    nest.plane.instances().send_command(
-        &name("hatching"),
-        Fence(1),
-        Command::Depart(Suspension::Heal),
-    );
+    nest.depart("hatching");
     assert_eq!(departed(&nest, "hatching").await, 0);
 }
 
 #[actix::test]
 async fn a_crash_during_a_departure_is_reported_with_the_departure() {
-    let nest = alone();
-    let bird = nest.start::<Probe>("crash-away", Plan::default()).await;
+    let (nest, bird) = lone_probe("crash-away").await;
     let slow = bird.send(Later("crash-away".into())).at_once();
     until("the call is being handled", || diary("crash-away").len() == 2).await;
-    nest.plane.instances().send_command(
-        &name("crash-away"),
-        Fence(1),
-        Command::Depart(Suspension::Heal),
-    );
+    nest.depart("crash-away");
     assert_eq!(
         slow.await,
         Err(CallError::Interrupted),
@@ -171,11 +144,7 @@ async fn a_crash_during_a_departure_is_reported_with_the_departure() {
     assert_eq!(departed(&nest, "crash-away").await, 0);
     let faulty = nest.start::<Probe>("crash-stopping", plan(Fault::StoppingPanic, 9)).await;
     assert_eq!(faulty.send(Add(1)).await, Ok(1));
-    nest.plane.instances().send_command(
-        &name("crash-stopping"),
-        Fence(1),
-        Command::Depart(Suspension::Heal),
-    );
+    nest.depart("crash-stopping");
     assert_eq!(departed(&nest, "crash-stopping").await, 1);
 }
 

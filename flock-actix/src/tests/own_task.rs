@@ -48,8 +48,7 @@ async fn a_handler_can_borrow_data_that_the_caller_borrowed_while_sending() {
 
 #[actix::test]
 async fn a_callers_timeout_ends_a_call_whose_answer_comes_late() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("own-timeout", Plan::default()).await;
+    let (nest, wren) = lone_probe("own-timeout").await;
     let plane = nest.plane.clone();
     let made = nest.on_bird_thread(async move {
         let call = wren.send(Later("own-timeout".into()));

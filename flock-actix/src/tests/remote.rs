@@ -13,9 +13,13 @@ use crate::tests::fake::*;
 /// Starts two nests, and a bird on the second nest. Returns the nests, and the first nest's
 /// reference to the bird.
 async fn pair(stem: &str) -> (Vec<Plane>, BirdRef<Probe>) {
-    let nests = planes(2, settings());
-    let bird = name_of(&nests[0], 2, stem);
-    nests[1].start::<Probe>(bird.as_str(), Plan::default()).await;
+    on_last_of(planes(2, settings()), stem).await
+}
+
+/// Like [`pair`], with the bird on the last of these nests.
+async fn on_last_of(nests: Vec<Plane>, stem: &str) -> (Vec<Plane>, BirdRef<Probe>) {
+    let bird = name_of(&nests[0], nests.len() as u64, stem);
+    nests[nests.len() - 1].start::<Probe>(bird.as_str(), Plan::default()).await;
     let bird = nests[0].bird(bird.as_str());
     (nests, bird)
 }
@@ -90,11 +94,9 @@ async fn an_owner_rejects_calls_to_unknown_and_grounded_birds() {
 #[actix::test]
 async fn a_full_inbox_on_another_nest_rejects_calls() {
     let nests = planes(2, crate::delivery::settings::Settings { inbox: room(2), ..settings() });
-    let bird = name_of(&nests[0], 2, "far-full");
-    nests[1].start::<Probe>(bird.as_str(), Plan::default()).await;
-    let far: BirdRef<Probe> = nests[0].bird(bird.as_str());
+    let (_nests, far) = on_last_of(nests, "far-full").await;
     let holding = far.send(Atomic("far-full".into())).at_once();
-    until("the call is being handled", || diary(bird.as_str()).len() == 2).await;
+    until("the call is being handled", || diary(far.name().as_str()).len() == 2).await;
     let fitting: Vec<_> = (0..2).map(|_| far.send(Add(1)).at_once()).collect();
     assert_eq!(far.send(Add(1)).await, Err(CallError::Overloaded));
     gate("far-full").notify_one();
@@ -109,11 +111,9 @@ async fn a_full_inbox_on_another_nest_rejects_calls() {
 async fn wait_together(stem: &str, lengths: [usize; 2]) -> [Result<u64, CallError>; 3] {
     let inbox = crate::delivery::inbox::InboxLimits { messages: 100, bytes: 10_000 };
     let nests = planes(2, crate::delivery::settings::Settings { inbox, ..settings() });
-    let bird = name_of(&nests[0], 2, stem);
-    nests[1].start::<Probe>(bird.as_str(), Plan::default()).await;
-    let far: BirdRef<Probe> = nests[0].bird(bird.as_str());
+    let (nests, far) = on_last_of(nests, stem).await;
     let holding = far.send(Atomic(stem.into())).at_once();
-    until("the call is being handled", || diary(bird.as_str()).len() == 2).await;
+    until("the call is being handled", || diary(far.name().as_str()).len() == 2).await;
     let [one, other] = lengths.map(|length| {
         let text = stem.repeat(length / stem.len());
         gate(&text).notify_one();
@@ -223,14 +223,11 @@ async fn a_call_sent_to_the_wrong_nest_is_forwarded() {
 
 #[actix::test]
 async fn a_nest_without_a_link_is_reached_over_a_relay() {
-    let nests = planes(3, settings());
-    let bird = name_of(&nests[0], 3, "far-relayed");
-    nests[2].start::<Probe>(bird.as_str(), Plan::default()).await;
+    let (nests, far) = on_last_of(planes(3, settings()), "far-relayed").await;
     let all = [NestId(1), NestId(2), NestId(3)];
     let over = |far| move |id| if id == far { Via::Relay(NestId(2)) } else { Via::Link };
     nests[0].plane.publish(view(NestId(1), &all, over(NestId(3))));
     nests[2].plane.publish(view(NestId(3), &all, over(NestId(1))));
-    let far: BirdRef<Probe> = nests[0].bird(bird.as_str());
     for total in 1..20 {
         assert_eq!(far.send(Add(1)).await, Ok(total));
     }
@@ -238,17 +235,14 @@ async fn a_nest_without_a_link_is_reached_over_a_relay() {
 
 #[actix::test]
 async fn a_relayed_call_of_an_unproven_member_waits_for_the_proof() {
-    let nests = planes(3, settings());
-    let bird = name_of(&nests[0], 3, "far-unproven");
-    nests[2].start::<Probe>(bird.as_str(), Plan::default()).await;
+    let (nests, far) = on_last_of(planes(3, settings()), "far-unproven").await;
     let over = |id| if id == NestId(3) { Via::Relay(NestId(2)) } else { Via::Link };
     nests[0].plane.publish(view(NestId(1), &[NestId(1), NestId(2), NestId(3)], over));
     nests[2].plane.unproven.set(vec![NestId(1)]);
-    let far: BirdRef<Probe> = nests[0].bird(bird.as_str());
     let patient = far.send(Add(1)).deadline(PATIENCE).at_once();
     let quick = far.send(Add(0)).deadline(Duration::from_millis(300)).await;
     assert_eq!(quick, Err(CallError::TimedOut));
-    assert_eq!(nests[1].bird::<Probe>(bird.as_str()).send(Add(0)).await, Ok(0));
+    assert_eq!(nests[1].bird::<Probe>(far.name().as_str()).send(Add(0)).await, Ok(0));
     nests[2].plane.unproven.set(Vec::new());
     assert_eq!(patient.await, Ok(1));
 }

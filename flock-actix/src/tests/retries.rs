@@ -2,10 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use flock_proto::{Event, Input, Suspension, Why};
+use flock_proto::{Event, Input, Why};
 
 use crate::calls::bird_ref::BirdRef;
-use crate::delivery::commands::Command;
 use crate::delivery::settings::Settings;
 use crate::error::CallError;
 use crate::tests::birds::*;
@@ -19,9 +18,7 @@ fn backing_off(millis: u64) -> Plane {
 /// Hatches a bird with `Why::NestLost`, as if the bird's previous nest had died. A failed hatch is
 /// then retried, which it wouldn't be for a new bird.
 fn hatch(nest: &Plane, name: &str, plan: &Plan) -> BirdRef<Probe> {
-    let mut order = nest.order::<Probe>(name, plan, 1);
-    order.why = Why::NestLost;
-    nest.plane.instances().hatch(order);
+    nest.hatch_probe(name, plan, 1, Why::NestLost);
     nest.bird(name)
 }
 
@@ -96,13 +93,9 @@ async fn a_bird_that_cannot_hatch_can_be_stopped_and_can_move() {
         hatch(&nest, name.as_str(), &plan(Fault::HatchError, usize::MAX));
         until("the hatch has failed", || nest.plane.why_retrying(name).is_some()).await;
     }
-    nest.plane.instances().end(&names[0], flock_proto::Fence(1), flock_proto::EndWhy::Stopped);
+    nest.stop("away-stopped");
     nest.ended("away-stopped").await;
-    nest.plane.instances().send_command(
-        &names[1],
-        flock_proto::Fence(1),
-        Command::Depart(Suspension::Heal),
-    );
+    nest.depart("away-moved");
     nest.wait_for_input(|input| matches!(input, Input::Departed { .. }).then_some(())).await;
 }
 

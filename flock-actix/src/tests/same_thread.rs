@@ -37,8 +37,7 @@ async fn calls_through_a_recipient_are_sent_in_order_and_awaited_like_others() {
 
 #[actix::test]
 async fn a_call_never_overtakes_what_was_sent_before() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("near-order", Plan::default()).await;
+    let (nest, wren) = lone_probe("near-order").await;
     let made = nest.on_bird_thread(async move {
         wren.do_send(Note(1));
         let second = wren.send(Note(2)).at_once();
@@ -51,8 +50,7 @@ async fn a_call_never_overtakes_what_was_sent_before() {
 
 #[actix::test]
 async fn a_call_that_is_answered_late_ends_at_its_deadline_and_leaves_the_table() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("near-later", Plan::default()).await;
+    let (nest, wren) = lone_probe("near-later").await;
     let plane = nest.plane.clone();
     let made = nest.on_bird_thread(async move {
         let call = wren.send(Later("near-later".into())).deadline(SOON).await;
@@ -81,8 +79,7 @@ async fn a_call_that_is_answered_late_ends_at_its_deadline_and_leaves_the_table(
 
 #[actix::test]
 async fn a_call_that_blocks_the_birds_thread_ends_at_its_deadline_and_is_not_handled_later() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("near-blocked", Plan::default()).await;
+    let (nest, wren) = lone_probe("near-blocked").await;
     let made = nest.on_bird_thread(async move {
         let blocked = block_on(wren.send(Add(9)).deadline(SOON));
         (blocked, wren.send(Add(1)).await)
@@ -93,8 +90,7 @@ async fn a_call_that_blocks_the_birds_thread_ends_at_its_deadline_and_is_not_han
 
 #[actix::test]
 async fn a_bird_that_was_told_to_end_handles_no_later_call() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("near-told", Plan::default()).await;
+    let (nest, wren) = lone_probe("near-told").await;
     let plane = nest.plane.clone();
     let made = nest.on_bird_thread(async move {
         plane.instances().end(&name("near-told"), Fence(1), EndWhy::Stopped);
@@ -126,8 +122,7 @@ async fn a_call_that_stops_a_faulty_bird_is_still_answered() {
 
 #[actix::test]
 async fn a_call_whose_answer_was_taken_is_interrupted_when_it_is_awaited_again() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("near-over", Plan::default()).await;
+    let (nest, wren) = lone_probe("near-over").await;
     let made = nest.on_bird_thread(async move {
         let mut call = wren.send(Add(1));
         let looks = ((&mut call).await, (&mut call).await);
@@ -139,8 +134,7 @@ async fn a_call_whose_answer_was_taken_is_interrupted_when_it_is_awaited_again()
 
 #[actix::test]
 async fn a_call_that_was_sent_on_the_birds_thread_may_be_awaited_on_another() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("near-handed-on", Plan::default()).await;
+    let (nest, wren) = lone_probe("near-handed-on").await;
     let made = nest.on_bird_thread(async move {
         let mut call = wren.send(Later("near-handed-on".into()));
         assert!(poll_once(&mut call).await.is_pending());
@@ -154,8 +148,7 @@ async fn a_call_that_was_sent_on_the_birds_thread_may_be_awaited_on_another() {
 
 #[actix::test]
 async fn other_tasks_run_while_one_keeps_calling() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("near-busy", Plan::default()).await;
+    let (nest, wren) = lone_probe("near-busy").await;
     let made = nest.on_bird_thread(async move {
         let (done, mut told) = tokio::sync::oneshot::channel();
         actix_rt::spawn(async move { done.send(()) });
@@ -192,8 +185,7 @@ async fn a_dropped_call_is_not_sent_to_another_nest() {
 
 #[actix::test]
 async fn a_call_that_is_polled_in_a_loop_times_out() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("near-spun", Plan::default()).await;
+    let (nest, wren) = lone_probe("near-spun").await;
     let made = nest.on_bird_thread(async move {
         let mut call = std::pin::pin!(wren.send(Add(9)).deadline(SOON).at_once());
         // Polls the call in a loop, within a single poll of the task.
@@ -212,8 +204,7 @@ async fn a_call_that_is_polled_in_a_loop_times_out() {
 
 #[actix::test]
 async fn a_call_that_is_awaited_on_another_thread_times_out_while_the_birds_thread_is_blocked() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("near-moved", Plan::default()).await;
+    let (nest, wren) = lone_probe("near-moved").await;
     let (give, given) = tokio::sync::oneshot::channel();
     let (release, released) = mpsc::channel::<()>();
     let made = nest.on_bird_thread(async move {
@@ -240,8 +231,7 @@ async fn a_call_that_is_awaited_on_another_thread_times_out_while_the_birds_thre
 
 #[actix::test]
 async fn a_dropped_call_whose_message_panics_does_no_harm() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("near-dropped-flaw", Plan::default()).await;
+    let (nest, wren) = lone_probe("near-dropped-flaw").await;
     let made = nest.on_bird_thread(async move {
         drop(wren.send(Flawed(Flaw::DropPanic, 0)).at_once());
         // Lets the bird's task run while its mailbox contains only the abandoned call.

@@ -137,8 +137,7 @@ async fn birds_that_call_each_other_in_circles_are_answered() {
 
 #[actix::test]
 async fn a_caller_that_is_not_a_local_task_is_answered() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("near-spawned", Plan::default()).await;
+    let (nest, wren) = lone_probe("near-spawned").await;
     let made = nest.on_bird_thread(async move {
         // The caller runs on the birds' thread, but not as a local task, so it can't spawn local
         // tasks.
