@@ -1,7 +1,6 @@
 //! The settings that determine where and when birds run.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::time::Duration;
 
 use litemap::LiteMap;
@@ -36,6 +35,13 @@ pub struct SpeciesRules {
     pub durable: bool,
 }
 
+impl SpeciesRules {
+    /// Whether nests replicate the wakes and sleeps of these birds in batches.
+    pub const fn batches_wakes(&self) -> bool {
+        self.durable && self.idle_after.is_some()
+    }
+}
+
 impl Hosting {
     pub(crate) fn rules(&self, species: SpeciesId) -> SpeciesRules {
         self.species.get(&species).copied().unwrap_or_default()
@@ -43,34 +49,27 @@ impl Hosting {
 }
 
 /// Why a nest can't be in one flock with durable birds. The text addresses that nest's operator.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Exclusion {
     /// The nest runs this species without a store, and no member does that any more.
+    #[error(
+        "the species is durable in this flock, and the refused nest would run its birds \
+         without their stored state; start a build in which it is durable, or one without \
+         the species"
+    )]
     PlainHost(SpeciesId),
     /// The nest runs version 0.1.0 and has a weight, so it may be a plain host.
+    #[error(
+        "this flock has durable birds, which a nest of version 0.1.0 would run without \
+         their stored state; upgrade that nest, or give it weight 0"
+    )]
     OldHost,
     /// The flock would have durable birds, a plain host, and a nest of version 0.1.0, which makes
     /// the plain host ignore what those birds need.
+    #[error(
+        "with a nest of version 0.1.0 in the flock, durable birds could run on nests where \
+         their species isn't durable yet; replace the nests of version 0.1.0 first"
+    )]
     MixedReleases,
-}
-
-impl fmt::Display for Exclusion {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::PlainHost(_) => {
-                "the species is durable in this flock, and the refused nest would run its birds \
-                 without their stored state; start a build in which it is durable, or one without \
-                 the species"
-            }
-            Self::OldHost => {
-                "this flock has durable birds, which a nest of version 0.1.0 would run without \
-                 their stored state; upgrade that nest, or give it weight 0"
-            }
-            Self::MixedReleases => {
-                "with a nest of version 0.1.0 in the flock, durable birds could run on nests where \
-                 their species isn't durable yet; replace the nests of version 0.1.0 first"
-            }
-        })
-    }
 }

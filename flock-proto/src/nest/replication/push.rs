@@ -22,7 +22,7 @@ impl Replication {
     /// Call this after an operation that has woken a bird of this species, or has let it sleep.
     pub(crate) fn note_wake_or_sleep(&mut self, io: &Io, species: SpeciesId) {
         let rules = io.me.hosting.rules(species);
-        self.unpushed_wakes += u64::from(rules.durable && rules.idle_after.is_some());
+        self.unpushed_wakes += u64::from(rules.batches_wakes());
     }
 
     /// Pushes this nest's new operations at once if there are many. Otherwise the log could drop
