@@ -16,6 +16,7 @@ use flock_proto::{Features, NestState};
 use tokio::time::Instant;
 
 use crate::api::builder::Builder;
+use crate::durable::format::time::micros;
 use crate::flock::Flock;
 use crate::runtime::host::Host;
 use crate::runtime::sockets::dns::Resolver;
@@ -124,10 +125,6 @@ impl TestClock {
     pub fn set_behind(&self, by: Duration) {
         self.0.store(-micros(by), Ordering::Relaxed);
     }
-}
-
-fn micros(span: Duration) -> i64 {
-    i64::try_from(span.as_micros()).unwrap_or(i64::MAX)
 }
 
 type Describe = Box<dyn Fn(Builder) -> Builder + Send + Sync>;

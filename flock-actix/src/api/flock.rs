@@ -99,7 +99,7 @@ impl Flock {
             let (species, started) = (SpeciesId::of(B::SPECIES), name.clone());
             let start =
                 move |req, deadline| Input::Start { req, name, species, args, or_get, deadline };
-            match flock.ask(within, start).await? {
+            match flock.core().ask(within, start).await? {
                 // Made only now, so that a reference to a local bird leads straight to its mailbox.
                 Answer::Started { fresh } => {
                     Ok((BirdRef::new(started, Some(flock.plane().clone())), fresh))
@@ -199,21 +199,13 @@ impl Flock {
         self.parts().router.clone()
     }
 
-    pub(crate) async fn ask(
-        &self,
-        within: Duration,
-        make: impl FnOnce(ReqId, Time) -> Input + Send + 'static,
-    ) -> Result<Answer, RequestError> {
-        self.core().ask(within, make).await
-    }
-
     /// Sends a request that has no return value, such as a request to stop a bird.
     pub(crate) async fn request(
         &self,
         within: Duration,
         make: impl FnOnce(ReqId, Time) -> Input + Send + 'static,
     ) -> Result<(), RequestError> {
-        self.outcome(self.ask(within, make).await?)
+        self.outcome(self.core().ask(within, make).await?)
     }
 
     /// Converts the core's answer into a `Result`, discarding any data that a success carries.

@@ -95,7 +95,7 @@ impl Flock {
     /// # Errors
     /// [`RequestError::Leaving`] or [`RequestError::Closed`] if this nest is leaving or shut down.
     pub async fn rebalance(&self) -> Result<Vec<NestName>, RequestError> {
-        match self.ask(DEADLINE, |req, _| Input::Rebalance { req }).await? {
+        match self.core().ask(DEADLINE, |req, _| Input::Rebalance { req }).await? {
             Answer::Rebalancing { waiting } => Ok(waiting),
             other => Err(self.refusal(other)),
         }

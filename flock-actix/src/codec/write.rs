@@ -239,6 +239,15 @@ impl<'w> Writer<'w> {
     }
 }
 
+macro_rules! widen {
+    ($to:ident: $($method:ident($type:ty)),*) => {
+        $(#[inline]
+        fn $method(self, value: $type) -> Result<(), Error> {
+            self.$to(value.into())
+        })*
+    };
+}
+
 impl<'w> Serializer for Writer<'w> {
     type Ok = ();
     type Error = Error;
@@ -265,20 +274,8 @@ impl<'w> Serializer for Writer<'w> {
         Ok(())
     }
 
-    #[inline]
-    fn serialize_i8(self, value: i8) -> Result<(), Error> {
-        self.serialize_i64(value.into())
-    }
-
-    #[inline]
-    fn serialize_i16(self, value: i16) -> Result<(), Error> {
-        self.serialize_i64(value.into())
-    }
-
-    #[inline]
-    fn serialize_i32(self, value: i32) -> Result<(), Error> {
-        self.serialize_i64(value.into())
-    }
+    widen! { serialize_i64: serialize_i8(i8), serialize_i16(i16), serialize_i32(i32) }
+    widen! { serialize_u64: serialize_u16(u16), serialize_u32(u32) }
 
     fn serialize_i64(self, value: i64) -> Result<(), Error> {
         match u64::try_from(value) {
@@ -304,16 +301,6 @@ impl<'w> Serializer for Writer<'w> {
             self.output.added_byte = true;
             return Ok(());
         }
-        self.serialize_u64(value.into())
-    }
-
-    #[inline]
-    fn serialize_u16(self, value: u16) -> Result<(), Error> {
-        self.serialize_u64(value.into())
-    }
-
-    #[inline]
-    fn serialize_u32(self, value: u32) -> Result<(), Error> {
         self.serialize_u64(value.into())
     }
 

@@ -2,7 +2,6 @@
 //! processes them on the control thread.
 
 use std::collections::VecDeque;
-use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -249,12 +248,6 @@ impl CoreMessage {
             Self::Input(_) | Self::Run(_) => OVERHEAD,
             Self::Requests(batch) => OVERHEAD * batch.count,
         }
-    }
-}
-
-impl fmt::Debug for Core {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Core")
     }
 }
 

@@ -2,7 +2,6 @@
 //! sets its timer. Once a second, this actor also checks the system's clock and logs how many
 //! messages were lost.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -470,12 +469,6 @@ impl Drop for NestActor {
         self.links.close();
         self.plane.close();
         self.core.events.close();
-    }
-}
-
-impl fmt::Debug for NestActor {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("NestActor").field("id", &self.nest.id()).finish_non_exhaustive()
     }
 }
 

@@ -173,7 +173,7 @@ impl Reminders {
         let input = move |req, deadline| {
             Input::Reminder(Box::new(ReminderRequest { req, name, fence, action, deadline }))
         };
-        match self.flock.ask(DEADLINE, input).await? {
+        match self.flock.core().ask(DEADLINE, input).await? {
             Answer::Stored => Ok(Vec::new()),
             Answer::Reminders(entries) => Ok(entries.iter().map(Reminder::of).collect()),
             Answer::TooManyReminders => Err(RequestError::TooManyReminders),
