@@ -95,15 +95,3 @@ pub use crate::registry::{
     RangesWanted, Record, Registry, Standing, StartedBy, Status, Vector,
 };
 pub use crate::wire::{CallHead, CallId, CallKind, DataFrame, FirstCall, HeadError, ReplyHead};
-
-/// The former name of [`Segment`].
-#[deprecated(since = "0.1.2", note = "renamed to `Segment`")]
-pub type Arc = Segment;
-
-/// The former name of [`ReminderAction`].
-#[deprecated(since = "0.1.2", note = "renamed to `ReminderAction`")]
-pub type ReminderWish = ReminderAction;
-
-/// The former name of [`CheckpointFailure`].
-#[deprecated(since = "0.1.2", note = "renamed to `CheckpointFailure`")]
-pub type Unheld = CheckpointFailure;

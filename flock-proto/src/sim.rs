@@ -65,15 +65,3 @@ pub use crate::collections::walks::entries_walked;
 pub fn reread_swim(packet: &[u8]) -> Option<Vec<u8>> {
     crate::membership::reread(packet)
 }
-
-/// The former name of [`Action`].
-#[deprecated(since = "0.1.2", note = "renamed to `Action`")]
-pub type Deed = Action;
-
-/// The former name of [`Tally`].
-#[deprecated(since = "0.1.2", note = "renamed to `Tally`")]
-pub type Deeds = Tally;
-
-/// The former name of [`RunResult`].
-#[deprecated(since = "0.1.2", note = "renamed to `RunResult`")]
-pub type Told = RunResult;

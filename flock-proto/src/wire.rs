@@ -37,15 +37,3 @@ pub use crate::wire::requests::{
 };
 pub use crate::wire::trace::TraceContext;
 pub use crate::wire::walk::{MAX_DEPTH, MAX_VALUES, check_payload};
-
-/// The former name of [`InstanceKey`].
-#[deprecated(since = "0.1.2", note = "renamed to `InstanceKey`")]
-pub type Life = InstanceKey;
-
-/// The former name of [`InstanceId`].
-#[deprecated(since = "0.1.2", note = "renamed to `InstanceId`")]
-pub type LifeId = InstanceId;
-
-/// The former name of [`Action`].
-#[deprecated(since = "0.1.2", note = "renamed to `Action`")]
-pub type Wish = Action;
