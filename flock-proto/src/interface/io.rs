@@ -2,7 +2,6 @@
 //! nest, [`Effect`] everything that the nest asks the driver to do.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -361,27 +360,20 @@ pub enum DialFailure {
 }
 
 /// Why no other nest holds a bird's checkpoint.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 #[non_exhaustive]
 pub enum CheckpointFailure {
     /// No other nest is on the hash ring, so none can store the checkpoint.
+    #[error("no other nest owns names")]
     Alone,
     /// The nest that should hold the checkpoint has no room: see
     /// [`Config::standby_bytes`](crate::Config::standby_bytes).
+    #[error("the nest that should hold it has no room (`standby_bytes`)")]
     Full,
     /// The species must store its checkpoints in another zone, but no nest in another zone is
     /// known.
+    #[error("no nest is in another zone")]
     NoOtherZone,
-}
-
-impl fmt::Display for CheckpointFailure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Alone => "no other nest owns names",
-            Self::NoOtherZone => "no nest is in another zone",
-            Self::Full => "the nest that should hold it has no room (`standby_bytes`)",
-        })
-    }
 }
 
 /// Why a bird hatches on a nest.
