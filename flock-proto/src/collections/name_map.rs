@@ -28,7 +28,7 @@ pub(crate) struct NameMap<T>(
 
 impl<T> Default for NameMap<T> {
     fn default() -> Self {
-        Self::new()
+        Self(IndexMap::default(), Cell::new(0))
     }
 }
 
@@ -47,10 +47,6 @@ impl<T> DerefMut for NameMap<T> {
 }
 
 impl<T> NameMap<T> {
-    pub(crate) fn new() -> Self {
-        Self(IndexMap::default(), Cell::new(0))
-    }
-
     #[inline]
     pub(crate) fn get(&self, name: &BirdName) -> Option<&T> {
         self.0.get_index(self.position(name)?).map(|(_, value)| value)
@@ -86,7 +82,7 @@ impl<T> NameMap<T> {
     pub(crate) fn remove(&mut self, name: &BirdName) -> Option<T> {
         let (_, removed) = self.0.swap_remove_index(self.position(name)?)?;
         if self.is_empty() && self.capacity() > SMALL {
-            *self = Self::new();
+            *self = Self::default();
         }
         Some(removed)
     }
@@ -133,7 +129,7 @@ mod tests {
     #[test]
     fn a_map_behaves_like_a_tree_in_a_fixed_order() {
         let mut rng = Rng::new(7);
-        let [mut map, mut same] = [NameMap::<u64>::new(), NameMap::new()];
+        let [mut map, mut same] = [NameMap::<u64>::default(), NameMap::default()];
         let mut tree = BTreeMap::new();
         for _ in 0..20_000 {
             let name = BirdName::new(&format!("bird-{}", rng.below(60))).expect("a valid name");

@@ -9,10 +9,6 @@ use crate::collections::name_map::NameMap;
 pub(crate) struct NameList(Vec<(u64, BirdName)>);
 
 impl NameList {
-    pub(crate) const fn new() -> Self {
-        Self(Vec::new())
-    }
-
     pub(crate) const fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -76,10 +72,6 @@ impl NameList {
 pub(crate) struct NameSet(NameMap<()>);
 
 impl NameSet {
-    pub(crate) fn new() -> Self {
-        Self(NameMap::new())
-    }
-
     pub(crate) fn len(&self) -> usize {
         self.0.len()
     }
@@ -125,7 +117,7 @@ impl NameSet {
 
 impl FromIterator<BirdName> for NameSet {
     fn from_iter<I: IntoIterator<Item = BirdName>>(names: I) -> Self {
-        let mut set = Self::new();
+        let mut set = Self::default();
         set.extend(names);
         set
     }
@@ -142,7 +134,7 @@ mod tests {
 
     #[test]
     fn a_name_is_removed_again_if_nothing_else_was_added() {
-        let mut list = NameList::new();
+        let mut list = NameList::default();
         let insert = |list: &mut NameList, number| list.insert(name(number));
         [1, 2].into_iter().for_each(|number| insert(&mut list, number));
         assert!(!list.take_after(2, name(2).hash64(), &name(2)), "nothing was added");
@@ -156,7 +148,7 @@ mod tests {
     fn a_list_returns_the_same_names_as_a_set() {
         let mut rng = Rng::new(8);
         for _ in 0..200 {
-            let (mut list, mut set) = (NameList::new(), NameSet::new());
+            let (mut list, mut set) = (NameList::default(), NameSet::default());
             for _ in 0..rng.below(40) {
                 let name = name(rng.below(20));
                 list.insert(name.clone());

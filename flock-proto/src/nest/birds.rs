@@ -61,8 +61,8 @@ use crate::nest::io::Io;
 use crate::nest::moves::Departures;
 use crate::nest::reminders::Reminders;
 use crate::nest::replication::Replication;
-use crate::nest::requests::Requests;
 use crate::nest::requests::owner::Key;
+use crate::nest::requests::{Context, Requests};
 use crate::nest::snapshots::checkpoint_sender::Standby;
 use crate::nest::snapshots::checkpoint_store::Copies;
 use crate::nest::snapshots::merge::Merges;
@@ -146,11 +146,11 @@ impl Birds {
             merges: Merges::default(),
             reminders: Reminders::default(),
             demand: Demand::default(),
-            dirty: NameList::new(),
-            on_hold: NameSet::new(),
+            dirty: NameList::default(),
+            on_hold: NameSet::default(),
             awaited_acks: AwaitedAcks::default(),
-            unplaced: NameSet::new(),
-            callers: NameMap::new(),
+            unplaced: NameSet::default(),
+            callers: NameMap::default(),
         }
     }
 
@@ -195,6 +195,12 @@ impl Birds {
             .chain(self.moves.sizes())
     }
 
+    /// Borrows the requests together with what their methods need.
+    const fn requests_with<'a>(&'a mut self, io: &'a mut Io) -> (&'a mut Requests, Context<'a>) {
+        let Self { requests, registry, replication, dirty, .. } = self;
+        (requests, Context { io, registry, replication, dirty })
+    }
+
     /// Answers a request. If the result relies on a registry operation, `op` is that operation.
     fn answer(
         &mut self,
@@ -204,6 +210,7 @@ impl Birds {
         outcome: Outcome,
         op: Option<Dot>,
     ) {
-        self.requests.answer(io, &self.registry, &mut self.replication, (name, key), outcome, op);
+        let (requests, cx) = &mut self.requests_with(io);
+        requests.answer(cx, (name, key), outcome, op);
     }
 }

@@ -325,12 +325,12 @@ impl Nest {
 
     /// The birds that are moving away from this nest.
     pub fn moves(&self) -> impl Iterator<Item = Move> {
-        self.birds.parts().moves.moves(self.io.now(), self.io.view(), self.birds.registry())
+        self.birds.parts().moves.moves(&self.io, self.birds.registry())
     }
 
     /// The move of this bird, if the bird is moving away from this nest.
     pub fn move_of(&self, name: &BirdName) -> Option<Move> {
-        self.birds.parts().moves.move_of(self.io.now(), self.io.view(), self.birds.registry(), name)
+        self.birds.parts().moves.move_of(&self.io, self.birds.registry(), name)
     }
 
     /// How many birds are moving away from this nest, and how many more wait for the rate limit.

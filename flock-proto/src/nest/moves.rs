@@ -14,7 +14,7 @@ use crate::nest::io::Io;
 use crate::nest::io::peers::Peers;
 use crate::nest::owners::owner_of;
 use crate::registry::Registry;
-use crate::{BirdName, Config, NestId, NestState, Time, View};
+use crate::{BirdName, Config, NestId, NestState, Time};
 
 /// Why a bird moves to another nest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,25 +80,14 @@ pub(crate) struct Departures {
 
 impl Departures {
     /// The birds that are moving away from this nest.
-    pub(super) fn moves(
-        &self,
-        now: Time,
-        view: &View,
-        registry: &Registry,
-    ) -> impl Iterator<Item = Move> {
-        self.moving.keys().filter_map(move |name| self.move_of(now, view, registry, name))
+    pub(super) fn moves(&self, io: &Io, registry: &Registry) -> impl Iterator<Item = Move> {
+        self.moving.keys().filter_map(move |name| self.move_of(io, registry, name))
     }
 
     /// The move of this bird, if the bird is moving away from this nest.
-    pub(super) fn move_of(
-        &self,
-        now: Time,
-        view: &View,
-        registry: &Registry,
-        name: &BirdName,
-    ) -> Option<Move> {
+    pub(super) fn move_of(&self, io: &Io, registry: &Registry, name: &BirdName) -> Option<Move> {
         let &(since, reason) = self.moving.get(name)?;
-        let (to, elapsed) = (owner_of(view, registry, name), now.since(since));
+        let (to, elapsed) = (owner_of(io.view(), registry, name), io.now().since(since));
         Some(Move { bird: name.clone(), to, reason, elapsed })
     }
 

@@ -24,12 +24,16 @@ use litemap::LiteMap;
 
 use crate::collections::deadline_queue::DeadlineQueue;
 use crate::collections::name_map::NameMap;
+use crate::collections::name_sets::NameList;
 use crate::collections::nest_map::NestMap;
 use crate::collections::request_map::RequestMap;
+use crate::nest::io::Io;
+use crate::nest::replication::Replication;
 use crate::nest::requests::batching::Lane;
 use crate::nest::requests::executed::ExecutedRequests;
 use crate::nest::requests::owner::{Asker, Key, Served};
 use crate::nest::requests::requester::Ask;
+use crate::registry::Registry;
 use crate::wire::Response;
 use crate::{BirdName, NestId, ReqId, Time};
 
@@ -60,6 +64,15 @@ pub(crate) struct Requests {
     /// Buffered answers, with their senders. Each answer depends on a registry operation from a
     /// third nest, and waits here until that operation arrives.
     early: Vec<(NestId, Response)>,
+}
+
+/// What [`Requests`] needs from the rest of the nest to send, forward or answer a request.
+pub(crate) struct Context<'a> {
+    pub(super) io: &'a mut Io,
+    pub(super) registry: &'a Registry,
+    pub(super) replication: &'a mut Replication,
+    /// The names about which the next round decides.
+    pub(super) dirty: &'a mut NameList,
 }
 
 impl Requests {

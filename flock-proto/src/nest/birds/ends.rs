@@ -62,7 +62,8 @@ impl Birds {
             && self.registry.winner(&name).is_none_or(|it| it.birth != birth || it.is_stopping())
         {
             // The bird won't hatch here, but a start request may be waiting for that.
-            self.requests.finish_starts(io, &self.registry, &mut self.replication, &name, birth);
+            let (requests, cx) = &mut self.requests_with(io);
+            requests.finish_starts(cx, &name, birth);
         }
         // Remove the ended instance from the list of running birds. If the list already shows a
         // later instance, leave that entry alone.

@@ -40,17 +40,12 @@ impl Birds {
             // so this nest will need the requesting nest's permission.
             Stage::New if mine => self.requests.claim_later(name, key),
             Stage::New => {
-                self.requests.pass_to_owner(io, &self.registry, &mut self.replication, name, key)
+                let (requests, cx) = &mut self.requests_with(io);
+                requests.pass_to_owner(cx, name, key)
             }
             Stage::Hatching(op, birth) if runs(birth) => {
-                self.requests.finish_start(
-                    io,
-                    &self.registry,
-                    &mut self.replication,
-                    name,
-                    key,
-                    op,
-                );
+                let (requests, cx) = &mut self.requests_with(io);
+                requests.finish_start(cx, name, key, op);
             }
             Stage::Reviving(op, birth) if runs(birth) => {
                 self.answer(io, name, key, Outcome::Revived, Some(op));
@@ -106,7 +101,8 @@ impl Birds {
         } else if self.requests.served(name, key).is_some_and(|served| !served.needs_claim) {
             self.decide(io, name, key, None);
         } else {
-            self.requests.claim_once(io, &self.registry, &mut self.replication, name, key);
+            let (requests, cx) = &mut self.requests_with(io);
+            requests.claim_once(cx, name, key);
         }
     }
 

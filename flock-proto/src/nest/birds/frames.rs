@@ -46,14 +46,10 @@ impl Birds {
             }
             Frame::Forget(forget) => self.copies.on_forget(from, &forget),
             Frame::Saved(saved) => self.merges.on_saved(io, &saved),
-            Frame::Requests(requests) => self.requests.on_requests(
-                io,
-                &self.registry,
-                &mut self.replication,
-                &mut self.dirty,
-                header,
-                requests,
-            ),
+            Frame::Requests(frame) => {
+                let (requests, cx) = &mut self.requests_with(io);
+                requests.on_requests(cx, header, frame);
+            }
             Frame::Responses(responses) => self.on_responses(io, from, responses),
             Frame::Claims(claims) => self.requests.on_claims(io, &self.registry, from, claims),
             Frame::Claimed(claimed) => self.on_claimed(io, from, header.stamp, claimed),

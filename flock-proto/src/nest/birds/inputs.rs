@@ -89,6 +89,7 @@ impl Birds {
 
     fn submit(&mut self, io: &mut Io, req: ReqId, name: BirdName, action: Action, deadline: Time) {
         let request = UserRequest { req, name, action, deadline };
-        self.requests.submit(io, &self.registry, &mut self.replication, &mut self.dirty, request);
+        let (requests, cx) = &mut self.requests_with(io);
+        requests.submit(cx, request);
     }
 }

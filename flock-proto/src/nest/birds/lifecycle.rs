@@ -77,13 +77,8 @@ impl Birds {
             Some(winner) if winner.halt.is_none() => winner,
             Some(winner) if winner.is_stopping() => {
                 if handover.is_some_and(|handover| !handover.unhatched) {
-                    self.requests.finish_starts(
-                        io,
-                        &self.registry,
-                        &mut self.replication,
-                        name,
-                        winner.birth,
-                    );
+                    let (requests, cx) = &mut self.requests_with(io);
+                    requests.finish_starts(cx, name, winner.birth);
                 }
                 return self.finish_stop(io, &winner);
             }

@@ -74,23 +74,17 @@ impl Birds {
             (Some((birth, _)), None) => {
                 if cause == Some(Cause::HatchFailed) && !own {
                     // Fail the start requests on this nest that wait for the bird to hatch.
-                    self.requests.fail_start(
-                        io,
-                        &self.registry,
-                        &mut self.replication,
+                    let (requests, cx) = &mut self.requests_with(io);
+                    requests.fail_start(
+                        cx,
                         (&name, birth),
                         None,
                         "its first hatch failed on another nest",
                     );
                 }
                 if cause == Some(Cause::Ended) && !own {
-                    self.requests.finish_starts(
-                        io,
-                        &self.registry,
-                        &mut self.replication,
-                        &name,
-                        birth,
-                    );
+                    let (requests, cx) = &mut self.requests_with(io);
+                    requests.finish_starts(cx, &name, birth);
                 }
                 // The cause is unknown if the removal was found by comparing registries. Report it
                 // as a stop.

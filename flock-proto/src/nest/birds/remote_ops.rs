@@ -91,14 +91,9 @@ impl Birds {
             self.join(io, from, delta);
         }
         let mut lacking = false;
+        let (requests, cx) = &mut self.requests_with(io);
         for response in responses.responses {
-            lacking |= !self.requests.on_response(
-                io,
-                &self.registry,
-                &mut self.replication,
-                from,
-                response,
-            );
+            lacking |= !requests.on_response(cx, from, response);
         }
         if lacking {
             self.replication.request_ops(io, &self.registry, from);

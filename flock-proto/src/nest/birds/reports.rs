@@ -51,14 +51,8 @@ impl Birds {
         let Some(bird) = self.take_bird(io, &name, fence) else { return };
         let change = self.registry.remove_birth(&name, bird.birth, Cause::Idle);
         let op = change.is_some().then(|| self.registry.last_dot());
-        self.requests.refuse_starts(
-            io,
-            &self.registry,
-            &mut self.replication,
-            (&name, bird.birth),
-            op,
-            species,
-        );
+        let (requests, cx) = &mut self.requests_with(io);
+        requests.refuse_starts(cx, (&name, bird.birth), op, species);
         self.on_own_change(io, change);
         self.forget_failed(io, bird.key(&name));
     }
@@ -98,13 +92,8 @@ impl Birds {
         if has_hatched {
             // A start request may still wait for this bird to hatch. Answer it: the bird hatched,
             // although it has already ended.
-            self.requests.finish_starts(
-                io,
-                &self.registry,
-                &mut self.replication,
-                &name,
-                bird.birth,
-            );
+            let (requests, cx) = &mut self.requests_with(io);
+            requests.finish_starts(cx, &name, bird.birth);
         }
         if bird.phase != InstancePhase::Ending && self.registry.is_alive(&name, bird.birth) {
             if self.is_winner(&name, bird.birth) {
@@ -164,13 +153,7 @@ impl Birds {
             self.on_own_change(io, change);
             op = Some(self.registry.last_dot());
         }
-        self.requests.fail_start(
-            io,
-            &self.registry,
-            &mut self.replication,
-            (name, birth),
-            op,
-            reason,
-        );
+        let (requests, cx) = &mut self.requests_with(io);
+        requests.fail_start(cx, (name, birth), op, reason);
     }
 }

@@ -46,9 +46,10 @@ impl Birds {
         self.reminders.replicate(io, &self.registry, &mut self.replication);
         self.send_outdated_seals(io);
         // An answer makes room for queued requests, so the answers precede the batches.
-        self.requests.release_held(io, &self.registry, &mut self.replication);
-        self.requests.retry_early_responses(io, &self.registry, &mut self.replication);
-        self.requests.flush_batches(io, &self.registry, &mut self.replication);
+        let (requests, cx) = &mut self.requests_with(io);
+        requests.release_held(cx);
+        requests.retry_early_responses(cx);
+        requests.flush_batches(cx);
         self.request_awaited_acks(io);
         // Whatever hasn't been pushed by now can wait for a batch.
         self.replication.schedule_flush(io, &self.registry);
@@ -92,11 +93,13 @@ impl Birds {
     }
 
     pub(crate) fn ask_for_acks(&mut self, io: &mut Io) {
-        self.requests.on_ack_timer(io, &self.registry, &mut self.replication);
+        let (requests, cx) = &mut self.requests_with(io);
+        requests.on_ack_timer(cx);
     }
 
     pub(crate) fn repeat_requests(&mut self, io: &mut Io) {
-        self.requests.on_ask_times(io, &self.registry, &mut self.replication, &mut self.dirty);
+        let (requests, cx) = &mut self.requests_with(io);
+        requests.on_ask_times(cx);
     }
 
     /// Compares the registry and the reminders with those of one member.
@@ -113,8 +116,7 @@ impl Birds {
         self.demand.expire(io.now(), &mut self.dirty);
         self.merges.saved.expire(io.now());
         self.demand.maintain_sleepers(
-            io.now(),
-            io.peers(),
+            io,
             &self.registry,
             &self.replication,
             &self.reminders,

@@ -64,8 +64,7 @@ impl Birds {
         }
         if is_removable && orphan_until.is_none() {
             if self.demand.may_remove_sleepers(
-                io.now(),
-                io.peers(),
+                io,
                 &self.registry,
                 &self.replication,
                 &self.reminders,

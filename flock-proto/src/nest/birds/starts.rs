@@ -92,14 +92,8 @@ impl Birds {
         {
             // No remaining nest can run the bird. The start still succeeds: the bird is in the
             // registry, and hatches once a suitable nest joins.
-            return self.requests.finish_start(
-                io,
-                &self.registry,
-                &mut self.replication,
-                name,
-                key,
-                birth,
-            );
+            let (requests, cx) = &mut self.requests_with(io);
+            return requests.finish_start(cx, name, key, birth);
         }
         let hatches = self.instances.bird(name).is_some_and(|bird| bird.birth == birth);
         if hatches || self.registry.is_alive(name, birth) || !self.may_decide(io, name, hash) {

@@ -67,14 +67,8 @@ impl Birds {
         self.add_barrier(io, record);
         let op = self.registry.last_dot();
         self.on_own_change(io, change);
-        self.requests.fail_start(
-            io,
-            &self.registry,
-            &mut self.replication,
-            (name, birth),
-            None,
-            "it was stopped before it hatched",
-        );
+        let (requests, cx) = &mut self.requests_with(io);
+        requests.fail_start(cx, (name, birth), None, "it was stopped before it hatched");
         for (key, stage) in self.requests.stages(name).collect::<Vec<_>>() {
             if matches!(stage, Stage::Stopping(stopped) if stopped == birth) {
                 self.requests.wait(&mut self.dirty, name, key, Stage::Stopped(op));

@@ -54,14 +54,15 @@ impl Birds {
         if arrivals.any {
             self.fences.on_reunion(io, &mut self.instances, arrivals.from_partition);
         }
-        self.demand.note_cut(io.now(), io.peers(), &self.registry, &self.replication);
+        self.demand.note_cut(io, &self.registry, &self.replication);
         self.report_lost(io, None);
         self.elsewhere.retain_owned(io.view(), &self.registry);
         self.on_new_owners(io, before);
         for id in Agreement::sealing(io.peers()).collect::<Vec<_>>() {
             self.send_seal(io, id);
         }
-        self.requests.resend_asks(io, &self.registry, &mut self.replication, &mut self.dirty, None);
+        let (requests, cx) = &mut self.requests_with(io);
+        requests.resend_asks(cx, None);
     }
 
     /// Handles the news that peers have wrongly declared this nest dead, for example while it was
@@ -187,13 +188,8 @@ impl Birds {
         self.standby.resend_checkpoints(io, &self.instances, id);
         self.standby.forgets.resend(io, id);
         self.report_lost(io, Some(id));
-        self.requests.resend_asks(
-            io,
-            &self.registry,
-            &mut self.replication,
-            &mut self.dirty,
-            Some(id),
-        );
+        let (requests, cx) = &mut self.requests_with(io);
+        requests.resend_asks(cx, Some(id));
     }
 
     pub(crate) fn on_confirmation(

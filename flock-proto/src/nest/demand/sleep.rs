@@ -47,17 +47,16 @@ impl Demand {
     /// some of their reminders, for example during a partition.
     pub(crate) fn may_remove_sleepers(
         &self,
-        now: Time,
-        peers: &Peers,
+        io: &Io,
         registry: &Registry,
         replication: &Replication,
         reminders: &Reminders,
     ) -> bool {
-        let is_healing = now < self.healed_at;
-        peers.view.supports(Newer::OnDemand)
-            && reminders.knows_all_reminders(&peers.view)
+        let is_healing = io.now() < self.healed_at;
+        io.view().supports(Newer::OnDemand)
+            && reminders.knows_all_reminders(io.view())
             && !is_healing
-            && !Self::is_cut(peers, registry, replication)
+            && !Self::is_cut(io.peers(), registry, replication)
     }
 
     /// Whether this record must stay, because a nest without a store would start the bird anew.
@@ -73,15 +72,9 @@ impl Demand {
 
     /// Postpones the end of the heal if the flock is split. Call this with each new ring, too: a
     /// partition may be over within a second of being noticed.
-    pub(crate) fn note_cut(
-        &mut self,
-        now: Time,
-        peers: &Peers,
-        registry: &Registry,
-        replication: &Replication,
-    ) {
-        if Self::is_cut(peers, registry, replication) {
-            self.healed_at = now + HEALS_WITHIN;
+    pub(crate) fn note_cut(&mut self, io: &Io, registry: &Registry, replication: &Replication) {
+        if Self::is_cut(io.peers(), registry, replication) {
+            self.healed_at = io.now() + HEALS_WITHIN;
         }
     }
 
@@ -111,22 +104,21 @@ impl Demand {
 
     pub(crate) fn maintain_sleepers(
         &mut self,
-        now: Time,
-        peers: &Peers,
+        io: &Io,
         registry: &Registry,
         replication: &Replication,
         reminders: &Reminders,
         dirty: &mut NameList,
     ) {
         self.asleep.retain(|name, sleeper| {
-            if sleeper.orphan_until.take_if(|until| *until <= now).is_some() {
+            if sleeper.orphan_until.take_if(|until| *until <= io.now()).is_some() {
                 dirty.insert(name.clone());
             }
-            now < sleeper.until
+            io.now() < sleeper.until
         });
-        self.note_cut(now, peers, registry, replication);
-        let may_remove = self.may_remove_sleepers(now, peers, registry, replication, reminders)
-            && !peers.has_plain_hosts();
+        self.note_cut(io, registry, replication);
+        let may_remove = self.may_remove_sleepers(io, registry, replication, reminders)
+            && !io.peers().has_plain_hosts();
         if may_remove && std::mem::take(&mut self.removals_wait) {
             self.check_sleepers(dirty);
         }

@@ -6,9 +6,8 @@ use std::collections::VecDeque;
 
 use crate::collections::nest_map::NestMap;
 use crate::nest::io::Io;
-use crate::nest::replication::Replication;
-use crate::nest::requests::Requests;
 use crate::nest::requests::requester::Ask;
+use crate::nest::requests::{Context, Requests};
 use crate::registry::Registry;
 use crate::wire::{Frame, Request, Response, Responses};
 use crate::{NestId, ReqId, wire};
@@ -57,21 +56,16 @@ impl Ask {
 impl Requests {
     /// Sends the requests and answers that were gathered for other nests.
     #[inline]
-    pub(crate) fn flush_batches(
-        &mut self,
-        io: &mut Io,
-        registry: &Registry,
-        replication: &mut Replication,
-    ) {
+    pub(crate) fn flush_batches(&mut self, cx: &mut Context<'_>) {
         let mut lanes = std::mem::take(&mut self.lanes);
         for (&to, lane) in &mut lanes {
-            let requests = self.next_requests(io, to, lane);
-            self.send_requests(io, registry, to, requests);
+            let requests = self.next_requests(cx.io, to, lane);
+            self.send_requests(cx.io, cx.registry, to, requests);
         }
         lanes.retain(|_, lane| lane.unanswered > 0 || !lane.queue.is_empty());
         self.lanes = lanes;
         for (to, responses) in std::mem::take(&mut self.responses) {
-            Self::send_responses(io, registry, replication, to, responses);
+            Self::send_responses(cx, to, responses);
         }
     }
 
@@ -106,24 +100,18 @@ impl Requests {
         }
     }
 
-    fn send_responses(
-        io: &mut Io,
-        registry: &Registry,
-        replication: &mut Replication,
-        to: NestId,
-        responses: Vec<Response>,
-    ) {
-        let mine = responses.iter().filter_map(|r| r.op).filter(|op| op.origin == io.id());
+    fn send_responses(cx: &mut Context<'_>, to: NestId, responses: Vec<Response>) {
+        let mine = responses.iter().filter_map(|r| r.op).filter(|op| op.origin == cx.io.id());
         let last = mine.map(|op| op.seq).max().unwrap_or(0);
-        let known = replication.sent_to(to);
-        let mut delta = if last > known { registry.delta_of_mine(known) } else { None };
+        let known = cx.replication.sent_to(to);
+        let mut delta = if last > known { cx.registry.delta_of_mine(known) } else { None };
         if let Some(delta) = &delta {
-            replication.note_sent(to, delta.upto(io.id()));
+            cx.replication.note_sent(to, delta.upto(cx.io.id()));
         }
         for responses in in_frames(responses, Response::size) {
             // Send the registry operations in the first frame, because the answers depend on them.
             let responses = Responses { responses, delta: delta.take() };
-            io.send(to, &Frame::Responses(responses));
+            cx.io.send(to, &Frame::Responses(responses));
         }
     }
 }

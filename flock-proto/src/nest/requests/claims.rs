@@ -15,10 +15,9 @@ use std::time::Duration;
 
 use crate::nest::io::Io;
 use crate::nest::owners::owner_of;
-use crate::nest::replication::Replication;
-use crate::nest::requests::Requests;
 use crate::nest::requests::executed::{lists, lists_all};
 use crate::nest::requests::owner::{Key, Served, Stage};
+use crate::nest::requests::{Context, Requests};
 use crate::registry::Registry;
 use crate::wire::{Claimed, Claims, Frame};
 use crate::{BirdName, Hlc, NestId, Time};
@@ -46,17 +45,11 @@ impl Requests {
         }
     }
 
-    pub(super) fn claim(
-        &mut self,
-        io: &mut Io,
-        registry: &Registry,
-        replication: &mut Replication,
-        (asker, id): Key,
-    ) {
-        replication.flush_owner_changes(io, registry);
+    pub(super) fn claim(&mut self, cx: &mut Context<'_>, (asker, id): Key) {
+        cx.replication.flush_owner_changes(cx.io, cx.registry);
         self.claims_sent += 1;
         let number = Some(self.claims_sent);
-        io.send(asker, &Frame::Claims(Claims { ids: vec![id], number }));
+        cx.io.send(asker, &Frame::Claims(Claims { ids: vec![id], number }));
     }
 
     pub(crate) fn on_claims(
@@ -121,16 +114,9 @@ impl Requests {
     }
 
     /// Asks for permission to execute a request, unless this nest is waiting for it already.
-    pub(crate) fn claim_once(
-        &mut self,
-        io: &mut Io,
-        registry: &Registry,
-        replication: &mut Replication,
-        name: &BirdName,
-        key: Key,
-    ) {
+    pub(crate) fn claim_once(&mut self, cx: &mut Context<'_>, name: &BirdName, key: Key) {
         if self.claimed.insert(key, name.clone()).is_none() {
-            self.claim(io, registry, replication, key);
+            self.claim(cx, key);
         }
     }
 

@@ -8,10 +8,8 @@
 
 use crate::collections::name_sets::NameList;
 use crate::nest::io::Io;
-use crate::nest::replication::Replication;
-use crate::nest::requests::Requests;
 use crate::nest::requests::owner::{Key, LATE_FOR, Stage};
-use crate::registry::Registry;
+use crate::nest::requests::{Context, Requests};
 use crate::wire::{Action, Delegated, Executed, Frame};
 use crate::{Arguments, BirdName, Dot, NestId, Time};
 
@@ -51,17 +49,12 @@ impl Requests {
     /// Retries the buffered answers to start requests. These answers arrived before the new bird's
     /// registry record, which comes from a different nest.
     #[inline]
-    pub(crate) fn retry_early_responses(
-        &mut self,
-        io: &mut Io,
-        registry: &Registry,
-        replication: &mut Replication,
-    ) {
+    pub(crate) fn retry_early_responses(&mut self, cx: &mut Context<'_>) {
         if self.early.is_empty() {
             return;
         }
         for (from, response) in std::mem::take(&mut self.early) {
-            self.on_response(io, registry, replication, from, response);
+            self.on_response(cx, from, response);
         }
     }
 }

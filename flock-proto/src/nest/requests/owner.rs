@@ -7,12 +7,9 @@ use std::time::Duration;
 use litemap::LiteMap;
 
 use crate::collections::name_sets::NameList;
-use crate::nest::io::Io;
 use crate::nest::io::peers::Peers;
 use crate::nest::owners::owner_of;
-use crate::nest::replication::Replication;
-use crate::nest::requests::Requests;
-use crate::registry::Registry;
+use crate::nest::requests::{Context, Requests};
 use crate::wire::{Action, Executed, Frame, Header, MAX_HOPS, Outcome, Request, Response};
 use crate::{BirdName, Dot, NestId, SpeciesId, Time, View, wire};
 
@@ -126,23 +123,20 @@ pub(super) struct Answered {
 impl Requests {
     pub(crate) fn on_requests(
         &mut self,
-        io: &mut Io,
-        registry: &Registry,
-        replication: &mut Replication,
-        dirty: &mut NameList,
+        cx: &mut Context<'_>,
         header: &Header,
         requests: wire::Requests,
     ) {
         let wire::Requests { origin, hops, known, oldest, requests } = requests;
         let asker = self.askers.entry(origin).or_default();
         if header.author == origin && hops == 0 {
-            replication.note_acked(origin, known);
+            cx.replication.note_acked(origin, known);
             // A request that was relayed despite a direct link suggests that this link drops frames. So
             // the next response resends the unacknowledged registry operations.
-            let is_detour = header.hops > 0 && io.peers().is_linked(origin);
-            if is_detour && asker.resend_after.is_none_or(|it| it <= io.now()) {
-                asker.resend_after = Some(io.now() + io.config.retry_every / 2);
-                replication.forget_in_flight(origin);
+            let is_detour = header.hops > 0 && cx.io.peers().is_linked(origin);
+            if is_detour && asker.resend_after.is_none_or(|it| it <= cx.io.now()) {
+                asker.resend_after = Some(cx.io.now() + cx.io.config.retry_every / 2);
+                cx.replication.forget_in_flight(origin);
             }
         }
         if asker.oldest < oldest {
@@ -150,22 +144,15 @@ impl Requests {
             asker.answered = asker.answered.split_off(&oldest);
         }
 
-        let first = hops == 0 && io.wall_time().since(header.stamp.time()) < io.config.retry_every;
+        let first =
+            hops == 0 && cx.io.wall_time().since(header.stamp.time()) < cx.io.config.retry_every;
         for request in requests {
-            self.on_request(io, registry, replication, dirty, Way { origin, hops, first }, request);
+            self.on_request(cx, Way { origin, hops, first }, request);
         }
     }
 
     /// Handles a request for a name that this nest may own.
-    pub(crate) fn on_request(
-        &mut self,
-        io: &mut Io,
-        registry: &Registry,
-        replication: &mut Replication,
-        dirty: &mut NameList,
-        way: Way,
-        request: Request,
-    ) {
+    pub(crate) fn on_request(&mut self, cx: &mut Context<'_>, way: Way, request: Request) {
         let Way { origin, hops, first } = way;
         let (name, key) = (request.name.clone(), (origin, request.id));
         if let Some(served) = self.served_mut(&name, key) {
@@ -173,11 +160,11 @@ impl Requests {
             // again for permission, because the `Claims` message or its reply may have been lost.
             served.request.again |= request.again;
             self.claim_later(&name, key);
-            return dirty.insert(name);
+            return cx.dirty.insert(name);
         }
         // This may be a copy of a request that was already answered. Such a copy must not be
         // carried out again.
-        if origin == io.id() {
+        if origin == cx.io.id() {
             if self.asks.get(request.id).is_none_or(|ask| ask.is_held) {
                 return;
             }
@@ -187,16 +174,16 @@ impl Requests {
                 // Also ask for permission to execute the request. The requester accepts answers
                 // only from the last nest that got permission. If that is a former owner of the
                 // name, the requester would ignore the resent answer.
-                return self.claim(io, registry, replication, key);
+                return self.claim(cx, key);
             }
             if request.id < asker.oldest {
                 return;
             }
         }
-        if owner_of(io.view(), registry, &name) != Some(io.id()) {
-            return self.forward_request(io, registry, replication, origin, hops, request);
+        if owner_of(cx.io.view(), cx.registry, &name) != Some(cx.io.id()) {
+            return self.forward_request(cx, origin, hops, request);
         }
-        if let Some(served) = self.enqueue_request(io.now(), dirty, origin, request) {
+        if let Some(served) = self.enqueue_request(cx.io.now(), cx.dirty, origin, request) {
             (served.hops, served.needs_claim) = (hops, !first || served.request.again);
         }
     }
@@ -230,25 +217,17 @@ impl Requests {
         Some(all.entry(key).or_insert(Box::new(served)))
     }
 
-    fn forward_request(
-        &self,
-        io: &mut Io,
-        registry: &Registry,
-        replication: &mut Replication,
-        origin: NestId,
-        hops: u8,
-        request: Request,
-    ) {
-        let Some(owner) = owner_of(io.view(), registry, &request.name) else { return };
+    fn forward_request(&self, cx: &mut Context<'_>, origin: NestId, hops: u8, request: Request) {
+        let Some(owner) = owner_of(cx.io.view(), cx.registry, &request.name) else { return };
         let hops = hops.saturating_add(1);
-        if hops <= MAX_HOPS && (origin != owner || !io.view().is_uniform()) {
-            replication.flush_owner_changes(io, registry);
+        if hops <= MAX_HOPS && (origin != owner || !cx.io.view().is_uniform()) {
+            cx.replication.flush_owner_changes(cx.io, cx.registry);
             let oldest = self.askers.get(&origin).map_or(0, |asker| asker.oldest);
             // `known` acknowledges the owner's registry operations. Send 0, because this nest can't
             // acknowledge them on behalf of `origin`.
             let requests =
                 wire::Requests { origin, hops, known: 0, oldest, requests: vec![request] };
-            io.send(owner, &Frame::Requests(requests));
+            cx.io.send(owner, &Frame::Requests(requests));
         }
     }
 
@@ -267,31 +246,22 @@ impl Requests {
     /// Answers one start request, because the bird has hatched.
     pub(crate) fn finish_start(
         &mut self,
-        io: &mut Io,
-        registry: &Registry,
-        replication: &mut Replication,
+        cx: &mut Context<'_>,
         name: &BirdName,
         key: Key,
         op: Dot,
     ) {
         let Some(served) = self.served(name, key) else { return };
         let fresh = served.kin != Kin::Finder;
-        self.answer(io, registry, replication, (name, key), Outcome::Started { fresh }, Some(op));
+        self.answer(cx, (name, key), Outcome::Started { fresh }, Some(op));
     }
 
     /// Reports success to all start requests that wait for this bird. The bird has hatched, but may
     /// already have ended.
-    pub(crate) fn finish_starts(
-        &mut self,
-        io: &mut Io,
-        registry: &Registry,
-        replication: &mut Replication,
-        name: &BirdName,
-        birth: Dot,
-    ) {
+    pub(crate) fn finish_starts(&mut self, cx: &mut Context<'_>, name: &BirdName, birth: Dot) {
         self.executed.note_hatched(name, birth);
         for (key, op) in self.open_starts(name, birth).collect::<Vec<_>>() {
-            self.finish_start(io, registry, replication, name, key, op);
+            self.finish_start(cx, name, key, op);
         }
     }
 
@@ -299,16 +269,14 @@ impl Requests {
     /// the operation that freed the name, if this nest issued it.
     pub(crate) fn fail_start(
         &mut self,
-        io: &mut Io,
-        registry: &Registry,
-        replication: &mut Replication,
+        cx: &mut Context<'_>,
         (name, birth): (&BirdName, Dot),
         op: Option<Dot>,
         reason: &str,
     ) {
         for (key, _) in self.open_starts(name, birth).collect::<Vec<_>>() {
             let outcome = hatch_failed(reason);
-            self.answer(io, registry, replication, (name, key), outcome, op);
+            self.answer(cx, (name, key), outcome, op);
         }
     }
 
@@ -316,9 +284,7 @@ impl Requests {
     /// name.
     pub(crate) fn refuse_starts(
         &mut self,
-        io: &mut Io,
-        registry: &Registry,
-        replication: &mut Replication,
+        cx: &mut Context<'_>,
         (name, birth): (&BirdName, Dot),
         op: Option<Dot>,
         species: SpeciesId,
@@ -330,7 +296,7 @@ impl Requests {
                 }
                 _ => Outcome::AlreadyExists { species },
             };
-            self.answer(io, registry, replication, (name, key), outcome, op);
+            self.answer(cx, (name, key), outcome, op);
         }
     }
 
@@ -419,16 +385,9 @@ impl Requests {
     }
 
     /// Drops a request because its name has a new owner, and passes it on to that nest.
-    pub(crate) fn pass_to_owner(
-        &mut self,
-        io: &mut Io,
-        registry: &Registry,
-        replication: &mut Replication,
-        name: &BirdName,
-        key: Key,
-    ) {
+    pub(crate) fn pass_to_owner(&mut self, cx: &mut Context<'_>, name: &BirdName, key: Key) {
         if let Some(served) = self.remove(name, key) {
-            self.forward_request(io, registry, replication, key.0, served.hops, served.request);
+            self.forward_request(cx, key.0, served.hops, served.request);
         }
     }
 

@@ -6,12 +6,10 @@
 //! before the user gets the answer.
 
 use crate::bugs::{Bug, planted};
-use crate::nest::io::Io;
 use crate::nest::io::timers::Timer;
 use crate::nest::replication::Replication;
-use crate::nest::requests::Requests;
 use crate::nest::requests::owner::{Answered, Key, LATE_FOR};
-use crate::registry::Registry;
+use crate::nest::requests::{Context, Requests};
 use crate::wire::{Executed, Outcome, Response};
 use crate::{BirdName, Dot, ReqId, Time};
 
@@ -19,9 +17,7 @@ impl Requests {
     /// Answers a request. If the result relies on a registry operation, `op` is that operation.
     pub(crate) fn answer(
         &mut self,
-        io: &mut Io,
-        registry: &Registry,
-        replication: &mut Replication,
+        cx: &mut Context<'_>,
         (name, key): (&BirdName, Key),
         outcome: Outcome,
         op: Option<Dot>,
@@ -29,7 +25,7 @@ impl Requests {
         let Some(served) = self.remove(name, key) else { return };
         let (asker, id) = key;
         let response = Response { id, outcome, op, delegated: served.delegated };
-        if asker != io.id() {
+        if asker != cx.io.id() {
             let until = served.deadline + LATE_FOR;
             let executed = match response.outcome {
                 Outcome::Started { .. } => {
@@ -42,34 +38,29 @@ impl Requests {
             answered.insert(id, Answered { until, response: response.clone(), executed });
             return self.responses.entry(asker).or_default().push(response);
         }
-        let own = op.filter(|op| op.origin == io.id() && !planted(Bug::OneHolder));
-        let Some(op) = own.filter(|_| Replication::has_holders(io.peers())) else {
-            self.on_response(io, registry, replication, asker, response);
+        let own = op.filter(|op| op.origin == cx.io.id() && !planted(Bug::OneHolder));
+        let Some(op) = own.filter(|_| Replication::has_holders(cx.io.peers())) else {
+            self.on_response(cx, asker, response);
             return;
         };
         if let Some(ask) = self.asks.get_mut(id) {
             ask.is_held = true;
             self.held.insert((op.seq, ReqId(id)), response);
         }
-        if op.seq <= replication.pushed() && io.timers.get(Timer::Ack) == Time::NEVER {
+        if op.seq <= cx.replication.pushed() && cx.io.timers.get(Timer::Ack) == Time::NEVER {
             // Wait a little before asking, so that a single acknowledgement covers many requests.
-            io.timers.set(Timer::Ack, io.now() + io.config.batch_ops);
+            cx.io.timers.set(Timer::Ack, cx.io.now() + cx.io.config.batch_ops);
         }
     }
 
     /// Answers the waiting requests whose operations have reached another nest.
     #[inline]
-    pub(crate) fn release_held(
-        &mut self,
-        io: &mut Io,
-        registry: &Registry,
-        replication: &mut Replication,
-    ) {
+    pub(crate) fn release_held(&mut self, cx: &mut Context<'_>) {
         if self.held.is_empty() {
             return;
         }
         // If there are no other members, send all waiting answers.
-        let upto = replication.acked_by_any(io.peers());
+        let upto = cx.replication.acked_by_any(cx.io.peers());
         while let Some(first) = self.held.first_entry()
             && first.key().0 <= upto
         {
@@ -77,20 +68,15 @@ impl Requests {
             if let Some(ask) = self.asks.get_mut(id) {
                 ask.is_held = false;
             }
-            self.on_response(io, registry, replication, io.id(), response);
+            self.on_response(cx, cx.io.id(), response);
         }
     }
 
     /// Asks another member for an acknowledgement, if answers still wait for one.
-    pub(crate) fn on_ack_timer(
-        &self,
-        io: &mut Io,
-        registry: &Registry,
-        replication: &mut Replication,
-    ) {
-        io.timers.stop(Timer::Ack);
+    pub(crate) fn on_ack_timer(&self, cx: &mut Context<'_>) {
+        cx.io.timers.stop(Timer::Ack);
         if !self.held.is_empty() {
-            replication.request_ack(io, registry);
+            cx.replication.request_ack(cx.io, cx.registry);
         }
     }
 }

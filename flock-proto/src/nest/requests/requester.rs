@@ -3,15 +3,13 @@
 
 use std::time::Duration;
 
-use crate::collections::name_sets::NameList;
 use crate::nest::io::Io;
 use crate::nest::io::timers::Timer;
 use crate::nest::owners::{owner_in, owner_of};
 use crate::nest::replication::Replication;
-use crate::nest::requests::Requests;
 use crate::nest::requests::owner::Way;
+use crate::nest::requests::{Context, Requests};
 use crate::older::Newer;
-use crate::registry::Registry;
 use crate::wire::{Action, Outcome, Request, Response};
 use crate::{Answer, BirdName, Hlc, NestId, NestState, ReqId, Rng, Time};
 
@@ -69,28 +67,21 @@ impl Ask {
 impl Requests {
     /// Handles a request that a user of this nest has made.
     #[inline]
-    pub(crate) fn submit(
-        &mut self,
-        io: &mut Io,
-        registry: &Registry,
-        replication: &mut Replication,
-        dirty: &mut NameList,
-        request: UserRequest,
-    ) {
+    pub(crate) fn submit(&mut self, cx: &mut Context<'_>, request: UserRequest) {
         let UserRequest { req, name, action, deadline } = request;
-        if io.state() == NestState::Leaving {
-            return io.answer(req, Answer::Leaving);
+        if cx.io.state() == NestState::Leaving {
+            return cx.io.answer(req, Answer::Leaving);
         }
         if let Action::Start { species, args, .. } = &action
-            && !io.view().supports(Newer::Eligibility)
+            && !cx.io.view().supports(Newer::Eligibility)
             && args.needs(*species).has_labels()
         {
-            return io.answer(req, Answer::OldNests);
+            return cx.io.answer(req, Answer::OldNests);
         }
         let ask = Ask {
             name,
             action,
-            made: io.stamp(),
+            made: cx.io.stamp(),
             deadline,
             due: Time::NEVER,
             to: None,
@@ -103,8 +94,8 @@ impl Requests {
             is_traced: true,
         };
         self.asks.push(req.0, ask);
-        replication.want_ack(true);
-        self.send_ask_until_answered(io, registry, replication, dirty, req);
+        cx.replication.want_ack(true);
+        self.send_ask_until_answered(cx, req);
     }
 
     /// The idempotency token of a request, unique in the flock. It is derived from the request ID,
@@ -114,51 +105,30 @@ impl Requests {
     }
 
     /// Sends a request, and schedules when to send it again.
-    fn send_ask_until_answered(
-        &mut self,
-        io: &mut Io,
-        registry: &Registry,
-        replication: &mut Replication,
-        dirty: &mut NameList,
-        req: ReqId,
-    ) {
+    fn send_ask_until_answered(&mut self, cx: &mut Context<'_>, req: ReqId) {
         let Some(ask) = self.asks.get_mut(req.0) else { return };
         // A large request gets more time, one second for each megabyte, so that it isn't sent again
         // while the first copy is in transit.
-        let patience = io.config.retry_every + Duration::from_micros(ask.action.size() as u64);
-        ask.due = ask.deadline.min(io.now() + patience);
+        let patience = cx.io.config.retry_every + Duration::from_micros(ask.action.size() as u64);
+        ask.due = ask.deadline.min(cx.io.now() + patience);
         self.ask_times.insert(ask.due, req);
-        self.send_ask(io, registry, replication, dirty, req);
+        self.send_ask(cx, req);
     }
 
-    fn send_ask(
-        &mut self,
-        io: &mut Io,
-        registry: &Registry,
-        replication: &mut Replication,
-        dirty: &mut NameList,
-        req: ReqId,
-    ) {
+    fn send_ask(&mut self, cx: &mut Context<'_>, req: ReqId) {
         let Some(ask) = self.asks.get_mut(req.0) else { return };
-        let Some(owner) = owner_in(io.view(), registry, &ask.name, ask.name.hash64()) else {
+        let Some(owner) = owner_in(cx.io.view(), cx.registry, &ask.name, ask.name.hash64()) else {
             return;
         };
         if ask.to != Some(owner) {
             ask.free_room(&mut self.lanes);
         }
-        if owner != io.id() {
+        if owner != cx.io.id() {
             return ask.enqueue(req, owner, &mut self.lanes);
         }
         ask.to = Some(owner);
-        if let Some(request) = self.request(io, req) {
-            self.on_request(
-                io,
-                registry,
-                replication,
-                dirty,
-                Way { origin: owner, hops: 0, first: true },
-                request,
-            );
+        if let Some(request) = self.request(cx.io, req) {
+            self.on_request(cx, Way { origin: owner, hops: 0, first: true }, request);
         }
     }
 
@@ -184,26 +154,19 @@ impl Requests {
 
     /// Sends open requests again if the owner of the name has changed. After a link to nest
     /// `linked` has opened, also repeats the requests that were sent to that nest.
-    pub(crate) fn resend_asks(
-        &mut self,
-        io: &mut Io,
-        registry: &Registry,
-        replication: &mut Replication,
-        dirty: &mut NameList,
-        linked: Option<NestId>,
-    ) {
+    pub(crate) fn resend_asks(&mut self, cx: &mut Context<'_>, linked: Option<NestId>) {
         let is_lost = |ask: &Ask| {
             if ask.waits_for_timer
-                && ask.to.is_some_and(|to| to != io.id() && io.view().member(to).is_some())
+                && ask.to.is_some_and(|to| to != cx.io.id() && cx.io.view().member(to).is_some())
             {
                 return false;
             }
             (linked.is_some() && ask.to == linked)
-                || owner_of(io.view(), registry, &ask.name) != ask.to
+                || owner_of(cx.io.view(), cx.registry, &ask.name) != ask.to
         };
         let lost = self.asks.iter().filter(|(_, ask)| is_lost(ask));
         for req in lost.map(|(req, _)| ReqId(req)).collect::<Vec<_>>() {
-            self.send_ask(io, registry, replication, dirty, req);
+            self.send_ask(cx, req);
         }
     }
 
@@ -221,28 +184,22 @@ impl Requests {
     }
 
     /// Retries requests that weren't answered in time, and fails those whose deadlines have passed.
-    pub(crate) fn on_ask_times(
-        &mut self,
-        io: &mut Io,
-        registry: &Registry,
-        replication: &mut Replication,
-        dirty: &mut NameList,
-    ) {
-        while let Some((at, reqs)) = self.ask_times.pop(io.now()) {
+    pub(crate) fn on_ask_times(&mut self, cx: &mut Context<'_>) {
+        while let Some((at, reqs)) = self.ask_times.pop(cx.io.now()) {
             for req in reqs {
                 // The queue may still contain requests that were answered or got a later due time.
                 // Skip them.
                 let Some(ask) = self.asks.get_mut(req.0).filter(|ask| ask.due == at) else {
                     continue;
                 };
-                if ask.deadline > io.now() {
+                if ask.deadline > cx.io.now() {
                     ask.waits_for_timer = false;
-                    self.send_ask_until_answered(io, registry, replication, dirty, req);
+                    self.send_ask_until_answered(cx, req);
                     continue;
                 }
                 let answer = if ask.to.is_none() { Answer::NoOwner } else { Answer::TimedOut };
-                self.forget_ask(replication, req);
-                io.answer(req, answer);
+                self.forget_ask(cx.replication, req);
+                cx.io.answer(req, answer);
             }
         }
     }
@@ -252,9 +209,7 @@ impl Requests {
     /// of the request gets the answer again.
     pub(crate) fn on_response(
         &mut self,
-        io: &mut Io,
-        registry: &Registry,
-        replication: &mut Replication,
+        cx: &mut Context<'_>,
         from: NestId,
         response: Response,
     ) -> bool {
@@ -266,17 +221,17 @@ impl Requests {
         if ask.decider.is_some_and(|it| it != from) && !(response.delegated && ask.grants == 1) {
             return true;
         }
-        if let Some(op) = response.op.filter(|&op| !registry.covers(op)) {
+        if let Some(op) = response.op.filter(|&op| !cx.registry.covers(op)) {
             if op.origin != from && self.early.len() < self.asks.len() {
                 self.early.push((from, response));
             }
             return false;
         }
         let Response { id, outcome, .. } = response;
-        self.forget_ask(replication, ReqId(id));
+        self.forget_ask(cx.replication, ReqId(id));
         // Users see the name of the nest that executed their request. If that nest is gone and
         // forgotten, they see the name of this nest.
-        let nest = io.peers().nest_name(from).unwrap_or_else(|| io.me.name.clone());
+        let nest = cx.io.peers().nest_name(from).unwrap_or_else(|| cx.io.me.name.clone());
         let answer = match outcome {
             Outcome::Started { fresh } => Answer::Started { fresh },
             Outcome::AlreadyExists { species } => Answer::AlreadyExists { species, nest },
@@ -290,7 +245,7 @@ impl Requests {
             Outcome::NoEligibleNest => Answer::NoEligibleNest,
             Outcome::OldNests => Answer::OldNests,
         };
-        io.answer(ReqId(id), answer);
+        cx.io.answer(ReqId(id), answer);
         true
     }
 
@@ -305,6 +260,7 @@ impl Requests {
 
 #[cfg(test)]
 mod tests {
+    use crate::collections::name_sets::NameList;
     use crate::nest::io::testing::bird;
     use crate::nest::requests::requester::*;
     use crate::wire::Frame;
@@ -313,24 +269,29 @@ mod tests {
     #[test]
     fn an_unanswered_request_is_repeated_and_then_times_out() {
         let mut io = Io::with_peers(1, Config::default());
-        let (mut requests, mut replication, mut dirty) =
-            (Requests::new(1), Replication::default(), NameList::new());
+        let mut requests = Requests::new(1);
         let (registry, deadline) = (io.registry(), io.now() + io.config.retry_every * 2);
         let mut names = (0..).map(|n: u32| bird(&n.to_string()));
         let name =
             names.find(|name| io.view().owner(name.hash64()) == Some(NestId(1))).expect("a name");
         let request = UserRequest { req: ReqId(1), name, action: Action::Stop, deadline };
-        requests.submit(&mut io, &registry, &mut replication, &mut dirty, request);
+        let cx = &mut Context {
+            io: &mut io,
+            registry: &registry,
+            replication: &mut Replication::default(),
+            dirty: &mut NameList::default(),
+        };
+        requests.submit(cx, request);
         for again in [false, true] {
-            requests.flush_batches(&mut io, &registry, &mut replication);
+            requests.flush_batches(cx);
             assert!(
-                matches!(io.sent().as_slice(), [(_, Frame::Requests(it))] if it.requests[0].again == again)
+                matches!(cx.io.sent().as_slice(), [(_, Frame::Requests(it))] if it.requests[0].again == again)
             );
-            io.advance_to(requests.deadline());
-            requests.on_ask_times(&mut io, &registry, &mut replication, &mut dirty);
+            cx.io.advance_to(requests.deadline());
+            requests.on_ask_times(cx);
         }
         assert!(matches!(
-            io.effects().as_slice(),
+            cx.io.effects().as_slice(),
             [Effect::Answer { answer: Answer::TimedOut, .. }]
         ));
     }
