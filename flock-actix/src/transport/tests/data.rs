@@ -3,25 +3,25 @@
 
 use std::sync::Arc;
 
-use flock_proto::{Hlc, Input, NestId, NestName};
+use flock_proto::{Hlc, Input, NestId};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
 use crate::runtime::host::Host;
 use crate::runtime::lock;
 use crate::runtime::threads::Threads;
+use crate::transport::LinkConfig;
 use crate::transport::hello::{HandshakeFrame, LinkKind};
 use crate::transport::interface::{DataLink, LinkError, Links};
 use crate::transport::tests::fixture::{
-    body, body_of, body_on, body_with, data, no_frame_is_both_delivered_and_returned, until,
+    body, body_of, body_on, body_with, data, identity, no_frame_is_both_delivered_and_returned,
+    until,
 };
-use crate::transport::{Identity, LinkConfig};
 
 #[tokio::test]
 async fn frames_keep_their_order_even_before_the_link_is_open() {
     let (a, b) = (body("a", 1).await, body("b", 2).await);
-    a.knows(&[&a, &b]);
-    let link = a.links.data(b.id, None).unwrap();
+    let link = a.data_link(&b);
     let frames: Vec<_> = (0..2000).map(|n| data(&n.to_string())).collect();
     for frame in &frames {
         let (head, body) = frame.split_at(2);
@@ -64,8 +64,7 @@ async fn a_nest_does_not_leave_while_a_welcomed_link_waits_for_its_thread() {
 #[tokio::test]
 async fn replies_return_over_the_link_of_the_call() {
     let (a, b) = (body("a", 1).await, body("b", 2).await);
-    a.knows(&[&a, &b]);
-    a.links.data(b.id, None).unwrap().append(&data("call"), &[]).unwrap();
+    a.data_link(&b).append(&data("call"), &[]).unwrap();
     until(|| !lock(&b.heard.links).is_empty()).await;
     let back: Arc<dyn DataLink> = lock(&b.heard.links)[0].clone();
     assert_eq!(back.peer(), a.id);
@@ -76,8 +75,7 @@ async fn replies_return_over_the_link_of_the_call() {
 #[tokio::test]
 async fn frames_from_16_kib_to_16_mib_are_delivered() {
     let (a, b) = (body("a", 1).await, body("b", 2).await);
-    a.knows(&[&a, &b]);
-    let link = a.links.data(b.id, None).unwrap();
+    let link = a.data_link(&b);
     for len in [16 * 1024, 16 * 1024 + 1, 1 << 20, (1 << 20) + 7, 16 << 20] {
         let body: Vec<u8> = (0..len).map(|i| (i * 31 % 251) as u8).collect();
         while link.append(&data("")[..], &body) == Err(LinkError::Full) {
@@ -94,8 +92,7 @@ async fn frames_from_16_kib_to_16_mib_are_delivered() {
 #[tokio::test]
 async fn a_frame_without_successors_is_sent_at_once() {
     let (a, b) = (body("a", 1).await, body("b", 2).await);
-    a.knows(&[&a, &b]);
-    let link = a.links.data(b.id, None).unwrap();
+    let link = a.data_link(&b);
     link.append(&data("opens the link"), &[]).unwrap();
     until(|| lock(&b.heard.frames).len() == 1 && a.links.written.read()[0] == 1).await;
     link.append(&data("waits"), &[]).unwrap();
@@ -115,8 +112,7 @@ fn hundred() -> Vec<u8> {
 #[tokio::test]
 async fn calls_are_flushed_in_batches_of_two_fifths() {
     let (a, b) = (body("a", 1).await, body("b", 2).await);
-    a.knows(&[&a, &b]);
-    let link = a.links.data(b.id, None).unwrap();
+    let link = a.data_link(&b);
     link.append(&data("opens the link"), &[]).unwrap();
     until(|| lock(&b.heard.frames).len() == 1 && a.links.written.read()[0] == 1).await;
     for n in 1..=50 {
@@ -135,8 +131,7 @@ async fn calls_are_flushed_in_batches_of_two_fifths() {
 #[tokio::test]
 async fn replies_are_flushed_in_batches_of_two_thirds_of_the_calls() {
     let (a, b) = (body("a", 1).await, body("b", 2).await);
-    a.knows(&[&a, &b]);
-    let link = a.links.data(b.id, None).unwrap();
+    let link = a.data_link(&b);
     // Repeated until the moving average of frames per read is close to 30.
     for n in 1..=12 {
         (0..30).for_each(|_| link.append(&hundred(), &[]).unwrap());
@@ -159,8 +154,7 @@ async fn replies_are_flushed_in_batches_of_two_thirds_of_the_calls() {
 #[tokio::test]
 async fn a_full_buffer_rejects_frames_until_it_drains() {
     let (a, b) = (body("a", 1).await, body("b", 2).await);
-    a.knows(&[&a, &b]);
-    let link = a.links.data(b.id, None).unwrap();
+    let link = a.data_link(&b);
     link.append(&data("first"), &[]).unwrap();
     until(|| lock(&b.heard.frames).len() == 1).await;
     a.links.partition.cut([b.name.to_string()]);
@@ -181,8 +175,7 @@ async fn a_full_buffer_rejects_frames_until_it_drains() {
 #[tokio::test]
 async fn a_failed_dial_returns_every_frame() {
     let (a, b) = (body("a", 1).await, body_of("sparrows", "b", 2).await);
-    a.knows(&[&a, &b]);
-    let link = a.links.data(b.id, None).unwrap();
+    let link = a.data_link(&b);
     link.append(&data("one"), &[]).unwrap();
     link.append(&data("two"), &[]).unwrap();
     until(|| lock(&a.heard.closed).len() == 1).await;
@@ -234,14 +227,7 @@ async fn only_nests_in_the_view_are_dialled() {
 async fn beyond_the_limit_a_peers_oldest_data_link_is_closed() {
     let plan = LinkConfig { data_links_each: 8, ..LinkConfig::default() };
     let a = body_with("canaries", "a", 1, plan).await;
-    let hello = Identity {
-        flock: "canaries".into(),
-        nest: NestName::new("mallory").unwrap(),
-        id: NestId(66),
-        address: "127.0.0.1:1".into(),
-        workers: 0,
-    };
-    let hello = hello.hello(LinkKind::Data, Hlc::at(a.links.now()), 1);
+    let hello = identity("mallory", 66).hello(LinkKind::Data, Hlc::at(a.links.now()), 1);
     let mut open = Vec::new();
     for n in 1..=20 {
         let mut stream = TcpStream::connect(&a.address).await.unwrap();

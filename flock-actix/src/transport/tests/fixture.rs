@@ -106,15 +106,9 @@ pub(super) async fn body_on(
 ) -> Body {
     let door =
         Listener::open(&Host::default(), &["127.0.0.1:0".parse().unwrap()], &[]).await.unwrap();
-    let (id, name) = (NestId(id), NestName::new(name).unwrap());
     let address = door.address().unwrap().to_string();
-    let me = Identity {
-        flock: flock.into(),
-        nest: name.clone(),
-        id,
-        address: address.clone(),
-        workers: 0,
-    };
+    let me = Identity { flock: flock.into(), address: address.clone(), ..identity(name, id) };
+    let (id, name) = (me.id, me.nest.clone());
     let heard = Arc::new(Heard::default());
     let links = Links::new(me, plan, executors, heard.clone(), heard.clone());
     links.accept(door);
@@ -184,6 +178,12 @@ impl Body {
         self.links.publish(Arc::new(view));
     }
 
+    /// Publishes a view of both nests, and returns a data link to `other`.
+    pub(super) fn data_link(&self, other: &Body) -> Arc<dyn DataLink> {
+        self.knows(&[self, other]);
+        self.links.data(other.id, None).unwrap()
+    }
+
     pub(super) async fn is_linked_to(&self, other: &Body) {
         self.links.dial(other.address.clone());
         until(|| self.opened() > 0 && other.opened() > 0).await;
@@ -197,11 +197,14 @@ impl Body {
     }
 }
 
+pub(super) fn identity(name: &str, id: u64) -> Identity {
+    let (nest, address) = (NestName::new(name).unwrap(), "127.0.0.1:1".to_owned());
+    Identity { flock: "canaries".into(), nest, id: NestId(id), address, workers: 0 }
+}
+
 /// The hello of a nest that doesn't listen anywhere.
 pub(super) fn stranger(name: &str, id: u64) -> Hello {
-    let (nest, address) = (NestName::new(name).unwrap(), "127.0.0.1:1".to_owned());
-    let me = Identity { flock: "canaries".into(), nest, id: NestId(id), address, workers: 0 };
-    me.hello(LinkKind::Control, Hlc::at(Clock::new().now()), 1)
+    identity(name, id).hello(LinkKind::Control, Hlc::at(Clock::new().now()), 1)
 }
 
 /// Links two nests, and sends frames both ways. Two of the sizes lie on either side of `record`,
@@ -213,8 +216,7 @@ pub(super) async fn pass_frames_of_all_sizes(a: &Body, b: &Body, record: usize) 
     a.links.send(b.id, &large);
     b.links.send(a.id, &control("to a"));
     until(|| b.frames() == [large.clone()] && a.frames() == [control("to a")]).await;
-    a.knows(&[a, b]);
-    let link = a.links.data(b.id, None).unwrap();
+    let link = a.data_link(b);
     for len in [1, 1000, 16 * 1024 + 1, record - 6, record - 5, 1 << 20, 16 << 20] {
         let body: Vec<u8> = (0..len).map(|i| (i * 31 % 251) as u8).collect();
         while link.append(&data("")[..], &body) == Err(crate::transport::interface::LinkError::Full)
@@ -330,8 +332,7 @@ pub(super) const FOREIGN: [(&[u8], &str); 5] = [
 /// returns its unsent frames. Checks that `b` received none of these, because a retry would deliver
 /// them twice.
 pub(super) async fn no_frame_is_both_delivered_and_returned(a: Body, b: Body) {
-    a.knows(&[&a, &b]);
-    let link = a.links.data(b.id, None).unwrap();
+    let link = a.data_link(&b);
     link.append(&data("opens the link"), &[]).unwrap();
     until(|| lock(&b.heard.frames).len() == 1).await;
     b.links.partition.cut([a.name.to_string()]);

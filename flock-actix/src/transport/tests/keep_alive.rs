@@ -6,7 +6,6 @@ use flock_proto::{CallId, DataFrame};
 
 use crate::runtime::lock;
 use crate::transport::LinkConfig;
-use crate::transport::interface::Links;
 use crate::transport::tests::fixture::{Body, body_with, data, until};
 
 async fn body(name: &str, id: u64, keep_alive: Duration) -> Body {
@@ -19,8 +18,7 @@ async fn either_end_sends_keep_alive_frames_over_an_idle_data_link() {
     let (soon, never) = (Duration::from_millis(100), Duration::from_secs(1000));
     for (of_a, of_b) in [(soon, never), (never, soon)] {
         let (a, b) = (body("a", 1, of_a).await, body("b", 2, of_b).await);
-        a.knows(&[&a, &b]);
-        a.links.data(b.id, None).unwrap().append(&data("opens the link"), &[]).unwrap();
+        a.data_link(&b).append(&data("opens the link"), &[]).unwrap();
         until(|| lock(&b.heard.frames).len() == 1).await;
         a.links.keep_alive();
         b.links.keep_alive();

@@ -14,7 +14,7 @@ use crate::security::secure_stream::Session;
 use crate::transport::LinkConfig;
 use crate::transport::frame::MAX_HELLO;
 use crate::transport::hello::{HandshakeFrame, LinkKind, Reason, Refusal};
-use crate::transport::interface::{LinkError, Links as _};
+use crate::transport::interface::LinkError;
 use crate::transport::tests::fixture::{
     Body, FOREIGN, answered, body, body_with, control, data,
     no_frame_is_both_delivered_and_returned, overheard, pass_frames_of_all_sizes, until,
@@ -89,8 +89,7 @@ async fn nests_with_one_key_link_and_frames_of_all_sizes_pass_both_ways() {
 #[tokio::test]
 async fn frames_keep_their_order_whichever_thread_writes() {
     let (a, b) = (locked("a", 1, &[1]).await, locked("b", 2, &[1]).await);
-    a.knows(&[&a, &b]);
-    let link = a.links.data(b.id, None).unwrap();
+    let link = a.data_link(&b);
     let frames: Vec<_> = (0..2000).map(|n| data(&n.to_string().repeat(n % 90))).collect();
     for frame in &frames {
         while link.append(frame, &[]) == Err(LinkError::Full) {
