@@ -40,9 +40,9 @@ use tokio::time::timeout;
 
 #[cfg(doc)]
 use crate::store::Store;
-use crate::store::StoreSource;
 use crate::store::conformance::trial::{Trial, Verdict};
 pub use crate::store::conformance::wrappers::{WatchedStore, check_wrapper};
+use crate::store::{Capabilities, StoreSource};
 
 /// How many nests the checks imitate.
 const RIVALS: usize = 4;
@@ -53,8 +53,13 @@ const CHECK_LIMIT: Duration = Duration::from_secs(120);
 type Check = fn(Trial) -> Pin<Box<dyn Future<Output = Verdict> + Send>>;
 
 macro_rules! checks {
-    ($($module:ident::$check:ident,)*) => {
-        &[$((stringify!($check), |trial| Box::pin($module::$check(trial))),)*]
+    ($($module:ident::$check:ident $(if $needs:ident)?,)*) => {
+        &[$((stringify!($check), |trial| {
+            $(if !trial.writer().capabilities().contains(Capabilities::$needs) {
+                return Box::pin(std::future::ready(Ok(())));
+            })?
+            Box::pin($module::$check(trial))
+        }),)*]
     };
 }
 
@@ -71,19 +76,19 @@ const CHECKS: &[(&str, Check)] = checks![
     commits::a_dropped_commit_leaves_the_store_usable,
     changes::only_an_accepted_write_applies_its_changes,
     changes::entries_are_replaced_removed_and_cleared,
-    changes::a_store_with_named_maps_clears_ranges_and_takes_long_keys,
-    changes::a_store_with_logs_keeps_their_items_until_they_are_trash,
+    changes::a_store_with_named_maps_clears_ranges_and_takes_long_keys if NAMED_MAPS,
+    changes::a_store_with_logs_keeps_their_items_until_they_are_trash if LOGS,
     changes::entries_come_in_pages_in_the_order_of_their_bytes,
     changes::bounded_reads_leave_out_only_what_they_may,
     changes::receipts_outlive_their_row_until_they_expire,
     changes::the_keys_that_come_with_a_preview_are_complete,
-    changes::a_store_with_copies_lists_receipts_and_removes_copies_with_their_bird,
+    changes::a_store_with_copies_lists_receipts_and_removes_copies_with_their_bird if COPIES,
     changes::a_marker_with_a_wake_up_does_not_expire,
-    groups::a_group_is_accepted_whole_or_not_at_all,
-    groups::a_refused_group_applies_none_of_its_changes,
-    groups::a_group_can_be_repeated_until_one_of_its_rows_changes,
-    groups::each_group_of_a_batch_has_its_own_answer,
-    groups::of_rival_groups_exactly_one_wins,
+    groups::a_group_is_accepted_whole_or_not_at_all if TRANSACTIONS,
+    groups::a_refused_group_applies_none_of_its_changes if TRANSACTIONS,
+    groups::a_group_can_be_repeated_until_one_of_its_rows_changes if TRANSACTIONS,
+    groups::each_group_of_a_batch_has_its_own_answer if TRANSACTIONS,
+    groups::of_rival_groups_exactly_one_wins if TRANSACTIONS,
     queries::due_birds_are_selected_by_time_species_and_slot,
     queries::due_birds_come_in_pages,
     queries::birds_are_listed_in_pages,
@@ -92,7 +97,7 @@ const CHECKS: &[(&str, Check)] = checks![
     queries::only_old_markers_and_nests_expire,
     queries::flocks_do_not_see_each_other,
     views::view_rows_commit_with_their_bird,
-    views::view_rows_commit_with_their_group,
+    views::view_rows_commit_with_their_group if TRANSACTIONS,
     views::view_rows_are_read_by_range,
     views::a_write_that_does_not_keep_a_view_leaves_a_gap,
     views::a_scan_leaves_gaps_for_the_birds_that_it_cannot_fill,

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::store::conformance::CHECK_LIMIT;
 use crate::store::conformance::queries::pause;
 use crate::store::conformance::trial::{Trial, Verdict, row, same, same_list, sorted};
-use crate::store::{Bounds, Capabilities, Changes, LOG_KEYS, Receipt, Row, Status, Write};
+use crate::store::{Bounds, Changes, LOG_KEYS, Receipt, Row, Status, Write};
 
 pub(super) const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
@@ -66,9 +66,6 @@ pub(super) async fn entries_are_replaced_removed_and_cleared(trial: Trial) -> Ve
 pub(super) async fn a_store_with_named_maps_clears_ranges_and_takes_long_keys(
     trial: Trial,
 ) -> Verdict {
-    if !trial.reader().capabilities().contains(Capabilities::NAMED_MAPS) {
-        return Ok(());
-    }
     let long: Bytes = (0..1024_u32).map(|it| !(it.wrapping_mul(it) >> 3) as u8).collect();
     let old = ["a", "b", "b\0", "c", "d", "e"].map(|key| entry(key, "old"));
     let old = [&old[..], &[(long, bytes("old"))]].concat();
@@ -91,9 +88,6 @@ pub(super) async fn a_store_with_named_maps_clears_ranges_and_takes_long_keys(
 pub(super) async fn a_store_with_logs_keeps_their_items_until_they_are_trash(
     trial: Trial,
 ) -> Verdict {
-    if !trial.reader().capabilities().contains(Capabilities::LOGS) {
-        return Ok(());
-    }
     let key = |number: u16| Bytes::from([LOG_KEYS, &number.to_be_bytes()].concat());
     let items: Vec<_> = (0..700).map(|number| (key(number), bytes("item"))).collect();
     let mut first = put("k", "entry");
@@ -239,9 +233,6 @@ pub(super) async fn bounded_reads_leave_out_only_what_they_may(trial: Trial) -> 
 pub(super) async fn a_store_with_copies_lists_receipts_and_removes_copies_with_their_bird(
     trial: Trial,
 ) -> Verdict {
-    if !trial.writer().capabilities().contains(Capabilities::COPIES) {
-        return Ok(());
-    }
     let (long, hour) = ("c".repeat(1024), Duration::from_secs(3600));
     let mut all = receipt("cx", "expired", Duration::ZERO);
     for key in ["b", "c", "ca", long.as_str(), "d", "k"] {

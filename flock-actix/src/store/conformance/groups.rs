@@ -10,9 +10,6 @@ use crate::store::conformance::trial::{Trial, Verdict, row, same, same_list};
 use crate::store::{Capabilities, Changes, LOG_KEYS, Row, Status, Write};
 
 pub(super) async fn a_group_is_accepted_whole_or_not_at_all(trial: Trial) -> Verdict {
-    if !has_groups(&trial) {
-        return Ok(());
-    }
     let old = [row("a", 1), row("c", 1), Row { status: Status::Deleted, ..row("e", 1) }];
     trial.insert(&old).await?;
     let good = group(0, on(&[("c", Some(1)), ("b", None), ("e", Some(1)), ("a", Some(1))], 2));
@@ -34,9 +31,6 @@ pub(super) async fn a_group_is_accepted_whole_or_not_at_all(trial: Trial) -> Ver
 }
 
 pub(super) async fn a_refused_group_applies_none_of_its_changes(trial: Trial) -> Verdict {
-    if !has_groups(&trial) {
-        return Ok(());
-    }
     let both = |value| Changes { receipts: receipt("k", value, YEAR).receipts, ..put("k", value) };
     let item = |number: u8| Bytes::from([LOG_KEYS, &[number]].concat());
     let mut filling = put("k", "old");
@@ -76,9 +70,6 @@ pub(super) async fn a_refused_group_applies_none_of_its_changes(trial: Trial) ->
 }
 
 pub(super) async fn a_group_can_be_repeated_until_one_of_its_rows_changes(trial: Trial) -> Verdict {
-    if !has_groups(&trial) {
-        return Ok(());
-    }
     trial.insert(&[row("a", 1)]).await?;
     let writes = || group(1, on(&[("a", Some(1)), ("b", None), ("c", None)], 2));
     // A repeat may arrive while the first attempt is still running.
@@ -94,9 +85,6 @@ pub(super) async fn a_group_can_be_repeated_until_one_of_its_rows_changes(trial:
 
 /// The names of the groups interleave, because a store may sort a batch.
 pub(super) async fn each_group_of_a_batch_has_its_own_answer(trial: Trial) -> Verdict {
-    if !has_groups(&trial) {
-        return Ok(());
-    }
     let parts = [
         (on(&[("m", None)], 2), true),
         (group(u64::MAX, on(&[("a", None), ("l", Some(7))], 2)), false),
@@ -126,9 +114,6 @@ pub(super) async fn each_group_of_a_batch_has_its_own_answer(trial: Trial) -> Ve
 /// Each rival leaves out another bird, so any two overlap. Some of the birds have no row yet.
 pub(super) async fn of_rival_groups_exactly_one_wins(trial: Trial) -> Verdict {
     const BIRDS: usize = 4;
-    if !has_groups(&trial) {
-        return Ok(());
-    }
     for round in 0..10 {
         let birds: Vec<_> = (0..BIRDS).map(|n| row(&format!("{round}-{n}"), 1)).collect();
         let old = &birds[..round % (BIRDS + 1)];
@@ -155,10 +140,6 @@ pub(super) async fn of_rival_groups_exactly_one_wins(trial: Trial) -> Verdict {
         same_list("the rows of the losers", others, &[])?;
     }
     Ok(())
-}
-
-pub(super) fn has_groups(trial: &Trial) -> bool {
-    trial.writer().capabilities().contains(Capabilities::TRANSACTIONS)
 }
 
 pub(super) fn group(id: u64, writes: impl IntoIterator<Item = Write>) -> Vec<Write> {

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::store::conformance::groups::{group, has_groups};
+use crate::store::conformance::groups::group;
 use crate::store::conformance::trial::{AWKWARD, SPECIES, Trial, Verdict, row, same, same_list};
 use crate::store::views::{
     AFTER_ALL_SOURCES, Basis, BirdFill, Column, ColumnType, Declaration, EntriesFill, EntryFill,
@@ -54,9 +54,6 @@ pub(super) async fn view_rows_commit_with_their_bird(trial: Trial) -> Verdict {
 }
 
 pub(super) async fn view_rows_commit_with_their_group(trial: Trial) -> Verdict {
-    if !has_groups(&trial) {
-        return Ok(());
-    }
     let Some(view) = View::complete(&trial, 1).await? else { return Ok(()) };
     let whole = |name, stamp, rows| view.write(name, stamp, true, &[("", rows)]);
     trial.commit(&group(1, ["a", "b", "c"].map(|name| whole(name, 1, name)))).await?;
