@@ -164,7 +164,7 @@ impl Store for PostgresStore {
         Box::pin(async move {
             self.connect().await?;
             let dialer = &self.pool.supply.dialer;
-            let open = |db: connection::Db| async move {
+            let open = |db: session::Db| async move {
                 let opened = schema::open(&db, dialer.settings()).await?;
                 self.migrator.use_part(&db, Part::Core).await?;
                 let has_views = views::catalog::has_tables(&db).await.unwrap_or(false);
@@ -181,7 +181,7 @@ impl Store for PostgresStore {
     fn open_for_reading(&self) -> StoreFuture<'_, ()> {
         Box::pin(async move {
             self.connect().await?;
-            let find = |db: connection::Db| async move {
+            let find = |db: session::Db| async move {
                 if Content::find(&db).await? == Content::Nothing {
                     return Err(sql::no_store().into());
                 }
@@ -189,7 +189,7 @@ impl Store for PostgresStore {
             };
             self.migrator.set_functions(self.pool.run(Lane::Read, find).await?);
             // A check only reads views, so it skips the test for the rights that a nest needs.
-            let find = |db: connection::Db| async move { views::catalog::are_readable(&db).await };
+            let find = |db: session::Db| async move { views::catalog::are_readable(&db).await };
             self.has_views.fetch_or(self.pool.run(Lane::Read, find).await?, Ordering::Relaxed);
             Ok(())
         })
@@ -200,7 +200,7 @@ impl Store for PostgresStore {
     }
 
     fn load<'a>(&'a self, flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>> {
-        self.pool.run(Lane::Read, move |db| async move { queries::load(&db, flock, names).await })
+        self.pool.run(Lane::Read, move |db| queries::load(db, flock, names))
     }
 
     fn preview<'a>(
@@ -271,9 +271,7 @@ impl Store for PostgresStore {
         after: &'a [u8],
         bounds: Bounds,
     ) -> StoreFuture<'a, Vec<(Bytes, Bytes)>> {
-        self.pool.run(Lane::Read, move |db| async move {
-            bounded::entries(&db, flock, name, after, bounds).await
-        })
+        self.pool.run(Lane::Read, move |db| bounded::entries(db, flock, name, after, bounds))
     }
 
     fn receipts<'a>(
@@ -290,9 +288,7 @@ impl Store for PostgresStore {
         wanted: &'a [(BirdName, Bytes)],
         bytes: usize,
     ) -> StoreFuture<'a, Vec<Option<Bytes>>> {
-        self.pool.run(Lane::Read, move |db| async move {
-            bounded::receipts(&db, flock, wanted, bytes).await
-        })
+        self.pool.run(Lane::Read, move |db| bounded::receipts(db, flock, wanted, bytes))
     }
 
     fn list_receipts<'a>(
@@ -302,13 +298,11 @@ impl Store for PostgresStore {
         keys: (&'a [u8], &'a [u8]),
         bounds: Bounds,
     ) -> StoreFuture<'a, Vec<(Bytes, Receipt)>> {
-        self.pool.run(Lane::Read, move |db| async move {
-            bounded::list_receipts(&db, flock, name, keys, bounds).await
-        })
+        self.pool.run(Lane::Read, move |db| bounded::list_receipts(db, flock, name, keys, bounds))
     }
 
     fn due<'a>(&'a self, flock: &'a str, query: &'a DueQuery) -> StoreFuture<'a, Vec<WakeUp>> {
-        self.pool.run(Lane::Read, move |db| async move { queries::due(&db, flock, query).await })
+        self.pool.run(Lane::Read, move |db| queries::due(db, flock, query))
     }
 
     fn any_due<'a>(
@@ -316,8 +310,7 @@ impl Store for PostgresStore {
         flock: &'a str,
         queries: &'a [DueQuery],
     ) -> StoreFuture<'a, Vec<bool>> {
-        self.pool
-            .run(Lane::Read, move |db| async move { queries::any_due(&db, flock, queries).await })
+        self.pool.run(Lane::Read, move |db| queries::any_due(db, flock, queries))
     }
 
     fn list<'a>(
@@ -328,9 +321,7 @@ impl Store for PostgresStore {
         limit: usize,
     ) -> StoreFuture<'a, Vec<ListedBird>> {
         let after = after.map_or("", BirdName::as_str);
-        self.pool.run(Lane::Read, move |db| async move {
-            queries::list(&db, flock, species, after, limit).await
-        })
+        self.pool.run(Lane::Read, move |db| queries::list(db, flock, species, after, limit))
     }
 
     fn browse<'a>(
@@ -341,9 +332,7 @@ impl Store for PostgresStore {
         limit: usize,
     ) -> StoreFuture<'a, Vec<ListedBird>> {
         let after = after.map_or("", BirdName::as_str);
-        self.pool.run(Lane::Query, move |db| async move {
-            queries::list(&db, flock, species, after, limit).await
-        })
+        self.pool.run(Lane::Query, move |db| queries::list(db, flock, species, after, limit))
     }
 
     fn species<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, Option<Vec<String>>> {
@@ -352,23 +341,22 @@ impl Store for PostgresStore {
     }
 
     fn announce<'a>(&'a self, flock: &'a str, nest: &'a NestRow) -> StoreFuture<'a, ()> {
-        self.pool
-            .run(Lane::Write, move |db| async move { queries::announce(&db, flock, nest).await })
+        self.pool.run(Lane::Write, move |db| queries::announce(db, flock, nest))
     }
 
     fn withdraw<'a>(&'a self, flock: &'a str, id: u64) -> StoreFuture<'a, ()> {
-        self.pool.run(Lane::Write, move |db| async move { queries::withdraw(&db, flock, id).await })
+        self.pool.run(Lane::Write, move |db| queries::withdraw(db, flock, id))
     }
 
     fn nests<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, Vec<ListedNest>> {
-        self.pool.run(Lane::Read, move |db| async move { queries::nests(&db, flock).await })
+        self.pool.run(Lane::Read, move |db| queries::nests(db, flock))
     }
 
     fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()> {
-        let expire = move |db: connection::Db| async move {
+        let expire = move |db: session::Db| async move {
             queries::expire((&db, self.functions()), flock, older_than).await
         };
-        let look = move |db: connection::Db| async move {
+        let look = move |db: session::Db| async move {
             self.migrator.look(&db).await?;
             self.look_at_inbox(&db).await?;
             self.snapshots.look(&db).await

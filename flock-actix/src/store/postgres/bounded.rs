@@ -10,7 +10,7 @@ use tokio_postgres::types::Type;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::functions::Functions;
 use crate::store::postgres::queries::{bird, birds, read_rows};
-use crate::store::postgres::session::{Session, Values};
+use crate::store::postgres::session::{Db, Session, Values};
 use crate::store::sql::integer;
 use crate::store::{Bounds, Preview, PreviewsWithKeys, Receipt};
 
@@ -110,7 +110,7 @@ fn pairs(keys_and_values: Vec<&[u8]>) -> Vec<(Bytes, Bytes)> {
 }
 
 pub(super) async fn entries(
-    db: &Session,
+    db: Db,
     flock: &str,
     name: &BirdName,
     after: &[u8],
@@ -129,7 +129,7 @@ pub(super) async fn entries(
 }
 
 pub(super) async fn receipts(
-    db: &Session,
+    db: Db,
     flock: &str,
     wanted: &[(BirdName, Bytes)],
     bytes: usize,
@@ -148,7 +148,7 @@ pub(super) async fn receipts(
 }
 
 pub(super) async fn list_receipts(
-    db: &Session,
+    db: Db,
     flock: &str,
     name: &BirdName,
     (after, before): (&[u8], &[u8]),

@@ -17,7 +17,7 @@ use crate::store::postgres::failure::Failure;
 use crate::store::postgres::login::Logins;
 use crate::store::postgres::place::Place;
 use crate::store::postgres::schema::Content;
-use crate::store::postgres::session::Session;
+use crate::store::postgres::session::{Db, Session};
 use crate::store::postgres::settings::{Login, Server, Settings, add_session_setting};
 use crate::store::postgres::tls::Connector;
 use crate::store::postgres::tls_settings::Mode;
@@ -29,8 +29,6 @@ const CLOSE_LIMIT: Duration = Duration::from_secs(1);
 
 const EMPTIED: &str = "Flock's tables were emptied while this nest ran. Start it again. \
     A test suite must stop its nests before it empties the tables";
-
-pub(super) type Db = Arc<Session>;
 
 /// Decides which servers will do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,10 +1,11 @@
 //! Finds out whose lock has failed a commit.
 
 use flock_proto::BirdName;
-use tokio_postgres::{Client, SimpleQueryMessage};
+use tokio_postgres::Client;
 
 use crate::store::Write;
 use crate::store::postgres::failure::Failure;
+use crate::store::postgres::queries::texts;
 use crate::store::sql::parse_name;
 
 /// Returns the birds among `writes` whose rows another transaction has locked, also those in the inbox.
@@ -29,13 +30,7 @@ pub(super) async fn locked_birds(
         names = names.join(","),
         flock = literal(flock),
     );
-    let mut locked = Vec::new();
-    for message in db.simple_query(&sql).await? {
-        if let SimpleQueryMessage::Row(row) = message {
-            locked.push(parse_name(row.try_get(0)?.unwrap_or_default())?);
-        }
-    }
-    Ok(locked)
+    texts(db, &sql).await?.iter().map(|name| Ok(parse_name(name)?)).collect()
 }
 
 /// Continues the query for the locked birds. Empty unless a write takes a row, since the table may be missing.

@@ -14,9 +14,10 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::runtime::lock;
 use crate::store::postgres::access;
-use crate::store::postgres::connection::{Db, Dialer};
+use crate::store::postgres::connection::Dialer;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::holders::{self, Obstacle};
+use crate::store::postgres::session::Db;
 use crate::store::postgres::supply::Supply;
 use crate::store::postgres::supply::line::Hold;
 use crate::store::sql::OPERATION_LIMIT;

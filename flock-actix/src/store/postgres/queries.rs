@@ -10,7 +10,7 @@ use crate::store::postgres::changes::{Columns, Schema};
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::functions::Functions;
 use crate::store::postgres::holders::{self, Obstacle};
-use crate::store::postgres::session::{Session, Values};
+use crate::store::postgres::session::{Db, Session, Values};
 use crate::store::postgres::views::arguments::Commit;
 use crate::store::postgres::{access, locks};
 use crate::store::sql::{
@@ -116,14 +116,10 @@ pub(super) fn column<'a, R, T>(rows: &'a [R], field: impl Fn(&'a R) -> T) -> Vec
     rows.iter().map(field).collect()
 }
 
-pub(super) async fn load(
-    db: &Session,
-    flock: &str,
-    names: &[BirdName],
-) -> Result<Vec<Row>, Failure> {
+pub(super) async fn load(db: Db, flock: &str, names: &[BirdName]) -> Result<Vec<Row>, Failure> {
     let names: Vec<_> = names.iter().map(BirdName::as_str).collect();
     let values: &Values<'_> = &[(&flock, Type::TEXT), (&names, Type::TEXT_ARRAY)];
-    read_rows(&birds(db, LOAD, values).await?, bird)
+    read_rows(&birds(&db, LOAD, values).await?, bird)
 }
 
 /// Runs a query that reports row-level security like [`LOAD`].
@@ -149,11 +145,7 @@ pub(super) fn bird(row: &tokio_postgres::Row) -> Result<Row, Failure> {
     Ok(Row::new(name, row.try_get(1)?, row.try_get(2)?, status, row.try_get(4)?, record))
 }
 
-pub(super) async fn due(
-    db: &Session,
-    flock: &str,
-    query: &DueQuery,
-) -> Result<Vec<WakeUp>, Failure> {
+pub(super) async fn due(db: Db, flock: &str, query: &DueQuery) -> Result<Vec<WakeUp>, Failure> {
     let sql = "SELECT * FROM flock_due($1, $2, $3, $4, $5, $6, $7, $8)";
     let (at, name) = page_start(query);
     let values: &Values<'_> = &[
@@ -172,7 +164,7 @@ pub(super) async fn due(
 }
 
 pub(super) async fn any_due(
-    db: &Session,
+    db: Db,
     flock: &str,
     queries: &[DueQuery],
 ) -> Result<Vec<bool>, Failure> {
@@ -194,7 +186,7 @@ pub(super) async fn any_due(
 }
 
 pub(super) async fn list(
-    db: &Session,
+    db: Db,
     flock: &str,
     species: &str,
     after: &str,
@@ -226,7 +218,7 @@ pub(super) async fn species(db: &Client, flock: &str) -> Result<Vec<String>, Fai
     texts(db, &sql).await
 }
 
-pub(super) async fn announce(db: &Session, flock: &str, nest: &NestRow) -> Result<(), Failure> {
+pub(super) async fn announce(db: Db, flock: &str, nest: &NestRow) -> Result<(), Failure> {
     let sql = "SELECT flock_announce($1, $2, $3, $4)";
     let values: &Values<'_> = &[
         (&flock, Type::TEXT),
@@ -238,13 +230,13 @@ pub(super) async fn announce(db: &Session, flock: &str, nest: &NestRow) -> Resul
     Ok(())
 }
 
-pub(super) async fn withdraw(db: &Client, flock: &str, id: u64) -> Result<(), Failure> {
+pub(super) async fn withdraw(db: Db, flock: &str, id: u64) -> Result<(), Failure> {
     let sql = "SELECT flock_withdraw($1, $2)";
     db.execute_typed(sql, &[(&flock, Type::TEXT), (&id.cast_signed(), Type::INT8)]).await?;
     Ok(())
 }
 
-pub(super) async fn nests(db: &Session, flock: &str) -> Result<Vec<ListedNest>, Failure> {
+pub(super) async fn nests(db: Db, flock: &str) -> Result<Vec<ListedNest>, Failure> {
     let sql = "SELECT id, name, address, (extract(epoch FROM now() - announced_at) * 1e6)::bigint
                FROM flock_announced($1)";
     read_rows(&db.query_often(sql, &[(&flock, Type::TEXT)]).await?, |row| {

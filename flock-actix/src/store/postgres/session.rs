@@ -7,7 +7,7 @@ mod directness;
 
 use std::collections::HashMap;
 use std::ops::Deref;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Row, Statement};
@@ -20,6 +20,8 @@ use crate::store::postgres::settings::Prepare;
 const MAX_PREPARED: usize = 128;
 
 pub(super) type Values<'a> = [(&'a (dyn ToSql + Sync), Type)];
+
+pub(super) type Db = Arc<Session>;
 
 #[derive(Debug)]
 pub(super) struct Session {

@@ -186,7 +186,8 @@ impl TlsConnect<Socket> for Connector {
     }
 }
 
-pub(super) struct Stream(tokio_rustls::client::TlsStream<Socket>);
+/// Lets a foreign stream implement [`TlsStream`].
+pub(super) struct Stream<S = tokio_rustls::client::TlsStream<Socket>>(pub(super) S);
 
 impl TlsStream for Stream {
     fn channel_binding(&self) -> ChannelBinding {
@@ -196,7 +197,7 @@ impl TlsStream for Stream {
     }
 }
 
-impl AsyncRead for Stream {
+impl<S: AsyncRead + Unpin> AsyncRead for Stream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -206,7 +207,7 @@ impl AsyncRead for Stream {
     }
 }
 
-impl AsyncWrite for Stream {
+impl<S: AsyncWrite + Unpin> AsyncWrite for Stream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

@@ -14,12 +14,12 @@ use crate::store::credentials::Credentials;
 use crate::store::items::{Item, PAGE, PAGE_BYTES, Piece, RUNNING_FOR, Table};
 use crate::store::postgres::connection::{Connection, Dialer, Purpose};
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::queries::{column, read_rows};
+use crate::store::postgres::queries::{bird, column, read_rows};
 use crate::store::postgres::session::Values;
 use crate::store::postgres::transfer::views::Views;
 use crate::store::postgres::views::catalog;
 use crate::store::postgres::{inbox, schema};
-use crate::store::sql::{parse_name, parse_status, status_text};
+use crate::store::sql::{parse_name, status_text};
 use crate::store::{Row, StoreError};
 
 /// How long one statement may take. Counting the rows of a large store takes minutes.
@@ -175,7 +175,7 @@ impl Transaction {
                 return self.run(views::read(&db, flock, table, &kept, after)).await;
             }
             Table::Birds => {
-                "SELECT name, record AS value, species, stamp, status, wake_at FROM flock_birds
+                "SELECT name, species, stamp, status, wake_at, record AS value FROM flock_birds
                  WHERE flock = $1 AND name > $2 ORDER BY name LIMIT $4"
             }
             Table::Entries => {
@@ -350,18 +350,11 @@ async fn in_time<T>(step: impl Future<Output = Result<T, Failure>>) -> Result<T,
 }
 
 fn item(table: Table, row: &tokio_postgres::Row) -> Result<Item, Failure> {
-    let (name, value) = (parse_name(row.try_get(0)?)?, Bytes::copy_from_slice(row.try_get(1)?));
     if table == Table::Birds {
-        let (species, status) = (row.try_get(2)?, parse_status(row.try_get(4)?)?);
-        return Ok(Item::Bird(Row::new(
-            name,
-            species,
-            row.try_get(3)?,
-            status,
-            row.try_get(5)?,
-            value,
-        )));
+        return bird(row).map(Item::Bird);
     }
+    let name = parse_name(row.try_get(0)?)?;
+    let value = Bytes::copy_from_slice(row.try_get(1)?);
     let piece = Piece { name, key: Bytes::copy_from_slice(row.try_get(2)?), value };
     Ok(if table == Table::Entries {
         Item::Entry(piece)

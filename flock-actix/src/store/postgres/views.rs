@@ -17,18 +17,16 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use flock_proto::BirdName;
-use tokio_postgres::Client;
 use tokio_postgres::types::Type;
 
 use crate::store::StoreFuture;
 use crate::store::postgres::PostgresStore;
-use crate::store::postgres::connection::Db;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::functions::Functions;
 use crate::store::postgres::migrations::{Migration, Part};
 use crate::store::postgres::pool::Lane;
 use crate::store::postgres::queries::{column, read_rows};
-use crate::store::postgres::session::Values;
+use crate::store::postgres::session::{Db, Values};
 use crate::store::postgres::views::arguments::Put;
 use crate::store::postgres::views::indexes::FoundIndex;
 use crate::store::sql::{integer, parse_name};
@@ -102,9 +100,7 @@ impl ViewStore for PostgresStore {
     }
 
     fn show<'a>(&'a self, flock: &'a str, view: &'a Declaration) -> StoreFuture<'a, ()> {
-        self.pool.run(Lane::Upkeep, move |db| async move {
-            database_views::show(&db, flock, view).await
-        })
+        self.pool.run(Lane::Upkeep, move |db| database_views::show(db, flock, view))
     }
 
     fn has_index<'a>(&'a self, index: &'a Index) -> StoreFuture<'a, bool> {
@@ -138,10 +134,7 @@ impl ViewStore for PostgresStore {
     }
 
     fn progress<'a>(&'a self, flock: &'a str, view: ViewId) -> StoreFuture<'a, Option<Progress>> {
-        self.on_views(
-            Lane::Query,
-            move |db| async move { counts::progress(&db, flock, view).await },
-        )
+        self.on_views(Lane::Query, move |db| counts::progress(db, flock, view))
     }
 
     fn read<'a>(&'a self, flock: &'a str, wanted: &'a Read) -> StoreFuture<'a, Option<Found>> {
@@ -149,10 +142,7 @@ impl ViewStore for PostgresStore {
             true => "flock_read_without_trash",
             false => "flock_view_read",
         };
-        self.on_views(
-            Lane::Query,
-            move |db| async move { read(&db, function, flock, wanted).await },
-        )
+        self.on_views(Lane::Query, move |db| read(db, function, flock, wanted))
     }
 
     fn columns<'a>(&'a self, _: &'a str, view: ViewId) -> StoreFuture<'a, Option<String>> {
@@ -187,8 +177,7 @@ impl ViewStore for PostgresStore {
         birds: &'a [BirdFill],
         scan: Option<&'a ScanStep>,
     ) -> StoreFuture<'a, Filled> {
-        self.pool
-            .run(Lane::Upkeep, move |db| async move { fill(&db, flock, view, birds, scan).await })
+        self.pool.run(Lane::Upkeep, move |db| fill(db, flock, view, birds, scan))
     }
 
     fn claim<'a>(
@@ -218,22 +207,34 @@ impl ViewStore for PostgresStore {
         view: ViewId,
         part: &'a EntriesFill,
     ) -> StoreFuture<'a, bool> {
-        self.on_views(
-            Lane::Upkeep,
-            move |db| async move { fill_entries(&db, flock, view, part).await },
-        )
+        self.on_views(Lane::Upkeep, move |db| async move {
+            let mut put = Put::default();
+            for (place, entry) in (1..).zip(&part.entries) {
+                put.source((place, view, part.name.as_str()), &entry.key, &entry.rows);
+            }
+            let values: &Values<'_> = &[
+                (&flock, Type::TEXT),
+                (&view.0, Type::INT8),
+                (&part.name.as_str(), Type::TEXT),
+                (&part.claim, Type::INT8),
+                (&part.next_claim, Type::INT8),
+                (&&part.after[..], Type::BYTEA),
+                (&&part.last[..], Type::BYTEA),
+                (&column(&part.entries, |it| &it.key[..]), Type::BYTEA_ARRAY),
+                (&column(&part.entries, |it| &it.value[..]), Type::BYTEA_ARRAY),
+            ];
+            let call = "flock_view_fill_entries($1, $2, $3, $4, $5, $6, $7, $8, $9)";
+            let mut values = values.to_vec();
+            let sql = format!("SELECT {} IS NOT NULL", put.call("ARRAY[$2]", call, &mut values));
+            Ok(db.query_typed_one(&sql, &values).await?.try_get(0)?)
+        })
     }
 }
 
-async fn read(
-    db: &Client,
-    function: &str,
-    flock: &str,
-    read: &Read,
-) -> Result<Option<Found>, Failure> {
+async fn read(db: Db, function: &str, flock: &str, read: &Read) -> Result<Option<Found>, Failure> {
     let most = match read.take {
         Take::First(most) | Take::Last(most) => integer(most),
-        Take::Count => return counts::rows(db, function, flock, read).await,
+        Take::Count => return counts::rows(&db, function, flock, read).await,
     };
     let values: &Values<'_> = &[
         (&flock, Type::TEXT),
@@ -257,7 +258,7 @@ async fn read(
 }
 
 async fn fill(
-    db: &Client,
+    db: Db,
     flock: &str,
     view: ViewId,
     birds: &[BirdFill],
@@ -294,31 +295,4 @@ async fn fill(
     let places: Vec<i64> = row.try_get(0)?;
     let accepted = (1..).take(birds.len()).map(|place| places.contains(&place)).collect();
     Ok(Filled { accepted, has_stepped: row.try_get(1)? })
-}
-
-async fn fill_entries(
-    db: &Client,
-    flock: &str,
-    view: ViewId,
-    part: &EntriesFill,
-) -> Result<bool, Failure> {
-    let mut put = Put::default();
-    for (place, entry) in (1..).zip(&part.entries) {
-        put.source((place, view, part.name.as_str()), &entry.key, &entry.rows);
-    }
-    let values: &Values<'_> = &[
-        (&flock, Type::TEXT),
-        (&view.0, Type::INT8),
-        (&part.name.as_str(), Type::TEXT),
-        (&part.claim, Type::INT8),
-        (&part.next_claim, Type::INT8),
-        (&&part.after[..], Type::BYTEA),
-        (&&part.last[..], Type::BYTEA),
-        (&column(&part.entries, |it| &it.key[..]), Type::BYTEA_ARRAY),
-        (&column(&part.entries, |it| &it.value[..]), Type::BYTEA_ARRAY),
-    ];
-    let call = "flock_view_fill_entries($1, $2, $3, $4, $5, $6, $7, $8, $9)";
-    let mut values = values.to_vec();
-    let sql = format!("SELECT {} IS NOT NULL", put.call("ARRAY[$2]", call, &mut values));
-    Ok(db.query_typed_one(&sql, &values).await?.try_get(0)?)
 }

@@ -68,23 +68,8 @@ impl Database {
         Ok(Self { connection, role, identity, syncs: Cell::new(true) })
     }
 
+    /// Unless it `syncs`, a power failure may undo the whole transaction, until the next one that does.
     pub(super) fn transact<T>(
-        &self,
-        query: impl FnOnce(&Connection) -> Result<T, Failure>,
-    ) -> Result<T, StoreError> {
-        self.transact_with(true, query)
-    }
-
-    /// Like [`Self::transact`], but a power failure may undo the whole transaction, until the next one
-    /// that syncs.
-    pub(super) fn transact_without_sync<T>(
-        &self,
-        query: impl FnOnce(&Connection) -> Result<T, Failure>,
-    ) -> Result<T, StoreError> {
-        self.transact_with(false, query)
-    }
-
-    fn transact_with<T>(
         &self,
         syncs: bool,
         query: impl FnOnce(&Connection) -> Result<T, Failure>,
@@ -217,8 +202,8 @@ mod tests {
         let database = Database::open(&location, Role::Writer).unwrap();
         let level =
             |db: &Connection| Ok(db.query_row("PRAGMA synchronous", [], |it| it.get::<_, u8>(0))?);
-        assert_eq!(database.transact_without_sync(level), Ok(1));
-        database.transact_without_sync(|db| Ok(db.execute_batch("nonsense")?)).unwrap_err();
-        assert_eq!(database.transact(level), Ok(2));
+        assert_eq!(database.transact(false, level), Ok(1));
+        database.transact(false, |db| Ok(db.execute_batch("nonsense")?)).unwrap_err();
+        assert_eq!(database.transact(true, level), Ok(2));
     }
 }

@@ -71,15 +71,21 @@ fn refused_groups(db: &Connection, flock: &str, writes: &[Write]) -> Result<Vec<
     let mut refused = Vec::new();
     for write in writes {
         let Some(group) = write.group.filter(|it| !refused.contains(it)) else { continue };
-        let stamp = db
-            .prepare_cached("SELECT stamp FROM flock_birds WHERE flock = ?1 AND name = ?2")?
-            .query_row((flock, write.row.name.as_str()), |row| row.get(0))
-            .optional()?;
+        let stamp = stamp_of(db, flock, &write.row.name)?;
         if !write.fits(stamp, inbox::has_all(db, &write.changes.required_rows)?) {
             refused.push(group);
         }
     }
     Ok(refused)
+}
+
+pub(super) fn stamp_of(
+    db: &Connection,
+    flock: &str,
+    name: &BirdName,
+) -> Result<Option<i64>, Failure> {
+    let sql = "SELECT stamp FROM flock_birds WHERE flock = ?1 AND name = ?2";
+    Ok(db.prepare_cached(sql)?.query_row((flock, name.as_str()), |row| row.get(0)).optional()?)
 }
 
 pub(super) fn preview(

@@ -93,7 +93,7 @@ impl Worker {
         self.submit(longer, Job::Transact(Box::new(|db| Ok(Box::new(query(db)?)))))
     }
 
-    /// Like [`Self::run`], with [`Database::transact_without_sync`].
+    /// Like [`Self::run`], but a power failure may undo it: see [`Database::transact`].
     pub(super) fn run_without_sync<T: Send + 'static>(
         &self,
         query: impl FnOnce(&Connection) -> Result<T, Failure> + Send + 'static,
@@ -205,8 +205,8 @@ impl Shared {
 impl Job {
     fn run(self, database: &Database) -> Result<Answer, StoreError> {
         match self {
-            Self::Transact(query) => database.transact(query),
-            Self::TransactWithoutSync(query) => database.transact_without_sync(query),
+            Self::Transact(query) => database.transact(true, query),
+            Self::TransactWithoutSync(query) => database.transact(false, query),
             Self::Checkpoint => database.checkpoint().map(|()| Box::new(()) as Answer),
         }
     }

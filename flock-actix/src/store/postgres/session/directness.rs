@@ -6,15 +6,13 @@
 
 use std::convert::Infallible;
 use std::future::{Ready, ready};
-use std::io;
-use std::pin::Pin;
-use std::task::{Context, Poll};
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{Join, Repeat, join, repeat};
 use tokio_postgres::Client;
 use tokio_postgres::tls::{ChannelBinding, TlsConnect, TlsStream};
 
 use crate::store::postgres::failure::Failure;
+use crate::store::postgres::tls::Stream;
 
 /// In a `CancelRequest`, the process id follows this code.
 const CANCEL_REQUEST: [u8; 4] = 80_877_102_u32.to_be_bytes();
@@ -27,13 +25,14 @@ pub(super) async fn is_direct(client: &Client) -> Result<bool, Failure> {
 /// tokio-postgres shows the id only in a request to cancel, so this has it write one into memory.
 async fn id_from_login(client: &Client) -> Option<i32> {
     let mut request = Vec::new();
-    client.cancel_token().cancel_query_raw(Recorder(&mut request), Unencrypted).await.ok()?;
+    let recorder = Stream(join(repeat(b'S'), &mut request));
+    client.cancel_token().cancel_query_raw(recorder, Unencrypted).await.ok()?;
     let mut words = request.as_chunks().0.iter().skip_while(|it| **it != CANCEL_REQUEST);
     words.nth(1).copied().map(i32::from_be_bytes)
 }
 
 /// Keeps what is written, and agrees to TLS.
-struct Recorder<'a>(&'a mut Vec<u8>);
+type Recorder<'a> = Stream<Join<Repeat, &'a mut Vec<u8>>>;
 
 struct Unencrypted;
 
@@ -50,33 +49,5 @@ impl<'a> TlsConnect<Recorder<'a>> for Unencrypted {
 impl TlsStream for Recorder<'_> {
     fn channel_binding(&self) -> ChannelBinding {
         ChannelBinding::none()
-    }
-}
-
-impl AsyncRead for Recorder<'_> {
-    fn poll_read(
-        self: Pin<&mut Self>,
-        task: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        Pin::new(&mut &b"S"[..]).poll_read(task, buffer)
-    }
-}
-
-impl AsyncWrite for Recorder<'_> {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        task: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.0).poll_write(task, bytes)
-    }
-
-    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
     }
 }

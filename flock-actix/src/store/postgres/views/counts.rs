@@ -9,6 +9,7 @@ use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow};
 
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::locks::literal;
+use crate::store::postgres::session::Db;
 use crate::store::sql::{damaged, parse_name};
 use crate::store::views::{Found, Progress, QUERY_LIMIT, Read, ViewId};
 
@@ -30,7 +31,7 @@ pub(super) async fn rows(
 }
 
 pub(super) async fn progress(
-    db: &Client,
+    db: Db,
     flock: &str,
     ViewId(view): ViewId,
 ) -> Result<Option<Progress>, Failure> {
@@ -42,7 +43,7 @@ pub(super) async fn progress(
          WHERE flock = {} AND id = {view}",
         literal(flock)
     );
-    let Some(row) = select_in_time(db, &sql).await? else { return Ok(None) };
+    let Some(row) = select_in_time(&db, &sql).await? else { return Ok(None) };
     let bird = row.try_get(2)?.map(parse_name).transpose()?;
     let first_failure = bird.zip(row.try_get(3)?.map(str::to_owned));
     Ok(Some(Progress { missing: number(&row, 0)?, failing: number(&row, 1)?, first_failure }))

@@ -11,6 +11,7 @@ use crate::store::postgres::failure::Failure;
 use crate::store::postgres::holders::{self, Obstacle};
 use crate::store::postgres::locks::literal;
 use crate::store::postgres::schema::Step;
+use crate::store::postgres::session::Db;
 use crate::store::views::sql::{DatabaseView, Dialect};
 use crate::store::views::{ColumnType, Declaration};
 
@@ -38,7 +39,7 @@ pub(super) const DIALECT: Dialect = Dialect {
     check: |complaint| format!("AND flock_view_check({complaint})"),
 };
 
-pub(super) async fn show(db: &Client, flock: &str, view: &Declaration) -> Result<(), Failure> {
+pub(super) async fn show(db: Db, flock: &str, view: &Declaration) -> Result<(), Failure> {
     let id = view.id.0;
     let database_views = DIALECT.views(flock, view)?;
     // One message is one transaction, but can have no parameters.
@@ -51,7 +52,7 @@ pub(super) async fn show(db: &Client, flock: &str, view: &Declaration) -> Result
     );
     let Err(error) = db.batch_execute(&sql).await else { return Ok(()) };
     let names = database_views.each_ref().map(|it| it.name.as_str());
-    Err(holders::explain(db, error.into(), Obstacle::Readers(&names)).await)
+    Err(holders::explain(&db, error.into(), Obstacle::Readers(&names)).await)
 }
 
 /// The DDL that a nest would run for this view. `None` stands for a change that must wait until a nest has

@@ -6,6 +6,7 @@ use crate::store::StoreError;
 use crate::store::sql::{age, integer, parse_name};
 use crate::store::sqlite::basics::{now, select};
 use crate::store::sqlite::failure::Failure;
+use crate::store::sqlite::schema::has_table;
 use crate::store::views::sql::{DatabaseView, Dialect, FORMAT, REMOVED_AT_ONCE, unknown_format};
 use crate::store::views::{ColumnType, Declaration, LEASE, ListedView, Progress, ViewId};
 
@@ -52,10 +53,7 @@ pub(in crate::store::sqlite) fn has_tables(db: &Connection) -> Result<bool, Fail
 }
 
 pub(in crate::store::sqlite) fn format(db: &Connection) -> Result<Option<i32>, Failure> {
-    if !db
-        .prepare_cached("SELECT 1 FROM sqlite_schema WHERE name = 'flock_view_format'")?
-        .exists([])?
-    {
+    if !has_table(db, "flock_view_format")? {
         return Ok(None);
     }
     let mut select = db.prepare_cached("SELECT version FROM flock_view_format")?;

@@ -8,6 +8,7 @@ use crate::store::sql::{integer, is_no_trash, parse_name};
 use crate::store::sqlite::basics::select;
 use crate::store::sqlite::changes::bytes;
 use crate::store::sqlite::failure::Failure;
+use crate::store::sqlite::queries::stamp_of;
 use crate::store::sqlite::trash;
 use crate::store::sqlite::views::catalog;
 use crate::store::views::{
@@ -224,11 +225,6 @@ fn set_claim(
         None => "DELETE FROM flock_view_gaps WHERE view_id = ?1 AND name = ?2 AND ?3 IS NULL",
     };
     Ok(db.prepare_cached(sql)?.execute((view.0, name.as_str(), claim))? == 1)
-}
-
-fn stamp_of(db: &Connection, flock: &str, name: &BirdName) -> Result<Option<i64>, Failure> {
-    let sql = "SELECT stamp FROM flock_birds WHERE flock = ?1 AND name = ?2";
-    Ok(db.prepare_cached(sql)?.query_row((flock, name.as_str()), |row| row.get(0)).optional()?)
 }
 
 /// The claim of the bird's gap, if it has a gap.
