@@ -13,7 +13,6 @@ use crate::calls::bird_ref::BirdRef;
 use crate::durable::format::record::Record;
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::PATIENCE;
-use crate::durable::storage::outage::Operation;
 use crate::error::RequestError;
 use crate::flock::Flock;
 use crate::repair::end_request::EndRequest;
@@ -90,9 +89,7 @@ impl Flock {
         let (storage, after) = (self.require_storage()?, after.map(BirdName::new).transpose()?);
         let list = async move {
             let (after, limit) = (after.as_ref(), limit.min(MAX_PAGE));
-            let page = storage
-                .client
-                .run(Operation::Read, |it, flock| it.list(flock, B::SPECIES, after, limit));
+            let page = storage.client.read(|it, flock| it.list(flock, B::SPECIES, after, limit));
             page.await.map_err(RequestError::Store)
         };
         self.run_detached(DEADLINE, list).await

@@ -17,7 +17,6 @@ use crate::durable::jobs::operators as jobs;
 use crate::durable::logs::operators as logs;
 use crate::durable::outbox::operators as outbox;
 use crate::durable::storage::Storage;
-use crate::durable::storage::outage::Operation;
 use crate::flock::Flock;
 use crate::inspector::{DEADLINE, Inspector, Query};
 use crate::store::{Row, Status, StoreError};
@@ -131,9 +130,8 @@ impl Kept {
     async fn add_maps(&mut self, storage: &Storage, name: &BirdName) -> Result<(), StoreError> {
         let (mut maps, mut after) = (SortedMap::<_, Vec<_>>::new(), Bytes::new());
         while maps.len() <= LISTED_MAPS {
-            let read = storage.client.run(Operation::Read, |store, flock| {
-                store.entries(flock, name, &after, LISTED + 1)
-            });
+            let read =
+                storage.client.read(|store, flock| store.entries(flock, name, &after, LISTED + 1));
             let mut page = read.await?;
             page.retain(|(key, _)| !is_item(key));
             for it in &page {

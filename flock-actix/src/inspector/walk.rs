@@ -9,7 +9,6 @@ use tokio::sync::oneshot;
 
 use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
-use crate::durable::storage::outage::Operation;
 use crate::error::RequestError;
 use crate::inspector::Inspector;
 use crate::repair::restore::request::Refusal;
@@ -30,8 +29,7 @@ pub(crate) async fn page<F: Future>(
     visit: impl Fn(BirdName) -> F,
 ) -> Result<Vec<(BirdName, F::Output)>, Refusal> {
     BirdName::new(species).map_err(RequestError::from)?;
-    let birds =
-        storage.client.run(Operation::Read, |it, flock| it.browse(flock, species, after, PAGE));
+    let birds = storage.client.read(|it, flock| it.browse(flock, species, after, PAGE));
     let names: Vec<BirdName> = birds.await?.into_iter().map(|it| it.name).collect();
     let (until, mut results) = (storage.clocks.now() + PAGE_TIME, Vec::new());
     for names in names.chunks(AT_ONCE) {

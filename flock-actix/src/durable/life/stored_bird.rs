@@ -32,6 +32,7 @@ use crate::durable::logs::items::{self, Items};
 use crate::durable::reminders::stored::StoredReminder;
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::READ_AGAIN_AFTER;
+use crate::durable::storage::entrant::Entrant as _;
 use crate::durable::storage::gate::{Base, Gate};
 use crate::durable::storage::history::Lineage;
 use crate::durable::storage::key_filter::KeyFilter;

@@ -8,7 +8,6 @@ use flock_proto::BirdName;
 use crate::durable::format::record::{Record, WITH_LOGS};
 use crate::durable::logs::stored::{Log, just_before};
 use crate::durable::storage::Storage;
-use crate::durable::storage::outage::Operation;
 use crate::store::{Bounds, Row, StoreError};
 
 /// One read ends once its items have this size.
@@ -32,9 +31,8 @@ pub(crate) async fn first(
     }
     let keys = log.keys(positions);
     let after = just_before(&keys.start);
-    let read = storage
-        .client
-        .run(Operation::Read, |store, flock| store.entries_within(flock, bird, &after, bounds));
+    let read =
+        storage.client.read(|store, flock| store.entries_within(flock, bird, &after, bounds));
     let mut items = read.await?;
     items.retain(|(key, _)| keys.contains(key));
     Ok(items)

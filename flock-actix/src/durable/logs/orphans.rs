@@ -7,7 +7,6 @@ use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::Record;
 use crate::durable::logs::stored::{Log, LogHead, position_of};
 use crate::durable::storage::Storage;
-use crate::durable::storage::outage::Operation;
 use crate::store::{Capabilities, Changes, LOG_KEYS, StoreError};
 
 /// Returns the logs that have items in the store, except those of `record`. Each ends at the highest position.
@@ -19,11 +18,7 @@ pub(crate) async fn find(
     let mut found = Vec::new();
     let mut after = Bytes::from_static(LOG_KEYS);
     while storage.store.capabilities().contains(Capabilities::LOGS) {
-        let read = || {
-            storage
-                .client
-                .run(Operation::Read, |store, flock| store.entries(flock, bird, &after, 1))
-        };
+        let read = || storage.client.read(|store, flock| store.entries(flock, bird, &after, 1));
         let Some((key, _)) = storage.client.patiently(read).await?.pop() else { break };
         let (space, own) = KeySpace::split(&key);
         let Some(id) = own.first_chunk().copied().map(u64::from_be_bytes) else { break };

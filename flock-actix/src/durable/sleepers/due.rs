@@ -14,7 +14,6 @@ use crate::durable::format::wake_at::{Queue, WakeAt};
 use crate::durable::jobs;
 use crate::durable::sleepers::pace::Pace;
 use crate::durable::sleepers::search::{PAGE, Search, Wanted};
-use crate::durable::storage::outage::Operation;
 use crate::runtime::bugs::{Bug, planted};
 use crate::store::WakeUp;
 
@@ -72,8 +71,7 @@ pub(super) async fn wake_when_due(pace: Arc<Pace>) {
         let is_asked = |search: &Search| search.is_in_poll(polls) && search.wants_more(&pace);
         let asked: Vec<_> = idle.extract_if(.., |(search, _)| is_asked(search)).collect();
         let queries: Vec<_> = asked.iter().map(|(search, _)| search.first_page(&pace)).collect();
-        let poll =
-            pace.storage.client.run(Operation::Read, |store, flock| store.any_due(flock, &queries));
+        let poll = pace.storage.client.read(|store, flock| store.any_due(flock, &queries));
         if !queries.is_empty() {
             // After an error each search asks for itself, so that one damaged row can't stop the others.
             let found = poll.await.unwrap_or_default();
@@ -119,11 +117,7 @@ async fn pass(pace: &Pace, search: &Search, woken: &mut Woken) -> Option<bool> {
     'pages: loop {
         query.slots = search.slots(pace);
         let seen = plane.hlc();
-        let page = storage
-            .client
-            .run(Operation::Read, |store, flock| store.due(flock, &query))
-            .await
-            .ok()?;
+        let page = storage.client.read(|store, flock| store.due(flock, &query)).await.ok()?;
         let is_last = page.len() < PAGE || plane.is_closed();
         for due in page {
             if !search.wants_more(pace) {

@@ -19,7 +19,6 @@ use crate::durable::sleepers::pace::Pace;
 use crate::durable::sleepers::sample::{Sample, read_all};
 use crate::durable::sleepers::share;
 use crate::durable::storage::Storage;
-use crate::durable::storage::outage::Operation;
 use crate::store::{DueQuery, StoreError, WakeUp};
 
 /// The pause between two searches. It is longer if a search would otherwise take more than a
@@ -53,11 +52,7 @@ impl<'a> Scan<'a> {
 
     pub(crate) async fn next_page(&mut self) -> Result<Option<Vec<WakeUp>>, StoreError> {
         let Some(query) = self.queries.pop() else { return Ok(None) };
-        let page = self
-            .storage
-            .client
-            .run(Operation::Read, |store, flock| store.due(flock, &query))
-            .await?;
+        let page = self.storage.client.read(|store, flock| store.due(flock, &query)).await?;
         if page.len() >= PAGE {
             self.queries.push(DueQuery { after: page.last().cloned(), ..query });
         }

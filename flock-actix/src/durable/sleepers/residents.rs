@@ -10,7 +10,6 @@ use tokio::time::sleep;
 use crate::control::core_handle::Core;
 use crate::durable::sleepers::pace::{INTERVAL, Pace};
 use crate::durable::sleepers::share;
-use crate::durable::storage::outage::Operation;
 use crate::runtime::backoff::Backoff;
 use crate::store::{Row, Status};
 
@@ -53,9 +52,8 @@ async fn pass(pace: &Pace, core: &Core, species: &'static str) -> Option<usize> 
     let mut missing = 0;
     while !slots.is_empty() {
         let seen = plane.hlc();
-        let list = storage
-            .client
-            .run(Operation::Read, |store, flock| store.list(flock, species, after.as_ref(), PAGE));
+        let list =
+            storage.client.read(|store, flock| store.list(flock, species, after.as_ref(), PAGE));
         let page = list.await.ok()?;
         after = page.last().map(|bird| bird.name.clone()).filter(|_| page.len() == PAGE);
         let live =

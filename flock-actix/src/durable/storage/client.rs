@@ -100,15 +100,15 @@ impl Client {
         (self.clocks.now().since(since) >= PATIENCE).then_some(error)
     }
 
-    /// Runs an operation of the store, and records how it ended. The future must run to its end.
-    pub(crate) async fn run<'a, T: Send>(
+    /// Runs a small read, and records how it ended. The future must run to its end.
+    pub(crate) async fn read<'a, T: Send>(
         &'a self,
-        operation: Operation,
         begin: impl FnOnce(&'a dyn Store, &'a str) -> StoreFuture<'a, T> + Send,
     ) -> Result<T, StoreError> {
-        self.run_with(operation, Effort::Small(0), begin).await
+        self.run_with(Operation::Read, Effort::Small(0), begin).await
     }
 
+    /// Like [`Self::read`], for any operation.
     pub(super) async fn run_with<'a, T: Send>(
         &'a self,
         operation: Operation,
@@ -211,7 +211,7 @@ impl Client {
     }
 }
 
-/// Unlike [`Client::run`], this takes no failure for an outage: looking must not fail any call.
+/// Unlike [`Client::read`], this takes no failure for an outage: looking must not fail any call.
 pub(crate) async fn within<T>(limit: Duration, operation: StoreFuture<'_, T>) -> Result<T, String> {
     let result = timeout(limit, operation).await;
     result.map_err(|_| "the store didn't answer in time")?.map_err(|error| error.to_string())

@@ -21,15 +21,15 @@ use tokio::sync::oneshot;
 
 use crate::durable::reminders::stored::PendingChange;
 use crate::durable::storage::Storage;
-use crate::durable::storage::held_up::{Cause, GateId};
-use crate::durable::storage::history::Lineage;
+use crate::durable::storage::entrant::Entrant;
+use crate::durable::storage::held_up::GateId;
 use crate::durable::storage::outage::Operation;
 use crate::durable::storage::queues::{Lane, Place};
 use crate::durable::storage::version::Version;
 use crate::error::CallError;
 use crate::runtime::lock;
 use crate::runtime::panics::caught;
-use crate::store::{MARKER_LIFE, Row, Status, StoreError, StoreErrorKind, Write};
+use crate::store::{MARKER_LIFE, Row, Status, StoreError, Write};
 
 /// A bird takes no further message while it holds this many answers, or once a change has waited
 /// this long for its commit.
@@ -89,7 +89,7 @@ struct State {
     is_queued: bool,
     /// Whether it was queued to wait for the commit of another bird.
     lingers: bool,
-    /// Whether the flight is among those that are [held up](Gate::set_apart).
+    /// Whether the flight is among those that are [held up](Entrant::set_apart).
     is_held_up: bool,
     /// Why nothing more will be committed.
     closed: Option<String>,
@@ -119,7 +119,7 @@ struct Flight {
     may_have_landed: bool,
     /// Whether an attempt has ended with an unknown outcome.
     is_in_doubt: bool,
-    /// See [`Gate::fails_alone`].
+    /// See [`Entrant::fails_alone`].
     failed_alone: Option<u32>,
 }
 
@@ -242,29 +242,9 @@ impl Gate {
         !self.may_have_no_row(self.last_committed())
     }
 
-    /// What the store has confirmed of this instance, if anything.
-    pub(crate) fn lineage(&self) -> Option<Lineage> {
-        let state = lock(&self.state);
-        let &Self { stamps, rollbacks, .. } = self;
-        let (at, status) = state.accepted?;
-        let name = self.name.clone();
-        let base = self.base.stamp;
-        let committed = self.last_committed();
-        let is_deleted = status == Status::Deleted;
-        Some(Lineage { name, base, stamps, committed, is_deleted, at, rollbacks })
-    }
-
     /// Whether the store has gone back since this gate was made.
     fn is_outdated(&self) -> bool {
         self.rollbacks != self.storage.history.rollbacks()
-    }
-
-    /// Why no attempt at a commit may begin any more, if that is so.
-    pub(super) fn obstacle(&self) -> Option<&'static str> {
-        let deadline = lock(&self.state).deadline;
-        let is_late = deadline.is_some_and(|deadline| self.now() >= deadline);
-        let late = is_late.then_some("it was too slow for the deadline of a request");
-        self.is_outdated().then_some("the store has lost commits that it had confirmed").or(late)
     }
 
     /// Reads the row, and returns its record if it is still this instance's. If not, closes the gate.
@@ -444,74 +424,9 @@ impl Gate {
         Some(flight.write.clone())
     }
 
-    /// When the oldest change in the write from [`Self::begin_commit`] was made.
-    pub(super) fn waits_since(&self) -> Option<Time> {
-        lock(&self.state).flight.as_ref().map(|it| it.since)
-    }
-
-    /// Takes the store's verdict on the write from [`Self::begin_commit`].
-    pub(super) fn on_committed(self: &Arc<Self>, is_accepted: bool) {
-        let mut state = lock(&self.state);
-        state.is_queued = false;
-        if !is_accepted {
-            state.flight.iter_mut().for_each(|it| it.may_have_landed = it.is_in_doubt);
-            // The marker that the write builds on may have expired, so it is tried on no row, too.
-            let first =
-                state.flight.as_mut().filter(|_| self.may_have_no_row(self.last_committed()));
-            if first.and_then(|it| it.write.seen.take()).is_none() {
-                let has_rows = state
-                    .flight
-                    .as_ref()
-                    .is_some_and(|it| !it.write.changes.required_rows.is_empty());
-                state.closed.get_or_insert_with(if has_rows { row_is_gone } else { superseded });
-            }
-        } else if let Some(flight) = state.flight.take() {
-            state.accepted = Some((flight.since, flight.write.row.status));
-            // A bird that has written only receipts still has no row of its own.
-            if flight.write.row.status == Status::Deleted
-                && self.may_have_no_row(self.last_committed())
-            {
-                self.vanishing.store(flight.number + 1, Ordering::Release);
-            }
-            if state.next.is_none() {
-                state.first_look_up = None;
-            }
-            self.committed.store(flight.number, Ordering::Release);
-        }
-        self.advance(state);
-    }
-
-    /// Schedules another attempt at the write from [`Self::begin_commit`]. Without an error, none was
-    /// made.
-    pub(super) fn requeue(self: &Arc<Self>, error: Option<&StoreError>, place: Place) {
-        let mut state = lock(&self.state);
-        state.is_queued = false;
-        if let Some(flight) = &mut state.flight {
-            flight.is_in_doubt |=
-                error.is_some_and(|it| it.kind() == StoreErrorKind::OutcomeUnknown);
-            flight.may_have_landed = flight.is_in_doubt;
-        }
-        self.advance_to(state, place);
-    }
-
-    /// Like [`Self::requeue`], for a write that must not hold up others.
-    pub(super) fn set_apart(self: &Arc<Self>, cause: Cause) {
-        self.storage.committer.held_up.note(&self.full_id(), cause.clone(), self.now());
-        lock(&self.state).is_held_up = true;
-        self.requeue(cause.error(), Place::Last(Lane::Apart));
-    }
-
     /// Whether the commit waits [apart](Self::set_apart) from those of other birds.
     pub(crate) fn is_held_up(&self) -> bool {
         lock(&self.state).is_held_up
-    }
-
-    /// Notes that the write has failed in a batch of its own. Returns whether it has done so before,
-    /// at another number of the nest's successful commits.
-    pub(super) fn fails_alone(&self, successes: u32) -> bool {
-        let mut state = lock(&self.state);
-        let before = state.flight.as_mut().and_then(|it| it.failed_alone.replace(successes));
-        before.is_some_and(|before| before != successes)
     }
 
     /// The store's error, if this gate's commit has been failing for longer than calls wait.
@@ -656,7 +571,7 @@ mod tests {
                 storage.clocks.now().as_micros() - minutes * 60_000_000,
             ));
             gate.publish(Some(Version::unchanged(None)), []);
-            gate.begin_commit().is_some()
+            Gate::begin_commit(&gate).is_some()
         };
         assert!(is_attempted(None, 29) && is_attempted(Some(7), 31));
         assert!(!is_attempted(None, 31));

@@ -19,7 +19,6 @@ use crate::durable::format::receipts::{OUTBOX_RECEIPT_LIFE, OutboxReceipt};
 use crate::durable::storage::client::Client;
 use crate::durable::storage::clocks::Clocks;
 use crate::durable::storage::loader::{Id, Loader};
-use crate::durable::storage::outage::Operation;
 use crate::runtime::lock;
 use crate::runtime::threads::Executor;
 use crate::store::{Bounds, MARKER_LIFE, StoreError, StoreErrorKind};
@@ -89,7 +88,7 @@ impl Id for Witnesses {
     type Owner = History;
 
     async fn read(history: &History, _: &[Self]) -> Result<SortedMap<Self, ()>, StoreError> {
-        history.client.run(Operation::Read, |_, _| Box::pin(history.look())).await?;
+        history.client.read(|_, _| Box::pin(history.look())).await?;
         Ok(SortedMap::new())
     }
 }
@@ -205,7 +204,7 @@ impl History {
         state.commits.front().map(|(it, _)| it.at).max(state.deliveries.front().map(|it| it.at))
     }
 
-    /// Looks for the witnesses. Call this within [`Client::run`].
+    /// Looks for the witnesses. Call this within [`Client::run_with`].
     pub(super) async fn look(&self) -> Result<(), StoreError> {
         let era = self.client.era();
         match self.read_witnesses().await {

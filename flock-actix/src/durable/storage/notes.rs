@@ -10,6 +10,7 @@ use flock_proto::BirdName;
 use tokio::time::timeout;
 
 use crate::durable::storage::Storage;
+use crate::durable::storage::client::Effort;
 use crate::durable::storage::outage::Operation;
 use crate::store::{
     Bounds, Capabilities, Receipt, Row, Status, Store, StoreError, StoreErrorKind, Write,
@@ -54,7 +55,9 @@ pub(crate) async fn commit(storage: &Storage, notes: Vec<Note>) -> Result<(), St
         write.changes.receipts.insert(key, Receipt { value, life });
     }
     let writes = [write];
-    let commit = storage.client.run(Operation::Commit, |store, flock| store.commit(flock, &writes));
+    let commit = storage
+        .client
+        .run_with(Operation::Commit, Effort::Small(0), |store, flock| store.commit(flock, &writes));
     if commit.await? == [true] {
         return Ok(());
     }

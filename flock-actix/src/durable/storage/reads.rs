@@ -263,10 +263,7 @@ impl Id for Small {
     async fn read(reads: &Reads, ids: &[Self]) -> Result<SortedMap<Self, Preview>, StoreError> {
         let names: Vec<_> = ids.iter().map(|it| it.0.clone()).collect();
         let bounds = Bounds::new(0, SMALL.bytes);
-        let found = reads
-            .client
-            .run(Operation::Read, |store, flock| store.preview(flock, &names, bounds))
-            .await?;
+        let found = reads.client.read(|store, flock| store.preview(flock, &names, bounds)).await?;
         reads.count(&found);
         Ok(found.into_iter().map(|it| (Self(it.row.name.clone()), it)).collect())
     }
@@ -278,9 +275,9 @@ impl Id for Waking {
 
     async fn read(reads: &Reads, ids: &[Self]) -> Result<SortedMap<Self, Self::Found>, StoreError> {
         let names: Vec<_> = ids.iter().map(|it| it.0.clone()).collect();
-        let read = reads.client.run(Operation::Read, |store, flock| {
-            store.preview_with_keys(flock, &names, SMALL, MOST_KEYS)
-        });
+        let read = reads
+            .client
+            .read(|store, flock| store.preview_with_keys(flock, &names, SMALL, MOST_KEYS));
         let PreviewsWithKeys { previews, receipt_keys } = read.await?;
         reads.count(&previews);
         let keys = receipt_keys.into_iter().map(|keys| (None, keys));
@@ -323,9 +320,8 @@ impl Id for (BirdName, Bytes) {
     async fn read(reads: &Reads, ids: &[Self]) -> Result<SortedMap<Self, Bytes>, StoreError> {
         let mut values = Vec::with_capacity(ids.len());
         while let Some(rest @ [_, ..]) = ids.get(values.len()..) {
-            let read = reads.client.run(Operation::Read, |store, flock| {
-                store.receipts_within(flock, rest, BATCH_BYTES)
-            });
+            let read =
+                reads.client.read(|store, flock| store.receipts_within(flock, rest, BATCH_BYTES));
             let first = read.await?;
             let bytes: usize = first.iter().flatten().map(Bytes::len).sum();
             if first.len() > rest.len() || (first.len() < rest.len() && bytes < BATCH_BYTES) {

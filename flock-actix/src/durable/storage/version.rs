@@ -34,18 +34,18 @@ impl Version {
             Birth::Start(key) if status != Status::Live => RequestReceipt::Start(key).changes(),
             _ => Changes::default(),
         };
-        if status == Status::Deleted {
-            let receipt = match &record.outbox {
-                Some(outbox) if !outbox.is_empty() => RequestReceipt::MarkerWithOutbox,
-                _ => RequestReceipt::Marker,
-            };
-            changes.absorb(receipt.changes());
-            record.stored_logs().for_each(|log| changes.trash(log.keys(log.head.positions())));
-        }
         let content = match status {
             Status::Live => Content::Record(record),
             Status::Stopped => Content::Record(record.stopped()),
-            Status::Deleted => record.deleted().map_or(Content::MARKER, Content::Record),
+            Status::Deleted => {
+                record.stored_logs().for_each(|log| changes.trash(log.keys(log.head.positions())));
+                let (receipt, content) = match record.deleted() {
+                    Some(rest) => (RequestReceipt::MarkerWithOutbox, Content::Record(rest)),
+                    None => (RequestReceipt::Marker, Content::MARKER),
+                };
+                changes.absorb(receipt.changes());
+                content
+            }
         };
         changes.clears_entries = clears_entries;
         Self { number, status, content, changes, weight: 0 }.keeping(Kept::All)

@@ -1,17 +1,18 @@
 //! The two ways in which a write leaves its gate: the nest's committer takes it, or a transaction borrows it.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use flock_proto::{BirdName, Time};
 
 use crate::durable::storage::entrant::Entrant;
-use crate::durable::storage::gate::Gate;
+use crate::durable::storage::gate::{Gate, row_is_gone, superseded};
 use crate::durable::storage::held_up::Cause;
 use crate::durable::storage::history::Lineage;
-use crate::durable::storage::queues::Place;
+use crate::durable::storage::queues::{Lane, Place};
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::lock;
-use crate::store::{StoreError, Write};
+use crate::store::{Status, StoreError, StoreErrorKind, Write};
 
 impl Gate {
     /// Returns the write for the version that `publish` hands over, and keeps it from the committer. All earlier
@@ -28,8 +29,8 @@ impl Gate {
 
     pub(crate) fn on_lent_write_accepted(self: &Arc<Self>) {
         let bytes = lock(&self.state).flight.as_ref().map_or(0, |it| it.write.row.record.len());
-        Self::on_committed(self, true);
-        if let Some(lineage) = Self::lineage(self).filter(|_| !planted(Bug::NoWitness)) {
+        self.clone().on_committed(&[true]);
+        if let Some(lineage) = self.lineage().filter(|_| !planted(Bug::NoWitness)) {
             self.storage.history.note_commit(lineage, bytes);
         }
     }
@@ -53,27 +54,68 @@ impl Entrant for Gate {
     }
 
     fn waits_since(&self) -> Option<Time> {
-        Self::waits_since(self)
+        lock(&self.state).flight.as_ref().map(|it| it.since)
     }
 
     fn obstacle(&self) -> Option<&'static str> {
-        Self::obstacle(self)
+        let deadline = lock(&self.state).deadline;
+        let is_late = deadline.is_some_and(|deadline| self.now() >= deadline);
+        let late = is_late.then_some("it was too slow for the deadline of a request");
+        self.is_outdated().then_some("the store has lost commits that it had confirmed").or(late)
     }
 
     fn on_committed(self: Arc<Self>, accepted: &[bool]) {
-        Self::on_committed(&self, accepted == [true]);
+        let mut state = lock(&self.state);
+        state.is_queued = false;
+        if accepted != [true] {
+            state.flight.iter_mut().for_each(|it| it.may_have_landed = it.is_in_doubt);
+            // The marker that the write builds on may have expired, so it is tried on no row, too.
+            let first =
+                state.flight.as_mut().filter(|_| self.may_have_no_row(self.last_committed()));
+            if first.and_then(|it| it.write.seen.take()).is_none() {
+                let has_rows = state
+                    .flight
+                    .as_ref()
+                    .is_some_and(|it| !it.write.changes.required_rows.is_empty());
+                state.closed.get_or_insert_with(if has_rows { row_is_gone } else { superseded });
+            }
+        } else if let Some(flight) = state.flight.take() {
+            state.accepted = Some((flight.since, flight.write.row.status));
+            // A bird that has written only receipts still has no row of its own.
+            if flight.write.row.status == Status::Deleted
+                && self.may_have_no_row(self.last_committed())
+            {
+                self.vanishing.store(flight.number + 1, Ordering::Release);
+            }
+            if state.next.is_none() {
+                state.first_look_up = None;
+            }
+            self.committed.store(flight.number, Ordering::Release);
+        }
+        self.advance(state);
     }
 
     fn requeue(self: Arc<Self>, error: Option<&StoreError>, place: Place) {
-        Self::requeue(&self, error, place);
+        let mut state = lock(&self.state);
+        state.is_queued = false;
+        if let Some(flight) = &mut state.flight {
+            flight.is_in_doubt |=
+                error.is_some_and(|it| it.kind() == StoreErrorKind::OutcomeUnknown);
+            flight.may_have_landed = flight.is_in_doubt;
+        }
+        self.advance_to(state, place);
     }
 
     fn set_apart(self: Arc<Self>, cause: Cause) {
-        Self::set_apart(&self, cause);
+        self.storage.committer.held_up.note(&self.full_id(), cause.clone(), self.now());
+        lock(&self.state).is_held_up = true;
+        self.requeue(cause.error(), Place::Last(Lane::Apart));
     }
 
     fn fails_alone(&self, successes: u32) -> bool {
-        Self::fails_alone(self, successes)
+        let mut state = lock(&self.state);
+        let before = state.flight.as_mut().and_then(|it| it.failed_alone.replace(successes));
+        before.is_some_and(|before| before != successes)
     }
 
     fn abandon(self: Arc<Self>) {
@@ -81,6 +123,13 @@ impl Entrant for Gate {
     }
 
     fn lineage(&self) -> Option<Lineage> {
-        Self::lineage(self)
+        let state = lock(&self.state);
+        let &Self { stamps, rollbacks, .. } = self;
+        let (at, status) = state.accepted?;
+        let name = self.name.clone();
+        let base = self.base.stamp;
+        let committed = self.last_committed();
+        let is_deleted = status == Status::Deleted;
+        Some(Lineage { name, base, stamps, committed, is_deleted, at, rollbacks })
     }
 }
