@@ -9,7 +9,6 @@ use bytes::Bytes;
 
 use crate::durable::storage::gate::Gate;
 use crate::durable::turns::Turns;
-use crate::durable::turns::events::ItemListener;
 use crate::error::CallError;
 
 #[derive(Clone, Debug)]
@@ -35,16 +34,12 @@ pub(crate) fn log_of_running_bird(name: &str) -> Option<(u64, Range<u64>)> {
     Turns::current()?.parts().logs.extent(name)
 }
 
-impl<F: Fn(&str, u64, Option<Bytes>, &EventTurns)> ItemListener for F {
-    fn on_item(&self, log: &str, position: u64, value: Option<Bytes>, turns: &Rc<Turns>) {
-        self(log, position, value, &EventTurns(turns.clone()));
-    }
-}
-
 impl EventTurns {
     /// Tells `listener` of each item that a turn appends to a log.
     pub(crate) fn listen(&self, listener: impl Fn(&str, u64, Option<Bytes>, &Self) + 'static) {
-        self.0.parts().events.item_listener = Some(Rc::new(listener));
+        self.0.parts().events.item_listener = Some(Rc::new(move |log, position, value, turns| {
+            listener(log, position, value, &Self(turns.clone()));
+        }));
     }
 
     /// Returns a flag whose address tells the open turn from others, and a future. That resolves to `true`

@@ -34,6 +34,7 @@ use crate::store::StoreError;
 /// guard of its state was dropped.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(100);
 
+#[derive(Default)]
 pub(crate) struct Admission {
     /// The epoch of trust in which the instance last saw its row.
     epoch: Option<Epoch>,
@@ -69,16 +70,8 @@ enum Finding {
 }
 
 impl Admission {
-    pub(crate) const fn new(epoch: Option<Epoch>) -> Self {
-        Self {
-            epoch,
-            covered: 0,
-            withdrawals: 0,
-            is_fresh: false,
-            check: None,
-            has_receipts: false,
-            look: None,
-        }
+    pub(crate) fn new(epoch: Option<Epoch>) -> Self {
+        Self { epoch, ..Self::default() }
     }
 
     /// Whether the bird may read its mailbox. If not, its task is woken when that may have changed.

@@ -3,8 +3,6 @@
 //! On the wire, each refusal is a [`CallError`] to which nests of version 0.1.2 react in the right way. Only this
 //! file knows which.
 
-use std::fmt;
-
 use crate::error::CallError;
 
 /// The text of a method's error is cut to this many bytes, because its sender may store it.
@@ -13,13 +11,16 @@ const MAX_REASON: usize = 1000;
 /// Marks a `NotEncodable` as [`Refusal::Undone`]. Released nests look for these bytes, so they must stay.
 const UNDONE_ON_THE_WIRE: &str = "its method has returned an error: ";
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refusal {
     /// The handler of an earlier attempt still runs, or the message before it in its outbox hasn't arrived, or
     /// the receiver is overloaded. The sender tries again.
+    #[error("{}", CallError::Overloaded)]
     NotYet,
     /// The method for a message from an outbox or the inbox has returned this error. The sender may give up.
+    #[error("its method has returned an error: {0}")]
     Undone(String),
+    #[error(transparent)]
     Other(CallError),
 }
 
@@ -48,16 +49,6 @@ impl From<Refusal> for CallError {
             Refusal::NotYet => Self::Overloaded,
             Refusal::Undone(why) => Self::NotEncodable([UNDONE_ON_THE_WIRE, cut(&why)].concat()),
             Refusal::Other(error) => error,
-        }
-    }
-}
-
-impl fmt::Display for Refusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotYet => CallError::Overloaded.fmt(f),
-            Self::Undone(why) => write!(f, "its method has returned an error: {why}"),
-            Self::Other(error) => error.fmt(f),
         }
     }
 }

@@ -33,14 +33,15 @@ impl Flag {
         }
     }
 
+    /// The result always has the same spelling, because lowering the flag must find its key.
     fn read_subject(self, text: &str) -> Subject {
-        let parse = match self {
-            Self::LostChanges => Subject::parse_bird,
-            Self::LossyUpgrade | Self::Stranded => Subject::parse_version,
-            Self::LeftOutOfView => Subject::parse_view,
-            Self::LeftoverSchedule => Subject::parse_reminder,
+        let subject = match self {
+            Self::LostChanges => Some(Subject::Bird),
+            Self::LossyUpgrade | Self::Stranded => Subject::parse_version(text),
+            Self::LeftOutOfView => Subject::parse_view(text),
+            Self::LeftoverSchedule => BirdName::new(text).ok().map(Subject::Reminder),
         };
-        Subject::read(text, parse)
+        subject.filter(|it| it.to_string() == text).unwrap_or_else(|| Subject::Unknown(text.into()))
     }
 }
 

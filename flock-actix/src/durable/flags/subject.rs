@@ -29,17 +29,6 @@ impl Subject {
         Self::View { name: view.name.into(), id: view.id }
     }
 
-    /// Reads a stored subject with one of the parsers below. The result always has the same spelling,
-    /// because lowering the flag must find its key.
-    pub(super) fn read(text: &str, parse: fn(&str) -> Option<Self>) -> Self {
-        let subject = parse(text).filter(|it| it.to_string() == text);
-        subject.unwrap_or_else(|| Self::Unknown(text.into()))
-    }
-
-    pub(super) fn parse_bird(text: &str) -> Option<Self> {
-        text.is_empty().then_some(Self::Bird)
-    }
-
     pub(super) fn parse_version(text: &str) -> Option<Self> {
         let (number, name) = text.strip_prefix("version ")?.split_once(" of ")?;
         Some(Self::Version(NamedVersion { name: name.into(), number: number.parse().ok()? }))
@@ -49,10 +38,6 @@ impl Subject {
         let (name, id) = text.strip_prefix("the view ")?.strip_suffix(')')?.rsplit_once(" (")?;
         let id = ViewId(u64::from_str_radix(id, 16).ok()?.cast_signed());
         Some(Self::View { name: name.into(), id })
-    }
-
-    pub(super) fn parse_reminder(text: &str) -> Option<Self> {
-        BirdName::new(text).ok().map(Self::Reminder)
     }
 }
 

@@ -43,7 +43,7 @@ impl<T> Stored<T> {
         B: Hears<M> + Durable,
         M: Wire,
     {
-        self.ask_as(Kind::Ask, name, call)
+        self.run_as(Kind::Ask, name, Ask::of(call)?)
     }
 
     /// Like [`ask`](Self::ask), but never gives up while the other bird can't answer.
@@ -62,24 +62,16 @@ impl<T> Stored<T> {
         B: Hears<M> + Durable,
         M: Wire,
     {
-        self.ask_as(Kind::EndlessAsk, name, call)
+        self.run_as(Kind::EndlessAsk, name, Ask::of(call)?)
     }
+}
 
-    fn ask_as<B, M>(
-        &mut self,
-        kind: Kind,
-        name: &str,
-        call: Outgoing<B, M>,
-    ) -> Result<String, JobError>
-    where
-        B: Hears<M> + Durable,
-        M: Wire,
-    {
+impl<B: Hears<M> + Durable, M: Wire> Ask<B, M> {
+    fn of(call: Outgoing<B, M>) -> Result<Self, JobError> {
         let Deferred::Unsent(Some(Unsent { to, message, .. })) = call.0 else {
             return Err(JobError::NotEncodable("the call has been sent already".into()));
         };
-        let job = Ask::<B, M> { to: to.name().clone(), message, species: PhantomData };
-        self.run_as(kind, name, job)
+        Ok(Self { to: to.name().clone(), message, species: PhantomData })
     }
 }
 

@@ -1,7 +1,5 @@
 //! [`Done`], the message with the result of a job.
 
-use std::fmt;
-
 use actix::Message;
 use bytes::Bytes;
 use serde::de::Error as _;
@@ -18,6 +16,7 @@ use crate::durable::jobs::stored::{JobFailure, JobResult};
 /// The job is removed in the commit of that method's changes, so they take effect once. If the method
 /// returns an error or panics, its turn is undone, and it gets the same result again after a pause of
 /// 1 s to 10 minutes. The job doesn't run again.
+#[derive(Debug)]
 #[non_exhaustive]
 pub struct Done<J: Job> {
     /// The name that the bird gave the job.
@@ -74,14 +73,5 @@ impl<'de, J: Job> Deserialize<'de> for Done<J> {
             Err(failure) => Err(failure),
         };
         Ok(Self { name, key, attempts, job, result })
-    }
-}
-
-impl<J: Job<Output: fmt::Debug> + fmt::Debug> fmt::Debug for Done<J> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { name, key, attempts, job, result } = self;
-        let mut done = f.debug_struct("Done");
-        done.field("name", name).field("key", key).field("attempts", attempts);
-        done.field("job", job).field("result", result).finish()
     }
 }

@@ -11,6 +11,7 @@ use crate::store::Changes;
 
 static NO_JOBS: JobList = JobList { list: Vec::new(), look_again: 0, queues_for: None };
 
+#[derive(Default)]
 pub(crate) struct Jobs {
     /// `None` if the bird has no job.
     sealed: Option<Box<JobList>>,
@@ -122,13 +123,7 @@ impl Jobs {
 
 impl Participant for Jobs {
     fn load(bird: &mut Committed) -> Self {
-        Self {
-            sealed: bird.record.jobs.take(),
-            open: None,
-            ending: None,
-            stops: false,
-            lacked_room: false,
-        }
+        Self { sealed: bird.record.jobs.take(), ..Self::default() }
     }
 
     fn has_changes(&self) -> bool {

@@ -183,19 +183,13 @@ impl Moment<'_> {
     }
 
     fn after_error(&self, job: &StoredJob, AttemptError { why, next }: AttemptError) -> Step {
+        let give_up = |why, may_have_run| {
+            Step::Offer(Err(JobFailure { kind: FailureKind::Permanent, why, may_have_run }))
+        };
         let stage = match next {
-            Next::GiveUp { may_have_run } => {
-                let kind = FailureKind::Permanent;
-                return Step::Offer(Err(JobFailure { kind, why, may_have_run }));
-            }
+            Next::GiveUp { may_have_run } => return give_up(why, may_have_run),
             Next::TooOld if job.never_gives_up => Stage::Parked,
-            Next::TooOld => {
-                return Step::Offer(Err(JobFailure {
-                    kind: FailureKind::Permanent,
-                    why,
-                    may_have_run: true,
-                }));
-            }
+            Next::TooOld => return give_up(why, true),
             Next::OtherBuild => {
                 let job = StoredJob { attempts: job.attempts.saturating_sub(1), ..job.clone() };
                 return Step::Update(not_runnable(&job, why, self.now).into());

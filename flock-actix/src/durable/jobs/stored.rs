@@ -1,8 +1,6 @@
 //! The jobs that a bird has started, until it has handled their results. They are part of its record,
 //! so they commit with the turn that starts them.
 
-use std::fmt;
-
 use bytes::Bytes;
 use flock_proto::{BirdName, Event, Shown};
 use serde::de::DeserializeOwned;
@@ -127,7 +125,8 @@ pub(crate) enum Stage {
 pub(crate) type JobResult = Result<Bytes, JobFailure>;
 
 /// Why a job has ended without an output.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[error("{}{}", Shown(why), if *may_have_run { " (it may have run)" } else { "" })]
 #[non_exhaustive]
 pub struct JobFailure {
     /// What has ended the job.
@@ -156,15 +155,6 @@ pub enum FailureKind {
     /// An operator has dropped the job.
     Dropped,
 }
-
-impl fmt::Display for JobFailure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let doubt = if self.may_have_run { " (it may have run)" } else { "" };
-        write!(f, "{}{doubt}", Shown(&self.why))
-    }
-}
-
-impl std::error::Error for JobFailure {}
 
 /// The name under which operators see a type of job: `Charge` for the wire name `Done<Charge>`.
 pub(crate) fn type_name(message: &str) -> &str {

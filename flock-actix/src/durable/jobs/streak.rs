@@ -41,7 +41,17 @@ impl Streak {
 
     pub(super) fn add(&self, why: &str, put_off_for: Option<Duration>, now: i64) {
         let first = || Failures { first_at: now, ..Failures::default() };
-        lock(&self.0).get_or_insert_with(first).add(why, put_off_for, now);
+        let mut streak = lock(&self.0);
+        let failures = streak.get_or_insert_with(first);
+        failures.attempts += 1;
+        why.clone_into(&mut failures.last_error);
+        failures.last_at = now;
+        // The clock may have been set back.
+        failures.first_at = failures.first_at.min(now);
+        if let Some(after) = put_off_for {
+            let due = now.saturating_add(micros(after.min(LONGEST_PAUSE)));
+            failures.put_off_until = failures.put_off_until.max(due);
+        }
     }
 
     /// `None` after a success, and while the type has no further attempts. The next failure continues the
@@ -56,19 +66,5 @@ impl Streak {
             it.attempts >= OUTAGE_ATTEMPTS
                 && now.saturating_sub(it.first_at) >= micros(OUTAGE_AFTER)
         })
-    }
-}
-
-impl Failures {
-    fn add(&mut self, why: &str, put_off_for: Option<Duration>, now: i64) {
-        self.attempts += 1;
-        why.clone_into(&mut self.last_error);
-        self.last_at = now;
-        // The clock may have been set back.
-        self.first_at = self.first_at.min(now);
-        if let Some(after) = put_off_for {
-            let due = now.saturating_add(micros(after.min(LONGEST_PAUSE)));
-            self.put_off_until = self.put_off_until.max(due);
-        }
     }
 }

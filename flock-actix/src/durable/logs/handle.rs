@@ -168,7 +168,7 @@ impl<T: Serialize + DeserializeOwned + 'static> StoredLog<T> {
     fn announce(&self, position: u64, value: Option<Bytes>) {
         let listener = self.turns.parts().events.item_listener.clone();
         if let (Some(listener), Some(log)) = (listener, self.space.name()) {
-            listener.on_item(log, position, value, &self.turns);
+            listener(log, position, value, &self.turns);
         }
     }
 

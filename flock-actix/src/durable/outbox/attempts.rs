@@ -100,13 +100,16 @@ impl Route<'_> {
         let Self { storage, from, to, .. } = *self;
         match &round {
             Round::Failed(why) if self.is_older(&batch.first, STALLED_AFTER) => {
-                storage.outboxes.note_stall(Stall::new(
-                    from,
-                    to,
-                    batch,
-                    why.clone(),
-                    storage.clocks.now(),
-                ));
+                storage.outboxes.note_stall(Stall {
+                    from: from.clone(),
+                    to: to.clone(),
+                    messages: batch.waiting,
+                    number: first.number,
+                    sent_at: first.sent_at,
+                    message: first.name.clone(),
+                    why: why.clone(),
+                    noted: storage.clocks.now(),
+                });
             }
             _ => storage.outboxes.forget_stall(from, to),
         }

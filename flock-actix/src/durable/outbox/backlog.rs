@@ -1,14 +1,13 @@
 //! What waits in the outboxes that this nest delivers, for health and metrics.
 
 use std::collections::HashMap;
-use std::fmt;
 use std::sync::Mutex;
 use std::time::Duration;
 
 use flock_proto::{BirdName, Shown, Time};
 
 use crate::collections::{SortedMap, sort_by_key};
-use crate::durable::outbox::stored::{Batch, Outbox};
+use crate::durable::outbox::stored::Outbox;
 use crate::runtime::lock;
 
 /// A message that fails at this age counts as stalled. Moves and restarts end sooner.
@@ -39,53 +38,25 @@ pub(crate) struct Stall {
     /// The wire name of that message.
     pub(crate) message: String,
     pub(crate) why: Obstacle,
-    noted: Time,
+    pub(super) noted: Time,
 }
 
 /// Why a message wasn't delivered.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Obstacle {
+    #[error("{0}")]
     Error(String),
     /// It may have arrived, and its receiver may have forgotten that.
+    #[error(
+        "it is parked, because its receiver may have forgotten whether it has arrived. Find that \
+         out, and then use `flockctl resume`"
+    )]
     Parked,
 }
 
 impl Stall {
-    pub(super) fn new(
-        from: &BirdName,
-        to: &BirdName,
-        batch: &Batch,
-        why: Obstacle,
-        noted: Time,
-    ) -> Self {
-        let number = batch.first.number;
-        let sent_at = batch.first.sent_at;
-        Self {
-            from: from.clone(),
-            to: to.clone(),
-            messages: batch.waiting,
-            number,
-            sent_at,
-            message: batch.first.name.clone(),
-            why,
-            noted,
-        }
-    }
-
     pub(crate) fn is_parked(&self) -> bool {
         self.why == Obstacle::Parked
-    }
-}
-
-impl fmt::Display for Obstacle {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Error(why) => why,
-            Self::Parked => {
-                "it is parked, because its receiver may have forgotten whether it has arrived. Find \
-                 that out, and then use `flockctl resume`"
-            }
-        })
     }
 }
 

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use crate::delivery::DataPlane;
 use crate::durable::outbox::attempts::{Round, Route, WINDOW};
-use crate::durable::outbox::stored::{Batch, Failure, Mark, OutboxMessage};
+use crate::durable::outbox::stored::{Batch, Failure, OutboxMessage};
 use crate::durable::storage::Storage;
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
@@ -88,13 +88,14 @@ impl Dispatcher {
                     backoff = BACKOFF;
                 }
                 Round::GivenUp(failure) => {
-                    if !self.give_up(&batch.first, &failure).await {
+                    if !self.commit(&|| self.give_up(&batch.first, &failure)).await {
                         return;
                     }
                     route.report(&batch.first, failure);
                 }
                 Round::Suspected(mark) => {
-                    if !self.mark(mark).await {
+                    if !self.commit(&|| turns.change(|parts, _| parts.outbox.mark(to, mark))).await
+                    {
                         return;
                     }
                     window = tried;
@@ -130,34 +131,24 @@ impl Dispatcher {
         }
     }
 
-    /// Replaces a message by the reminder that returns it, in a turn of its own. Returns whether that
-    /// was committed.
-    async fn give_up(&self, message: &OutboxMessage, failure: &Failure) -> bool {
+    /// Replaces a message by the reminder that returns it.
+    fn give_up(&self, message: &OutboxMessage, failure: &Failure) {
         let Self { turns, to, .. } = self;
-        turns.released().await;
-        if turns.is_halted() {
-            return false;
-        }
         let back = message.returned(to, failure, turns.gate().storage().clocks.earliest_time());
         turns.change(|parts, turn| {
             parts.outbox.give_up(to, message.number);
             back.into_iter().for_each(|back| parts.reminders.add_return(turn, back));
         });
-        self.commit().await
     }
 
-    /// Marks messages in a turn of its own. Returns whether that was committed.
-    async fn mark(&self, mark: Mark) -> bool {
-        self.turns.released().await;
-        if self.turns.is_halted() {
+    /// Makes a change in a turn of its own. Returns whether that was committed.
+    async fn commit(&self, change: &dyn Fn()) -> bool {
+        let turns = &self.turns;
+        turns.released().await;
+        if turns.is_halted() {
             return false;
         }
-        self.turns.change(|parts, _| parts.outbox.mark(&self.to, mark));
-        self.commit().await
-    }
-
-    async fn commit(&self) -> bool {
-        let turns = &self.turns;
+        change();
         let committed = turns.committed();
         turns.end(End::Keep);
         turns.publish();

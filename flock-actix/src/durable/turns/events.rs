@@ -16,14 +16,13 @@ use crate::store::Changes;
 pub(crate) struct Events {
     is_undone: Option<Arc<AtomicBool>>,
     /// Set if the bird has a feed.
-    pub(crate) item_listener: Option<Rc<dyn ItemListener>>,
+    pub(crate) item_listener: Option<Rc<ItemListener>>,
 }
 
 /// Learns of each item that a turn appends to a log.
-pub(crate) trait ItemListener {
-    /// `value` is `None` for the last of many items that have come at once.
-    fn on_item(&self, log: &str, position: u64, value: Option<Bytes>, turns: &Rc<Turns>);
-}
+/// Takes the log, the position and the value, which is `None` for the last of many items that
+/// have come at once.
+pub(crate) type ItemListener = dyn Fn(&str, u64, Option<Bytes>, &Rc<Turns>);
 
 impl Events {
     pub(crate) const fn has_any(&self) -> bool {

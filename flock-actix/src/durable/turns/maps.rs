@@ -31,6 +31,7 @@ const MAX_MAPS: usize = 32;
 const MAX_CHANGES_PER_TURN: usize = 50_000;
 const MAX_BYTES_PER_TURN: usize = 16 << 20;
 
+#[derive(Default)]
 pub(crate) struct Maps {
     /// The stored maps that `hatch` has yet to ask for.
     loaded: SortedMap<KeySpace, Vec<(Bytes, Bytes)>>,
@@ -178,15 +179,7 @@ impl Participant for Maps {
             loaded.entry(space).or_default().push((key, value));
         }
         let Record { has_map, has_named_maps: has_named, .. } = bird.record;
-        Self {
-            loaded,
-            open: Vec::new(),
-            usage,
-            prepared_usage: usage,
-            is_changed: false,
-            has_map,
-            has_named,
-        }
+        Self { loaded, usage, prepared_usage: usage, has_map, has_named, ..Self::default() }
     }
 
     fn has_changes(&self) -> bool {

@@ -27,6 +27,7 @@ pub(crate) type Decode<T> = Box<dyn Fn(&[u8]) -> Result<T, CallError>>;
 /// A value with its version.
 type Prepared<'a> = (Ref<'a, dyn Any>, u32);
 
+#[derive(Default)]
 pub(crate) struct StatePart {
     sealed: Option<State>,
     /// `None` until `hatch` asks for the state.
@@ -130,14 +131,7 @@ impl StatePart {
 impl Participant for StatePart {
     fn load(bird: &mut Committed) -> Self {
         let sealed = bird.record.state.take();
-        Self {
-            sealed,
-            value: None,
-            is_written: false,
-            prepared: None,
-            initial: None,
-            weighed: (0, 0),
-        }
+        Self { sealed, ..Self::default() }
     }
 
     fn has_changes(&self) -> bool {

@@ -294,7 +294,9 @@ impl Fill {
             let Some(row) = storage.reads.load(name).await? else { return Ok(None) };
             let keys = Record::decode(&row.record).map(|it| self.source.keys(&it)).ok();
             match self.source.apart(|it| it.bird(&Preview::new(row, 0, None))).await? {
-                Some(rows) => self.finish(name, claim, rows).await.map(|()| None),
+                Some(rows) => {
+                    self.source.fill_one(name, Basis::Claim(claim), rows).await.map(|_| None)
+                }
                 None => Ok(keys),
             }
         });
@@ -334,7 +336,8 @@ impl Fill {
             {
                 part.last = key.clone();
                 part.next_claim = Some(claim.wrapping_add(1));
-                if let Some(rows) = source.entry(&part.name, &key, &value).transpose()? {
+                let rows = source.view.rows_of_entry(&source.decoder(), &part.name, &key, &value);
+                if let Some(rows) = rows.transpose()? {
                     weight += StoredRow::weigh(&rows);
                     part.entries.push(EntryFill { key, value, rows });
                 }
@@ -347,18 +350,10 @@ impl Fill {
                     self.source.views()?.fill_entries(self.flock(), self.id(), &part).await?;
                 Ok(part.next_claim.filter(|_| has_claim).map(|claim| (claim, part.last)))
             }
-            Err(why) => self.finish(name, claim, Err(why)).await.map(|()| None),
+            Err(why) => {
+                self.source.fill_one(name, Basis::Claim(claim), Err(why)).await.map(|_| None)
+            }
         }
-    }
-
-    async fn finish(
-        &self,
-        name: &BirdName,
-        claim: i64,
-        rows: Result<Sources, String>,
-    ) -> Result<(), StoreError> {
-        let bird = [BirdFill { name: name.clone(), basis: Basis::Claim(claim), rows }];
-        self.source.views()?.fill(self.flock(), self.id(), &bird, None).await.map(drop)
     }
 
     async fn report_failing_birds(&mut self) -> Result<(), StoreError> {

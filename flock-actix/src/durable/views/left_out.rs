@@ -16,8 +16,8 @@ use crate::durable::logs::items;
 use crate::durable::logs::stored::position_of;
 use crate::durable::views::recompute::Recompute;
 use crate::runtime::panics::caught;
-use crate::store::views::{Basis, BirdFill, Sources};
-use crate::store::{Preview, Row, Status, StoreError};
+use crate::store::views::{Basis, Sources};
+use crate::store::{Preview, Status, StoreError};
 use crate::versions::OldState;
 
 const ITEMS_AT_ONCE: usize = 1000;
@@ -47,7 +47,7 @@ pub(super) async fn leave_out(
     // First, so that no crash leaves a view that lacks a bird in silence.
     let flagged = Flagged::new(Flag::LeftOutOfView, name, Subject::of_view(view));
     flags::stored::raise(&source.storage, flagged, view.species).await?;
-    fill(source, &bird.row, Ok(Sources::new())).await
+    source.fill_one(name, Basis::Stamp(bird.row.stamp), Ok(Sources::new())).await
 }
 
 /// The flags of the birds that this view has left out.
@@ -60,27 +60,17 @@ pub(super) fn flagged(source: &Recompute) -> Vec<Flagged> {
 /// Gives a bird its rows and lowers its flag, if this build can read it now.
 pub(super) async fn take_in(source: &Arc<Recompute>, flagged: Flagged) -> Result<(), StoreError> {
     let Some((bird, Reading::Readable)) = read(source, &flagged.bird).await? else { return Ok(()) };
-    let row = bird.row.clone();
+    let basis = Basis::Stamp(bird.row.stamp);
     // A map may be too large for one write. An error leaves a gap, which the fill closes in parts.
     let rows = match source.map() {
         None => source.apart(move |it| it.bird(&bird)).await?,
         Some(_) => None,
     };
-    if fill(source, &row, rows.unwrap_or_else(|| Err("it is being taken in again".into()))).await? {
+    let rows = rows.unwrap_or_else(|| Err("it is being taken in again".into()));
+    if source.fill_one(&flagged.bird, basis, rows).await? {
         source.storage.flags.lower([flagged]);
     }
     Ok(())
-}
-
-async fn fill(
-    source: &Recompute,
-    row: &Row,
-    rows: Result<Sources, String>,
-) -> Result<bool, StoreError> {
-    let bird = [BirdFill { name: row.name.clone(), basis: Basis::Stamp(row.stamp), rows }];
-    let filled =
-        source.views()?.fill(&source.storage.flock, source.declaration().id, &bird, None).await?;
-    Ok(filled.accepted == [true])
 }
 
 /// `None` if the bird doesn't exist, or changes meanwhile.

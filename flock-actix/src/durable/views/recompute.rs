@@ -17,7 +17,7 @@ use crate::durable::views::definition::OwnView;
 use crate::durable::views::kept::{Input, Source};
 use crate::runtime::job_threads;
 use crate::runtime::panics::caught;
-use crate::store::views::{Declaration, Sources, StoredRow, ViewStore};
+use crate::store::views::{Basis, BirdFill, Declaration, Sources, StoredRow, ViewStore};
 use crate::store::{Bounds, LOG_KEYS, Preview, Row, Status, Store, StoreError, StoreErrorKind};
 use crate::versions::OldState;
 
@@ -84,7 +84,8 @@ impl Recompute {
             }
             (Some(_), _) if !keys.is_empty() => {
                 let rows = |(key, value): &(Bytes, Bytes)| {
-                    Some(self.entry(name, key, value)?.map(|it| (key.clone(), it)))
+                    let rows = self.view.rows_of_entry(&self.decoder(), name, key, value)?;
+                    Some(rows.map(|it| (key.clone(), it)))
                 };
                 let own = preview.entries.as_ref()?.iter().filter(|(key, _)| keys.contains(key));
                 own.filter_map(rows).collect::<Result<Vec<_>, _>>().map(btree_map)
@@ -104,14 +105,16 @@ impl Recompute {
         keys.unwrap_or_default()
     }
 
-    /// The rows of an entry. `None` if it belongs to another map.
-    pub(super) fn entry(
+    /// Writes the rows of one bird. Returns whether the store has accepted them.
+    pub(super) async fn fill_one(
         &self,
         name: &BirdName,
-        source: &Bytes,
-        value: &[u8],
-    ) -> Option<Result<Vec<StoredRow>, String>> {
-        self.view.rows_of_entry(&self.decoder(), name, source, value)
+        basis: Basis,
+        rows: Result<Sources, String>,
+    ) -> Result<bool, StoreError> {
+        let bird = [BirdFill { name: name.clone(), basis, rows }];
+        let filled = self.views()?.fill(&self.storage.flock, self.declaration().id, &bird, None);
+        Ok(filled.await?.accepted == [true])
     }
 }
 
