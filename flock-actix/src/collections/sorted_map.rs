@@ -12,11 +12,11 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 /// A chunk with fewer entries is never split.
 const CHUNK: usize = 32;
 
-/// Has the order, the encoding and the size of a `BTreeMap`. Methods of the same name do the same.
+/// Has the order and the encoding of a `BTreeMap`. Methods of the same name do the same.
 #[derive(Clone)]
 pub(crate) struct SortedMap<K, V> {
     /// A chunk is empty only if it is the only one. It then saves the next entry an allocation.
-    chunks: Box<[Vec<(K, V)>]>,
+    chunks: Vec<Vec<(K, V)>>,
     len: usize,
 }
 
@@ -27,8 +27,8 @@ struct Place {
 }
 
 impl<K, V> SortedMap<K, V> {
-    pub(crate) fn new() -> Self {
-        Self { chunks: Box::default(), len: 0 }
+    pub(crate) const fn new() -> Self {
+        Self { chunks: Vec::new(), len: 0 }
     }
 
     pub(crate) const fn len(&self) -> usize {
@@ -130,6 +130,7 @@ impl<K, V> SortedMap<K, V> {
     }
 
     /// Where the key is, or else where it belongs.
+    #[inline(never)]
     fn find<Q: Ord + ?Sized>(&self, key: &Q) -> Result<Place, Place>
     where
         K: Borrow<Q>,
@@ -146,19 +147,17 @@ impl<K, V> SortedMap<K, V> {
         &mut self.chunks[place.chunk][place.index].1
     }
 
+    #[inline(never)]
     fn insert_at(&mut self, mut place: Place, key: K, value: V) -> &mut V {
         if self.chunks.is_empty() {
-            self.chunks = Box::new([Vec::new()]);
+            self.chunks = vec![Vec::new()];
         }
         // Chunks grow with their number, so both grow as the square root of the map's length.
         let len = self.chunks[place.chunk].len();
         if len >= CHUNK.max(self.chunks.len() / 64).next_power_of_two() {
             let half = len / 2;
-            let mut chunks = mem::take(&mut self.chunks).into_vec();
-            let upper = chunks[place.chunk].split_off(half);
-            chunks.reserve_exact(1);
-            chunks.insert(place.chunk + 1, upper);
-            self.chunks = chunks.into();
+            let upper = self.chunks[place.chunk].split_off(half);
+            self.chunks.insert(place.chunk + 1, upper);
             if place.index > half {
                 place = Place { chunk: place.chunk + 1, index: place.index - half };
             }
@@ -177,20 +176,20 @@ impl<K, V> SortedMap<K, V> {
 
     /// Called after entries have been removed from any of the chunks.
     fn tidy(&mut self) {
+        self.chunks.retain(|entries| !entries.is_empty());
         self.len = 0;
-        for chunk in (0..self.chunks.len()).rev() {
+        for chunk in 0..self.chunks.len() {
             self.len += self.chunks[chunk].len();
             self.shrink(chunk);
         }
     }
 
     /// Frees the memory of a chunk that is empty, or mostly so.
+    #[inline(never)]
     fn shrink(&mut self, chunk: usize) {
         let len = self.chunks[chunk].len();
         if len == 0 && self.chunks.len() > 1 {
-            let mut chunks = mem::take(&mut self.chunks).into_vec();
-            chunks.remove(chunk);
-            self.chunks = chunks.into();
+            self.chunks.remove(chunk);
         } else if self.chunks[chunk].capacity() >= CHUNK.max(len * 4) {
             self.chunks[chunk].shrink_to_fit();
         }

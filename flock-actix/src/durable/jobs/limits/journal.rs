@@ -36,7 +36,7 @@ pub(super) struct Start {
 }
 
 /// Stands for a job's key, which may be a user's data that must not outlast an erasure.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct KeyHash(u64);
 
 /// Some starts, as they are stored.

@@ -1,6 +1,7 @@
 //! What a granter knows of the attempts that have begun under other granters. It has no clock and no lock.
 
-use crate::collections::SortedMap;
+use std::collections::HashMap;
+
 use crate::durable::jobs::limits::journal::{KeyHash, Start};
 use crate::durable::jobs::limits::limit::Rate;
 
@@ -10,7 +11,7 @@ pub(super) struct Past {
     state: State,
     epoch: Epoch,
     /// The starts that were read, until their keys have tallies.
-    by_key: SortedMap<KeyHash, Vec<i64>>,
+    by_key: HashMap<KeyHash, Vec<i64>>,
     /// When the last of these stops counting.
     counts_until: i64,
 }
@@ -69,7 +70,7 @@ impl Past {
 
     /// Keeps the starts that were read, if the keys have a rate.
     pub(super) fn keep_for_keys(&mut self, starts: &[Start], rate: Option<Rate>, now: i64) {
-        self.by_key.clear();
+        self.by_key = HashMap::new();
         let Some(rate) = rate else { return };
         self.counts_until = now + i64::from(rate.period);
         for start in starts {
@@ -83,7 +84,7 @@ impl Past {
 
     pub(super) fn forget_old_starts(&mut self, now: i64) {
         if now >= self.counts_until {
-            self.by_key.clear();
+            self.by_key = HashMap::new();
         }
     }
 }
