@@ -214,9 +214,9 @@ impl<'de> Reader<'_, 'de> {
         self.visit(head, visitor)
     }
 
-    /// Decodes a value that a fast path has missed. Inlining would copy this into each field's decoder.
+    /// Decodes a value without a fast path. Inlining would copy this into each field's decoder.
     #[inline(never)]
-    fn slowly<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+    fn out_of_line<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         self.any(visitor)
     }
 
@@ -265,7 +265,7 @@ impl<'de> Reader<'_, 'de> {
             [0xce, a, b, c, d, rest @ ..] => {
                 (u64::from(u32::from_be_bytes([*a, *b, *c, *d])), rest)
             }
-            _ => return self.slowly(visitor),
+            _ => return self.out_of_line(visitor),
         };
         self.input.rest = rest;
         visitor.visit_u64(number)
@@ -281,7 +281,7 @@ impl<'de> Reader<'_, 'de> {
             self.input.rest = rest;
             return visitor.visit_borrowed_str(text);
         }
-        self.slowly(visitor)
+        self.out_of_line(visitor)
     }
 
     /// Decodes a list or map. `left` is the number of values that it declares.
@@ -353,7 +353,7 @@ impl<'de> Deserializer<'de> for Reader<'_, 'de> {
     }
 
     forward! {
-        any: deserialize_bool deserialize_f32 deserialize_f64 deserialize_char deserialize_bytes
+        out_of_line: deserialize_bool deserialize_f32 deserialize_f64 deserialize_char deserialize_bytes
         deserialize_byte_buf deserialize_unit deserialize_map
     }
 
@@ -365,7 +365,6 @@ impl<'de> Deserializer<'de> for Reader<'_, 'de> {
     forward! { text: deserialize_str deserialize_string deserialize_identifier }
 
     /// Types such as `Vec<u8>` expect a list, even if the value was written as bytes.
-    #[inline]
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         let head = match self.input.head()? {
             Head::Bytes(bytes) => Head::ByteList(bytes),

@@ -6,10 +6,11 @@ use std::sync::{Arc, Mutex};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
+use crate::codec::decode;
 use crate::collections::SortedMap;
 use crate::delivery::reply::ReplyTo;
 use crate::durable::transactions::limits::{LEASE, MAX_CALLS};
-use crate::durable::transactions::wire::{self, Step};
+use crate::durable::transactions::wire::Step;
 use crate::error::CallError;
 use crate::runtime::lock;
 
@@ -45,7 +46,7 @@ impl Desk {
     }
 
     pub(crate) fn pass_on(&self, body: &[u8], reply: ReplyTo) {
-        let (ticket, step) = match wire::decode::<(u64, Step)>(body) {
+        let (ticket, step) = match decode::<(u64, Step)>(body) {
             Ok(decoded) => decoded,
             Err(error) => return reply.fail(error),
         };

@@ -11,6 +11,7 @@ use flock_proto::{BirdName, NestId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::codec::decode;
 use crate::collections::btree_map;
 use crate::delivery::reply::ReplyTo;
 use crate::error::{CallError, TransactionRefusal};
@@ -126,11 +127,6 @@ struct SentRow(Bytes, Bytes, String);
 
 pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
     rmp_serde::to_vec(value).expect("these types have only plain data")
-}
-
-pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {
-    rmp_serde::from_slice(bytes)
-        .map_err(|why| CallError::NotDecodable(format!("a step of a transaction: {why}")))
 }
 
 /// A refusal has no error code, so it travels as an answer.
