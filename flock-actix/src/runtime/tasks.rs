@@ -16,6 +16,7 @@ pub(crate) fn erased<'a, T>(future: impl Future<Output = T> + Send + 'a) -> BoxF
 }
 
 /// Like [`tokio::spawn`].
+#[track_caller]
 pub(crate) fn spawn<T: Send + 'static>(
     task: impl Future<Output = T> + Send + 'static,
 ) -> tokio::task::JoinHandle<T> {
@@ -24,6 +25,7 @@ pub(crate) fn spawn<T: Send + 'static>(
 
 /// Like [`actix_rt::spawn`].
 #[inline(never)]
+#[track_caller]
 pub(crate) fn spawn_local<T: 'static>(
     task: impl Future<Output = T> + 'static,
 ) -> actix_rt::task::JoinHandle<T> {
