@@ -5,15 +5,16 @@
 # If Cargo.toml names Flock by a git URL, remove the mounts of `flock`, and install flockctl from that URL.
 
 FROM rust:1.95-bookworm AS build
+# Before your sources are copied, so that a change to them doesn't build flockctl again.
+RUN --mount=type=bind,from=flock,target=/src/flock \
+    --mount=type=cache,target=/usr/local/cargo/registry \
+    cargo install --locked --features ctl --path /src/flock/flock-actix --target-dir /tmp/ctl --root /ctl
 WORKDIR /src/service
 COPY . .
 RUN --mount=type=bind,from=flock,target=/src/flock \
     --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/service/target \
     cargo build --release && install -D target/release/starter /out/starter
-RUN --mount=type=bind,from=flock,target=/src/flock \
-    --mount=type=cache,target=/usr/local/cargo/registry \
-    cargo install --locked --features ctl --path /src/flock/flock-actix --target-dir /tmp/ctl --root /ctl
 
 FROM debian:bookworm-slim
 # The authorities are for `sslmode=verify-full`, and curl is for the health check.
