@@ -15,8 +15,10 @@ for_clients! {
         pub head: Head,
         #[serde(skip_serializing_if = "Option::is_none")]
         pub more_entries: Option<bool>,
-        #[serde(flatten)]
-        pub values: Option<Values>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub state: Option<Value>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub entries: Option<Vec<Value>>,
     }
 
     pub struct Head {

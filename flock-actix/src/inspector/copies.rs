@@ -68,12 +68,14 @@ async fn of_bird(copies: Copies<'_>, withheld: Option<&str>) -> Result<Value, Re
     let (all, mut shown) = (copies.list().await?, Vec::new());
     for copy in all.iter().take(LISTED) {
         let head = describe(copy, copies.storage.clocks.system_time());
-        let mut listed = KeptCopy { head, more_entries: None, values: None };
+        let mut listed = KeptCopy { head, more_entries: None, state: None, entries: None };
         if withheld.is_none() && shown.len() < WITH_VALUES {
             let mut parts = copies.parts(copy.id, ENTRIES + 1).await?;
             let entries = parts.iter().filter(|it| matches!(it, Part::Entry(..))).count();
             listed.more_entries = Some(parts.pop_if(|_| entries > ENTRIES).is_some());
-            listed.values = Some(values(parts, [stored::MAX_STATE, stored::MAX_VALUE]));
+            let Values { state, entries } = values(parts, [stored::MAX_STATE, stored::MAX_VALUE]);
+            listed.state = state;
+            listed.entries = Some(entries);
         }
         shown.push(listed);
     }

@@ -27,8 +27,8 @@ fn of_bird(client: &Client, output: &Output, name: &str) -> Result {
     }
     let rows = copies.iter().map(|it| fields(&it.head).into());
     output.table(&["COPY", "MADE", "BEFORE", "EXPIRES"], rows.collect())?;
-    for KeptCopy { head, values, more_entries } in copies {
-        let rows = value_rows(&values.unwrap_or_default());
+    for KeptCopy { head, state, entries, more_entries } in copies {
+        let rows = value_rows(&Values { state, entries: entries.unwrap_or_default() });
         let part = if more_entries == Some(true) { ", in part; --copy shows all" } else { "" };
         output.section(&format!("Copy {}{part}", head.id), &["PLACE", "VALUE"], rows)?;
     }
