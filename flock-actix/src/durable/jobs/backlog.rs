@@ -35,8 +35,12 @@ pub(crate) struct Backlog {
 impl Backlog {
     /// Adds a job that stands for `weight` jobs.
     pub(crate) fn add(&mut self, bird: &BirdName, key: &str, since: i64, weight: usize) {
-        let keys = (weight > 0).then(|| (key.to_owned(), weight)).into_iter().collect();
-        self.merge(Self { jobs: weight, oldest: Some((since, bird.clone())), keys });
+        self.jobs = self.jobs.saturating_add(weight);
+        self.oldest = self.oldest.take().into_iter().chain([(since, bird.clone())]).min();
+        if weight > 0 {
+            let sum = self.keys.entry(key.into()).or_default();
+            *sum = sum.saturating_add(weight);
+        }
     }
 
     pub(crate) fn merge(&mut self, other: Self) {
