@@ -266,45 +266,47 @@ impl Inspector {
         }
     }
 
-    async fn answer(&self, query: Query, for_peer: bool) -> Option<Value> {
-        let (flock, state) = (&self.flock, self.state.clone());
-        let view = flock.plane().view();
-        let weight = view.member(view.me()).map_or(0, |me| me.weight.max(me.due));
-        let patience = if for_peer { DEADLINE / 3 } else { STORE_PATIENCE };
-        Some(match query {
-            Query::Report => {
-                let mut reporter = state.reporter.clone().lock_owned().await;
-                json!(flock.unblock(move |flock| reporter.report(flock)).await?)
-            }
-            Query::Search(search) => {
-                json!(self.scan(move |it| search.run(it, &view, view.me())).await?)
-            }
-            Query::Bird(name) => json!(birds::describe(flock, name, for_peer).await?),
-            Query::StoredReminders(name) => json!(reminders::stored(flock, &name).await?),
-            Query::Stored { name, with_state } => {
-                json!(stored::read(flock, name, with_state).await?)
-            }
-            Query::Jobs => json!(jobs::of_nest(flock)),
-            Query::Failing => json!(failing::Share::of(flock)),
-            Query::Sleepers(search, species) => {
-                json!(self.find_sleepers(&search, &species, patience).await)
-            }
-            Query::StoredCounts(species) => json!(self.count_stored(species, patience).await),
-            Query::Views => json!(self.list_views(patience).await),
-            Query::Inbox => json!(self.count_inbox().await),
-            Query::FailingRows => json!(self.list_failing_rows().await),
-            Query::Events { after } => json!(flock.core().events.journal.read(after, for_peer)),
-            Query::Drain => {
-                if weight > 0 {
-                    state.weight.store(weight, Relaxed);
+    fn answer(&self, query: Query, for_peer: bool) -> BoxFuture<'_, Option<Value>> {
+        tasks::erased(async move {
+            let (flock, state) = (&self.flock, self.state.clone());
+            let view = flock.plane().view();
+            let weight = view.member(view.me()).map_or(0, |me| me.weight.max(me.due));
+            let patience = if for_peer { DEADLINE / 3 } else { STORE_PATIENCE };
+            Some(match query {
+                Query::Report => {
+                    let mut reporter = state.reporter.clone().lock_owned().await;
+                    json!(flock.unblock(move |flock| reporter.report(flock)).await?)
                 }
-                json!(flock.set_weight(0).await.map_err(|error| error.to_string()))
-            }
-            Query::Undrain => json!(match state.weight.swap(0, Relaxed) {
-                _ if weight > 0 => Ok(()),
-                0 => Err("the nest's own program has set its weight to 0".to_owned()),
-                weight => flock.set_weight(weight).await.map_err(|error| error.to_string()),
-            }),
+                Query::Search(search) => {
+                    json!(self.scan(move |it| search.run(it, &view, view.me())).await?)
+                }
+                Query::Bird(name) => json!(birds::describe(flock, name, for_peer).await?),
+                Query::StoredReminders(name) => json!(reminders::stored(flock, &name).await?),
+                Query::Stored { name, with_state } => {
+                    json!(stored::read(flock, name, with_state).await?)
+                }
+                Query::Jobs => json!(jobs::of_nest(flock)),
+                Query::Failing => json!(failing::Share::of(flock)),
+                Query::Sleepers(search, species) => {
+                    json!(self.find_sleepers(&search, &species, patience).await)
+                }
+                Query::StoredCounts(species) => json!(self.count_stored(species, patience).await),
+                Query::Views => json!(self.list_views(patience).await),
+                Query::Inbox => json!(self.count_inbox().await),
+                Query::FailingRows => json!(self.list_failing_rows().await),
+                Query::Events { after } => json!(flock.core().events.journal.read(after, for_peer)),
+                Query::Drain => {
+                    if weight > 0 {
+                        state.weight.store(weight, Relaxed);
+                    }
+                    json!(flock.set_weight(0).await.map_err(|error| error.to_string()))
+                }
+                Query::Undrain => json!(match state.weight.swap(0, Relaxed) {
+                    _ if weight > 0 => Ok(()),
+                    0 => Err("the nest's own program has set its weight to 0".to_owned()),
+                    weight => flock.set_weight(weight).await.map_err(|error| error.to_string()),
+                }),
+            })
         })
     }
 
@@ -324,5 +326,5 @@ impl Inspector {
 }
 
 fn parse_answer<T: DeserializeOwned>(answer: Result<Value, Absent>) -> Result<T, Absent> {
-    serde_json::from_value(answer?).map_err(|_| Absent::Silent)
+    T::deserialize(&answer?).map_err(|_| Absent::Silent)
 }

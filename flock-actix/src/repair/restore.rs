@@ -37,6 +37,7 @@ use crate::inspector::{Inspector, stored};
 use crate::repair::restore::old_build::OldBuild;
 use crate::repair::restore::request::{Refusal, Request};
 use crate::repair::restore::target::{Bird, Source, Target};
+use crate::runtime::tasks::{self, BoxFuture};
 use crate::store::{Capabilities, Changes, StoreError};
 
 /// No write of a restore begins later.
@@ -94,29 +95,27 @@ impl Inspector {
 
 impl Restore {
     async fn plan(&self) -> Result<Plan, Refusal> {
-        self.plan_by(&mut self.rewrite(self.plane.now() + WITHIN)).await
+        self.plan_by(&mut Rewrite::new(&self.plane, &self.name, self.plane.now() + WITHIN)).await
     }
 
-    fn rewrite(&self, deadline: Time) -> Rewrite<'_> {
-        Rewrite::new(&self.plane, &self.name, deadline)
-    }
-
-    async fn plan_by(&self, rewrite: &mut Rewrite<'_>) -> Result<Plan, Refusal> {
-        let now = Bird::read(&self.storage, &self.name, rewrite).await?;
-        if let Some(old_build) = &self.old_build {
-            old_build.check(&self.name, &now)?;
-        }
-        if self.expects.is_some_and(|digest| digest != now.content.digest()) {
-            return Err(Refusal::Changed);
-        }
-        let target = self.source.target(&self.storage, &self.name, &now).await?;
-        Ok(Plan { now, target })
+    fn plan_by<'a>(&'a self, rewrite: &'a mut Rewrite<'_>) -> BoxFuture<'a, Result<Plan, Refusal>> {
+        tasks::erased(async move {
+            let now = Bird::read(&self.storage, &self.name, rewrite).await?;
+            if let Some(old_build) = &self.old_build {
+                old_build.check(&self.name, &now)?;
+            }
+            if self.expects.is_some_and(|digest| digest != now.content.digest()) {
+                return Err(Refusal::Changed);
+            }
+            let target = self.source.target(&self.storage, &self.name, &now).await?;
+            Ok(Plan { now, target })
+        })
     }
 
     /// Returns what it has done, and the copy that undoes it.
     async fn apply(&self) -> Result<(Plan, Option<CopyId>), Refusal> {
         let deadline = self.plane.now() + WITHIN;
-        let mut rewrite = self.rewrite(deadline);
+        let mut rewrite = Rewrite::new(&self.plane, &self.name, deadline);
         loop {
             let plan = self.plan_by(&mut rewrite).await?;
             if plan.changes_nothing() {
