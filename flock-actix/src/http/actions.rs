@@ -51,13 +51,6 @@ struct Body {
     number: Option<String>,
 }
 
-enum Asked {
-    Named(Body),
-    Remedy(Remedy, Selection),
-    RemoveView(view_removal::Request),
-    Restart(Restart),
-}
-
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Restart {
@@ -93,50 +86,52 @@ pub(super) async fn respond(
     if let Some(refusal) = refuse(&context, &request) {
         return refusal;
     }
-    let asked = match request.match_info().query("action") {
-        "retry" => serde_json::from_slice(&body).map(|it| Asked::Remedy(Remedy::Retry, it)),
-        "drop" => serde_json::from_slice(&body).map(|it| Asked::Remedy(Remedy::Drop, it)),
-        "restart" => serde_json::from_slice(&body).map(Asked::Restart),
-        "remove-view" => serde_json::from_slice(&body).map(Asked::RemoveView),
-        _ => serde_json::from_slice(&body).map(Asked::Named),
-    };
-    let asked = match asked {
-        Ok(asked) => asked,
-        Err(why) => return error(StatusCode::BAD_REQUEST, format!("the body is invalid: {why}")),
-    };
     to_the_end(async move {
         let action = request.match_info().query("action");
-        let (outcome, words) = match &asked {
-            Asked::Named(body) => (
-                act(&context.inspector, action, body).await,
-                [Some(&*body.name), body.to.as_deref(), body.number.as_deref(), None],
-            ),
-            Asked::Restart(Restart { name, job }) => (
-                context
-                    .inspector
-                    .restart(name.clone(), job.clone())
-                    .await
-                    .map(|()| DONE)
-                    .map_err(refused),
-                [Some(name.as_str()), job.as_deref(), None, None],
-            ),
-            Asked::RemoveView(view) => {
-                (remove_view(&context.inspector, view).await, [Some(&*view.name), None, None, None])
-            }
-            Asked::Remedy(remedy, which) => {
-                (treat(&context.inspector, *remedy, which).await, which.words())
-            }
-        };
-        let asked = [action].into_iter().chain(words.into_iter().flatten()).collect::<Vec<_>>();
-        log(&context.inspector, &request, asked.join(" ").trim_end(), &describe(&outcome));
-        match outcome {
-            Err((status, why)) if !NAMES.contains(&action) => {
+        match perform(&context.inspector, &request, &body).await {
+            Err(why) => error(StatusCode::BAD_REQUEST, format!("the body is invalid: {why}")),
+            Ok(Err((status, why))) if !NAMES.contains(&action) => {
                 ErrorKind::UnknownAction.response(status, why)
             }
-            outcome => answer(outcome),
+            Ok(outcome) => answer(outcome),
         }
     })
     .await
+}
+
+/// Runs the action and logs its outcome, unless the body is invalid.
+async fn perform(
+    inspector: &Inspector,
+    request: &HttpRequest,
+    body: &[u8],
+) -> serde_json::Result<Outcome> {
+    let action = request.match_info().query("action");
+    let logged = |outcome, words: &[Option<&str>]| {
+        let asked: Vec<_> = [action].into_iter().chain(words.iter().flatten().copied()).collect();
+        log(inspector, request, asked.join(" ").trim_end(), &describe(&outcome));
+        Ok(outcome)
+    };
+    match action {
+        "retry" | "drop" => {
+            let which: Selection = serde_json::from_slice(body)?;
+            let remedy = if action == "retry" { Remedy::Retry } else { Remedy::Drop };
+            logged(treat(inspector, remedy, &which).await, &which.words())
+        }
+        "restart" => {
+            let Restart { name, job } = serde_json::from_slice(body)?;
+            let done = inspector.restart(name.clone(), job.clone()).await;
+            logged(done.map(|()| DONE).map_err(refused), &[Some(name.as_str()), job.as_deref()])
+        }
+        "remove-view" => {
+            let view: view_removal::Request = serde_json::from_slice(body)?;
+            logged(remove_view(inspector, &view).await, &[Some(&*view.name)])
+        }
+        _ => {
+            let body: Body = serde_json::from_slice(body)?;
+            let words = [Some(&*body.name), body.to.as_deref(), body.number.as_deref()];
+            logged(act(inspector, action, &body).await, &words)
+        }
+    }
 }
 
 /// The response to a request that may change nothing.

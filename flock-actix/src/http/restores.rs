@@ -2,13 +2,13 @@
 //! with flags.
 
 use actix_web::http::StatusCode;
-use actix_web::web::{Data, Payload, Query};
-use actix_web::{HttpRequest, HttpResponse};
+use actix_web::web::{self, Data, Payload, Query};
+use actix_web::{HttpRequest, HttpResponse, Route};
 use serde::de::DeserializeOwned;
 
 use crate::http::actions::refused;
 use crate::http::{Context, actions, error};
-use crate::inspector::copies;
+use crate::inspector::{Inspector, copies};
 use crate::repair::restore::request::{Refusal, Request};
 use crate::repair::restore::undo;
 use crate::repair::unflag;
@@ -25,44 +25,31 @@ pub(super) async fn copies(
 }
 
 pub(super) async fn restore(
-    context: Data<Context>,
+    inspector: Inspector,
     http: HttpRequest,
-    body: Payload,
+    request: Request,
 ) -> HttpResponse {
-    let request: Request = match read(&context, &http, body).await {
-        Ok(request) => request,
-        Err(response) => return response,
-    };
     let source = request.copy.as_ref().map_or("an export".into(), |id| format!("copy {id}"));
     let forced = if request.force { ", by force" } else { "" };
     let asked = request.apply.then(|| format!("restore {} from {source}{forced}", request.name));
-    actions::to_the_end(async move {
-        let outcome = context.inspector.restore(request).await.map_err(refused);
-        let result = match &outcome {
-            Ok(report) if !report.changes => "nothing differs".into(),
-            Ok(report) => report
-                .undo
-                .as_ref()
-                .map_or("done".into(), |id| format!("done; copy {id} undoes it")),
-            Err((_, why)) => why.clone(),
-        };
-        asked.inspect(|asked| actions::log(&context.inspector, &http, asked, &result));
-        actions::answer(outcome)
-    })
-    .await
+    let outcome = inspector.restore(request).await.map_err(refused);
+    let result = match &outcome {
+        Ok(report) if !report.changes => "nothing differs".into(),
+        Ok(report) => {
+            report.undo.as_ref().map_or("done".into(), |id| format!("done; copy {id} undoes it"))
+        }
+        Err((_, why)) => why.clone(),
+    };
+    asked.inspect(|asked| actions::log(&inspector, &http, asked, &result));
+    actions::answer(outcome)
 }
 
 pub(super) async fn undo_upgrade(
-    context: Data<Context>,
+    inspector: Inspector,
     http: HttpRequest,
-    body: Payload,
+    request: undo::Request,
 ) -> HttpResponse {
-    let request: undo::Request = match read(&context, &http, body).await {
-        Ok(request) => request,
-        Err(response) => return response,
-    };
-    let undo::Request { species, apply, changed, force, stranded, .. } = request.clone();
-    let versions = request.versions();
+    let undo::Request { apply, changed, force, stranded, .. } = request;
     let options = [
         (changed, ", with changed birds"),
         (stranded, ", with stranded birds"),
@@ -70,20 +57,19 @@ pub(super) async fn undo_upgrade(
     ];
     let options: String =
         options.into_iter().filter_map(|(is_set, text)| is_set.then_some(text)).collect();
-    actions::to_the_end(async move {
-        let outcome = context.inspector.undo_upgrade(request).await.map_err(refused);
-        let result = match &outcome {
-            Ok(page) => (page.undone > 0)
-                .then(|| format!("undone: {}; left: {}", page.undone, page.left.len())),
-            Err((_, why)) => Some(why.clone()),
-        };
-        if let Some(result) = result.filter(|_| apply) {
-            let asked = format!("undo the upgrade of {species} to {versions}{options}");
-            actions::log(&context.inspector, &http, &asked, &result);
+    let asked =
+        format!("undo the upgrade of {} to {}{options}", request.species, request.versions());
+    let outcome = inspector.undo_upgrade(request).await.map_err(refused);
+    let result = match &outcome {
+        Ok(page) => {
+            (page.undone > 0).then(|| format!("undone: {}; left: {}", page.undone, page.left.len()))
         }
-        actions::answer(outcome)
-    })
-    .await
+        Err((_, why)) => Some(why.clone()),
+    };
+    if let Some(result) = result.filter(|_| apply) {
+        actions::log(&inspector, &http, &asked, &result);
+    }
+    actions::answer(outcome)
 }
 
 pub(super) async fn flagged(context: Data<Context>) -> HttpResponse {
@@ -91,25 +77,30 @@ pub(super) async fn flagged(context: Data<Context>) -> HttpResponse {
 }
 
 pub(super) async fn unflag(
-    context: Data<Context>,
+    inspector: Inspector,
     http: HttpRequest,
-    body: Payload,
+    request: unflag::Request,
 ) -> HttpResponse {
-    let request: unflag::Request = match read(&context, &http, body).await {
-        Ok(request) => request,
-        Err(response) => return response,
-    };
     let asked = format!("unflag {request}");
-    actions::to_the_end(async move {
-        let outcome = context.inspector.unflag(request).await.map_err(refused);
-        let result = match &outcome {
-            Ok(lowered) => format!("lowered: {lowered}"),
-            Err((_, why)) => why.clone(),
-        };
-        actions::log(&context.inspector, &http, &asked, &result);
-        actions::answer(outcome.map(|it| serde_json::json!({ "done": true, "lowered": it })))
+    let outcome = inspector.unflag(request).await.map_err(refused);
+    let result = match &outcome {
+        Ok(lowered) => format!("lowered: {lowered}"),
+        Err((_, why)) => why.clone(),
+    };
+    actions::log(&inspector, &http, &asked, &result);
+    actions::answer(outcome.map(|it| serde_json::json!({ "done": true, "lowered": it })))
+}
+
+/// The route of an action whose request is a `T`.
+pub(super) fn post<T: DeserializeOwned + 'static, F: Future<Output = HttpResponse> + 'static>(
+    act: fn(Inspector, HttpRequest, T) -> F,
+) -> Route {
+    web::post().to(move |context: Data<Context>, http: HttpRequest, body: Payload| async move {
+        match read(&context, &http, body).await {
+            Ok(request) => actions::to_the_end(act(context.inspector.clone(), http, request)).await,
+            Err(response) => response,
+        }
     })
-    .await
 }
 
 /// Reads the body only if the client may act, because it can be large.

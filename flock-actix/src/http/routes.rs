@@ -102,9 +102,9 @@ pub(super) fn add(scope: Scope, context: Context) -> Scope {
         .route("/flagged", read().to(restores::flagged))
         .route("/events", web::get().to(event_stream::respond))
         .route("/{document:.*}", read().to(document))
-        .route("/restore", web::post().to(restores::restore))
-        .route("/undo-upgrade", web::post().to(restores::undo_upgrade))
-        .route("/unflag", web::post().to(restores::unflag))
+        .route("/restore", restores::post(restores::restore))
+        .route("/undo-upgrade", restores::post(restores::undo_upgrade))
+        .route("/unflag", restores::post(restores::unflag))
         .route("/call", web::post().to(calls::respond))
         .route("/{action}", web::post().to(actions::respond));
     let mut files = web::scope("")
@@ -223,12 +223,8 @@ async fn bird(state: State, Query(Named { name }): Query<Named>) -> HttpResponse
 }
 
 fn from_store(document: Result<Value, String>) -> HttpResponse {
-    match document {
-        Ok(document) => json(Some(document)),
-        Err(why) => {
-            error(StatusCode::SERVICE_UNAVAILABLE, format!("the store can't be read: {why}"))
-        }
-    }
+    let unread = |why| (StatusCode::SERVICE_UNAVAILABLE, format!("the store can't be read: {why}"));
+    actions::answer(document.map_err(unread))
 }
 
 fn json(document: Option<Value>) -> HttpResponse {

@@ -25,12 +25,13 @@ use crate::repair::restore::old_entries::{MapVersions, OldEntries, upgraded, ver
 use crate::repair::restore::request::Refusal;
 use crate::repair::restore::target::{Bird, Source};
 use crate::runtime::lock;
+use crate::runtime::tasks::{self, BoxFuture};
 use crate::store::Capabilities;
 
 /// A page names at most this many [other maps](Page::other_maps).
 const OTHER_MAPS: usize = 32;
 
-#[derive(Clone, Deserialize)]
+#[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Request {
     pub(crate) species: String,
@@ -127,36 +128,38 @@ impl Undo {
     }
 
     /// Returns `None` if the bird has none of the versions.
-    async fn undo(&self, name: BirdName) -> Result<Option<Undone>, Refusal> {
-        let mut bird = self.read(&name).await?;
-        let old_build = (!self.request.stranded).then(|| self.old_build(&name, &bird.content));
-        let source = self.source(&name, &mut bird.content).await;
-        self.note_other_maps(&bird.content);
-        // The restore checks again, on the row that it overwrites. This also finds the birds that need none.
-        if let Some(old_build) = &old_build {
-            match source {
-                Ok(None) => old_build.check_untouched(&name, &bird)?,
-                _ => old_build.check(&name, &bird)?,
+    fn undo(&self, name: BirdName) -> BoxFuture<'_, Result<Option<Undone>, Refusal>> {
+        tasks::erased(async move {
+            let mut bird = self.read(&name).await?;
+            let old_build = (!self.request.stranded).then(|| self.old_build(&name, &bird.content));
+            let source = self.source(&name, &mut bird.content).await;
+            self.note_other_maps(&bird.content);
+            // The restore checks again, on the row that it overwrites. This also finds the birds that need none.
+            if let Some(old_build) = &old_build {
+                match source {
+                    Ok(None) => old_build.check_untouched(&name, &bird)?,
+                    _ => old_build.check(&name, &bird)?,
+                }
             }
-        }
-        let Some((source, expects)) = source? else { return Ok(None) };
-        let plane = self.plane.clone();
-        let storage = self.storage.clone();
-        let restore = Restore {
-            plane,
-            storage,
-            name,
-            source,
-            expects,
-            is_forced: self.request.force,
-            old_build,
-        };
-        let plan = match self.request.apply {
-            true => restore.apply().await?.0,
-            false => restore.plan().await.and_then(|plan| restore.check(&plan).map(|()| plan))?,
-        };
-        let splits_transaction = plan.target.effects == Since::Transaction;
-        Ok(Some(Undone { loses_changes: plan.loses_changes(), splits_transaction }))
+            let Some((source, expects)) = source? else { return Ok(None) };
+            let restore = Restore {
+                plane: self.plane.clone(),
+                storage: self.storage.clone(),
+                name,
+                source,
+                expects,
+                is_forced: self.request.force,
+                old_build,
+            };
+            let plan = match self.request.apply {
+                true => restore.apply().await?.0,
+                false => {
+                    restore.plan().await.and_then(|plan| restore.check(&plan).map(|()| plan))?
+                }
+            };
+            let splits_transaction = plan.target.effects == Since::Transaction;
+            Ok(Some(Undone { loses_changes: plan.loses_changes(), splits_transaction }))
+        })
     }
 
     /// A nest that can read one of the values to take back doesn't run the old build.
