@@ -322,36 +322,42 @@ pub(crate) enum Jobs {
 #[derive(Subcommand)]
 pub(crate) enum Store {
     /// Write a snapshot of a store as JSON Lines
-    Export {
-        /// A new file, or - for standard output
-        file: PathBuf,
-        /// The store's URL [default: FLOCK_STORE or FLOCK_STORE_FILE]
-        #[arg(long, value_name = "URL")]
-        store: Option<String>,
-        /// Only the flock of this name [default: all in the store]
-        #[arg(long, value_name = "NAME")]
-        flock: Option<String>,
-        /// Write values as plain JSON for other tools; `import` can't read that
-        #[arg(long)]
-        plain: bool,
-    },
+    Export(Export),
     /// Add the flocks of an export to a store: all of it, or nothing
-    Import {
-        /// The export, or - for standard input
-        file: PathBuf,
-        /// The store's URL [default: FLOCK_STORE or FLOCK_STORE_FILE]
-        #[arg(long, value_name = "URL")]
-        store: Option<String>,
-        /// Also take records that can't be read, and entries without a bird
-        #[arg(long)]
-        accept_damaged: bool,
-    },
+    Import(Import),
     /// Print the migrations that a PostgreSQL store lacks, as SQL; change nothing
     Schema {
         /// The store's URL [default: FLOCK_STORE or FLOCK_STORE_FILE]
         #[arg(long, value_name = "URL")]
         store: Option<String>,
     },
+}
+
+#[derive(Args)]
+pub(crate) struct Export {
+    /// A new file, or - for standard output
+    pub(crate) file: PathBuf,
+    /// The store's URL [default: FLOCK_STORE or FLOCK_STORE_FILE]
+    #[arg(long, value_name = "URL")]
+    pub(crate) store: Option<String>,
+    /// Only the flock of this name [default: all in the store]
+    #[arg(long, value_name = "NAME")]
+    pub(crate) flock: Option<String>,
+    /// Write values as plain JSON for other tools; `import` can't read that
+    #[arg(long)]
+    pub(crate) plain: bool,
+}
+
+#[derive(Args)]
+pub(crate) struct Import {
+    /// The export, or - for standard input
+    pub(crate) file: PathBuf,
+    /// The store's URL [default: FLOCK_STORE or FLOCK_STORE_FILE]
+    #[arg(long, value_name = "URL")]
+    pub(crate) store: Option<String>,
+    /// Also take records that can't be read, and entries without a bird
+    #[arg(long)]
+    pub(crate) accept_damaged: bool,
 }
 
 fn map_version(text: &str) -> Result<(String, u32), &'static str> {

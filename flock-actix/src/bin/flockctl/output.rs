@@ -35,6 +35,10 @@ impl Field {
         Self(Cell::new(if text.is_empty() { "-" } else { &text }))
     }
 
+    pub(crate) fn optional(text: Option<impl Display>) -> Self {
+        text.map_or_else(|| Self::text(""), Self::text)
+    }
+
     pub(crate) fn number(number: impl Display) -> Self {
         Self(Self::text(number).0.set_alignment(CellAlignment::Right))
     }
@@ -171,8 +175,11 @@ impl Output {
         bar.with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
     }
 
-    /// Fails unless a person at the terminal agrees.
-    pub(crate) fn confirm(&self, question: impl Display) -> Result {
+    /// Fails unless `--yes` was given, or a person at the terminal agrees.
+    pub(crate) fn confirm(&self, yes: bool, question: impl Display) -> Result {
+        if yes {
+            return Ok(());
+        }
         if !(io::stdin().is_terminal() && io::stderr().is_terminal()) {
             let failure =
                 Code::NotConfirmed.because("there is no terminal to ask for confirmation");

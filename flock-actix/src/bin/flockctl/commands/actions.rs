@@ -8,14 +8,10 @@ use crate::output::Output;
 
 const NOT_STORED: &str = "check the name: the store has nothing under it either";
 
-pub(super) fn stop(
-    client: &Client,
-    output: &Output,
-    Confirmed { name, yes }: &Confirmed,
-) -> Result {
-    if !yes {
-        output.confirm(format!("Stop {name}? Its reminders and its state in memory are lost."))?;
-    }
+pub(super) fn stop(client: &Client, output: &Output, bird: &Confirmed) -> Result {
+    let Confirmed { name, yes } = bird;
+    let question = format!("Stop {name}? Its reminders and its state in memory are lost.");
+    output.confirm(*yes, question)?;
     let done = client.post("stop", name).map_err(|it| it.hint_for(Code::NotFound, NO_SUCH_BIRD))?;
     let reminders = match client.read::<Option<Vec<String>>>(&done["deleted_reminders"])? {
         Some(names) if !names.is_empty() => format!("; deleted reminders: {}", names.join(", ")),
@@ -32,28 +28,17 @@ pub(super) fn revive(client: &Client, output: &Output, name: &str) -> Result {
     output.result(&done?, format!("revived {name}"))
 }
 
-pub(super) fn delete(
-    client: &Client,
-    output: &Output,
-    Confirmed { name, yes }: &Confirmed,
-) -> Result {
-    if !yes {
-        output.confirm(format!("Delete {name}? Its stored state is erased for good."))?;
-    }
+pub(super) fn delete(client: &Client, output: &Output, bird: &Confirmed) -> Result {
+    let Confirmed { name, yes } = bird;
+    output.confirm(*yes, format!("Delete {name}? Its stored state is erased for good."))?;
     let done = client.post("delete", name).map_err(|it| it.hint_for(Code::NotFound, NOT_STORED))?;
     output.result(&done, format!("deleted {name}"))
 }
 
-pub(super) fn erase(
-    client: &Client,
-    output: &Output,
-    Confirmed { name, yes }: &Confirmed,
-) -> Result {
-    if !yes {
-        output.confirm(format!(
-            "Erase {name}? Its state, copies and stored answers are gone for good."
-        ))?;
-    }
+pub(super) fn erase(client: &Client, output: &Output, bird: &Confirmed) -> Result {
+    let Confirmed { name, yes } = bird;
+    let question = format!("Erase {name}? Its state, copies and stored answers are gone for good.");
+    output.confirm(*yes, question)?;
     let done = client.post("erase", name).map_err(|failure| {
         let hint = "run the command again: it goes on where it has stopped";
         failure.hint_for(Code::NotFound, NOT_STORED).hint_for(Code::Unknown, hint)
@@ -69,12 +54,11 @@ pub(super) fn resume(
     output: &Output,
     Resume { from, to, number, yes }: &Resume,
 ) -> Result {
-    if !yes {
-        output.confirm(format!(
-            "Drop the messages from {from} to {to} before {number}, and send the others? A parked one \
-             that has arrived before takes effect again."
-        ))?;
-    }
+    let question = format!(
+        "Drop the messages from {from} to {to} before {number}, and send the others? A parked one \
+         that has arrived before takes effect again."
+    );
+    output.confirm(*yes, question)?;
     let body = serde_json::json!({ "name": from, "to": to, "number": number.to_string() });
     let hint = "`flockctl bird FROM` shows its outbox";
     let done = client.post_json("resume", &body).map_err(|it| it.hint_for(Code::NotFound, hint))?;
@@ -87,14 +71,9 @@ pub(super) fn undrain(client: &Client, output: &Output, name: &str) -> Result {
     output.result(&done?, format!("{name} takes birds again"))
 }
 
-pub(super) fn forget(
-    client: &Client,
-    output: &Output,
-    Confirmed { name, yes }: &Confirmed,
-) -> Result {
-    if !yes {
-        output.confirm(format!("Forget {name}? If it still runs, its birds may run twice."))?;
-    }
+pub(super) fn forget(client: &Client, output: &Output, nest: &Confirmed) -> Result {
+    let Confirmed { name, yes } = nest;
+    output.confirm(*yes, format!("Forget {name}? If it still runs, its birds may run twice."))?;
     let done = client.post("forget", name).map_err(|it| it.hint_for(Code::NotFound, NO_SUCH_NEST));
     output.result(&done?, format!("forgot {name}"))
 }

@@ -28,8 +28,7 @@ pub(super) fn list(client: &Client, output: &Output, search: &Search) -> Result 
     }
     let row = |bird| {
         let Row { name, species, nest, state } = client.read(bird)?;
-        let [species, nest] =
-            [species, nest.map(|it| it.to_string())].map(|it| Field::text(it.unwrap_or_default()));
+        let [species, nest] = [Field::optional(species), Field::optional(nest)];
         Ok(vec![Field::text(name), species, nest, Field::state(&state)])
     };
     let rows = all.birds.iter().map(row).collect::<Result<_>>()?;
@@ -93,14 +92,14 @@ pub(super) fn show(client: &Client, output: &Output, name: &str) -> Result {
     let followers = instances.iter().find_map(|it| it.followers);
     output.facts([
         ("name", Field::text(&bird.name)),
-        ("species", Field::text(bird.species.as_deref().unwrap_or_default())),
+        ("species", Field::optional(bird.species.as_ref())),
         ("durable", Field::text(if *durable == Some(true) { "yes" } else { "no" })),
         ("nest", Field::text(bird.nest.as_ref().map_or("", |it| it.as_str()))),
         ("state", Field::state(&bird.state)),
-        ("last crash", Field::text(grounded.as_deref().unwrap_or_default())),
+        ("last crash", Field::optional(grounded.as_ref())),
         ("waits for", Field::text(waits_for.join("; "))),
         ("labels", Field::text(labels.join(", "))),
-        ("followers", Field::text(followers.map(|it| it.to_string()).unwrap_or_default())),
+        ("followers", Field::optional(followers)),
     ])?;
     let instances = instances.iter().map(|it| {
         let [queued, restarts] = [it.queued, it.restarts as usize].map(Field::number);

@@ -49,16 +49,13 @@ pub(super) fn retry(client: &Client, output: &Output, work: &Work) -> Result {
     treat(client, output, ("retry", "retried"), work)
 }
 
-pub(super) fn drop(client: &Client, output: &Output, work: &Work, yes: bool) -> Result {
-    if !yes {
-        let Work { bird, species, kind, work, .. } = work;
-        let parts = [("bird", bird), ("species", species), ("kind", kind), ("work", work)];
-        let parts =
-            parts.iter().filter_map(|(name, it)| Some(format!(", {name} {}", it.as_ref()?)));
-        let which: String = parts.collect();
-        output.confirm(format!("Drop all failing work{which}? It is never tried again."))?;
-    }
-    treat(client, output, ("drop", "dropped"), work)
+pub(super) fn drop(client: &Client, output: &Output, wanted: &Work, yes: bool) -> Result {
+    let Work { bird, species, kind, work, .. } = wanted;
+    let parts = [("bird", bird), ("species", species), ("kind", kind), ("work", work)];
+    let parts = parts.iter().filter_map(|(name, it)| Some(format!(", {name} {}", it.as_ref()?)));
+    let which: String = parts.collect();
+    output.confirm(yes, format!("Drop all failing work{which}? It is never tried again."))?;
+    treat(client, output, ("drop", "dropped"), wanted)
 }
 
 fn treat(client: &Client, output: &Output, (action, past): (&str, &str), work: &Work) -> Result {

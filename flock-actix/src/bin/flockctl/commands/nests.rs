@@ -33,14 +33,12 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
         vec![
             Field::text(&nest.name),
             Field::state(&nest.state),
-            Field::text(nest.address.as_deref().unwrap_or_default()),
+            Field::optional(nest.address.as_ref()),
             Field::number(nest.weight),
             Field::number(nest.birds),
             Field::number(fresh_figures(nest).map(|it| it.queued.to_string()).unwrap_or_default()),
-            Field::text(nest.figures.as_ref().map_or("", |it| &it.version)),
-            Field::text(
-                nest.figures.as_ref().and_then(|it| it.app_version.as_deref()).unwrap_or(""),
-            ),
+            Field::optional(nest.figures.as_ref().map(|it| &it.version)),
+            Field::optional(nest.figures.as_ref().and_then(|it| it.app_version.as_ref())),
         ]
     };
     let heads = ["NAME", "STATE", "ADDRESS", "WEIGHT", "BIRDS", "QUEUED", "FLOCK", "APP"];

@@ -79,7 +79,7 @@ fn agree(output: &Output, Restore { name, force, yes, .. }: &Restore, report: &R
         Some((why, _)) => output.note(format!("warning: {why}")),
         None => {}
     }
-    if *yes { Ok(()) } else { output.confirm(format!("Restore {name}?")) }
+    output.confirm(*yes, format!("Restore {name}?"))
 }
 
 fn show(output: &Output, report: &Report) -> Result {

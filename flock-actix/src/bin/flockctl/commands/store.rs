@@ -29,13 +29,8 @@ pub(super) fn run(output: &Output, command: Store) -> Result {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(|why| Code::Refused.because(why))?.block_on(async {
         match command {
-            Store::Export { file, store, flock, plain } => {
-                let wanted = export::Wanted { flock, is_plain: plain };
-                export::run(output, environment::store(store)?, wanted, named(&file)).await
-            }
-            Store::Import { file, store, accept_damaged } => {
-                import::run(output, environment::store(store)?, named(&file), accept_damaged).await
-            }
+            Store::Export(wanted) => export::run(output, wanted).await,
+            Store::Import(wanted) => import::run(output, wanted).await,
             Store::Schema { store } => schema::run(output, environment::store(store)?).await,
         }
     })

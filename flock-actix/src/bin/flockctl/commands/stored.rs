@@ -13,13 +13,7 @@ pub(super) fn show(client: &Client, output: &Output, kept: &Kept) -> Result {
             if ["running", "waiting", "parked"].contains(&&*it.stage) { "since" } else { "until" };
         let state = format!("{} {word} {}", it.stage, time(it.time_ms));
         let [name, type_name, state] = [&it.name, &it.type_name, &state].map(Field::text);
-        vec![
-            name,
-            type_name,
-            state,
-            Field::number(it.attempts),
-            Field::text(it.error.as_deref().unwrap_or("")),
-        ]
+        vec![name, type_name, state, Field::number(it.attempts), Field::optional(it.error.as_ref())]
     });
     output.section("Jobs", &["JOB", "TYPE", "STATE", "ATTEMPTS", "LAST ERROR"], rows.collect())?;
     match (&kept.withheld, kept.state_version) {

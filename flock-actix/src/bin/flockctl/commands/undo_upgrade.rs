@@ -42,7 +42,7 @@ pub(super) fn run(client: &Client, output: &Output, wanted: &UndoUpgrade) -> Res
         let birds = count(all.undone, "bird");
         let question = format!("Put {birds} back to before the upgrade?{losing}");
         report(output, wanted, &all, false)?;
-        output.confirm(question)?;
+        output.confirm(*yes, question)?;
         all = pass(client, output, wanted, true, all.read)?;
     }
     report(output, wanted, &all, true)?;
@@ -104,12 +104,18 @@ fn pass(
 
 fn report(output: &Output, wanted: &UndoUpgrade, all: &Page, done: bool) -> Result {
     let Page { read, undone, losing, splitting, left, other_maps, .. } = all;
-    if !output.is_json && !losing.is_empty() {
+    if output.is_json {
+        return output.json(&json!({
+            "done": done, "read": read, "undone": undone, "losing": losing, "splitting": splitting,
+            "left": left, "other_maps": other_maps,
+        }));
+    }
+    if !losing.is_empty() {
         let head = if done { "HAS LOST ANSWERED CHANGES" } else { "LOSES ANSWERED CHANGES" };
         output.table(&[head], losing.iter().map(|it| vec![Field::text(it.as_str())]).collect())?;
         output.note(if done { AFTER_A_LOSS } else { BEFORE_A_LOSS });
     }
-    if !output.is_json && !splitting.is_empty() {
+    if !splitting.is_empty() {
         let head = if done {
             "HAS LOST ITS PART OF A TRANSACTION"
         } else {
@@ -118,11 +124,11 @@ fn report(output: &Output, wanted: &UndoUpgrade, all: &Page, done: bool) -> Resu
         output
             .table(&[head], splitting.iter().map(|it| vec![Field::text(it.as_str())]).collect())?;
     }
-    if !output.is_json && !left.is_empty() {
+    if !left.is_empty() {
         let rows = left.iter().map(|it| [it.name.as_str(), &it.why].map(Field::text).into());
         output.table(&["LEFT ALONE", "WHY"], rows.collect())?;
     }
-    for (map, version) in other_maps.iter().filter(|_| !output.is_json) {
+    for (map, version) in other_maps {
         output.note(format!(
             "warning: entries of version {version} stay. If this release has upgraded them, add \
              --map {map}={version}"
@@ -131,9 +137,5 @@ fn report(output: &Output, wanted: &UndoUpgrade, all: &Page, done: bool) -> Resu
     let verb = if done { "undone" } else { "to undo" };
     let sentence =
         format!("{verb}: {undone} of {} of the species {}", count(*read, "bird"), wanted.species);
-    let document = json!({
-        "done": done, "read": read, "undone": undone, "losing": losing, "splitting": splitting,
-        "left": left, "other_maps": other_maps,
-    });
-    output.result(&document, sentence)
+    output.line(sentence)
 }

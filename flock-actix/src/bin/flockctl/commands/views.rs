@@ -31,7 +31,7 @@ pub(super) fn remove(
         output.note(format!(
             "A nest still has {name}, and fills it again. Until then, its queries fail."
         ));
-        output.confirm("Remove its rows?")?;
+        output.confirm(*yes, "Remove its rows?")?;
     }
     let done =
         client.post_json("remove-view", &json!({ "name": name, "force": is_in_use || *yes }));

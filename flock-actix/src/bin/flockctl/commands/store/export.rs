@@ -5,29 +5,19 @@ use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use flock_actix::store::StoreSource;
-use flock_actix::store::transfer::{Session, Table, damage};
+use flock_actix::store::transfer::{Item, Session, Table, damage};
 use serde_json::json;
 
+use crate::arguments::Export;
 use crate::commands::store::checksums::Checksums;
 use crate::commands::store::lines::{Header, Line, MAX_HEADER};
-use crate::commands::store::plain;
+use crate::commands::store::{named, plain};
+use crate::environment;
 use crate::failure::{Code, Failure, Result};
 use crate::output::{Output, json_line};
 
-pub(super) struct Wanted {
-    /// `None` for all flocks of the store.
-    pub(super) flock: Option<String>,
-    pub(super) is_plain: bool,
-}
-
-pub(super) async fn run(
-    output: &Output,
-    store: StoreSource,
-    wanted: Wanted,
-    file: Option<&Path>,
-) -> Result {
-    let session = Session::for_reading(&store).await?;
+pub(super) async fn run(output: &Output, wanted: Export) -> Result {
+    let session = Session::for_reading(&environment::store(wanted.store)?).await?;
     session.warnings().iter().for_each(|warning| output.note(format!("warning: {warning}")));
     let header = header(&session, wanted.flock).await?;
     for flock in header.flocks.keys() {
@@ -38,11 +28,11 @@ pub(super) async fn run(
         }
     }
     let summary = format!("exported {}", header.summary());
-    let write_to = async |to: &mut dyn Write| match wanted.is_plain {
+    let write_to = async |to: &mut dyn Write| match wanted.plain {
         true => plain::write(output, &session, &header, to).await,
         false => write(output, &session, &header, to).await,
     };
-    let Some(path) = file else {
+    let Some(path) = named(&wanted.file) else {
         write_to(&mut io::stdout().lock()).await?;
         output.note(summary);
         return Ok(());
@@ -68,7 +58,7 @@ async fn header(session: &Session, only: Option<String>) -> Result<Header> {
 }
 
 async fn write(output: &Output, session: &Session, header: &Header, to: impl Write) -> Result {
-    let (mut to, bar) = (BufWriter::new(to), output.progress("exporting", header.total()));
+    let mut to = BufWriter::new(to);
     let (mut checksums, mut damaged, mut first_damage) = (Checksums::default(), 0_u64, None);
     let first = checksums.seal(json_line(header));
     if first.len() >= MAX_HEADER {
@@ -77,33 +67,47 @@ async fn write(output: &Output, session: &Session, header: &Header, to: impl Wri
             .hint("export each with --flock"));
     }
     writeln!(to, "{first}").map_err(cant_write)?;
-    for (flock, counts) in &header.flocks {
-        // A store of the first format lacks two of the tables, which count as empty.
-        for table in Table::ALL.into_iter().filter(|table| counts.of(*table) > 0) {
-            let mut page = session.read(flock, table, None).await?;
-            while let Some(last) = page.last().cloned() {
-                // Before the page is written, so that no pipe gets all lines of a bad export.
-                session.check_snapshot()?;
-                bar.inc(page.len() as u64);
-                for item in page {
-                    if let Some(why) = damage(&item) {
-                        damaged += 1;
-                        first_damage.get_or_insert(why);
-                    }
-                    let line = checksums.seal(json_line(&Line::new(flock, item)));
-                    writeln!(to, "{line}").map_err(cant_write)?;
-                }
-                page = session.read(flock, table, Some(&last)).await?;
-            }
+    let write_item = |flock: &str, item: Item| {
+        if let Some(why) = damage(&item) {
+            damaged += 1;
+            first_damage.get_or_insert(why);
         }
-    }
-    session.check_snapshot()?;
+        let line = checksums.seal(json_line(&Line::new(flock, item)));
+        writeln!(to, "{line}").map_err(cant_write)
+    };
+    each_item(output, session, header, &Table::ALL, write_item).await?;
     if let Some(why) = first_damage {
         output.note(format!(
             "warning: {why} ({damaged} in all), so an import needs --accept-damaged"
         ));
     }
     to.flush().map_err(cant_write)
+}
+
+/// Visits the rows of these tables, and checks that all are from one snapshot.
+pub(super) async fn each_item(
+    output: &Output,
+    session: &Session,
+    header: &Header,
+    tables: &[Table],
+    mut visit: impl FnMut(&str, Item) -> Result,
+) -> Result {
+    let rows = header.flocks.values().flat_map(|counts| tables.iter().map(|it| counts.of(*it)));
+    let bar = output.progress("exporting", rows.sum());
+    for (flock, counts) in &header.flocks {
+        // A store of the first format lacks two of the tables, which count as empty.
+        for table in tables.iter().copied().filter(|table| counts.of(*table) > 0) {
+            let mut page = session.read(flock, table, None).await?;
+            while let Some(last) = page.last().cloned() {
+                // Before the page is written, so that no pipe gets all lines of a bad export.
+                session.check_snapshot()?;
+                bar.inc(page.len() as u64);
+                page.into_iter().try_for_each(|item| visit(flock, item))?;
+                page = session.read(flock, table, Some(&last)).await?;
+            }
+        }
+    }
+    Ok(session.check_snapshot()?)
 }
 
 pub(super) fn cant_write(error: io::Error) -> Failure {

@@ -1,14 +1,15 @@
 //! `store import`: adds the flocks of an export to a store, in one transaction.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 
-use flock_actix::store::StoreSource;
 use flock_actix::store::transfer::{Counts, Item, Session, ViewGap, ViewRow, damage};
 use serde_json::json;
 
+use crate::arguments::Import;
 use crate::commands::store::input::{Input, Parsed};
 use crate::commands::store::lines::{Header, sum_up};
+use crate::commands::store::named;
+use crate::environment;
 use crate::failure::{Code, Failure, Result};
 use crate::output::Output;
 
@@ -19,13 +20,9 @@ const IF_DAMAGED: &str =
 const BATCH_ROWS: usize = 1000;
 const BATCH_BYTES: usize = 4 << 20;
 
-pub(super) async fn run(
-    output: &Output,
-    store: StoreSource,
-    file: Option<&Path>,
-    accepts_damage: bool,
-) -> Result {
-    let mut input = Input::open(file)?;
+pub(super) async fn run(output: &Output, wanted: Import) -> Result {
+    let store = environment::store(wanted.store)?;
+    let mut input = Input::open(named(&wanted.file))?;
     // Before the store is opened, so that a wrong file leaves no tables behind.
     let header = input.header()?;
     let session = Session::for_writing(&store, header.has_views()).await?;
@@ -34,7 +31,7 @@ pub(super) async fn run(
     for (flock, _) in header.flocks.iter().filter(|(_, counts)| counts.inbox_rows > 0) {
         session.create_inbox(flock).await?;
     }
-    let copied = copy(output, &mut input, &session, &header, accepts_damage).await;
+    let copied = copy(output, &mut input, &session, &header, wanted.accept_damaged).await;
     copied.map_err(|it| Failure { text: format!("nothing was imported: {}", it.text), ..it })?;
     session.commit().await?;
     let summary = format!("imported {}", header.summary());

@@ -5,7 +5,7 @@ use std::io::{BufWriter, Write};
 use flock_actix::__private::plain_json;
 use flock_actix::store::transfer::{Session, Table};
 
-use crate::commands::store::export::cant_write;
+use crate::commands::store::export::{cant_write, each_item};
 use crate::commands::store::lines::Header;
 use crate::failure::{Code, Result};
 use crate::output::{Output, json_line};
@@ -22,26 +22,14 @@ pub(super) async fn write(
     to: impl Write,
 ) -> Result {
     let mut to = BufWriter::new(to);
-    let total = header.flocks.values().flat_map(|counts| TABLES.map(|it| counts.of(it))).sum();
-    let bar = output.progress("exporting", total);
-    for (flock, counts) in &header.flocks {
-        for table in TABLES.into_iter().filter(|table| counts.of(*table) > 0) {
-            let mut page = session.read(flock, table, None).await?;
-            while let Some(last) = page.last() {
-                session.check_snapshot()?;
-                bar.inc(page.len() as u64);
-                for item in &page {
-                    for mut line in plain_json(item)
-                        .map_err(|why| Code::Refused.because(why).hint(IF_DAMAGED))?
-                    {
-                        line["flock"] = flock.as_str().into();
-                        writeln!(to, "{}", json_line(&line)).map_err(cant_write)?;
-                    }
-                }
-                page = session.read(flock, table, Some(last)).await?;
-            }
+    let write_item = |flock: &str, item| {
+        let damaged = |why| Code::Refused.because(why).hint(IF_DAMAGED);
+        for mut line in plain_json(&item).map_err(damaged)? {
+            line["flock"] = flock.into();
+            writeln!(to, "{}", json_line(&line)).map_err(cant_write)?;
         }
-    }
-    session.check_snapshot()?;
+        Ok(())
+    };
+    each_item(output, session, header, &TABLES, write_item).await?;
     to.flush().map_err(cant_write)
 }
