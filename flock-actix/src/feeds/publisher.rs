@@ -365,18 +365,12 @@ impl Publisher {
     /// Returns the position of the new subscription.
     fn open_subscription(self: &Arc<Self>, state: &mut State, nest: Option<NestId>) -> usize {
         let plane = self.plane();
-        let id = Feeds::of(plane).fresh_number();
-        lock(&Feeds::of(plane).publishers.by_subscription).insert(id, self.clone());
+        let feeds = Feeds::of(plane);
+        let id = feeds.fresh_number();
+        lock(&feeds.publishers.by_subscription).insert(id, self.clone());
         let sink = match nest {
-            Some(nest) => {
-                Sink::Elsewhere(Feeds::of(plane).servers.open_subscription(plane, nest, id))
-            }
-            None => Sink::Here(Replica::new(
-                plane,
-                id,
-                None,
-                Feeds::of(plane).clients.ended_here.clone(),
-            )),
+            Some(nest) => Sink::Elsewhere(feeds.servers.open_subscription(plane, nest, id)),
+            None => Sink::Here(Replica::new(plane, id, None, feeds.clients.ended_here.clone())),
         };
         let subscription = Subscription::new(id, sink);
         subscription.send(plane, Item::Opened(self.id, state.presence.list()));
@@ -410,11 +404,9 @@ impl Publisher {
         let plane = self.plane();
         for subscription in state.subscriptions.extract_if(.., |subscription| which(subscription)) {
             let now = plane.now();
-            subscription
-                .followers
-                .values()
-                .flatten()
-                .for_each(|it| state.presence.leave(it, reason, now));
+            for connection in subscription.followers.values().flatten() {
+                state.presence.leave(connection, reason, now);
+            }
             lock(&Feeds::of(plane).publishers.by_subscription).remove(&subscription.id);
             subscription.send(plane, Item::Closed);
         }

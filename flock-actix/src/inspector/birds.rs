@@ -72,7 +72,7 @@ impl Search {
         self.state.is_empty() || self.state == state
     }
 
-    fn includes_store(&self) -> bool {
+    pub(super) fn includes_store(&self) -> bool {
         self.stored || self.state == "stopped"
     }
 
@@ -208,15 +208,10 @@ impl Inspector {
     pub(crate) async fn birds(&self, mut search: Search) -> Option<Value> {
         search.species = wire_name(self.flock.plane(), &search.species).into();
         let (view, mut all) = (self.flock.plane().view(), Found::default());
-        let sleepers = async {
-            if search.includes_store() {
-                self.sleepers(&search).await
-            } else {
-                Ok(Sleepers::default())
-            }
-        };
-        let (answers, sleepers) =
-            tokio::join!(self.ask_all(&view, |_| Query::Search(search.clone())), sleepers);
+        let (answers, sleepers) = tokio::join!(
+            self.ask_all(&view, |_| Query::Search(search.clone())),
+            self.sleepers(&search)
+        );
         for (member, answer) in answers {
             let found = match answer {
                 Ok(found) => found,

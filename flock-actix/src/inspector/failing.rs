@@ -47,29 +47,13 @@ impl Share {
     }
 }
 
-/// Which actions would change a piece of work.
-struct Remedies {
-    can_retry: bool,
-    can_drop: bool,
-}
-
-impl Remedies {
-    const BOTH: Self = Self { can_retry: true, can_drop: true };
-
-    const fn of(work: &FailingWork) -> Self {
-        Self {
-            can_retry: matches!(work.waits_for, None | Some(Awaited::Repeat)),
-            can_drop: !matches!(work.waits_for, Some(Awaited::Bird)),
-        }
+/// Adds which actions would change a piece of work, given what it waits for.
+fn with_remedies(mut work: Value, awaited: Option<&Awaited>) -> Value {
+    if let Some(fields) = work.as_object_mut() {
+        fields.insert("can_retry".into(), matches!(awaited, None | Some(Awaited::Repeat)).into());
+        fields.insert("can_drop".into(), (awaited != Some(&Awaited::Bird)).into());
     }
-
-    fn beside(self, mut work: Value) -> Value {
-        if let Some(fields) = work.as_object_mut() {
-            fields.insert("can_retry".into(), self.can_retry.into());
-            fields.insert("can_drop".into(), self.can_drop.into());
-        }
-        work
-    }
+    work
 }
 
 impl Inspector {
@@ -101,8 +85,10 @@ impl Inspector {
         // A store that fails is a problem of its own, and an older nest has no inbox.
         let rows: Vec<Value> = self.ask_store(Query::FailingRows).await.unwrap_or_default();
         let more = has_more || work.len() > MAX_LISTED || rows.len() >= LISTED;
-        let rows = rows.into_iter().map(|it| Remedies::BOTH.beside(it));
-        let work = work.iter().take(MAX_LISTED).map(|it| Remedies::of(it).beside(json!(it)));
+        // Both actions change a row of the inbox, whatever it waits for.
+        let rows = rows.into_iter().map(|it| with_remedies(it, None));
+        let work =
+            work.iter().take(MAX_LISTED).map(|it| with_remedies(json!(it), it.waits_for.as_ref()));
         let work = work.chain(rows).collect();
         let species = birds.into_iter().map(|(name, birds)| FailingBirds { name, birds }).collect();
         json!(Failing { species, work, more, silent })

@@ -119,7 +119,8 @@ impl Inspector {
                 |(of, at): (_, Instant)| of == view.fingerprint() && at.elapsed() < RECOUNT_EVERY;
             match answer {
                 Ok(report) => {
-                    (known.owned, known.grounded) = (report.owned, report.figures.grounded());
+                    known.owned = report.owned;
+                    known.grounded = report.figures.birds.get("grounded").copied().unwrap_or(0);
                     known.last = Some((report, Instant::now()));
                 }
                 Err(_) if known.counted.is_some_and(is_recent) => {}

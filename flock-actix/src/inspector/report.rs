@@ -73,12 +73,6 @@ impl StoreFigures {
     }
 }
 
-impl Figures {
-    pub(super) fn grounded(&self) -> usize {
-        self.birds.get("grounded").copied().unwrap_or(0)
-    }
-}
-
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Move {
     bird: BirdName,

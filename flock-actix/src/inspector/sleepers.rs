@@ -34,7 +34,8 @@ pub(super) struct Sleepers {
 
 impl Inspector {
     pub(super) async fn sleepers(&self, search: &Search) -> Result<Sleepers, String> {
-        if !search.nest.is_empty() || !(search.takes("asleep") || search.takes("stopped")) {
+        let takes_sleepers = search.takes("asleep") || search.takes("stopped");
+        if !search.includes_store() || !search.nest.is_empty() || !takes_sleepers {
             return Ok(Sleepers::default());
         }
         let mut species = self.durable_species().await;

@@ -47,7 +47,7 @@ impl Windows {
     ) -> AllSpecies {
         let mut all = SortedMap::<String, Species>::new();
         let failing = flock.storage().map(|it| it.failing.each(|name, it| (name, it.lasting)));
-        let failing = failing.unwrap_or_default();
+        let failing: SortedMap<_, _> = failing.into_iter().flatten().collect();
         let handled = |(name, handled): (&str, _)| {
             (name.into(), CallFigures { handled, ..Default::default() })
         };
@@ -59,11 +59,7 @@ impl Windows {
                 durable: species.rules.durable,
                 birds: btree_map(birds.map(|((_, state), it)| ((*state).into(), *it as u64))),
                 restarts: species.restarts.iter().map(|count| count.load(Relaxed)).sum(),
-                failing: failing
-                    .iter()
-                    .filter(|it| it.0 == species.name)
-                    .map(|it| it.1 as u64)
-                    .sum(),
+                failing: failing.get(species.name).map_or(0, |it| *it as u64),
                 messages: species.handled.all().map(handled).collect(),
             };
             all.insert(species.name.into(), figures);

@@ -105,7 +105,7 @@ impl Collector for NestCollector {
             moves(out, &figures)?;
             demand(out, flock, &figures)?;
             registry(out, core, &figures)?;
-            membership(out, core, plane, &figures)?;
+            membership(out, flock, &figures)?;
             links(out, &all_links, plane, &figures.counters)?;
         }
         Ok(())
@@ -297,14 +297,9 @@ fn registry(out: &mut Writer<'_>, core: &Core, figures: &CoreFigures) -> fmt::Re
     out.histograms("inspection_seconds", "Steps of scrapes and searches.", [], [([], steps)])
 }
 
-fn membership(
-    out: &mut Writer<'_>,
-    core: &Core,
-    plane: &DataPlane,
-    figures: &CoreFigures,
-) -> fmt::Result {
-    let (counters, view) = (&figures.counters, plane.view());
-    let states = lock(&core.status).states.clone();
+fn membership(out: &mut Writer<'_>, flock: &Flock, figures: &CoreFigures) -> fmt::Result {
+    let (counters, view) = (&figures.counters, flock.plane().view());
+    let states = lock(&flock.core().status).states.clone();
     let count = |state| ([state], states.values().filter(|(its, _)| *its == state).count());
     let rows = ["joining", "up", "suspected", "leaving", "down"].map(count);
     out.gauges("nests", "Nests that this nest knows.", ["state"], rows)?;

@@ -1,10 +1,9 @@
 //! Erases a bird: deletes it with its rows in the inbox, replaces the answers of its keyed calls, lowers its
 //! flags, and waits for the end of its logs and its outbox.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use flock_proto::{BirdName, SpeciesId};
+use flock_proto::SpeciesId;
 use tokio::time::timeout;
 
 use crate::durable::calls::operators as calls;
@@ -14,7 +13,6 @@ use crate::durable::inbox::operators as inbox;
 use crate::durable::logs::operators as logs;
 use crate::durable::outbox::operators as outbox;
 use crate::durable::signals::rewrite::Rewrite;
-use crate::durable::storage::Storage;
 use crate::durable::storage::gate::{Base, Gate};
 use crate::durable::storage::version::Version;
 use crate::error::RequestError;
@@ -57,7 +55,7 @@ async fn erase_answers(request: &EndRequest) -> Result<bool, RequestError> {
         let Some((changes, last)) = page.map_err(RequestError::Store)? else {
             return Ok(row.is_some() || after.is_some());
         };
-        if changes.is_empty() || commit(storage, name, &mut rewrite, row.as_ref(), changes).await? {
+        if changes.is_empty() || commit(request, &mut rewrite, row.as_ref(), changes).await? {
             after = Some(last);
         }
     }
@@ -82,15 +80,14 @@ async fn erase_items(request: &EndRequest) -> Result<bool, RequestError> {
             flock.plane().side.pause(LOOK_EVERY).await;
         } else {
             // The deletion has done so, but an export by an older version forgets what is trash.
-            are_trashed = commit(storage, name, &mut rewrite, row.as_ref(), changes).await?;
+            are_trashed = commit(request, &mut rewrite, row.as_ref(), changes).await?;
         }
     }
 }
 
 /// Writes changes beside a row that stays as it is. Returns false if somebody else has written it.
 async fn commit(
-    storage: &Arc<Storage>,
-    name: &BirdName,
+    EndRequest { storage, name, .. }: &EndRequest,
     rewrite: &mut Rewrite<'_>,
     row: Option<&Row>,
     changes: Changes,

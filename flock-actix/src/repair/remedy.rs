@@ -182,12 +182,10 @@ impl Treatment {
         let row = self.storage.reads.load_patiently(bird).await.map_err(RequestError::Store)?;
         let row = row.ok_or(RequestError::NoSuchBird)?;
         let damaged = |why| StoreError::new(StoreErrorKind::Corrupt, format!("{bird}: {why}"));
-        let record = match row.record.is_empty() {
-            true => return Ok(()),
-            false => {
-                Record::decode(&row.record).map_err(|why| RequestError::Store(damaged(why)))?
-            }
-        };
+        if row.record.is_empty() {
+            return Ok(());
+        }
+        let record = Record::decode(&row.record).map_err(damaged).map_err(RequestError::Store)?;
         let wake_ups = self.try_to_wake(&row, &record).await;
         let work = self.selected(&row, &record, wake_ups.as_ref());
         if !work.is_empty() {
@@ -196,16 +194,12 @@ impl Treatment {
                 of_kind.map(|it| it.id.clone()).collect()
             };
             let order = Order { remedy: self.remedy, jobs: ids(true), reminders: ids(false) };
-            let changed = match (self.remedy, &wake_ups) {
-                (_, None) => self.apply(&row, record.clone(), order).await?,
-                (Remedy::Drop, Some(_)) => {
-                    self.apply_in_store(&row, record.clone(), order, true).await?
-                }
+            let changed = if wake_ups.is_none() {
+                self.apply(&row, record.clone(), order).await?
+            } else {
+                let changed = self.apply_in_store(&row, record.clone(), order, true).await?;
                 // The wake-up was the retry of all that is due. The rest becomes due.
-                (Remedy::Retry, Some(_)) => self
-                    .apply_in_store(&row, record.clone(), order, true)
-                    .await
-                    .map(|_| work.len())?,
+                if self.remedy == Remedy::Retry { work.len() } else { changed }
             };
             self.changed.send_modify(|count| *count += changed);
             for it in work.iter().filter(|_| self.remedy == Remedy::Drop) {

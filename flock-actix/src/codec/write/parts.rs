@@ -126,6 +126,12 @@ impl<'w> Parts<'w> {
         if std::mem::take(&mut self.output.added_byte) { Ok(()) } else { self.unpack(end) }
     }
 
+    #[inline]
+    fn key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
+        self.count += 1;
+        self.part(key)
+    }
+
     /// Writes a key or value of a map, or an element that isn't in a byte list.
     #[inline]
     fn part<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
@@ -165,46 +171,25 @@ impl<'w> Parts<'w> {
     }
 }
 
-macro_rules! list {
-    ($($trait:ident::$method:ident),*) => {
+/// Implements serde's traits. Each method writes the field's name, if it has one, and passes the value on.
+macro_rules! parts {
+    ($($trait:ident { $($method:ident($($name:ident)?) => $write:ident),* })*) => {
         $(impl ser::$trait for Parts<'_> {
             type Ok = ();
             type Error = Error;
 
-            #[inline]
-            fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-                self.element(value)
-            }
-
-            #[inline]
-            fn end(self) -> Result<(), Error> {
-                self.finish()
-            }
-        })*
-    };
-}
-
-list! {
-    SerializeSeq::serialize_element, SerializeTuple::serialize_element,
-    SerializeTupleStruct::serialize_field, SerializeTupleVariant::serialize_field
-}
-
-macro_rules! fields {
-    ($($trait:ident),*) => {
-        $(impl ser::$trait for Parts<'_> {
-            type Ok = ();
-            type Error = Error;
-
-            #[inline]
-            fn serialize_field<T: Serialize + ?Sized>(
+            $(#[inline]
+            fn $method<T: Serialize + ?Sized>(
                 &mut self,
-                key: &'static str,
+                $($name: &'static str,)?
                 value: &T,
             ) -> Result<(), Error> {
-                write_text(&mut self.output.bytes, key)?;
-                self.count += 1;
-                self.part(value)
-            }
+                $(
+                    write_text(&mut self.output.bytes, $name)?;
+                    self.count += 1;
+                )?
+                self.$write(value)
+            })*
 
             #[inline]
             fn end(self) -> Result<(), Error> {
@@ -214,25 +199,12 @@ macro_rules! fields {
     };
 }
 
-fields!(SerializeStruct, SerializeStructVariant);
-
-impl ser::SerializeMap for Parts<'_> {
-    type Ok = ();
-    type Error = Error;
-
-    #[inline]
-    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
-        self.count += 1;
-        self.part(key)
-    }
-
-    #[inline]
-    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-        self.part(value)
-    }
-
-    #[inline]
-    fn end(self) -> Result<(), Error> {
-        self.finish()
-    }
+parts! {
+    SerializeSeq { serialize_element() => element }
+    SerializeTuple { serialize_element() => element }
+    SerializeTupleStruct { serialize_field() => element }
+    SerializeTupleVariant { serialize_field() => element }
+    SerializeMap { serialize_key() => key, serialize_value() => part }
+    SerializeStruct { serialize_field(name) => part }
+    SerializeStructVariant { serialize_field(name) => part }
 }
