@@ -59,8 +59,8 @@ pub use crate::bird::clock::Clock;
 pub use crate::bird::feed::{Feed, PresenceChange, Publishes};
 pub use crate::bird::hatching::{FenceHandle, Gone, HatchWhy, Hatching};
 pub use crate::bird::message_handler::{MessageHandler, SpeciesInfo};
-pub use crate::bird::migrate::{Migrate, MigrateProbe, Migration, NotMigrating, SnapshotError};
-pub use crate::bird::on_demand::{Demand, DemandProbe, NotOnDemand, OnDemand};
+pub use crate::bird::migrate::{Migrate, Migration, SnapshotError};
+pub use crate::bird::on_demand::{Demand, OnDemand};
 pub use crate::bird::wire_name::{all_distinct, last_segment};
 use crate::delivery::ending::Ending;
 
@@ -467,6 +467,13 @@ pub enum Never {}
 macro_rules! bird {
     (@name $m:ty, $name:literal) => { $name };
     (@name $m:ty,) => { $crate::__private::last_segment(stringify!($m)) };
+    (@probe $of:ty, $constant:ident) => {{
+        // An imported name would hide a species of that name.
+        use $crate::__private::Otherwise as _;
+        // Prevents a warning that the import is unused.
+        let _ = <$crate::__private::Probe<()>>::$constant;
+        <$crate::__private::Probe<$of>>::$constant
+    }};
     (@habit migrates) => {
         const MIGRATION: Option<$crate::__private::Migration<Self>> =
             Some($crate::__private::Migration::new());
@@ -504,39 +511,16 @@ macro_rules! bird {
                 const SHOWN_AS: &'static str = $now;
                 const ALSO_STORED_AS: &'static [&'static str] = &[$($also),*];
             )?
-            const ID_PREFIX: ::core::option::Option<&'static str> = {
-                use $crate::__private::Otherwise as _;
-                let _ = <$crate::__private::Probe<()>>::ID_PREFIX;
-                <$crate::__private::Probe<$b>>::ID_PREFIX
-            };
+            const ID_PREFIX: ::core::option::Option<&'static str> =
+                $crate::bird!(@probe $b, ID_PREFIX);
             $($crate::bird!(@habit $habit);)*
-            const IMPLEMENTS_MIGRATE: bool = {
-                use $crate::__private::{MigrateProbe, NotMigrating};
-                // The second operand is always false. It only prevents an unused-import warning for
-                // `NotMigrating`.
-                <MigrateProbe<$b>>::FOUND || <MigrateProbe<()> as NotMigrating>::FOUND
-            };
-            const DEMAND: ::core::option::Option<$crate::__private::Demand> = {
-                use $crate::__private::{DemandProbe, NotOnDemand};
-                let _ = <DemandProbe<()> as NotOnDemand>::DEMAND;
-                <DemandProbe<$b>>::DEMAND
-            };
-            const NEEDS: $crate::store::Capabilities = {
-                // An imported name would hide a species of that name.
-                use $crate::__private::Otherwise as _;
-                let _ = <$crate::__private::Probe<()>>::NEEDS;
-                <$crate::__private::Probe<$b>>::NEEDS
-            };
-            const STORED_FIELDS: &'static [$crate::__private::StoredField] = {
-                use $crate::__private::Otherwise as _;
-                let _ = <$crate::__private::Probe<()>>::STORED_FIELDS;
-                <$crate::__private::Probe<$b>>::STORED_FIELDS
-            };
-            const HAS_PLAIN_FIELDS: bool = {
-                use $crate::__private::Otherwise as _;
-                let _ = <$crate::__private::Probe<()>>::HAS_PLAIN_FIELDS;
-                <$crate::__private::Probe<$b>>::HAS_PLAIN_FIELDS
-            };
+            const IMPLEMENTS_MIGRATE: bool = $crate::bird!(@probe $b, IMPLEMENTS_MIGRATE);
+            const DEMAND: ::core::option::Option<$crate::__private::Demand> =
+                $crate::bird!(@probe $b, DEMAND);
+            const NEEDS: $crate::store::Capabilities = $crate::bird!(@probe $b, NEEDS);
+            const STORED_FIELDS: &'static [$crate::__private::StoredField] =
+                $crate::bird!(@probe $b, STORED_FIELDS);
+            const HAS_PLAIN_FIELDS: bool = $crate::bird!(@probe $b, HAS_PLAIN_FIELDS);
             const HANDLERS: &'static [$crate::__private::MessageHandler<Self>] = &[
                 $crate::__private::MessageHandler::new::<$crate::Chirp>(),
                 $($crate::__private::MessageHandler::new::<$m>(),)*
@@ -570,11 +554,8 @@ macro_rules! bird {
                 const NAME: &'static str = $crate::bird!(@name $m, $($name)?);
                 const ID: $crate::__private::MessageId =
                     $crate::__private::MessageId::of(<$b as $crate::Hears<$m>>::NAME);
-                const HANDLER_MAY_FAIL: bool = {
-                    use $crate::__private::Otherwise as _;
-                    let _ = <$crate::__private::Probe<()>>::IS_RESULT;
-                    <$crate::__private::Probe<<$m as $crate::__private::actix::Message>::Result>>::IS_RESULT
-                };
+                const HANDLER_MAY_FAIL: bool =
+                    $crate::bird!(@probe <$m as $crate::__private::actix::Message>::Result, IS_RESULT);
             }
         )*
         const _: () = assert!(

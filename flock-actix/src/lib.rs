@@ -249,8 +249,7 @@ pub mod __private {
     pub use crate::bird::schedule::{DeclaredSchedule, HAS_CRON};
     pub use crate::bird::stored_part::{StoredField, StoredPart};
     pub use crate::bird::{
-        Demand, DemandProbe, MessageHandler, MigrateProbe, Migration, Never, NotMigrating,
-        NotOnDemand, SpeciesInfo, all_distinct, last_segment,
+        Demand, MessageHandler, Migration, Never, SpeciesInfo, all_distinct, last_segment,
     };
     pub use crate::codec::TypeVersion;
     #[cfg(feature = "ctl")]

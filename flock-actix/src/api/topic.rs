@@ -9,8 +9,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::bird::by_id::ById;
+use crate::bird::expansion::Probe;
 use crate::bird::{
-    Bird, Chirp, Demand, DemandProbe, Feed, Hatching, Hears, MessageHandler, Publishes, SpeciesInfo,
+    Bird, Chirp, Demand, Feed, Hatching, Hears, MessageHandler, Publishes, SpeciesInfo,
 };
 use crate::calls::bird_ref::BirdRef;
 use crate::calls::follow::FollowRequest;
@@ -116,7 +117,7 @@ impl<E: TopicEvent> SpeciesInfo for Topic<E> {
     const SPECIES: &'static str = E::PREFIX;
     const HANDLERS: &'static [MessageHandler<Self>] =
         &[MessageHandler::new::<Chirp>(), MessageHandler::new::<Publish<E>>()];
-    const DEMAND: Option<Demand> = DemandProbe::<Self>::DEMAND;
+    const DEMAND: Option<Demand> = Probe::<Self>::DEMAND;
     const IDLE_AFTER: Option<Duration> = Some(Duration::from_secs(60));
 }
 

@@ -23,12 +23,15 @@ pub use crate::bird::expansion::error_text::{ByDebug, ByDisplay, ByName, NoError
 pub use crate::bird::expansion::notice::{CheckNotice, Notice, NoticeOutput};
 pub use crate::bird::expansion::unit_as_empty::UnitAsEmpty;
 use crate::bird::fields::{FromHatching, Hatch, Part};
+use crate::bird::migrate::Migrate;
+use crate::bird::on_demand::{Demand, OnDemand};
 use crate::bird::stored_part::{StoredField, StoredPart};
 use crate::durable::jobs::done::Done;
 use crate::durable::jobs::job::{Job, JobType};
 use crate::durable::jobs::progress::JobProgress;
 use crate::durable::logs::handle::StoredLog;
 use crate::store::Capabilities;
+use crate::versions::way_back;
 
 /// Finds out which traits a concrete type implements. An inherent constant takes precedence over that
 /// of [`Otherwise`], if its bound is met.
@@ -66,6 +69,18 @@ impl<T: Hatch> Probe<T> {
     pub const STORED_FIELDS: &'static [StoredField] = T::FIELDS_STORE;
     /// Whether one of them can change, and isn't stored.
     pub const HAS_PLAIN_FIELDS: bool = T::FIELDS_ARE_PLAIN;
+}
+
+impl<B: OnDemand> Probe<B> {
+    /// How a call starts a bird of this species.
+    pub const DEMAND: Option<Demand> = Some(Demand(|name, format| {
+        <B as OnDemand>::args(name).map(|args| way_back::encode(B::SPECIES, format, &args))
+    }));
+}
+
+impl<T: Migrate> Probe<T> {
+    /// The species can take its state along when it moves.
+    pub const IMPLEMENTS_MIGRATE: bool = true;
 }
 
 impl<T: ById> Probe<T> {
@@ -110,6 +125,10 @@ pub trait Otherwise {
     const HAS_PLAIN_FIELDS: bool = true;
     /// Without `FromHatching`.
     const IS_PLAIN: bool = true;
+    /// Without `OnDemand`.
+    const DEMAND: Option<Demand> = None;
+    /// Without `Migrate`.
+    const IMPLEMENTS_MIGRATE: bool = false;
     /// Without `ById`.
     const ID_PREFIX: Option<&'static str> = None;
     /// For any message but `Done`.

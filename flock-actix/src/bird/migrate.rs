@@ -115,25 +115,6 @@ pub trait Migrate: Bird {
     }
 }
 
-/// Tells at compile time whether a species implements [`Migrate`]. If `B: Migrate`,
-/// `<MigrateProbe<B>>::FOUND` is the inherent constant, which is `true`. Otherwise it is the
-/// constant of the trait [`NotMigrating`], which is `false`.
-#[derive(Debug)]
-pub struct MigrateProbe<B>(std::marker::PhantomData<B>);
-
-impl<B: Migrate> MigrateProbe<B> {
-    /// Takes precedence over the constant of [`NotMigrating`], because it is inherent.
-    pub const FOUND: bool = true;
-}
-
-/// Provides the constant `FOUND` for types that don't implement [`Migrate`]: see [`MigrateProbe`].
-pub trait NotMigrating {
-    /// False, because the type doesn't implement [`Migrate`].
-    const FOUND: bool = false;
-}
-
-impl<B> NotMigrating for MigrateProbe<B> {}
-
 /// The error for a snapshot that can't be decoded. It holds the encoded snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the snapshot is {}", Shown(why))]

@@ -1,10 +1,7 @@
 //! [`OnDemand`]: birds that the first call starts.
 
-use std::marker::PhantomData;
-
 use crate::bird::Bird;
 use crate::delivery::species::ArgsOfName;
-use crate::versions::way_back;
 
 /// Starts a bird automatically on the first call or cast to its name, without an explicit
 /// [start](crate::Flock::start).
@@ -49,25 +46,6 @@ pub trait OnDemand: Bird {
     fn args(name: &str) -> Option<Self::Args>;
 }
 
-/// Lets [`bird!`](crate::bird!) find out whether a species implements [`OnDemand`].
-#[derive(Debug)]
-pub struct DemandProbe<B>(PhantomData<B>);
-
 /// [`OnDemand::args`] with the types erased.
 #[derive(Clone, Copy, Debug)]
 pub struct Demand(pub(crate) ArgsOfName);
-
-impl<B: OnDemand> DemandProbe<B> {
-    /// Takes precedence over the constant of [`NotOnDemand`], because it is inherent.
-    pub const DEMAND: Option<Demand> = Some(Demand(|name, format| {
-        <B as OnDemand>::args(name).map(|args| way_back::encode(B::SPECIES, format, &args))
-    }));
-}
-
-/// Provides the constant `DEMAND` for species that don't implement [`OnDemand`].
-pub trait NotOnDemand {
-    /// `None`, because calls don't start these birds.
-    const DEMAND: Option<Demand> = None;
-}
-
-impl<B> NotOnDemand for DemandProbe<B> {}
