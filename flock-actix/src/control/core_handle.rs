@@ -16,8 +16,7 @@ use crate::error::RequestError;
 use crate::runtime::clock::Clock;
 use crate::runtime::lock;
 use crate::runtime::watched::Watched;
-use crate::transport::interface;
-use crate::transport::interface::ControlSink;
+use crate::transport::interface::{ControlSink, NestHandle};
 
 /// The size limit of the core's queue, in bytes. Above it, the nest stops reading from its control
 /// connections, which applies backpressure to its peers.
@@ -251,7 +250,7 @@ impl CoreMessage {
     }
 }
 
-impl interface::NestHandle for Core {
+impl NestHandle for Core {
     fn submit(&self, input: Input) {
         self.send([CoreMessage::Input(input)]);
     }
@@ -266,14 +265,6 @@ impl interface::NestHandle for Core {
 }
 
 impl ControlSink for Core {
-    fn on_input(&self, input: Input) {
-        self.send([CoreMessage::Input(input)]);
-    }
-
-    fn on_event(&self, event: Event) {
-        self.events.report(self.clock.now(), event);
-    }
-
     fn judge_claim(&self, peer: Peer) -> oneshot::Receiver<Result<(), NameRefusal>> {
         let ((answer, answered), clock) = (oneshot::channel(), self.clock);
         let run = move |actor: &mut NestActor| {

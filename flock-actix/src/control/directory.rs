@@ -8,7 +8,7 @@ use crate::control::core_handle::Core;
 use crate::directory::Listing;
 use crate::runtime::threads::Executors;
 use crate::transport::Links;
-use crate::transport::interface::ControlSink;
+use crate::transport::interface::NestHandle;
 
 /// Keeps this nest's row fresh until the nest shuts down, and passes on what the table shows. Does
 /// nothing if the nest has no store. A nest that isn't `networked` gets no hints.
@@ -18,11 +18,11 @@ pub(crate) fn start(core: &Arc<Core>, links: &Arc<Links>, executors: &Executors,
     let hints = move |listing: &Listing| {
         Input::Hints(if networked { listing.addresses().to_vec() } else { Vec::new() })
     };
-    core.on_input(hints(&directory.listing()));
+    core.submit(hints(&directory.listing()));
     // Not on the control thread, because a store may be a user's code.
     executors.at(None).spawn(async move {
         let maintained = directory.maintain(|listing| {
-            core.on_input(hints(listing));
+            core.submit(hints(listing));
             if let Some(links) = links.upgrade() {
                 links.check_relayed(listing);
             }

@@ -161,7 +161,7 @@ impl Links {
                 // at fault.
                 if !self.is_joining() {
                     let ahead_ms = self.skew(hello).unwrap_or_default();
-                    self.control.on_event(Event::ClockSkew { nest: hello.nest.clone(), ahead_ms });
+                    self.control.event(Event::ClockSkew { nest: hello.nest.clone(), ahead_ms });
                 }
             }
             _ => self.refused(
@@ -174,13 +174,13 @@ impl Links {
 
     pub(crate) fn report_name_taken(&self, name: &NestName) {
         self.counts.count_refusal(Reason::NAME_TAKEN.label());
-        self.control.on_event(Event::NameTaken(name.clone()));
+        self.control.event(Event::NameTaken(name.clone()));
     }
 
     pub(super) fn refused(&self, reason: &'static str, peer: String, why: String) {
         self.counts.count_refusal(reason);
         if let Some(why) = self.refused_peers.report(self.now(), why) {
-            self.control.on_event(Event::Refused { peer, why });
+            self.control.event(Event::Refused { peer, why });
         }
     }
 }

@@ -79,7 +79,7 @@ impl Links {
         may_be_linked: bool,
     ) -> Result<(), DialFailed> {
         if may_be_linked && let Some(nest) = self.linked_at(at).await? {
-            self.control.on_input(Input::Reached { address, nest });
+            self.control.submit(Input::Reached { address, nest });
             return Ok(());
         }
         let me = self.id();
@@ -202,7 +202,7 @@ impl Links {
                 _ if matches!(failed.how(), DialFailure::Barred | DialFailure::Excluded) => {
                     let why = format!("this nest was refused: {failed}");
                     if let Some(why) = self.refused_by_peers.report(self.now(), why) {
-                        self.control.on_event(Event::Refused { peer, why });
+                        self.control.event(Event::Refused { peer, why });
                     }
                 }
                 _ => {}
@@ -210,17 +210,17 @@ impl Links {
         }
         if !is_linked {
             let (how, why) = DialFailed::combine(&failures);
-            self.control.on_input(Input::DialFailed { address, how, why });
+            self.control.submit(Input::DialFailed { address, how, why });
         }
         for (_, failed) in failures {
             let DialFailed::Refused(refuse) = failed else { continue };
             let Refusal { code, above, soon_free, silent_ms, .. } = refuse;
             if code == Reason::OUTDATED && above > NestId(0) {
-                self.control.on_input(Input::Outdated { above });
+                self.control.submit(Input::Outdated { above });
             }
             if code == Reason::NAME_TAKEN {
                 let silent_for = silent_ms.map(Duration::from_millis);
-                self.control.on_input(Input::NameTaken { soon_free, silent_for });
+                self.control.submit(Input::NameTaken { soon_free, silent_for });
             }
         }
     }

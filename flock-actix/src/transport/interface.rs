@@ -133,14 +133,8 @@ pub(crate) trait DataSink: Send + Sync {
     fn on_parted(&self, _link: &Arc<dyn DataLink>) {}
 }
 
-/// How the links report to the control plane.
-pub(crate) trait ControlSink: Send + Sync + 'static {
-    /// Passes an input to the protocol core.
-    fn on_input(&self, input: Input);
-
-    /// Reports an event to users and to the log.
-    fn on_event(&self, event: Event);
-
+/// What the links ask the control plane.
+pub(crate) trait ControlSink: NestHandle + 'static {
     /// Asks the protocol core whether this peer may have its name, after all earlier inputs.
     fn judge_claim(&self, peer: Peer) -> oneshot::Receiver<Result<(), NameRefusal>>;
 
@@ -149,7 +143,7 @@ pub(crate) trait ControlSink: Send + Sync + 'static {
     fn is_full(&self) -> bool;
 }
 
-/// How the data plane reports to the protocol core.
+/// How the data plane and the links report to the protocol core.
 pub(crate) trait NestHandle: Send + Sync {
     /// Queues an input for the protocol core, without waiting. Inputs are handled in order.
     fn submit(&self, input: Input);

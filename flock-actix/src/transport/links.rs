@@ -307,7 +307,7 @@ impl Links {
             drop(open);
             // The protocol core can't tell which nest a host name leads to, and waits for the result.
             if let Some(address) = dialled {
-                self.control.on_input(Input::Reached { address, nest: peer.name.clone() });
+                self.control.submit(Input::Reached { address, nest: peer.name.clone() });
             }
             return;
         }
@@ -315,7 +315,7 @@ impl Links {
         let replaced = open.control.insert(peer.id, link.clone());
         open.others.extend(replaced.clone());
         drop(open);
-        self.control.on_input(Input::LinkOpened { peer: peer.clone(), dialled });
+        self.control.submit(Input::LinkOpened { peer: peer.clone(), dialled });
         self.clone().run(link, connection);
         if let Some(replaced) = replaced {
             self.drain(replaced);
@@ -352,7 +352,7 @@ impl Links {
         drop(open);
         self.close_link(link);
         if is_control {
-            self.control.on_input(Input::LinkClosed { peer });
+            self.control.submit(Input::LinkClosed { peer });
         }
     }
 

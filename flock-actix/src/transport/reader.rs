@@ -75,7 +75,7 @@ impl Links {
         let reader = async move {
             if let Err(why) = self.read(&read, incoming, frames).await {
                 count(&self.counts.bad);
-                self.control.on_event(Event::BadFrame { from: Some(read.peer.name.clone()), why });
+                self.control.event(Event::BadFrame { from: Some(read.peer.name.clone()), why });
             } else if read.serves_calls()
                 || (read.kind == LinkKind::Control && read.buffer.is_finishing())
             {
@@ -157,7 +157,7 @@ impl Links {
             // protocol core holds the frame.
             LinkKind::Control => {
                 let frame = Bytes::copy_from_slice(frame);
-                self.control.on_input(Input::Frame { from: link.peer.id, frame });
+                self.control.submit(Input::Frame { from: link.peer.id, frame });
             }
             LinkKind::Data if TraceContext::is_frame(frame) => {
                 *context = TraceContext::decode(frame);

@@ -130,7 +130,7 @@ impl Links {
                 })
                 .is_some()
             {
-                self.control.on_input(Input::SharesStore(member.id));
+                self.control.submit(Input::SharesStore(member.id));
             }
             lock(&self.proofs).members.insert(member.id, since);
         }

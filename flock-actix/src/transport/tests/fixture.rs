@@ -15,7 +15,7 @@ use crate::runtime::lock;
 use crate::runtime::sockets::Listener;
 use crate::runtime::threads::Executors;
 use crate::transport::hello::{Hello, LinkKind};
-use crate::transport::interface::{ControlSink, DataLink, DataSink, Links as _};
+use crate::transport::interface::{ControlSink, DataLink, DataSink, Links as _, NestHandle};
 use crate::transport::{Identity, LinkConfig, Links};
 
 #[derive(Debug, Default)]
@@ -34,15 +34,21 @@ pub(super) struct Heard {
 
 type Question = oneshot::Sender<Result<(), NameRefusal>>;
 
-impl ControlSink for Heard {
-    fn on_input(&self, input: Input) {
+impl NestHandle for Heard {
+    fn submit(&self, input: Input) {
         lock(&self.inputs).push(input);
     }
 
-    fn on_event(&self, event: Event) {
-        lock(&self.events).push(event);
+    fn submit_all(&self, inputs: Vec<Input>) {
+        lock(&self.inputs).extend(inputs);
     }
 
+    fn event(&self, event: Event) {
+        lock(&self.events).push(event);
+    }
+}
+
+impl ControlSink for Heard {
     fn judge_claim(&self, _: Peer) -> oneshot::Receiver<Result<(), NameRefusal>> {
         let (answer, answered) = oneshot::channel();
         match &mut *lock(&self.unanswered) {
