@@ -6,9 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use bytes::Bytes;
 use flock_proto::{CallId, Pending, Time, Timeout};
-use tokio::sync::oneshot;
 
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
@@ -88,17 +86,6 @@ impl PendingCalls {
         let completion = Completion::new(waker, decode);
         self.insert(info, timeout.into(), link, completion.clone())?;
         Some(completion)
-    }
-
-    /// Like [`Self::add`], for a call to this nest whose answer stays encoded.
-    pub(crate) fn add_encoded(
-        &self,
-        info: &mut CallInfo,
-        within: Duration,
-    ) -> Option<oneshot::Receiver<Result<Bytes, CallError>>> {
-        let (to, answer) = oneshot::channel();
-        self.insert(info, within.into(), None, Arc::new(EncodedAnswer(Mutex::new(Some(to)))))?;
-        Some(answer)
     }
 
     #[inline(always)]
@@ -243,17 +230,6 @@ trait PendingCaller: Send + Sync {
     /// Ends the call with an encoded answer or an error, unless it has ended already. The call must
     /// have been removed from the table of pending calls.
     fn end(&self, outcome: Result<(&Arc<DataPlane>, &[u8]), CallError>);
-}
-
-/// A caller that takes its answer without decoding it.
-struct EncodedAnswer(Mutex<Option<oneshot::Sender<Result<Bytes, CallError>>>>);
-
-impl PendingCaller for EncodedAnswer {
-    fn end(&self, outcome: Result<(&Arc<DataPlane>, &[u8]), CallError>) {
-        if let Some(to) = lock(&self.0).take() {
-            let _ = to.send(outcome.map(|(_, answer)| Bytes::copy_from_slice(answer)));
-        }
-    }
 }
 
 /// Decodes an answer that arrives encoded.

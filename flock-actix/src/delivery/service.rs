@@ -57,13 +57,15 @@ pub(crate) trait Service: Any + Send + Sync {
 impl DataPlane {
     /// Calls another nest's service. The link connects the two data threads, which no bird can block.
     pub(crate) async fn call_service<R: DeserializeOwned + Send + 'static>(
-        &self,
+        self: &Arc<Self>,
         dest: NestId,
         message: MessageId,
         body: &[u8],
         within: Duration,
     ) -> Result<R, CallError> {
-        self.call_over(self.link_to(dest, None)?, dest, message, body, within).await
+        let link = Some(self.link_to(dest, None)?);
+        let answer = self.call_over(link, dest, message, body, within, Self::decode)?;
+        poll_fn(|cx| answer.poll(cx)).await
     }
 
     /// Sends a [`STEP`] at once, and returns a future for its answer. It goes straight to the thread of the bird with
@@ -76,21 +78,9 @@ impl DataPlane {
         within: Duration,
         decode: DecodeAnswer<R>,
     ) -> impl Future<Output = Result<R, CallError>> + Send + use<R> {
-        let send = || {
-            let link =
-                (!self.members.is_me(dest)).then(|| self.link_to(dest, Some(bird))).transpose()?;
-            let mut info = CallInfo::new(self.me(), SERVICE, STEP);
-            let answer =
-                self.pending.add(&mut info, decode, within, None, link.as_ref().map(|it| it.id()));
-            let answer = answer.ok_or(CallError::Overloaded)?;
-            let head = self.head(&info, NAME, dest, self.members.load().fingerprint(), within);
-            match link {
-                Some(link) => self.append_service_call(&*link, info.among, head, body)?,
-                None => self.on_service_call(None, &head, body),
-            }
-            Ok(answer)
-        };
-        let answer = send().unwrap_or_else(Completion::failed);
+        let link = (!self.members.is_me(dest)).then(|| self.link_to(dest, Some(bird))).transpose();
+        let sent = link.and_then(|link| self.call_over(link, dest, STEP, body, within, decode));
+        let answer = sent.unwrap_or_else(Completion::failed);
         poll_fn(move |cx| answer.poll(cx))
     }
 
@@ -101,45 +91,43 @@ impl DataPlane {
         self.link(link, bird.filter(|_| link == dest)).ok_or(CallError::Interrupted)
     }
 
-    fn append_service_call(
-        &self,
-        link: &dyn DataLink,
-        among: u32,
-        head: CallHead<'_>,
-        body: &[u8],
-    ) -> Result<(), CallError> {
-        let id = head.id;
-        DataFrame::Call(head, body)
-            .write(|head, body| link.append_one_of(among, head, body))
-            .map_err(|_| {
-                self.pending.remove(id);
-                CallError::Overloaded
-            })
-    }
-
     /// Waits until the peer has read all that was sent over this link, or the link has failed.
     #[cfg(feature = "testing")]
-    pub(crate) async fn ping(&self, link: Arc<dyn DataLink>) {
+    pub(crate) async fn ping(self: &Arc<Self>, link: Arc<dyn DataLink>) {
         let dest = link.peer();
         let within = self.settings.call_deadline;
-        let _ = self.call_over::<()>(link, dest, PING, &[], within).await;
+        if let Ok(answer) = self.call_over::<()>(Some(link), dest, PING, &[], within, Self::decode)
+        {
+            let _ = poll_fn(|cx| answer.poll(cx)).await;
+        }
     }
 
-    async fn call_over<R: DeserializeOwned + Send + 'static>(
-        &self,
-        link: Arc<dyn DataLink>,
+    /// Sends a call at once. Without a link, it goes to this nest's own service.
+    fn call_over<R: Send + 'static>(
+        self: &Arc<Self>,
+        link: Option<Arc<dyn DataLink>>,
         dest: NestId,
         message: MessageId,
         body: &[u8],
         within: Duration,
-    ) -> Result<R, CallError> {
+        decode: DecodeAnswer<R>,
+    ) -> Result<Arc<Completion<R>>, CallError> {
         let mut info = CallInfo::new(self.me(), SERVICE, message);
-        let answer = self.pending.add(&mut info, Self::decode, within, None, Some(link.id()));
+        let link_id = link.as_ref().map(|it| it.id());
+        let answer = self.pending.add(&mut info, decode, within, None, link_id);
         let answer = answer.ok_or(CallError::Overloaded)?;
-        let head = self.head(&info, NAME, dest, self.view().fingerprint(), within);
-        self.append_service_call(&*link, 1, head, body)?;
-        drop(link);
-        poll_fn(|cx| answer.poll(cx)).await
+        let head = self.head(&info, NAME, dest, self.members.load().fingerprint(), within);
+        let Some(link) = link else {
+            self.on_service_call(None, &head, body);
+            return Ok(answer);
+        };
+        let among = if message == STEP { info.among } else { 1 };
+        let append = |head: &[u8], body: &[u8]| link.append_one_of(among, head, body);
+        if DataFrame::Call(head, body).write(append).is_err() {
+            self.pending.remove(info.id);
+            return Err(CallError::Overloaded);
+        }
+        Ok(answer)
     }
 
     #[inline(never)]

@@ -3,18 +3,20 @@
 
 mod admission;
 
+use std::future::poll_fn;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
 use flock_proto::MessageId;
-use tokio::sync::oneshot;
 
 use crate::codec;
 use crate::delivery::DataPlane;
 use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::envelope::{EncodedCall, Envelope};
+use crate::delivery::pending_calls::{Completion, DecodeAnswer};
 use crate::delivery::reply::ReplyTo;
 use crate::error::CallError;
 use crate::error::amounts::Size;
@@ -28,7 +30,7 @@ use crate::in_flight::LazyInFlight;
 use crate::in_flight::blame::Blame;
 use crate::runtime::tasks;
 
-type Snapshot = oneshot::Receiver<Result<Bytes, CallError>>;
+type Snapshot = Arc<Completion<Bytes>>;
 
 /// What a follower's call needs to know about the bird whose code is running.
 pub(crate) struct Followed {
@@ -54,16 +56,16 @@ pub(crate) fn on_follow(
         Ok(publisher) => publisher,
         Err(refusal) => return answer(reply, Ok(Err(refusal))),
     };
-    let Some((inner, mut snapshot)) = inner_call(&plane, &info, &follow) else {
+    let Some((inner, snapshot)) = inner_call(&plane, &info, &follow) else {
         return reply.fail(CallError::Overloaded);
     };
     let mut reply = Some(reply);
     let refuse = || reply.take().into_iter().for_each(|it| answer(it, Ok(Err(Refusal::Panicked))));
     let blame = first_turn(&follow, in_flight, || handle(inner), refuse);
     let Some(reply) = reply else { return };
-    let early = match snapshot.try_recv() {
-        Ok(Err(error)) => return reply.fail(error),
-        early => early.ok(),
+    let early = match snapshot.poll(&Context::from_waker(Waker::noop())) {
+        Poll::Ready(Err(error)) => return reply.fail(error),
+        early => early,
     };
     let nest = Some(info.origin).filter(|it| !plane.members.is_me(*it));
     let granted =
@@ -71,8 +73,8 @@ pub(crate) fn on_follow(
     let admission = Admission::begin(publisher, nest, follow, granted);
     tasks::spawn_local(async move {
         let snapshot = match early {
-            Some(snapshot) => snapshot,
-            None => snapshot.await.unwrap_or(Err(CallError::Interrupted)),
+            Poll::Ready(snapshot) => snapshot,
+            Poll::Pending => poll_fn(|cx| snapshot.poll(cx)).await,
         };
         let outcome = admission.finish(snapshot.and_then(check_size)).await;
         let outcome = match (outcome, blame.and_then(|it| it.has_panicked())) {
@@ -111,7 +113,8 @@ fn inner_call(
 ) -> Option<(BoxedCall, Snapshot)> {
     let within = outer.deadline.since(plane.now());
     let mut info = CallInfo::new(plane.me(), outer.species, MessageId(follow.message));
-    let snapshot = plane.pending_calls().add_encoded(&mut info, within)?;
+    let undecoded: DecodeAnswer<Bytes> = |_, answer| Ok(Bytes::copy_from_slice(answer));
+    let snapshot = plane.pending_calls().add(&mut info, undecoded, within, None, None)?;
     match plane.own_envelope(follow.bird.as_str(), &info, &follow.body, within)? {
         Envelope::Encoded(call) => Some((call, snapshot)),
         Envelope::Typed(_) => None,
