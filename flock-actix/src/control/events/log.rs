@@ -48,7 +48,7 @@ impl EventLog {
 
     /// Returns whether the rate limit allows logging the event. If not, counts it as suppressed.
     fn passes(&self, now: Time, event: &Event) -> bool {
-        if !occurs_in_masses(event) {
+        if let (_, Rate::Unlimited) = treatment(event) {
             return true;
         }
         let mut kinds = lock(&self.0);
@@ -94,47 +94,6 @@ impl EventLog {
     }
 }
 
-/// Whether this kind of event is rate-limited, because thousands can occur at once. Other events,
-/// such as a nest joining or dying, are always logged.
-const fn occurs_in_masses(event: &Event) -> bool {
-    matches!(
-        event,
-        Event::Crashed { .. }
-            | Event::Grounded { .. }
-            | Event::Revived(_)
-            | Event::Conflict { .. }
-            | Event::StateLost { .. }
-            | Event::NotCheckpointed { .. }
-            | Event::Merged(_)
-            | Event::UnknownSpecies(_)
-            | Event::NotSaved { .. }
-            | Event::EndedUnsaved { .. }
-            | Event::MoveWaits { .. }
-            | Event::CallsInterrupted { .. }
-            | Event::ReminderNotHeard(_)
-            | Event::ReminderFailed { .. }
-            | Event::JobFailed { .. }
-            | Event::JobGaveUp { .. }
-            | Event::StoreFails { .. }
-            | Event::StoreWorks
-            | Event::NearLimit { .. }
-            | Event::Superseded(_)
-            | Event::NotWoken { .. }
-            | Event::Undelivered { .. }
-            | Event::NoEligibleNest(_)
-            | Event::MissingLabel { .. }
-            | Event::NotHatched { .. }
-            | Event::OldNest(_)
-            | Event::ReminderValuesUnsupported(_)
-            | Event::NameTaken(_)
-            | Event::Refused { .. }
-            | Event::ClockSkew { .. }
-            | Event::ClockSet { .. }
-            | Event::Diverged { .. }
-            | Event::BadFrame { .. }
-    )
-}
-
 fn write(event: &Event, more: &str) {
     match level(event) {
         Level::DEBUG => tracing::debug!("{event}{more}"),
@@ -144,13 +103,32 @@ fn write(event: &Event, more: &str) {
 }
 
 pub(super) const fn level(event: &Event) -> Level {
+    treatment(event).0
+}
+
+enum Rate {
+    /// For events of which thousands can occur at once.
+    Limited,
+    /// For events that are always logged, such as a nest joining or dying.
+    Unlimited,
+}
+
+const fn treatment(event: &Event) -> (Level, Rate) {
     match event {
         Event::Started(_) | Event::Ended(..) | Event::Hatching { .. } | Event::Moved { .. } => {
-            Level::DEBUG
+            (Level::DEBUG, Rate::Unlimited)
         }
         Event::NestDown(_)
-        | Event::Crashed { .. }
         | Event::HatchesFail { .. }
+        | Event::HandlerAtRisk { .. }
+        | Event::ReminderCutOff { .. }
+        | Event::JobLeft { .. }
+        | Event::StoreWentBack { .. }
+        | Event::RemindersLost { .. }
+        | Event::Outnumbered { .. }
+        | Event::Alone { .. }
+        | Event::Renewed => (Level::WARN, Rate::Unlimited),
+        Event::Crashed { .. }
         | Event::Grounded { .. }
         | Event::Conflict { .. }
         | Event::UnknownSpecies(_)
@@ -159,13 +137,9 @@ pub(super) const fn level(event: &Event) -> Level {
         | Event::CallsInterrupted { .. }
         | Event::ReminderNotHeard(_)
         | Event::ReminderFailed { .. }
-        | Event::HandlerAtRisk { .. }
-        | Event::ReminderCutOff { .. }
         | Event::JobFailed { .. }
         | Event::JobGaveUp { .. }
-        | Event::JobLeft { .. }
         | Event::StoreFails { .. }
-        | Event::StoreWentBack { .. }
         | Event::NearLimit { .. }
         | Event::NotWoken { .. }
         | Event::Undelivered { .. }
@@ -175,16 +149,19 @@ pub(super) const fn level(event: &Event) -> Level {
         | Event::OldNest(_)
         | Event::ReminderValuesUnsupported(_)
         | Event::NameTaken(_)
-        | Event::RemindersLost { .. }
-        | Event::Outnumbered { .. }
         | Event::Refused { .. }
-        | Event::Alone { .. }
         | Event::ClockSkew { .. }
         | Event::ClockSet { .. }
         | Event::Diverged { .. }
-        | Event::Renewed
-        | Event::BadFrame { .. } => Level::WARN,
-        _ => Level::INFO,
+        | Event::BadFrame { .. } => (Level::WARN, Rate::Limited),
+        Event::Revived(_)
+        | Event::StateLost { .. }
+        | Event::NotCheckpointed { .. }
+        | Event::Merged(_)
+        | Event::MoveWaits { .. }
+        | Event::StoreWorks
+        | Event::Superseded(_) => (Level::INFO, Rate::Limited),
+        _ => (Level::INFO, Rate::Unlimited),
     }
 }
 
