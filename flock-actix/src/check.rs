@@ -44,10 +44,9 @@ use crate::versions::{OldState, rollback};
 pub struct Check {
     flock: String,
     store: Option<StoreSource>,
-    build: Build,
+    /// The error is the first misuse of a method.
+    build: Result<Build, String>,
     on_progress: Box<dyn FnMut(&Progress<'_>) + Send>,
-    /// The first misuse of a method.
-    mistake: Option<String>,
 }
 
 /// How far a check is.
@@ -69,14 +68,7 @@ impl Check {
         store: Option<StoreSource>,
         build: Result<Build, String>,
     ) -> Self {
-        let mistake = build.as_ref().err().cloned();
-        Self {
-            flock,
-            store,
-            build: build.unwrap_or_default(),
-            on_progress: Box::new(|_| ()),
-            mistake,
-        }
+        Self { flock, store, build, on_progress: Box::new(|_| ()) }
     }
 
     /// Says that the `hatch` of `B` calls [`state::<T>`](crate::Hatching::state).
@@ -115,7 +107,9 @@ impl Check {
     /// Leaves out the species with this wire name, and the messages to it, for example because another
     /// program runs it.
     pub fn skip(mut self, species: impl Into<String>) -> Self {
-        self.build.skipped.insert(species.into());
+        if let Ok(build) = &mut self.build {
+            build.skipped.insert(species.into());
+        }
         self
     }
 
@@ -126,18 +120,19 @@ impl Check {
     }
 
     fn declare<B: Durable>(mut self, add: impl FnOnce(&mut Reader) -> Result<(), String>) -> Self {
-        let reader = self.build.readers.iter_mut().find(|it| it.stored_as[0] == B::SPECIES);
+        let Ok(build) = &mut self.build else { return self };
+        let reader = build.readers.iter_mut().find(|it| it.stored_as[0] == B::SPECIES);
         let lacking = || format!("the builder lacks the species {}; add it there", B::SHOWN_AS);
-        self.mistake = self.mistake.or(reader.ok_or_else(lacking).and_then(add).err());
+        self.build = reader.ok_or_else(lacking).and_then(add).and(self.build);
         self
     }
 
     async fn run(mut self) -> Result<Report, StoreError> {
         let refusal = |why| StoreError::new(StoreErrorKind::Misconfigured, why);
-        self.mistake.map_or(Ok(()), |why| Err(refusal(why)))?;
+        let build = self.build.map_err(refusal)?;
         let lacking = || refusal("the check needs a store; call `Builder::store`".to_owned());
         let store = self.store.ok_or_else(lacking)?.into_store()?;
-        Scan::new(&*store, &self.flock, &self.build, &mut *self.on_progress).run().await
+        Scan::new(&*store, &self.flock, &build, &mut *self.on_progress).run().await
     }
 }
 

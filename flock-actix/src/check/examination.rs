@@ -119,16 +119,17 @@ impl<'a> Examination<'a> {
     fn work(&mut self, reader: &Reader, record: &Record) {
         // A build removes the declared schedules that it lacks.
         for reminder in record.reminders.all().iter().filter(|it| it.declared_by().is_none()) {
-            let is_taken_over = reader.scheduled.iter().any(|method| reminder.passes_to(method));
+            let mut schedules = reader.handlers.all().filter_map(|it| it.schedule);
+            let is_taken_over = schedules.any(|it| reminder.passes_to(it.method));
             if is_taken_over && self.bird.as_str() == reader.stored_as[0] {
                 continue;
             }
             let message = reminder.value.as_ref().map_or("Reminder", |it| &it.message);
-            let read = guarded(|| (reader.reminder)(&reader.decoder, reminder));
+            let read = guarded(|| reader.read_reminder(reminder));
             self.settle(&format!("a reminder with {message}"), read);
         }
         for job in record.jobs.iter().flat_map(|it| &it.list) {
-            let read = guarded(|| (reader.job)(&reader.decoder, job));
+            let read = guarded(|| reader.read_job(job));
             self.settle(&format!("a job {}", type_name(&job.message)), read);
             self.checkpoint(reader, job);
         }
@@ -137,7 +138,9 @@ impl<'a> Examination<'a> {
     fn checkpoint(&mut self, reader: &Reader, job: &StoredJob) {
         let Some(bytes) = &job.checkpoint else { return };
         // A job of an unknown type is reported already.
-        let Some(job_type) = (reader.job_type)(&job.message) else { return };
+        let Some(job_type) = reader.handlers.named(&job.message).and_then(|it| it.job) else {
+            return;
+        };
         let what = format!("the checkpoint of a job {}", type_name(&job.message));
         let read = guarded(|| job_type.checkpoint.try_read(&reader.decoder, bytes).transpose());
         match read.transpose() {
@@ -154,7 +157,7 @@ impl<'a> Examination<'a> {
         let what = format!("a message {} to {}", message.name, message.species);
         match self.build.reader(&message.species) {
             _ if self.build.skips(&message.species) => {}
-            Some(to) => self.settle(&what, guarded(|| (to.message)(&to.decoder, message))),
+            Some(to) => self.settle(&what, guarded(|| to.read_message(message))),
             None => self.note(Verdict::Unchecked, &what, || no_species(&message.species)),
         }
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use flock_proto::BirdName;
 
+use crate::bird::handlers::Handlers;
 use crate::bird::stored_part::{Read, ReadEntry, StoredPart};
 use crate::bird::{Bird, field_rules, message_handler};
 use crate::codec::{Format, Loss};
@@ -12,7 +13,6 @@ use crate::collections::SortedMap;
 use crate::delivery::field_rules::Decoder;
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::{Birth, Record, State};
-use crate::durable::jobs::job::JobType;
 use crate::durable::jobs::stored::{FailureKind, JobFailure, Stage, StoredJob};
 use crate::durable::outbox::stored::OutboxMessage;
 use crate::durable::reminders::stored::StoredReminder;
@@ -34,8 +34,6 @@ pub(crate) struct Build {
 type ReadState =
     Box<dyn Fn(OldState, usize) -> anyhow::Result<(Rollback, Option<State>)> + Send + Sync>;
 
-type ReadWork<T> = fn(&Decoder, &T) -> Result<Loss, String>;
-
 /// Reads what the birds of one durable species store.
 pub(crate) struct Reader {
     pub(super) shown_as: &'static str,
@@ -48,13 +46,7 @@ pub(crate) struct Reader {
     /// Whether a call can start a bird of this name. `None` if the species isn't on demand.
     accepts_name: fn(&BirdName) -> Option<bool>,
     args: fn(&Decoder, &[u8]) -> Result<Reading, String>,
-    /// The methods that declare a schedule.
-    pub(super) scheduled: Vec<&'static str>,
-    pub(super) reminder: ReadWork<StoredReminder>,
-    pub(super) job: ReadWork<StoredJob>,
-    /// Takes the wire name of the job's `Done`.
-    pub(super) job_type: fn(&str) -> Option<JobType>,
-    pub(super) message: ReadWork<OutboxMessage>,
+    pub(super) handlers: &'static Handlers,
 }
 
 impl Build {
@@ -86,18 +78,7 @@ impl Reader {
                 read.map(|(args, loss)| Reading::of(&args, bytes, loss))
                     .map_err(|why| why.to_string())
             },
-            scheduled: B::HANDLERS
-                .iter()
-                .filter_map(|it| Some(it.accepted.schedule?.method))
-                .collect(),
-            reminder: |decoder, reminder| {
-                let (handler, body) =
-                    reminders::runner::message_of(message_handler::of::<B>(), reminder)?;
-                (handler.read)(decoder, &body)
-            },
-            job: read_job::<B>,
-            job_type: |name| message_handler::of::<B>().named(name)?.job,
-            message: read_message::<B>,
+            handlers: message_handler::of::<B>(),
         };
         for (name, part) in B::STORED_FIELDS {
             // A name that is refused here has no entries.
@@ -139,6 +120,34 @@ impl Reader {
         }))
     }
 
+    pub(super) fn read_reminder(&self, reminder: &StoredReminder) -> Result<Loss, String> {
+        let (handler, body) = reminders::runner::message_of(self.handlers, reminder)?;
+        (handler.read)(&self.decoder, &body)
+    }
+
+    /// The `Done` of a job holds its input, and its output if it has one.
+    pub(super) fn read_job(&self, job: &StoredJob) -> Result<Loss, String> {
+        let none =
+            JobFailure { kind: FailureKind::Cancelled, why: String::new(), may_have_run: false };
+        let result = match &job.stage {
+            Stage::Ended { result, .. } => result.clone(),
+            _ => Err(none),
+        };
+        let (handler, body) = jobs::runner::results::message_of(self.handlers, job, result)?;
+        (handler.read)(&self.decoder, &body)
+    }
+
+    pub(super) fn read_message(&self, message: &OutboxMessage) -> Result<Loss, String> {
+        let handler = self.handlers.named(&message.name).ok_or_else(|| {
+            format!(
+                "the species {} has no handler with the wire name {:?}; if that was renamed, add \
+                 it as an `alias`",
+                self.shown_as, message.name
+            )
+        })?;
+        (handler.read)(&self.decoder, &message.body)
+    }
+
     #[cfg(feature = "http")]
     pub(crate) fn reads_state(&self, state: &State) -> bool {
         let old = OldState::new(state.clone(), self.decoder.clone());
@@ -164,28 +173,4 @@ impl Reader {
 /// Upgrades and serde's traits are the user's code.
 pub(super) fn guarded<T>(read: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
     caught(read).unwrap_or_else(|panic| Err(format!("reading it {panic}")))
-}
-
-/// The `Done` of a job holds its input, and its output if it has one.
-fn read_job<B: Bird>(decoder: &Decoder, job: &StoredJob) -> Result<Loss, String> {
-    let none = JobFailure { kind: FailureKind::Cancelled, why: String::new(), may_have_run: false };
-    let result = match &job.stage {
-        Stage::Ended { result, .. } => result.clone(),
-        _ => Err(none),
-    };
-    let (handler, body) =
-        jobs::runner::results::message_of(message_handler::of::<B>(), job, result)?;
-    (handler.read)(decoder, &body)
-}
-
-fn read_message<B: Bird>(decoder: &Decoder, message: &OutboxMessage) -> Result<Loss, String> {
-    let handler = message_handler::of::<B>().named(&message.name).ok_or_else(|| {
-        format!(
-            "the species {} has no handler with the wire name {:?}; if that was renamed, add it as \
-             an `alias`",
-            B::SHOWN_AS,
-            message.name
-        )
-    })?;
-    (handler.read)(decoder, &message.body)
 }

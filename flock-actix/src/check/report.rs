@@ -7,6 +7,7 @@ use flock_proto::{BirdName, Shown};
 
 use crate::check::views::{ViewReport, ViewVerdict};
 use crate::collections::SortedMap;
+use crate::error::amounts::Count;
 
 /// The most findings of one species and verdict. One more counts all others.
 const MAX_FINDINGS: usize = 32;
@@ -184,8 +185,7 @@ impl fmt::Display for Report {
 
 impl fmt::Display for SpeciesReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let plural = if self.birds == 1 { "" } else { "s" };
-        write!(f, "{}: {} bird{plural}", Shown(&self.name), self.birds)?;
+        write!(f, "{}: {}", Shown(&self.name), Count(self.birds, "bird"))?;
         for (verdict, birds) in &self.birds_by_verdict {
             write!(f, ", {birds} {verdict}")?;
         }

@@ -9,6 +9,7 @@ use crate::check::reader::Build;
 use crate::durable::views::comparison::{Comparison, Outcome};
 use crate::durable::views::continuation::{Continuation, Continues, OUTDATED};
 use crate::durable::views::definition::OwnView;
+use crate::error::amounts::Count;
 use crate::store::views::ListedView;
 use crate::store::{Row, Status, Store, StoreError};
 
@@ -139,16 +140,14 @@ impl<'a> ViewCheck<'a> {
                 }
             }
         };
-        match view.continues {
-            Continues::Outdated if report.why.is_empty() => {
-                ViewReport { verdict: ViewVerdict::Refused, why: OUTDATED.into(), ..report }
-            }
+        let why = match view.continues {
+            Continues::Outdated if report.why.is_empty() => OUTDATED.into(),
             Continues::Outdated => {
-                let why = format!("it has changed, so remove its `continues`; {}", report.why);
-                ViewReport { verdict: ViewVerdict::Refused, why, ..report }
+                format!("it has changed, so remove its `continues`; {}", report.why)
             }
-            _ => report,
-        }
+            _ => return report,
+        };
+        ViewReport { verdict: ViewVerdict::Refused, why, ..report }
     }
 }
 
@@ -169,13 +168,13 @@ fn cant_be_kept(why: &str) -> String {
 impl fmt::Display for ViewReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { name, verdict, birds, continues, why } = self;
-        let plural = if *birds == 1 { "" } else { "s" };
+        let birds = Count(*birds, "bird");
         write!(f, "view {name}: ")?;
         match verdict {
             ViewVerdict::Kept => writeln!(f, "kept"),
             ViewVerdict::Filled => writeln!(
                 f,
-                "filled anew from {birds} bird{plural}; its queries fail until then, and while old nests write"
+                "filled anew from {birds}; its queries fail until then, and while old nests write"
             ),
             ViewVerdict::Refused => writeln!(f, "refused"),
             ViewVerdict::Unchecked | ViewVerdict::Unknown => writeln!(f, "unchecked"),
