@@ -6,9 +6,7 @@
 //! - `stored`: stops, deletes and lists the birds that a store keeps.
 //! - `request`: the type of the requests to start, stop or revive birds.
 //! - `info`: reports on birds and nests. `late_wakes`: finds a bird that has just woken elsewhere.
-//! - `outbox`: drops or releases the messages that wait in an outbox.
 //! - `placement`: restricts a bird to labelled nests, and predicts where a bird would run.
-//! - `reminders`: timers that survive crashes, moves and idle timeouts.
 //! - `topic`: publishes and subscribes by name.
 //! - `rebalance`: decides when birds move to new nests, and how many.
 //! - `quorum`: waits until enough nests are up, and forgets dead nests.

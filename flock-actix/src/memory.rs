@@ -47,7 +47,7 @@ pub(crate) enum Usage {
     Snapshots,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Budget {
     pub(crate) limit: usize,
     /// Indexed by [`Usage`].
@@ -76,14 +76,7 @@ pub(crate) fn default_budget() -> usize {
 
 impl Budget {
     pub(crate) fn new(limit: usize) -> Arc<Self> {
-        Arc::new(Self {
-            limit,
-            used: Default::default(),
-            is_exceeded: Notify::new(),
-            candidates: Arc::default(),
-            progress: Mutex::default(),
-            early_sleeps: AtomicU64::new(0),
-        })
+        Arc::new(Self { limit, ..Self::default() })
     }
 
     pub(crate) fn used_by(&self, usage: Usage) -> usize {

@@ -137,7 +137,6 @@ type Describe = Box<dyn Fn(Builder) -> Builder + Send + Sync>;
 /// The nests that have a [durable](crate::Stored) species share a [store in memory](Self::store),
 /// unless their builders set another one.
 pub struct TestFlock {
-    flock: String,
     nests: Vec<Option<Flock>>,
     describe: Describe,
     store: MemoryStore,
@@ -163,7 +162,6 @@ impl TestFlock {
     ) -> Self {
         let describe = Box::new(describe);
         let mut flock = Self {
-            flock: "test".into(),
             nests: Vec::new(),
             describe,
             store: MemoryStore::new(),
@@ -207,7 +205,7 @@ impl TestFlock {
             self.nests().filter_map(Flock::address).map(|a| a.to_string()).collect();
         // The first nest has no other nest to find, so it forms a flock at once.
         let wait = if seeds.is_empty() { Duration::from_millis(20) } else { PATIENCE };
-        let mut builder = Flock::builder(&self.flock).name(name).seeds(seeds).form_after(wait);
+        let mut builder = Flock::builder("test").name(name).seeds(seeds).form_after(wait);
         builder.settings.encodes_all = true;
         builder.settings.system_clock.test = Some(NestTime::new(&self.time));
         builder.settings.delivers_twice = self.delivers_twice.clone();

@@ -591,7 +591,7 @@ impl Builder {
         let context = Context::<NestActor>::new();
         let core = Arc::new(Core::new(context.address(), clock, self.events));
         let storage = store.map(|store| {
-            let clocks = Clocks::new(clock, system_clock.clone());
+            let clocks = Clocks::new(clock, system_clock);
             let core = core.clone();
             let client = Client::new(self.flock.clone(), store, clocks, move |it| core.event(it));
             Storage::new(client, self.directory.clone(), self.settings.keep_copies_for)
@@ -657,7 +657,7 @@ impl Builder {
         executors.at(None).spawn(core.clone().until_closed(overload::watch::run(plane.clone())));
         executors.control.spawn(watchdog.watch(Arc::downgrade(&plane)));
         flock.parts().end_with_its_threads();
-        context.run(NestActor::new(nest, (core, links, plane), storage, system_clock, joining));
+        context.run(NestActor::new(nest, (core, links, plane), storage, joining));
         flock
     }
 }

@@ -110,25 +110,6 @@ fn outcomes<T>(
 }
 
 impl<B: Bird> StartMany<B> {
-    pub(crate) fn new(
-        flock: Flock,
-        birds: impl IntoIterator<Item = (impl Into<String>, B::Args)>,
-    ) -> Self {
-        let format = flock.plane().members.format();
-        let birds = List::new(birds.into_iter().map(|(name, args)| {
-            let args = way_back::encode(B::SPECIES, format, &args);
-            (name.into(), args.map_err(RequestError::NotEncodable))
-        }));
-        Self {
-            flock,
-            birds,
-            within: DEADLINE,
-            roll_back: false,
-            labels: Vec::new(),
-            species: PhantomData,
-        }
-    }
-
     /// Sets how long to wait for all birds together. Default: 10 s.
     pub const fn deadline(mut self, within: Duration) -> Self {
         self.within = within;
@@ -173,9 +154,9 @@ impl<B: Bird> StartMany<B> {
         // entry is bad if its name is invalid or repeated, or if its arguments can't be encoded.
         // Such entries get no request of their own, so there are then fewer requests than names.
         let ends = if let Err(error) = labelled(Bytes::new(), &labels) {
-            vec![End::unanswered(error); requests.len()]
+            vec![End::of(Err(error)); requests.len()]
         } else if roll_back && requests.len() < names.len() {
-            vec![End::unanswered(RequestError::RolledBack); requests.len()]
+            vec![End::of(Err(RequestError::RolledBack)); requests.len()]
         } else {
             let requests = requests
                 .into_iter()
@@ -283,7 +264,19 @@ impl Flock {
         &self,
         birds: impl IntoIterator<Item = (impl Into<String>, B::Args)>,
     ) -> StartMany<B> {
-        StartMany::new(self.clone(), birds)
+        let format = self.plane().members.format();
+        let birds = List::new(birds.into_iter().map(|(name, args)| {
+            let args = way_back::encode(B::SPECIES, format, &args);
+            (name.into(), args.map_err(RequestError::NotEncodable))
+        }));
+        StartMany {
+            flock: self.clone(),
+            birds,
+            within: DEADLINE,
+            roll_back: false,
+            labels: Vec::new(),
+            species: PhantomData,
+        }
     }
 
     /// Stops many birds, and returns the outcome of each. The requests are sent together.

@@ -20,15 +20,11 @@ impl Flock {
         // Subscribed before the first check, so that no change is missed.
         let mut events = self.events();
         let enough = async {
-            loop {
-                let is_ready = move |nest: &Nest| !nest.is_stopped() && count_up(nest) >= nests;
-                if self.inspect(is_ready).await.ok_or(RequestError::Closed)? {
-                    return Ok(());
-                }
-                if events.recv().await.is_none() {
-                    return Err(RequestError::Closed);
-                }
+            let is_ready = move |nest: &Nest| !nest.is_stopped() && count_up(nest) >= nests;
+            while !self.inspect(is_ready).await.ok_or(RequestError::Closed)? {
+                events.recv().await.ok_or(RequestError::Closed)?;
             }
+            Ok(())
         };
         tokio::time::timeout(within, enough).await.unwrap_or(Err(RequestError::TimedOut))
     }

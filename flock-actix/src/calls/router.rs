@@ -77,12 +77,8 @@ pub struct Call<B, M> {
 impl<B: Hears<M>, M: Wire> Call<B, M> {
     /// Creates a call to this bird.
     pub fn new(to: &BirdRef<B>, message: M) -> Self {
-        Self {
-            to: to.clone(),
-            message: queued_for(to, message),
-            span: spans::are_on().then(Span::current),
-            origin: Origin::current(),
-        }
+        let Cast { to, message, span } = Cast::new(to, message);
+        Self { to, message, span, origin: Origin::current() }
     }
 }
 
@@ -101,22 +97,16 @@ pub struct Cast<B, M> {
 impl<B: Hears<M>, M: Wire> Cast<B, M> {
     /// Creates a message to this bird that needs no answer.
     pub fn new(to: &BirdRef<B>, message: M) -> Self {
-        Self {
-            to: to.clone(),
-            message: queued_for(to, message),
-            span: spans::are_on().then(Span::current),
-        }
+        // A message to a durable bird is dropped within a transaction. The refusal ends that transaction.
+        let is_refused = B::DURABLE && scope::refuse_plain_call(to.name()).is_err();
+        let message =
+            if is_refused { Queued(None) } else { Queued::within(MOST, &QUEUED, message) };
+        Self { to: to.clone(), message, span: spans::are_on().then(Span::current) }
     }
 }
 
 impl<B: Hears<M>, M: Wire> Message for Cast<B, M> {
     type Result = ();
-}
-
-/// Drops a message to a durable bird that is made within a transaction. The refusal ends that transaction.
-fn queued_for<B: Hears<M>, M: Wire>(to: &BirdRef<B>, message: M) -> Queued<M> {
-    let is_refused = B::DURABLE && scope::refuse_plain_call(to.name()).is_err();
-    if is_refused { Queued(None) } else { Queued::new(message) }
 }
 
 /// The maximum number of messages queued for all routers in this process. A message beyond this
@@ -132,10 +122,6 @@ static QUEUED: LazyLock<Arc<()>> = LazyLock::new(Arc::default);
 pub(crate) struct Queued<M>(Option<(M, Arc<()>)>);
 
 impl<M> Queued<M> {
-    pub(crate) fn new(message: M) -> Self {
-        Self::within(MOST, &QUEUED, message)
-    }
-
     fn within(most: usize, queued: &Arc<()>, message: M) -> Self {
         Self((Arc::strong_count(queued) <= most).then(|| (message, queued.clone())))
     }

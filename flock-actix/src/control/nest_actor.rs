@@ -25,7 +25,6 @@ use crate::delivery::orders::HatchOrder;
 use crate::durable::storage::Storage;
 use crate::durable::storage::trust::Contact;
 use crate::error::StartError;
-use crate::runtime::clock::SystemClock;
 use crate::runtime::{heap, lock};
 use crate::spans;
 use crate::transport::Links;
@@ -43,7 +42,6 @@ const MIN_CLOCK_CHANGE: u64 = 10_000;
 
 pub(crate) struct NestActor {
     nest: Nest,
-    system_clock: SystemClock,
     /// How many microseconds the system's clock is ahead of the nest's own clock, as last
     /// reported to the core.
     system_ahead: i64,
@@ -77,12 +75,10 @@ impl NestActor {
         nest: Nest,
         (core, links, plane): (Arc<Core>, Arc<Links>, Arc<DataPlane>),
         storage: Option<Arc<Storage>>,
-        system_clock: SystemClock,
         joining: oneshot::Sender<Result<(), StartError>>,
     ) -> Self {
         Self {
             nest,
-            system_clock,
             system_ahead: 0,
             core,
             links,
@@ -152,7 +148,7 @@ impl NestActor {
 
     fn on_input(&mut self, input: Input, ctx: &mut Context<Self>) {
         #[cfg(feature = "testing")]
-        if let Some((ahead, stands_at)) = self.system_clock.test_calendar() {
+        if let Some((ahead, stands_at)) = self.plane.settings.system_clock.test_calendar() {
             self.nest.set_test_calendar(ahead, stands_at);
         }
         let audience = self.core.events.has_audience();
@@ -205,6 +201,7 @@ impl NestActor {
     }
 
     fn carry_out(&mut self, effect: Effect) {
+        let instances = self.plane.instances();
         match effect {
             Effect::Send { to, frame } => self.links.send(to, &frame),
             Effect::Dial { address } => self.links.dial(address),
@@ -249,15 +246,15 @@ impl NestActor {
                     merges,
                     origin,
                 };
-                self.starting.extend(self.plane.instances().add_instance(order));
+                self.starting.extend(instances.add_instance(order));
                 if self.starting.len() >= MAX_STARTED_TOGETHER {
                     // Send a full batch now, so that the workers start these birds while this
                     // thread prepares the next batch.
-                    self.plane.instances().start_instances(self.starting.drain(..));
+                    instances.start_instances(self.starting.drain(..));
                     heap::make_room(MAX_STARTED_TOGETHER * BYTES_PER_BIRD);
                 }
             }
-            Effect::End { name, fence, why } => self.plane.instances().end(&name, fence, why),
+            Effect::End { name, fence, why } => instances.end(&name, fence, why),
             Effect::Depart { name, fence } => {
                 if spans::are_on()
                     && let Some(begun) = self.nest.move_of(&name)
@@ -268,19 +265,15 @@ impl NestActor {
                 self.depart(&name, fence);
             }
             Effect::Hurry { name, fence } => self.depart(&name, fence),
-            Effect::Rivalled { name, fence } => self.plane.instances().rivalled(&name, fence),
+            Effect::Rivalled { name, fence } => instances.rivalled(&name, fence),
             Effect::Merge { name, fence, state } => {
-                self.plane.instances().send_command(&name, fence, Command::Merge(state));
+                instances.send_command(&name, fence, Command::Merge(state));
             }
-            Effect::Checkpoint { name, fence } => {
-                self.plane.instances().want_checkpoint(&name, fence)
-            }
+            Effect::Checkpoint { name, fence } => instances.want_checkpoint(&name, fence),
             Effect::Checkpointed { name, fence, number, by } => {
-                self.plane.instances().checkpointed(&name, fence, number, by);
+                instances.checkpointed(&name, fence, number, by);
             }
-            Effect::SetFence { name, old, new } => {
-                self.plane.instances().set_fence(&name, old, new)
-            }
+            Effect::SetFence { name, old, new } => instances.set_fence(&name, old, new),
             Effect::Route { name, route } => self.plane.route(&name, route),
             Effect::Answer { req, answer } => self.requests.answer(req, answer),
             Effect::Posted { from, body } => {
@@ -406,7 +399,7 @@ impl NestActor {
 
     /// Informs the core if the system's clock has been changed.
     fn check_system_clock(&mut self, ctx: &mut Context<Self>) {
-        let ahead = self.system_clock.read().ahead_of(self.plane.now());
+        let ahead = self.plane.settings.system_clock.read().ahead_of(self.plane.now());
         if ahead.abs_diff(self.system_ahead) >= MIN_CLOCK_CHANGE {
             self.system_ahead = ahead;
             self.on_input(Input::SystemClock { ahead }, ctx);

@@ -4,7 +4,7 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use flock_proto::{BirdName, Event, SpeciesId, Time};
+use flock_proto::{BirdName, Event, Time};
 
 use crate::collections::SortedMap;
 use crate::delivery::DataPlane;
@@ -48,13 +48,6 @@ impl DataPlane {
         if all.entry(species).or_default().add(bird, reason, self.now()) {
             drop(all);
             self.nest.event(Event::NotHatched { bird: bird.clone(), reason: reason.to_owned() });
-        }
-    }
-
-    /// Like [`Self::report_failed_hatch`], for a bird whose row can't be decoded.
-    pub(super) fn report_bad_row(&self, species: SpeciesId, bird: &BirdName, reason: &str) {
-        if let Some(species) = self.species(species) {
-            self.report_failed_hatch(species.name, bird, reason);
         }
     }
 

@@ -64,8 +64,10 @@ impl DataPlane {
             }
             Ok(None) => self.want_unstored(entry.name.clone(), info),
             Err(error) => {
-                if let CallError::NotHatched { reason } = &error {
-                    self.report_bad_row(info.species, &entry.name, reason);
+                if let CallError::NotHatched { reason } = &error
+                    && let Some(species) = self.species(info.species)
+                {
+                    self.report_failed_hatch(species.name, &entry.name, reason);
                 }
                 self.refuse(entry, info, &error);
             }

@@ -62,18 +62,14 @@ macro_rules! from_flock_errors {
     };
     (@all $error:ty, $convert:expr) => {
         $crate::from_flock_errors!(@each $error, $convert,
-            CallError CheckpointError FollowError NameError OutboxError PublishError RequestError);
+            CallError, CheckpointError, FollowError, NameError, OutboxError, PublishError,
+            RequestError, jobs::JobError);
         $crate::__from_cron_error!($error, $convert);
-        impl ::core::convert::From<$crate::jobs::JobError> for $error {
-            fn from(error: $crate::jobs::JobError) -> Self {
-                ($convert)(error)
-            }
-        }
     };
     // One generic impl would conflict with the enum's other `From` impls.
-    (@each $error:ty, $convert:expr, $($source:ident)*) => {
-        $(impl ::core::convert::From<$crate::$source> for $error {
-            fn from(error: $crate::$source) -> Self {
+    (@each $error:ty, $convert:expr, $($($source:ident)::+),*) => {
+        $(impl ::core::convert::From<$crate::$($source)::+> for $error {
+            fn from(error: $crate::$($source)::+) -> Self {
                 ($convert)(error)
             }
         })*

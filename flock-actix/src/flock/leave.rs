@@ -96,10 +96,7 @@ impl NestParts {
         }
         self.hand_over_rates().await;
         let answer = self.core.ask(ANSWER_DEADLINE, |req, _| Input::Leave { req }).await?;
-        let left_behind = match answer {
-            Answer::Left { left_behind } => left_behind,
-            _ => return Err(RequestError::Leaving),
-        };
+        let Answer::Left { left_behind } = answer else { return Err(RequestError::Leaving) };
         self.plane.shutdown.note_left();
         // An attempt may have been on the way to its thread when the leave began.
         self.hand_over_rates().await;

@@ -65,15 +65,11 @@ impl Load {
         let all = [self.reads, self.commits, self.threads, self.placement];
         Wait {
             time: all.iter().map(|it| it.time).fold(Duration::ZERO, Duration::saturating_add),
-            advances: self.advances(),
-        }
-    }
-
-    fn advances(&self) -> bool {
-        match self.bottleneck() {
-            Bottleneck::Store => self.reads.max(self.commits).advances,
-            Bottleneck::Threads => self.threads.advances,
-            Bottleneck::Placement => self.placement.advances,
+            advances: match self.bottleneck() {
+                Bottleneck::Store => self.reads.max(self.commits).advances,
+                Bottleneck::Threads => self.threads.advances,
+                Bottleneck::Placement => self.placement.advances,
+            },
         }
     }
 

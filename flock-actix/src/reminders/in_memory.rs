@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use flock_proto::wire::ReminderEntry;
 use flock_proto::{Event, Firing, Input, MessageId};
-use serde::de::DeserializeOwned;
 
 use crate::codec;
 use crate::delivery::call_info::CallInfo;
@@ -60,25 +59,17 @@ async fn deliver(
     entry: &ReminderEntry,
 ) -> Result<Result<(), Retry>, CallError> {
     let species = plane.species(entry.species).ok_or(CallError::UnknownSpecies)?;
+    let bird = entry.bird.as_str();
+    let info = |message| CallInfo::new(plane.me(), entry.species, message);
     let reminder = Reminder::of(entry);
     let Some(value) = &entry.value else {
         let message = species.reminder.ok_or(CallError::NotHeard)?;
         let body = codec::encode_for(species.name, plane.members.format(), &reminder)?.0.to_vec();
-        return call_with_reminder(plane, entry, message, &body).await.map(Ok);
+        return plane.call_encoded(bird, info(message), &body, HANDLE_WITHIN).await.map(Ok);
     };
     let Reminder { name, due, every } = reminder;
     let attempt = value.errors.saturating_add(1);
     let due = EncodedDue { name, due, every, attempt, value: value.bytes.clone() };
     let body = codec::encode_for(species.name, plane.members.format(), &due)?.0.to_vec();
-    call_with_reminder(plane, entry, MessageId::of(&value.message), &body).await
-}
-
-async fn call_with_reminder<R: DeserializeOwned + Send + 'static>(
-    plane: &Arc<DataPlane>,
-    entry: &ReminderEntry,
-    message: MessageId,
-    body: &[u8],
-) -> Result<R, CallError> {
-    let info = CallInfo::new(plane.me(), entry.species, message);
-    plane.call_encoded(entry.bird.as_str(), info, body, HANDLE_WITHIN).await
+    plane.call_encoded(bird, info(MessageId::of(&value.message)), &body, HANDLE_WITHIN).await
 }

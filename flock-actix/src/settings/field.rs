@@ -47,7 +47,10 @@ pub(super) trait Kind<T> {
         Self::parse(text)
     }
 
-    fn show(value: &T) -> Output;
+    /// Only secrets keep this default.
+    fn show(_value: &T) -> Output {
+        Output::Text("(hidden)".into())
+    }
 }
 
 pub(super) fn parse<T, K: Kind<T>>(input: Input) -> Result<T, String> {

@@ -12,13 +12,11 @@ use crate::security::cluster_key::ClusterKey;
 #[cfg(feature = "noise")]
 use crate::security::noise::Keyring;
 use crate::security::text_file;
-use crate::settings::field::{Kind, Output};
+use crate::settings::field::Kind;
+#[cfg(feature = "tls")]
+use crate::settings::field::Output;
 use crate::settings::text;
 use crate::store::StoreSource;
-
-fn hidden() -> Output {
-    Output::Text("(hidden)".into())
-}
 
 /// Reads the file that holds a secret. Leaves out comment lines, and a `FLOCK_…=` before a value.
 pub(super) fn read_file(path: &Path) -> Result<String, String> {
@@ -66,10 +64,6 @@ impl Kind<StoreSource> for StoreUrl {
         }
         Ok(source)
     }
-
-    fn show(_: &StoreSource) -> Output {
-        hidden()
-    }
 }
 
 #[cfg(feature = "http")]
@@ -92,10 +86,6 @@ impl Kind<String> for Token {
     fn parse(text: &str) -> Result<String, String> {
         let refusal = || crate::error::StartError::BadToken.to_string();
         Self::is_valid(text).then(|| text.to_owned()).ok_or_else(refusal)
-    }
-
-    fn show(_: &String) -> Output {
-        hidden()
     }
 }
 
@@ -123,10 +113,6 @@ impl Kind<Vec<ClusterKey>> for Keys {
         let keys: Vec<ClusterKey> = items.iter().zip(1..).map(key).collect::<Result<_, _>>()?;
         let refusal = || format!("it takes one to eight keys, not {}", items.len());
         Keyring::new(keys.clone()).map(|_| keys).ok_or_else(refusal)
-    }
-
-    fn show(_: &Vec<ClusterKey>) -> Output {
-        hidden()
     }
 }
 

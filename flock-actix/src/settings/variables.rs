@@ -90,7 +90,7 @@ fn unknown(name: &str, setting: &str) -> Result<(), String> {
 
 /// Why [`Settings::from_env`] refused the variables. The text has a line for each, which says what
 /// to do and contains no secret.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct SettingsError {
     faults: Vec<(String, String)>,
 }
@@ -109,5 +109,3 @@ impl fmt::Display for SettingsError {
         f.write_str(&lines.collect::<Vec<_>>().join("\n"))
     }
 }
-
-impl std::error::Error for SettingsError {}

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use actix::prelude::*;
 use flock_proto::{MessageId, SpeciesId, Why};
 
-use crate::bird::{Bird, MessageHandler, field_rules};
+use crate::bird::{Bird, message_handler};
 use crate::delivery::handled::Handled;
 use crate::delivery::instances::{InstanceOrder, StartInstances};
 use crate::delivery::orders::InstanceEnd;
@@ -64,15 +64,9 @@ pub(crate) fn start_supervisors(flock: &Flock, launchers: &Launchers) {
 
 /// What a nest must know about a species to run its birds.
 pub(crate) fn species<B: Bird>() -> Species {
-    fn message<B: Bird>(id: MessageId) -> Option<&'static str> {
-        B::HANDLERS.iter().find(|handler| handler.id() == id).map(MessageHandler::name)
-    }
-    fn message_of_type<B: Bird>(of: TypeId) -> Option<&'static str> {
-        B::HANDLERS
-            .iter()
-            .find(|handler| handler.accepted.message_type == of)
-            .map(MessageHandler::name)
-    }
+    let handlers = message_handler::of::<B>();
+    let message_of_type =
+        |of: TypeId| Some(message_handler::of::<B>().all().find(|it| it.message_type == of)?.name);
     Species {
         name: B::SPECIES,
         shown_as: B::SHOWN_AS,
@@ -80,7 +74,7 @@ pub(crate) fn species<B: Bird>() -> Species {
         prefix: B::ID_PREFIX,
         fenced: B::FENCED,
         rehatches: B::REHATCHES,
-        fields: field_rules::of::<B>(),
+        fields: handlers.fields,
         rules: flock_proto::SpeciesRules {
             labels: B::NEST_LABELS,
             on_demand: B::DEMAND.is_some(),
@@ -89,15 +83,15 @@ pub(crate) fn species<B: Bird>() -> Species {
             spread: B::MIGRATION.is_some_and(|migration| migration.standby.spread),
         },
         has_checkpoints: B::MIGRATION.is_some_and(|migration| migration.standby.is_on()),
-        has_methods: B::HANDLERS.iter().any(|it| it.accepted.is_method),
-        has_inbox: B::HANDLERS.iter().any(|it| it.accepted.inbox.is_some()),
-        schedules: B::HANDLERS.iter().filter_map(|it| it.accepted.schedule).collect(),
+        has_methods: handlers.all().any(|it| it.is_method),
+        has_inbox: handlers.all().any(|it| it.inbox.is_some()),
+        schedules: handlers.all().filter_map(|it| it.schedule).collect(),
         needs: B::NEEDS,
-        message: message::<B>,
+        message: |id| Some(message_handler::of::<B>().with_id(id)?.name),
         args_of_name: B::DEMAND.map(|demand| demand.0),
-        reminder: message_of_type::<B>(TypeId::of::<Reminder>()).map(MessageId::of),
-        message_of_type: message_of_type::<B>,
-        handled: Handled::new(B::HANDLERS.iter().map(MessageHandler::name).collect()),
+        reminder: message_of_type(TypeId::of::<Reminder>()).map(MessageId::of),
+        message_of_type,
+        handled: Handled::new(handlers.all().map(|it| it.name).collect()),
         hatch_limit: HatchLimit::default(),
         save_limit: SaveLimit::default(),
         needs_look_ups: false.into(),

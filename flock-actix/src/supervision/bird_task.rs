@@ -250,7 +250,10 @@ impl Restarter {
         }
         let mut hatch = Hatch::new(&mut self, None);
         let instance = match Pin::new(&mut hatch).poll(cx) {
-            Poll::Ready(bird) => bird.and_then(|bird| self.start_instance(bird, cx)),
+            Poll::Ready(bird) => bird.and_then(|bird| {
+                let (instance, ended) = self.first_poll(bird, cx)?;
+                self.announce(instance, ended)
+            }),
             Poll::Pending => {
                 return BirdTask::Waiting(Box::pin(async move {
                     let instance = self.finish_hatch(hatch, None).await;
@@ -368,16 +371,6 @@ impl Restarter {
             end = poll_fn(|cx| self.poll_commands(cx)) => Err(end),
             done = work => Ok(done),
         }
-    }
-
-    /// Starts the instance of a bird that has hatched.
-    fn start_instance(
-        &mut self,
-        bird: Hatched,
-        cx: &mut Context<'_>,
-    ) -> Result<Instance, InstanceEnd> {
-        let (instance, ended) = self.first_poll(bird, cx)?;
-        self.announce(instance, ended)
     }
 
     /// Makes the instance and runs the actor's `started()`. The `bool` is true if the bird has

@@ -237,11 +237,7 @@ impl Restarter {
     fn usable_snapshot(&self, state: Result<Bytes, String>) -> Option<Bytes> {
         let limit = self.plane().settings.snapshot_bytes;
         let checked = state.and_then(|it| check_size("its snapshot", it.len(), limit).map(|()| it));
-        let why = match checked {
-            Ok(state) => return Some(state),
-            Err(why) => why,
-        };
-        self.plane().nest.event(Event::StateLost { bird: self.name().clone(), why });
-        None
+        let lost = |why| Event::StateLost { bird: self.name().clone(), why };
+        checked.map_err(|why| self.plane().nest.event(lost(why))).ok()
     }
 }

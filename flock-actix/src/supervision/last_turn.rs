@@ -134,7 +134,7 @@ impl LastTurn {
         self.give_notice(actor);
         merge_states(actor, &self.entry, &self.in_flight);
         Script::after(async move {
-            let turn = self.wait_for_turn(plan.why, plan.latest).await;
+            let turn = self.wait_for_turn(plan).await;
             Script::act(move |actor| self.save(actor, turn, plan))
         })
     }
@@ -163,17 +163,13 @@ impl LastTurn {
         })
     }
 
-    async fn wait_for_turn(
-        &self,
-        why: Ending,
-        latest: Option<Instant>,
-    ) -> Result<SaveTurn, String> {
+    async fn wait_for_turn(&self, plan: Plan) -> Result<SaveTurn, String> {
         let species = self.entry.species();
         let species = species.ok_or("this nest doesn't know its species")?;
         tokio::select! {
             biased;
-            turn = species.save_limit.turn(why) => Ok(turn),
-            _ = self.time_is_up(TURN_WITHIN, latest) => {
+            turn = species.save_limit.turn(plan.why) => Ok(turn),
+            _ = self.time_is_up(TURN_WITHIN, plan.latest) => {
                 Err("the saves of other birds took too long".into())
             }
         }

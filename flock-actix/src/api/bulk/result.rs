@@ -77,7 +77,7 @@ impl<T> IntoIterator for Outcomes<T> {
 }
 
 /// The error for a bulk request in which at least one name failed.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub struct SomeFailed {
     /// The names that failed and their errors, in input order.
@@ -85,8 +85,6 @@ pub struct SomeFailed {
     /// How many names were given.
     pub of: usize,
 }
-
-impl std::error::Error for SomeFailed {}
 
 // Prints the same summary as `Display`. `unwrap` and `main` print errors with `Debug`, and a
 // derived impl could list thousands of names.

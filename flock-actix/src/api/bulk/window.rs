@@ -31,10 +31,6 @@ pub(super) struct End {
 }
 
 impl End {
-    pub(super) const fn unanswered(error: RequestError) -> Self {
-        Self::of(Err(error))
-    }
-
     /// The end of a request that can't be undone, and so needs no id.
     pub(super) const fn of(outcome: Result<(), RequestError>) -> Self {
         Self { req: ReqId(0), outcome }
@@ -52,7 +48,7 @@ pub(super) async fn ask_all<Q: Send + 'static>(
     make: impl Fn(ReqId, Time, Q) -> Input + Copy + Send + 'static,
     all_or_nothing: bool,
 ) -> Vec<End> {
-    let mut ends = vec![End::unanswered(RequestError::Closed); requests.len()];
+    let mut ends = vec![End::of(Err(RequestError::Closed)); requests.len()];
     let core = flock.core();
     let deadline = flock.plane().now() + within;
     let loads: Vec<usize> = requests.iter().map(|request| OVERHEAD + size(request)).collect();
@@ -79,7 +75,7 @@ pub(super) async fn ask_all<Q: Send + 'static>(
             });
         }
         if load == 0 {
-            ends[sent..].fill(End::unanswered(RequestError::RolledBack));
+            ends[sent..].fill(End::of(Err(RequestError::RolledBack)));
             return ends;
         }
         let batch = tokio::select! {
