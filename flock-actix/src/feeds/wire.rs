@@ -227,7 +227,7 @@ mod tests {
     #[test]
     fn the_messages_keep_their_form() {
         let (session, feed, one) = (Session(NestId(7), 8), (NestId(7), 9), Bytes::from("\x01"));
-        let list = Record::list([("ada".into(), one.clone())].into());
+        let list = Record::list([("ada".into(), one.clone())].into_iter().collect());
         let follow = FollowCall {
             gives_up: false,
             while_ok: None,
