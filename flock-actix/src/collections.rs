@@ -4,8 +4,8 @@
 //! Both are large, and this crate has over a hundred kinds of maps. So:
 //!
 //! - Use [`SortedMap`] and [`SortedSet`]. Use `BTreeMap` and `BTreeSet` only for the types that
-//!   the public API has anyway, such as `BTreeSet<String>`, and for large maps on a hot path.
-//!   From about ten thousand entries, a tree is faster.
+//!   the public API has anyway, such as `BTreeSet<String>`, for ranges, and for large maps on a hot
+//!   path. From about ten thousand entries, a tree is faster.
 //! - Make a `BTreeMap` with [`btree_map`], because each `collect` compiles a sort of its own.
 //! - Sort with [`sort_by`] or [`sort_by_key`], except on a hot path.
 
@@ -88,14 +88,12 @@ mod tests {
                     let is_near = |it: &u64, _: &mut u64| it.abs_diff(key) < 60;
                     assert!(map.remove_if(is_near).eq(tree.extract_if(.., is_near)));
                 }
-                (false, 1..30) => assert_eq!(map.pop_first(), tree.pop_first()),
-                (false, 30..60) => assert_eq!(map.pop_last(), tree.pop_last()),
+                (false, 1..60) => assert_eq!(map.pop_first(), tree.pop_first()),
                 (false, _) => assert_eq!(map.remove(&key), tree.remove(&key)),
             }
             assert_eq!(map.len(), tree.len());
             assert_eq!(map.get(&key), tree.get(&key));
             assert_eq!(map.last_up_to(&key), tree.range(..=key).next_back());
-            assert!(map.iter_from(&key).eq(tree.range(key..)));
             assert!(map.iter().eq(&tree));
         }
     }

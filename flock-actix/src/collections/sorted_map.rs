@@ -104,11 +104,6 @@ impl<K, V> SortedMap<K, V> {
         (!self.is_empty()).then(|| self.remove_at(Place::default()))
     }
 
-    pub(crate) fn pop_last(&mut self) -> Option<(K, V)> {
-        let index = self.chunks.last()?.len().checked_sub(1)?;
-        Some(self.remove_at(Place { chunk: self.chunks.len() - 1, index }))
-    }
-
     pub(crate) fn retain(&mut self, mut keep: impl FnMut(&K, &mut V) -> bool) {
         for entries in &mut self.chunks {
             entries.retain_mut(|(key, value)| keep(key, value));
@@ -209,13 +204,6 @@ impl<K: Ord, V> SortedMap<K, V> {
 
     pub(crate) const fn entry(&mut self, key: K) -> Entry<'_, K, V> {
         Entry { map: self, key }
-    }
-
-    /// The entries whose keys are at least `key`.
-    pub(crate) fn iter_from(&self, key: &K) -> impl Iterator<Item = (&K, &V)> {
-        let (Ok(place) | Err(place)) = self.find(key);
-        let entries = self.chunks[place.chunk..].iter().flatten().skip(place.index);
-        entries.map(|(key, value)| (key, value))
     }
 
     /// The last entry whose key is at most `key`.

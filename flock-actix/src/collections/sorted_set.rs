@@ -52,10 +52,6 @@ impl<T: Ord> SortedSet<T> {
         Some(self.0.pop_first()?.0)
     }
 
-    pub(crate) fn pop_last(&mut self) -> Option<T> {
-        Some(self.0.pop_last()?.0)
-    }
-
     pub(crate) fn retain(&mut self, mut keep: impl FnMut(&T) -> bool) {
         self.0.retain(|item, ()| keep(item));
     }

@@ -14,6 +14,7 @@ pub(super) mod stored;
 pub(super) mod subject;
 pub(crate) mod upkeep;
 
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use flock_proto::BirdName;
@@ -56,7 +57,7 @@ pub(crate) struct Flagged {
 }
 
 /// Each flag with the wire name of its bird's species.
-pub(crate) type Known = SortedMap<Flagged, String>;
+pub(crate) type Known = BTreeMap<Flagged, String>;
 
 /// Like [`Known`], with `None` for a flag that is lowered.
 type Unwritten = SortedMap<Flagged, Option<String>>;
@@ -124,7 +125,7 @@ impl Flags {
     pub(crate) fn retain(&self, flag: Flag, bird: &BirdName, holds: impl Fn(&Subject) -> bool) {
         let state = lock(&self.state);
         let first = Flagged::new(flag, bird, Subject::Bird);
-        let from_bird = state.known.iter_from(&first).map(|(it, _)| it);
+        let from_bird = state.known.range(first..).map(|(it, _)| it);
         let own = from_bird.take_while(|it| it.flag == flag && it.bird == *bird);
         let outdated: Vec<_> = own.filter(|it| !holds(&it.subject)).cloned().collect();
         drop(state);

@@ -1,12 +1,13 @@
 //! A sample of the birds whose work may fail. There can be millions, and only their rows tell.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flock_proto::BirdName;
 use tokio::task::JoinSet;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::collections::{SortedMap, SortedSet};
+use crate::collections::SortedMap;
 use crate::durable::storage::Storage;
 use crate::runtime::tasks;
 use crate::store::{Row, StoreError};
@@ -17,7 +18,7 @@ const MAX_BIRDS: usize = 400;
 /// pauses, and random ones would change the operator's list with each search.
 #[derive(Default)]
 pub(super) struct Sample {
-    chosen: SortedSet<(u64, BirdName)>,
+    chosen: BTreeSet<(u64, BirdName)>,
     others: usize,
 }
 
