@@ -1,4 +1,4 @@
-//! Reminders on real nests. Partitions are tested in the simulator.
+//! Reminders of birds in memory. Those of durable birds are tested in `durable`, and partitions in the simulator.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};

@@ -1,4 +1,5 @@
-//! Tests feeds in a flock that has a nest of version 0.1.1, which doesn't know them.
+//! Tests feeds in a flock that has a nest of version 0.1.1, which doesn't know them. `mixed_store` tests
+//! them with later releases.
 
 use std::time::Duration;
 
