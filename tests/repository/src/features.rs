@@ -47,7 +47,10 @@ fn the_documentation_of_each_item_behind_a_feature_names_it() {
     let lib = fs::read_to_string(source.join("lib.rs")).expect("the crate's root");
     let at_root = |name: &str| lib.split(|c: char| !c.is_alphanumeric()).any(|it| it == name);
     let (mut checked, mut silent) = (0, Vec::new());
-    for file in files_below(vec![source], ".rs") {
+    // Only flockctl uses these types, and rustdoc shows none of them.
+    let hidden = source.join("documents");
+    let files = files_below(vec![source], ".rs");
+    for file in files.into_iter().filter(|it| !it.with_extension("").starts_with(&hidden)) {
         let text = fs::read_to_string(&file).expect("a source file");
         let (lines, of_file): (Vec<_>, _) = (text.lines().collect(), feature_of_file(&file));
         // The methods of a type that needs a feature needn't repeat that.
