@@ -61,6 +61,30 @@ network_namespaces() {
     fi
 }
 
+# The tests of the live page need Chromium and nginx, those of the metrics Prometheus and its Python client, and
+# those of the bank and the stores PostgreSQL and PgBouncer. The inbox is tested with Django. ESLint needs Node.js,
+# and the schemas, the book and the other lints Python.
+programs() {
+    local missing=()
+    command -v chromedriver >/dev/null || missing+=(chromium chromium-driver fonts-liberation)
+    [[ -x /usr/sbin/nginx ]] || command -v nginx >/dev/null || missing+=(nginx)
+    command -v prometheus >/dev/null || missing+=(prometheus)
+    /usr/bin/python3 -c 'import prometheus_client' 2>/dev/null || missing+=(python3-prometheus-client)
+    /usr/bin/python3 -c 'import django, psycopg2' 2>/dev/null || missing+=(python3-django python3-psycopg2)
+    compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || command -v initdb >/dev/null || missing+=(postgresql)
+    command -v npm >/dev/null || missing+=(nodejs npm)
+    [[ -x /usr/sbin/pgbouncer ]] || command -v pgbouncer >/dev/null || missing+=(pgbouncer)
+    /usr/bin/python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
+    command -v pgrep >/dev/null || missing+=(procps)
+    command -v sqlite3 >/dev/null || missing+=(sqlite3)
+    command -v curl >/dev/null || missing+=(curl)
+    command -v openssl >/dev/null || missing+=(openssl)
+    if ((${#missing[@]})); then
+        echo "installing ${missing[*]}"
+        { apt-get update -qq && apt-get install -qq -y --no-install-recommends "${missing[@]}"; } >/dev/null || return 1
+    fi
+}
+
 # The tour checks its figures itself and reports the result in its exit status. This checks the output, too. The
 # arguments are the command that starts the tour.
 tour() {
