@@ -3,7 +3,7 @@
 import { actionButton, request } from "./api.js";
 import { byId, facts, html, remark, show, table } from "./dom.js";
 import { eventItem } from "./events.js";
-import { birdLink, link, nestLink, number, state } from "./format.js";
+import { birdLink, counted, link, nestLink, number, state } from "./format.js";
 import { jobsOf } from "./jobs.js";
 import { storedParts } from "./stored.js";
 
@@ -68,7 +68,7 @@ export async function searchView(parameters, hasStore) {
   ];
   const page = (after, text) => link("birds", { ...Object.fromEntries(parameters), after }, text);
   const pages = [parameters.get("after") && page("", "First page"), next && page(next, "Next page")];
-  const count = html("p", { role: "status" }, `${total_is_partial ? "At least " : ""}${number(total)} ${total === 1 ? "bird" : "birds"}`);
+  const count = html("p", { role: "status" }, `${total_is_partial ? "At least " : ""}${counted(total, "bird")}`);
   return [
     html("div", { class: "heading" }, count, html("p", {}, pages)),
     birds.length > 0 && table(columns, birds),

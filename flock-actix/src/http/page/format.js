@@ -4,6 +4,8 @@ import { html } from "./dom.js";
 
 export const number = (n) => n?.toLocaleString("en", { maximumFractionDigits: n < 10 ? 1 : 0 }) ?? "–";
 
+export const counted = (n, noun) => `${number(n)} ${noun}${n === 1 ? "" : "s"}`;
+
 export const percent = (share) => `${(share * 100).toFixed(1)} %`;
 
 const UNITS = [[86400, "d"], [3600, "h"], [60, "min"], [1, "s"], [1e-3, "ms"], [1e-6, "µs"]];

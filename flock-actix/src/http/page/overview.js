@@ -2,7 +2,7 @@
 
 import { actionButton } from "./api.js";
 import { byId, html, remark, show, table } from "./dom.js";
-import { birdLink, duration, link, nestLink, number, percent, size, state } from "./format.js";
+import { birdLink, counted, duration, link, nestLink, number, percent, size, state } from "./format.js";
 import { showRing } from "./ring.js";
 import { sleepersLink } from "./sleepers.js";
 import { showSpecies } from "./species.js";
@@ -129,6 +129,6 @@ function showMoves({ moving, waiting, moved, merged, moves }) {
     byId("moves"),
     html("p", {}, moving + waiting ? `${number(moving)} moving, ${number(waiting)} waiting to move` : "No bird is moving."),
     moves.length > 0 && table(columns, moves.slice(0, 6)),
-    remark(`Completed: ${number(moved)} moves, ${number(merged)} merges`),
+    remark(`Completed: ${counted(moved, "move")}, ${counted(merged, "merge")}`),
   );
 }

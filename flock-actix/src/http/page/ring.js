@@ -1,7 +1,7 @@
 // Draws each nest's share of the ring as a sector, with the nest's birds as dots in it.
 
 import { byId, show, svg, visible } from "./dom.js";
-import { colour, number, percent } from "./format.js";
+import { colour, counted, number, percent } from "./format.js";
 
 const MAX_DOTS = 1500;
 const [HASHES, DOTS_FROM, DOTS_TO, SHARES] = [56, 70, 140, 152];
@@ -39,7 +39,7 @@ function sector(nest, from, birdsPerDot, ring) {
   return svg(
     "g",
     { class: colour(nest.name) },
-    svg("title", {}, `${nest.name}: ${percent(nest.ring_share)} of the ring, ${number(nest.birds)} birds`),
+    svg("title", {}, `${nest.name}: ${percent(nest.ring_share)} of the ring, ${counted(nest.birds, "bird")}`),
     svg("path", { d: arc(SHARES, from + gap, to - gap), "stroke-width": 12 }),
     svg("path", { d: hashes.join(""), "stroke-width": 8 }),
     svg("path", { d: birds, class: "dots", "stroke-width": 3.5, "stroke-linecap": "round" }),
@@ -55,7 +55,6 @@ export function showRing({ cluster, nests, ring }) {
     sectors.push(sector(nest, from, birdsPerDot, ring));
     from += nest.ring_share;
   }
-  show(byId("ring"), sectors, svg("text", { class: "total", y: -5 }, number(cluster.birds)), svg("text", { y: 16 }, "birds"));
-  const dot = birdsPerDot === 1 ? "one bird" : `${number(birdsPerDot)} birds`;
-  show(byId("ring-key"), `A dot is ${dot}. Inner band: the hash ring.`);
+  show(byId("ring"), sectors, svg("text", { class: "total", y: -5 }, number(cluster.birds)), svg("text", { y: 16 }, cluster.birds === 1 ? "bird" : "birds"));
+  show(byId("ring-key"), `A dot is ${counted(birdsPerDot, "bird")}. Inner band: the hash ring.`);
 }

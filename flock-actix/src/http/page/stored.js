@@ -1,7 +1,7 @@
 // What the store keeps about a bird: its state, its maps, its logs and its outbox.
 
 import { html, remark, table } from "./dom.js";
-import { birdLink, number, size } from "./format.js";
+import { birdLink, counted, number, size } from "./format.js";
 
 const json = (value) => html("pre", { tabindex: 0 }, JSON.stringify(value, null, 2));
 
@@ -11,7 +11,7 @@ const ITEMS = [
 ];
 
 const logParts = ({ name, length, newest }) => [
-  html("h2", {}, `Log ${name}: ${number(length)} ${length === 1 ? "item" : "items"}`),
+  html("h2", {}, `Log ${name}: ${counted(length, "item")}`),
   newest.length > 0 && table(ITEMS, newest),
   newest.length < length && remark("These are its newest items."),
 ];
