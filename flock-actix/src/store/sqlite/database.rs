@@ -35,6 +35,13 @@ const SETTINGS: &str = "
     PRAGMA trusted_schema = OFF;";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Flush {
+    Now,
+    /// A power failure may undo the whole transaction, until another one is flushed.
+    Later,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     Reader,
     Writer,
@@ -47,7 +54,7 @@ pub(super) struct Database {
     role: Role,
     identity: Identity,
     /// Whether `COMMIT` waits for the disk now.
-    syncs: Cell<bool>,
+    flush: Cell<Flush>,
 }
 
 impl Database {
@@ -65,13 +72,12 @@ impl Database {
         let mode = connection.query_row("PRAGMA journal_mode", [], |row| row.get::<_, String>(0));
         let has_log = mode.map_err(|error| Failure::from(error).before_commit())? == "wal";
         let identity = if has_log { location.identify()? } else { Identity::default() };
-        Ok(Self { connection, role, identity, syncs: Cell::new(true) })
+        Ok(Self { connection, role, identity, flush: Cell::new(Flush::Now) })
     }
 
-    /// Unless it `syncs`, a power failure may undo the whole transaction, until the next one that does.
     pub(super) fn transact<T>(
         &self,
-        syncs: bool,
+        flush: Flush,
         query: impl FnOnce(&Connection) -> Result<T, Failure>,
     ) -> Result<T, StoreError> {
         self.identity.check()?;
@@ -79,7 +85,7 @@ impl Database {
             Role::Reader => ("BEGIN", Failure::before_commit),
             Role::Writer => ("BEGIN IMMEDIATE", Failure::in_commit),
         };
-        let begun = self.set_syncs(syncs).and_then(|()| self.execute(begin));
+        let begun = self.set_flush(flush).and_then(|()| self.execute(begin));
         let begun = begun.and_then(|()| match self.role {
             Role::Reader => Ok(()),
             Role::Writer => triggers::switch(&self.connection),
@@ -102,14 +108,11 @@ impl Database {
         done.map_err(|error| Failure::from(error).before_commit())
     }
 
-    fn set_syncs(&self, syncs: bool) -> Result<(), Failure> {
-        if self.syncs.get() != syncs {
-            self.connection.pragma_update(
-                None,
-                "synchronous",
-                if syncs { "FULL" } else { "NORMAL" },
-            )?;
-            self.syncs.set(syncs);
+    fn set_flush(&self, flush: Flush) -> Result<(), Failure> {
+        if self.flush.get() != flush {
+            let level = if flush == Flush::Now { "FULL" } else { "NORMAL" };
+            self.connection.pragma_update(None, "synchronous", level)?;
+            self.flush.set(flush);
         }
         Ok(())
     }
@@ -137,7 +140,7 @@ impl Database {
             connection,
             role: Role::Reader,
             identity: Identity::default(),
-            syncs: Cell::new(true),
+            flush: Cell::new(Flush::Now),
         })
     }
 
@@ -202,8 +205,8 @@ mod tests {
         let database = Database::open(&location, Role::Writer).unwrap();
         let level =
             |db: &Connection| Ok(db.query_row("PRAGMA synchronous", [], |it| it.get::<_, u8>(0))?);
-        assert_eq!(database.transact(false, level), Ok(1));
-        database.transact(false, |db| Ok(db.execute_batch("nonsense")?)).unwrap_err();
-        assert_eq!(database.transact(true, level), Ok(2));
+        assert_eq!(database.transact(Flush::Later, level), Ok(1));
+        database.transact(Flush::Later, |db| Ok(db.execute_batch("nonsense")?)).unwrap_err();
+        assert_eq!(database.transact(Flush::Now, level), Ok(2));
     }
 }

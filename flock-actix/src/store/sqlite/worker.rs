@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 use crate::runtime::lock;
 use crate::store::sql::OPERATION_LIMIT;
-use crate::store::sqlite::database::{Database, Role};
+use crate::store::sqlite::database::{Database, Flush, Role};
 use crate::store::sqlite::failure::Failure;
 use crate::store::sqlite::location::{Location, refusal};
 use crate::store::{StoreError, StoreErrorKind, StoreFuture};
@@ -35,8 +35,7 @@ type Query = Box<dyn FnOnce(&Connection) -> Result<Answer, Failure> + Send>;
 type Caller = oneshot::Sender<Result<Answer, StoreError>>;
 
 enum Job {
-    Transact(Query),
-    TransactWithoutSync(Query),
+    Transact(Flush, Query),
     Checkpoint,
 }
 
@@ -90,15 +89,15 @@ impl Worker {
         longer: Duration,
         query: impl FnOnce(&Connection) -> Result<T, Failure> + Send + 'static,
     ) -> StoreFuture<'_, T> {
-        self.submit(longer, Job::Transact(Box::new(|db| Ok(Box::new(query(db)?)))))
+        self.submit(longer, Job::Transact(Flush::Now, Box::new(|db| Ok(Box::new(query(db)?)))))
     }
 
-    /// Like [`Self::run`], but a power failure may undo it: see [`Database::transact`].
+    /// Like [`Self::run`], but a power failure may undo it: see [`Flush::Later`].
     pub(super) fn run_without_sync<T: Send + 'static>(
         &self,
         query: impl FnOnce(&Connection) -> Result<T, Failure> + Send + 'static,
     ) -> StoreFuture<'_, T> {
-        let job = Job::TransactWithoutSync(Box::new(|db| Ok(Box::new(query(db)?))));
+        let job = Job::Transact(Flush::Later, Box::new(|db| Ok(Box::new(query(db)?))));
         self.submit(Duration::ZERO, job)
     }
 
@@ -205,8 +204,7 @@ impl Shared {
 impl Job {
     fn run(self, database: &Database) -> Result<Answer, StoreError> {
         match self {
-            Self::Transact(query) => database.transact(true, query),
-            Self::TransactWithoutSync(query) => database.transact(false, query),
+            Self::Transact(flush, query) => database.transact(flush, query),
             Self::Checkpoint => database.checkpoint().map(|()| Box::new(()) as Answer),
         }
     }
