@@ -154,9 +154,11 @@ impl Client {
     }
 
     fn unreachable(&self, why: &Error) -> Failure {
+        let cause = if let Error::Io(why) = why { why.get_ref() } else { None };
+        let tls = cause.and_then(|it| it.downcast_ref());
+        let is_untrusted = matches!(tls, Some(rustls::Error::InvalidCertificate(_)));
         let why = why.to_string();
         let text = format!("can't reach {}: {}", self.url, why.trim_start_matches("io: "));
-        let is_untrusted = why.contains("certificate");
         let trust = "check the host name, or set SSL_CERT_FILE to the authority's certificate";
         Code::Unreachable.because(text).hint(if is_untrusted { trust } else { CHECK_URL })
     }
