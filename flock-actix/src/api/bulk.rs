@@ -18,11 +18,12 @@ use flock_proto::{BirdName, Input, SpeciesId};
 pub use crate::api::bulk::result::{Outcomes, SomeFailed};
 use crate::api::bulk::window::{End, ask_all};
 use crate::api::placement::labelled;
-use crate::api::request::{DEADLINE, Pending, Request, ReviveAll, StopMany};
+use crate::api::request::{DEADLINE, Request, ReviveAll, StopMany};
 use crate::bird::Bird;
 use crate::calls::bird_ref::BirdRef;
 use crate::error::RequestError;
 use crate::flock::Flock;
+use crate::runtime::tasks::BoxFuture;
 use crate::versions::way_back;
 
 /// [`Flock::revive_all`] reads the list of birds in pages of this size.
@@ -329,7 +330,7 @@ impl Flock {
 
 impl<B: Bird> IntoFuture for StartMany<B> {
     type Output = Outcomes<BirdRef<B>>;
-    type IntoFuture = Pending<Self::Output>;
+    type IntoFuture = BoxFuture<'static, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(self.run())

@@ -2,17 +2,15 @@
 
 use std::fmt;
 use std::future::{Future, IntoFuture};
-use std::pin::Pin;
 use std::time::Duration;
 
 use crate::api::bulk::Outcomes;
 use crate::calls::bird_ref::BirdRef;
 use crate::error::RequestError;
+use crate::runtime::tasks::BoxFuture;
 
 /// The default deadline of a request.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(10);
-
-pub(crate) type Pending<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
 /// A request to start, stop or revive birds, made by a method of [`Flock`](crate::Flock) such as
 /// [`stop`](crate::Flock::stop). It does nothing until it is awaited.
@@ -24,7 +22,7 @@ pub struct Request<T = Result<(), RequestError>> {
     run: Run<T>,
 }
 
-type Run<T> = Box<dyn FnOnce(Duration, Vec<String>) -> Pending<T> + Send + Sync>;
+type Run<T> = Box<dyn FnOnce(Duration, Vec<String>) -> BoxFuture<'static, T> + Send + Sync>;
 
 /// A request to start a bird, made by [`Flock::start`](crate::Flock::start).
 pub type Start<B> = Request<Result<BirdRef<B>, RequestError>>;
@@ -66,7 +64,7 @@ impl<T> Request<T> {
 
 impl<T> IntoFuture for Request<T> {
     type Output = T;
-    type IntoFuture = Pending<T>;
+    type IntoFuture = BoxFuture<'static, T>;
 
     fn into_future(self) -> Self::IntoFuture {
         (self.run)(self.within, self.labels)

@@ -1,6 +1,5 @@
 //! What a socket's follower asks of its feed after it has begun: how far the feed is, and to pass a signal on.
 
-use std::pin::Pin;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,12 +10,11 @@ use crate::feeds::Feeds;
 use crate::feeds::follower::Reader;
 use crate::feeds::record::Signal;
 use crate::feeds::wire::{self, LOCATE, Locate, SIGNAL, SendSignal};
+use crate::runtime::tasks::BoxFuture;
 
 /// The deadline of one call to the bird's nest.
 const ANSWER_WITHIN: Duration = Duration::from_secs(4);
 const PAUSE: Duration = Duration::from_millis(250);
-
-pub(crate) type Asked<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
 /// A place in a feed. It holds for one cursor.
 #[derive(Clone, Copy)]
@@ -28,7 +26,7 @@ pub(crate) struct Place {
 impl Reader {
     /// Finds the place behind all events that the bird has published until now. Never resolves if the follower
     /// gets a new snapshot or its end instead.
-    pub(crate) fn locate(&self) -> Asked<Place> {
+    pub(crate) fn locate(&self) -> BoxFuture<'static, Place> {
         let Some(cursor) = self.cursor() else { return Box::pin(std::future::pending()) };
         let (subscription, join_id) = cursor.id();
         let plane = self.plane().clone();
@@ -55,7 +53,7 @@ impl Reader {
 
     /// Sends a signal to the other followers, in one attempt. It goes to the publisher and not to the bird, so it
     /// waits for no turn. `None` while the follower waits for a snapshot.
-    pub(crate) fn signal(&self, json: &Bytes) -> Option<Asked<()>> {
+    pub(crate) fn signal(&self, json: &Bytes) -> Option<BoxFuture<'static, ()>> {
         let cursor = self.cursor()?;
         let signal = Signal { from: cursor.id(), json: json.clone() };
         let session = cursor.session();

@@ -7,7 +7,7 @@ use flock_proto::{Answer, BirdName, Input, ReminderAction, ReminderRequest, Spec
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::api::request::{DEADLINE, Pending};
+use crate::api::request::DEADLINE;
 use crate::bird::fields::FromHatching;
 use crate::bird::{FenceHandle, Hatching};
 use crate::collections::sort_by_key;
@@ -19,6 +19,7 @@ use crate::error::RequestError;
 use crate::flock::Flock;
 use crate::reminders::due::encode_value;
 use crate::reminders::reminder::Reminder;
+use crate::runtime::tasks::BoxFuture;
 
 /// A handle that lets a bird set, cancel and list its reminders. Get it from
 /// [`Hatching::reminders`], and store it in the bird.
@@ -201,7 +202,7 @@ impl Remind {
 
 impl IntoFuture for Remind {
     type Output = Result<(), RequestError>;
-    type IntoFuture = Pending<Self::Output>;
+    type IntoFuture = BoxFuture<'static, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
         let micros = |span: Duration| u64::try_from(span.as_micros()).unwrap_or(u64::MAX);

@@ -3,7 +3,6 @@
 //! The connections run on a thread of their own. So a commit is sent whole, and a connection is
 //! looked after, even while a bird blocks the caller's runtime.
 
-use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{io, thread};
@@ -13,6 +12,7 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 use crate::runtime::lock;
+use crate::runtime::tasks::BoxFuture;
 use crate::store::postgres::access;
 use crate::store::postgres::connection::Dialer;
 use crate::store::postgres::failure::Failure;
@@ -27,7 +27,7 @@ use crate::store::{StoreError, StoreFuture};
 /// How many reads, and how many ordinary writes, run at a time, each on a connection.
 const LANE_WIDTH: usize = 2;
 
-type Attempt<'a> = Pin<Box<dyn Future<Output = Result<(), Failure>> + Send + 'a>>;
+type Attempt<'a> = BoxFuture<'a, Result<(), Failure>>;
 
 /// Reads and writes wait separately, so that no read queues behind a backlog of commits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,7 +9,8 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 
-use crate::feeds::upstream::{Asked, Place};
+use crate::feeds::upstream::Place;
+use crate::runtime::tasks::BoxFuture;
 use crate::web::socket::downstream::Downstream;
 
 #[derive(Default)]
@@ -29,7 +30,7 @@ struct Barrier {
 }
 
 enum Sought {
-    Asked(Asked<Place>),
+    Asked(BoxFuture<'static, Place>),
     Found(Place),
 }
 

@@ -17,9 +17,9 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use crate::calls::bird_ref::BirdRef;
 use crate::error::{HttpError, HttpResult};
-use crate::feeds::upstream::Asked;
 use crate::runtime::backoff::Backoff;
 use crate::runtime::panics::caught;
+use crate::runtime::tasks::BoxFuture;
 use crate::web::socket::protocol;
 
 /// The pauses before a command is repeated.
@@ -74,7 +74,7 @@ impl AsRef<[u8]> for CommandKey {
     }
 }
 
-type Attempt = Asked<HttpResult<Bytes>>;
+type Attempt = BoxFuture<'static, HttpResult<Bytes>>;
 
 /// Begins one attempt, from the client's message, the user and the key. The answer is JSON.
 pub(super) type Run = Box<dyn Fn(Bytes, &str, CommandKey) -> HttpResult<Attempt> + Send>;

@@ -16,9 +16,11 @@ use serde::de::DeserializeOwned;
 use crate::durable::logs::reader::LogReader;
 use crate::error::{CallError, LogError};
 use crate::feeds::record::{LogItem, Record};
-use crate::feeds::upstream::Asked;
 use crate::feeds::wire::LogExtent;
+use crate::runtime::tasks::BoxFuture;
 use crate::web::socket::protocol::{Close, Message, Wish};
+
+type Reading = BoxFuture<'static, Result<Page, Close>>;
 
 /// How many items a socket reads from the store at a time.
 const PAGE_ITEMS: u64 = 256;
@@ -31,7 +33,7 @@ pub(super) trait LogSource: Send + Sync {
     fn live(&self, record: &Record, position: u64, value: &[u8]) -> Result<Option<Bytes>, Close>;
 
     /// Reads from the store. If `positions` begins with trimmed items, the page begins after them.
-    fn read(self: Arc<Self>, id: u64, positions: Range<u64>) -> Asked<Result<Page, Close>>;
+    fn read(self: Arc<Self>, id: u64, positions: Range<u64>) -> Reading;
 }
 
 pub(super) struct Page {
@@ -64,7 +66,7 @@ where
         Ok((self.is_visible)(&item, &self.user).then(message).transpose()?)
     }
 
-    fn read(self: Arc<Self>, id: u64, positions: Range<u64>) -> Asked<Result<Page, Close>> {
+    fn read(self: Arc<Self>, id: u64, positions: Range<u64>) -> Reading {
         Box::pin(async move {
             let page = self.reader.of_log(id, positions).await?;
             let mut visible = Vec::new();
@@ -87,7 +89,7 @@ pub(super) struct History {
     missed: Range<u64>,
     /// The position that the client has once it has read `messages`. Hidden items don't advance it.
     told: u64,
-    reading: Option<Asked<Result<Page, Close>>>,
+    reading: Option<Reading>,
     messages: VecDeque<Bytes>,
 }
 

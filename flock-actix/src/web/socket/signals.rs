@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use crate::error::{HttpError, HttpResult};
 use crate::feeds::follower::Reader;
-use crate::feeds::upstream::Asked;
+use crate::runtime::tasks::BoxFuture;
 use crate::web::socket::protocol::{self, Message};
 
 /// Each signal goes to all sockets of its bird, so signals must be small and few.
@@ -34,7 +34,7 @@ pub(super) struct Signals {
     rewrite: Option<Rewrite>,
     user: Arc<str>,
     newest: Option<Bytes>,
-    on_its_way: Option<Asked<()>>,
+    on_its_way: Option<BoxFuture<'static, ()>>,
 }
 
 impl Signals {
