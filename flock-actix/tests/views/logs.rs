@@ -47,8 +47,8 @@ async fn items_commit_or_are_undone_with_their_turn(site: &Site) {
     bird.do_send(WalletSetOldLinesMessage { count: 2 });
     assert_eq!(bird.book(-2).await.unwrap(), Ok(3));
     bird.set_old_lines(0).await.unwrap();
-    assert_undone(bird.book_all(0..50_001).await, "50,000 items");
-    assert_undone(bird.note(20 << 20).await, "more than the limit");
+    assert_undone(bird.book_all(0..50_001).deadline(PATIENCE).await, "50,000 items");
+    assert_undone(bird.note(20 << 20).deadline(PATIENCE).await, "more than the limit");
     assert_eq!(bird.newest().await.unwrap(), (2, vec![-2, 5]));
     assert_eq!(viewed(site, &nest).await, [5, -2]);
     nest.leave().await.unwrap();
