@@ -16,6 +16,7 @@ mod inbox;
 mod mails;
 mod many_failures;
 mod metrics;
+mod moves;
 #[allow(dead_code, reason = "the tests of views use the rest")]
 #[path = "../views/shop.rs"]
 mod orders;

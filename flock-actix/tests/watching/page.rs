@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::birds::{Plan, Room};
 use crate::client::{TOKEN, is_installed, poll, url};
-use crate::common::{Add, Boom, Counter, Ponder, counter, owner, seed};
+use crate::common::{Add, Boom, Counter, counter, owner, seed};
 use crate::fixtures::{Troubled, flock_with, ground, start_browser, watched};
 use crate::shop::{Cart, Put, Ship, Vault, shop};
 
@@ -181,6 +181,12 @@ pub(crate) fn visit(browser: &Browser, nest: &Flock) {
     browser.wait_for("#source", nest.name());
 }
 
+/// Clicks the button whose label begins with these words, and confirms the question.
+pub(crate) fn act(browser: &Browser, label: &str) {
+    browser.click(&format!("[aria-label^='{label}']"));
+    browser.post("alert/accept", &json!({}));
+}
+
 /// Keeps calling birds until the nest shuts down. Some birds get more calls than others.
 fn call_steadily(nest: &Flock) {
     let birds: Vec<_> =
@@ -254,21 +260,8 @@ async fn shows_names_as_text(browser: &Browser, nest: &Flock) {
         browser.text("#busiest")
     };
     poll(is_busy, |text| text.contains(HOSTILE));
-    // The bird never answers `Ponder`. That delays its move long enough for the page to show the
-    // move.
-    bird.do_send(Ponder);
-    let home = owner(nest, HOSTILE).await.unwrap();
-    let act = |label: &str| {
-        browser.click(&format!("[aria-label^='{label}']"));
-        browser.post("alert/accept", &json!({}));
-    };
-    act(&format!("Drain {home}"));
-    browser.wait_for("#moves", HOSTILE);
-    browser.screenshot("moving");
-    browser.wait_for("#moves", "No bird is moving");
     ground(nest, HOSTILE).await;
     browser.wait_for("#latest", &format!("{HOSTILE} is grounded"));
-    act(&format!("Undrain {home}"));
     browser.click("#totals a");
     browser.wait_for("#found", HOSTILE);
     browser.click("#found td a");
@@ -276,7 +269,7 @@ async fn shows_names_as_text(browser: &Browser, nest: &Flock) {
     browser.wait_for("#bird-view", "somebody to revive it");
     browser.wait_for("#banners", "grounded 1 bird");
     browser.screenshot("bird");
-    act("Revive");
+    act(browser, "Revive");
     browser.wait_for("#notice", &format!("Revive {HOSTILE}: done"));
     browser.wait_for("#bird-view .state", "running");
 }
