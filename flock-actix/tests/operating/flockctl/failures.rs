@@ -2,8 +2,11 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
+use std::sync::Arc;
 
 use harness::TempDir;
+use rustls::pki_types::PrivatePkcs8KeyDer;
+use rustls::{ServerConfig, ServerConnection};
 use serde_json::{Value, json};
 
 use crate::common::lone;
@@ -58,6 +61,26 @@ async fn each_failure_has_its_exit_code_and_a_hint() {
 
     let error: Value = serde_json::from_str(&ctl.fails("bird nobody --json", 3, "")).unwrap();
     assert!(error["code"] == 3 && error["error"].is_string() && error["hint"].is_string());
+}
+
+#[test]
+fn a_certificate_of_an_unknown_authority_has_its_own_hint() {
+    let site = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    let key = PrivatePkcs8KeyDer::from(site.signing_key.serialize_der());
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let config = ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(vec![site.cert.der().clone()], key.into())
+        .unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("https://{}", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        let (mut socket, _) = listener.accept().unwrap();
+        ServerConnection::new(Arc::new(config)).unwrap().complete_io(&mut socket)
+    });
+    Ctl::default().with("FLOCK_URL", url).fails("nests", 4, "set SSL_CERT_FILE");
 }
 
 #[test]
