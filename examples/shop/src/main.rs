@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use actix_web::{App, HttpServer, web::Data};
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use flock_actix::Flock;
 use flock_actix::nests::Settings;
 use shop::lists::Database;
@@ -16,6 +16,7 @@ use tracing_subscriber::filter::LevelFilter;
 
 #[actix_web::main]
 async fn main() -> Result<()> {
+    ensure!(env::args_os().len() == 1, "usage: shop; its README lists the environment variables");
     tracing_subscriber::fmt().with_max_level(LevelFilter::WARN).init();
     let listener = listen("WEB", "127.0.0.1:8081")?;
     let url = format!("http://{}", listener.local_addr()?);
