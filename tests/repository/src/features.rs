@@ -19,16 +19,25 @@ fn above<'a, 'b>(lines: &'b [&'a str], n: usize) -> &'b [&'a str] {
     &lines[n - lines[..n].iter().rev().take_while(is_prefix).count()..n]
 }
 
-/// The feature without which this file isn't compiled, because of its own `mod` or that of a parent.
-fn feature_of_file(file: &Path) -> Option<String> {
-    let (folder, name) = (file.parent()?, file.file_stem()?.to_str()?);
+/// What `read` finds above this file's `mod`, or else above that of the nearest parent.
+fn inherited<T>(file: &Path, read: fn(&[&str]) -> Option<T>) -> Option<T> {
+    let folder = file.parent()?;
+    let name = file.file_stem()?.to_str()?;
     let is_top = folder.ends_with("src");
     let parent = if is_top { folder.join("lib.rs") } else { folder.with_extension("rs") };
     let text = fs::read_to_string(&parent).ok()?;
     let lines: Vec<_> = text.lines().collect();
     let n = lines.iter().position(|it| it.ends_with(&format!("mod {name};")))?;
-    let own = feature(above(&lines, n)).map(str::to_owned);
-    own.or_else(|| if is_top { None } else { feature_of_file(&parent) })
+    read(above(&lines, n)).or_else(|| if is_top { None } else { inherited(&parent, read) })
+}
+
+/// The feature without which this file isn't compiled.
+fn feature_of_file(file: &Path) -> Option<String> {
+    inherited(file, |lines| feature(lines).map(str::to_owned))
+}
+
+fn is_hidden(file: &Path) -> bool {
+    inherited(file, |lines| lines.contains(&"#[doc(hidden)]").then_some(())).is_some()
 }
 
 /// Whether the first paragraph of these doc comments names the feature.
@@ -47,10 +56,8 @@ fn the_documentation_of_each_item_behind_a_feature_names_it() {
     let lib = fs::read_to_string(source.join("lib.rs")).expect("the crate's root");
     let at_root = |name: &str| lib.split(|c: char| !c.is_alphanumeric()).any(|it| it == name);
     let (mut checked, mut silent) = (0, Vec::new());
-    // Only flockctl uses these types, and rustdoc shows none of them.
-    let hidden = source.join("documents");
     let files = files_below(vec![source], ".rs");
-    for file in files.into_iter().filter(|it| !it.with_extension("").starts_with(&hidden)) {
+    for file in files.into_iter().filter(|it| !is_hidden(it)) {
         let text = fs::read_to_string(&file).expect("a source file");
         let (lines, of_file): (Vec<_>, _) = (text.lines().collect(), feature_of_file(&file));
         // The methods of a type that needs a feature needn't repeat that.
