@@ -67,6 +67,7 @@ async fn each_failure_has_its_exit_code_and_a_hint() {
 fn a_certificate_of_an_unknown_authority_has_its_own_hint() {
     let site = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     let key = PrivatePkcs8KeyDer::from(site.signing_key.serialize_der());
+    #[allow(deprecated, reason = "Flock uses this provider, too")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
