@@ -43,6 +43,9 @@ pub(super) struct Setup {
     pub(super) key: Option<ClusterKey>,
     /// Whether to inject a bug that makes nests take minutes to notice a dead connection.
     pub(super) trusts_dead_connections: bool,
+    /// Whether the trace may lack events. A nest that joins learns of all birds at once, and with
+    /// thousands of them that makes more events than it keeps for a reader.
+    pub(super) may_lose_events: bool,
     /// What the nests run in place of the usual birds.
     pub(super) program: Option<Program>,
 }
@@ -437,7 +440,15 @@ fn is_expected(error: &StartError) -> bool {
 fn listen(nest: &Builder, post: &Post) {
     let (mut events, post) = (nest.events(), post.clone());
     spawn_local(async move {
+        let mut noted = 0;
         while let Some(event) = events.recv().await {
+            if events.lost() > noted {
+                ledger::note(
+                    post.name(),
+                    format_args!("{} events are missing", events.lost() - noted),
+                );
+                noted = events.lost();
+            }
             match &event {
                 Event::Grounded { bird, .. } | Event::Revived(bird) => {
                     ledger::grounded(bird.as_str());
@@ -449,7 +460,7 @@ fn listen(nest: &Builder, post: &Post) {
             }
             ledger::note(post.name(), event);
         }
-        if events.lost() > 0 {
+        if events.lost() > 0 && !post.0.setup.may_lose_events {
             ledger::broken("the trace is whole", format!("{} events lost", events.lost()));
         }
     });

@@ -44,7 +44,7 @@ pub fn run_rush_scenario(seed: u64, bug: Option<Bug>) -> ScenarioResult<RushTall
     let shared = books.clone();
     let program: Program =
         Rc::new(move |_, nest| shared.add_to(nest).shed_after(Duration::from_millis(200)));
-    let setup = Setup { program: Some(program), ..Setup::default() };
+    let setup = Setup { program: Some(program), may_lose_events: true, ..Setup::default() };
     let store = store::Server::new();
     store.set_millis_per_row(MILLIS_PER_ROW);
     let mut world = ScenarioRunner::new(seed, &setup, Some(store));
