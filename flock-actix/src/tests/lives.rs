@@ -194,7 +194,8 @@ async fn a_crash_event_has_the_text_of_the_panic() {
             _ => None,
         })
         .await;
-    assert!(words.starts_with("panicked: boom (at flock-actix/src/tests/birds.rs:"), "{words}");
+    let file = file!().replace("lives.rs", "birds.rs");
+    assert!(words.starts_with(&format!("panicked: boom (at {file}:")), "{words}");
 }
 
 #[actix::test]

@@ -3,7 +3,7 @@
 //! SQLite takes any bytes as a text, and so does PostgreSQL with the encoding `SQL_ASCII`. Such a column
 //! becomes a text that no call accepts, so that only its own row fails, also after an export and an import.
 #![cfg_attr(
-    not(any(feature = "postgres", feature = "sqlite-system")),
+    not(any(test, feature = "postgres", feature = "sqlite-system")),
     expect(dead_code, reason = "only SQL has such rows")
 )]
 
