@@ -85,10 +85,12 @@ fn a_nest_gets_a_registry_that_is_longer_than_the_log_from_a_nest_of_the_other_b
     for (first, second) in BUILDS.into_iter().zip(BUILDS.into_iter().rev()) {
         let mut nests = Nests::none(NEST);
         nests.join_of(first, "home", |orders| orders);
-        let (names, deadline) = (birds.clone(), Duration::from_secs(60));
-        let start = Command::StartMany { names, deadline };
-        let started: Bulk = nests.nest("home").ask(start);
-        assert_eq!(started.ok.len(), birds.len(), "{:?}", started.failed.first());
+        // On a busy machine, one command for all would take so long that the nest counts as hung.
+        for part in birds.chunks(10_000) {
+            let start = Command::StartMany { names: part.to_vec(), deadline: 3 * SOON };
+            let started: Bulk = nests.nest("home").ask(start);
+            assert_eq!(started.ok.len(), part.len(), "{:?}", started.failed.first());
+        }
         // The visitor has weight 0, so it gets the registry but no birds.
         nests.join_of(second, "visitor", |orders| Orders { weight: 0, ..orders });
         nests.nest("visitor").ask::<()>(Command::Await(birds.len()));
