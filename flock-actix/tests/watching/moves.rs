@@ -14,7 +14,7 @@ use crate::page::{DESKTOP, HOSTILE, act, visit};
 
 static MAY_END: Semaphore = Semaphore::const_new(0);
 
-/// Its move lasts until the test gives [`MAY_END`] a permit, however slowly the page refreshes.
+/// A bird whose move lasts until the test gives [`MAY_END`] a permit.
 struct Lingerer;
 
 impl Actor for Lingerer {

@@ -19,7 +19,8 @@ fn above<'a, 'b>(lines: &'b [&'a str], n: usize) -> &'b [&'a str] {
     &lines[n - lines[..n].iter().rev().take_while(is_prefix).count()..n]
 }
 
-/// What `read` finds above this file's `mod`, or else above that of the nearest parent.
+/// Calls `read` with the attributes of this file's module, and then with those of each parent module.
+/// Returns the first result that is `Some`.
 fn inherited<T>(file: &Path, read: fn(&[&str]) -> Option<T>) -> Option<T> {
     let folder = file.parent()?;
     let name = file.file_stem()?.to_str()?;

@@ -43,8 +43,8 @@ pub(super) struct Setup {
     pub(super) key: Option<ClusterKey>,
     /// Whether to inject a bug that makes nests take minutes to notice a dead connection.
     pub(super) trusts_dead_connections: bool,
-    /// Whether the trace may lack events. A nest that joins learns of all birds at once, and with
-    /// thousands of them that makes more events than it keeps for a reader.
+    /// Whether the trace may lack events. A joining nest emits one event for each existing bird,
+    /// so thousands of birds overflow its event buffer.
     pub(super) may_lose_events: bool,
     /// What the nests run in place of the usual birds.
     pub(super) program: Option<Program>,

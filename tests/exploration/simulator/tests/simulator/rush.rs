@@ -8,7 +8,7 @@ use crate::runs::{check_all, seeds};
 #[test]
 #[ignore = "each scenario has thousands of birds"]
 fn a_rush_is_shed_and_no_refused_call_has_an_effect() {
-    // With the last seed, a nest joins while more than a thousand birds live.
+    // The fixed seed overflows the event buffer of a joining nest.
     let seeds = seeds(1).chain([928_272_853]);
     let did = check_all(seeds, &["--rush"], |seed| run_rush_scenario(seed, None));
     assert_eq!(did.missing(), [""; 0]);

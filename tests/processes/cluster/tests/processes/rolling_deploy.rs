@@ -85,7 +85,7 @@ fn a_nest_gets_a_registry_that_is_longer_than_the_log_from_a_nest_of_the_other_b
     for (first, second) in BUILDS.into_iter().zip(BUILDS.into_iter().rev()) {
         let mut nests = Nests::none(NEST);
         nests.join_of(first, "home", |orders| orders);
-        // On a busy machine, one command for all would take so long that the nest counts as hung.
+        // Starts the birds in batches, so that each command ends before the harness's timeout.
         for part in birds.chunks(10_000) {
             let start = Command::StartMany { names: part.to_vec(), deadline: 3 * SOON };
             let started: Bulk = nests.nest("home").ask(start);
