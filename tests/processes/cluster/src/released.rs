@@ -3,14 +3,11 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::OnceLock;
 
 use anyhow::{Context as _, ensure};
 
 use crate::cargo;
-
-/// The folder below the target directory where the releases are unpacked.
-const FOLDER: &str = "released";
 
 /// The releases are built in the target directory itself, so that they share dependencies with the
 /// workspace.
@@ -47,8 +44,8 @@ impl Release {
         })
     }
 
-    /// The program `nest-under-test`, built with this version. The first call in a checkout takes
-    /// up to a minute.
+    /// The program `nest-under-test`, built with this version. That takes about a minute, unless
+    /// `tests/compatibility/released/build` has run before.
     ///
     /// # Panics
     /// If the program can't be built.
@@ -56,7 +53,8 @@ impl Release {
     pub fn nest(self) -> &'static str {
         static PROGRAMS: [OnceLock<Result<String, String>>; Release::ALL.len()] =
             [const { OnceLock::new() }; _];
-        match PROGRAMS[self as usize].get_or_init(|| self.build().map_err(|e| format!("{e:#}"))) {
+        let build = || script(&[self.version()]).map_err(|e| format!("{e:#}"));
+        match PROGRAMS[self as usize].get_or_init(build) {
             Ok(program) => program,
             Err(e) => {
                 let version = self.version();
@@ -88,26 +86,9 @@ impl Release {
         }
     }
 
-    /// The released commit. The source archive is named after it.
-    const fn commit(self) -> &'static str {
-        match self {
-            Self::V0_1_0 => "0810eca",
-            Self::V0_1_1 => "de0757b9",
-            Self::V0_1_2 => "fded7f6c",
-            Self::V0_1_3 => "349623b9",
-            Self::V0_1_4 => "3138b4ef",
-        }
-    }
-
     /// The folder of the program's package.
     fn package(self) -> PathBuf {
         kept().join(format!("nest-{}", self.version()))
-    }
-
-    fn build(self) -> anyhow::Result<String> {
-        let options = released_crates(self)?.into_iter().chain(["--bins".into()]);
-        let program = cargo::build(&self.package(), BUILDS, options)?;
-        program.into_os_string().into_string().ok().context("the program's path isn't UTF-8")
     }
 }
 
@@ -133,7 +114,7 @@ fn kept() -> PathBuf {
 
 /// The options that make cargo use the released crates.
 fn released_crates(release: Release) -> anyhow::Result<Vec<String>> {
-    let crates = unpack(release.commit())?;
+    let crates = PathBuf::from(script(&["--sources", release.version()])?);
     let mut options = Vec::new();
     for name in ["flock-proto", "flock-actix"] {
         let path = crates.join(name);
@@ -142,26 +123,12 @@ fn released_crates(release: Release) -> anyhow::Result<Vec<String>> {
     Ok(options)
 }
 
-/// Unpacks the released sources below the target directory, if that hasn't been done yet. Safe to
-/// call from several processes: each unpacks into its own folder and renames it into place, and the
-/// first rename wins.
-fn unpack(commit: &str) -> anyhow::Result<PathBuf> {
-    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
-    let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
-    let folder = cargo::target_dir()?.join(FOLDER);
-    let unpacked = folder.join(commit);
-    if unpacked.exists() {
-        return Ok(unpacked);
-    }
-    let own = folder.join(format!("{commit}.{}", std::process::id()));
-    std::fs::create_dir_all(&own).with_context(|| format!("{} can't be created", own.display()))?;
-    let archive = kept().join(format!("{commit}.tar.gz"));
-    let tar = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(&own).output();
-    let tar = tar.context("cannot run `tar`")?;
-    ensure!(tar.status.success(), "tar: {}", String::from_utf8_lossy(&tar.stderr));
-    if let Err(e) = std::fs::rename(&own, &unpacked) {
-        let _ = std::fs::remove_dir_all(&own);
-        ensure!(unpacked.exists(), "{} can't be created: {e}", unpacked.display());
-    }
-    Ok(unpacked)
+/// Runs the script `build`, and returns the path that it prints.
+fn script(arguments: &[&str]) -> anyhow::Result<String> {
+    let mut script = Command::new(kept().join("build"));
+    script.args(arguments).env("CARGO_TARGET_DIR", cargo::target_dir()?);
+    let done = script.output().context("cannot run the script `build`")?;
+    ensure!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+    let path = String::from_utf8(done.stdout).context("the path isn't UTF-8")?;
+    Ok(path.trim_end().to_owned())
 }
