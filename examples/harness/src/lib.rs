@@ -5,6 +5,7 @@
 //! - `server`: one of these servers.
 //! - `process`: a child process, also for the tests and the benches.
 //! - `control`: executes the demonstration's commands inside a child process.
+//! - `cores`: keeps busy tests from starving each other.
 //! - `http`: an HTTP client.
 //! - `ports`: keeps ports from other tests.
 //! - `postgres`: a temporary database server, also for the tests of the stores.
@@ -13,6 +14,7 @@
 
 mod cluster;
 mod control;
+mod cores;
 mod http;
 mod ports;
 mod postgres;
@@ -25,6 +27,7 @@ use std::time::{Duration, Instant};
 
 pub use cluster::{Cluster, NESTS};
 pub use control::attach;
+pub use cores::Core;
 pub use http::{Answer, Http};
 pub use ports::{reserve_address, retire_address};
 pub use postgres::{Pooler, Postgres};
@@ -45,5 +48,19 @@ pub fn retry<T>(mut attempt: impl FnMut() -> anyhow::Result<T>) -> anyhow::Resul
             result => return result,
         }
         pause = (2 * pause).min(Duration::from_millis(100));
+    }
+}
+
+/// Waits until `count` has reached `goal`, however slowly. Fails if it doesn't grow for a minute.
+pub fn reach(goal: usize, mut count: impl FnMut() -> anyhow::Result<usize>) -> anyhow::Result<()> {
+    let (mut most, mut has_grown) = (0, Instant::now());
+    loop {
+        match count() {
+            Ok(now) if now >= goal => return Ok(()),
+            Ok(now) if now > most => (most, has_grown) = (now, Instant::now()),
+            now if has_grown.elapsed() >= PATIENCE => anyhow::bail!("stuck at {} of {goal}", now?),
+            _ => {}
+        }
+        std::thread::sleep(Duration::from_millis(50));
     }
 }
