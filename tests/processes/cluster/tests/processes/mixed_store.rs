@@ -1,7 +1,7 @@
 //! Tests durable birds in a flock of a released and a current nest that share a store: keys,
 //! outboxes, maps, reminders, feeds, and names that are used again. Needs version 0.1.2 or later.
 //!
-//! - `pair`: the two nests.
+//! - `pair`: the two nests. `meters`: the same with birds that have logs.
 //! - `since_0_1_3`: methods, named maps, `deliver`, jobs, cron and views, on both nests.
 //! - `since_0_1_4`: limits, logs and the inbox, on both nests; transactions, which that version lacks.
 //! - `format_3`: what version 0.1.2 can't read, and methods that fail.
@@ -15,6 +15,7 @@ mod format_3;
 mod jobs;
 mod ledgers;
 mod lost_store;
+mod meters;
 mod pair;
 mod rush;
 mod since_0_1_3;

@@ -3,25 +3,13 @@
 
 use std::time::{Duration, SystemTime};
 
-use flock_tests::protocol::MeterCommand::{self, Note, Read, Share, Trim, Work};
-use flock_tests::protocol::{Command, Health, Metered, Orders, Shared};
-use flock_tests::{Build, Nests, eventually};
+use flock_tests::eventually;
+use flock_tests::protocol::MeterCommand::{Note, Trim, Work};
+use flock_tests::protocol::{Command, Health, Shared};
 use harness::TempDir;
-use serde::de::DeserializeOwned;
-use serde_json::Value;
 
-use crate::NEST;
-use crate::mixed_flock::await_json;
-use crate::mixed_store::pair::{SOON, both_ways_on_each_store, execute, on_each_store};
-
-/// Two nests with three meters each.
-struct Meters {
-    nests: Nests,
-    store: String,
-    /// The name of the nest that runs the release.
-    released: &'static str,
-    ids: Vec<u32>,
-}
+use crate::mixed_store::meters::Meters;
+use crate::mixed_store::pair::{SOON, both_ways_on_each_store, on_each_store};
 
 /// The nests' names decide which one grants the slots of a type. So between them, this test and the next
 /// have each build as the granter, and as its successor.
@@ -122,85 +110,4 @@ fn transactions_wait_for_the_release_to_leave_and_it_runs_their_birds_after_a_ro
         meters.tell_all("released", &Note(3));
         meters.await_readings("released", 0..4);
     });
-}
-
-impl Meters {
-    fn start(store: String, released: &'static str, names: [&str; 2]) -> Self {
-        let mut meters = Self { nests: Nests::keyed(NEST, 0), store, released, ids: Vec::new() };
-        names.iter().for_each(|nest| meters.join(nest));
-        let mut id = 0;
-        for nest in names.repeat(3) {
-            eventually(SOON, || {
-                id += 1;
-                let home = meters.ask::<Metered>(nest, id, Read)?.nest;
-                if home == nest { Ok(()) } else { Err(format!("no meter runs on {nest}")) }
-            });
-            meters.ids.push(id);
-        }
-        meters
-    }
-
-    fn join(&mut self, nest: &str) {
-        let build = if nest == self.released { Build::Released } else { Build::Current };
-        let store = Some(self.store.clone());
-        self.nests.join_of(build, nest, |it| Orders {
-            store,
-            has_meters: true,
-            serves_http: true,
-            ..it
-        });
-        self.nests.agree();
-    }
-
-    fn ask<T: DeserializeOwned>(
-        &self,
-        nest: &str,
-        id: u32,
-        command: MeterCommand,
-    ) -> Result<T, String> {
-        self.nests.nest(nest).ask(Command::Meter(id, command))
-    }
-
-    #[track_caller]
-    fn tell_all(&self, nest: &str, command: &MeterCommand) {
-        for id in &self.ids {
-            assert_eq!(self.ask(nest, *id, command.clone()), Ok(()), "{nest} to meter {id}");
-        }
-    }
-
-    /// Has the current nest give each meter this reading, in transactions of two meters.
-    fn share(&self, reading: i64) -> Vec<Shared> {
-        let share = |ids: &[u32]| self.ask("current", ids[0], Share { with: ids[1], reading });
-        self.ids.chunks(2).map(|ids| share(ids).unwrap()).collect()
-    }
-
-    fn read(&self, nest: &str) -> Vec<Metered> {
-        self.ids.iter().map(|id| self.ask(nest, *id, Read).unwrap()).collect()
-    }
-
-    /// Inserts these readings into the inbox, for each meter.
-    fn insert(&self, readings: impl IntoIterator<Item = i64>) {
-        let rows = readings.into_iter().flat_map(|it| {
-            self.ids
-                .iter()
-                .map(move |id| format!(r#"('meter-{id}', 'note', '{{"reading": {it}}}')"#))
-        });
-        let rows = rows.collect::<Vec<_>>().join(", ");
-        execute(&self.store, &format!("INSERT INTO flock_inbox_flock_tests VALUES {rows}"));
-    }
-
-    #[track_caller]
-    fn await_readings(&self, nest: &str, wanted: std::ops::Range<i64>) {
-        for id in &self.ids {
-            eventually(SOON, || match self.ask::<Metered>(nest, *id, Read)? {
-                seen if wanted.clone().eq(seen.readings.clone()) => Ok(()),
-                seen => Err(format!("{nest} sees meter {id} as {seen:?}")),
-            });
-        }
-    }
-
-    #[track_caller]
-    fn await_json(&self, nest: &str, route: &str, is_wanted: impl Fn(&Value) -> bool) {
-        await_json(&self.nests.nest(nest).ask::<String>(Command::HttpAddress), route, is_wanted);
-    }
 }
