@@ -2,26 +2,25 @@
 #
 #     docker build --build-context flock=../flock --tag starter:0.1.0 .
 #
-# If Cargo.toml names Flock by a git URL, remove the mounts of `flock`, and install flockctl from that URL.
+# If Cargo.toml names Flock by a git URL, remove the mount of `flock`.
 
 FROM rust:1.95-bookworm AS build
-# Before your sources are copied, so that a change to them doesn't build flockctl again.
-RUN --mount=type=bind,from=flock,target=/src/flock \
-    --mount=type=cache,target=/usr/local/cargo/registry \
-    cargo install --locked --features ctl --path /src/flock/flock-actix --target-dir /tmp/ctl --root /ctl
 WORKDIR /src/service
 COPY . .
+# One command builds your service and flockctl, so that they share one build of Flock.
 RUN --mount=type=bind,from=flock,target=/src/flock \
     --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/service/target \
-    cargo build --release && install -D target/release/starter /out/starter
+    cargo build --release --features ctl --bins --package starter --package flock-actix \
+    && install -D target/release/starter /out/starter \
+    && install -D target/release/flockctl /out/flockctl
 
 FROM debian:bookworm-slim
 # The authorities are for `sslmode=verify-full`, and curl is for the health check.
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends ca-certificates curl \
     && rm -rf /var/lib/apt/lists/*
-COPY --from=build /out/ /ctl/bin/ /usr/local/bin/
+COPY --from=build /out/ /usr/local/bin/
 USER 10001:10001
 # The nest finds the container's address by itself. You must set FLOCK_STORE and FLOCK_KEY.
 ENV WEB=0.0.0.0:8081
