@@ -52,7 +52,7 @@ fn the_first_planted_bugs_violate_their_invariants() {
 }
 
 #[test]
-#[ignore = "the bulk of the seeds"]
+#[ignore = "long: the bulk of the planted bugs"]
 fn the_other_planted_bugs_violate_their_invariants() {
     assert_found(&BUGS[FEW..]);
 }

@@ -81,7 +81,7 @@ seeded!(
 );
 
 #[test]
-#[ignore = "a large flock"]
+#[ignore = "long: a large flock"]
 fn joins_close_together_change_the_ring_only_a_few_times() {
     // Counts the `Seal` messages sent while ten nests join one after the other. Every ring change
     // causes a round of these messages.
@@ -112,7 +112,7 @@ seeded!(
 
 seeded!(
     #[test]
-    #[ignore = "a large flock"]
+    #[ignore = "long: a large flock"]
     #[seeds(1..=3)]
     fn sixty_nests_notice_a_silent_host_within_fifteen_seconds(seed: u64) {
         notice_a_silent_host(seed, 60);
@@ -183,7 +183,7 @@ fn assert_little_idle_traffic(nests: usize) {
 
 seeded!(
     #[test]
-    #[ignore = "a large flock"]
+    #[ignore = "long: a large flock"]
     #[seeds(1..=2)]
     fn a_mass_join_sends_each_nest_a_bounded_number_of_member_updates(seed: u64) {
         let world = crowd(seed, 40, 0);
@@ -192,7 +192,7 @@ seeded!(
 );
 
 #[test]
-#[ignore = "a large flock"]
+#[ignore = "long: a large flock"]
 fn a_mass_join_does_not_publish_links_that_are_still_being_opened() {
     let world = crowd(1, 80, 0);
     // Each nest receives about 24 copies of every other nest's metadata. A copy takes under 120
@@ -309,7 +309,7 @@ seeded!(
     /// instance of every bird. Once the partition heals, one of the two instances is on the wrong nest
     /// and must move.
     #[test]
-    #[ignore = "a large flock"]
+    #[ignore = "long: a large flock"]
     #[seeds(1..=5)]
     fn a_heal_moves_no_bird_twice(seed: u64) {
         let birds = names(300);

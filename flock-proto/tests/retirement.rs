@@ -45,7 +45,7 @@ fn run_until_few(world: &mut World, most: usize, seed: u64) {
 
 seeded!(
     #[test]
-    #[ignore = "many restarts"]
+    #[ignore = "long: many restarts"]
     #[seeds(1..=5)]
     fn version_vectors_stay_small_however_often_nests_restart(seed: u64) {
         let birds = names(60);

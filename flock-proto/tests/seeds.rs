@@ -63,7 +63,7 @@ macro_rules! seeded {
             pub(super) fn run($seeds: &[u64]) $body
 
             #[test]
-            #[ignore = "the bulk of the seeds"]
+            #[ignore = "long: the bulk of the seeds"]
             fn bulk() {
                 run(&$crate::seeds::select(Vec::from_iter($all), $few..usize::MAX));
             }

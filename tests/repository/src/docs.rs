@@ -113,6 +113,7 @@ fn every_guarantee_names_a_test_that_runs() {
     {
         let tests = links(row.rsplit(" | ").next().unwrap_or_default());
         assert!(!tests.is_empty(), "no test proves: {row}");
+        let mut is_in_each_run = false;
         for (name, file) in tests {
             let code = read(Path::new("docs/reference").join(file));
             let (before, _) = code
@@ -123,10 +124,10 @@ fn every_guarantee_names_a_test_that_runs() {
                 ["test]", "::test(", "on!("].iter().any(|it| attributes.contains(it)),
                 "{name} isn't a test"
             );
-            // `tests/run` runs all other ignored tests.
-            assert!(!attributes.contains(".ci/long"), "`.ci/run` leaves {name} out");
+            is_in_each_run |= !attributes.contains("#[ignore = \"long:");
             checked += 1;
         }
+        assert!(is_in_each_run, "`.ci/run` leaves out all tests of: {row}");
     }
     assert!(checked > 20, "only {checked} guarantees were found");
 }

@@ -108,7 +108,7 @@ async fn events_pass_nginx_with_tls_and_the_script_outlasts_a_502() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "waits longer than nginx bears silence, which is a minute"]
+#[ignore = "long: waits longer than nginx bears silence, which is a minute"]
 async fn both_streams_outlast_a_quiet_minute() {
     let (_nests, server) = serve().await;
     let Some(visit) = Visit::start("quiet", server) else { return };

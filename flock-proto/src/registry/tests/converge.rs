@@ -388,7 +388,7 @@ fn replicas_converge_whatever_happens() {
 }
 
 #[test]
-#[ignore = "the bulk of the seeds"]
+#[ignore = "long: the bulk of the seeds"]
 fn replicas_converge_in_many_more_histories() {
     run_all(FEW_CASES..CASES);
 }

@@ -24,11 +24,13 @@ fn two_nests_violate_no_invariant() {
 }
 
 #[test]
+#[ignore = "long: the full depth"]
 fn three_nests_violate_no_invariant() {
     all_stay_whole(3);
 }
 
 #[test]
+#[ignore = "long: the full depth"]
 fn random_runs_of_vast_configurations_violate_no_invariant() {
     for config in vast() {
         let model = Model::new(config);
@@ -41,6 +43,7 @@ fn random_runs_of_vast_configurations_violate_no_invariant() {
 }
 
 #[test]
+#[ignore = "long: a search for each rule"]
 fn each_rule_is_needed() {
     for &rule in Rule::ALL.iter().filter(|rule| rule.proof() != Proof::None) {
         let (model, broken) = rule

@@ -14,13 +14,13 @@ fn nobody_notices_a_deploy_or_its_rollback() {
 }
 
 #[test]
-#[ignore = "the bulk of the seeds"]
+#[ignore = "long: the bulk of the seeds"]
 fn no_scenario_with_deploys_violates_an_invariant() {
     println!("{:?}", check_all(seeds(8), OPTIONS, |seed| run_deploy_scenario(seed, None)));
 }
 
 #[test]
-#[ignore = "runs four scenarios"]
+#[ignore = "long: planted mistakes"]
 fn each_check_finds_its_mistake() {
     for (mistake, invariant) in [
         (Mistake::StoresNewValues, "L14"),

@@ -49,7 +49,7 @@ fn the_first_scenario_with_a_store_violates_no_invariant() {
 }
 
 #[test]
-#[ignore = "the bulk of the seeds"]
+#[ignore = "long: the bulk of the seeds"]
 fn no_scenario_violates_an_invariant() {
     let seeds: BTreeSet<_> = seeds(4).chain(ONCE_BROKEN.iter().copied()).collect();
     let did = check_all(seeds.into_iter(), &[], scenario);
@@ -59,7 +59,7 @@ fn no_scenario_violates_an_invariant() {
 /// Encrypted links must cope with the same network faults as plain ones, and the same seed must
 /// give the same trace.
 #[test]
-#[ignore = "the bulk of the seeds"]
+#[ignore = "long: the bulk of the seeds"]
 fn no_scenario_with_a_key_violates_an_invariant_and_traces_are_reproducible() {
     let mut all = Tally::default();
     let mut one = None;
@@ -85,7 +85,7 @@ fn no_scenario_with_a_key_violates_an_invariant_and_traces_are_reproducible() {
 
 /// A planted bug makes nests keep using dead connections. At least one scenario must detect that.
 #[test]
-#[ignore = "the bulk of the seeds"]
+#[ignore = "long: the bulk of the seeds"]
 fn a_scenario_finds_nests_that_keep_using_dead_connections() {
     // The search starts at a seed that shows the bug. If the scenarios change, it may take longer.
     let broken = (11..40).chain(2..11).find_map(|seed| {

@@ -1,8 +1,9 @@
 //! The scenarios with logs and an inbox.
 
 use flock_actix::turmoil::Bug;
-use flock_simulator::{Counts as _, run_ledger_scenario};
+use flock_simulator::{Counts as _, PlantedBug, run_ledger_scenario};
 
+use crate::planted::first_that_shows;
 use crate::runs::{assert_holds, assert_same, check_all, seeds};
 
 const OPTIONS: &[&str] = &["--ledgers"];
@@ -15,7 +16,7 @@ fn a_scenario_with_ledgers_violates_no_invariant_and_its_seed_replays_it() {
 }
 
 #[test]
-#[ignore = "the bulk of the seeds"]
+#[ignore = "long: the bulk of the seeds"]
 fn no_scenario_with_ledgers_violates_an_invariant() {
     let did = check_all(seeds(8), OPTIONS, |seed| run_ledger_scenario(seed, None));
     println!("{did:?}");
@@ -23,17 +24,15 @@ fn no_scenario_with_ledgers_violates_an_invariant() {
 }
 
 #[test]
-#[ignore = "runs many scenarios"]
+#[ignore = "long: planted bugs"]
 fn each_check_of_ledgers_finds_its_bug() {
-    for (bug, invariant) in [
-        (Bug::KeptItems, "I35"),
-        (Bug::ForgottenRows, "L18"),
-        (Bug::SkippedLateRows, "L18"),
-        (Bug::HastyFilter, "L18"),
-        (Bug::GoneRows, "L18"),
+    for planted in [
+        PlantedBug { bug: Bug::KeptItems, invariant: "I35", seed: 1 },
+        PlantedBug { bug: Bug::ForgottenRows, invariant: "L18", seed: 1 },
+        PlantedBug { bug: Bug::SkippedLateRows, invariant: "L18", seed: 1 },
+        PlantedBug { bug: Bug::HastyFilter, invariant: "L18", seed: 1 },
+        PlantedBug { bug: Bug::GoneRows, invariant: "L18", seed: 1 },
     ] {
-        let broken = |seed| Some((seed, run_ledger_scenario(seed, Some(bug)).broken?));
-        let found = (1..=20).filter_map(broken).find(|(_, it)| it.invariant == invariant);
-        println!("{bug:?}: {:?}", found.unwrap_or_else(|| panic!("no scenario shows {bug:?}")));
+        first_that_shows(&planted, run_ledger_scenario);
     }
 }

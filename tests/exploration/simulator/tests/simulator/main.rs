@@ -1,9 +1,10 @@
-//! Random scenarios for real nests on simulated hosts. `cargo test` runs a few, and `tests/run` the
-//! ignored ones.
+//! Random scenarios for real nests on simulated hosts. `cargo test` runs the first seeds, and
+//! `.ci/long` the bulk.
 
 mod deploys;
 mod invariants;
 mod ledgers;
+mod planted;
 mod runs;
 mod rush;
 mod search;

@@ -1,12 +1,13 @@
 //! The scenarios with more calls than the store can take.
 
 use flock_actix::turmoil::Bug;
-use flock_simulator::{Counts as _, run_rush_scenario};
+use flock_simulator::{Counts as _, PlantedBug, run_rush_scenario};
 
+use crate::planted::first_that_shows;
 use crate::runs::{check_all, seeds};
 
 #[test]
-#[ignore = "each scenario has thousands of birds"]
+#[ignore = "long: each scenario has thousands of birds"]
 fn a_rush_is_shed_and_no_refused_call_has_an_effect() {
     // The fixed seed overflows the event buffer of a joining nest.
     let seeds = seeds(1).chain([928_272_853]);
@@ -15,8 +16,8 @@ fn a_rush_is_shed_and_no_refused_call_has_an_effect() {
 }
 
 #[test]
-#[ignore = "each scenario has thousands of birds"]
+#[ignore = "long: each scenario has thousands of birds"]
 fn a_repeat_that_is_refused_is_found() {
-    let broken = (1..=8).find_map(|seed| run_rush_scenario(seed, Some(Bug::ShedRepeats)).broken);
-    assert_eq!(broken.map(|it| it.invariant), Some("I36"));
+    let planted = PlantedBug { bug: Bug::ShedRepeats, invariant: "I36", seed: 1 };
+    first_that_shows(&planted, run_rush_scenario);
 }

@@ -1,8 +1,9 @@
 //! The scenarios with limits, reports and waiters.
 
 use flock_actix::turmoil::Bug;
-use flock_simulator::{Counts as _, run_tenant_scenario};
+use flock_simulator::{Counts as _, PlantedBug, run_tenant_scenario};
 
+use crate::planted::first_that_shows;
 use crate::runs::{assert_holds, assert_same, check_all, seeds};
 
 const OPTIONS: &[&str] = &["--tenants"];
@@ -15,7 +16,7 @@ fn a_scenario_with_tenants_violates_no_invariant_and_its_seed_replays_it() {
 }
 
 #[test]
-#[ignore = "the bulk of the seeds"]
+#[ignore = "long: the bulk of the seeds"]
 fn no_scenario_with_tenants_violates_an_invariant() {
     let did = check_all(seeds(6), OPTIONS, |seed| run_tenant_scenario(seed, None));
     println!("{did:?}");
@@ -23,17 +24,15 @@ fn no_scenario_with_tenants_violates_an_invariant() {
 }
 
 #[test]
-#[ignore = "runs many scenarios"]
+#[ignore = "long: planted bugs"]
 fn each_check_of_jobs_finds_its_bug() {
-    for (bug, invariant) in [
-        (Bug::HastyGranter, "I33"),
-        (Bug::LeakedSlots, "L16"),
-        (Bug::MixedReports, "I34"),
-        (Bug::StaleReports, "I34"),
-        (Bug::ImpatientWaiters, "L17"),
+    for planted in [
+        PlantedBug { bug: Bug::HastyGranter, invariant: "I33", seed: 1 },
+        PlantedBug { bug: Bug::LeakedSlots, invariant: "L16", seed: 1 },
+        PlantedBug { bug: Bug::MixedReports, invariant: "I34", seed: 1 },
+        PlantedBug { bug: Bug::StaleReports, invariant: "I34", seed: 1 },
+        PlantedBug { bug: Bug::ImpatientWaiters, invariant: "L17", seed: 1 },
     ] {
-        let broken = |seed| Some((seed, run_tenant_scenario(seed, Some(bug)).broken?));
-        let found = (1..=20).filter_map(broken).find(|(_, it)| it.invariant == invariant);
-        println!("{bug:?}: {:?}", found.unwrap_or_else(|| panic!("no scenario shows {bug:?}")));
+        first_that_shows(&planted, run_tenant_scenario);
     }
 }

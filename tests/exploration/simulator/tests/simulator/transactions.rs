@@ -15,7 +15,7 @@ fn a_scenario_with_transactions_violates_no_invariant_and_its_seed_replays_it() 
 }
 
 #[test]
-#[ignore = "the bulk of the seeds"]
+#[ignore = "long: the bulk of the seeds"]
 fn no_scenario_with_transactions_violates_an_invariant() {
     let did = check_all(seeds(2), OPTIONS, |seed| run_transaction_scenario(seed, None));
     println!("{did:?}");

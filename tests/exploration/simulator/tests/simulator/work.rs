@@ -5,6 +5,7 @@ use std::process::Command;
 use flock_actix::turmoil::Bug;
 use flock_simulator::{BUGS, Counts as _, run_work_scenario};
 
+use crate::planted::first_that_shows;
 use crate::runs::{assert_holds, assert_same, check_all, seeds};
 
 const OPTIONS: &[&str] = &["--work"];
@@ -24,7 +25,7 @@ fn a_scenario_with_work_and_little_memory_violates_no_invariant() {
 }
 
 #[test]
-#[ignore = "the bulk of the seeds"]
+#[ignore = "long: the bulk of the seeds"]
 fn no_scenario_with_work_violates_an_invariant() {
     // In the last one, a hatch that had failed beyond a partition once stopped its bird in the store.
     let did =
@@ -35,12 +36,7 @@ fn no_scenario_with_work_violates_an_invariant() {
 /// Checks that a scenario finds the bug, and that another process replays that run from its seed.
 fn find(bug: Bug) {
     let planted = BUGS.iter().find(|it| it.bug == bug).expect("the bug is listed");
-    let found = (planted.seed..planted.seed + 40).find_map(|seed| {
-        let result = run_work_scenario(seed, Some(bug));
-        (result.broken.as_ref()?.invariant == planted.invariant).then_some((seed, result))
-    });
-    let (seed, result) = found.expect("no scenario shows the bug");
-    println!("seed {seed} shows {bug:?}: {:?}", result.broken);
+    let (seed, result) = first_that_shows(planted, run_work_scenario);
     let words = [&seed.to_string(), "--work", &format!("{bug:?}")];
     let story =
         Command::new(env!("CARGO_BIN_EXE_story")).args(words).output().expect("`story` runs");
@@ -58,31 +54,31 @@ fn a_scenario_finds_entries_that_are_not_undone() {
 }
 
 #[test]
-#[ignore = "starts a process"]
+#[ignore = "long: a planted bug"]
 fn a_scenario_finds_jobs_that_run_before_their_commit() {
     find(Bug::EarlyAttempts);
 }
 
 #[test]
-#[ignore = "starts a process"]
+#[ignore = "long: a planted bug"]
 fn a_scenario_finds_rows_of_removed_entries() {
     find(Bug::StaleRows);
 }
 
 #[test]
-#[ignore = "starts a process"]
+#[ignore = "long: a planted bug"]
 fn a_scenario_finds_a_state_that_is_upgraded_twice() {
     find(Bug::MisreadVersions);
 }
 
 #[test]
-#[ignore = "starts a process"]
+#[ignore = "long: a planted bug"]
 fn a_scenario_finds_work_that_never_ends() {
     find(Bug::SoundSleep);
 }
 
 #[test]
-#[ignore = "starts a process"]
+#[ignore = "long: a planted bug"]
 fn a_scenario_finds_a_locked_row_that_delays_other_birds() {
     find(Bug::SharedLocks);
 }
