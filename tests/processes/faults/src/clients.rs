@@ -1,16 +1,16 @@
 //! The clients: threads that each make one random call after another through one place's nest.
 
 use std::ops::Range;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use flock_workloads::filing::{Filing, Reply};
 use flock_workloads::purchases::Purchase;
 use flock_workloads::queries::{Found, Known, Query};
-use harness::retry;
+use harness::{reach, retry};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt as _, SeedableRng as _};
 
@@ -65,6 +65,7 @@ impl<'a> Clients<'a> {
     /// Runs the clients until `work` returns.
     pub(crate) fn run_during<T>(&self, seed: u64, work: impl FnOnce() -> T) -> T {
         let mut seeds = Xoshiro256PlusPlus::seed_from_u64(!seed);
+        self.is_over.store(false, Ordering::Relaxed);
         thread::scope(|scope| {
             let _ending = Ending(&self.is_over);
             let plain = PLACES.repeat(CLIENTS_PER_NEST).into_iter().map(|place| (place, false));
@@ -245,15 +246,16 @@ impl<'a> Clients<'a> {
         since: Duration,
         is_wanted: impl Fn(&RecordedCall) -> bool,
     ) -> Result<()> {
-        retry(|| {
+        let found = || {
             let history = lock(&self.history);
             // The entries without keys are roughly in the order of their ends.
             let recent = history.entries.iter().rev().filter(|it| it.call.way != Way::Keyed);
             let recent = recent.take_while(|it| it.time.end >= since);
-            let found = recent.filter(|it| it.time.start >= since && is_wanted(it)).count();
-            let last = history.entries.last().map(RecordedCall::to_string).unwrap_or_default();
-            ensure!(found >= count, "only {found} of {count} calls; the last was {last}");
-            Ok(())
+            Ok(recent.filter(|it| it.time.start >= since && is_wanted(it)).count())
+        };
+        reach(count, found).with_context(|| {
+            let last = lock(&self.history).entries.last().map(RecordedCall::to_string);
+            format!("the last call was {}", last.unwrap_or_default())
         })
     }
 
@@ -272,6 +274,10 @@ impl<'a> Clients<'a> {
 
     pub(crate) fn now(&self) -> Duration {
         self.begun.elapsed()
+    }
+
+    pub(crate) fn history(&self) -> MutexGuard<'_, History> {
+        lock(&self.history)
     }
 
     pub(crate) fn into_history(self) -> History {

@@ -10,7 +10,7 @@ use flock_workloads::filing::{CLERKS, Files};
 use flock_workloads::list::{Sighting, View};
 use flock_workloads::purchases::{BUYERS, Ledger};
 use flock_workloads::queries::{Found, Row, Subject};
-use harness::{Postgres, TempDir, retry};
+use harness::{Postgres, TempDir, reach, retry};
 use serde::de::DeserializeOwned;
 
 use crate::Plan;
@@ -50,7 +50,7 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Starts the store, all nests at once, and the residents.
     pub(crate) fn start(plan: &Plan, workload: Workload) -> Result<Self> {
-        let folder = TempDir::new()?;
+        let folder = TempDir::in_memory()?;
         let postgres =
             (plan.store == Store::Postgres).then(Postgres::start_for_nests).transpose()?;
         let file = || format!("sqlite:{}", folder.path().join("birds.db").display());
@@ -226,6 +226,15 @@ impl Cluster {
         std::mem::take(&mut lock(&self.sightings))
     }
 
+    /// What the followers have seen in all nests that have ever run.
+    pub(crate) fn sightings(&self) -> Result<Vec<Sighting>> {
+        let mut all = lock(&self.sightings).clone();
+        for place in PLACES {
+            all.extend(self.nest(place).ask::<Vec<Sighting>>(&Order::Sightings)?);
+        }
+        Ok(all)
+    }
+
     /// The sum over all nests that have ever run.
     pub(crate) fn tally(&self) -> Result<Tally> {
         let mut sum = *lock(&self.earlier);
@@ -253,18 +262,21 @@ impl Cluster {
         self.settled(CLERKS, Order::Files)
     }
 
-    /// Reads the lines of all buyers from the store, once their jobs have ended or should have.
+    /// Reads the lines of all buyers from the store.
+    pub(crate) fn ledger(&self) -> Result<Ledger> {
+        (0..BUYERS).try_fold(Ledger::default(), |mut all, buyer| {
+            let Ledger { started, ended } = self.insist(&Order::Ledger(buyer))?;
+            all.started.extend(started);
+            all.ended.extend(ended);
+            Ok(all)
+        })
+    }
+
+    /// Reads them once all jobs have ended, or none has for a minute. The checker reports the rest.
     pub(crate) fn settled_ledger(&self) -> Result<Ledger> {
-        let read = || {
-            (0..BUYERS).try_fold(Ledger::default(), |mut all, buyer| {
-                let Ledger { started, ended } = self.insist(&Order::Ledger(buyer))?;
-                all.started.extend(started);
-                all.ended.extend(ended);
-                Ok(all)
-            })
-        };
-        retry(|| read().and_then(|it| it.is_settled().then_some(it).context("jobs are left")))
-            .or_else(|_| read())
+        let ended = |it: Ledger| if it.is_settled() { usize::MAX } else { it.ended.len() };
+        let _ = reach(usize::MAX, || self.ledger().map(ended));
+        self.ledger()
     }
 
     /// Reads all rows of each view through the first nest, as soon as it is complete.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flock_workloads::filing::{CLERKS, Ending, Files, Reply, Step};
+use flock_workloads::filing::{CLERKS, Ending, Reply, Step};
 use flock_workloads::purchases::{Ledger, Seen};
 use flock_workloads::queries::{Found, Known, Query, Row, Subject};
 use flock_workloads::tenants::Letting;
@@ -94,8 +94,8 @@ impl Coverage {
         all
     }
 
-    /// Adds what has happened to the clerks, which have stored these `files`.
-    pub(crate) fn with_clerks(mut self, history: &History, files: &[Files]) -> Self {
+    /// Adds what has happened to the clerks, which have stored these `lists`.
+    pub(crate) fn with_clerks(mut self, history: &History, lists: &[Vec<u64>]) -> Self {
         let with = |is_it: fn(&Reply) -> bool| {
             history.filings.iter().filter(move |it| it.1.iter().any(is_it)).map(|it| it.0)
         };
@@ -108,7 +108,7 @@ impl Coverage {
         );
         let failing = kept.filter(|it| it.fails_at_first).count() as u64;
         self.show("… of them whose reminder and receiver failed at first", failing, MIN_EACH);
-        let returned = files.iter().flat_map(|it| Step::Returned.filings(&it.list));
+        let returned = lists.iter().flat_map(|it| Step::Returned.filings(it));
         self.show("messages that came back after an `Err`", returned.count() as u64, 1);
         let undone = with(|it| matches!(it, Reply::Err(_) | Reply::OverLimit));
         for ending in Ending::FAILURES {

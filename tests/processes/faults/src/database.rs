@@ -1,7 +1,5 @@
 //! A store that a test also uses in SQL.
 
-use std::time::{Duration, Instant};
-
 use anyhow::Result;
 use harness::{PATIENCE, Postgres, TempDir};
 
@@ -15,7 +13,7 @@ pub(crate) enum Database {
 impl Database {
     pub(crate) fn new(store: Store) -> Result<Self> {
         Ok(match store {
-            Store::Sqlite => Self::Sqlite(TempDir::new()?),
+            Store::Sqlite => Self::Sqlite(TempDir::in_memory()?),
             Store::Postgres => Self::Postgres(Postgres::start_for_nests()?),
         })
     }
@@ -47,15 +45,4 @@ fn open(folder: &TempDir) -> Result<rusqlite::Connection> {
     let db = rusqlite::Connection::open(folder.path().join("store.db"))?;
     db.busy_timeout(PATIENCE)?;
     Ok(db)
-}
-
-/// Repeats `attempt` until it succeeds. Returns its last error if that takes too long.
-pub(crate) fn until<T>(attempt: impl Fn() -> Result<T>) -> Result<T> {
-    let end = Instant::now() + PATIENCE;
-    loop {
-        match attempt() {
-            Err(_) if Instant::now() < end => std::thread::sleep(Duration::from_millis(50)),
-            outcome => return outcome,
-        }
-    }
 }

@@ -12,11 +12,11 @@ use anyhow::{Context as _, Result, ensure};
 use flock_actix::Flock;
 use flock_workloads::deploys::{self, Build, FLOCK, Fault, SQL_VIEW, STEPS, Transfer};
 pub use flock_workloads::deploys::{Check, Mistake};
-use harness::{PATIENCE, Process};
+use harness::{PATIENCE, Process, reach, retry};
 use tokio::runtime::Runtime;
 
 use crate::cluster::Store;
-use crate::database::{Database, until};
+use crate::database::Database;
 
 /// The argument that makes the nests' program call [`serve`].
 pub const MODE: &str = "deploys";
@@ -26,6 +26,9 @@ const CALLERS: u64 = 6;
 
 /// At least this many transfers follow each change of the nests.
 const ROUND: usize = 120;
+
+/// With the default, a slow machine would cut calls short. They are meant to be answered.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// What a run has done.
 #[derive(Debug)]
@@ -44,8 +47,9 @@ pub fn serve() -> Result<()> {
     std::io::stdin().read_line(&mut line)?;
     let (store, build, mistake): (String, Build, Option<Mistake>) = serde_json::from_str(&line)?;
     let runtime = Runtime::new()?;
-    let nest =
-        runtime.block_on(build.add_to(Flock::builder(FLOCK).store(store), mistake).join())?;
+    let nest = Flock::builder(FLOCK).store(store);
+    let nest = nest.drain_timeout(DRAIN_TIMEOUT).leave_timeout(2 * DRAIN_TIMEOUT);
+    let nest = runtime.block_on(build.add_to(nest, mistake).join())?;
     println!("up");
     std::io::stdin().read_exact(&mut [0]).ok();
     let departure = runtime.block_on(async { nest.leave().await })?;
@@ -95,8 +99,8 @@ impl Run<'_> {
             (0..HOSTS).map(|_| self.start(Build::Old)).collect::<Result<_>>()?;
         let builder = || Flock::builder(FLOCK).store(self.database.url());
         let client = self.runtime.block_on(builder().join())?;
-        until(|| Ok(self.runtime.block_on(deploys::audit(&client, &[]))?))?;
-        until(|| sum(&self.database))?;
+        retry(|| Ok(self.runtime.block_on(deploys::audit(&client, &[]))?))?;
+        retry(|| sum(&self.database))?;
         self.load.accounts.store(STEPS[0].accounts, Relaxed);
         let call = |_| self.runtime.spawn(self.load.clone().call(client.clone()));
         let mut tasks: Vec<_> = (0..CALLERS).map(call).collect();
@@ -108,7 +112,7 @@ impl Run<'_> {
             if number == 1 {
                 // It needs a bird that stands still, and on a busy machine none does under load.
                 self.load.is_paused.store(true, Relaxed);
-                until(|| self.runtime.block_on(deploys::check_new_build(builder())))?;
+                retry(|| self.runtime.block_on(deploys::check_new_build(builder())))?;
                 self.load.is_paused.store(false, Relaxed);
             }
             self.load.accounts.store(step.accounts, Relaxed);
@@ -123,14 +127,14 @@ impl Run<'_> {
         }
 
         let fired = || self.runtime.block_on(deploys::times_fired(&client, true));
-        let before = until(|| Ok(fired()?))?;
+        let before = retry(|| Ok(fired()?))?;
         let firings =
-            until(|| Some(fired()?).filter(|it| *it > before).context("no time has fired since"))?;
+            retry(|| Some(fired()?).filter(|it| *it > before).context("no time has fired since"))?;
         self.load.is_over.store(true, Relaxed);
         tasks.into_iter().try_for_each(|it| self.runtime.block_on(it))?;
         self.load.check()?;
         let transfers = self.load.answered.lock().unwrap().clone();
-        until(|| Ok(self.runtime.block_on(deploys::audit(&client, &transfers))?))?;
+        retry(|| Ok(self.runtime.block_on(deploys::audit(&client, &transfers))?))?;
         let sum = sum(&self.database)?;
         if sum != 0 {
             Check::Balances.fails(format!("the balances in SQL add up to {sum}"))?
@@ -187,10 +191,8 @@ impl Load {
     fn await_round(&self) -> Result<()> {
         let answered = || self.answered.lock().unwrap().len();
         let wanted = answered() + ROUND;
-        until(|| {
-            ensure!(answered() >= wanted || self.check().is_err(), "the transfers don't get on");
-            Ok(())
-        })?;
+        reach(wanted, || Ok(if self.check().is_ok() { answered() } else { wanted }))
+            .context("the transfers don't get on")?;
         Ok(self.check()?)
     }
 }

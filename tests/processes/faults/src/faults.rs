@@ -110,6 +110,10 @@ impl<'a> Faults<'a> {
         }
     }
 
+    pub(crate) const fn counts(&self) -> &BTreeMap<Fault, u64> {
+        &self.counts
+    }
+
     pub(crate) fn into_counts(self) -> BTreeMap<Fault, u64> {
         self.counts
     }
@@ -252,8 +256,7 @@ impl<'a> Faults<'a> {
     fn recover(&self, appends: usize) -> Result<()> {
         self.cluster.wait_for_flock(&PLACES)?;
         self.clients.set_split(false);
-        // In portions, because each wait has a deadline.
-        (0..appends / APPENDS).try_for_each(|_| self.wait_for_appends(&PLACES, APPENDS))
+        self.wait_for_appends(&PLACES, appends)
     }
 
     /// Waits until each of these nests has acknowledged this many further appends.
@@ -271,7 +274,9 @@ pub(crate) fn freeze_when(nest: &Nest, is_locking: bool) -> Result<()> {
     let begun = Instant::now();
     while begun.elapsed() < PATIENCE {
         nest.freeze()?;
-        if nest.is_locking_sqlite()? == is_locking {
+        let locks = nest.write_locks()?;
+        let fits = if is_locking { locks.iter().any(|it| it == "FLOCK") } else { locks.is_empty() };
+        if fits {
             return Ok(());
         }
         nest.thaw()?;

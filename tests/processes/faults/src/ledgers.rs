@@ -4,18 +4,18 @@
 use std::io::Read as _;
 use std::path::Path;
 use std::process::Command;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::thread::{scope, sleep};
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use flock_actix::Flock;
 use flock_workloads::ledgers::{self, Books, LEDGERS};
-use harness::{PATIENCE, Process};
+use harness::{PATIENCE, Process, reach, retry};
 use tokio::runtime::Runtime;
 
 use crate::cluster::Store;
-use crate::database::{Database, until};
+use crate::database::Database;
 
 /// The argument that makes the nests' program call [`serve`].
 pub const MODE: &str = "ledgers";
@@ -23,7 +23,12 @@ pub const MODE: &str = "ledgers";
 const FLOCK: &str = "books";
 
 /// At least this many calls are answered after each change of the nests.
-const ROUND: u64 = 60;
+const ROUND: usize = 60;
+
+/// The writers wait while the inbox has this many rows. Otherwise they would outrun a slow machine.
+const MOST_WAITING: i64 = 200;
+
+const WAITING: &str = "SELECT count(*) FROM flock_inbox";
 
 /// Runs a nest until standard input ends. Its first line is the store.
 pub fn serve() -> Result<()> {
@@ -50,6 +55,9 @@ pub fn run(program: &Path, store: Store) -> Result<(usize, usize)> {
     let mut nests = vec![start()?, start()?];
     let runtime = Runtime::new()?;
     let client = runtime.block_on(Flock::builder(FLOCK).store(database.url()).join())?;
+    // The nests create their inbox after they have joined.
+    let trial = Books::default().statement(0, 1).to_sql(FLOCK);
+    retry(|| database.execute(&format!("BEGIN; {trial}; ROLLBACK")))?;
     let load = Load::default();
     scope(|threads| {
         for _ in 0..4 {
@@ -80,8 +88,10 @@ pub fn run(program: &Path, store: Store) -> Result<(usize, usize)> {
 
     let check_rows = || runtime.block_on(load.books.check_rows(&client));
     let check_logs = || runtime.block_on(load.books.check_logs(&client));
-    let tally = (until(check_rows)?, until(check_logs)?);
-    ensure!(database.number("SELECT count(*) FROM flock_inbox")? == 0, "the inbox has rows left");
+    let waiting = || anyhow::Ok(usize::try_from(database.number(WAITING)?)?);
+    let left = waiting()?;
+    reach(left, || Ok(left.saturating_sub(waiting()?))).context("the inbox has rows left")?;
+    let tally = (retry(check_rows)?, retry(check_logs)?);
 
     // Each check must see a store that breaks its rule.
     load.books.on_commit(load.books.statement(0, 1));
@@ -94,7 +104,7 @@ pub fn run(program: &Path, store: Store) -> Result<(usize, usize)> {
 #[derive(Default)]
 struct Load {
     books: Books,
-    answered: AtomicU64,
+    answered: AtomicUsize,
     is_over: AtomicBool,
 }
 
@@ -111,7 +121,14 @@ impl Load {
     fn insert(&self, database: &Database, is_slow: bool) -> Result<()> {
         let is_late = is_slow && matches!(database, Database::Postgres(_));
         let pause = if is_late { "SELECT pg_sleep(1);" } else { "" };
-        while !self.is_over.load(Relaxed) {
+        for turn in (1_u64..).take_while(|_| !self.is_over.load(Relaxed)) {
+            // Only now and then, because each query of PostgreSQL starts a process.
+            while turn.is_multiple_of(10)
+                && database.number(WAITING)? >= MOST_WAITING
+                && !self.is_over.load(Relaxed)
+            {
+                sleep(Duration::from_millis(500));
+            }
             let statement =
                 self.books.statement(rand::random_range(0..LEDGERS), rand::random_range(1..6));
             let commits = rand::random_ratio(4, 5);
@@ -127,9 +144,6 @@ impl Load {
 
     fn await_round(&self) -> Result<()> {
         let wanted = self.answered.load(Relaxed) + ROUND;
-        until(|| {
-            ensure!(self.answered.load(Relaxed) >= wanted, "the calls don't get on");
-            Ok(())
-        })
+        reach(wanted, || Ok(self.answered.load(Relaxed))).context("the calls don't get on")
     }
 }

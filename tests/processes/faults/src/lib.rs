@@ -14,6 +14,7 @@
 //! - `birds`: the birds, with a handler for each kind of result. `accounts`: those with money.
 //! - `store_link`: the way to the store, which can fail.
 //! - `stall`: holds up the control thread.
+//! - `deadline`: how long calls wait.
 //! - `nest_program`: executes the orders that `protocol` defines.
 //!
 //! In the test's process:
@@ -37,6 +38,7 @@ mod clients;
 mod cluster;
 mod coverage;
 mod database;
+mod deadline;
 pub mod deploys;
 mod failover;
 mod faults;
@@ -57,6 +59,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use flock_workloads::filing::CLERKS;
 pub use flock_workloads::findings::{Findings, Rule};
 use flock_workloads::list::View;
 use flock_workloads::{purchases, queries, replay};
@@ -67,6 +70,10 @@ pub use crate::cluster::Store;
 pub use crate::coverage::Coverage;
 use crate::faults::Faults;
 use crate::protocol::{Order, Workload};
+
+/// Chance decides how often some things happen in a round of faults. If one was too rare, up to this
+/// many further rounds follow.
+const SPARE_ROUNDS: u64 = 3;
 
 /// What to run.
 #[derive(Clone, Debug)]
@@ -93,12 +100,21 @@ pub struct Verdict {
 /// Runs the plan. `progress` is told of each fault.
 ///
 /// # Errors
-/// A process can't be started, or the flock doesn't recover from a fault within a minute.
+/// A process can't be started, or the flock makes no progress for a minute.
 pub fn run(plan: &Plan, progress: &dyn Fn(&str)) -> anyhow::Result<Verdict> {
     let cluster = Cluster::start(plan, Workload::Lists)?;
     let clients = Clients::new(&cluster);
     let mut faults = Faults::new(&cluster, &clients, plan.seed);
     clients.run_during(plan.seed, || faults.inject(plan.at_least, progress))?;
+    for round in 1..=SPARE_ROUNDS {
+        let gaps = coverage_so_far(plan, &cluster, &clients, &faults)?.gaps;
+        if gaps.is_empty() {
+            break;
+        }
+        progress(&format!("a further round, because of {gaps:?}"));
+        let seed = plan.seed.wrapping_add(round);
+        clients.run_during(seed, || faults.inject(Duration::ZERO, progress))?;
+    }
     let (happened, mut history) = (faults.into_counts(), clients.into_history());
     let followed = cluster.wait_for_followers(|bird| Ok(View::of(&cluster.list(bird)?)));
     let tally = cluster.tally()?;
@@ -109,8 +125,9 @@ pub fn run(plan: &Plan, progress: &dyn Fn(&str)) -> anyhow::Result<Verdict> {
     let (ledger, requests) = (cluster.settled_ledger()?, cluster.provider.seen());
     let (views, tenants) = (cluster.complete_views()?, cluster.insist(&Order::Tenants)?);
     history.sightings = cluster.take_sightings();
+    let clerks: Vec<_> = files.iter().map(|it| it.list.clone()).collect();
     let coverage =
-        Coverage::new(&history, plan.store, &happened, tally).with_clerks(&history, &files);
+        Coverage::new(&history, plan.store, &happened, tally).with_clerks(&history, &clerks);
     let coverage = coverage.with_jobs(&history, &ledger, &requests).with_views(&history, &views);
     let mut findings = check::check(&history, &lists);
     linearizable::check(&history, &lists, &mut findings);
@@ -124,6 +141,22 @@ pub fn run(plan: &Plan, progress: &dyn Fn(&str)) -> anyhow::Result<Verdict> {
     failover::check(&cluster, &lists, &history.transfers, &mut findings)
         .context("during the failover")?;
     Ok(Verdict { findings, coverage })
+}
+
+/// Waits for no job and no outbox, because the last kill should interrupt them. No client may run.
+fn coverage_so_far(
+    plan: &Plan,
+    cluster: &Cluster,
+    clients: &Clients<'_>,
+    faults: &Faults<'_>,
+) -> anyhow::Result<Coverage> {
+    let mut history = clients.history();
+    history.sightings = cluster.sightings()?;
+    let clerks = CLERKS.map(|it| cluster.list(it)).collect::<anyhow::Result<Vec<_>>>()?;
+    Ok(Coverage::new(&history, plan.store, faults.counts(), cluster.tally()?)
+        .with_clerks(&history, &clerks)
+        .with_jobs(&history, &cluster.ledger()?, &cluster.provider.seen())
+        .with_views(&history, &cluster.complete_views()?))
 }
 
 impl Verdict {

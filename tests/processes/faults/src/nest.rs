@@ -45,12 +45,21 @@ impl Nest {
         self.process.thaw()
     }
 
-    /// Whether the process has the file lock that a nest holds while it commits to SQLite.
-    pub(crate) fn is_locking_sqlite(&self) -> Result<bool> {
-        let locks = fs::read_to_string("/proc/locks")?;
-        let held =
-            ["FLOCK", "ADVISORY", "WRITE", &self.process.pid().to_string()].map(String::from);
-        Ok(locks.lines().any(|line| line.split_whitespace().skip(1).take(4).eq(&held)))
+    /// The kinds of the write locks that the frozen process holds. `FLOCK` is the lock with which a
+    /// nest commits to SQLite, and `POSIX` is one of SQLite's own.
+    ///
+    /// Not from `/proc/locks`: that list skips lines if another process unlocks while it is read.
+    pub(crate) fn write_locks(&self) -> Result<Vec<String>> {
+        let mut kinds = Vec::new();
+        for file in fs::read_dir(format!("/proc/{}/fdinfo", self.process.pid()))? {
+            for line in fs::read_to_string(file?.path())?.lines() {
+                let words: Vec<_> = line.split_whitespace().collect();
+                if let ["lock:", _, kind, _, "WRITE", ..] = words[..] {
+                    kinds.push(kind.to_owned());
+                }
+            }
+        }
+        Ok(kinds)
     }
 
     pub(crate) fn kill(&self) {

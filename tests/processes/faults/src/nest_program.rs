@@ -24,6 +24,7 @@ use crate::accounts::{Account, Pay, Show};
 use crate::birds::{
     Answer, Atomic, InActorFuture, InFuture, ORDERED_PANIC, Plain, Resident, SUPERSEDED, Sleeper,
 };
+use crate::deadline::{self, within};
 use crate::protocol::{
     Call, FOLLOWED, Kind, Order, Outcome, Settings, Tally, Way, Workload, is_resident,
 };
@@ -33,9 +34,6 @@ use crate::store_link::StoreLink;
 
 /// Shorter than the usual pause between two calls to a bird that is rarely called.
 const IDLE_AFTER: Duration = Duration::from_millis(150);
-
-/// Short, so that clients go on while a nest is away. Calls through the router have the default.
-const DEADLINE: Duration = Duration::from_secs(2);
 
 /// Runs the nest.
 ///
@@ -78,7 +76,7 @@ async fn join(settings: &Settings, link: &StoreLink, followers: &Followers) -> R
         return Ok(flock);
     }
     let nest = nest.species::<Sleeper>().idle_after::<Sleeper>(IDLE_AFTER);
-    let nest = nest.species::<Tenant>().idle_after::<Tenant>(DEADLINE);
+    let nest = nest.species::<Tenant>().idle_after::<Tenant>(deadline::SHORTEST);
     let nest = clerks::add_to(nest).idle_after::<Clerk>(IDLE_AFTER);
     let nest =
         buyers::add_to(nest, provider::Client(settings.provider)).idle_after::<Buyer>(IDLE_AFTER);
@@ -120,12 +118,13 @@ async fn execute(flock: &Flock, link: &StoreLink, followers: &Followers, order: 
         })),
         Order::Transfer(transfer) => {
             let call = account(flock, transfer.payer).send(Pay(transfer));
-            json!(as_text(call.once(transfer.id.to_le_bytes()).deadline(DEADLINE).await).flatten())
+            let call = call.once(transfer.id.to_le_bytes());
+            json!(as_text(within(async |time| call.deadline(time).await).await).flatten())
         }
         Order::Book(id) => json!(as_text(account(flock, id).send(Show).fresh().await).flatten()),
-        Order::File(filing) => json!(clerks::file(flock, filing, DEADLINE).await),
+        Order::File(filing) => json!(within(|time| clerks::file(flock, filing, time)).await),
         Order::Files(id) => json!(as_text(clerk(flock, id).settled_files().await).flatten()),
-        Order::Buy(purchase) => json!(buyers::buy(flock, purchase, DEADLINE).await),
+        Order::Buy(purchase) => json!(within(|time| buyers::buy(flock, purchase, time)).await),
         Order::Ledger(id) => {
             let ledger = flock.stored_state::<Ledger>(&buyer(flock, id)).await;
             json!(as_text(ledger.map(Option::unwrap_or_default)))
@@ -133,7 +132,7 @@ async fn execute(flock: &Flock, link: &StoreLink, followers: &Followers, order: 
         Order::Let(name, letting) => json!(tenants::execute(flock, &name, letting).await),
         Order::Tenants => json!(as_text(tenants::stored(flock).await)),
         Order::Query(subject, bird) => json!(views::query(flock, subject, bird).await),
-        Order::Operate(it) => json!(transactions::execute(flock, &it, DEADLINE).await),
+        Order::Operate(it) => json!(within(|time| transactions::execute(flock, &it, time)).await),
         Order::Purses => json!(as_text(transactions::settled(flock).await)),
         Order::Sightings => json!(followers.sightings()),
         Order::Shown(bird) => json!(followers.shown(bird)),
@@ -223,9 +222,10 @@ async fn send<B: Durable + Hears<M>, M: Wire>(
 ) -> Result<M::Result, CallError> {
     let key = call.work.action.number().unwrap_or_default().to_le_bytes();
     match call.way {
-        Way::Direct => bird.send(message).deadline(DEADLINE).await,
-        Way::Fresh => bird.send(message).fresh().deadline(DEADLINE).await,
-        Way::Keyed => bird.send(message).once(key).deadline(DEADLINE).await,
+        Way::Direct => within(async |time| bird.send(message).deadline(time).await).await,
+        Way::Fresh => within(async |time| bird.send(message).fresh().deadline(time).await).await,
+        Way::Keyed => within(async |time| bird.send(message).once(key).deadline(time).await).await,
+        // These calls have the default deadline.
         Way::Router => {
             let routed = flock.router().send(flock_actix::Call::new(bird, message)).await;
             routed.unwrap_or(Err(CallError::Leaving))

@@ -12,17 +12,23 @@ use flock_workloads::transactions::{Action, History, Outcome, Record, check};
 
 use self::load::Load;
 use crate::cluster::{Cluster, PLACES};
-use crate::protocol::{Order, Workload};
+use crate::protocol::{Order, Tally, Workload};
 use crate::{Coverage, Plan};
 
 /// Runs the plan, and returns what has happened. `progress` is told of each fault.
 ///
 /// # Errors
-/// The checker has found an anomaly, or the flock doesn't recover from a fault within a minute.
+/// The checker has found an anomaly, or the flock makes no progress for a minute.
 pub fn run(plan: &Plan, progress: &dyn Fn(&str)) -> Result<Coverage> {
     let cluster = Cluster::start(plan, Workload::Purses)?;
     let load = Load::new(&cluster, plan.seed);
-    let faults = load.run_during(|| faults::inject(plan, &cluster, &load, progress))?;
+    let gaps = || {
+        let (sightings, tally) = (cluster.sightings()?, cluster.tally()?);
+        let mut history = load.history();
+        history.sightings = sightings;
+        anyhow::Ok(coverage_of(&history, tally).gaps)
+    };
+    let faults = load.run_during(|| faults::inject(plan, &cluster, &load, &gaps, progress))?;
     let tally = cluster.tally()?;
 
     cluster.kill(&PLACES)?;
@@ -32,15 +38,14 @@ pub fn run(plan: &Plan, progress: &dyn Fn(&str)) -> Result<Coverage> {
     let found = check(&history, &settled);
     ensure!(found.is_empty(), "{} anomalies: {:#?}", found.len(), &found[..found.len().min(10)]);
 
-    let mut coverage = coverage_of(&history);
-    coverage.show("commits whose confirmation was lost", tally.lost_confirmations, 1);
+    let mut coverage = coverage_of(&history, tally);
     for (fault, count) in faults {
         coverage.show(&format!("faults ({fault:?})"), count, 1);
     }
     Ok(coverage)
 }
 
-fn coverage_of(history: &History) -> Coverage {
+fn coverage_of(history: &History, tally: Tally) -> Coverage {
     let answered = |is_it: fn(&Action) -> bool| {
         history.records.iter().filter(|it| is_answered(it) && is_it(&it.operation.action)).count()
     };
@@ -64,6 +69,7 @@ fn coverage_of(history: &History) -> Coverage {
     ] {
         coverage.show(what, count as u64, least);
     }
+    coverage.show("commits whose confirmation was lost", tally.lost_confirmations, 1);
     coverage
 }
 

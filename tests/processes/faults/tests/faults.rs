@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use flock_faults::deploys::{self, Check, Mistake};
 use flock_faults::{Plan, Store, transactions};
-use harness::Postgres;
+use harness::{Core, Postgres};
 
 #[test]
 fn no_answered_call_is_lost_on_sqlite() {
@@ -64,6 +64,7 @@ fn transactions_are_whole_and_serializable_on_postgres() {
 }
 
 fn check_transactions(store: Store) {
+    let _core = Core::take();
     let seconds = std::env::var("TRANSACTION_SECONDS").map_or(Ok(0), |it| it.parse());
     let at_least = Duration::from_secs(seconds.expect("TRANSACTION_SECONDS must be a number"));
     let coverage = transactions::run(&plan(store, at_least), &|it| println!("{store:?}: {it}"));
@@ -73,6 +74,7 @@ fn check_transactions(store: Store) {
 }
 
 fn check_ledgers(store: Store) {
+    let _core = Core::take();
     let outcome = flock_faults::ledgers::run(env!("CARGO_BIN_EXE_faults-nest").as_ref(), store);
     let (rows, items) = outcome.unwrap_or_else(|error| panic!("{store:?}: {error:#}"));
     println!("{store:?}: {rows} rows among {items} items");
@@ -80,6 +82,7 @@ fn check_ledgers(store: Store) {
 }
 
 fn failed_check(store: Store, mistake: Option<Mistake>) -> Option<Check> {
+    let _core = Core::take();
     let outcome = deploys::run(env!("CARGO_BIN_EXE_faults-nest").as_ref(), store, mistake);
     let outcome = outcome.unwrap_or_else(|error| panic!("{store:?}: {error:#}"));
     println!("{store:?} with {mistake:?}: {outcome:?}");
@@ -87,6 +90,7 @@ fn failed_check(store: Store, mistake: Option<Mistake>) -> Option<Check> {
 }
 
 fn prove(store: Store) {
+    let _core = Core::take();
     let plan = plan(store, Duration::ZERO);
     let verdict = flock_faults::run(&plan, &|fault| println!("{store:?}: {fault}"));
     let verdict = verdict.unwrap_or_else(|error| panic!("{store:?}: {error:#}"));

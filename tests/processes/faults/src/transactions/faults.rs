@@ -8,11 +8,11 @@ use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::load::Load;
-use crate::Plan;
 use crate::cluster::{Cluster, PLACES};
 use crate::faults::freeze_when;
 use crate::nest::lock;
 use crate::protocol::Link;
+use crate::{Plan, SPARE_ROUNDS};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Fault {
@@ -33,16 +33,18 @@ impl Fault {
         [Self::Freeze, Self::Cut, Self::KillOne, Self::Deploy, Self::Outage, Self::KillAll];
 }
 
-/// Injects each fault once, and then again in random orders until the plan's time has passed.
+/// Injects each fault once, and then again in random orders until the plan's time has passed, and
+/// `gaps` names nothing that has happened too rarely.
 pub(super) fn inject(
     plan: &Plan,
     cluster: &Cluster,
     load: &Load<'_>,
+    gaps: &dyn Fn() -> Result<Vec<String>>,
     progress: &dyn Fn(&str),
 ) -> Result<BTreeMap<Fault, u64>> {
     let mut random = Xoshiro256PlusPlus::seed_from_u64(plan.seed);
     let mut faults = Fault::ALL;
-    let mut counts = BTreeMap::new();
+    let mut counts = BTreeMap::<_, u64>::new();
     load.wait_for_round(&PLACES).context("before the first fault")?;
     loop {
         for fault in faults {
@@ -54,7 +56,9 @@ pub(super) fn inject(
             (cluster.wait_for_flock(&PLACES).and_then(|()| load.wait_for_round(&PLACES)))
                 .with_context(|| format!("after {what}"))?;
             *counts.entry(fault).or_default() += 1;
-            if counts.len() == faults.len() && load.now() >= plan.at_least {
+            let rounds = faults.iter().map(|it| counts.get(it).copied().unwrap_or(0)).min();
+            let is_due = rounds >= Some(1) && load.now() >= plan.at_least;
+            if is_due && (rounds > Some(SPARE_ROUNDS) || gaps()?.is_empty()) {
                 return Ok(counts);
             }
         }

@@ -1,13 +1,13 @@
 //! Threads that run random operations through the nests, and one that samples the sum in SQL.
 
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Mutex, MutexGuard};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result};
 use flock_workloads::transactions::{History, Operation, Outcome, Record, VIEW};
-use harness::retry;
+use harness::reach;
 
 use super::{is_answered, is_keyed_transaction};
 use crate::clients::Ending;
@@ -23,7 +23,7 @@ const PAUSE: Duration = Duration::from_millis(40);
 const SAMPLE_EVERY: Duration = Duration::from_millis(100);
 
 /// How many transactions each nest must answer before a fault ends, and before the next begins.
-const ROUND: u64 = 5;
+const ROUND: usize = 5;
 
 pub(super) struct Load<'a> {
     cluster: &'a Cluster,
@@ -32,8 +32,8 @@ pub(super) struct Load<'a> {
     history: Mutex<History>,
     next_id: AtomicU64,
     /// The transactions with a key that each place has answered.
-    answered: [AtomicU64; PLACES.len()],
-    unanswered: AtomicU64,
+    answered: [AtomicUsize; PLACES.len()],
+    unanswered: AtomicUsize,
     is_cut: AtomicBool,
     is_over: AtomicBool,
 }
@@ -47,7 +47,7 @@ impl<'a> Load<'a> {
             history: Mutex::default(),
             next_id: AtomicU64::new(0),
             answered: Default::default(),
-            unanswered: AtomicU64::new(0),
+            unanswered: AtomicUsize::new(0),
             is_cut: AtomicBool::new(false),
             is_over: AtomicBool::new(false),
         }
@@ -123,13 +123,11 @@ impl<'a> Load<'a> {
         self.wait_for(&self.unanswered, self.unanswered.load(Relaxed) + 1)
     }
 
-    fn wait_for(&self, count: &AtomicU64, goal: u64) -> Result<()> {
-        retry(|| {
-            let missing = goal.saturating_sub(count.load(Relaxed));
+    fn wait_for(&self, count: &AtomicUsize, goal: usize) -> Result<()> {
+        reach(goal, || Ok(count.load(Relaxed))).with_context(|| {
             let history = lock(&self.history);
             let last = history.records.iter().rfind(|it| !is_answered(it));
-            ensure!(missing == 0, "{missing} transactions are missing; the last failure: {last:?}");
-            Ok(())
+            format!("transactions are missing; the last failure: {last:?}")
         })
     }
 
@@ -140,6 +138,10 @@ impl<'a> Load<'a> {
 
     pub(super) fn now(&self) -> Duration {
         self.begun.elapsed()
+    }
+
+    pub(super) fn history(&self) -> MutexGuard<'_, History> {
+        lock(&self.history)
     }
 
     pub(super) fn into_history(self) -> History {
