@@ -1,18 +1,20 @@
 //! Tests interrupted moves: one of the two nests is killed, or the bird is stopped.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use flock_tests::counter_bird::Count;
 use flock_tests::protocol::Command;
 use flock_tests::{CallLedger, Nests, eventually};
+use harness::Core;
 
 use crate::NEST;
+use crate::time::{PATIENCE, once_in_time, within};
 
-const SOON: Duration = Duration::from_secs(15);
-/// Each test runs this many rounds, because a single round may not interrupt a move at the right
-/// moment.
-const ROUNDS: usize = 4;
+/// The rounds of a test kill a nest at this many stages of the moves, in turn.
+const STAGES: usize = 4;
+/// A kill can come too late to interrupt a move. Then further rounds follow, up to this many in all.
+const MOST_ROUNDS: usize = 16;
 /// Size of each bird's state. It is large, so that moves take a while and a kill can interrupt
 /// them.
 const BYTES: usize = 256 << 10;
@@ -26,7 +28,9 @@ fn two(birds: &[String], bytes: usize) -> (Nests, CallLedger) {
     let nests = Nests::of(NEST, 2);
     nests.start_tallies("nest-0", birds, bytes);
     let mut call_ledger = CallLedger::default();
-    call_ledger.note(nests.raise("nest-0", birds, SOON));
+    let first = nests.raise_once("nest-0", birds, PATIENCE);
+    assert!(first.iter().all(|it| it.told.is_ok()), "{first:?}");
+    call_ledger.note(first);
     (nests, call_ledger)
 }
 
@@ -39,9 +43,9 @@ fn all_count_on(
     may_forget: &BTreeSet<String>,
 ) -> usize {
     nests.agree();
-    nests.one_life_each(birds, SOON);
+    nests.one_life_each(birds, PATIENCE);
     for _ in 0..2 {
-        call_ledger.note(nests.raise("nest-0", birds, SOON));
+        call_ledger.note(nests.raise("nest-0", birds, PATIENCE));
     }
     call_ledger.settle(|name| may_forget.contains(name))
 }
@@ -67,28 +71,32 @@ fn given_away(nests: &Nests) -> BTreeSet<String> {
 fn share_of_nest_2(nests: &mut Nests, birds: &[String]) -> BTreeSet<String> {
     nests.join("nest-2");
     nests.agree();
-    let share = at(&nests.one_life_each(birds, SOON), "nest-2");
+    let share = at(&nests.one_life_each(birds, PATIENCE), "nest-2");
     nests.leave("nest-2");
     nests.agree();
-    nests.one_life_each(birds, SOON);
+    nests.one_life_each(birds, PATIENCE);
     share
 }
 
 #[test]
 fn birds_that_have_not_moved_yet_keep_their_state_when_the_new_nest_is_killed() {
+    let _core = Core::take();
     let birds = bird_names(240);
     let (mut nests, mut call_ledger) = two(&birds, BYTES);
     let share = share_of_nest_2(&mut nests, &birds);
     let mut hit = 0;
-    for round in 0..ROUNDS {
+    for round in 0..MOST_ROUNDS {
+        if round >= STAGES && hit > 0 {
+            break;
+        }
         nests.forget_travels();
         nests.join("nest-2");
         // Wait for more moves in each round, so that the kill hits a later stage of the rebalancing
         // each time.
-        nests.nest("nest-0").ask::<()>(Command::AwaitMoved(1 + 8 * round));
+        nests.nest("nest-0").ask::<()>(Command::AwaitMoved(1 + 8 * (round % STAGES)));
         nests.kill("nest-2");
         nests.agree();
-        nests.one_life_each(&birds, SOON);
+        nests.one_life_each(&birds, PATIENCE);
         let gone = given_away(&nests);
         let forgot = all_count_on(&nests, &birds, &mut call_ledger, &gone);
         println!("{} of {} birds had moved, {forgot} lost their state", gone.len(), share.len());
@@ -100,17 +108,21 @@ fn birds_that_have_not_moved_yet_keep_their_state_when_the_new_nest_is_killed() 
 
 #[test]
 fn birds_that_have_moved_keep_their_state_when_the_old_nest_is_killed() {
+    let _core = Core::take();
     let birds = bird_names(240);
     let (mut nests, mut call_ledger) = two(&birds, BYTES);
     let mut hit = 0;
-    for round in 0..ROUNDS {
-        let homes = nests.one_life_each(&birds, SOON);
+    for round in 0..MOST_ROUNDS {
+        if round >= STAGES && hit > 0 {
+            break;
+        }
+        let homes = nests.one_life_each(&birds, PATIENCE);
         nests.forget_travels();
         nests.join("nest-2");
-        nests.nest("nest-1").ask::<()>(Command::AwaitMoved(1 + 8 * round));
+        nests.nest("nest-1").ask::<()>(Command::AwaitMoved(1 + 8 * (round % STAGES)));
         nests.kill("nest-1");
         nests.agree();
-        let homes_now = nests.one_life_each(&birds, SOON);
+        let homes_now = nests.one_life_each(&birds, PATIENCE);
         let come = nests.come_to("nest-2");
         let killed = at(&homes, "nest-1");
         let left = without(&killed, &come);
@@ -124,7 +136,7 @@ fn birds_that_have_moved_keep_their_state_when_the_old_nest_is_killed() {
         hit += usize::from(to_go > 0);
         nests.join("nest-1");
         nests.agree();
-        nests.one_life_each(&birds, SOON);
+        nests.one_life_each(&birds, PATIENCE);
         nests.leave("nest-2");
         nests.agree();
     }
@@ -134,6 +146,10 @@ fn birds_that_have_moved_keep_their_state_when_the_old_nest_is_killed() {
 
 #[test]
 fn a_bird_that_is_stopped_during_its_move_runs_nowhere_afterwards() {
+    once_in_time(stop_birds_during_their_moves);
+}
+
+fn stop_birds_during_their_moves() -> Result<(), String> {
     let mut birds = bird_names(120);
     let (mut nests, mut call_ledger) = two(&birds, 1024);
     let share = share_of_nest_2(&mut nests, &birds);
@@ -141,7 +157,8 @@ fn a_bird_that_is_stopped_during_its_move_runs_nowhere_afterwards() {
     nests.forget_travels();
     // Keep these birds busy for 4 s. This delays their moves, because a bird gets up to 5 s to
     // finish its calls before it moves.
-    let late = |name: &String| Command::RaiseLate(name.clone(), Duration::from_secs(4));
+    let (begun, hold) = (Instant::now(), Duration::from_secs(4));
+    let late = |name: &String| Command::RaiseLate(name.clone(), hold);
     let late: Vec<_> = held
         .iter()
         .map(|name| nests.nest("nest-0").begin::<Result<Count, String>>(late(name)))
@@ -149,11 +166,13 @@ fn a_bird_that_is_stopped_during_its_move_runs_nowhere_afterwards() {
     nests.join("nest-2");
     // Wait until all other birds have moved, so that only the birds in `held` are still moving.
     let others = share.len() - held.len();
-    eventually(SOON, || match given_away(&nests).len() {
-        all if all == others => Ok(()),
+    eventually(PATIENCE, || match given_away(&nests).len() {
+        all if all >= others => Ok(()),
         some => Err(format!("{some} of {others} have moved")),
     });
-    let come = nests.come_to("nest-2");
+    let (gone, come) = (given_away(&nests), nests.come_to("nest-2"));
+    within(hold, begun.elapsed(), "moving the other birds")?;
+    assert_eq!(gone.len(), others);
     assert!(held.iter().all(|name| !come.contains(name)), "a bird has moved too soon");
     let stops: Vec<_> = held
         .iter()
@@ -171,7 +190,7 @@ fn a_bird_that_is_stopped_during_its_move_runs_nowhere_afterwards() {
     birds.retain(|name| !held.contains(name));
     assert_eq!(all_count_on(&nests, &birds, &mut call_ledger, &BTreeSet::new()), 0);
     for nest in ["nest-0", "nest-1", "nest-2"] {
-        for gone in nests.raise_once(nest, &held, SOON) {
+        for gone in nests.raise_once(nest, &held, PATIENCE) {
             assert_eq!(
                 gone.told,
                 Err(flock_actix::CallError::NoSuchBird.to_string()),
@@ -180,4 +199,5 @@ fn a_bird_that_is_stopped_during_its_move_runs_nowhere_afterwards() {
             );
         }
     }
+    Ok(())
 }

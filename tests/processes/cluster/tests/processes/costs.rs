@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use flock_tests::protocol::{Bulk, Command, Orders};
 use flock_tests::{Nest, Nests, names};
-use harness::{Http, PATIENCE};
+use harness::{Core, Http};
 
 use crate::NEST;
+use crate::time::PATIENCE;
 
 const CALLS_PER_ROUND: u64 = 10_000;
 
@@ -19,6 +20,7 @@ const BIRDS_PER_STEP: usize = 1024;
 /// Buffers and tables grow in the first rounds. A leak grows in all.
 #[test]
 fn the_memory_of_nests_that_call_each_other_stops_growing() {
+    let _core = Core::take();
     let birds = names(300);
     let nests = Nests::of(NEST, 3);
     nests.start("nest-0", &birds);
@@ -41,12 +43,17 @@ fn the_memory_of_nests_that_call_each_other_stops_growing() {
 
 #[test]
 fn a_scrape_and_a_search_occupy_the_control_thread_in_small_steps() {
+    let _core = Core::take();
     let birds = names(8 * BIRDS_PER_STEP);
     let mut nests = Nests::none(NEST);
     nests.join_as("nest-0", |orders| Orders { serves_http: true, ..orders });
     let nest = nests.nest("nest-0");
-    let started: Bulk = nest.ask(Command::StartMany { names: birds, deadline: PATIENCE });
-    assert_eq!(started.failed, []);
+    // In parts, because each command has a deadline.
+    for part in birds.chunks(BIRDS_PER_STEP) {
+        let started: Bulk =
+            nest.ask(Command::StartMany { names: part.to_vec(), deadline: PATIENCE });
+        assert_eq!(started.failed, []);
+    }
     let address: String = nest.ask(Command::HttpAddress);
 
     // Reading the count is itself a scrape.

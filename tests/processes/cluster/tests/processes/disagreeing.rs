@@ -5,12 +5,15 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use flock_tests::{CallLedger, Nests, Network, allowed, throughout};
+use harness::Core;
 
 use crate::NEST;
+use crate::time::{PATIENCE, once_in_time, within};
 
-const SOON: Duration = Duration::from_secs(15);
 /// The deadline for calls that might be routed to an unreachable nest.
 const SHORT: Duration = Duration::from_millis(500);
+/// A second less than a nest may be frozen without being declared dead.
+const FREEZE: Duration = Duration::from_secs(4);
 
 fn bird_names() -> Vec<String> {
     (0..150).map(|n| format!("tally-{n:03}")).collect()
@@ -20,10 +23,10 @@ fn bird_names() -> Vec<String> {
 /// no nest was declared dead.
 fn all_count_on(nests: &Nests, birds: &[String], mut call_ledger: CallLedger) {
     nests.agree();
-    nests.one_life_each(birds, SOON);
+    nests.one_life_each(birds, PATIENCE);
     let names: Vec<&str> = nests.all().map(flock_tests::Nest::name).collect();
     for nest in names {
-        call_ledger.note(nests.raise(nest, birds, SOON));
+        call_ledger.note(nests.raise(nest, birds, PATIENCE));
     }
     assert_eq!(call_ledger.settle(|_| false), 0);
     let (acknowledged, open) = (call_ledger.acknowledged(), call_ledger.open());
@@ -34,37 +37,45 @@ fn all_count_on(nests: &Nests, birds: &[String], mut call_ledger: CallLedger) {
 
 #[test]
 fn a_frozen_nest_delays_moves_but_doubles_nothing_while_others_join_and_leave() {
+    let _core = Core::take();
+    once_in_time(freeze_while_others_join_and_leave);
+}
+
+fn freeze_while_others_join_and_leave() -> Result<(), String> {
     let birds = bird_names();
     let mut nests = Nests::of(NEST, 3);
     nests.start_tallies("nest-0", &birds, 1024);
     let mut call_ledger = CallLedger::default();
-    call_ledger.note(nests.raise("nest-0", &birds, SOON));
+    call_ledger.note(nests.raise("nest-0", &birds, PATIENCE));
 
     // Freeze `nest-2`, so that it doesn't notice that one nest leaves and another joins. The freeze
     // is too short for the others to declare `nest-2` dead.
-    nests.nest("nest-2").signal("STOP");
     let leaver = nests.take("nest-1");
+    let (frozen, stopped) = (nests.nest("nest-2"), Instant::now());
+    frozen.signal("STOP");
     leaver.signal("TERM");
-    let stopped = Instant::now();
-    let newcomer = thread::scope(|scope| {
+    let (newcomer, was_frozen_for) = thread::scope(|scope| {
         let seeds = vec![nests.nest("nest-0").address().to_owned()];
         let orders = flock_tests::protocol::Orders::on_loopback("nest-3", seeds);
         let newcomer = scope.spawn(move || flock_tests::Nest::start(&[NEST], &orders));
-        throughout(Duration::from_secs(4), || {
-            call_ledger.note(nests.raise_once("nest-0", &birds, SHORT));
-            Ok::<_, String>(())
-        });
-        assert!(
-            stopped.elapsed() < Duration::from_secs(6),
-            "the nest was frozen too long: {:?}",
+        // A thread of its own, so that no slow call delays the thaw.
+        let thaw = scope.spawn(|| {
+            thread::sleep(FREEZE.saturating_sub(stopped.elapsed()));
+            frozen.signal("CONT");
             stopped.elapsed()
-        );
-        nests.nest("nest-2").signal("CONT");
-        newcomer.join().expect("the new nest doesn't start")
+        });
+        while !thaw.is_finished() {
+            call_ledger.note(nests.raise_once("nest-0", &birds, SHORT));
+            thread::sleep(Duration::from_millis(20));
+        }
+        let newcomer = newcomer.join().expect("the new nest doesn't start");
+        (newcomer, thaw.join().expect("the nest doesn't thaw"))
     });
+    within(FREEZE + SHORT, was_frozen_for, "the freeze")?;
     nests.add(newcomer);
-    leaver.ends(2 * SOON).expect("the process didn't end properly");
+    leaver.ends(PATIENCE).expect("the process didn't end properly");
     all_count_on(&nests, &birds, call_ledger);
+    Ok(())
 }
 
 #[test]
@@ -72,6 +83,7 @@ fn a_one_way_link_doubles_nothing_while_another_nest_joins_and_leaves() {
     if !allowed() {
         return;
     }
+    let _core = Core::take();
     let birds = bird_names();
     let network = Network::of(NEST, 4);
     let mut nests = Nests::none(NEST);
@@ -81,7 +93,7 @@ fn a_one_way_link_doubles_nothing_while_another_nest_joins_and_leaves() {
     nests.agree();
     nests.start_tallies("nest-0", &birds, 1024);
     let mut call_ledger = CallLedger::default();
-    call_ledger.note(nests.raise("nest-0", &birds, SOON));
+    call_ledger.note(nests.raise("nest-0", &birds, PATIENCE));
 
     network.deafen(0, 1);
     let newcomer = thread::scope(|scope| {

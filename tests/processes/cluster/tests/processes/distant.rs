@@ -5,8 +5,8 @@ use std::time::Duration;
 use flock_tests::{LatencyProxy, Nests, names};
 
 use crate::NEST;
+use crate::time::PATIENCE;
 
-const SOON: Duration = Duration::from_secs(20);
 /// The one-way network latency.
 const DELAY: Duration = Duration::from_millis(200);
 
@@ -20,15 +20,15 @@ fn with_200_ms_latency_calls_joins_and_moves_work_and_no_nest_is_declared_dead()
     }
     nests.agree();
     nests.start("nest-0", &birds);
-    let before = nests.one_life_each(&birds, SOON);
+    let before = nests.one_life_each(&birds, PATIENCE);
     let callers = ["nest-0", "nest-1", "nest-2"];
 
     nests.load(&callers, &birds);
-    let took = nests.all_answer(&birds, SOON);
+    let took = nests.all_answer(&birds, PATIENCE);
     assert_eq!(took.len(), birds.len());
     detours.push(join(&mut nests, 3));
     nests.agree();
-    let joined = nests.one_life_each(&birds, SOON);
+    let joined = nests.one_life_each(&birds, PATIENCE);
     let moved: Vec<_> = birds.iter().filter(|bird| joined[*bird] != before[*bird]).collect();
     assert!(!moved.is_empty());
     assert!(
@@ -38,7 +38,7 @@ fn with_200_ms_latency_calls_joins_and_moves_work_and_no_nest_is_declared_dead()
 
     nests.leave("nest-3");
     nests.agree();
-    assert_eq!(nests.one_life_each(&birds, SOON), before);
+    assert_eq!(nests.one_life_each(&birds, PATIENCE), before);
     let load = nests.quiet(&callers);
     println!("{} calls answered", load.answered);
     assert_eq!(load.failed, [""; 0], "of {} calls", load.answered);

@@ -6,8 +6,8 @@ use flock_tests::protocol::{Command, NestSeen, Orders};
 use flock_tests::{Nest, Nests, eventually};
 
 use crate::NEST;
+use crate::time::{PATIENCE, once_in_time, within};
 
-const SOON: Duration = Duration::from_secs(10);
 /// Far longer than any test waits.
 const LONG: Duration = Duration::from_secs(3600);
 
@@ -35,17 +35,17 @@ fn with_a_stuck_bird(finish: Duration, leave: Duration, block: bool) -> (Nests, 
     (nests, theirs)
 }
 
-/// Calls each bird once. Returns their counts.
+/// Calls each bird once, and repeats no call, which could count twice. Returns their counts.
 fn raise(nests: &Nests, names: &[String]) -> Vec<u64> {
-    let raised = nests.raise("nest-0", names, SOON).into_iter();
-    raised.filter_map(|raised| raised.told.ok()).map(|told| told.count).collect()
+    let raised = nests.raise_once("nest-0", names, PATIENCE).into_iter();
+    raised.map(|raised| raised.told.expect("a bird doesn't answer").count).collect()
 }
 
 /// Sends SIGTERM to a nest, and waits until `nest-0` knows that the nest is leaving.
 fn begin_to_leave(nests: &mut Nests, name: &str) -> Nest {
     let leaver = nests.take(name);
     leaver.signal("TERM");
-    eventually(SOON, || {
+    eventually(PATIENCE, || {
         let seen: Vec<NestSeen> = nests.nest("nest-0").ask(Command::Nests);
         match seen.iter().find(|seen| seen.name == name) {
             Some(seen) if seen.up => Err(format!("{seen:?}")),
@@ -58,13 +58,13 @@ fn begin_to_leave(nests: &mut Nests, name: &str) -> Nest {
 /// Checks that all birds run and answer. Returns the number of birds that lost their state.
 fn all_live(nests: &Nests) -> usize {
     let names = bird_names();
+    nests.one_life_each(&names, PATIENCE);
     let counts = raise(nests, &names);
     assert!(counts.iter().all(|count| [1, 2].contains(count)), "{counts:?}");
-    nests.one_life_each(&names, SOON);
     counts.iter().filter(|count| **count == 1).count()
 }
 
-fn a_second_signal_ends_it(block: bool) {
+fn a_second_signal_ends_it(block: bool) -> Result<(), String> {
     let (mut nests, _) = with_a_stuck_bird(LONG, LONG, block);
     let leaver = begin_to_leave(&mut nests, "nest-1");
     // Signal 0 only checks that the process still runs. The first SIGTERM must not end it: the nest
@@ -72,22 +72,21 @@ fn a_second_signal_ends_it(block: bool) {
     leaver.signal("0");
     leaver.signal("TERM");
     let told = Instant::now();
-    leaver.ends(SOON).expect("the process didn't end properly");
+    leaver.ends(PATIENCE).expect("the process didn't end properly");
     let took = told.elapsed();
-    println!("the process ended after {took:?}");
-    assert!(took < Duration::from_secs(3), "{took:?}");
     nests.agree();
     assert!(all_live(&nests) >= 1, "the stuck bird must have lost its count");
+    within(Duration::from_secs(3), took, "the end of the process")
 }
 
 #[test]
 fn a_second_signal_ends_a_process_at_once_despite_an_unfinished_call() {
-    a_second_signal_ends_it(false);
+    once_in_time(|| a_second_signal_ends_it(false));
 }
 
 #[test]
 fn a_second_signal_ends_a_process_at_once_despite_a_blocked_thread() {
-    a_second_signal_ends_it(true);
+    once_in_time(|| a_second_signal_ends_it(true));
 }
 
 #[test]
@@ -104,7 +103,7 @@ fn a_process_ends_at_its_deadline_despite_a_blocked_thread() {
 fn sigterm_waits_for_a_stuck_call_until_the_time_out_and_hands_over_all_birds() {
     let finish = Duration::from_secs(1);
     let (mut nests, _) = with_a_stuck_bird(finish, LONG, false);
-    nests.terminate("nest-1", SOON).expect("the process didn't end properly");
+    nests.terminate("nest-1", PATIENCE).expect("the process didn't end properly");
     nests.agree();
     assert_eq!(all_live(&nests), 0, "a bird has lost its count");
     assert_eq!(nests.downs(), [""; 0], "the nest left, so no event may say that it is down");

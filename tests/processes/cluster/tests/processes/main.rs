@@ -19,6 +19,7 @@ mod networks;
 mod rolling_deploy;
 mod standby;
 mod strangers;
+mod time;
 
 /// The program of the nests.
 const NEST: &str = env!("CARGO_BIN_EXE_nest-under-test");

@@ -6,9 +6,12 @@ use flock_tests::protocol::Command;
 use flock_tests::{
     Nests, Network, allowed, amiss, census, eventually, names, released_nest, throughout,
 };
+use harness::Core;
 
 use crate::NEST;
+use crate::time::PATIENCE;
 
+/// Time limit for replacing a connection. Without Flock's own check, that would take minutes.
 const SOON: Duration = Duration::from_secs(15);
 
 /// Starts three nests in a network of their own. The nests must be dropped before the network.
@@ -36,12 +39,12 @@ fn both_sides_of_a_partition_run_all_birds_and_each_runs_once_after_the_heal() {
 
     network.cut(0, 1);
     network.cut(0, 2);
-    let took = eventually(SOON, || {
+    let took = eventually(PATIENCE, || {
         amiss(&census(alone), &birds).and_then(|()| amiss(&census(others), &birds))
     });
     println!("each side runs all birds after {took:?}");
-    nests.answer_to(alone, &birds, SOON);
-    nests.answer_to(others, &birds, SOON);
+    nests.answer_to(alone, &birds, PATIENCE);
+    nests.answer_to(others, &birds, PATIENCE);
     nests.start("nest-0", &["born-alone".into()]);
     nests.start("nest-1", &["born-elsewhere".into()]);
     nests.start("nest-0", &["born-on-both-sides".into()]);
@@ -55,8 +58,8 @@ fn both_sides_of_a_partition_run_all_birds_and_each_runs_once_after_the_heal() {
 
     network.heal();
     nests.agree();
-    nests.one_life_each(&birds, SOON);
-    nests.all_answer(&birds, SOON);
+    nests.one_life_each(&birds, PATIENCE);
+    nests.all_answer(&birds, PATIENCE);
     assert_eq!(nests.doubled(), [""; 0]);
 }
 
@@ -68,12 +71,14 @@ fn two_nests_without_a_link_reach_each_other_through_a_third() {
     let birds = names(120);
     let (network, nests) = three();
     nests.start("nest-0", &birds);
-    let before = nests.all_answer(&birds, SOON);
+    let before = nests.all_answer(&birds, PATIENCE);
 
     network.cut(0, 1);
     // Watch for 12 s. That is long enough to catch a nest being wrongly declared dead.
     throughout(Duration::from_secs(12), || {
-        let voices = nests.all_answer(&birds, SOON);
+        // A restart or a move also shows later, so the calls needn't keep a core busy.
+        std::thread::sleep(Duration::from_millis(300));
+        let voices = nests.all_answer(&birds, PATIENCE);
         if voices == before { Ok(()) } else { Err("a bird was restarted or has moved") }
     });
     nests.agree();
@@ -83,8 +88,8 @@ fn two_nests_without_a_link_reach_each_other_through_a_third() {
     network.heal();
     nests.agree();
     let birds = [birds, vec!["born-while-cut".into()]].concat();
-    nests.all_answer(&birds, SOON);
-    nests.one_life_each(&birds, SOON);
+    nests.all_answer(&birds, PATIENCE);
+    nests.one_life_each(&birds, PATIENCE);
 }
 
 #[test]
@@ -92,6 +97,7 @@ fn a_network_that_loses_every_twentieth_packet_loses_no_bird() {
     if !allowed() {
         return;
     }
+    let _core = Core::take();
     let birds = names(120);
     let (network, nests) = three();
     nests.start("nest-0", &birds);
@@ -104,19 +110,19 @@ fn a_network_that_loses_every_twentieth_packet_loses_no_bird() {
         doubled => Err(format!("{doubled:?}")),
     });
     // A busy machine sends fewer packets.
-    eventually(SOON, || match network.lost() {
+    eventually(PATIENCE, || match network.lost() {
         lost @ ..=100 => Err(format!("only {lost} packets were lost")),
         _ => Ok(()),
     });
     let load = nests.quiet(&callers);
-    nests.all_answer(&birds, SOON);
+    nests.all_answer(&birds, PATIENCE);
     let lost = network.lost();
     println!("{} calls answered while {lost} packets were lost", load.answered);
 
     network.heal();
     nests.agree();
-    nests.one_life_each(&birds, SOON);
-    nests.all_answer(&birds, SOON);
+    nests.one_life_each(&birds, PATIENCE);
+    nests.all_answer(&birds, PATIENCE);
     // A connection stalls for seconds if it loses the same packet several times. A call may fail as
     // a result. Allow one such failure per 100 answered calls, and no other failures.
     let (honest, other): (Vec<_>, Vec<_>) =
@@ -143,7 +149,7 @@ fn calls_are_answered_soon_after_a_firewall_has_dropped_their_connections() {
         let birds = names(40);
         nests.start("nest-0", &birds);
         let caller = || [nests.nest("nest-0")];
-        nests.answer_to(caller(), &birds, SOON);
+        nests.answer_to(caller(), &birds, PATIENCE);
         let for_calls = &network.connections(0, 1) - &before;
         assert!(!for_calls.is_empty(), "{before:?}");
 
@@ -177,7 +183,7 @@ fn nests_replace_a_control_connection_that_a_firewall_has_dropped() {
     });
     let birds = names(40);
     nests.start("nest-0", &birds);
-    nests.all_answer(&birds, SOON);
+    nests.all_answer(&birds, PATIENCE);
     nests.agree();
     assert_eq!(nests.downs(), [""; 0]);
 }

@@ -8,15 +8,14 @@ use flock_tests::{Nests, eventually, names, throughout};
 
 use crate::NEST;
 use crate::costs::memory;
-
-const SOON: Duration = Duration::from_secs(10);
+use crate::time::PATIENCE;
 
 #[test]
 fn invalid_connections_neither_disturb_a_nest_nor_use_up_its_memory() {
     let birds = names(60);
     let mut nests = Nests::of(NEST, 2);
     nests.start("nest-0", &birds);
-    let before = nests.all_answer(&birds, SOON);
+    let before = nests.all_answer(&birds, PATIENCE);
     let port = nests.nest("nest-0").address().to_owned();
     let lean = memory(nests.nest("nest-0"));
 
@@ -30,15 +29,15 @@ fn invalid_connections_neither_disturb_a_nest_nor_use_up_its_memory() {
     let huge: Vec<_> = (0..20).map(|_| stranger(&port, &huge)).collect();
 
     throughout(Duration::from_secs(2), || {
-        let voices = nests.all_answer(&birds, SOON);
+        let voices = nests.all_answer(&birds, PATIENCE);
         if voices == before { Ok(()) } else { Err("a bird was restarted") }
     });
     // Real nests can still join.
     nests.join_by("guest", vec![port.clone()], 1);
     nests.agree();
-    nests.one_life_each(&birds, SOON);
+    nests.one_life_each(&birds, PATIENCE);
     drop((mute, rude, short, huge));
-    nests.all_answer(&birds, SOON);
+    nests.all_answer(&birds, PATIENCE);
     // Allow memory to grow by 32 MiB, because `nest-0` also needs memory for the nest that joined.
     if let (Some(lean), Some(now)) = (lean, memory(nests.nest("nest-0"))) {
         println!("{lean} KiB before, {now} KiB after");
@@ -56,7 +55,7 @@ fn connections_that_send_nothing_are_closed() {
     for stranger in &mute {
         stranger.set_nonblocking(true).expect("cannot set the socket to non-blocking");
     }
-    eventually(Duration::from_secs(20), || {
+    eventually(PATIENCE, || {
         mute.retain_mut(|stranger| {
             matches!(stranger.read(&mut [0; 64]), Err(e) if e.kind() == ErrorKind::WouldBlock)
         });
