@@ -1,5 +1,7 @@
 //! The HTTP handlers.
 
+use std::time::Duration;
+
 use actix_web::http::StatusCode;
 use actix_web::web::{Data, Json, Path, Query};
 use actix_web::{Error, Result, error, get, put};
@@ -8,6 +10,9 @@ use serde::Deserialize;
 
 use crate::account::{ACCOUNTS, Account, AccountCalls, Outcome, Statement};
 use crate::transfer::Transfer;
+
+/// A read may queue behind transfers, so it waits as long as they do.
+const READ_DEADLINE: Duration = Duration::from_secs(30);
 
 #[derive(Deserialize)]
 pub(crate) struct Request {
@@ -42,7 +47,7 @@ pub(crate) async fn put_transfer(
 
 #[get("/accounts/{id}")]
 pub(crate) async fn get_account(flock: Data<Flock>, id: Path<i64>) -> Result<Json<Statement>> {
-    account(&flock, *id)?.show().fresh().await.map(Json).map_err(failed)
+    account(&flock, *id)?.show().fresh().deadline(READ_DEADLINE).await.map(Json).map_err(failed)
 }
 
 fn account(flock: &Flock, id: i64) -> Result<BirdRef<Account>> {

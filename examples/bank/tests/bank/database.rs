@@ -22,7 +22,7 @@ pub(crate) enum Database {
 
 impl Database {
     pub(crate) fn sqlite() -> Result<Self> {
-        Ok(Self::Sqlite(TempDir::new()?))
+        Ok(Self::Sqlite(TempDir::in_memory()?))
     }
 
     pub(crate) fn url(&self) -> String {

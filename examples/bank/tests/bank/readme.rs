@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use harness::{TempDir, assert_output_of, reserve_address};
+use harness::{Core, TempDir, assert_output_of, reserve_address};
 
 use crate::database::Database;
 use crate::server::RELEASE_1;
@@ -22,7 +22,7 @@ prints() {
     SECONDS=0
     until output=$(step 2>&1) && [ "$output" = "$1" ]; do
         [ $SECONDS -lt 60 ] || { printf 'README:\n%s\noutput:\n%s\n' "$1" "$output" >&2; exit 1; }
-        command sleep 0.05
+        command sleep 0.2
     done
 }
 "#;
@@ -31,6 +31,7 @@ on_both_stores!(every_balance_and_ledger_is_right_to_the_cent_after_a_cut_and_ki
 fn every_balance_and_ledger_is_right_to_the_cent_after_a_cut_and_kills(
     database: &Database,
 ) -> Result<()> {
+    let _core = Core::take();
     let mut demo = Command::new(RELEASE_1);
     assert_output_of(demo.env("DATABASE_URL", database.url()), README);
     assert_eq!(database.query("SELECT sum(balance) FROM bank_balances")?, ["1000000"]);
@@ -43,7 +44,7 @@ fn every_balance_and_ledger_is_right_to_the_cent_after_a_cut_and_kills(
 
 on_both_stores!(the_commands_print_what_the_readme_shows);
 fn the_commands_print_what_the_readme_shows(database: &Database) -> Result<()> {
-    let folder = TempDir::new()?;
+    let folder = TempDir::in_memory()?;
     let mut bash = Command::new("bash");
     bash.current_dir(folder.path()).env("no_proxy", "127.0.0.1");
     let client = if let Database::Postgres(server) = database {
@@ -78,6 +79,10 @@ fn script(client: &str) -> Result<String> {
         script += &match line.split_once('\0') {
             Some((command, output)) => {
                 format!("step() {{ {command}; }}; prints '{}'\n", output.replace('\0', "\n"))
+            }
+            // The servers create their inbox after they have begun to answer.
+            None if line.contains("INSERT INTO") => {
+                format!("step() {{ {line} >/dev/null; }}; prints ''\n")
             }
             None => format!("{line}\n"),
         };

@@ -26,7 +26,7 @@ fn a_store_of_version_0_1_3_is_whole() -> Result<()> {
 }
 
 fn go_on(release: &str, store: &[u8]) -> Result<()> {
-    let folder = TempDir::new()?;
+    let folder = TempDir::in_memory()?;
     std::fs::write(folder.path().join("bank.db"), store)?;
     let database = Database::Sqlite(folder);
     let report = check(release, &database)?;

@@ -5,8 +5,8 @@ use std::sync::{Mutex, RwLock};
 use std::thread;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
-use harness::retry;
+use anyhow::{Context as _, Result, ensure};
+use harness::{Core, reach, retry};
 
 use crate::database::{BALANCES, Database};
 use crate::server::{RELEASE_1, RELEASE_2, Server, check};
@@ -19,15 +19,18 @@ const CLIENTS: usize = 4;
 /// Without it, the credits take most of the accounts' commits.
 const CREDIT_PAUSE: Duration = Duration::from_millis(30);
 
+const LINES: &str = "SELECT count(*) FROM bank_ledger";
+
 const SUM_OF_TRANSFERS: &str = "
     SELECT coalesce(sum(cents), 0) FROM bank_ledger WHERE why = 'received' OR why LIKE 'paid to %'";
 
 on_both_stores!(a_deploy_and_a_rollback_fail_no_call_and_lose_no_change);
 fn a_deploy_and_a_rollback_fail_no_call_and_lose_no_change(database: &Database) -> Result<()> {
+    let _core = Core::take();
     let servers = NESTS.into_iter().map(|name| Server::start(RELEASE_1, name, database));
     let bank = Bank { database, servers: RwLock::new(servers.collect::<Result<_>>()?) };
     retry(|| database.credit(QUIET_ACCOUNT, r#"{"cents": 1}"#))?;
-    database.wait_for("SELECT count(*) FROM bank_ledger", &["1"])?;
+    database.wait_for(LINES, &["1"])?;
     retry(|| database.ensure_ledger_agrees())?;
 
     let load = Load { lines: vec![(QUIET_ACCOUNT, 1)].into(), ..Load::default() };
@@ -45,7 +48,9 @@ fn a_deploy_and_a_rollback_fail_no_call_and_lose_no_change(database: &Database) 
     let lines = load.lines.into_inner()?;
     let change = |account| lines.iter().filter(move |it| it.0 == account).map(|it| it.1);
     let row = |account| format!("{account}|{}", 10_000 + change(account).sum::<i64>());
-    database.wait_for("SELECT count(*) FROM bank_ledger", &[lines.len().to_string()])?;
+    // On a slow machine, many credits still wait in the inbox.
+    reach(lines.len(), || Ok(database.query(LINES)?.concat().parse()?))?;
+    assert_eq!(database.query(LINES)?, [lines.len().to_string()]);
     assert_eq!(database.query(BALANCES)?, Vec::from_iter((0..=QUIET_ACCOUNT).map(row)));
     database.ensure_ledger_agrees()
 }
@@ -119,14 +124,10 @@ impl Load {
 
     /// Waits until each account has had further transfers and a credit.
     fn wait_for_progress(&self) -> Result<()> {
-        [(&self.transfers, 5 * ACCOUNTS), (&self.credits, ACCOUNTS)].into_iter().try_for_each(
-            |(count, more)| {
-                let goal = count.load(Ordering::Relaxed) + more;
-                retry(|| {
-                    ensure!(count.load(Ordering::Relaxed) > goal, "the clients are stuck");
-                    Ok(())
-                })
-            },
-        )
+        for (count, more) in [(&self.transfers, 5 * ACCOUNTS), (&self.credits, ACCOUNTS)] {
+            let goal = count.load(Ordering::Relaxed) + more + 1;
+            reach(goal, || Ok(count.load(Ordering::Relaxed))).context("the clients are stuck")?;
+        }
+        Ok(())
     }
 }
