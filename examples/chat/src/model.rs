@@ -3,8 +3,6 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-const TIME_PER_TOKEN: Duration = Duration::from_millis(80);
-
 /// The tokens of one answer.
 pub(crate) struct Completion(VecDeque<String>);
 
@@ -21,7 +19,12 @@ impl Completion {
     }
 
     pub(crate) async fn next_token(&mut self) -> Option<String> {
-        tokio::time::sleep(TIME_PER_TOKEN).await;
+        tokio::time::sleep(time_per_token()).await;
         self.0.pop_front()
     }
+}
+
+fn time_per_token() -> Duration {
+    let millis = std::env::var("CHAT_TOKEN_MS").ok().and_then(|it| it.parse().ok());
+    Duration::from_millis(millis.unwrap_or(80))
 }

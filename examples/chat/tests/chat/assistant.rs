@@ -1,6 +1,7 @@
 //! The assistant streams its answers to all browsers of a room, within its limits.
 
 use flock_browser::{is_installed, poll};
+use harness::{Core, reach};
 use serde_json::json;
 
 use crate::nests::Nests;
@@ -9,7 +10,11 @@ use crate::visitor::Visitor;
 const FIRST_SENTENCE: &str = "I am only a mock model. ";
 const MARKUP: &str = "<img src=x onerror=alert(1)>";
 
-/// The mock repeats the question. With these words, the answer takes about 20 s, and reaches its limit.
+/// A long answer then takes over a minute, so even a slow browser acts in the middle of it.
+const SLOW_MODEL: &[(&str, &str)] = &[("CHAT_TOKEN_MS", "300")];
+const FAST_MODEL: &[(&str, &str)] = &[("CHAT_TOKEN_MS", "20")];
+
+/// The mock repeats the question. With these words, the answer has 260 tokens, and reaches its limit.
 fn long_question() -> String {
     let words: Vec<_> = (1..=250).map(|number| number.to_string()).collect();
     format!("{MARKUP} {}", words.join(" "))
@@ -20,7 +25,11 @@ fn an_answer_reaches_a_late_browser_and_outlives_the_nest_of_its_room() {
     if !is_installed("chromedriver") {
         return;
     }
-    let mut nests = Nests::of(&["nest-1", "nest-2", "nest-3"]);
+    let _core = Core::take();
+    let mut nests = Nests::of(&[]);
+    for (name, model) in [("nest-1", FAST_MODEL), ("nest-2", SLOW_MODEL), ("nest-3", FAST_MODEL)] {
+        nests.start_with(name, model);
+    }
     let ada = Visitor::at(nests.url("nest-1"), "chat-assistant-ada");
     let bob = Visitor::at(nests.url("nest-3"), "chat-assistant-bob");
     ada.enter("Ada");
@@ -35,8 +44,7 @@ fn an_answer_reaches_a_late_browser_and_outlives_the_nest_of_its_room() {
     poll(|| recorded_drafts(&bob).len(), |count| *count >= 3);
     nests.kill("nest-2");
     poll(|| bob.nest_of_room(), |nest| nest != "nest-2");
-    // One wait for the whole answer would come close to the time limit of a wait.
-    bob.browser.wait_for("main .answer", " 100 ");
+    wait_for_answer(&ada);
     let answer = poll(|| ada.texts("#lines"), |lines| lines.len() == 2).remove(1);
 
     let whole = format!("{FIRST_SENTENCE}You have asked: “{}” I can't tell, but", long_question());
@@ -59,10 +67,17 @@ fn a_room_gets_one_answer_at_a_time_and_has_three_open_questions() {
     if !is_installed("chromedriver") {
         return;
     }
-    let nests = Nests::of(&["nest-1"]);
+    let _core = Core::take();
+    let mut nests = Nests::of(&[]);
+    nests.start_with("nest-1", FAST_MODEL);
     let ada = Visitor::at(nests.url("nest-1"), "chat-assistant-room");
     ada.enter("Ada");
     ada.say("@assistant Is the release ready?");
+    wait_for_answer(&ada);
+    nests.kill("nest-1");
+    nests.start_with("nest-1", SLOW_MODEL);
+    ada.balancer.lead_to(Some(nests.url("nest-1")));
+    ada.open("?room=lobby&name=Ada");
     poll(|| ada.texts("#lines"), |lines| lines.len() == 2);
     ada.paste(&format!("@assistant {}", long_question()));
     for question in ["@assistant Second?", "@assistant Third?", "@assistant Fourth?"] {
@@ -86,28 +101,38 @@ fn the_flock_writes_four_answers_at_a_time() {
     if !is_installed("chromedriver") {
         return;
     }
+    let _core = Core::take();
     let nests = Nests::of(&["nest-1", "nest-2"]);
     let visitor = Visitor::at(nests.url("nest-1"), "chat-assistant-flock");
-    // Asks in five rooms, and counts the tokens of each.
+    // Asks in five rooms, and counts the tokens of each until the last room has got its first.
     let script = "
         window.tokens = [0, 0, 0, 0, 0];
-        for (const room of tokens.keys()) {
+        const ask = (room) => {
             const socket = new WebSocket(`ws://${location.host}/socket?room=${room}&name=Ada`);
+            socket.onclose = () => setTimeout(ask, 100, room);
             socket.onmessage = ({ data }) => {
                 const { start, failed, event } = JSON.parse(data);
                 if (start || failed) socket.send(JSON.stringify({ id: '1', text: arguments[0] }));
-                if (event?.kind === 'token') tokens[room]++;
+                if (event?.kind === 'token' && tokens.includes(0)) tokens[room]++;
             };
-        }";
+        };
+        for (const room of tokens.keys()) ask(room);";
     let question = format!("@assistant {}", long_question());
     visitor.browser.post("execute/sync", &json!({ "script": script, "args": [question] }));
-    let rooms_with = |tokens: u32| {
-        let rooms = format!("tokens.filter(it => it >= {tokens}).length");
-        visitor.browser.evaluate(&rooms).as_u64().unwrap()
+    let tokens = || serde_json::from_value::<Vec<usize>>(visitor.browser.evaluate("tokens"));
+    let progress = |all: Vec<usize>| if all.contains(&0) { all.iter().sum() } else { usize::MAX };
+    reach(usize::MAX, || Ok(progress(tokens()?))).expect("a room gets no answer");
+    let tokens = tokens().unwrap();
+    assert_eq!(tokens.iter().filter(|it| **it >= 40).count(), 4, "{tokens:?}");
+}
+
+/// Waits until the first answer is among the lines, for as long as its draft grows.
+fn wait_for_answer(visitor: &Visitor) {
+    let progress = || match visitor.texts("#lines").len() {
+        2.. => usize::MAX,
+        _ => visitor.texts("#drafts").concat().len(),
     };
-    poll(|| rooms_with(40), |rooms| *rooms >= 4);
-    assert_eq!(rooms_with(1), 4);
-    poll(|| rooms_with(1), |rooms| *rooms == 5);
+    reach(usize::MAX, || Ok(progress())).expect("the answer doesn't grow");
 }
 
 /// Records each text that the page shows as an unfinished answer from now on.

@@ -1,6 +1,7 @@
 //! Two people on two nests talk, while the room runs on a third.
 
 use flock_browser::{is_installed, poll};
+use harness::Core;
 use serde_json::json;
 
 use crate::nests::Nests;
@@ -22,6 +23,7 @@ fn a_conversation_outlives_the_nest_of_its_room_and_then_all_nests() {
     if !is_installed("chromedriver") {
         return;
     }
+    let _core = Core::take();
     let nests = Nests::of(&NESTS);
     // The names of the nests and of the room fix where the room runs.
     let (ada, bob) = (nests.url("nest-1"), nests.url("nest-3"));

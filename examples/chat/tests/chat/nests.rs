@@ -13,7 +13,7 @@ pub(crate) struct Nests {
 
 impl Nests {
     pub(crate) fn of(names: &[&'static str]) -> Self {
-        let mut nests = Self { servers: BTreeMap::new(), folder: TempDir::new().unwrap() };
+        let mut nests = Self { servers: BTreeMap::new(), folder: TempDir::in_memory().unwrap() };
         names.iter().for_each(|name| nests.start(name));
         nests
     }
@@ -27,9 +27,17 @@ impl Nests {
     }
 
     pub(crate) fn start(&mut self, name: &'static str) {
+        self.start_with(name, &[]);
+    }
+
+    /// Starts a nest with these further environment variables.
+    pub(crate) fn start_with(&mut self, name: &'static str, variables: &[(&str, &str)]) {
         let store = format!("sqlite:{}", self.folder.path().join("chat.db").display());
         let mut command = Command::new(env!("CARGO_BIN_EXE_chat"));
-        command.args([name, "127.0.0.1:0"]).env("FLOCK_STORE", store);
+        command
+            .args([name, "127.0.0.1:0"])
+            .env("FLOCK_STORE", store)
+            .envs(variables.iter().copied());
         self.servers.insert(name, Server::start(command, "serves http://127.0.0.1:"));
     }
 

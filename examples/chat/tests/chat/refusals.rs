@@ -1,6 +1,7 @@
 //! Input that the page itself never sends, and the limits of a room.
 
 use flock_browser::{fetch, is_installed, poll};
+use harness::Core;
 use serde_json::{Value, json};
 
 use crate::nests::Nests;
@@ -37,6 +38,7 @@ fn a_room_refuses_bad_input_ignores_repeats_and_pages_through_its_lines() {
     if !is_installed("chromedriver") {
         return;
     }
+    let _core = Core::take();
     let nests = Nests::of(&["nest-1"]);
     let visitor = Visitor::at(nests.url("nest-1"), "chat-refusals");
     for (query, why) in [

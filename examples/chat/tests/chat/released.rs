@@ -1,6 +1,7 @@
 //! The chat goes on with a store from before it had a log.
 
 use flock_browser::is_installed;
+use harness::Core;
 use serde_json::json;
 
 use crate::nests::Nests;
@@ -18,6 +19,7 @@ fn the_lines_of_an_old_store_are_all_there_once() {
     if !is_installed("chromedriver") {
         return;
     }
+    let _core = Core::take();
     let texts: Vec<_> = (1..=100).map(|number| format!("Grüße 🐦 {number}")).collect();
     let mut lines: Vec<_> = texts.iter().map(|text| ("Ada", text.as_str())).collect();
     let mut nests = Nests::on_store(STORE);
