@@ -27,6 +27,22 @@ impl Nest {
         Http::default().post(&format!("{}/orders/{id}/{customer}", self.url))?.finish()
     }
 
+    /// Places a new order. After a time-out, a refusal means that the first request has placed it.
+    fn place_new(&self, id: u64, customer: &str) -> Result<()> {
+        let mut has_timed_out = false;
+        let answer = retry(|| {
+            let answer = self.place(id, customer)?;
+            has_timed_out |= answer.0 == 504;
+            ensure!(answer.0 != 504, "{answer:?}");
+            Ok(answer)
+        })?;
+        ensure!(
+            answer == (200, "placed".into()) || (has_timed_out && answer.0 == 409),
+            "{answer:?}"
+        );
+        Ok(())
+    }
+
     /// Waits until the customer has exactly these orders, and all are confirmed.
     fn confirms(&self, customer: &str, ids: impl Iterator<Item = u64>) -> Result<()> {
         let row = |id| format!(r#"{{"customer":"{customer}","id":{id},"is_confirmed":true}}"#);
@@ -42,15 +58,15 @@ impl Nest {
 
 #[test]
 fn all_orders_are_confirmed_although_a_nest_is_killed() -> Result<()> {
-    let folder = TempDir::new()?;
+    let folder = TempDir::in_memory()?;
     let first = Nest::start("nest-1", &folder)?;
-    assert_eq!(first.place(7, "ada")?, (200, "placed".into()));
+    first.place_new(7, "ada")?;
     assert_eq!(first.place(7, "bob")?.0, 409);
     first.confirms("ada", 7..=7)?;
 
     let (second, third) = (Nest::start("nest-2", &folder)?, Nest::start("nest-3", &folder)?);
     for id in 11..=19 {
-        assert_eq!(first.place(id, "bob")?.0, 200);
+        first.place_new(id, "bob")?;
     }
     drop(second);
     third.confirms("bob", 11..=19)

@@ -3,14 +3,14 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::Command;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use flock_actix::Flock;
 use flock_actix::nests::ClusterKey;
 use flock_actix::watching::Event;
-use harness::Process;
+use harness::{Process, reach};
 use web_server::{FLOCK, VISITS, Visit, Visits};
 
 /// Time-out for every wait. It is longer than any step takes, even on a busy machine.
@@ -100,27 +100,27 @@ async fn sigterm_fails_no_request_that_was_accepted() {
     let mut events = other.events();
     let server = Server::start(&other.address().expect("the nest has no address").to_string());
     let (http, over) = (server.http.clone(), AtomicBool::new(false));
-    let answered: u64 = thread::scope(|scope| {
-        let client = || {
-            let mut answered = 0;
-            while !over.load(Ordering::Acquire) {
-                match visit(&http) {
-                    Outcome::Answered => answered += 1,
-                    Outcome::NotTaken => thread::sleep(Duration::from_millis(1)),
+    let answered = AtomicUsize::new(0);
+    thread::scope(|scope| {
+        for _ in 0..8 {
+            scope.spawn(|| {
+                while !over.load(Ordering::Acquire) {
+                    match visit(&http) {
+                        Outcome::Answered => _ = answered.fetch_add(1, Ordering::Relaxed),
+                        Outcome::NotTaken => thread::sleep(Duration::from_millis(10)),
+                    }
                 }
-            }
-            answered
-        };
-        let clients: Vec<_> = (0..8).map(|_| scope.spawn(client)).collect();
-        // Let the clients run for a second. They keep sending during the shutdown.
-        thread::sleep(Duration::from_secs(1));
-        server.terminate();
-        server.ended();
+            });
+        }
+        // The clients keep sending during the shutdown.
+        let ended = reach(200, || Ok(answered.load(Ordering::Relaxed)))
+            .and_then(|()| server.process.signal("TERM"))
+            .and_then(|()| server.process.ends(PATIENCE));
         over.store(true, Ordering::Release);
-        clients.into_iter().map(|client| client.join().expect("a request failed")).sum()
+        ended.expect("the server didn't answer, or didn't exit properly");
     });
+    let answered = answered.into_inner() as u64;
     println!("{answered} requests were answered");
-    assert!(answered > 100, "only {answered}");
     // The counter has moved to this nest. Its count must equal the number of answered requests.
     let visits = other.bird::<Visits>(VISITS).expect("invalid name");
     assert_eq!(visits.send(Visit).deadline(PATIENCE).await, Ok(answered + 1));

@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use std::thread;
 
 use anyhow::{Context as _, Result, ensure};
-use harness::{Http, Postgres};
+use harness::{Core, Http, Postgres};
 use serde_json::{Value, json};
 use shop::lists::Revenue;
 use shop::order::{Money, OrderState, Step};
@@ -39,6 +39,7 @@ fn seats_match_charges_after_kills_on_postgres() {
 }
 
 fn kill_under_load(store: Option<String>) {
+    let _core = Core::take();
     let (provider, promises) = (sandbox(), Mutex::new(Promises::new()));
     let nests = Nests::of(3, store, Some(provider.clone()));
     thread::scope(|threads| {

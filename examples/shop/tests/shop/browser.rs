@@ -1,11 +1,13 @@
 //! The pages in a browser. The screenshots go to `target/tmp/screenshots/shop`.
 
 use flock_browser::{Browser, is_installed, open};
+use harness::Core;
 use serde_json::{Value, json};
 use shop::random_id;
+use shop::sandbox::Sandbox;
 
 use crate::client::Client;
-use crate::nests::{ADMIN_KEY, Nests};
+use crate::nests::{ADMIN_KEY, Nests, sandbox};
 
 const NAME: &str = "Ada <img src=x>";
 
@@ -14,7 +16,9 @@ fn a_customer_buys_seats_in_two_shows_and_is_erased_while_the_books_stay() {
     if !is_installed("chromedriver") {
         return;
     }
-    let (nests, browser) = (Nests::alone(), Browser::start(env!("CARGO_TARGET_TMPDIR"), "shop"));
+    let (_core, provider) = (Core::take(), sandbox());
+    let nests = Nests::of(1, None, Some(provider.clone()));
+    let browser = Browser::start(env!("CARGO_TARGET_TMPDIR"), "shop");
     let url = nests.url().unwrap();
     browser.emulate((1200, 750), "light");
     browser.post("url", &json!({ "url": url }));
@@ -26,7 +30,7 @@ fn a_customer_buys_seats_in_two_shows_and_is_erased_while_the_books_stay() {
     browser.wait_for("#B5.Held:disabled", "B5");
 
     hold(&browser);
-    pay(&browser);
+    pay(&browser, &provider, &url);
     let token = browser.evaluate("localStorage.token");
     browser.click("#erase");
     browser.post("alert/accept", &json!({}));
@@ -57,17 +61,20 @@ fn hold(browser: &Browser) {
     browser.wait_for("#C6.Held", "C6");
 }
 
-fn pay(browser: &Browser) {
+fn pay(browser: &Browser, provider: &Sandbox, url: &str) {
     browser.evaluate("document.querySelector('#orders select').value = 'declined'");
     browser.click(".pay");
     browser.wait_for("#orders .badge", "Card declined");
     browser.screenshot("declined");
-    browser.evaluate("document.querySelector('#orders select').value = 'slow'");
+    // The payment lasts until the provider may send its webhook.
+    provider.send_webhooks_to(Vec::new());
+    browser.evaluate("document.querySelector('#orders select').value = 'good'");
     browser.click(".pay");
     browser.wait_for("#orders .badge", "Paying");
     browser.post("refresh", &json!({})); // the page waits for the outcome again
     browser.wait_for("#orders .badge", "Paying");
     browser.screenshot("paying");
+    provider.send_webhooks_to(vec![format!("{url}/api/webhook")]);
     browser.wait_for("#orders .badge", "Paid");
     browser.wait_for("#C6.Sold", "C6");
     browser.emulate((390, 900), "dark");

@@ -31,7 +31,7 @@ impl Nests {
     }
 
     pub fn of(count: usize, store: Option<String>, sandbox: Option<Data<Sandbox>>) -> Self {
-        let folder = TempDir::new().unwrap();
+        let folder = TempDir::in_memory().unwrap();
         let nests = Self { sandbox, servers: Mutex::default(), store, folder };
         (0..count).for_each(|_| nests.start());
         nests

@@ -34,7 +34,7 @@ fn copy_store(folder: &TempDir) -> Result<String> {
 
 #[tokio::test]
 async fn a_store_of_version_0_1_3_passes_the_check() -> Result<()> {
-    let folder = TempDir::new()?;
+    let folder = TempDir::in_memory()?;
     let nest = Flock::builder("shop").store(&copy_store(&folder)?);
     let provider = Provider::new(&sandbox().url, PROVIDER_KEY)?;
     let report = shop::describe(nest, provider).check().await?;
@@ -46,7 +46,7 @@ async fn a_store_of_version_0_1_3_passes_the_check() -> Result<()> {
 
 #[tokio::test]
 async fn the_work_in_a_store_of_version_0_1_3_is_finished() -> Result<()> {
-    let folder = TempDir::new()?;
+    let folder = TempDir::in_memory()?;
     let store = copy_store(&folder)?;
     let sandbox = sandbox();
     let provider = Provider::new(&sandbox.url, PROVIDER_KEY)?;
@@ -83,7 +83,7 @@ async fn the_work_in_a_store_of_version_0_1_3_is_finished() -> Result<()> {
 /// Version 0.1.3 has set the schedule as a reminder in `hatch`.
 #[actix_web::test]
 async fn the_office_of_version_0_1_3_reports_once_a_night() -> Result<()> {
-    let folder = TempDir::new()?;
+    let folder = TempDir::in_memory()?;
     let store = copy_store(&folder)?;
     // Only a `TestFlock` can pass the nights, and its name is always "test".
     let database = SqlitePool::connect(&store).await?;

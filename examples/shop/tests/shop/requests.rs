@@ -26,6 +26,16 @@ fn a_payment_is_answered_at_once_and_its_outcome_after_the_webhook() {
 }
 
 #[test]
+fn a_nest_without_a_provider_takes_payments_in_its_own_sandbox() {
+    let nests = Nests::alone();
+    let ada = Client::sign_up(&nests, "ada");
+    let order = ada.place(&json!({ "0": [1] }));
+    assert_eq!(ada.outcome(order), Step::Unpaid);
+    ada.pay(order, "good");
+    assert_eq!(ada.outcome(order), Step::Paid);
+}
+
+#[test]
 fn bad_requests_are_refused_and_change_nothing() {
     let nests = Nests::alone();
     let [ada, bob] = ["ada", "bob"].map(|name| Client::sign_up(&nests, name));

@@ -8,6 +8,9 @@ use std::time::{Duration, Instant};
 pub(crate) const NEST: &str = env!("CARGO_BIN_EXE_nest");
 pub(crate) const BIRDS: &str = env!("CARGO_BIN_EXE_birds");
 
+/// Time limit for every wait. No step takes this long, even on a busy machine.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+
 /// A child process that is killed when this value is dropped.
 pub(crate) struct Ended(Child);
 
@@ -49,7 +52,7 @@ pub(crate) fn nest(words: &[&str], key: Option<&str>) -> (Ended, String) {
 }
 
 pub(crate) fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
-    let end = Instant::now() + Duration::from_secs(20);
+    let end = Instant::now() + PATIENCE;
     while !holds() {
         assert!(Instant::now() < end, "timed out while waiting for {what}");
         std::thread::sleep(Duration::from_millis(20));
@@ -60,14 +63,25 @@ pub(crate) fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
 pub(crate) struct TempFolder(pub(crate) PathBuf);
 
 impl TempFolder {
+    /// The folder is in memory if possible. Beside a build, one sync of a disk can take longer than
+    /// a call's deadline.
     pub(crate) fn new(name: &str) -> Self {
-        let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-        let _ = std::fs::remove_dir_all(&path);
-        std::fs::create_dir_all(&path).unwrap();
-        Self(path)
+        let name = format!("flock-{}-{name}", std::process::id());
+        let paths = ["/dev/shm", env!("CARGO_TARGET_TMPDIR")].map(|it| Path::new(it).join(&name));
+        let is_made = |path: &PathBuf| {
+            let _ = std::fs::remove_dir_all(path);
+            std::fs::create_dir(path).is_ok()
+        };
+        Self(paths.into_iter().find(is_made).expect("cannot make a folder"))
     }
 
     pub(crate) fn entries(&self) -> Vec<PathBuf> {
         std::fs::read_dir(&self.0).unwrap().map(|entry| entry.unwrap().path()).collect()
+    }
+}
+
+impl Drop for TempFolder {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(&self.0);
     }
 }

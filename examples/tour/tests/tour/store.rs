@@ -9,7 +9,7 @@ use rusqlite::Connection;
 use tour::old_files::OldFiles;
 use tour::store::Files;
 
-use crate::programs::{BIRDS, Ended, NEST, TempFolder};
+use crate::programs::{BIRDS, Ended, NEST, PATIENCE, TempFolder};
 
 // Never change these fixtures: users have such files on disk.
 /// A file of version 0.1.1.
@@ -180,7 +180,7 @@ fn refusal(store: &Path) -> String {
     let mut nest = nest();
     nest.arg("--store").arg(store).stderr(std::process::Stdio::piped());
     let mut nest = nest.spawn().unwrap();
-    let end = Instant::now() + Duration::from_secs(20);
+    let end = Instant::now() + PATIENCE;
     while nest.try_wait().unwrap().is_none() && Instant::now() < end {
         std::thread::sleep(Duration::from_millis(20));
     }
