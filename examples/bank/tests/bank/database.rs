@@ -67,6 +67,14 @@ impl Database {
     }
 }
 
+pub(crate) fn on_sqlite(test: fn(&Database) -> Result<()>) -> Result<()> {
+    test(&Database::sqlite()?)
+}
+
+pub(crate) fn on_postgres(test: fn(&Database) -> Result<()>) -> Result<()> {
+    if Postgres::is_installed() { test(&Database::Postgres(Postgres::start()?)) } else { Ok(()) }
+}
+
 fn query_sqlite(connection: &Connection, sql: &str) -> Result<Vec<String>> {
     connection.busy_timeout(harness::PATIENCE)?;
     let mut statement = connection.prepare(sql)?;

@@ -8,24 +8,32 @@
 //! - `schema`: a database in which the servers may run no DDL.
 //! - `database`, `server`: what these tests run on.
 
-/// Makes a test for each kind of store from a function that takes a `Database`.
+/// Makes a test for each kind of store from a function that takes a `Database`. With `long:`, the
+/// second test belongs to the long checks.
 macro_rules! on_both_stores {
     ($test:ident) => {
         mod $test {
-            use crate::database::Database;
+            on_both_stores!(@one on_sqlite, super::$test);
+            on_both_stores!(@one on_postgres, super::$test);
+        }
+    };
+    ($test:ident, $usual:ident, long: $other:ident) => {
+        mod $test {
+            on_both_stores!(@one $usual, super::$test);
 
-            #[test]
-            fn on_sqlite() -> anyhow::Result<()> {
-                super::$test(&Database::sqlite()?)
-            }
-
-            #[test]
-            fn on_postgres() -> anyhow::Result<()> {
-                if harness::Postgres::is_installed() {
-                    super::$test(&Database::Postgres(harness::Postgres::start()?))?;
+            mod long {
+                #[test]
+                #[ignore = "long: the same scenario on a second store"]
+                fn $other() -> anyhow::Result<()> {
+                    crate::database::$other(super::super::$test)
                 }
-                Ok(())
             }
+        }
+    };
+    (@one $store:ident, $test:path) => {
+        #[test]
+        fn $store() -> anyhow::Result<()> {
+            crate::database::$store($test)
         }
     };
 }

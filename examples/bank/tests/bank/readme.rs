@@ -27,7 +27,7 @@ prints() {
 }
 "#;
 
-on_both_stores!(every_balance_and_ledger_is_right_to_the_cent_after_a_cut_and_kills);
+on_both_stores!(every_balance_and_ledger_is_right_to_the_cent_after_a_cut_and_kills, on_sqlite, long: on_postgres);
 fn every_balance_and_ledger_is_right_to_the_cent_after_a_cut_and_kills(
     database: &Database,
 ) -> Result<()> {

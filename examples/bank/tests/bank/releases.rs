@@ -24,7 +24,7 @@ const LINES: &str = "SELECT count(*) FROM bank_ledger";
 const SUM_OF_TRANSFERS: &str = "
     SELECT coalesce(sum(cents), 0) FROM bank_ledger WHERE why = 'received' OR why LIKE 'paid to %'";
 
-on_both_stores!(a_deploy_and_a_rollback_fail_no_call_and_lose_no_change);
+on_both_stores!(a_deploy_and_a_rollback_fail_no_call_and_lose_no_change, on_postgres, long: on_sqlite);
 fn a_deploy_and_a_rollback_fail_no_call_and_lose_no_change(database: &Database) -> Result<()> {
     let _core = Core::take();
     let servers = NESTS.into_iter().map(|name| Server::start(RELEASE_1, name, database));

@@ -96,36 +96,6 @@ fn a_room_gets_one_answer_at_a_time_and_has_three_open_questions() {
     }
 }
 
-#[test]
-fn the_flock_writes_four_answers_at_a_time() {
-    if !is_installed("chromedriver") {
-        return;
-    }
-    let _core = Core::take();
-    let nests = Nests::of(&["nest-1", "nest-2"]);
-    let visitor = Visitor::at(nests.url("nest-1"), "chat-assistant-flock");
-    // Asks in five rooms, and counts the tokens of each until the last room has got its first.
-    let script = "
-        window.tokens = [0, 0, 0, 0, 0];
-        const ask = (room) => {
-            const socket = new WebSocket(`ws://${location.host}/socket?room=${room}&name=Ada`);
-            socket.onclose = () => setTimeout(ask, 100, room);
-            socket.onmessage = ({ data }) => {
-                const { start, failed, event } = JSON.parse(data);
-                if (start || failed) socket.send(JSON.stringify({ id: '1', text: arguments[0] }));
-                if (event?.kind === 'token' && tokens.includes(0)) tokens[room]++;
-            };
-        };
-        for (const room of tokens.keys()) ask(room);";
-    let question = format!("@assistant {}", long_question());
-    visitor.browser.post("execute/sync", &json!({ "script": script, "args": [question] }));
-    let tokens = || serde_json::from_value::<Vec<usize>>(visitor.browser.evaluate("tokens"));
-    let progress = |all: Vec<usize>| if all.contains(&0) { all.iter().sum() } else { usize::MAX };
-    reach(usize::MAX, || Ok(progress(tokens()?))).expect("a room gets no answer");
-    let tokens = tokens().unwrap();
-    assert_eq!(tokens.iter().filter(|it| **it >= 40).count(), 4, "{tokens:?}");
-}
-
 /// Waits until the first answer is among the lines, for as long as its draft grows.
 fn wait_for_answer(visitor: &Visitor) {
     let progress = || match visitor.texts("#lines").len() {
@@ -146,4 +116,40 @@ fn record_drafts(visitor: &Visitor) {
 
 fn recorded_drafts(visitor: &Visitor) -> Vec<String> {
     serde_json::from_value(visitor.browser.evaluate("shown")).unwrap()
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long: it waits for a whole answer of 20 s"]
+    fn the_flock_writes_four_answers_at_a_time() {
+        if !is_installed("chromedriver") {
+            return;
+        }
+        let _core = Core::take();
+        let nests = Nests::of(&["nest-1", "nest-2"]);
+        let visitor = Visitor::at(nests.url("nest-1"), "chat-assistant-flock");
+        // Asks in five rooms, and counts the tokens of each until the last room has got its first.
+        let script = "
+        window.tokens = [0, 0, 0, 0, 0];
+        const ask = (room) => {
+            const socket = new WebSocket(`ws://${location.host}/socket?room=${room}&name=Ada`);
+            socket.onclose = () => setTimeout(ask, 100, room);
+            socket.onmessage = ({ data }) => {
+                const { start, failed, event } = JSON.parse(data);
+                if (start || failed) socket.send(JSON.stringify({ id: '1', text: arguments[0] }));
+                if (event?.kind === 'token' && tokens.includes(0)) tokens[room]++;
+            };
+        };
+        for (const room of tokens.keys()) ask(room);";
+        let question = format!("@assistant {}", long_question());
+        visitor.browser.post("execute/sync", &json!({ "script": script, "args": [question] }));
+        let tokens = || serde_json::from_value::<Vec<usize>>(visitor.browser.evaluate("tokens"));
+        let progress =
+            |all: Vec<usize>| if all.contains(&0) { all.iter().sum() } else { usize::MAX };
+        reach(usize::MAX, || Ok(progress(tokens()?))).expect("a room gets no answer");
+        let tokens = tokens().unwrap();
+        assert_eq!(tokens.iter().filter(|it| **it >= 40).count(), 4, "{tokens:?}");
+    }
 }

@@ -26,11 +26,6 @@ const ORDERS: usize = 12;
 type Promises = BTreeMap<Uuid, &'static [Step]>;
 
 #[test]
-fn seats_match_charges_after_kills_on_sqlite() {
-    kill_under_load(None);
-}
-
-#[test]
 fn seats_match_charges_after_kills_on_postgres() {
     if Postgres::is_installed() {
         let database = Postgres::start().unwrap();
@@ -169,4 +164,14 @@ fn seat_map(nests: &Nests, show: usize) -> Result<BTreeMap<u8, Seat>> {
         Http::default().get(&url, None)?.into_reader().lines().next().context("no line")??;
     let mut item: Value = serde_json::from_str(line.strip_prefix("data: ").context(line.clone())?)?;
     Ok(serde_json::from_value(item["start"]["snapshot"].take())?)
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long: the same scenario on a second store"]
+    fn seats_match_charges_after_kills_on_sqlite() {
+        kill_under_load(None);
+    }
 }

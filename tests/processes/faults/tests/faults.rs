@@ -21,27 +21,10 @@ fn no_answered_call_is_lost_on_postgres() {
 }
 
 #[test]
-fn nobody_notices_a_deploy_or_its_rollback_on_sqlite() {
-    assert_eq!(failed_check(Store::Sqlite, None), None);
-}
-
-#[test]
 fn nobody_notices_a_deploy_or_its_rollback_on_postgres() {
     if Postgres::is_installed() {
         assert_eq!(failed_check(Store::Postgres, None), None);
     }
-}
-
-/// The simulator also tries the mistakes that show only at the end.
-#[test]
-fn a_deploy_with_a_mistake_fails_its_check() {
-    assert_eq!(failed_check(Store::Sqlite, Some(Mistake::StoresNewValues)), Some(Check::Calls));
-    assert_eq!(failed_check(Store::Sqlite, Some(Mistake::FillsOwnView)), Some(Check::Queries));
-}
-
-#[test]
-fn ledgers_have_each_commit_once_on_sqlite() {
-    check_ledgers(Store::Sqlite);
 }
 
 #[test]
@@ -49,11 +32,6 @@ fn ledgers_have_each_commit_once_on_postgres() {
     if Postgres::is_installed() {
         check_ledgers(Store::Postgres);
     }
-}
-
-#[test]
-fn transactions_are_whole_and_serializable_on_sqlite() {
-    check_transactions(Store::Sqlite);
 }
 
 #[test]
@@ -104,4 +82,34 @@ fn plan(store: Store, at_least: Duration) -> Plan {
     println!("{store:?}: repeat with `SEED={seed} cargo test -p flock-faults --test faults`");
     let program = (env!("CARGO_BIN_EXE_faults-nest").into(), Vec::new());
     Plan { program, store, seed, at_least }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long: the same scenario on a second store"]
+    fn nobody_notices_a_deploy_or_its_rollback_on_sqlite() {
+        assert_eq!(failed_check(Store::Sqlite, None), None);
+    }
+
+    /// The simulator also tries the mistakes that show only at the end.
+    #[test]
+    #[ignore = "long: two further deploys"]
+    fn a_deploy_with_a_mistake_fails_its_check() {
+        assert_eq!(failed_check(Store::Sqlite, Some(Mistake::StoresNewValues)), Some(Check::Calls));
+        assert_eq!(failed_check(Store::Sqlite, Some(Mistake::FillsOwnView)), Some(Check::Queries));
+    }
+
+    #[test]
+    #[ignore = "long: the same scenario on a second store"]
+    fn ledgers_have_each_commit_once_on_sqlite() {
+        check_ledgers(Store::Sqlite);
+    }
+
+    #[test]
+    #[ignore = "long: the same scenario on a second store"]
+    fn transactions_are_whole_and_serializable_on_sqlite() {
+        check_transactions(Store::Sqlite);
+    }
 }

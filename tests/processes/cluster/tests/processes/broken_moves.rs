@@ -11,8 +11,6 @@ use harness::Core;
 use crate::NEST;
 use crate::time::{PATIENCE, once_in_time, within};
 
-/// The rounds of a test kill a nest at this many stages of the moves, in turn.
-const STAGES: usize = 4;
 /// A kill can come too late to interrupt a move. Then further rounds follow, up to this many in all.
 const MOST_ROUNDS: usize = 16;
 /// Size of each bird's state. It is large, so that moves take a while and a kill can interrupt
@@ -80,20 +78,25 @@ fn share_of_nest_2(nests: &mut Nests, birds: &[String]) -> BTreeSet<String> {
 
 #[test]
 fn birds_that_have_not_moved_yet_keep_their_state_when_the_new_nest_is_killed() {
+    kill_the_new_nest(1);
+}
+
+/// The rounds kill the nest at this many stages of the moves, in turn.
+fn kill_the_new_nest(stages: usize) {
     let _core = Core::take();
     let birds = bird_names(240);
     let (mut nests, mut call_ledger) = two(&birds, BYTES);
     let share = share_of_nest_2(&mut nests, &birds);
     let mut hit = 0;
     for round in 0..MOST_ROUNDS {
-        if round >= STAGES && hit > 0 {
+        if round >= stages && hit > 0 {
             break;
         }
         nests.forget_travels();
         nests.join("nest-2");
         // Wait for more moves in each round, so that the kill hits a later stage of the rebalancing
         // each time.
-        nests.nest("nest-0").ask::<()>(Command::AwaitMoved(1 + 8 * (round % STAGES)));
+        nests.nest("nest-0").ask::<()>(Command::AwaitMoved(1 + 8 * (round % stages)));
         nests.kill("nest-2");
         nests.agree();
         nests.one_life_each(&birds, PATIENCE);
@@ -108,18 +111,22 @@ fn birds_that_have_not_moved_yet_keep_their_state_when_the_new_nest_is_killed() 
 
 #[test]
 fn birds_that_have_moved_keep_their_state_when_the_old_nest_is_killed() {
+    kill_the_old_nest(1);
+}
+
+fn kill_the_old_nest(stages: usize) {
     let _core = Core::take();
     let birds = bird_names(240);
     let (mut nests, mut call_ledger) = two(&birds, BYTES);
     let mut hit = 0;
     for round in 0..MOST_ROUNDS {
-        if round >= STAGES && hit > 0 {
+        if round >= stages && hit > 0 {
             break;
         }
         let homes = nests.one_life_each(&birds, PATIENCE);
         nests.forget_travels();
         nests.join("nest-2");
-        nests.nest("nest-1").ask::<()>(Command::AwaitMoved(1 + 8 * (round % STAGES)));
+        nests.nest("nest-1").ask::<()>(Command::AwaitMoved(1 + 8 * (round % stages)));
         nests.kill("nest-1");
         nests.agree();
         let homes_now = nests.one_life_each(&birds, PATIENCE);
@@ -200,4 +207,18 @@ fn stop_birds_during_their_moves() -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+mod long {
+    #[test]
+    #[ignore = "long: further rounds"]
+    fn birds_keep_their_state_when_the_new_nest_is_killed_at_later_stages() {
+        super::kill_the_new_nest(4);
+    }
+
+    #[test]
+    #[ignore = "long: further rounds"]
+    fn birds_keep_their_state_when_the_old_nest_is_killed_at_later_stages() {
+        super::kill_the_old_nest(4);
+    }
 }

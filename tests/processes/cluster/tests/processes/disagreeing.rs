@@ -78,45 +78,50 @@ fn freeze_while_others_join_and_leave() -> Result<(), String> {
     Ok(())
 }
 
-#[test]
-fn a_one_way_link_doubles_nothing_while_another_nest_joins_and_leaves() {
-    if !allowed() {
-        return;
-    }
-    let _core = Core::take();
-    let birds = bird_names();
-    let network = Network::of(NEST, 4);
-    let mut nests = Nests::none(NEST);
-    for host in 0..3 {
-        nests.add(network.nest(host, host == 0));
-    }
-    nests.agree();
-    nests.start_tallies("nest-0", &birds, 1024);
-    let mut call_ledger = CallLedger::default();
-    call_ledger.note(nests.raise("nest-0", &birds, PATIENCE));
+mod long {
+    use super::*;
 
-    network.deafen(0, 1);
-    let newcomer = thread::scope(|scope| {
-        let newcomer = scope.spawn(|| network.nest(3, false));
-        throughout(Duration::from_secs(8), || {
+    #[test]
+    #[ignore = "long: a second kind of disagreement, with 12 s of load"]
+    fn a_one_way_link_doubles_nothing_while_another_nest_joins_and_leaves() {
+        if !allowed() {
+            return;
+        }
+        let _core = Core::take();
+        let birds = bird_names();
+        let network = Network::of(NEST, 4);
+        let mut nests = Nests::none(NEST);
+        for host in 0..3 {
+            nests.add(network.nest(host, host == 0));
+        }
+        nests.agree();
+        nests.start_tallies("nest-0", &birds, 1024);
+        let mut call_ledger = CallLedger::default();
+        call_ledger.note(nests.raise("nest-0", &birds, PATIENCE));
+
+        network.deafen(0, 1);
+        let newcomer = thread::scope(|scope| {
+            let newcomer = scope.spawn(|| network.nest(3, false));
+            throughout(Duration::from_secs(8), || {
+                for nest in ["nest-0", "nest-1", "nest-2"] {
+                    call_ledger.note(nests.raise_once(nest, &birds, SHORT));
+                }
+                Ok::<_, String>(())
+            });
+            newcomer.join().expect("the new nest doesn't start")
+        });
+        nests.add(newcomer);
+        nests.agree();
+        nests.leave("nest-3");
+        throughout(Duration::from_secs(4), || {
             for nest in ["nest-0", "nest-1", "nest-2"] {
                 call_ledger.note(nests.raise_once(nest, &birds, SHORT));
             }
             Ok::<_, String>(())
         });
-        newcomer.join().expect("the new nest doesn't start")
-    });
-    nests.add(newcomer);
-    nests.agree();
-    nests.leave("nest-3");
-    throughout(Duration::from_secs(4), || {
-        for nest in ["nest-0", "nest-1", "nest-2"] {
-            call_ledger.note(nests.raise_once(nest, &birds, SHORT));
-        }
-        Ok::<_, String>(())
-    });
-    assert!(network.lost() > 0);
-    network.heal();
-    all_count_on(&nests, &birds, call_ledger);
-    drop(nests);
+        assert!(network.lost() > 0);
+        network.heal();
+        all_count_on(&nests, &birds, call_ledger);
+        drop(nests);
+    }
 }
