@@ -179,3 +179,43 @@ fn the_client_learns_why_its_handler_refuses_it_and_keeps_whispers_and_errors_ap
     log_in("cy");
     assert_eq!(visitor.lines(), ["ada: <b>typed</b>"]);
 }
+
+#[test]
+#[ignore = "needs nginx and a browser"]
+fn the_released_client_works_with_the_current_servers_across_a_deploy() {
+    let Some(mut site) = Site::start() else { return };
+    let ada = site.visit("sockets-released", Some("ada"));
+    ada.open("/released");
+    ada.browser.wait_for("#people", "ada");
+    let is_released = "return room instanceof (await import('/released.js')).Socket";
+    assert_eq!(ada.run(is_released), true);
+
+    ada.begin_to_write();
+    ada.goes_on();
+    for name in SERVERS {
+        let old = site.servers.take(name);
+        old.terminate();
+        old.ends_well();
+        site.servers.start(name);
+        ada.goes_on();
+    }
+    let sent = ada.stop_writing();
+    assert!(ada.count("sockets") >= 1, "the browser never had to reconnect");
+    assert_eq!(ada.lines(), Vec::from_iter((0..sent).map(|it| format!("ada: {it}"))));
+
+    ada.run("await room.send({ rename: 'Renamed' })");
+    ada.browser.wait_for("#title", "Renamed");
+    assert_eq!(ada.run("return room.send({ nonsense: 1 }).catch((it) => it.status)"), 400);
+    let position = ada.run(
+        "const { connect } = await import('/released.js');
+         return new Promise((done) => {
+             const other = connect('/rooms/7', { last: 1, onItem: (_, position) => done(position) });
+             setInterval(() => other.signal({ x: 3, y: 4 }), 100);
+         })",
+    );
+    assert_eq!(position, sent - 1);
+    ada.browser.wait_for("#cursor", "ada points at 3, 4");
+    assert_eq!(fetch(&format!("{}/ban", site.nginx.url), &[], "ada").0, 200);
+    ada.browser.wait_for("#status", "ended: refused");
+    assert_eq!(ada.run("return room.send({ rename: 'x' }).catch((it) => it.status)"), 411);
+}

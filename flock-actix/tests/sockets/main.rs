@@ -4,6 +4,7 @@
 //! - `commands`: order, keys and acknowledgements. `history`: logs.
 //! - `privacy`: private events and revocations. `signals`: cursors and transient events.
 //! - `limits`: clients that are too slow, too fast or wrong.
+//! - `released`: the frames of version 1 of the protocol.
 //! - `scenarios`: all of that together, under random faults.
 //! - `servers`: actix-web and axum as processes. `adapters`: what each of them must do itself.
 //! - `browsers`: the client for browsers, behind nginx. `guide`: the code that the manual quotes.
@@ -22,6 +23,7 @@ mod limits;
 #[path = "../common/log.rs"]
 mod log;
 mod privacy;
+mod released;
 mod scenarios;
 #[cfg(unix)]
 mod servers;

@@ -22,16 +22,34 @@ use crate::guide::{for_actix_web, for_axum, socket};
 
 pub(crate) const SERVERS: [&str; 2] = ["actix-web", "axum"];
 
-const PAGE: &str = concat!(
-    "<!doctype html><link rel=icon href=data:,><h1 id=title></h1><p id=status></p><p id=people></p>",
-    "<p id=cursor></p><input id=text autofocus><pre id=lines></pre><script type=module src=/page.js></script>"
-);
+macro_rules! page {
+    ($head:literal) => {
+        concat!(
+            "<!doctype html><link rel=icon href=data:,>",
+            $head,
+            "<h1 id=title></h1><p id=status></p><p id=people></p><p id=cursor></p>",
+            "<input id=text autofocus><pre id=lines></pre><script type=module src=/page.js></script>"
+        )
+    };
+}
+
+const PAGE: &str = page!("");
+
+/// The same page with the client of version 0.1.5.
+const RELEASED_PAGE: &str =
+    page!(r#"<script type=importmap>{"imports": {"/flock.js": "/released.js"}}</script>"#);
 
 /// The path, the type and the content of each file.
-const FILES: [(&str, &str, &str); 3] = [
+const FILES: [(&str, &str, &str); 5] = [
     ("/", "text/html", PAGE),
     ("/page.js", "text/javascript", include_str!("guide/page.js")),
     ("/empty", "text/html", "<!doctype html>"),
+    ("/released", "text/html", RELEASED_PAGE),
+    (
+        "/released.js",
+        "text/javascript",
+        include_str!("../../../tests/compatibility/released/client-0.1.5.js"),
+    ),
 ];
 
 pub(crate) struct Servers {

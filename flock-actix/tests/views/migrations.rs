@@ -15,7 +15,7 @@ use crate::waiting::eventually;
 use crate::wallets::{Entry, with_view};
 
 /// Each release that has a store, with its archive, and its files in the order in which its nests run them.
-const RELEASES: [(&str, &str, &[&str]); 3] = [
+const RELEASES: [(&str, &str, &[&str]); 4] = [
     ("0.1.2", "fded7f6c", &["", "-2"]),
     ("0.1.3", "349623b9", &["", "-2", "-3", "-batches", "-copies", "-views"]),
     (
@@ -32,6 +32,26 @@ const RELEASES: [(&str, &str, &[&str]); 3] = [
             "-inbox",
             "-views",
             "-witnesses",
+        ],
+    ),
+    (
+        "0.1.5",
+        "bf2e2ce7",
+        &[
+            "01-birds",
+            "02-maps",
+            "03-named-maps",
+            "04-batches",
+            "05-copies",
+            "06-views",
+            "07-witnesses",
+            "08-logs",
+            "09-wakes",
+            "10-inbox",
+            "11-taken-rows",
+            "12-calls",
+            "13-writes",
+            "14-groups",
         ],
     ),
 ];
@@ -115,7 +135,9 @@ impl<'a> Guarded<'a> {
         let mut script = "BEGIN; SET LOCAL search_path = flock;\n".to_owned();
         for file in files {
             let archive = format!("../tests/compatibility/released/{commit}.tar.gz");
-            let file = format!("flock-actix/src/store/postgres/schema{file}.sql");
+            let is_numbered = file.starts_with(|it: char| it.is_ascii_digit());
+            let prefix = if is_numbered { "migrations/" } else { "schema" };
+            let file = format!("flock-actix/src/store/postgres/{prefix}{file}.sql");
             script += &run(Command::new("tar").args(["-xzOf", &archive, &file]));
         }
         let rest = if version == "0.1.4" { REST_OF_0_1_4 } else { "" };

@@ -7,6 +7,7 @@
 //! - `journal_bird`: a durable bird with a map, an outbox, a reminder and a feed.
 //!   `journal_jobs`, `journal_views`: its jobs and its views.
 //! - `meter_bird`: a durable bird with logs, a method for the inbox, and jobs with limits.
+//!   `meter_sockets`: its WebSockets.
 //! - `protocol`: the messages between a test and its nests, which are child processes.
 //! - `nest_program`: what runs in such a process.
 //! - `nest`: one nest, seen from the test. `nests`: several nests, with checks of flock-wide
@@ -41,6 +42,8 @@ mod key;
 mod latency_proxy;
 #[cfg(feature = "since-0-1-4")]
 mod meter_bird;
+#[cfg(feature = "since-0-1-5")]
+mod meter_sockets;
 mod nest;
 pub mod nest_program;
 mod nests;

@@ -6,15 +6,15 @@ use std::time::{Duration, SystemTime};
 
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job, JobPolicy};
 use flock_actix::logs::{LogReader, StoredLog};
-#[cfg(feature = "unreleased")]
+#[cfg(feature = "since-0-1-5")]
 use flock_actix::transactions::{Transact as _, TransactionRefusal};
-#[cfg(feature = "unreleased")]
+#[cfg(feature = "since-0-1-5")]
 use flock_actix::{BirdRef, CallError};
-use flock_actix::{Flock, Hatch, MethodError, NestName, Stored, species};
+use flock_actix::{Feed, Flock, Hatch, MethodError, NestName, Publishes, Stored, species};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-#[cfg(feature = "unreleased")]
+#[cfg(feature = "since-0-1-5")]
 use crate::protocol::Shared;
 use crate::protocol::{MeterCommand, Metered};
 
@@ -61,15 +61,27 @@ pub(crate) struct MeterBird {
     narrow: StoredLog<Range<SystemTime>>,
     #[hatch(log = "paced")]
     paced: StoredLog<SystemTime>,
+    feed: Feed<Self>,
     nest: NestName,
+}
+
+impl Publishes for MeterBird {
+    type Event = i64;
+    type Presence = ();
 }
 
 #[species("meter", id = u32)]
 impl MeterBird {
     #[message(inbox)]
-    fn note(&mut self, reading: i64) -> Result<(), MethodError> {
+    pub(crate) fn note(&mut self, reading: i64) -> Result<(), MethodError> {
         self.readings.push(reading);
+        self.feed.publish(&reading);
         if reading < 0 { Err("it is negative".into()) } else { Ok(()) }
+    }
+
+    #[message(type = Length)]
+    pub(crate) fn length(&self) -> u64 {
+        self.readings.positions().end
     }
 
     fn trim(&mut self, before: u64) {
@@ -103,12 +115,14 @@ async fn execute(flock: &Flock, id: u32, command: MeterCommand) -> anyhow::Resul
     let bird = flock.by_id::<MeterBird>(id)?;
     Ok(match command {
         MeterCommand::Note(reading) => json!(bird.note(reading).deadline(PATIENCE).await??),
-        #[cfg(feature = "unreleased")]
+        #[cfg(feature = "since-0-1-5")]
         MeterCommand::Share { with, reading } => {
             json!(share([bird, flock.by_id::<MeterBird>(with)?], reading).await?)
         }
-        #[cfg(not(feature = "unreleased"))]
-        MeterCommand::Share { .. } => anyhow::bail!("not in this release"),
+        #[cfg(feature = "since-0-1-5")]
+        MeterCommand::Serve => json!(crate::meter_sockets::serve(flock)),
+        #[cfg(not(feature = "since-0-1-5"))]
+        MeterCommand::Share { .. } | MeterCommand::Serve => anyhow::bail!("not in this release"),
         MeterCommand::Trim(before) => json!(bird.trim(before).deadline(PATIENCE).await?),
         MeterCommand::Work => json!(bird.work().deadline(PATIENCE).await??),
         MeterCommand::Read => json!(Metered {
@@ -120,12 +134,12 @@ async fn execute(flock: &Flock, id: u32, command: MeterCommand) -> anyhow::Resul
     })
 }
 
-#[cfg(feature = "unreleased")]
+#[cfg(feature = "since-0-1-5")]
 async fn share([home, other]: [BirdRef<MeterBird>; 2], reading: i64) -> anyhow::Result<Shared> {
     let transaction =
         home.transaction("read meters", reading.to_string(), &()).with(&other).deadline(PATIENCE);
     let outcome = transaction.run(async |tx| {
-        tx.call(home.note(reading)).await?;
+        tx.call(home.note(reading.abs())).await?;
         tx.call(other.note(reading)).await
     });
     match outcome.await {

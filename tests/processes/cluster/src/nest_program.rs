@@ -167,7 +167,7 @@ async fn serve(
     if orders.has_meters {
         builder = builder.species::<crate::meter_bird::MeterBird>();
     }
-    #[cfg(feature = "unreleased")]
+    #[cfg(feature = "since-0-1-5")]
     if let Some(wait) = orders.shed_after {
         builder = builder.shed_after(wait);
     }

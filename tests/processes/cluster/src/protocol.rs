@@ -42,7 +42,7 @@ pub struct Orders {
     pub has_meters: bool,
     /// Whether the nest serves HTTP on a free port of the loopback. Needs the feature `http`.
     pub serves_http: bool,
-    /// The wait from which the nest sheds a rush. Released versions ignore it.
+    /// The wait from which the nest sheds a rush. Versions before 0.1.5 ignore it.
     pub shed_after: Option<Duration>,
 }
 
@@ -333,13 +333,15 @@ pub enum MeterCommand {
     /// Append this reading to the log, as the method `note` does for the inbox. A negative one is undone.
     Note(i64),
     /// Append a reading to this meter's log and to another's, in a transaction whose key is the reading.
-    /// Result: `Shared`.
+    /// Result: `Shared`. Since 0.1.5.
     Share {
         /// The other meter.
         with: u32,
-        /// Must not be negative.
+        /// If it is negative, this meter takes its absolute value, and then the other undoes the transaction.
         reading: i64,
     },
+    /// Serve the sockets of all meters, at `/METER/USER`. Result: the address, as a `String`. Since 0.1.5.
+    Serve,
     /// Remove the readings before this position.
     Trim(u64),
     /// Start a job of which two run at once in the flock, and one of which ten begin in a second.

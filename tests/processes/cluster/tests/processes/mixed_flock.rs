@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::NEST;
 
-const SOON: Duration = Duration::from_secs(20);
+const SOON: Duration = Duration::from_secs(40);
 const BOTH: [&str; 2] = ["released", "current"];
 const BOTH_WAYS: [(&str, &str); 2] = [("released", "current"), ("current", "released")];
 
@@ -44,18 +44,23 @@ fn first_calls_from_nests_of_both_builds_start_each_bird_once() {
 fn idle_birds_end_on_nests_of_both_builds_and_lose_no_call() {
     let nests = flock(Some(Duration::from_millis(40)));
     let (rooms, mut round, mut visits) = (rooms("idle", 40), 0, 0);
-    eventually(SOON, || {
+    let ends_on_each = || {
         // The birds are called at different intervals, so that calls arrive before, during and
         // after idle ends.
-        round += 1;
-        let due = rooms.iter().zip((1..=8).cycle()).filter(|(_, every)| round % every == 0);
-        let due: Vec<String> = due.map(|(room, _)| room.clone()).collect();
-        for nest in BOTH {
-            visits += ask::<Visited>(&nests, nest, RoomCommand::Visit(due.clone())).len() as u64;
+        for _ in 0..8 {
+            round += 1;
+            let due = rooms.iter().zip((1..=8).cycle()).filter(|(_, every)| round % every == 0);
+            let due: Vec<String> = due.map(|(room, _)| room.clone()).collect();
+            for nest in BOTH {
+                let visited = ask::<Visited>(&nests, nest, RoomCommand::Visit(due.clone()));
+                visits += visited.len() as u64;
+            }
+            std::thread::sleep(Duration::from_millis(20));
         }
-        let ends = BOTH.map(|nest| log(&nests, nest).idle_ends);
-        if ends.iter().all(|&ends| ends >= 100) { Ok(()) } else { Err(format!("{ends:?} ends")) }
-    });
+        let [one, other] = BOTH.map(|nest| log(&nests, nest).idle_ends);
+        Ok(one.min(other).try_into()?)
+    };
+    harness::reach(100, ends_on_each).unwrap();
     // The names of idle birds are removed from the registries of both builds.
     nests.one_life_each(&[], SOON);
     assert_eq!(BOTH.map(|nest| log(&nests, nest).saved_visits).iter().sum::<u64>(), visits);

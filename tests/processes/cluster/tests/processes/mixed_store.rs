@@ -4,6 +4,7 @@
 //! - `pair`: the two nests. `meters`: the same with birds that have logs.
 //! - `since_0_1_3`: methods, named maps, `deliver`, jobs, cron and views, on both nests.
 //! - `since_0_1_4`: limits, logs and the inbox, on both nests; transactions, which that version lacks.
+//! - `since_0_1_5`: transactions and sockets, on both nests.
 //! - `format_3`: what version 0.1.2 can't read, and methods that fail.
 //! - `jobs`: jobs, which it can't read either.
 //! - `ledgers`: logs and the inbox beside version 0.1.3, which lacks them.
@@ -20,6 +21,7 @@ mod pair;
 mod rush;
 mod since_0_1_3;
 mod since_0_1_4;
+mod since_0_1_5;
 mod views;
 
 use flock_actix::FollowError;

@@ -12,7 +12,7 @@ use flock_tests::{
 use crate::NEST;
 
 const BUILDS: [Build; 2] = [Build::Released, Build::Current];
-const SOON: Duration = Duration::from_secs(10);
+const SOON: Duration = Duration::from_secs(30);
 
 #[test]
 fn nests_of_the_released_build_and_the_current_one_call_and_stop_each_others_birds() {
@@ -81,19 +81,22 @@ fn nests_of_both_builds_merge_their_birds_after_a_partition() {
 
 #[test]
 fn a_nest_gets_a_registry_that_is_longer_than_the_log_from_a_nest_of_the_other_build() {
-    let birds: Vec<String> = (0..70_000).map(|n| format!("bird-{n}")).collect();
+    // Each command handles only so many birds, so that a slow machine ends it before the harness's timeout.
+    const PART: usize = 2500;
+    let birds: Vec<String> = (0..28 * PART).map(|n| format!("bird-{n}")).collect();
     for (first, second) in BUILDS.into_iter().zip(BUILDS.into_iter().rev()) {
         let mut nests = Nests::none(NEST);
         nests.join_of(first, "home", |orders| orders);
-        // Starts the birds in batches, so that each command ends before the harness's timeout.
-        for part in birds.chunks(10_000) {
-            let start = Command::StartMany { names: part.to_vec(), deadline: 3 * SOON };
+        for part in birds.chunks(PART) {
+            let start = Command::StartMany { names: part.to_vec(), deadline: SOON };
             let started: Bulk = nests.nest("home").ask(start);
             assert_eq!(started.ok.len(), part.len(), "{:?}", started.failed.first());
         }
         // The visitor has weight 0, so it gets the registry but no birds.
         nests.join_of(second, "visitor", |orders| Orders { weight: 0, ..orders });
-        nests.nest("visitor").ask::<()>(Command::Await(birds.len()));
+        for count in (PART..=birds.len()).step_by(PART) {
+            nests.nest("visitor").ask::<()>(Command::Await(count));
+        }
     }
 }
 

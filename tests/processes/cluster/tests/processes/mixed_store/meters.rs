@@ -1,8 +1,8 @@
 //! A released nest and a current one that run `MeterBird`s. Needs version 0.1.4 or later.
 
 use flock_tests::protocol::MeterCommand::{self, Read, Share};
-use flock_tests::protocol::{Command, Metered, Orders, Shared};
-use flock_tests::{Build, Nests, eventually};
+use flock_tests::protocol::{Command, Health, Metered, Orders, Shared};
+use flock_tests::{Build, Nests, Release, eventually};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -14,14 +14,22 @@ use crate::mixed_store::pair::{SOON, execute};
 pub(super) struct Meters {
     pub(super) nests: Nests,
     store: String,
+    release: Release,
     /// The name of the nest that runs the release.
     released: &'static str,
+    /// They run on the first nest and on the second in turn.
     pub(super) ids: Vec<u32>,
 }
 
 impl Meters {
-    pub(super) fn start(store: String, released: &'static str, names: [&str; 2]) -> Self {
-        let mut meters = Self { nests: Nests::keyed(NEST, 0), store, released, ids: Vec::new() };
+    pub(super) fn start(
+        release: Release,
+        store: String,
+        released: &'static str,
+        names: [&str; 2],
+    ) -> Self {
+        let mut meters =
+            Self { nests: Nests::keyed(NEST, 0), store, release, released, ids: Vec::new() };
         names.iter().for_each(|nest| meters.join(nest));
         let mut id = 0;
         for nest in names.repeat(3) {
@@ -36,7 +44,7 @@ impl Meters {
     }
 
     pub(super) fn join(&mut self, nest: &str) {
-        let build = if nest == self.released { Build::Released } else { Build::Current };
+        let build = if nest == self.released { Build::Of(self.release) } else { Build::Current };
         let store = Some(self.store.clone());
         self.nests.join_of(build, nest, |it| Orders {
             store,
@@ -91,6 +99,14 @@ impl Meters {
                 seen if wanted.clone().eq(seen.readings.clone()) => Ok(()),
                 seen => Err(format!("{nest} sees meter {id} as {seen:?}")),
             });
+        }
+    }
+
+    #[track_caller]
+    pub(super) fn assert_all_frames_were_understood(&self) {
+        for nest in self.nests.all() {
+            let Health { panics, noticed, .. } = nest.ask(Command::Health);
+            assert_eq!((panics, noticed), (0, 0), "{}", nest.name());
         }
     }
 

@@ -43,7 +43,7 @@ pub(super) fn on_each_store_with(release: Release, test: impl Fn(Pair)) {
 
 fn in_orders(release: Release, orders: &[[&str; 2]], test: impl Fn(Pair, &str, &str)) {
     release.nest();
-    let folder = TempDir::new().unwrap();
+    let folder = TempDir::in_memory().unwrap();
     let server = Postgres::is_installed().then(|| Postgres::start_for_nests().unwrap());
     for [one, other] in orders {
         let mut stores = vec![format!("sqlite:{}", folder.path().join(one).display())];

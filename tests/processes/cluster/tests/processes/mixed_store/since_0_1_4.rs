@@ -1,15 +1,15 @@
-//! Limits, logs and the inbox, which both nests use, and transactions, which only the current one has.
+//! Limits, logs and the inbox, which both nests use, and transactions beside version 0.1.4, which lacks them.
 //! Needs version 0.1.4 or later.
 
 use std::time::{Duration, SystemTime};
 
-use flock_tests::eventually;
 use flock_tests::protocol::MeterCommand::{Note, Trim, Work};
-use flock_tests::protocol::{Command, Health, Shared};
+use flock_tests::protocol::Shared;
+use flock_tests::{Release, eventually};
 use harness::TempDir;
 
 use crate::mixed_store::meters::Meters;
-use crate::mixed_store::pair::{SOON, both_ways_on_each_store, on_each_store};
+use crate::mixed_store::pair::{SOON, both_ways_on_each_store, on_each_store_with};
 
 /// The nests' names decide which one grants the slots of a type. So between them, this test and the next
 /// have each build as the granter, and as its successor.
@@ -26,9 +26,9 @@ fn limits_hold_across_both_builds_and_a_deploy_with_the_release_in_the_west() {
 }
 
 fn check_limits(released: &'static str, [leaver, heir]: [&str; 2]) {
-    let folder = TempDir::new().unwrap();
+    let folder = TempDir::in_memory().unwrap();
     let store = format!("sqlite:{}", folder.path().join("meters").display());
-    let mut meters = Meters::start(store, released, [leaver, heir]);
+    let mut meters = Meters::start(Release::tested(), store, released, [leaver, heir]);
     let begun = SystemTime::now();
     (0..10).for_each(|_| meters.tell_all(heir, &Work));
     let last = meters.read(heir).into_iter().flat_map(|it| it.paced).max().unwrap();
@@ -45,9 +45,8 @@ fn check_limits(released: &'static str, [leaver, heir]: [&str; 2]) {
     let runs = || all.iter().flat_map(|it| &it.narrow);
     let at_once = runs().map(|run| runs().filter(|it| it.contains(&run.start)).count());
     assert!(at_once.max() <= Some(2), "{all:?}");
+    meters.assert_all_frames_were_understood();
     for nest in meters.nests.all() {
-        let Health { panics, noticed, .. } = nest.ask(Command::Health);
-        assert_eq!((panics, noticed), (0, 0), "{}", nest.name());
         meters.await_json(nest.name(), "jobs", |it| {
             it["types"][0].is_object() && it["silent"][0].is_null()
         });
@@ -57,7 +56,7 @@ fn check_limits(released: &'static str, [leaver, heir]: [&str; 2]) {
 #[test]
 fn calls_and_rows_of_the_inbox_reach_the_logs_of_both_builds_once_and_in_order_across_a_kill() {
     both_ways_on_each_store(|pair, victim, heir| {
-        let mut meters = Meters::start(pair.store, "released", [victim, heir]);
+        let mut meters = Meters::start(pair.release, pair.store, "released", [victim, heir]);
         meters.tell_all(victim, &Note(0));
         meters.tell_all(heir, &Note(1));
         meters.insert(2..10);
@@ -85,9 +84,11 @@ fn calls_and_rows_of_the_inbox_reach_the_logs_of_both_builds_once_and_in_order_a
 }
 
 #[test]
+#[ignore = "builds version 0.1.4; .ci/long runs it"]
 fn transactions_wait_for_the_release_to_leave_and_it_runs_their_birds_after_a_rollback() {
-    on_each_store(|pair| {
-        let mut meters = Meters::start(pair.store, "released", ["released", "current"]);
+    on_each_store_with(Release::V0_1_4, |pair| {
+        let mut meters =
+            Meters::start(pair.release, pair.store, "released", ["released", "current"]);
         meters.tell_all("released", &Note(0));
         assert_eq!(meters.share(1), [Shared::OldNest; 3]);
         meters.await_readings("current", 0..1);

@@ -1,0 +1,57 @@
+//! The JSON fields and metrics that version 0.1.5 has added. The tests of flockctl pin the new fields of a restore.
+
+use flock_actix::Flock;
+use flock_actix::testing::MemoryStore;
+
+use super::jar::{JarCalls as _, host, jar, pour};
+use crate::v0_1_1::birds::PATIENCE;
+use crate::v0_1_1::metrics::await_exported;
+use crate::v0_1_1::routes::shapes::Shapes;
+use crate::v0_1_1::routes::{TOKEN, get, json_of, request, until};
+
+#[tokio::test]
+async fn all_released_metrics_are_exported_with_their_types_and_labels() {
+    await_exported(&use_birds().await, include_str!("metrics.txt")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_json_api_has_all_released_fields() {
+    let nest = use_birds().await;
+    let mut shapes = Shapes::of(include_str!("routes.json"));
+    for (route, words) in [
+        ("cluster", r#""waits":"#),
+        ("cluster", r#""kind":"inbox_fails""#),
+        ("jobs", "broken"),
+        ("failing", r#""kind":"inbox""#),
+    ] {
+        until(|| {
+            let answer = get(&nest, &format!("api/{route}"));
+            shapes.check(route, &answer);
+            answer.to_string().contains(words).then_some(()).ok_or(format!("no {words}: {answer}"))
+        });
+    }
+    for (method, route, body, kind) in [
+        ("GET", "nowhere", "", "unknown_path"),
+        ("POST", "api/nothing", "{}", "unknown_action"),
+        ("GET", "api/bird?name=nobody", "", "other"),
+    ] {
+        let refusal = json_of(request(&nest, method, route, body));
+        shapes.check("refusal", &refusal);
+        assert_eq!(refusal["kind"], kind, "{route}");
+    }
+    // This list was there, but stays empty unless one problem explains another.
+    assert_eq!(shapes.unseen().collect::<Vec<_>>(), ["/cluster/causes/effects"]);
+}
+
+/// Does all that gives the responses their optional fields.
+async fn use_birds() -> Flock {
+    let store = MemoryStore::new();
+    let nest = host(Flock::builder("shop")).store(store.clone());
+    let nest = nest.http("127.0.0.1:0").http_token(TOKEN).local().await.expect("it starts");
+    assert_eq!(jar(&nest, 1).put(9).deadline(PATIENCE).await, Ok(Ok(9)));
+    let both = tokio::join!(pour(&nest, "little", 4), pour(&nest, "much", 10));
+    assert_eq!(both, (Ok(Ok(4)), Ok(Err("overdrawn".into()))));
+    jar(&nest, 1).weigh().deadline(PATIENCE).await.unwrap();
+    store.insert_into_inbox("shop", "jar-3", "put", r#"{"cents": -100}"#).commit();
+    nest
+}

@@ -1,0 +1,119 @@
+//! Transactions and sockets, which both nests use. Needs version 0.1.5 or later.
+
+mod client;
+
+use flock_tests::protocol::MeterCommand::{Read, Serve, Share};
+use flock_tests::protocol::{Command, Metered, Shared};
+use flock_tests::{Release, eventually};
+use harness::TempDir;
+use serde_json::json;
+
+use crate::mixed_store::meters::Meters;
+use crate::mixed_store::pair::{SOON, both_ways_on_each_store};
+use client::Client;
+
+#[test]
+fn both_builds_coordinate_and_take_part_in_transactions_which_outlast_a_kill() {
+    both_ways_on_each_store(|pair, victim, heir| {
+        let mut meters = Meters::start(pair.release, pair.store, "released", [victim, heir]);
+        let [one, other] = [meters.ids[0], meters.ids[1]];
+        let ids_for = |reading: i64| if reading % 2 == 0 { [one, other] } else { [other, one] };
+        // Each build coordinates with the key on each build, and the other repeats the transaction.
+        for reading in 1..=4 {
+            for nest in if reading <= 2 { [victim, heir] } else { [heir, victim] } {
+                let ids = ids_for(reading);
+                await_outcome(&meters, nest, ids, reading, &Ok(Shared::Committed));
+                await_outcome(&meters, nest, ids, -reading, &Err("it is negative".into()));
+            }
+        }
+        assert_eq!([one, other].map(|id| readings(&meters, heir, id)), [[1, 2, 3, 4]; 2]);
+        meters.assert_all_frames_were_understood();
+
+        // The two coordinators compete for the same birds, which they name in opposite orders.
+        let begin = |reading| {
+            let [home, with] = ids_for(reading);
+            let nest = meters.nests.nest(if home == one { victim } else { heir });
+            nest.begin::<Result<Shared, String>>(Command::Meter(home, Share { with, reading }))
+        };
+        let _under_way: Vec<_> = (5..=40).map(begin).collect();
+        await_outcome(&meters, heir, ids_for(6), 6, &Ok(Shared::Committed));
+        meters.nests.kill(victim);
+        for reading in 1..=40 {
+            await_outcome(&meters, heir, ids_for(reading), reading, &Ok(Shared::Committed));
+        }
+        let [mut first, second] = [one, other].map(|id| readings(&meters, heir, id));
+        assert_eq!(first, second, "the meters disagree on the order");
+        first.sort_unstable();
+        assert_eq!(first, Vec::from_iter(1..=41));
+    });
+}
+
+#[test]
+fn sockets_of_the_current_build_reach_a_released_bird_and_follow_its_move() {
+    check_sockets("released", "current");
+}
+
+#[test]
+fn sockets_of_the_release_reach_a_current_bird_and_follow_its_move() {
+    check_sockets("current", "released");
+}
+
+/// Each nest serves one socket of a meter that runs on `home`. The users have the names of their nests.
+fn check_sockets(home: &str, guest: &str) {
+    let folder = TempDir::in_memory().unwrap();
+    let store = format!("sqlite:{}", folder.path().join("meters").display());
+    let mut meters = Meters::start(Release::tested(), store, "released", [home, guest]);
+    let id = meters.ids[0];
+    let [near, far] = [home, guest].map(|nest| meters.ask::<String>(nest, id, Serve).unwrap());
+    let mut clients = [Client::open(&near, id, home), Client::open(&far, id, guest)];
+
+    // A busy machine may replace an event with a snapshot, or drop a signal. So this repeats both.
+    let mut written = 0;
+    eventually(SOON, || {
+        for client in &mut clients {
+            client.signal();
+            assert_eq!(client.note(written), json!({ "id": written.to_string(), "ok": null }));
+            assert_eq!(client.items.last(), Some(&written), "the answer has overtaken its item");
+            written += 1;
+        }
+        for (client, (other, parity)) in clients.iter().zip([(guest, 1), (home, 0)]) {
+            let has_event = client.events.iter().any(|it| it % 2 == parity);
+            if !(has_event && client.signals.contains(other) && client.present.contains(other)) {
+                return Err(format!("{client:?}"));
+            }
+        }
+        Ok(())
+    });
+
+    // Both builds make the same key of a command, so a repeat through the other has no effect.
+    let mut again = Client::open(&far, id, home);
+    assert_eq!(again.note(0), json!({ "id": "0", "ok": null }));
+    let refusal = json!({ "status": 422, "text": "it is negative" });
+    assert_eq!(again.note(-1)["error"], refusal);
+    assert_eq!(again.items, Vec::from_iter(0..written));
+    meters.assert_all_frames_were_understood();
+
+    let [_, client] = &mut clients;
+    meters.nests.leave(home);
+    client.note(written);
+    assert_eq!(client.items, Vec::from_iter(0..=written + 1));
+}
+
+/// Repeats a transaction, which its key makes safe, until it has this outcome.
+#[track_caller]
+fn await_outcome(
+    meters: &Meters,
+    nest: &str,
+    [home, with]: [u32; 2],
+    reading: i64,
+    wanted: &Result<Shared, String>,
+) {
+    eventually(SOON, || match meters.ask(nest, home, Share { with, reading }) {
+        outcome if outcome == *wanted => Ok(()),
+        outcome => Err(format!("{nest} ends transaction {reading} with {outcome:?}")),
+    });
+}
+
+fn readings(meters: &Meters, nest: &str, id: u32) -> Vec<i64> {
+    meters.ask::<Metered>(nest, id, Read).unwrap().readings
+}
