@@ -4,7 +4,7 @@ use flock_proto::BirdName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::codec::{self, Format, Loss};
+use crate::codec::{self, Format, Loss, ValueSlot};
 use crate::delivery::field_rules::{Decoder, Unfit};
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::State;
@@ -69,11 +69,24 @@ pub(super) fn read_message<M: Serialize + DeserializeOwned>(
     decoder: &Decoder,
     bytes: &[u8],
 ) -> Result<Loss, String> {
-    decoder.read_work::<M>(bytes).map(|(_, loss)| loss).map_err(|why| why.to_string())
+    let mut slot = None::<M>;
+    let loss = decoder.read_into(bytes, &mut slot);
+    if let (Ok(_), Some(message)) = (&loss, &slot) {
+        codec::refuse_versions(message)?;
+    }
+    with_text(loss)
+}
+
+fn with_text(loss: Result<Loss, Unfit>) -> Result<Loss, String> {
+    loss.map_err(|why| why.to_string())
 }
 
 /// Encodes a message again, with the fields that it has in this build.
 pub(super) fn rewrite_message<M: Serialize + DeserializeOwned>(payload: &[u8]) -> Option<Vec<u8>> {
-    let message = codec::decode::<M>(payload).ok()?;
-    Some(codec::encode_for("", Format::Extended, &message).ok()?.0.clone())
+    rewrite(payload, &mut None::<M>)
+}
+
+fn rewrite(payload: &[u8], slot: &mut dyn ValueSlot) -> Option<Vec<u8>> {
+    codec::decode_into(payload, slot).ok()?;
+    Some(codec::encode_for("", Format::Extended, slot.value()?).ok()?.0.clone())
 }

@@ -96,7 +96,7 @@ impl Depth {
 /// returns one.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", .0.0)]
-pub(super) struct Error(Box<Text>);
+pub(crate) struct Error(Box<Text>);
 
 #[derive(Debug)]
 struct Text(String);
@@ -108,9 +108,9 @@ impl Error {
     }
 }
 
-/// Adds the name of type `T` to an encoding or decoding error message.
-pub(super) fn of_type<T>(why: &str) -> String {
-    format!("`{}`: {why}", std::any::type_name::<T>())
+/// Adds the name of a type to an encoding or decoding error message.
+pub(super) fn of_type(name: &str, why: &str) -> String {
+    format!("`{name}`: {why}")
 }
 
 /// An error message truncated to a maximum length, because serde's type errors can quote the entire

@@ -6,9 +6,8 @@
 
 use bytes::Bytes;
 use flock_proto::wire::{MAX_DEPTH, MAX_VALUES};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 
+use crate::codec::erased::{Value, ValueSlot, filled, with_slot_like};
 use crate::codec::format::{Format, NIL};
 use crate::codec::write::{Encoded, Notes, read_back, write_value};
 use crate::older;
@@ -23,19 +22,20 @@ pub(crate) struct Kept {
 
 /// Encodes a value and checks that it can be decoded. `latest` is the newest format that all nests
 /// can read.
-pub(crate) fn keep<T: Serialize + DeserializeOwned>(
-    latest: Format,
-    value: &T,
-) -> Result<Kept, String> {
+pub(crate) fn keep(latest: Format, value: &dyn Value) -> Result<Kept, String> {
+    with_slot_like(value, |copy| keep_with(latest, value, copy))
+}
+
+fn keep_with(latest: Format, value: &dyn Value, copy: &mut dyn ValueSlot) -> Result<Kept, String> {
     let Encoded(scratch) = &mut Encoded::empty();
     let notes = write_value(scratch, Format::Plain, value)?;
     let plain = check_plain(scratch, &notes)
-        .and_then(|()| read_back::<T>(scratch, &notes))
-        .and_then(|back| {
+        .and_then(|()| read_back(scratch, &notes, copy))
+        .and_then(|()| {
             // A type that calls `is_human_readable` can decode successfully and still come back
             // changed. For example, an `IpAddr` in an untagged enum may come back as a list. So in
             // that case, compare the decoded value with the original.
-            if !notes.asked_for_humans.get() || are_alike(value, &back)? {
+            if !notes.asked_for_humans.get() || are_alike(value, filled(copy.value()))? {
                 return Ok(());
             }
             Err(older::CHANGED_BY_PLAIN.into())
@@ -44,7 +44,7 @@ pub(crate) fn keep<T: Serialize + DeserializeOwned>(
         Err(_) if latest == Format::Extended => {
             scratch.clear();
             let notes = write_value(scratch, latest, value)?;
-            read_back::<T>(scratch, &notes).err()
+            read_back(scratch, &notes, copy).err()
         }
         plain => plain.err(),
     };
@@ -66,8 +66,8 @@ fn check_plain(bytes: &[u8], notes: &Notes) -> Result<(), String> {
 
 /// Whether two values encode to the same bytes, ignoring the order of the bytes. The order is
 /// ignored because equal `HashMap`s may write their entries in different orders.
-fn are_alike<T: Serialize>(one: &T, other: &T) -> Result<bool, String> {
-    let sorted = |value: &T| {
+fn are_alike(one: &dyn Value, other: &dyn Value) -> Result<bool, String> {
+    let sorted = |value: &dyn Value| {
         let mut bytes = Vec::new();
         write_value(&mut bytes, Format::Extended, value)?;
         bytes.sort_unstable();
@@ -77,10 +77,10 @@ fn are_alike<T: Serialize>(one: &T, other: &T) -> Result<bool, String> {
 }
 
 /// Encodes the arguments of a bird of this species.
-pub(crate) fn encode_args<T: Serialize + DeserializeOwned>(
+pub(crate) fn encode_args(
     species: &str,
     latest: Format,
-    args: &T,
+    args: &dyn Value,
 ) -> Result<Bytes, String> {
     match keep(latest, args) {
         Ok(Kept { bytes, flaw: None }) => Ok(bytes),

@@ -13,11 +13,10 @@ mod ignored;
 mod tests;
 mod trial;
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
-
+use crate::codec::erased::{Slot, Value, with_slot_like};
 use crate::codec::format::Format;
 pub(crate) use crate::codec::loss::trial::decode_embedded;
 use crate::codec::loss::trial::{Run, Trials};
@@ -75,28 +74,36 @@ struct Search<'a> {
 impl Doubted<'_> {
     /// Returns what `value`, which was decoded from the payload, lacks of it.
     #[cold]
-    pub(crate) fn loss<T: Serialize + DeserializeOwned>(&self, value: &T) -> Loss {
+    pub(crate) fn loss(&self, value: &dyn Value) -> Loss {
         if !self.doubts.has_buffered() {
-            return self.visible_loss::<T>();
+            return with_slot_like(value, |spare| self.visible_loss(spare));
         }
         let format = Format::of(self.bytes);
-        let encode = |value: &T| {
+        let encode = |value: &dyn Value| {
             let mut encoded = Encoded::empty();
             write_value(&mut encoded.0, format, value).ok().map(|_| encoded)
         };
         if !self.doubts.has_ignored() && encode(value).is_some_and(|it| it.0 == self.bytes) {
             return Loss::default();
         }
-        self.search(&|bytes, swap| trial::run(bytes, swap, |it| Some(encode(it)?.0.clone())))
+        self.search(&|bytes, mut swap| {
+            with_slot_like(value, |slot| {
+                let mut trial = trial::run(bytes, swap.take(), slot)?;
+                trial.encoded = slot.value().and_then(encode).map(|it| it.0.clone());
+                Ok(trial)
+            })
+        })
     }
 
     /// Like [`Self::loss`], for a type that can't be encoded. This misses what `buffered` finds.
+    /// The trials overwrite `spare`.
     #[cold]
-    pub(crate) fn visible_loss<T: DeserializeOwned>(&self) -> Loss {
+    pub(crate) fn visible_loss(&self, spare: &mut dyn Slot) -> Loss {
         if !self.doubts.has_ignored() {
             return Loss::default();
         }
-        self.search(&|bytes, swap| trial::run::<T>(bytes, swap, |_| None))
+        let spare = RefCell::new(spare);
+        self.search(&|bytes, swap| trial::run(bytes, swap, *spare.borrow_mut()))
     }
 
     fn search(&self, run: Run<'_>) -> Loss {

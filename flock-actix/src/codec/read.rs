@@ -4,25 +4,27 @@
 //! so a list or map is rejected if it declares more values than there are bytes left. The values
 //! still missing from the enclosing lists and maps count too, so nesting can't defeat this check.
 //!
-//! - `variant`: decodes enum variants. `ext`: MessagePack's extension types. This file: all other values.
+//! - `parts`: decodes lists and maps. `variant`: enum variants. `ext`: MessagePack's extension types.
+//!   This file: all other values.
 //! - `notes`: notices values that a type may drop. `raw`: walks through a payload.
 
 mod ext;
 pub(super) mod notes;
+mod parts;
 pub(super) mod raw;
 mod variant;
 
 use std::cell::RefCell;
 
 use serde::de::value::SeqDeserializer;
-use serde::de::{
-    Deserialize, DeserializeOwned, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor,
-};
+use serde::de::{Deserialize, DeserializeOwned, Deserializer, Visitor};
 
+use crate::codec::erased::{Slot, filled};
 use crate::codec::format::{
     BYTE_LIST, Depth, ESCAPE, EXT, EXTENDED, Error, Format, I128, NIL, SOME, U128, VARIANT, of_type,
 };
 use crate::codec::read::notes::{Doubts, Notes};
+use crate::codec::read::parts::Parts;
 use crate::codec::read::variant::Variant;
 use crate::error::CallError;
 use crate::runtime::panics::caught;
@@ -30,50 +32,39 @@ use crate::runtime::panics::caught;
 /// Decodes a value. The error names the type of the value.
 #[inline]
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {
-    decode_noting(bytes, None)
+    let mut slot = None;
+    decode_into(bytes, &mut slot)?;
+    Ok(filled(slot))
+}
+
+/// Like [`decode`], without the type.
+#[inline]
+pub(crate) fn decode_into(bytes: &[u8], slot: &mut dyn Slot) -> Result<(), CallError> {
+    decode_noting(bytes, None, slot)
 }
 
 #[inline(always)]
-pub(super) fn decode_noting<T: DeserializeOwned>(
+pub(super) fn decode_noting(
     bytes: &[u8],
     notes: Option<&RefCell<Notes>>,
-) -> Result<T, CallError> {
-    match caught(|| read(bytes, notes)) {
-        // Return the value right here to avoid an extra move, which is slow for large values.
-        Ok(Ok(value)) => Ok(value),
-        Ok(Err(error)) => Err(not_decodable::<T>(Ok(error))),
-        Err(panic) => Err(not_decodable::<T>(Err(panic))),
+    slot: &mut dyn Slot,
+) -> Result<(), CallError> {
+    match caught(|| slot.fill(&mut Input::of_payload(bytes, notes)?)) {
+        Ok(Ok(())) => Ok(()),
+        Ok(Err(error)) => Err(not_decodable(slot, Ok(error))),
+        Err(panic) => Err(not_decodable(slot, Err(panic))),
     }
 }
 
 /// `why` is the decoder's error, or the text of a panic.
 #[cold]
-fn not_decodable<T>(why: Result<Error, String>) -> CallError {
-    CallError::NotDecodable(of_type::<T>(&why.map_or_else(|panic| panic, |it| it.to_string())))
-}
-
-/// Decodes a value. Fails if there are extra bytes after it.
-#[inline]
-pub(super) fn read<'de, T: Deserialize<'de>>(
-    bytes: &'de [u8],
-    notes: Option<&'de RefCell<Notes>>,
-) -> Result<T, Error> {
-    let (format, rest) = match bytes {
-        [ESCAPE, EXTENDED, rest @ ..] => (Format::Extended, rest),
-        [ESCAPE, ..] => return Err(Error::new("a later release wrote it in an unknown format")),
-        _ => (Format::Plain, bytes),
-    };
-    let mut input = Input { rest, format, notes };
-    // Keep the value inside its `Result`: unwrapping would move it, which is slow for large values.
-    let value = T::deserialize(Reader { input: &mut input, depth: Depth::default(), owed: 0 });
-    if value.is_ok() && !input.rest.is_empty() {
-        return Err(Error::new("there are extra bytes after the value"));
-    }
-    value
+fn not_decodable(slot: &dyn Slot, why: Result<Error, String>) -> CallError {
+    let why = why.map_or_else(|panic| panic, |it| it.to_string());
+    CallError::NotDecodable(of_type(slot.type_name(), &why))
 }
 
 /// The bytes that haven't been decoded yet.
-struct Input<'de> {
+pub(crate) struct Input<'de> {
     rest: &'de [u8],
     format: Format,
     notes: Option<&'de RefCell<Notes>>,
@@ -101,6 +92,46 @@ enum Head<'de> {
 }
 
 impl<'de> Input<'de> {
+    #[inline]
+    pub(super) fn of_payload(
+        bytes: &'de [u8],
+        notes: Option<&'de RefCell<Notes>>,
+    ) -> Result<Self, Error> {
+        let (format, rest) = match bytes {
+            [ESCAPE, EXTENDED, rest @ ..] => (Format::Extended, rest),
+            [ESCAPE, ..] => {
+                return Err(Error::new("a later release wrote it in an unknown format"));
+            }
+            _ => (Format::Plain, bytes),
+        };
+        Ok(Self { rest, format, notes })
+    }
+
+    /// Decodes a value. Fails if there are extra bytes after it.
+    #[inline]
+    pub(super) fn read_into<T: Deserialize<'de>>(
+        &mut self,
+        slot: &mut Option<T>,
+    ) -> Result<(), Error> {
+        match T::deserialize(Reader { input: self, depth: Depth::default(), owed: 0 }) {
+            Ok(value) if self.rest.is_empty() => *slot = Some(value),
+            Ok(_) => return Err(Error::new("there are extra bytes after the value")),
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn note_struct(&self, names: &'static [&'static str]) {
+        self.note(|notes, place| notes.structs.push((place, names)));
+    }
+
+    #[inline]
+    fn note_buffered(&self) {
+        Doubts::raise_buffered();
+        self.note(|notes, place| notes.buffered.push(place));
+    }
+
     /// Notes the place of the next value, if notes are taken.
     #[inline(always)]
     fn note(&self, add: impl FnOnce(&mut Notes, usize)) {
@@ -134,6 +165,32 @@ impl<'de> Input<'de> {
     fn sized(&mut self, len: usize) -> Result<&'de [u8], Error> {
         let len = self.number(len)?;
         self.take(len as usize)
+    }
+
+    /// Reads the next value if it is an unsigned integer of up to 32 bits.
+    #[inline]
+    fn small_number(&mut self) -> Option<u64> {
+        let (number, rest) = match self.rest {
+            [mark @ 0..=0x7f, rest @ ..] => (u64::from(*mark), rest),
+            [0xcc, a, rest @ ..] => (u64::from(*a), rest),
+            [0xcd, a, b, rest @ ..] => (u64::from(u16::from_be_bytes([*a, *b])), rest),
+            [0xce, a, b, c, d, rest @ ..] => {
+                (u64::from(u32::from_be_bytes([*a, *b, *c, *d])), rest)
+            }
+            _ => return None,
+        };
+        self.rest = rest;
+        Some(number)
+    }
+
+    /// Reads the next value if it is a string of up to 31 bytes.
+    #[inline]
+    fn short_text(&mut self) -> Option<&'de str> {
+        let [mark @ 0xa0..=0xbf, rest @ ..] = self.rest else { return None };
+        let (text, rest) = rest.split_at_checked(usize::from(mark & 0x1f))?;
+        let text = str::from_utf8(text).ok()?;
+        self.rest = rest;
+        Some(text)
     }
 
     fn head(&mut self) -> Result<Head<'de>, Error> {
@@ -188,11 +245,6 @@ fn cut_off() -> Error {
     Error::new("the payload is truncated")
 }
 
-#[cold]
-fn extra_elements(count: u32) -> Error {
-    Error::new(format!("a list or map has {count} extra elements"))
-}
-
 #[inline]
 fn text(bytes: &[u8]) -> Result<&str, Error> {
     str::from_utf8(bytes).map_err(|_| Error::new("a string isn't valid UTF-8"))
@@ -210,8 +262,10 @@ impl<'de> Reader<'_, 'de> {
     /// Decodes any value.
     #[inline]
     fn any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        let head = self.input.head()?;
-        self.visit(head, visitor)
+        match self.input.head() {
+            Ok(head) => self.visit(head, visitor),
+            Err(error) => Err(error),
+        }
     }
 
     /// Decodes a value without a fast path. Inlining would copy this into each field's decoder.
@@ -227,7 +281,7 @@ impl<'de> Reader<'_, 'de> {
         names: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        self.input.note(|notes, place| notes.structs.push((place, names)));
+        self.input.note_struct(names);
         self.any(visitor)
     }
 
@@ -237,69 +291,46 @@ impl<'de> Reader<'_, 'de> {
         match head {
             Head::Unsigned(number) => visitor.visit_u64(number),
             Head::Str(text) => visitor.visit_borrowed_str(text),
-            Head::Map(len) => self.parts(len.saturating_mul(2), |parts| visitor.visit_map(parts)),
-            Head::List(len) => self.parts(len, |parts| visitor.visit_seq(parts)),
+            Head::Map(_) | Head::List(_) | Head::ByteList(_) => {
+                let mut spare = None;
+                let mut parts = Parts::begin(self, &head, &mut spare)?;
+                let value = match head {
+                    Head::Map(_) => visitor.visit_map(&mut parts),
+                    _ => visitor.visit_seq(&mut parts),
+                };
+                match value {
+                    Ok(_) if parts.has_more() => Err(parts.too_many()),
+                    value => value,
+                }
+            }
             Head::Nil => visitor.visit_unit(),
             Head::Bool(value) => visitor.visit_bool(value),
             Head::Signed(number) => visitor.visit_i64(number),
             Head::F32(number) => visitor.visit_f32(number),
             Head::F64(number) => visitor.visit_f64(number),
             Head::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
-            Head::ByteList(bytes) => {
-                SeqDeserializer::new(bytes.iter().copied()).deserialize_any(visitor)
-            }
             Head::Some => visitor.visit_some(self.in_some()?),
             Head::U128(bytes) => visitor.visit_u128(u128::from_be_bytes(*bytes)),
             Head::I128(bytes) => visitor.visit_i128(i128::from_be_bytes(*bytes)),
-            Head::Ext(tag, data) => ext::visit(tag, data, visitor),
+            Head::Ext(tag, data) => visitor.visit_newtype_struct(ext::reader(tag, data)),
         }
     }
 
-    /// Decodes a number, with a fast path for unsigned integers of up to 32 bits.
+    /// Decodes a number, with a fast path for small ones.
     #[inline]
     fn number<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        let (number, rest) = match self.input.rest {
-            [mark @ 0..=0x7f, rest @ ..] => (u64::from(*mark), rest),
-            [0xcc, a, rest @ ..] => (u64::from(*a), rest),
-            [0xcd, a, b, rest @ ..] => (u64::from(u16::from_be_bytes([*a, *b])), rest),
-            [0xce, a, b, c, d, rest @ ..] => {
-                (u64::from(u32::from_be_bytes([*a, *b, *c, *d])), rest)
-            }
-            _ => return self.out_of_line(visitor),
-        };
-        self.input.rest = rest;
-        visitor.visit_u64(number)
+        match self.input.small_number() {
+            Some(number) => visitor.visit_u64(number),
+            None => self.out_of_line(visitor),
+        }
     }
 
-    /// Decodes a string, with a fast path for strings of up to 31 bytes.
+    /// Decodes a string, with a fast path for short ones.
     #[inline]
     fn text<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        if let [mark @ 0xa0..=0xbf, rest @ ..] = self.input.rest
-            && let Some((text, rest)) = rest.split_at_checked(usize::from(mark & 0x1f))
-            && let Ok(text) = str::from_utf8(text)
-        {
-            self.input.rest = rest;
-            return visitor.visit_borrowed_str(text);
-        }
-        self.out_of_line(visitor)
-    }
-
-    /// Decodes a list or map. `left` is the number of values that it declares.
-    #[inline]
-    fn parts<R>(
-        self,
-        left: u32,
-        read: impl FnOnce(&mut Parts<'_, 'de>) -> Result<R, Error>,
-    ) -> Result<R, Error> {
-        let Self { input, depth, owed } = self;
-        if owed.saturating_add(left) as usize > input.rest.len() {
-            return Err(Error::new("it claims to have more values than bytes"));
-        }
-        let mut parts = Parts { input, depth: depth.in_list()?, owed, left };
-        let value = read(&mut parts)?;
-        match parts.left {
-            0 => Ok(value),
-            left => Err(extra_elements(left)),
+        match self.input.short_text() {
+            Some(text) => visitor.visit_borrowed_str(text),
+            None => self.out_of_line(visitor),
         }
     }
 
@@ -327,8 +358,7 @@ impl<'de> Deserializer<'de> for Reader<'_, 'de> {
 
     #[inline]
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        Doubts::raise_buffered();
-        self.input.note(|notes, place| notes.buffered.push(place));
+        self.input.note_buffered();
         self.any(visitor)
     }
 
@@ -366,11 +396,13 @@ impl<'de> Deserializer<'de> for Reader<'_, 'de> {
 
     /// Types such as `Vec<u8>` expect a list, even if the value was written as bytes.
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        let head = match self.input.head()? {
-            Head::Bytes(bytes) => Head::ByteList(bytes),
-            head => head,
-        };
-        self.visit(head, visitor)
+        match self.input.head()? {
+            // This is faster than `Parts`.
+            Head::Bytes(bytes) | Head::ByteList(bytes) => {
+                SeqDeserializer::new(bytes.iter().copied()).deserialize_any(visitor)
+            }
+            head => self.visit(head, visitor),
+        }
     }
 
     #[inline]
@@ -442,7 +474,7 @@ impl<'de> Deserializer<'de> for Reader<'_, 'de> {
         if name == EXT
             && let Head::Ext(tag, data) = self.input.head()?
         {
-            return ext::visit(tag, data, visitor);
+            return visitor.visit_newtype_struct(ext::reader(tag, data));
         }
         visitor.visit_newtype_struct(self)
     }
@@ -462,58 +494,5 @@ impl<'de> Deserializer<'de> for Reader<'_, 'de> {
         }
         let has_values = values.is_some();
         visitor.visit_enum(Variant { reader: Self { input, depth, owed }, has_values })
-    }
-}
-
-/// A list or map that is being decoded.
-struct Parts<'r, 'de> {
-    input: &'r mut Input<'de>,
-    /// The nesting depth of the values inside this list or map.
-    depth: Depth,
-    /// How many values the enclosing lists and maps still expect after this list or map.
-    owed: u32,
-    /// How many values of the list or map have not been decoded yet.
-    left: u32,
-}
-
-impl<'de> SeqAccess<'de> for Parts<'_, 'de> {
-    type Error = Error;
-
-    #[inline]
-    fn next_element_seed<T: DeserializeSeed<'de>>(
-        &mut self,
-        seed: T,
-    ) -> Result<Option<T::Value>, Error> {
-        let Some(left) = self.left.checked_sub(1) else { return Ok(None) };
-        self.left = left;
-        let owed = self.owed + left;
-        seed.deserialize(Reader { input: self.input, depth: self.depth, owed }).map(Some)
-    }
-
-    #[inline]
-    fn size_hint(&self) -> Option<usize> {
-        Some(self.left as usize)
-    }
-}
-
-impl<'de> MapAccess<'de> for Parts<'_, 'de> {
-    type Error = Error;
-
-    #[inline]
-    fn next_key_seed<K: DeserializeSeed<'de>>(
-        &mut self,
-        seed: K,
-    ) -> Result<Option<K::Value>, Error> {
-        self.next_element_seed(seed)
-    }
-
-    #[inline]
-    fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Error> {
-        self.next_element_seed(seed)?.ok_or_else(|| Error::new("a map has a key without a value"))
-    }
-
-    #[inline]
-    fn size_hint(&self) -> Option<usize> {
-        Some(self.left as usize / 2)
     }
 }

@@ -21,8 +21,10 @@ fn written<T: Serialize>(format: Format, value: &T) -> (Vec<u8>, write::Notes) {
     (bytes, notes)
 }
 
-fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, crate::codec::format::Error> {
-    read::read(bytes, None)
+fn read<'de, T: Deserialize<'de>>(bytes: &'de [u8]) -> Result<T, crate::codec::format::Error> {
+    let mut slot = None;
+    read::Input::of_payload(bytes, None)?.read_into(&mut slot)?;
+    Ok(slot.unwrap())
 }
 
 fn there_and_back<T: Serialize + DeserializeOwned>(format: Format, value: &T) -> Result<T, String> {
@@ -180,7 +182,7 @@ fn other_types_of_the_standard_library_arrive_as_they_were_sent() {
 #[test]
 fn borrowed_data_is_not_copied() {
     let (bytes, _) = written(Extended, &("wren", serde_bytes::Bytes::new(b"abc")));
-    let value: (&str, &[u8]) = read::read(&bytes, None).expect("it can be decoded");
+    let value: (&str, &[u8]) = read(&bytes).expect("it can be decoded");
     assert_eq!(value, ("wren", &b"abc"[..]));
 }
 
@@ -204,6 +206,22 @@ fn a_list_of_bytes_takes_a_byte_for_each() {
     assert_eq!(read::<ByteBuf>(&bytes).unwrap(), many);
     let (bytes, _) = written(Extended, &ByteBuf::from(many.clone()));
     assert_eq!(read::<Vec<u8>>(&bytes).unwrap(), many);
+}
+
+#[test]
+fn a_struct_takes_a_list_of_bytes_only_if_that_has_its_length() {
+    #[derive(Deserialize, PartialEq, Debug)]
+    struct Pair {
+        low: u8,
+        high: u32,
+    }
+    // A list of two values: the byte list, and the number 7.
+    let payload =
+        |bytes: &[u8]| [&[0xc1, 2, 0x92, 0xc1, 4, 0xc4, bytes.len() as u8], bytes, &[7]].concat();
+    let read = |bytes: &[u8]| read::<(Pair, u8)>(&payload(bytes)).map_err(|it| it.to_string());
+    assert_eq!(read(&[0, 255]), Ok((Pair { low: 0, high: 255 }, 7)));
+    assert_eq!(read(&[1, 2, 3, 4]), Err("a list or map has 2 extra elements".into()));
+    assert!(read(&[1]).is_err());
 }
 
 #[test]

@@ -12,7 +12,7 @@ use serde::{Serialize, Serializer};
 
 use crate::codec::format::{ESCAPE, Format, VERSION};
 use crate::codec::kept::encode_args;
-use crate::codec::walk::{Visitor, Walk};
+use crate::codec::walk::{Visitor, Walk, Walkable};
 use crate::runtime::panics::caught;
 
 /// A type that implements [`Versioned`](crate::Versioned).
@@ -44,7 +44,11 @@ impl TypeVersion {
 
 /// The version of exactly this type, if it has one.
 pub(crate) fn own_version<T: 'static>() -> Option<u32> {
-    inventory::iter::<TypeVersion>().find(|it| it.id == TypeId::of::<T>()).map(|it| it.version)
+    version_by_id(TypeId::of::<T>())
+}
+
+fn version_by_id(id: TypeId) -> Option<u32> {
+    inventory::iter::<TypeVersion>().find(|it| it.id == id).map(|it| it.version)
 }
 
 /// Like [`encode_args`], with the version of `T` in front.
@@ -81,13 +85,13 @@ pub(crate) fn refuse_versions<T: Serialize>(value: &T) -> Result<(), String> {
 /// Fails if this type has a version. Unlike [`refuse_versions`], it needs no value, and sees no parts.
 pub(crate) fn refuse_version_of<T>() -> Result<(), String> {
     let mut search = Search { allowed: None, found: None };
-    search.on_type::<T>();
+    search.on_type(type_name::<T>());
     refuse(search.found)
 }
 
 /// Fails if a part of the value has a version.
 pub(crate) fn refuse_inner_versions<T: Serialize + 'static>(value: &T) -> Result<(), String> {
-    search(value, own_version::<T>().map(|_| type_name::<T>()))
+    search(value, own_version::<T>().and(Some(type_name::<T>())))
 }
 
 /// Whether this serializer is the search for versions. A `Serialize` that encodes its parts by itself
@@ -96,13 +100,13 @@ pub(crate) fn is_search<S: Serializer>() -> bool {
     type_name::<S>() == type_name::<&mut Walk<Search>>()
 }
 
-fn search<T: Serialize>(value: &T, allowed: Option<&'static str>) -> Result<(), String> {
+fn search(value: &dyn Walkable<Search>, allowed: Option<&'static str>) -> Result<(), String> {
     if NAMES.iter().all(|it| Some(*it) == allowed) {
         return Ok(());
     }
     let mut search = Walk(Search { allowed, found: None });
     // A value that can't be encoded fails elsewhere.
-    let _ = caught(|| search.visit(value));
+    let _ = caught(|| value.show(&mut search));
     refuse(search.0.found)
 }
 
@@ -124,8 +128,8 @@ struct Search {
 }
 
 impl Visitor for Search {
-    fn on_type<T: ?Sized>(&mut self) {
-        let name = without_pointers(type_name::<T>());
+    fn on_type(&mut self, name: &'static str) {
+        let name = without_pointers(name);
         if NAMES.contains(&name) && Some(name) != self.allowed {
             self.found = Some(name);
         }

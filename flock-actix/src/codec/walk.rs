@@ -5,8 +5,9 @@ use serde::{Serialize, Serializer, ser};
 use crate::codec::format::Error;
 
 pub(super) trait Visitor {
-    /// Sees the type of each part, before its content.
-    fn on_type<T: ?Sized>(&mut self) {}
+    /// Sees the name of the type of each part, before its content.
+    #[inline]
+    fn on_type(&mut self, _: &'static str) {}
 
     fn on_content(&mut self, _: Content) {}
 
@@ -31,8 +32,19 @@ pub(super) struct Walk<V>(pub(super) V);
 
 impl<V: Visitor> Walk<V> {
     pub(super) fn visit<T: Serialize + ?Sized>(&mut self, part: &T) -> Result<(), Error> {
-        self.0.on_type::<T>();
+        self.0.on_type(std::any::type_name::<T>());
         part.serialize(self)
+    }
+}
+
+/// A value of any type, which shows its parts to a visitor of the type `V`.
+pub(super) trait Walkable<V> {
+    fn show(&self, walk: &mut Walk<V>) -> Result<(), Error>;
+}
+
+impl<T: Serialize, V: Visitor> Walkable<V> for T {
+    fn show(&self, walk: &mut Walk<V>) -> Result<(), Error> {
+        walk.visit(self)
     }
 }
 

@@ -3,7 +3,7 @@
 
 use serde::Serialize;
 
-use crate::codec::walk::{Content, Visitor, Walk};
+use crate::codec::walk::{Content, Visitor, Walk, Walkable};
 use crate::runtime::panics::caught;
 
 /// The pointer, the length and the capacity of a string or a collection.
@@ -11,8 +11,12 @@ const HANDLE: usize = 3 * size_of::<usize>();
 
 /// Fields that serde skips aren't counted. If the value's `Serialize` fails, neither is the rest.
 pub(crate) fn weigh<T: Serialize>(value: &T) -> usize {
+    weigh_parts(value)
+}
+
+fn weigh_parts(value: &dyn Walkable<Sum>) -> usize {
     let mut walk = Walk(Sum(0));
-    let _ = caught(|| walk.visit(value));
+    let _ = caught(|| value.show(&mut walk));
     let Walk(Sum(bytes)) = walk;
     // For padding, and for the spare capacity of collections.
     bytes + bytes / 4

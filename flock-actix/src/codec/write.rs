@@ -8,14 +8,14 @@ mod parts;
 use std::cell::Cell;
 use std::fmt::Debug;
 
-use serde::de::DeserializeOwned;
 use serde::{Serialize, Serializer, ser};
 
 use crate::codec::digest::digest;
+use crate::codec::erased::{Slot, Value, Writable, with_slot_like};
 use crate::codec::format::{
     Depth, ESCAPE, EXT, EXTENDED, Error, Format, I128, NIL, SOME, U128, VARIANT, of_type,
 };
-use crate::codec::read::decode;
+use crate::codec::read::decode_into;
 use crate::codec::write::parts::{
     BIN, Kind, Parts, write_head, write_len, write_number, write_text,
 };
@@ -60,18 +60,20 @@ impl Drop for Encoded {
 
 /// Encodes a message to a bird, or the bird's answer. `species` is used only in the error. This
 /// runs the user's `Serialize`, which may fail, panic, or send messages itself.
-#[inline(always)]
-pub(crate) fn encode_for<T: Serialize + DeserializeOwned>(
+pub(crate) fn encode_for(
     species: &str,
     format: Format,
-    value: &T,
+    value: &dyn Value,
 ) -> Result<Encoded, CallError> {
     let mut encoded = Encoded::empty();
     let written = write_value(&mut encoded.0, format, value).and_then(|notes| {
         if format == Format::Plain {
             older::check_plain(&encoded.0, notes.some_became_none)?;
         }
-        if notes.wide_number { read_back::<T>(&encoded.0, &notes).map(drop) } else { Ok(()) }
+        if notes.wide_number {
+            with_slot_like(value, |slot| read_back(&encoded.0, &notes, slot))?;
+        }
+        Ok(())
     });
     match written {
         Ok(()) => Ok(encoded),
@@ -85,40 +87,47 @@ fn not_encodable(species: &str, why: String) -> CallError {
 }
 
 /// Encodes a value without checking that it can be decoded.
-pub(crate) fn encode<T: Serialize>(format: Format, value: &T) -> Result<Vec<u8>, CallError> {
+pub(crate) fn encode(format: Format, value: &dyn Writable) -> Result<Vec<u8>, CallError> {
     let mut bytes = Vec::new();
     write_value(&mut bytes, format, value).map_err(CallError::NotEncodable)?;
     Ok(bytes)
 }
 
 /// Appends an encoded value to `out`. The error names the type of the value.
-#[inline]
-pub(super) fn write_value<T: Serialize>(
+#[inline(always)]
+pub(super) fn write_value(
     out: &mut Vec<u8>,
     format: Format,
-    value: &T,
+    value: &dyn Writable,
 ) -> Result<Notes, String> {
     match caught(|| write(out, format, value)) {
         Ok(Ok(notes)) if out.len() <= MAX_PAYLOAD => Ok(notes),
-        failed => Err(why_not_written::<T>(failed, out.len())),
+        failed => Err(why_not_written(value, failed, out.len())),
     }
 }
 
 #[cold]
-fn why_not_written<T>(written: Result<Result<Notes, Error>, String>, length: usize) -> String {
-    of_type::<T>(&match written {
-        Ok(Ok(_)) => {
-            format!("when encoded, it has {}", Excess { size: length, limit: MAX_PAYLOAD })
-        }
-        Ok(Err(error)) => error.to_string(),
-        Err(panic) => panic,
-    })
+fn why_not_written(
+    value: &dyn Writable,
+    written: Result<Result<Notes, Error>, String>,
+    length: usize,
+) -> String {
+    of_type(
+        value.type_name(),
+        &match written {
+            Ok(Ok(_)) => {
+                format!("when encoded, it has {}", Excess { size: length, limit: MAX_PAYLOAD })
+            }
+            Ok(Err(error)) => error.to_string(),
+            Err(panic) => panic,
+        },
+    )
 }
 
 /// Decodes a value that was just encoded, to check that the receiver will be able to decode it.
 #[cold]
-pub(super) fn read_back<T: DeserializeOwned>(bytes: &[u8], written: &Notes) -> Result<T, String> {
-    decode(bytes).map_err(|error| {
+pub(super) fn read_back(bytes: &[u8], written: &Notes, slot: &mut dyn Slot) -> Result<(), String> {
+    decode_into(bytes, slot).map_err(|error| {
         let remedy = if written.wide_number {
             "serde can't read `u128` and `i128` in types that are untagged, internally tagged or flattened: encode \
              them as text there, with `#[serde(with = \"…\")]`"
@@ -145,17 +154,17 @@ pub(super) struct Notes {
 }
 
 /// Appends an encoded value to `out`.
-#[inline]
-pub(super) fn write<T: Serialize>(
+#[inline(always)]
+pub(super) fn write(
     out: &mut Vec<u8>,
     format: Format,
-    value: &T,
+    value: &dyn Writable,
 ) -> Result<Notes, Error> {
     if format == Format::Extended {
         out.extend_from_slice(&[ESCAPE, EXTENDED]);
     }
     let mut output = Output::new(std::mem::take(out), format);
-    let written = value.serialize(Writer::new(&mut output, Depth::default()));
+    let written = value.write_to(Writer::new(&mut output, Depth::default()));
     *out = output.bytes;
     written.map(|()| output.notes)
 }
@@ -179,14 +188,14 @@ impl Output {
 
 /// A hash that equal values of one type share, also if their maps and `HashSet`s list their items in
 /// different orders. It isn't stored. `None` if the value can't be encoded.
-pub(crate) fn fingerprint<T: Serialize>(value: &T) -> Option<u64> {
+pub(crate) fn fingerprint(value: &dyn Writable) -> Option<u64> {
     fingerprint_at(value, Depth::default()).ok()
 }
 
-fn fingerprint_at<T: Serialize>(value: &T, depth: Depth) -> Result<u64, Error> {
+fn fingerprint_at(value: &dyn Writable, depth: Depth) -> Result<u64, Error> {
     let output = Output::new(vec![ESCAPE, EXTENDED], Format::Extended);
     let mut output = Output { hashes_sets: true, ..output };
-    value.serialize(Writer::new(&mut output, depth))?;
+    value.write_to(Writer::new(&mut output, depth))?;
     Ok(digest(&output.bytes))
 }
 
@@ -197,7 +206,7 @@ fn is_unordered(type_name: &str) -> bool {
 }
 
 /// Encodes one value.
-struct Writer<'w> {
+pub(crate) struct Writer<'w> {
     output: &'w mut Output,
     depth: Depth,
     /// Whether the value is an element of a byte list.

@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 
 use serde::de::DeserializeOwned;
 
-use crate::codec;
+use crate::codec::{self, Slot};
 use crate::delivery::DataPlane;
 use crate::error::CallError;
 
@@ -31,13 +31,24 @@ impl DataPlane {
         self: &Arc<Self>,
         bytes: &[u8],
     ) -> Result<T, CallError> {
+        let mut slot = None;
+        self.decode_into(bytes, &mut slot)?;
+        Ok(codec::filled(slot))
+    }
+
+    /// Like [`Self::decode`], without the type.
+    pub(super) fn decode_into(
+        self: &Arc<Self>,
+        bytes: &[u8],
+        slot: &mut dyn Slot,
+    ) -> Result<(), CallError> {
         let outer = with_binding(|binding| {
             let is_same = std::ptr::eq(binding.to.as_ptr(), Arc::as_ptr(self));
             let other =
                 (!is_same).then(|| std::mem::replace(&mut binding.to, Arc::downgrade(self)));
             (other, std::mem::replace(&mut binding.on, true))
         });
-        let value = codec::decode(bytes);
+        let decoded = codec::decode_into(bytes, slot);
         if let Some((other, was_on)) = outer {
             with_binding(|binding| {
                 // Restores the binding of the outer `decode`: a user's `Deserialize` may call
@@ -48,7 +59,7 @@ impl DataPlane {
                 binding.on = was_on;
             });
         }
-        value
+        decoded
     }
 }
 

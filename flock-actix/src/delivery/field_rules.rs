@@ -10,7 +10,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::codec::{self, Doubted, Doubts, Loss, Rename, Watch};
+use crate::codec::{self, Doubted, Doubts, Loss, Rename, Slot, Value, ValueSlot, Watch, filled};
 use crate::delivery::DataPlane;
 use crate::error::CallError;
 
@@ -93,7 +93,15 @@ impl Decoder {
         &self,
         bytes: &[u8],
     ) -> Result<(T, Loss), Unfit> {
-        self.read_with(bytes, |doubted, value| doubted.loss(value))
+        let mut slot = None;
+        let loss = self.read_into(bytes, &mut slot)?;
+        Ok((filled(slot), loss))
+    }
+
+    /// Like [`Self::read`], without the type.
+    pub(crate) fn read_into(&self, bytes: &[u8], slot: &mut dyn ValueSlot) -> Result<Loss, Unfit> {
+        let doubted = self.decode(bytes, slot)?;
+        self.rules.judge(doubted.map(|it| it.loss(filled(slot.value()))).unwrap_or_default())
     }
 
     /// Like [`Self::read`], for a part of a reminder, a job or an outbox message. Nothing upgrades these,
@@ -112,21 +120,25 @@ impl Decoder {
         &self,
         bytes: &[u8],
     ) -> Result<(T, Loss), Unfit> {
-        self.read_with(bytes, |doubted, _| doubted.visible_loss::<T>())
+        let mut slot = None;
+        let doubted = self.decode(bytes, &mut slot)?;
+        let loss = doubted.map(|it| it.visible_loss(&mut None::<T>)).unwrap_or_default();
+        Ok((filled(slot), self.rules.judge(loss)?))
     }
 
-    fn read_with<T: DeserializeOwned>(
+    fn decode<'a>(
         &self,
-        bytes: &[u8],
-        loss: fn(&Doubted<'_>, &T) -> Loss,
-    ) -> Result<(T, Loss), Unfit> {
+        bytes: &'a [u8],
+        slot: &mut dyn Slot,
+    ) -> Result<Option<Doubted<'a>>, Unfit> {
         let watch = Watch::begin();
-        let value = self.plane.as_ref().map_or_else(|| codec::decode(bytes), |it| it.decode(bytes));
-        let doubted =
-            watch.end().map(|doubts| Doubted { bytes, doubts, declared: self.rules.dropped });
-        let value = value.map_err(|error| Unfit::Unreadable(error.text().to_owned()))?;
-        let loss = self.rules.judge(doubted.map(|it| loss(&it, &value)).unwrap_or_default())?;
-        Ok((value, loss))
+        let decoded = match &self.plane {
+            Some(plane) => plane.decode_into(bytes, slot),
+            None => codec::decode_into(bytes, slot),
+        };
+        let doubts = watch.end();
+        decoded.map_err(|error| Unfit::Unreadable(error.text().to_owned()))?;
+        Ok(doubts.map(|doubts| Doubted { bytes, doubts, declared: self.rules.dropped }))
     }
 }
 
@@ -143,33 +155,50 @@ impl DataPlane {
 
     /// Decodes a value that is never written back, so that only a rename matters. `refusal` begins the
     /// error for that.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn decode_by<T: Serialize + DeserializeOwned>(
         self: &Arc<Self>,
         rules: &FieldRules,
         refusal: &str,
         bytes: &[u8],
     ) -> Result<T, CallError> {
-        if !rules.refuses_renames {
-            return self.decode(bytes);
+        let mut slot = None;
+        let decoded = match rules.refuses_renames {
+            true => self.decode_unless_renamed(rules, refusal, bytes, &mut slot),
+            false => self.decode_into(bytes, &mut slot),
+        };
+        match decoded {
+            Ok(()) => Ok(filled(slot)),
+            Err(error) => Err(error),
         }
+    }
+
+    fn decode_unless_renamed(
+        self: &Arc<Self>,
+        rules: &FieldRules,
+        refusal: &str,
+        bytes: &[u8],
+        slot: &mut dyn ValueSlot,
+    ) -> Result<(), CallError> {
         let watch = Watch::begin();
-        let value = self.decode(bytes);
-        if let (Some(doubts), Ok(value)) = (watch.end(), &value) {
+        let decoded = self.decode_into(bytes, slot);
+        if let Some(doubts) = watch.end()
+            && let Some(value) = slot.value()
+        {
             self.refuse_rename(rules, bytes, doubts, value)
                 .map_err(|why| CallError::NotDecodable(format!("{refusal}: {why}")))?;
         }
-        value
+        decoded
     }
 
     #[cold]
     #[inline(never)]
-    fn refuse_rename<T: Serialize + DeserializeOwned>(
+    fn refuse_rename(
         &self,
         rules: &FieldRules,
         bytes: &[u8],
         doubts: Doubts,
-        value: &T,
+        value: &dyn Value,
     ) -> Result<(), Unfit> {
         let rules = rules.allowing(&self.settings.allow_renames);
         if rules.refuses_renames {

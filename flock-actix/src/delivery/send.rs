@@ -11,10 +11,8 @@ use flock_proto::{
     BirdName, CallHead, CallId, CallKind, DataFrame, Fingerprint, Local, MessageId, NestId,
     NestState, SpeciesId, Step, Time, hash64, route,
 };
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 
-use crate::codec::{self, Format};
+use crate::codec::{self, Format, Value};
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::envelope::{Envelope, fail_all};
@@ -191,14 +189,14 @@ impl DataPlane {
     /// `None` if that has no link, or if the link rejects the message. The caller must then use
     /// [`Target::dispatch`].
     #[inline(always)]
-    pub(crate) fn send_to<M: Serialize + DeserializeOwned>(
+    pub(crate) fn send_to(
         &self,
         way: &Way<'_>,
         name: &BirdName,
         info: &CallInfo,
         remaining: Duration,
         species: &str,
-        message: &M,
+        message: &dyn Value,
     ) -> Option<Sent> {
         let Way::Link(route) = way else { return None };
         match codec::encode_for(species, self.members.format(), message) {

@@ -1,9 +1,9 @@
 //! Lets a message that was sent without arguments be read by a method that has gained some.
 
-use std::{fmt, iter};
+use std::fmt;
+use std::marker::PhantomData;
 
-use serde::de::value::MapDeserializer;
-use serde::de::{Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
 use crate::codec;
 
@@ -48,7 +48,7 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for UnitAsEmpty<V> {
 
     #[inline]
     fn visit_unit<E: Error>(self) -> Result<V::Value, E> {
-        self.0.visit_map(MapDeserializer::new(iter::empty::<(&str, ())>()))
+        self.0.visit_map(NoFields(PhantomData))
     }
 
     #[inline]
@@ -60,5 +60,20 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for UnitAsEmpty<V> {
     fn visit_seq<A: SeqAccess<'de>>(self, fields: A) -> Result<V::Value, A::Error> {
         // Beside nests of version 0.1.0, a unit struct is written as an empty list.
         if fields.size_hint() == Some(0) { self.visit_unit() } else { self.0.visit_seq(fields) }
+    }
+}
+
+/// An empty map. serde's own would compile the decoder of each field once more.
+struct NoFields<E>(PhantomData<E>);
+
+impl<'de, E: Error> MapAccess<'de> for NoFields<E> {
+    type Error = E;
+
+    fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, _: K) -> Result<Option<K::Value>, E> {
+        Ok(None)
+    }
+
+    fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, _: V) -> Result<V::Value, E> {
+        Err(E::custom("an empty map has no value"))
     }
 }

@@ -4,8 +4,9 @@ use std::cell::RefCell;
 
 use serde::de::DeserializeOwned;
 
+use crate::codec::erased::{Slot, filled};
 use crate::codec::read::notes::Notes;
-use crate::codec::read::{decode, decode_noting};
+use crate::codec::read::{decode_into, decode_noting};
 use crate::error::CallError;
 
 /// How many changed copies of one payload are decoded.
@@ -24,7 +25,7 @@ pub(super) struct Trial {
     /// The whole payload, and then the embedded ones.
     pub(super) payloads: Vec<Payload>,
     /// The decoded value, encoded again.
-    encoded: Option<Vec<u8>>,
+    pub(super) encoded: Option<Vec<u8>>,
 }
 
 #[derive(Default)]
@@ -71,31 +72,34 @@ impl<'a> Trials<'a> {
     }
 }
 
-pub(super) fn run<T: DeserializeOwned>(
-    bytes: &[u8],
-    swap: Option<Swap>,
-    encode: impl FnOnce(&T) -> Option<Vec<u8>>,
-) -> Result<Trial, String> {
+/// Decodes a payload into `slot`, and leaves [`Trial::encoded`] empty.
+pub(super) fn run(bytes: &[u8], swap: Option<Swap>, slot: &mut dyn Slot) -> Result<Trial, String> {
     let outer = RUNNING.replace(Some(Running { payloads: Vec::new(), swap }));
-    let value = decode_embedded::<T>(bytes);
+    let decoded = decode_payload(bytes, slot);
     let payloads = RUNNING.replace(outer).map(|it| it.payloads).unwrap_or_default();
-    let value = value.map_err(|error| error.text().to_owned())?;
-    Ok(Trial { payloads, encoded: encode(&value) })
+    decoded.map_err(|error| error.text().to_owned())?;
+    Ok(Trial { payloads, encoded: None })
 }
 
 /// Decodes a value that another one carries as bytes, so that its dropped fields are found with those
 /// of the other.
 pub(crate) fn decode_embedded<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {
+    let mut slot = None;
+    decode_payload(bytes, &mut slot)?;
+    Ok(filled(slot))
+}
+
+fn decode_payload(bytes: &[u8], slot: &mut dyn Slot) -> Result<(), CallError> {
     let begun = RUNNING.try_with(|running| Some(running.borrow_mut().as_mut()?.begin(bytes)));
-    let Ok(Some((index, bytes))) = begun else { return decode(bytes) };
+    let Ok(Some((index, bytes))) = begun else { return decode_into(bytes, slot) };
     let notes = RefCell::default();
-    let value = decode_noting(&bytes, Some(&notes));
+    let decoded = decode_noting(&bytes, Some(&notes), slot);
     RUNNING.with_borrow_mut(|running| {
         if let Some(payload) = running.as_mut().and_then(|it| it.payloads.get_mut(index)) {
             *payload = Payload { index, bytes, notes: notes.take() };
         }
     });
-    value
+    decoded
 }
 
 impl Running {

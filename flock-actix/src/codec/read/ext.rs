@@ -3,18 +3,14 @@
 //! Any value may turn out to be an `ext`. Calling rmp-serde for it would compile a second decoder for every
 //! type of message and state.
 
-use serde::de::value::{self, SeqDeserializer};
-use serde::de::{Deserializer, Error as _, IntoDeserializer, Visitor};
+use serde::de::value::SeqDeserializer;
+use serde::de::{Deserializer, IntoDeserializer, Visitor};
 
 use crate::codec::format::Error;
 
-pub(super) fn visit<'de, V: Visitor<'de>>(
-    tag: i8,
-    data: &'de [u8],
-    visitor: V,
-) -> Result<V::Value, Error> {
-    let parts = [Part::Tag(tag), Part::Data(data)];
-    visitor.visit_newtype_struct(SeqDeserializer::new(parts.into_iter())).map_err(Error::custom)
+/// Reads the content of the newtype struct.
+pub(super) fn reader(tag: i8, data: &[u8]) -> impl Deserializer<'_, Error = Error> {
+    SeqDeserializer::new([Part::Tag(tag), Part::Data(data)].into_iter())
 }
 
 enum Part<'de> {
@@ -22,7 +18,7 @@ enum Part<'de> {
     Data(&'de [u8]),
 }
 
-impl<'de> IntoDeserializer<'de> for Part<'de> {
+impl<'de> IntoDeserializer<'de, Error> for Part<'de> {
     type Deserializer = Self;
 
     fn into_deserializer(self) -> Self {
@@ -31,9 +27,9 @@ impl<'de> IntoDeserializer<'de> for Part<'de> {
 }
 
 impl<'de> Deserializer<'de> for Part<'de> {
-    type Error = value::Error;
+    type Error = Error;
 
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, value::Error> {
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self {
             Self::Tag(tag) => visitor.visit_i8(tag),
             Self::Data(data) => visitor.visit_borrowed_bytes(data),

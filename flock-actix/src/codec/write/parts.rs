@@ -84,7 +84,7 @@ pub(super) fn write_len(
 }
 
 /// A list, map or struct that is being encoded.
-pub(in crate::codec) struct Parts<'w> {
+pub(crate) struct Parts<'w> {
     output: &'w mut Output,
     /// The depth of the elements.
     depth: Depth,
