@@ -1,6 +1,7 @@
 //! Calls that only a durable bird can take: those with a key, and fresh reads.
 
 use std::fmt;
+use std::marker::PhantomData;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -12,8 +13,11 @@ use serde::de::DeserializeOwned;
 use crate::bird::field_rules::decode_answer;
 use crate::bird::handlers::Handlers;
 use crate::bird::{Durable, Hears, Wire, message_handler};
-use crate::calls::request::{Attempt, Callee, Deferred, Outgoing, Reply, Unsent};
-use crate::codec::{self, Format};
+use crate::calls::any_answer::{self, AnyAnswer};
+use crate::calls::callee::Callee;
+use crate::calls::request::{Deferred, Outgoing, Reply, Unsent};
+use crate::calls::underway::Attempt;
+use crate::codec::{self, Format, Value};
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::pending_calls::DecodeAnswer;
@@ -25,6 +29,7 @@ use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
 use crate::error::CallError;
 use crate::runtime::backoff::Backoff;
 use crate::runtime::bugs::{Bug, planted};
+use crate::runtime::tasks::BoxFuture;
 
 /// The default deadline of a keyed call. It outlasts the time that nests take to declare one dead,
 /// even under a quorum policy.
@@ -64,7 +69,7 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
     pub fn once(self, key: impl AsRef<[u8]>) -> DurableCall<M::Result> {
         match key.as_ref() {
             key if (1..=MAX_KEY).contains(&key.len()) => self.on_terms(Some(key.into())),
-            _ => DurableCall(State::Ready(Err(CallError::BadKey))),
+            _ => DurableCall(State::Ready(Err(CallError::BadKey)), PhantomData),
         }
     }
 
@@ -78,45 +83,40 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
     fn on_terms(self, key: Option<Box<[u8]>>) -> DurableCall<M::Result> {
         // The terms can't be added to a message that has left.
         let Deferred::Unsent(Some(Unsent { to, message, deadline, wait })) = self.0 else {
-            return DurableCall(State::Ready(Err(CallError::Interrupted)));
+            return DurableCall(State::Ready(Err(CallError::Interrupted)), PhantomData);
         };
-        let call = codec::encode_for(B::SPECIES, Format::Extended, &message).map(|payload| {
-            let callee = &const { Callee::of::<B, M>() };
-            let payload = payload.0.clone();
-            let decode = decode_answer::<B, M::Result>;
-            Box::new(Call {
-                to: to.to,
-                callee,
-                message: B::ID,
-                payload,
-                decode,
-                handlers: message_handler::of::<B>(),
-                key,
-                is_compared: true,
-                deadline,
-                wait,
-            })
-        });
-        DurableCall(State::Ready(call))
+        let call = Call {
+            to: to.to,
+            callee: &const { Callee::of::<B, M>() },
+            message: B::ID,
+            payload: Vec::new(),
+            decode: |plane, bytes| Ok(Box::new(decode_answer::<B, M::Result>(plane, bytes)?)),
+            handlers: message_handler::of::<B>(),
+            key,
+            is_compared: true,
+            deadline,
+            wait,
+        };
+        DurableCall(State::Ready(call.with_message(&message)), PhantomData)
     }
 }
 
 /// A call with a [key](Outgoing::once), or a [fresh](Outgoing::fresh) read. It is sent when it is
 /// awaited. Dropping it ends the waiting, but its handler may still run.
 #[must_use = "a call is made when it is awaited"]
-pub struct DurableCall<R>(State<R>);
+pub struct DurableCall<R>(State, PhantomData<fn() -> R>);
 
-enum State<R> {
-    Ready(Result<Box<Call<R>>, CallError>),
-    Running(Pin<Box<dyn Future<Output = Result<R, CallError>> + Send>>),
+enum State {
+    Ready(Result<Box<Call>, CallError>),
+    Running(BoxFuture<'static, Result<AnyAnswer, CallError>>),
 }
 
-struct Call<R> {
+struct Call {
     to: Target,
     callee: &'static Callee,
     message: MessageId,
     payload: Vec<u8>,
-    decode: DecodeAnswer<R>,
+    decode: DecodeAnswer<AnyAnswer>,
     handlers: &'static Handlers,
     /// `None` for a fresh read.
     key: Option<Box<[u8]>>,
@@ -149,12 +149,18 @@ impl<R: DeserializeOwned + Send + 'static> Future for DurableCall<R> {
     type Output = Result<R, CallError>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        any_answer::typed(self.0.poll(cx))
+    }
+}
+
+impl State {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<AnyAnswer, CallError>> {
         loop {
-            match &mut self.0 {
-                State::Running(call) => return call.as_mut().poll(cx),
-                State::Ready(call) => {
+            match self {
+                Self::Running(call) => return call.as_mut().poll(cx),
+                Self::Ready(call) => {
                     let call = std::mem::replace(call, Err(CallError::Interrupted))?;
-                    self.0 = State::Running(Box::pin(async move { call.run().await }));
+                    *self = Self::Running(Box::pin(async move { call.run().await }));
                 }
             }
         }
@@ -167,8 +173,13 @@ impl<R> fmt::Debug for DurableCall<R> {
     }
 }
 
-impl<R: Send + 'static> Call<R> {
-    async fn run(&self) -> Result<R, CallError> {
+impl Call {
+    fn with_message(self, message: &dyn Value) -> Result<Box<Self>, CallError> {
+        let payload = codec::encode_for(self.callee.kind.species, Format::Extended, message)?;
+        Ok(Box::new(Self { payload: payload.0.clone(), ..self }))
+    }
+
+    async fn run(&self) -> Result<AnyAnswer, CallError> {
         let plane = self.to.home().ok_or(CallError::Unbound)?;
         // One pass covers all attempts, so that no call is refused while it is in doubt.
         let _pass = if self.wait { None } else { self.callee.admit(plane, &self.to)? };
@@ -187,7 +198,7 @@ impl<R: Send + 'static> Call<R> {
     }
 
     /// Repeats a keyed call until it has an outcome that another attempt wouldn't change.
-    async fn insist(&self, plane: &Arc<DataPlane>, key: &[u8]) -> Result<R, CallError> {
+    async fn insist(&self, plane: &Arc<DataPlane>, key: &[u8]) -> Result<AnyAnswer, CallError> {
         // All attempts count as made now, so that none starts a bird that is stopped meanwhile.
         let made = plane.hlc();
         let deadline = plane.now() + self.deadline.unwrap_or(KEYED_DEADLINE);
@@ -244,7 +255,7 @@ impl<R: Send + 'static> Call<R> {
         terms: Terms<'_>,
         made: Hlc,
         within: Duration,
-    ) -> Reply<R> {
+    ) -> Reply<AnyAnswer> {
         let Self { to, callee, wait, .. } = self;
         let info = CallInfo { made, ..CallInfo::new(plane.me(), callee.id, TERMS) };
         let body = &self.wrapped(terms).write();

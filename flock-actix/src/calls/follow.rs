@@ -12,8 +12,8 @@ use tokio::sync::oneshot;
 
 use crate::bird::{Hears, Publishes, Wire};
 use crate::calls::bird_ref::BirdRef;
+use crate::calls::callee::why_not_started;
 use crate::calls::following::{Follow, Following};
-use crate::calls::request::why_not_started;
 use crate::delivery::DataPlane;
 use crate::error::{CallError, FollowError};
 use crate::feeds::follower::{Reader, Request, User};

@@ -1,6 +1,7 @@
 //! A call that waits for an outcome. `durable/calls/parked.rs` has the bird's side.
 
 use std::fmt;
+use std::marker::PhantomData;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -10,9 +11,11 @@ use flock_proto::{Hlc, MessageId, Time};
 
 use crate::bird::field_rules::decode_answer;
 use crate::bird::{Durable, Hears, Wire};
+use crate::calls::any_answer::{self, AnyAnswer};
+use crate::calls::callee::Callee;
 use crate::calls::durable_call::KEYED_DEADLINE;
 use crate::calls::measurement;
-use crate::calls::request::{Callee, Deferred, Outgoing, Unsent};
+use crate::calls::request::{Deferred, Outgoing, Unsent};
 use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
@@ -24,6 +27,7 @@ use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
 use crate::error::CallError;
 use crate::runtime::backoff::Backoff;
 use crate::runtime::bugs::{Bug, planted};
+use crate::runtime::tasks::BoxFuture;
 
 /// What a method returns for [`until_some`](Outgoing::until_some): an `Option<T>`, or a `Result<Option<T>, E>`.
 #[diagnostic::on_unimplemented(
@@ -87,7 +91,7 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
         M::Result: MaybeOutcome<Outcome = T>,
     {
         let Deferred::Unsent(Some(Unsent { to, message, deadline, .. })) = self.0 else {
-            return UntilSome(State::Ready(Err(CallError::Interrupted)));
+            return UntilSome(State::Ready(Err(CallError::Interrupted)), PhantomData);
         };
         let wait = codec::encode_for(B::SPECIES, Format::Extended, &message).map(|payload| Wait {
             to: to.to,
@@ -100,30 +104,31 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
             message: B::ID,
             payload: payload.0.clone(),
             decode: |plane, bytes| {
-                decode_answer::<B, M::Result>(plane, bytes).map(MaybeOutcome::into_outcome)
+                let outcome = decode_answer::<B, M::Result>(plane, bytes)?.into_outcome();
+                Ok(outcome.map(|it| Box::new(it) as AnyAnswer))
             },
             within: deadline.unwrap_or(KEYED_DEADLINE),
         });
-        UntilSome(State::Ready(wait))
+        UntilSome(State::Ready(wait), PhantomData)
     }
 }
 
 /// The future of [`Outgoing::until_some`]. It begins when it is awaited, and dropping it ends the wait.
 #[must_use = "a call is made when it is awaited"]
-pub struct UntilSome<T>(State<T>);
+pub struct UntilSome<T>(State, PhantomData<fn() -> T>);
 
-enum State<T> {
-    Ready(Result<Wait<T>, CallError>),
-    Running(Pin<Box<dyn Future<Output = Result<T, CallError>> + Send>>),
+enum State {
+    Ready(Result<Wait, CallError>),
+    Running(BoxFuture<'static, Result<AnyAnswer, CallError>>),
 }
 
-struct Wait<T> {
+struct Wait {
     to: Target,
     callee: &'static Callee,
     pending: Pending,
     message: MessageId,
     payload: Vec<u8>,
-    decode: DecodeAnswer<Option<T>>,
+    decode: DecodeAnswer<Option<AnyAnswer>>,
     within: Duration,
 }
 
@@ -141,12 +146,18 @@ impl<T: Send + 'static> Future for UntilSome<T> {
     type Output = Result<T, CallError>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        any_answer::typed(self.0.poll(cx))
+    }
+}
+
+impl State {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<AnyAnswer, CallError>> {
         loop {
-            match &mut self.0 {
-                State::Running(wait) => return wait.as_mut().poll(cx),
-                State::Ready(wait) => {
+            match self {
+                Self::Running(wait) => return wait.as_mut().poll(cx),
+                Self::Ready(wait) => {
                     let wait = std::mem::replace(wait, Err(CallError::Interrupted))?;
-                    self.0 = State::Running(Box::pin(wait.run()));
+                    *self = Self::Running(Box::pin(wait.run()));
                 }
             }
         }
@@ -160,16 +171,16 @@ impl<T> fmt::Debug for UntilSome<T> {
 }
 
 /// A wait that has begun.
-struct Waiting<'a, T> {
-    wait: &'a Wait<T>,
+struct Waiting<'a> {
+    wait: &'a Wait,
     plane: &'a Arc<DataPlane>,
     /// All its calls count as made at this time, so that none starts a bird that is stopped meanwhile.
     made: Hlc,
     deadline: Time,
 }
 
-impl<T: Send + 'static> Wait<T> {
-    async fn run(self) -> Result<T, CallError> {
+impl Wait {
+    async fn run(self) -> Result<AnyAnswer, CallError> {
         let plane = self.to.home().ok_or(CallError::Unbound)?;
         let deadline = plane.now() + self.within;
         let outcome = Waiting { wait: &self, plane, made: plane.hlc(), deadline }.insist().await;
@@ -178,9 +189,12 @@ impl<T: Send + 'static> Wait<T> {
     }
 }
 
-impl<T: Send + 'static> Waiting<'_, T> {
+impl Waiting<'_> {
     /// Sends one call, at once.
-    fn ask(&self, terms: Terms<'_>) -> impl Future<Output = Result<Option<T>, CallError>> + use<T> {
+    fn ask(
+        &self,
+        terms: Terms<'_>,
+    ) -> impl Future<Output = Result<Option<AnyAnswer>, CallError>> + use<> {
         let Self { wait, plane, made, deadline } = *self;
         let body = Wrapped { terms, message: wait.message, payload: &wait.payload }.write();
         let info = CallInfo { made, ..CallInfo::new(plane.me(), wait.callee.id, TERMS) };
@@ -189,7 +203,7 @@ impl<T: Send + 'static> Waiting<'_, T> {
     }
 
     /// Keeps a call at the bird, until the newest is answered, or the one before it ends the wait.
-    async fn watch(&self) -> Result<Option<T>, CallError> {
+    async fn watch(&self) -> Result<Option<AnyAnswer>, CallError> {
         let ask = || Box::pin(self.ask(Terms::Reading(self.wait.pending)));
         let mut newest = ask();
         let mut previous = None;
@@ -210,7 +224,7 @@ impl<T: Send + 'static> Waiting<'_, T> {
 
     /// Asks an older nest, which answers at once. Version 0.1.4 doesn't wait for a `Result`, but refuses a method
     /// that writes. Version 0.1.3 does neither.
-    async fn ask_older_nest(&self) -> Result<Option<T>, CallError> {
+    async fn ask_older_nest(&self) -> Result<Option<AnyAnswer>, CallError> {
         if self.wait.pending == Pending::OkNone {
             match self.ask(Terms::Reading(Pending::None)).await {
                 Err(CallError::NotHeard) => {}
@@ -220,7 +234,7 @@ impl<T: Send + 'static> Waiting<'_, T> {
         self.ask(Terms::Fresh).await
     }
 
-    async fn insist(&self) -> Result<T, CallError> {
+    async fn insist(&self) -> Result<AnyAnswer, CallError> {
         let Self { plane, deadline, .. } = *self;
         let mut backoff = Backoff::CALLS;
         let mut crashes = 0;
@@ -262,9 +276,9 @@ impl<T: Send + 'static> Waiting<'_, T> {
 }
 
 /// The answer to a call that has been renewed, if a deleted bird may have given it. The next call wouldn't get that.
-async fn last_word<T>(
-    call: Option<impl Future<Output = Result<Option<T>, CallError>>>,
-) -> Option<Result<Option<T>, CallError>> {
+async fn last_word(
+    call: Option<impl Future<Output = Result<Option<AnyAnswer>, CallError>>>,
+) -> Option<Result<Option<AnyAnswer>, CallError>> {
     Some(call?.await).filter(|it| matches!(it, Ok(Some(_)) | Err(CallError::NoSuchBird)))
 }
 

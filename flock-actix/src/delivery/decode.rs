@@ -37,7 +37,7 @@ impl DataPlane {
     }
 
     /// Like [`Self::decode`], without the type.
-    pub(super) fn decode_into(
+    pub(crate) fn decode_into(
         self: &Arc<Self>,
         bytes: &[u8],
         slot: &mut dyn Slot,

@@ -88,8 +88,9 @@ impl PendingCalls {
         Some(completion)
     }
 
+    /// Like [`Self::add`], for a completion that exists.
     #[inline(always)]
-    fn insert(
+    pub(crate) fn insert(
         &self,
         info: &mut CallInfo,
         timeout: Timeout,
@@ -226,7 +227,7 @@ impl DataPlane {
 }
 
 /// A pending call with its result type erased.
-trait PendingCaller: Send + Sync {
+pub(crate) trait PendingCaller: Send + Sync {
     /// Ends the call with an encoded answer or an error, unless it has ended already. The call must
     /// have been removed from the table of pending calls.
     fn end(&self, outcome: Result<(&Arc<DataPlane>, &[u8]), CallError>);
@@ -313,6 +314,7 @@ impl<R> Completion<R> {
 
     /// Marks the call as abandoned by its caller. The bird skips the message unless it has already
     /// started handling it.
+    #[cold]
     pub(crate) fn abandon(&self) {
         self.is_over.store(true, Ordering::Release);
         let outcome = lock(&self.state).outcome.take();

@@ -12,7 +12,7 @@ use flock_proto::{
     NestState, SpeciesId, Step, Time, hash64, route,
 };
 
-use crate::codec::{self, Format, Value};
+use crate::codec::Format;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::envelope::{Envelope, fail_all};
@@ -185,30 +185,9 @@ impl DataPlane {
         (!link.is_over_high_water()).then_some(RemoteRoute { dest, link, fingerprint })
     }
 
-    /// Encodes a message that originates on this nest, and appends it to the link of `way`. Returns
-    /// `None` if that has no link, or if the link rejects the message. The caller must then use
-    /// [`Target::dispatch`].
-    #[inline(always)]
-    pub(crate) fn send_to(
-        &self,
-        way: &Way<'_>,
-        name: &BirdName,
-        info: &CallInfo,
-        remaining: Duration,
-        species: &str,
-        message: &dyn Value,
-    ) -> Option<Sent> {
-        let Way::Link(route) = way else { return None };
-        match codec::encode_for(species, self.members.format(), message) {
-            Ok(body) if self.append_call(route, name, info, remaining, &body.0) => {
-                Some(Sent::Accepted)
-            }
-            Ok(_) => None,
-            Err(error) => Some(Sent::Failed(error)),
-        }
-    }
-
-    fn append_call(
+    /// Appends a message that originates on this nest to a link. Returns `false` if the link rejects
+    /// it. The caller must then use [`Target::dispatch`].
+    pub(crate) fn append_call(
         &self,
         route: &RemoteRoute,
         name: &BirdName,

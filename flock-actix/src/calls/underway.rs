@@ -1,0 +1,384 @@
+//! Sends calls and casts, and follows a call to its outcome, without the types of message and answer.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::Context;
+use std::time::Duration;
+
+use flock_proto::{BirdName, CallId, Hlc, Timeout};
+use tokio::time::timeout;
+
+use crate::calls::callee::{Callee, why_not_started};
+use crate::calls::measurement::{self, Measurement};
+use crate::codec::{self, ValueSlot, filled};
+use crate::delivery::DataPlane;
+use crate::delivery::call_info::CallInfo;
+use crate::delivery::envelope::Envelope;
+use crate::delivery::missing_labels::Need;
+use crate::delivery::pending_calls::PendingCaller;
+use crate::delivery::send::{Full, NoRoom, Sent, Target, Way};
+use crate::delivery::stats::{CallKind, CallRoute};
+use crate::durable::transactions::scope;
+use crate::error::CallError;
+use crate::overload::shedder::Pass;
+use crate::runtime::tasks::BoxFuture;
+use crate::spans::{self, Parent};
+
+/// A message on its sender's stack. It needs an envelope only if no link takes it directly.
+pub(super) trait Letter {
+    /// Holds the message until it is sealed.
+    fn slot(&mut self) -> &mut dyn ValueSlot;
+    fn seal(&mut self, info: &CallInfo) -> Envelope;
+}
+
+pub(super) struct NewCall {
+    pub(super) to: Target,
+    pub(super) caller: Arc<dyn PendingCaller>,
+    pub(super) deadline: Option<Duration>,
+    /// Whether to wait while there is no room for the message.
+    pub(super) wait: bool,
+}
+
+/// An attempt at a call whose message is already encoded.
+pub(super) struct Attempt<'a> {
+    pub(crate) to: &'a Target,
+    pub(super) callee: &'static Callee,
+    pub(super) info: CallInfo,
+    pub(super) body: &'a [u8],
+    pub(super) within: Duration,
+    pub(super) wait: bool,
+}
+
+/// What a caller keeps of its call.
+pub(super) struct Underway {
+    /// Set from the sending until the outcome.
+    to: Option<Target>,
+    callee: &'static Callee,
+    id: CallId,
+    /// The `route` label under which the metrics count this call if its answer arrives encoded.
+    route: CallRoute,
+    room: Option<Room>,
+    pass: Option<Box<Pass>>,
+    measurement: Option<Box<Measurement>>,
+}
+
+/// A future that waits until there is room for a message, then sends the message.
+type Room = BoxFuture<'static, ()>;
+
+impl Underway {
+    #[inline]
+    pub(super) fn new(callee: &'static Callee) -> Self {
+        Self {
+            to: None,
+            callee,
+            id: CallId::default(),
+            route: CallRoute::Remote,
+            room: None,
+            pass: None,
+            measurement: None,
+        }
+    }
+
+    /// Registers the call as pending and sends it.
+    #[inline]
+    pub(super) fn send(&mut self, call: NewCall, letter: &mut dyn Letter) -> Result<(), CallError> {
+        if spans::are_on() {
+            self.send_traced(call, letter)
+        } else {
+            self.send_untraced(call, letter)
+        }
+    }
+
+    fn send_traced(&mut self, call: NewCall, letter: &mut dyn Letter) -> Result<(), CallError> {
+        self.send_as::<true>(call, letter)
+    }
+
+    fn send_untraced(&mut self, call: NewCall, letter: &mut dyn Letter) -> Result<(), CallError> {
+        self.send_as::<false>(call, letter)
+    }
+
+    #[inline(always)]
+    fn send_as<const TRACED: bool>(
+        &mut self,
+        call: NewCall,
+        letter: &mut dyn Letter,
+    ) -> Result<(), CallError> {
+        let NewCall { to, caller, deadline, wait } = call;
+        let callee = self.callee;
+        let Some(plane) = to.home() else { return Err(CallError::Unbound) };
+        let within = deadline.unwrap_or(plane.settings.call_deadline);
+        if callee.is_durable {
+            scope::refuse_plain_call(to.name())?;
+            if !wait && let Some(pass) = callee.admit(plane, &to)? {
+                self.pass = Some(Box::new(pass));
+            }
+        }
+        let mut info = callee.info(plane, plane.hlc());
+        // Only an `Envelope` can carry the call's span.
+        let way = if TRACED { Way::Unknown } else { to.way(plane, info.species) };
+        if plane.pending_calls().insert(&mut info, within.into(), way.link(), caller).is_none() {
+            measurement::rejected(&to, &callee.kind);
+            return Err(CallError::Overloaded);
+        }
+        self.id = info.id;
+        let mut parent = None;
+        if TRACED || info.weight > 0 {
+            let span = TRACED.then(|| spans::call(to.name(), callee.shown_as, callee.kind.message));
+            parent = span.clone().map(Parent::Local);
+            self.measurement = Some(Measurement::begin(plane, info.weight, span));
+        }
+        let post = Post { plane, to: &to, way: &way, callee };
+        let sent = match post.over_link(letter, &info, within) {
+            Some(sent) => sent,
+            None => post.in_envelope(letter, &info, parent),
+        };
+        drop(way);
+        match sent {
+            Sent::Accepted => {}
+            Sent::NoRoom(no_room) => self.room = wait_or_lose(plane, &to, no_room, wait),
+            Sent::Failed(error) => {
+                plane.pending_calls().remove(info.id);
+                measurement::failed(
+                    &to,
+                    &callee.kind,
+                    info.id,
+                    error.label(),
+                    self.measurement.take(),
+                );
+                return Err(error);
+            }
+        }
+        self.to = Some(to);
+        Ok(())
+    }
+
+    pub(super) fn of_attempt(
+        plane: &Arc<DataPlane>,
+        attempt: Attempt<'_>,
+        caller: Arc<dyn PendingCaller>,
+    ) -> Result<Self, CallError> {
+        let Attempt { to, callee, mut info, body, within, wait } = attempt;
+        scope::refuse_plain_call(to.name())?;
+        // Start the timeout now. Deadlines are checked every 20 ms, and a timeout that started at
+        // the next check could end 40 ms late.
+        let timeout = Timeout::At(plane.now() + within);
+        if plane.pending_calls().insert(&mut info, timeout, None, caller).is_none() {
+            measurement::rejected(to, &callee.kind);
+            return Err(CallError::Overloaded);
+        }
+        let CallKind { species, message, .. } = callee.kind;
+        let span = spans::are_on().then(|| spans::call(to.name(), species, message));
+        let measurement = (span.is_some() || info.weight > 0)
+            .then(|| Measurement::begin(plane, info.weight, span.clone()));
+        let envelope = plane.own_envelope(to.name().as_str(), &info, body, within);
+        let envelope =
+            envelope.map(|it| span.map(Parent::Local).into_iter().fold(it, Envelope::traced));
+        let no_room = envelope.and_then(|it| to.dispatch(plane, &Way::Unknown, it).err());
+        let room = no_room.and_then(|it| wait_or_lose(plane, to, it, wait));
+        let route = measurement::route_of(plane, to);
+        Ok(Self { to: Some(to.clone()), callee, id: info.id, route, room, pass: None, measurement })
+    }
+
+    #[inline]
+    pub(super) const fn is_open(&self) -> bool {
+        self.to.is_some()
+    }
+
+    #[inline]
+    pub(super) const fn waits_for_room(&self) -> bool {
+        self.room.is_some()
+    }
+
+    #[inline]
+    pub(super) fn poll_room(&mut self, cx: &mut Context<'_>) {
+        if let Some(room) = &mut self.room
+            && room.as_mut().poll(cx).is_ready()
+        {
+            self.room = None;
+        }
+    }
+
+    #[cfg(feature = "testing")]
+    pub(super) fn recode_answer(&self, answer: &mut dyn ValueSlot) -> Result<(), CallError> {
+        let plane = self.to.as_ref().and_then(Target::home);
+        plane.map_or(Ok(()), |plane| recode(plane, self.callee, answer))
+    }
+
+    /// Records the outcome. `is_local` says that it didn't come in a reply, so the call is still pending.
+    #[inline]
+    pub(super) fn finish(&mut self, is_local: bool, error: Option<&mut CallError>) {
+        self.room = None;
+        self.pass = None;
+        let Some(to) = self.to.take() else { return };
+        let Some(plane) = to.home() else { return };
+        let mut route = self.route;
+        if is_local {
+            route = CallRoute::Local;
+            plane.pending_calls().remove(self.id);
+        }
+        if let Some(error) = error {
+            return self.on_failure(&to, plane, error);
+        }
+        let stats = plane.stats.calls.of(&self.callee.kind, self.id);
+        stats.answered[route as usize].fetch_add(1, Ordering::Relaxed);
+        if let Some(measurement) = self.measurement.take() {
+            measurement.finish(plane, stats, route, None);
+        }
+    }
+
+    /// Makes the error as precise as this nest can, and records it.
+    #[cold]
+    fn on_failure(&mut self, to: &Target, plane: &Arc<DataPlane>, error: &mut CallError) {
+        if self.callee.on_demand && *error == CallError::NoSuchBird {
+            *error = why_not_started(plane, to.hash(), self.callee.id);
+        }
+        if matches!(error, CallError::NoEligibleNest) {
+            plane.check_labels(Need::new(self.callee.kind.species, self.callee.labels, &[]));
+        }
+        if matches!(error, CallError::TimedOut)
+            && let Some(reason) = plane.why_retrying(to.name())
+        {
+            *error = CallError::NotHatched { reason };
+        }
+        measurement::failed(to, &self.callee.kind, self.id, error.label(), self.measurement.take());
+    }
+
+    #[cold]
+    pub(super) fn cancel(&mut self, is_pending: bool) {
+        let Some(to) = self.to.take() else { return };
+        measurement::failed(&to, &self.callee.kind, self.id, "cancelled", self.measurement.take());
+        if is_pending && let Some(plane) = to.home() {
+            plane.give_up(self.id, to.name(), to.hash(), self.callee.id);
+        }
+    }
+}
+
+pub(super) fn cast(
+    plane: &Arc<DataPlane>,
+    to: &Target,
+    callee: &Callee,
+    made: Hlc,
+    letter: &mut dyn Letter,
+) {
+    let mut info = callee.info(plane, made);
+    let within = plane.settings.call_deadline;
+    let parent = spans::are_on()
+        .then(|| spans::cast(to.name(), callee.shown_as, callee.kind.message))
+        .flatten();
+    let way = if parent.is_none() { to.way(plane, info.species) } else { Way::Unknown };
+    let post = Post { plane, to, way: &way, callee };
+    let sent = post.over_link(letter, &info, within).unwrap_or_else(|| {
+        info.deadline = plane.now() + within;
+        post.in_envelope(letter, &info, parent)
+    });
+    match sent {
+        Sent::Accepted => {}
+        Sent::NoRoom(no_room) => plane.losses.lose(no_room.envelope),
+        Sent::Failed(error) => plane.losses.lose_cast(to.name(), &error),
+    }
+}
+
+/// Takes one letter to its bird.
+struct Post<'a> {
+    plane: &'a Arc<DataPlane>,
+    to: &'a Target,
+    way: &'a Way<'a>,
+    callee: &'a Callee,
+}
+
+impl Post<'_> {
+    /// `None` if the way has no link, or if the link rejects the message.
+    #[inline(always)]
+    fn over_link(
+        &self,
+        letter: &mut dyn Letter,
+        info: &CallInfo,
+        within: Duration,
+    ) -> Option<Sent> {
+        let Self { plane, to, way: Way::Link(route), callee } = *self else { return None };
+        let message = filled(letter.slot().value());
+        match codec::encode_for(callee.kind.species, plane.members.format(), message) {
+            Ok(body) if plane.append_call(route, to.name(), info, within, &body.0) => {
+                Some(Sent::Accepted)
+            }
+            Ok(_) => None,
+            Err(error) => Some(Sent::Failed(error)),
+        }
+    }
+
+    #[inline(always)]
+    fn in_envelope(
+        &self,
+        letter: &mut dyn Letter,
+        info: &CallInfo,
+        parent: Option<Parent>,
+    ) -> Sent {
+        #[cfg(feature = "testing")]
+        if let Err(error) = recode(self.plane, self.callee, letter.slot()) {
+            return Sent::Failed(error);
+        }
+        let envelope = match parent {
+            Some(parent) => letter.seal(info).traced(parent),
+            None => letter.seal(info),
+        };
+        match self.to.dispatch(self.plane, self.way, envelope) {
+            Ok(()) => Sent::Accepted,
+            Err(no_room) => Sent::NoRoom(no_room),
+        }
+    }
+}
+
+/// Round-trips a local message or answer through the codec. `TestFlock` enables this so that even
+/// single-nest tests catch values that can't be sent to another nest.
+#[cfg(feature = "testing")]
+#[inline]
+fn recode(
+    plane: &Arc<DataPlane>,
+    callee: &Callee,
+    slot: &mut dyn ValueSlot,
+) -> Result<(), CallError> {
+    if !plane.settings.encodes_all {
+        return Ok(());
+    }
+    let encoded =
+        codec::encode_for(callee.kind.species, plane.members.format(), filled(slot.value()))?;
+    plane.decode_into(&encoded.0, slot)
+}
+
+/// Handles a call that a full queue rejected. Returns the future that retries it if the caller wants
+/// to `wait`, and otherwise fails the call.
+#[cold]
+fn wait_or_lose(plane: &Arc<DataPlane>, to: &Target, no_room: NoRoom, wait: bool) -> Option<Room> {
+    if !wait {
+        plane.losses.lose(no_room.envelope);
+        return None;
+    }
+    Some(Box::pin(wait_for_room(plane.clone(), to.name().clone(), no_room)))
+}
+
+/// Retries a message that a full queue rejected, until it is sent or its call ends.
+async fn wait_for_room(plane: Arc<DataPlane>, name: BirdName, mut no_room: NoRoom) {
+    // The longest pause between two attempts. The task can miss the notification that a queue has
+    // room, so without this limit it could wait forever.
+    const LOOK_AGAIN: Duration = Duration::from_millis(20);
+    let hash = name.hash64();
+    loop {
+        let NoRoom { envelope, full } = no_room;
+        let room = async {
+            match full {
+                Full::Inbox(entry) => entry.room().notified().await,
+                Full::Link(link) => link.drained().await,
+                Full::Queues => pending().await,
+            }
+        };
+        let _ = timeout(LOOK_AGAIN, room).await;
+        if envelope.is_over(plane.now()) {
+            return envelope.fail(CallError::TimedOut);
+        }
+        match plane.dispatch(name.as_str(), hash, envelope) {
+            Ok(()) => return,
+            Err(again) => no_room = again,
+        }
+    }
+}
