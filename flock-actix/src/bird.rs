@@ -339,6 +339,9 @@ pub trait Hears<M: Wire>: Bird + Handler<M> {
     /// Whether a hand-written handler answers the message with a `Result`.
     #[doc(hidden)]
     const HANDLER_MAY_FAIL: bool = false;
+    /// Whether a hand-written handler returns its answer, as it is or in a `MessageResult`.
+    #[doc(hidden)]
+    const ANSWERS_AT_ONCE: bool = false;
 }
 
 /// Implemented for each species whose birds a store keeps.
@@ -533,6 +536,7 @@ macro_rules! bird {
             const NAME: &'static str = "flock.chirp";
             const ID: $crate::__private::MessageId =
                 $crate::__private::MessageId::of("flock.chirp");
+            const ANSWERS_AT_ONCE: bool = true;
         }
         impl $crate::__private::actix::Handler<$crate::Chirp> for $b {
             type Result = ();
@@ -556,6 +560,7 @@ macro_rules! bird {
                     $crate::__private::MessageId::of(<$b as $crate::Hears<$m>>::NAME);
                 const HANDLER_MAY_FAIL: bool =
                     $crate::bird!(@probe <$m as $crate::__private::actix::Message>::Result, IS_RESULT);
+                const ANSWERS_AT_ONCE: bool = $crate::bird!(@probe ($b, $m), ANSWERS_AT_ONCE);
             }
         )*
         const _: () = assert!(

@@ -28,6 +28,7 @@ use crate::error::CallError;
 use crate::in_flight::blame::Blame;
 use crate::in_flight::excuses::Excuses;
 use crate::in_flight::open_calls::{GroupId, NO_MESSAGE, OpenCalls};
+use crate::runtime::tasks::spawn_local;
 
 /// The [`InFlight`] of one instance, created when it is first needed. Most birds never need it,
 /// because they answer all calls at once.
@@ -82,7 +83,7 @@ impl InFlight {
         guards: impl Sized + 'static,
     ) {
         let flight = self.begin_call(message);
-        actix_rt::spawn(async move {
+        spawn_local(async move {
             let _guards = guards;
             answer_to.finish(flight.answer(async { answer.await.ok() }).await);
         });

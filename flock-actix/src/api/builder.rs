@@ -24,10 +24,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use actix::{AsyncContext, Context};
-use flock_proto::{Config, MAX_WEIGHT, Me, Nest, NestName, Policy, Rebalancing, SpeciesId};
+use flock_proto::{Config, MAX_WEIGHT, Me, Nest, NestName, Policy, Rebalancing};
 use tokio::sync::{oneshot, watch};
 use tracing::Instrument;
 
+use crate::bird::handlers::Handlers;
+use crate::delivery::species::Species;
 use crate::bird::{Bird, message_handler};
 use crate::check::reader::Reader;
 use crate::control::core_handle::Core;
@@ -55,6 +57,7 @@ use crate::overload;
 use crate::runtime::clock::Clock;
 use crate::runtime::host::Host;
 use crate::runtime::sockets::Listener;
+use crate::runtime::tasks::BoxFuture;
 use crate::runtime::threads::Threads;
 #[cfg(feature = "noise")]
 use crate::security::noise::Keyring;
@@ -199,23 +202,12 @@ impl Builder {
 
     /// Adds a species that this nest can run.
     pub fn species<B: Bird>(mut self) -> Self {
-        // Two species must not share a wire name, so the nest refuses to start if a name is added
-        // twice. Adding the same species twice would be harmless, but is refused too. Recognizing
-        // that case would mean comparing function pointers, which is unreliable.
-        let new = species::<B>();
-        let taken = self
-            .species
-            .values()
-            .find_map(|it| it.names().into_iter().find(|name| new.names().contains(name)));
-        self.species.insert(SpeciesId::of(B::SPECIES), new);
+        self.add_species(species::<B>(), message_handler::of::<B>());
         self.launchers.add::<B>();
         if B::DURABLE {
             self.readers.push(Reader::of::<B>);
-            let kinds =
-                message_handler::of::<B>().all().filter_map(|it| Some(it.job?.kind(it.name)));
-            self.job_kinds.insert(B::SPECIES, kinds.collect());
         }
-        if B::IMPLEMENTS_MIGRATE && B::MIGRATION.is_none() {
+        if const { B::IMPLEMENTS_MIGRATE && B::MIGRATION.is_none() } {
             tracing::warn!(
                 "birds of species {name} lose their state when they move, although the species \
                  implements `Migrate`; add `migrates` to `#[species]`, or declare it with \
@@ -223,8 +215,23 @@ impl Builder {
                 name = B::SPECIES
             );
         }
-        self.duplicate = taken.or(self.duplicate);
         self
+    }
+
+    fn add_species(&mut self, new: Species, handlers: &Handlers) {
+        // Two species must not share a wire name, so the nest refuses to start if a name is added
+        // twice. Adding the same species twice would be harmless, but is refused too. Recognizing
+        // that case would mean comparing function pointers, which is unreliable.
+        let taken = self
+            .species
+            .values()
+            .find_map(|it| it.names().into_iter().find(|name| new.names().contains(name)));
+        self.duplicate = taken.or(self.duplicate);
+        if new.rules.durable {
+            let kinds = handlers.all().filter_map(|it| Some(it.job?.kind(it.name)));
+            self.job_kinds.insert(new.name, kinds.collect());
+        }
+        self.species.insert(handlers.id, new);
     }
 
     /// Adds a value that the birds on this nest can read with
@@ -477,7 +484,12 @@ impl Builder {
         self.start(false).await
     }
 
-    async fn start(mut self, networked: bool) -> Result<Flock, StartError> {
+    /// Without the box, each user's program would compile the whole start of a nest.
+    fn start(self, networked: bool) -> BoxFuture<'static, Result<Flock, StartError>> {
+        Box::pin(self.check_and_start(networked))
+    }
+
+    async fn check_and_start(mut self, networked: bool) -> Result<Flock, StartError> {
         self.apply_settings();
         crate::runtime::panics::note_places();
         self.check_seeds()?;

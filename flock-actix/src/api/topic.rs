@@ -124,6 +124,7 @@ impl<E: TopicEvent> SpeciesInfo for Topic<E> {
 impl<E: TopicEvent> Hears<Chirp> for Topic<E> {
     const NAME: &'static str = "flock.chirp";
     const ID: MessageId = MessageId::of(<Self as Hears<Chirp>>::NAME);
+    const ANSWERS_AT_ONCE: bool = true;
 }
 
 impl<E: TopicEvent> Handler<Chirp> for Topic<E> {
@@ -135,6 +136,7 @@ impl<E: TopicEvent> Handler<Chirp> for Topic<E> {
 impl<E: TopicEvent> Hears<Publish<E>> for Topic<E> {
     const NAME: &'static str = "flock.publish";
     const ID: MessageId = MessageId::of(<Self as Hears<Publish<E>>>::NAME);
+    const ANSWERS_AT_ONCE: bool = true;
 }
 
 impl<E: TopicEvent> Handler<Publish<E>> for Topic<E> {

@@ -1,10 +1,12 @@
 //! What the output of `#[species]` and `#[derive(Hatch)]` uses to decide by type, which a macro can't.
 //! Several traits exist only for the text of their compiler error.
 //!
+//! - `at_once`: recognises the handlers that return their answer.
 //! - `error_text`: finds the `Err` in what a method returns.
 //! - `notice`: the messages that Flock itself sends to a method.
 //! - `unit_as_empty`: lets a message without arguments gain some.
 
+mod at_once;
 mod error_text;
 mod notice;
 mod unit_as_empty;
@@ -107,6 +109,8 @@ impl<J: Job, T> Probe<JobProgress<J, T>> {
 pub trait Otherwise {
     /// For all types but `Result`.
     const IS_RESULT: bool = false;
+    /// For a handler whose answer may come later.
+    const ANSWERS_AT_ONCE: bool = false;
     /// Without `Message`.
     const IS_MESSAGE: bool = false;
     /// Without serde's traits or `Send`.

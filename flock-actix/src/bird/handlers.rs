@@ -68,6 +68,22 @@ impl Handlers {
         self.all().find(|it| it.progress_of == Some(job))
     }
 
+    pub(crate) fn name_of_type(&self, of: TypeId) -> Option<&'static str> {
+        Some(self.all().find(|it| it.message_type == of)?.name)
+    }
+
+    pub(crate) fn has(&self, is_wanted: fn(&Accepted) -> bool) -> bool {
+        self.all().any(is_wanted)
+    }
+
+    pub(crate) fn names(&self) -> Vec<&'static str> {
+        self.all().map(|it| it.name).collect()
+    }
+
+    pub(crate) fn schedules(&self) -> Vec<&'static DeclaredSchedule> {
+        self.all().filter_map(|it| it.schedule).collect()
+    }
+
     pub(crate) fn named(&self, name: &str) -> Option<&'static Accepted> {
         self.all().find(|it| it.name == name)
     }

@@ -5,9 +5,10 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::task::Poll;
 
 use actix::dev::MessageResponse;
-use actix::{Actor, ActorContext, Context, MessageResult, ResponseFuture};
+use actix::{Actor, ActorContext, Context, Handler, MessageResult, ResponseFuture};
 use flock_proto::{MessageId, SpeciesId};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
@@ -19,14 +20,14 @@ use crate::bird::schedule::DeclaredSchedule;
 use crate::bird::shared::Shared;
 use crate::bird::stored_part::{self, StoredField};
 use crate::bird::{Bird, Hears, Migration, Wire, field_rules, responses};
-use crate::codec::{self, Format};
+use crate::codec::{self, Value};
 use crate::delivery::DataPlane;
 use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::call_info::CallInfo;
-use crate::delivery::envelope::{Append, Envelope, TypedMessage};
+use crate::delivery::envelope::{Envelope, TypedMessage};
 use crate::delivery::pending_calls::Completion;
 use crate::delivery::reply::{AnswerTo, Caller};
-use crate::durable::calls::answers::Later;
+use crate::durable::calls::answers::{Answer, Later};
 use crate::durable::door::Engine;
 use crate::durable::handle::log_of_running_bird;
 use crate::durable::inbox::method::InboxMethod;
@@ -34,12 +35,11 @@ use crate::error::CallError;
 use crate::feeds::joining::{Followed, on_follow};
 use crate::feeds::locating::on_locate;
 use crate::feeds::wire::{FOLLOW, LOCATE, LogExtent};
-use crate::in_flight::excuses::is_reminder;
+use crate::in_flight::excuses::{Excuse, is_reminder};
 use crate::reminders::due::Retry;
 use crate::runtime::activity;
 use crate::spans;
 use crate::store::Capabilities;
-use crate::transport::interface::LinkError;
 
 /// What [`bird!`](crate::bird!) declares about a species. Don't implement it by hand.
 #[diagnostic::on_unimplemented(
@@ -203,12 +203,13 @@ fn run_encoded<B: Bird>(call: BoxedCall, bird: &mut B, ctx: &mut Context<B>, sha
 #[inline(never)]
 fn follow<B: Bird>(call: BoxedCall, bird: &mut B, ctx: &mut Context<B>, shared: &Shared) {
     let hears = |message| find::<B>(message).is_some();
-    let log = |name: &str| {
-        let (id, positions) = log_of_running_bird(name)?;
-        Some(LogExtent { id, first: positions.start, end: positions.end })
-    };
     let run = &mut |inner| run_encoded(inner, bird, ctx, shared);
-    on_follow(call.into_inner(), Followed { hears, log }, &shared.lazy, run);
+    on_follow(call.into_inner(), Followed { hears, log: log_extent }, &shared.lazy, run);
+}
+
+fn log_extent(name: &str) -> Option<LogExtent> {
+    let (id, positions) = log_of_running_bird(name)?;
+    Some(LogExtent { id, first: positions.start, end: positions.end })
 }
 
 fn handle_encoded<B: Hears<M>, M: Wire>(
@@ -223,10 +224,10 @@ fn handle_encoded<B: Hears<M>, M: Wire>(
     if B::HANDLER_MAY_FAIL && is_from_outbox {
         return call.into_reply().fail(CallError::NotHeard);
     }
-    let mut decoded = decode_message::<B, M>(&call.reply.plane, &call.body);
-    if B::DURABLE && is_from_outbox {
-        decoded = decoded.and_then(unversioned);
-    }
+    let decoded = match is_from_outbox {
+        true if B::DURABLE => decode_stored::<B, M>(&call.reply.plane, &call.body),
+        _ => decode_message::<B, M>(&call.reply.plane, &call.body),
+    };
     let reply = call.into_reply();
     match decoded {
         Ok(message) => handle(bird, ctx, message, shared, AnswerTo::Nest(reply, B::SPECIES)),
@@ -240,8 +241,15 @@ fn engine<B: SpeciesInfo>(shared: &Shared) -> Option<&Engine> {
 }
 
 /// Refuses a stored message with a part whose type has a version, since nothing has upgraded that.
-fn unversioned<M: Wire>(message: M) -> Result<M, CallError> {
-    codec::refuse_versions(&message).map(|()| message).map_err(CallError::NotDecodable)
+#[inline(never)]
+fn decode_stored<B: Bird, M: Wire>(plane: &Arc<DataPlane>, body: &[u8]) -> Result<M, CallError> {
+    let decoded = decode_message::<B, M>(plane, body);
+    if let Ok(message) = &decoded
+        && let Err(why) = codec::refuse_versions(message)
+    {
+        return Err(CallError::NotDecodable(why));
+    }
+    decoded
 }
 
 fn fire<B: Hears<M>, M: Wire>(
@@ -250,24 +258,65 @@ fn fire<B: Hears<M>, M: Wire>(
     plane: &Arc<DataPlane>,
     body: &[u8],
 ) -> Result<Fired, CallError> {
-    let message = decode_message::<B, M>(plane, body).and_then(unversioned)?;
+    let message = decode_stored::<B, M>(plane, body)?;
     if const { B::METHOD.is_some() } {
-        let method = B::METHOD.ok_or(CallError::NotHeard)?;
-        return Ok(Fired::Method(activity::handling(B::ID, || method(bird, message, ctx)).error));
+        return Ok(Fired::Method(call_method(bird, ctx, message).error));
     }
-    let (to, mut from) = oneshot::channel();
-    activity::handling(B::ID, || B::handle(bird, message, ctx)).handle(ctx, Some(to));
-    Ok(Fired::Handler(Box::new(move |task| {
+    let response = call_handler(bird, ctx, message);
+    if const { B::ANSWERS_AT_ONCE } {
+        return Ok(fired_at_once(&ready_answer::<M>(&mut Some(response))));
+    }
+    let (to, from) = oneshot::channel();
+    response.handle(ctx, Some(to));
+    Ok(fired_later(from))
+}
+
+fn fired_at_once(answer: &dyn Any) -> Fired {
+    let mut handled = Some(unless_retry(answer));
+    Fired::Handler(Box::new(move |_| handled.take().map_or(Poll::Pending, Poll::Ready)))
+}
+
+fn fired_later<R: 'static>(mut from: oneshot::Receiver<R>) -> Fired {
+    Fired::Handler(Box::new(move |task| {
         // `unconstrained`, so that a result is seen in the turn in which it appears.
         Pin::new(&mut tokio::task::unconstrained(&mut from)).poll(task).map(|result| {
             let result =
                 result.map_err(|_| NotHandled::Unfinished("its handler was interrupted".into()))?;
-            match (&result as &dyn Any).downcast_ref::<Result<(), Retry>>() {
-                Some(Err(retry)) => Err(NotHandled::Retry(retry.reason().to_owned())),
-                _ => Ok(()),
-            }
+            unless_retry(&result)
         })
-    })))
+    }))
+}
+
+fn unless_retry(answer: &dyn Any) -> Result<(), NotHandled> {
+    match answer.downcast_ref::<Result<(), Retry>>() {
+        Some(Err(retry)) => Err(NotHandled::Retry(retry.reason().to_owned())),
+        _ => Ok(()),
+    }
+}
+
+#[inline]
+fn call_method<B: Hears<M>, M: Wire>(
+    bird: &mut B,
+    ctx: &mut Context<B>,
+    message: M,
+) -> Returned<M::Result> {
+    let Some(method) = B::METHOD else { unreachable!("the message has no method") };
+    activity::handling(B::ID, || method(bird, message, ctx))
+}
+
+#[inline]
+fn call_handler<B: Hears<M>, M: Wire>(
+    bird: &mut B,
+    ctx: &mut Context<B>,
+    message: M,
+) -> <B as Handler<M>>::Result {
+    activity::handling(B::ID, || B::handle(bird, message, ctx))
+}
+
+/// Excuses a crash in the handler of a reminder.
+#[inline]
+fn excuse_if(is_reminder: bool, shared: &Shared) -> Option<Excuse> {
+    is_reminder.then(|| shared.in_flight().excuses.begin())
 }
 
 /// Makes the bird handle a message. `answer_to` gets the answer, at once or when it is ready.
@@ -279,9 +328,11 @@ fn handle<B: Hears<M>, M: Wire>(
     shared: &Shared,
     answer_to: AnswerTo<M::Result>,
 ) {
-    // The condition is a constant, so that only one of the two is compiled for each message.
+    // The conditions are constants, so that only one of the three is compiled for each message.
     if const { B::METHOD.is_some() } {
         run_method(bird, ctx, message, shared, answer_to);
+    } else if const { B::ANSWERS_AT_ONCE } {
+        run_at_once(bird, ctx, message, shared, answer_to);
     } else {
         run_handler(bird, ctx, message, shared, answer_to);
     }
@@ -294,9 +345,8 @@ fn run_method<B: Hears<M>, M: Wire>(
     shared: &Shared,
     answer_to: AnswerTo<M::Result>,
 ) {
-    let Some(method) = B::METHOD else { return };
-    let _excuse = is_reminder::<M>().then(|| shared.in_flight().excuses.begin());
-    let Returned { answer, error } = activity::handling(B::ID, || method(bird, message, ctx));
+    let _excuse = excuse_if(is_reminder::<M>(), shared);
+    let Returned { answer, error } = call_method(bird, ctx, message);
     if let Some(why) = &error
         && (!answer_to.is_call() || is_reminder::<M>())
     {
@@ -310,6 +360,18 @@ fn run_method<B: Hears<M>, M: Wire>(
     }
 }
 
+fn run_at_once<B: Hears<M>, M: Wire>(
+    bird: &mut B,
+    ctx: &mut Context<B>,
+    message: M,
+    shared: &Shared,
+    answer_to: AnswerTo<M::Result>,
+) {
+    let _excuse = excuse_if(is_reminder::<M>(), shared);
+    let answer = ready_answer::<M>(&mut Some(call_handler(bird, ctx, message)));
+    finish(ctx, shared, answer_to, Ok(answer));
+}
+
 fn run_handler<B: Hears<M>, M: Wire>(
     bird: &mut B,
     ctx: &mut Context<B>,
@@ -317,33 +379,32 @@ fn run_handler<B: Hears<M>, M: Wire>(
     shared: &Shared,
     answer_to: AnswerTo<M::Result>,
 ) {
-    let finish = |ctx: &Context<B>, to: AnswerTo<M::Result>, outcome| match &shared.engine {
-        Some(engine) if B::DURABLE => engine.answer(to, outcome, ctx.state().stopping()),
-        _ => to.finish(outcome),
-    };
-    let mut excuse = is_reminder::<M>().then(|| shared.in_flight().excuses.begin());
-    let mut response = Some(activity::handling(B::ID, || B::handle(bird, message, ctx)));
-    if let Some(answer) = ready_answer::<M, _>(&mut response) {
-        return finish(ctx, answer_to, Ok(answer));
-    }
+    let mut excuse = excuse_if(is_reminder::<M>(), shared);
+    let mut response = Some(call_handler(bird, ctx, message));
     // actix runs a `ResponseFuture` outside the actor, where no crash interrupts it.
     excuse.take_if(|_| (&response as &dyn Any).is::<Option<ResponseFuture<M::Result>>>());
     if let Some(blame) = shared.lazy.get().and_then(|it| it.blame.take()) {
         blame.watch::<B, M::Result>(&mut response);
     }
     let span = spans::are_on().then(|| responses::instrument::<B, M::Result>(&mut response));
-    let undone = engine::<B>(shared)
-        .and_then(|engine| responses::watch_for_undoing::<B, M::Result>(engine, &mut response));
+    let undone = match &shared.engine {
+        Some(engine) if B::DURABLE => {
+            responses::watch_for_undoing::<B, M::Result>(engine, &mut response)
+        }
+        _ => None,
+    };
     let Some(response) = response else {
-        return finish(ctx, answer_to, Err(CallError::Interrupted));
+        return finish(ctx, shared, answer_to, Err(CallError::Interrupted));
     };
     // A cast has no answer, but still needs this channel to signal that the handler has finished.
     // The bird waits for that signal before it moves to another nest.
     let (sender, mut answer) = oneshot::channel();
     response.handle(ctx, Some(sender));
     match (answer.try_recv(), &shared.engine) {
-        (Ok(answer), _) => finish(ctx, answer_to, Ok(answer)),
-        (Err(TryRecvError::Closed), _) => finish(ctx, answer_to, Err(CallError::Interrupted)),
+        (Ok(answer), _) => finish(ctx, shared, answer_to, Ok(answer)),
+        (Err(TryRecvError::Closed), _) => {
+            finish(ctx, shared, answer_to, Err(CallError::Interrupted))
+        }
         (Err(TryRecvError::Empty), Some(engine)) if B::DURABLE => {
             engine.answer_later(Later { message: B::ID, answer, to: answer_to, undone, span });
         }
@@ -353,23 +414,30 @@ fn run_handler<B: Hears<M>, M: Wire>(
     }
 }
 
-/// Returns the answer if the handler responded synchronously. This fast path avoids allocating a
-/// channel.
-fn ready_answer<M: Wire, R: 'static>(response: &mut Option<R>) -> Option<M::Result> {
-    let response: &mut dyn Any = response;
-    if let Some(result) = response.downcast_mut::<Option<MessageResult<M>>>() {
-        return result.take().map(|MessageResult(answer)| answer);
+/// Passes on the outcome of a hand-written handler.
+#[inline]
+fn finish<B: Bird, R: Answer>(
+    ctx: &Context<B>,
+    shared: &Shared,
+    to: AnswerTo<R>,
+    outcome: Result<R, CallError>,
+) {
+    match &shared.engine {
+        Some(engine) if B::DURABLE => engine.answer(to, outcome, ctx.state().stopping()),
+        _ => to.finish(outcome),
     }
-    if is_plain::<R>() { response.downcast_mut::<Option<M::Result>>()?.take() } else { None }
 }
 
-/// Whether `R` is a standard type that actix returns to the caller unchanged. User types are
-/// excluded, because their `MessageResponse` impl may change the answer.
-fn is_plain<R: 'static>() -> bool {
-    macro_rules! is_one_of {
-        ($($plain:ty),*) => { $(TypeId::of::<R>() == TypeId::of::<$plain>())||* };
+/// Takes the answer of a handler that answers at once. `response` is its result, wrapped in an `Option`.
+#[inline(always)]
+fn ready_answer<M: Wire>(response: &mut dyn Any) -> M::Result {
+    if let Some(result) = response.downcast_mut::<Option<MessageResult<M>>>()
+        && let Some(MessageResult(answer)) = result.take()
+    {
+        return answer;
     }
-    is_one_of!((), bool, u8, u16, u32, u64, usize, i8, i16, i32, i64, isize, f32, f64, String)
+    let answer = response.downcast_mut().and_then(Option::take);
+    answer.expect("`AtOnce` is implemented only for these two forms")
 }
 
 /// A message that isn't encoded, because the caller and the bird are in the same process.
@@ -398,7 +466,7 @@ impl<B: Hears<M>, M: Wire> TypedMessage for Typed<B, M> {
     }
 
     fn is_cancelled(&self) -> bool {
-        self.caller.0.as_ref().is_some_and(|completion| !completion.is_waiting())
+        matches!(&self.caller.0, Some(completion) if !completion.is_waiting())
     }
 
     fn run(
@@ -420,21 +488,15 @@ impl<B: Hears<M>, M: Wire> TypedMessage for Typed<B, M> {
         }
     }
 
-    fn fail(self: Box<Self>, error: CallError) {
-        let Self { message, mut caller, .. } = *self;
-        caller.finish(Err(error));
-        drop(message);
+    fn fail(&mut self, error: CallError) {
+        self.caller.finish(Err(error));
     }
 
-    fn with_body(
-        &self,
-        format: Format,
-        append: Append<'_>,
-    ) -> Result<Result<(), LinkError>, CallError> {
-        Ok(append(&codec::encode_for(B::SPECIES, format, &self.message)?.0))
+    fn message(&self) -> (&'static str, &dyn Value) {
+        (B::SPECIES, &self.message)
     }
 
-    fn disarm(mut self: Box<Self>) {
+    fn disarm(&mut self) {
         self.caller.0 = None;
     }
 }

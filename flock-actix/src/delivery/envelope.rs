@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use flock_proto::Time;
 use smallvec::SmallVec;
 
-use crate::codec::{self, Format};
+use crate::codec::{self, Format, Value};
 use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::reply::ReplyTo;
@@ -47,11 +47,11 @@ pub(crate) trait TypedMessage: Send {
         shared: &dyn Any,
         species: &'static str,
     );
-    fn fail(self: Box<Self>, error: CallError);
-    /// Passes the encoded message to `append`, and returns the result of `append`.
-    fn with_body(&self, format: Format, append: Append<'_>) -> Result<Appended, CallError>;
-    /// Drops the message without failing its call.
-    fn disarm(self: Box<Self>);
+    fn fail(&mut self, error: CallError);
+    /// The name of the bird's species, and the user's message.
+    fn message(&self) -> (&'static str, &dyn Value);
+    /// Keeps the drop of the message from failing its call.
+    fn disarm(&mut self);
     /// The caller's span, if the message is traced.
     fn parent(&self) -> Option<&Parent> {
         None
@@ -80,15 +80,15 @@ impl TypedMessage for Traced {
         self.0.run(bird, ctx, shared, species);
     }
 
-    fn fail(self: Box<Self>, error: CallError) {
+    fn fail(&mut self, error: CallError) {
         self.0.fail(error);
     }
 
-    fn with_body(&self, format: Format, append: Append<'_>) -> Result<Appended, CallError> {
-        self.0.with_body(format, append)
+    fn message(&self) -> (&'static str, &dyn Value) {
+        self.0.message()
     }
 
-    fn disarm(self: Box<Self>) {
+    fn disarm(&mut self) {
         self.0.disarm();
     }
 
@@ -165,7 +165,7 @@ impl Envelope {
     /// `drop`.
     pub(crate) fn fail(self, error: CallError) {
         let _ = caught(|| match self {
-            Self::Typed(message) => message.fail(error),
+            Self::Typed(mut message) => message.fail(error),
             Self::Encoded(call) => call.into_reply().fail(error),
         });
     }
@@ -177,7 +177,10 @@ impl Envelope {
         append: Append<'_>,
     ) -> Result<Appended, CallError> {
         match self {
-            Self::Typed(message) => message.with_body(format, append),
+            Self::Typed(message) => {
+                let (species, message) = message.message();
+                Ok(append(&codec::encode_for(species, format, message)?.0))
+            }
             // This call is already encoded in the extended format, but a nest running version 0.1.0
             // has since joined and can't read that format. Fail with `Overloaded`, which tells the
             // caller that the call wasn't handled and is safe to retry.
@@ -200,7 +203,7 @@ impl Envelope {
     /// reply.
     pub(crate) fn disarm(self) {
         let _ = caught(|| match self {
-            Self::Typed(message) => message.disarm(),
+            Self::Typed(mut message) => message.disarm(),
             Self::Encoded(call) => call.into_reply().disarm(),
         });
     }

@@ -93,14 +93,30 @@ impl RunningBird {
 /// activity.
 #[inline]
 pub(crate) fn handling<R>(message: MessageId, run: impl FnOnce() -> R) -> R {
-    ACTIVITY.with(|activity| {
-        let Some(activity) = activity.get() else { return run() };
-        activity.step();
-        activity.message.store(message.0, Relaxed);
-        let result = run();
-        activity.message.store(0, Relaxed);
-        result
-    })
+    // `ACTIVITY.with` around `run` would be compiled again for each message.
+    begin_message(message);
+    let result = run();
+    end_message();
+    result
+}
+
+#[inline]
+fn begin_message(message: MessageId) {
+    let _ = ACTIVITY.try_with(|activity| {
+        if let Some(activity) = activity.get() {
+            activity.step();
+            activity.message.store(message.0, Relaxed);
+        }
+    });
+}
+
+#[inline]
+fn end_message() {
+    let _ = ACTIVITY.try_with(|activity| {
+        if let Some(activity) = activity.get() {
+            activity.message.store(0, Relaxed);
+        }
+    });
 }
 
 /// How often a bird's code or a handler has begun to run on this thread.

@@ -41,7 +41,11 @@ pub(crate) struct Launchers(pub(crate) BTreeMap<SpeciesId, Launch>);
 impl Launchers {
     pub(crate) fn add<B: Bird>(&mut self) {
         let launch = |order, flock| bird_task::run(&const { Blueprint::of::<B>() }, order, flock);
-        self.0.insert(SpeciesId::of(B::SPECIES), launch);
+        self.insert(SpeciesId::of(B::SPECIES), launch);
+    }
+
+    fn insert(&mut self, species: SpeciesId, launch: Launch) {
+        self.0.insert(species, launch);
     }
 }
 
@@ -65,8 +69,7 @@ pub(crate) fn start_supervisors(flock: &Flock, launchers: &Launchers) {
 /// What a nest must know about a species to run its birds.
 pub(crate) fn species<B: Bird>() -> Species {
     let handlers = message_handler::of::<B>();
-    let message_of_type =
-        |of: TypeId| Some(message_handler::of::<B>().all().find(|it| it.message_type == of)?.name);
+    let message_of_type = |of: TypeId| message_handler::of::<B>().name_of_type(of);
     Species {
         name: B::SPECIES,
         shown_as: B::SHOWN_AS,
@@ -83,15 +86,15 @@ pub(crate) fn species<B: Bird>() -> Species {
             spread: B::MIGRATION.is_some_and(|migration| migration.standby.spread),
         },
         has_checkpoints: B::MIGRATION.is_some_and(|migration| migration.standby.is_on()),
-        has_methods: handlers.all().any(|it| it.is_method),
-        has_inbox: handlers.all().any(|it| it.inbox.is_some()),
-        schedules: handlers.all().filter_map(|it| it.schedule).collect(),
+        has_methods: handlers.has(|it| it.is_method),
+        has_inbox: handlers.has(|it| it.inbox.is_some()),
+        schedules: handlers.schedules(),
         needs: B::NEEDS,
         message: |id| Some(message_handler::of::<B>().with_id(id)?.name),
         args_of_name: B::DEMAND.map(|demand| demand.0),
         reminder: message_of_type(TypeId::of::<Reminder>()).map(MessageId::of),
         message_of_type,
-        handled: Handled::new(handlers.all().map(|it| it.name).collect()),
+        handled: Handled::new(handlers.names()),
         hatch_limit: HatchLimit::default(),
         save_limit: SaveLimit::default(),
         needs_look_ups: false.into(),

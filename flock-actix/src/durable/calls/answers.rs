@@ -22,6 +22,7 @@ use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
 use crate::error::CallError;
 use crate::in_flight::InFlight;
+use crate::runtime::tasks::spawn_local;
 
 /// What a handler can answer.
 pub(crate) trait Answer: Serialize + DeserializeOwned + Send + 'static {}
@@ -179,7 +180,7 @@ impl Answers {
         }
         let flight = in_flight.begin_call(message);
         let parked = self.parked.clone();
-        actix_rt::spawn(async move {
+        spawn_local(async move {
             let _span = span;
             let sent = async {
                 news.0.notified().await;
