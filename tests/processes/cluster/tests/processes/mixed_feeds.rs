@@ -41,7 +41,7 @@ impl Publishes for Singer {
 }
 
 #[tokio::test]
-#[ignore = "builds version 0.1.1; .ci/long runs it"]
+#[ignore = "long: needs version 0.1.1"]
 async fn an_old_nest_relays_feeds_and_a_follower_of_its_own_bird_is_told_why_it_is_refused() {
     let mut nests = Nests::of(NEST, 0);
     nests.join_of(Build::Of(Release::V0_1_1), "old", |orders| orders);

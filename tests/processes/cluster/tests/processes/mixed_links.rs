@@ -14,7 +14,7 @@ use crate::NEST;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 #[actix::test]
-#[ignore = "builds version 0.1.1; .ci/long runs it"]
+#[ignore = "long: needs version 0.1.1"]
 async fn sixteen_workers_and_32_calling_threads_lose_no_call_beside_an_old_nest() {
     let (mut nests, names) = (Nests::of(NEST, 0), names(200));
     nests.join_of(Build::Of(Release::V0_1_1), "old", |it| Orders { workers: Some(8), ..it });

@@ -114,7 +114,7 @@ fn a_rolling_deployment_to_the_current_build_and_back_loses_nothing() {
 }
 
 #[test]
-#[ignore = "builds the oldest release; .ci/long runs it"]
+#[ignore = "long: needs the oldest release"]
 fn nests_of_the_oldest_release_handle_unknown_frames_as_documented() {
     test_released().unwrap_or_else(|e| {
         panic!("see docs/internals/wire.md, \"What may change, and how\": {e:#}")

@@ -13,7 +13,7 @@ const OLD: &str = BOTH[0];
 const NEW: &str = BOTH[1];
 
 #[test]
-#[ignore = "builds version 0.1.2; .ci/long runs it"]
+#[ignore = "long: needs version 0.1.2"]
 fn named_maps_and_deliver_are_refused_until_the_old_nest_has_left() {
     on_each_store_with(Release::V0_1_2, |pair| {
         let (mut pair, [other, bird]) = with_a_bird_on_each(pair);
@@ -48,7 +48,7 @@ fn an_old_sender_gets_back_the_message_that_a_method_refuses() {
 }
 
 #[test]
-#[ignore = "builds version 0.1.2; .ci/long runs it"]
+#[ignore = "long: needs version 0.1.2"]
 fn a_deletion_by_an_old_nest_leaves_no_entries_of_named_maps() {
     on_each_store_with(Release::V0_1_2, |pair| {
         let (mut pair, [stopped, running]) = with_a_bird_on_each(pair);
@@ -73,7 +73,7 @@ fn a_deletion_by_an_old_nest_leaves_no_entries_of_named_maps() {
 }
 
 #[test]
-#[ignore = "builds version 0.1.2; .ci/long runs it"]
+#[ignore = "long: needs version 0.1.2"]
 fn an_old_nest_that_comes_back_refuses_the_format_and_leaves_its_birds_untouched() {
     on_each_store_with(Release::V0_1_2, |mut pair| {
         pair.join(NEW);

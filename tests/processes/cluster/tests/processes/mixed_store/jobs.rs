@@ -8,7 +8,7 @@ use crate::mixed_store::format_3::with_a_bird_on_each;
 use crate::mixed_store::pair::{BOTH, on_each_store_with};
 
 #[test]
-#[ignore = "builds version 0.1.2; .ci/long runs it"]
+#[ignore = "long: needs version 0.1.2"]
 fn jobs_are_refused_until_the_old_nest_has_left_and_it_can_return_once_they_have_ended() {
     on_each_store_with(Release::V0_1_2, |pair| {
         let ([old, new], (mut pair, [_, bird])) = (BOTH, with_a_bird_on_each(pair));

@@ -17,7 +17,7 @@ fn commit(store: &str, books: &Books, statement: Statement) {
 }
 
 #[test]
-#[ignore = "builds version 0.1.3; .ci/long runs it"]
+#[ignore = "long: needs version 0.1.3"]
 fn logs_and_waiting_rows_outlast_a_rollback_and_go_on_beside_the_old_nest() {
     on_each_store_with(Release::V0_1_3, |pair| {
         let mut pair = Pair { nests: Nests::of(NEST, 0), has_views: true, ..pair };

@@ -84,7 +84,7 @@ fn calls_and_rows_of_the_inbox_reach_the_logs_of_both_builds_once_and_in_order_a
 }
 
 #[test]
-#[ignore = "builds version 0.1.4; .ci/long runs it"]
+#[ignore = "long: needs version 0.1.4"]
 fn transactions_wait_for_the_release_to_leave_and_it_runs_their_birds_after_a_rollback() {
     on_each_store_with(Release::V0_1_4, |pair| {
         let mut meters =
