@@ -35,6 +35,55 @@
 //!
 #![doc = concat!("[manual]: ", env!("CARGO_PKG_REPOSITORY"), "/blob/HEAD/docs/README.md")]
 //!
+//! # A plain actix actor
+//!
+//! A bird needs no store. Implement [`Bird`] on an actor, and send it [`Call`] and [`Cast`] through
+//! the [`Router`], from any nest:
+//!
+//! ```
+//! use actix::prelude::*;
+//! use flock_actix::birds::{Bird, Hatching};
+//! use flock_actix::calls::{Call, Cast};
+//! use flock_actix::{Flock, bird};
+//!
+//! struct Counter(u64);
+//!
+//! #[derive(Message, serde::Serialize, serde::Deserialize)]
+//! #[rtype(result = "u64")]
+//! struct Add(u64);
+//!
+//! impl Actor for Counter {
+//!     type Context = Context<Self>;
+//! }
+//!
+//! impl Handler<Add> for Counter {
+//!     type Result = u64;
+//!     fn handle(&mut self, Add(n): Add, _: &mut Context<Self>) -> u64 {
+//!         self.0 += n;
+//!         self.0
+//!     }
+//! }
+//!
+//! bird!(Counter as "counter" { Add }); // the species' name, and its messages
+//!
+//! impl Bird for Counter {
+//!     type Args = u64;
+//!     async fn hatch(total: u64, _: &Hatching) -> anyhow::Result<Self> {
+//!         Ok(Counter(total)) // at the start, and after each crash or move
+//!     }
+//! }
+//!
+//! #[actix::main]
+//! async fn main() -> anyhow::Result<()> {
+//!     let flock = Flock::builder("shop").species::<Counter>().local().await?;
+//!     let counter = flock.start::<Counter>("visits", 10).await?;
+//!     let router = flock.router();
+//!     router.do_send(Cast::new(&counter, Add(1)));
+//!     println!("{}", router.send(Call::new(&counter, Add(1))).await??); // 12
+//!     Ok(())
+//! }
+//! ```
+//!
 //! # What to rely on
 //!
 //! - Each run of a method is a *turn*. Its changes to the state, its reminders, jobs, events and
