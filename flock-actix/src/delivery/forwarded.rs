@@ -1,4 +1,7 @@
 //! Tracks the calls that go through a third nest, so that their callers learn of a broken link.
+//!
+//! The frame `Passed` tells the caller's nest where a call went, so the third nest may leave. If it
+//! leaves and that frame is lost, the call ends as `OutcomeUnknown` after 5 s.
 
 use std::collections::VecDeque;
 use std::sync::Mutex;

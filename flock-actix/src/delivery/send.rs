@@ -1,5 +1,14 @@
 //! Routes a call or cast: into a bird's mailbox on this nest, or over a link to the nest that runs
 //! the bird.
+//!
+//! A message to a local bird isn't encoded. Any other goes to the first nest on the ring that can
+//! run its species, and stays encoded until the bird handles it.
+//!
+//! - If that nest's table lacks the bird, the call waits while the core is asked. An unknown name
+//!   goes on to its ring owner, because only that nest knows for certain that the name is free.
+//! - If no nest can take the call, it is routed again every 20 ms, until its deadline.
+//! - If the link breaks, a call is routed again only if none of its bytes were sent. All others end
+//!   as `OutcomeUnknown`, because the bird may have handled them.
 
 use std::borrow::Cow;
 use std::sync::Arc;

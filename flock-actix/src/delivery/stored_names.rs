@@ -1,4 +1,9 @@
 //! Finds the birds that the registry doesn't know because they sleep in the store.
+//!
+//! 1. A call goes to the nest that would run the bird.
+//! 2. That nest reads the row, and asks the core for a bird with the row's arguments and labels.
+//!    `first_calls` skips this read where it can.
+//! 3. The instance reads the row again, because only now is it the only instance.
 
 use std::any::Any;
 use std::sync::Arc;

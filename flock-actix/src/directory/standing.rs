@@ -3,6 +3,9 @@
 //! A nest with a wrong key founds a flock of its own, because a row in the table may be a dead nest's.
 //! It must not become ready, or a rolling deploy would go on to replace the nests that work. A refusal
 //! is mutual, so what tells the two sides apart is who was there first.
+//!
+//! A nest is *accepted* once an accepted nest of its store has let it in, or if none of the nests
+//! in its first reading refuses it. That is final.
 
 use std::time::Duration;
 

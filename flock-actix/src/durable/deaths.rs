@@ -10,6 +10,10 @@
 //! - An outbox message or a wake-up gets a [`Suspicion`].
 //! - An attempt at a job is committed in any case. `jobs/cuts` counts its deaths, with the help of
 //!   `probations`.
+//!
+//! After a second death, outbox messages go one at a time, so that only the deadly one pauses. The
+//! mark of a row of the inbox is a setback. The first has an empty error, so that a row which only
+//! waits through a restart doesn't count as failing.
 
 pub(crate) mod marked;
 pub(crate) mod probations;

@@ -7,6 +7,12 @@
 //! - `operators`: what operators read and change.
 //!
 //! The tests are in `tests/views/logs.rs` and `tests/releases/items.rs`.
+//!
+//! Removing a long log in one commit would hold up other birds. So a trim or a deletion removes
+//! only the first 128 items, and notes the rest as *trash* in the table `flock_trash`. Views and
+//! exports leave out what that table covers. `Store::expire` removes it later, 500 items in each
+//! transaction. Each log has a random id in its keys, so the next bird of the name never meets the
+//! trash.
 
 pub(crate) mod handle;
 pub(super) mod items;

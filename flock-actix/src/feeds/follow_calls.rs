@@ -3,6 +3,9 @@
 //! The nest does this, and not the followers' own tasks, so that a follower that isn't being read
 //! stays present and holds up nobody. Each bird has a queue, which a few tasks work off. While the
 //! bird doesn't answer, only one of the returning followers calls it.
+//!
+//! A repeated call carries the timestamp of the bird's nest from the follower's last start. So it
+//! can't undo a stop that the follower hasn't heard of, for the minute that nests remember it.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, Weak};

@@ -4,6 +4,10 @@
 //! behind that, so that changes go out in batches, and a name that comes back soon never leaves.
 //!
 //! - `hidden`: the names whose followers are being checked again.
+//!
+//! The publisher's list is the only one, so there is nothing to merge. Each nest gets all of it
+//! when its subscription opens, and then only changes, however many followers it has. After a move,
+//! the first returning follower takes its nest's list to the new publisher.
 
 mod hidden;
 

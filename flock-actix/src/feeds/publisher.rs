@@ -3,6 +3,23 @@
 //!
 //! - `subscription`: the followers of one nest, and the records that they get.
 //! - `held`: the steps that wait for a commit. `table`: all feeds of a nest.
+//!
+//! The way of an event:
+//!
+//! 1. `Feed::publish` encodes it into a *record*.
+//! 2. For a durable bird, the record waits until its turn is committed, and so does everything
+//!    after it. If the turn is undone, the record is skipped.
+//! 3. Each subscription queues it in its pull server, or passes it to this nest's replica.
+//! 4. The follower's nest pulls a batch, and hands it to its replicas, which wake their followers.
+//!
+//! Only the publisher opens and closes subscriptions, so two nests can't disagree about one. It
+//! closes one whose queue is full. It closes all if an event is refused, or if the bird ends,
+//! merges a state or rechecks its followers. Every version understands that, and repeats its
+//! followers' calls.
+//!
+//! A private record goes only to the subscriptions that have had a follower with a user, so a nest
+//! of an older version gets none. The follower's nest skips the records for other users before
+//! anything decodes them.
 
 pub(crate) mod held;
 mod subscription;

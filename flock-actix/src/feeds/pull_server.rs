@@ -2,6 +2,9 @@
 //!
 //! One batch at a time is on its way to a nest. So feeds can't fill a link's send buffer, however
 //! many there are.
+//!
+//! That also limits two nests to one batch per round trip. The last batch is kept until the next
+//! pull acknowledges it, so a failed pull is simply repeated.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};

@@ -2,6 +2,13 @@
 //!
 //! The first call to `Flock::leave` spawns a task on the nest's control thread. The task keeps
 //! running even if that caller stops waiting, and all callers get the same outcome.
+//!
+//! 1. The nest publishes the state `Leaving`. That takes it off the hash ring, so its birds move.
+//! 2. The core waits until the others have all that they need, or until `leave_timeout`. The
+//!    remaining birds then get up to a second to end.
+//! 3. The nest sends `Goodbye`. Its peers stop sending to it, but keep reading, so that it can
+//!    still forward the calls that reach it late.
+//! 4. It stops its threads once all peers have closed their connections, or after a second.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;

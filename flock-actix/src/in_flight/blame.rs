@@ -2,6 +2,11 @@
 //!
 //! A crash makes all followers return, so a message that panics would be repeated until the bird is
 //! grounded. Instead its follower ends, and the crash doesn't count, because no user made that call.
+//!
+//! The nest sees whose panic it is in a handler's first turn, and in its `ResponseActFuture`. In
+//! another kind of future it can't, and the follower ends after its third `Crashed`. A follower of
+//! version 0.1.2 never ends then, so its crashes count. So do the panics of futures and timers that
+//! the handler has spawned.
 
 use std::any::Any;
 use std::cell::Cell;

@@ -1,4 +1,6 @@
 //! Asks the nests to which many calls are on their way for their load, and logs when shedding begins and ends.
+//!
+//! It asks every 50 ms. The calls' own times wouldn't do, because they include slow handlers.
 
 use std::sync::Arc;
 use std::time::Duration;

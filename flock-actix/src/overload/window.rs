@@ -2,6 +2,14 @@
 //!
 //! There is no limit until that nest reports a wait above the target. The limit then follows the reports, so that
 //! the wait stays near the target. Each answer makes room for the next call, so the nest stays busy.
+//!
+//! - Above the target, the limit falls in proportion. It stays if nothing gets done, because fewer
+//!   calls wouldn't end an outage.
+//! - Below the target, it grows by up to a fifth while calls are refused. It falls by a tenth
+//!   instead if new jobs pile up because their slots wait for commits.
+//!
+//! It has a lower bound, so that a store that is slower than the target by itself still gets
+//! batches.
 
 use std::collections::hash_map::{Entry, HashMap};
 use std::time::Duration;

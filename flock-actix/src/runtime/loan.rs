@@ -5,6 +5,8 @@
 //! or end. So the work stays with a task on the nest's data thread, which lends it only while the
 //! socket is busy, and takes it back when the borrower doesn't run. The connection remains the same,
 //! so no frame is lost or reordered.
+//!
+//! A runtime without an I/O driver never borrows. Deadlines are always checked on the data thread.
 
 use std::future::poll_fn;
 use std::pin::Pin;

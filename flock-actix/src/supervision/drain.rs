@@ -9,6 +9,9 @@
 //! 2. It leaves those messages to the next instance that have proved slow. Otherwise new long polls
 //!    would keep it here for ever.
 //! 3. It takes no message.
+//!
+//! No call outlives its instance, although a `ResponseFuture` needs no actor. It might write to a
+//! database, and report success, after the next instance has loaded from there.
 
 use std::future::poll_fn;
 use std::ops::Range;

@@ -1,5 +1,20 @@
 //! What a bird's task does when an instance ends: it winds the instance down, and decides whether
 //! the bird hatches again on this nest.
+//!
+//! After a panic, the calls in progress fail with `Crashed`, and queued messages stay in the
+//! mailbox. The bird hatches again on this nest, and keeps its fencing token. The core isn't
+//! involved unless the bird is grounded.
+//!
+//! An orderly end has these steps:
+//!
+//! 1. `will_end` runs (`last_turn`).
+//! 2. The calls in progress finish (`drain`).
+//! 3. `before_end` runs, and the snapshot is taken (`last_turn`).
+//! 4. The actor's `stopping` and `stopped` run.
+//! 5. A durable bird waits for its last commit.
+//! 6. The core learns of the end. Only now may another instance hatch.
+//!
+//! An idle bird saves while it still runs, because it may stay awake. It then takes steps 4 to 6.
 
 use std::future::{pending, poll_fn};
 use std::sync::Arc;

@@ -8,6 +8,10 @@
 //! Beyond the limits on links, a lane shares the data thread's link to the bird's worker, or else
 //! the link between the data threads. No caller or bird can block these for the others. A choice
 //! holds as long as its link, so that messages keep their order.
+//!
+//! Lanes get their own links in the order of their first calls. Against a peer with 4 workers, 21
+//! lanes do, and against one with 16 workers, 4 do. The `Router`, threads without a runtime, and
+//! runtimes beyond the 64th always share the data thread's links.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,6 +1,8 @@
 //! Asks the protocol core whether a peer may have its name, so that a refused peer learns why.
 //!
 //! The answer may be out of date when the link opens. The core then judges again, and hangs up.
+//!
+//! If the core doesn't answer within half of the handshake's time, the peer is accepted.
 
 use flock_proto::{Holder, NameRefusal, NestName, Peer};
 

@@ -7,6 +7,10 @@
 //!
 //! The buffer is locked during a write, but a write never waits for the network. Most links are
 //! used by a single thread, so there is hardly any contention.
+//!
+//! A single call or reply is flushed at once. Always waiting for a full batch would be slow,
+//! because even 64 concurrent calls don't fill one. They would all travel together, and each nest
+//! would sit idle while the other works.
 
 use std::io;
 use std::pin::Pin;

@@ -2,6 +2,10 @@
 //!
 //! No link opens without a proof. While the store is away, a new peer is told to try again. A proof
 //! holds for as long as both processes run, so members reconnect whatever happens to the store.
+//!
+//! Version 0.1.2 skips its own check while its store is away. So such a peer's row counts only if
+//! it was written after this nest's first one, which never happens in a copy. That delays a join by
+//! up to 3 s.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

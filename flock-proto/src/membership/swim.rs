@@ -2,6 +2,13 @@
 //!
 //! Source: Das et al., "SWIM: Scalable Weakly-consistent Infection-style Process Group Membership
 //! Protocol", 2002; <https://docs.rs/foca>.
+//!
+//! Each nest pings another every 500 ms. Without an answer in 200 ms, it asks others to ping that
+//! nest. One that answers nobody is suspected for 4.7 s, and then declared dead.
+//!
+//! Peers are pinged in random order, so the first ping can be late. The chance that it takes
+//! another 500 ms falls by a factor of e each time. In up to 60 nests, about one detection in a
+//! million takes more than 15 s.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

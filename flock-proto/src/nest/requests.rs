@@ -9,6 +9,10 @@
 //! - `executed.rs`: telling the next owner of a name which requests were carried out.
 //! - `replicated_ack.rs`: answering a request only when two nests have stored its effect on the
 //!   registry.
+//!
+//! A request is forwarded at most three times, and its nest repeats it every 500 ms until it has an
+//! answer. A start carries an idempotency key (`token`), which is stored in the bird's record. A
+//! retry that finds its own key there succeeds, instead of failing because the name is taken.
 
 mod batching;
 pub(super) mod claims;

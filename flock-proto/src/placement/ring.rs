@@ -1,4 +1,8 @@
 //! The consistent hash ring, which determines the owner of each name.
+//!
+//! `HashRing::get_with_replicas` of the crate `hashring` clones the ring, and may return one nest
+//! several times. So this file keeps its own sorted list of points, to find the nests that follow a
+//! name.
 
 use std::fmt;
 use std::hash::{BuildHasherDefault, Hash, Hasher};

@@ -1,4 +1,7 @@
 //! Finds out whether another nest can use the store, for a nest that can't.
+//!
+//! A nest of version 0.1.2 that waits for a rebalance would run no name, so its answer stays
+//! unknown.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,6 +4,9 @@
 //! In the second case it reads its row first. That check covers the messages that had arrived when
 //! it began. A fresh read always waits for such a check. A keyed call or an outbox message waits for its
 //! receipt, unless the bird knows that it has none. The receipts of all messages in the mailbox are looked up together.
+//!
+//! For a reminder, a check counts only in the poll in which it ends, and a poll fires at most one.
+//! So the next reminder needs another check.
 
 use std::fmt::Display;
 use std::pin::Pin;

@@ -2,6 +2,15 @@
 //!
 //! A message that has no receipt yet makes a *claim*. The turn of its handler redeems the claim: it
 //! writes the receipt, so that the receipt commits with the handler's changes or not at all.
+//!
+//! A handler of several turns writes a receipt without an answer in its first turn. If a repeat
+//! finds that receipt and no such handler, it replaces the receipt by the error `Unfinished`. If
+//! the handler still runs in a rival, that commit keeps the rival from storing another answer.
+//!
+//! A receiver has one receipt for a whole outbox: the number of the last message that it has
+//! handled. Each message names the one before it. For example, the receipt says 4. The receiver
+//! acknowledges number 4 without running the handler, refuses a message that follows 5, and handles
+//! the one that follows 4.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -2,6 +2,14 @@
 //!
 //! The reader goes round the birds in the order of their names, and never follows the rows' numbers. So it
 //! also finds a row whose transaction commits late. Behind a backlog, it looks at the newest rows as well.
+//!
+//! The reader is the member with the lowest id in the table of nests, among those with inbox
+//! methods. Delivering only heads keeps the calls to each bird in order. If a call fails, the
+//! reader writes a *setback* into its row: the error, and the time of the next attempt.
+//!
+//! A row stays due while it is on its way. If 64 rows are due, the reader puts those on their way
+//! behind the others. A restored database hands out its numbers again, so a row is identified by
+//! its number and a random key.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

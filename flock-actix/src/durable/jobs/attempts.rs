@@ -1,5 +1,8 @@
 //! The attempts of one bird on this nest. They outlive its instances, so that a crash of the bird neither
 //! cuts one off nor loses its outcome. They end when the bird leaves the nest, which a move waits for.
+//!
+//! A success counts even if the record names another attempt by then, because all attempts have the
+//! same idempotency key.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Range;

@@ -10,6 +10,13 @@
 //! - `reporter`: the task of one type on each nest.
 //! - `journal`: when attempts have begun. `recorder`: stores that. `past`: what a granter has read of it.
 //! - `granter`: the tables of the types that this nest grants. `table`: one of them. `tally`: one limit in it.
+//!
+//! Among the members that can run jobs, the granter is the one whose name has the lowest hash
+//! together with the type's name. It keeps a slot that becomes free for the next nest in turn, and
+//! *nudges* that nest to report.
+//!
+//! A new granter reads the journal of a rate after all reports, and before it grants. An attempt
+//! can count twice if it is both in a report and in the journal.
 
 pub(super) mod granter;
 pub(super) mod journal;

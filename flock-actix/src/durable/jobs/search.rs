@@ -1,4 +1,8 @@
 //! Where a nest looks for the sleeping birds whose jobs need them. `format/wake_at` explains the queues.
+//!
+//! A nest wakes the first birds of a type's queues, so that they are ready when a slot becomes
+//! free. It stops once enough of them wait: see `wants_more` in `slots/rota.rs`. A nest of weight 0
+//! wakes no bird for its free slots.
 
 use crate::durable::format::wake_at::Queue;
 use crate::durable::jobs::nest_jobs::NestJobs;

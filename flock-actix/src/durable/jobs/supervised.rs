@@ -1,4 +1,7 @@
 //! One attempt at a job, from its commit to its outcome.
+//!
+//! An attempt begins only when the store has confirmed that it runs. So the store knows of every
+//! attempt that may have had an effect.
 
 use std::future::poll_fn;
 use std::pin::pin;

@@ -1,4 +1,17 @@
 //! Stops or erases a bird's row from outside its instance: once, and only until a deadline.
+//!
+//! A bird's first commit builds on no row. If a deletion simply removed the row, a repeat of that
+//! commit would bring the bird back. So a deletion leaves a *marker*, whose stamp makes the store
+//! refuse the repeat. The marker stays for an hour, and a first commit with an unknown outcome is
+//! repeated for at most half an hour.
+//!
+//! - The first commit of a keyed call is given up half an hour after the look-up of its key, even
+//!   if no attempt has landed. A rival may have stored a receipt with a marker meanwhile.
+//! - The first commit of the name's next bird may build on a marker, which can expire at any
+//!   moment. So if the store refuses it, the gate tries it on no row, too.
+//!
+//! If the bird runs, its own nest ends the row. Otherwise the requester does. After a stop, it
+//! sends `flock.check`, so that an instance that has hatched meanwhile compares its row.
 
 use std::sync::Arc;
 

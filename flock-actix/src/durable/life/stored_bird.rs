@@ -1,5 +1,20 @@
 //! What the supervisor of a durable bird does before and after each instance: it loads the row, and
 //! waits for the last commit.
+//!
+//! If the registry and the store disagree about a name, the row decides. For example, `order-7`
+//! sleeps, and a second request starts it. The instance finds a live row with the idempotency key
+//! of the first request, and reports `Input::Displaced`. The request gets `AlreadyExists`. The same
+//! happens if the row has another species or other labels.
+//!
+//! A started bird may also find a row that is stopped or deleted. The *receipt of the start* tells
+//! what that means. It commits with the bird's creation, and again with its end.
+//!
+//! - If the receipt is there, this very bird has ended, and the instance ends, too.
+//! - If it is missing, an earlier bird of the name has ended, and the instance creates the new one.
+//!
+//! Version 0.1.2 writes no such receipts, so later versions add a *receipt of the marker* to their
+//! deletion markers. A marker without it may be this bird's own. An instance that finds one ends,
+//! unless this is the bird's first hatch.
 
 use std::rc::Rc;
 use std::sync::Arc;

@@ -3,6 +3,14 @@
 //! A message returns to its sender only after it was *withdrawn*: the receiver has committed a receipt
 //! which says that it will never handle the message. So no attempt can take effect afterwards, not even
 //! one by another instance of the sender.
+//!
+//! No error could prove that instead, because an earlier instance or a rival may have sent the
+//! message. One commit of the sender replaces it by its return, and only then do later messages go
+//! to that receiver.
+//!
+//! A message that never gives up can outlast its receiver's receipt, and is then *parked*. That
+//! isn't stored, because it follows from the message's age and the missing receipt. To resume with
+//! message 6, an operator writes a receipt which says that number 5 is withdrawn.
 
 use std::pin::Pin;
 use std::sync::Arc;

@@ -1,5 +1,8 @@
 //! Delivers the outbox of a bird that can't wake: it was stopped or deleted, is grounded, or can't
 //! hatch. A bird that does wake delivers its own.
+//!
+//! The row gets a new stamp only if a message returns, because no instance may overwrite that
+//! return. A deletion marker keeps the outbox, and doesn't expire until that is empty.
 
 use std::sync::{Arc, Mutex};
 

@@ -1,5 +1,9 @@
 //! Wakes the birds whose reminders or jobs are due, or whose outboxes hold old messages. A bird that is
 //! awake looks after all these by itself.
+//!
+//! Each row belongs to one of 256 shards, which the nests divide among themselves. The same search
+//! finds the work of a nest that has died, because a row with an outbox message or a running job is
+//! due 1 to 2 s after that work began.
 
 use std::collections::HashMap;
 use std::sync::Arc;

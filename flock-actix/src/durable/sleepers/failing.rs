@@ -1,5 +1,8 @@
 //! Searches this nest's slots for work that fails, whether its birds are awake or asleep. It reads the
 //! store's index of `wake_at`, and only a few of the rows.
+//!
+//! It reads a sample of up to 400 rows for each of the two signs that `format/wake_at` explains. A
+//! third sample has the birds that the nest has twice failed to wake.
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -2,6 +2,19 @@
 //!
 //! The birds that change during one commit make the next batch, and each is written as it is when that
 //! batch begins. A change that nobody waits for *lingers* for some milliseconds, to share the next commit.
+//!
+//! That pays because most of a small commit's cost is fixed. The wait ends at once if an answer, an
+//! event, a job or a further message needs the commit, or if 16 birds linger.
+//!
+//! One bird can make a whole batch fail, for example if its row is locked or damaged. The committer
+//! finds that bird, and moves it to the lane `Apart`, whose failures never count as an outage.
+//!
+//! - If the store names the bird, with `StoreError::due_to`, it moves at once.
+//! - An unknown outcome or damage may also be due to one bird, but names none. The batch then goes
+//!   back to the front of its queue, and the next batch has half its size. In the end, the bird
+//!   fails alone.
+//! - Such a failure may also be an outage of the store. So the bird moves only when it has failed
+//!   alone twice, with another bird's success in between.
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicU32, Ordering};

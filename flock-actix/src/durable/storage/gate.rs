@@ -6,6 +6,27 @@
 //! the answers when the store has accepted it. A gate has one commit in flight at a time.
 //!
 //! - `outlets`: how the committer or a transaction gets a write.
+//!
+//! # Stamps
+//!
+//! Each commit carries two stamps: that of the row on which it builds, and a new one. The store
+//! accepts the commit if the row has either of them. The first stamp keeps rivals apart, without a
+//! clock or a fencing token. The second makes it safe to repeat a commit whose outcome is unknown.
+//! For example:
+//!
+//! 1. The instances A and B have both read the row with the stamp 7.
+//! 2. A commits "from 7 to 101". The store writes the row, but the connection breaks before A
+//!    learns that.
+//! 3. A repeats the commit. The row has the stamp 101, so the store accepts it.
+//! 4. B commits "from 7 to 501". The row has neither stamp, so the store refuses. B ends, and its
+//!    next instance reads A's row.
+//!
+//! An instance's stamps count up from a random 64-bit number. So a restored backup can't make an
+//! instance repeat a stamp.
+//!
+//! After a refusal, the held calls get `NotStored`, or `Interrupted` if an earlier turn of the call
+//! is committed. If an earlier attempt may have landed, the calls in that commit get
+//! `OutcomeUnknown`.
 
 mod outlets;
 

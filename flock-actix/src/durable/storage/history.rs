@@ -6,6 +6,13 @@
 //!
 //! A loss supersedes all instances on this nest. Even one whose row is intact may have removed an outbox message
 //! whose receipt is lost, or handled one that its sender no longer has.
+//!
+//! A loss is proved by a row with an earlier stamp of the same instance, or by a receipt with a
+//! lower number.
+//!
+//! An *era* is a time in which the store has worked without an interruption. Each lost connection
+//! begins a new one. So does each failed operation, unless the failure is due to its rows. In a new
+//! era, each instance also checks its row once.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};

@@ -3,6 +3,9 @@
 //! The filter begins with all keys that the name had when its row was read, and learns each key that the
 //! instance writes. Whoever else writes a receipt also changes the row's stamp. The store then refuses the
 //! instance's next commit, as it does after a look-up that has become outdated.
+//!
+//! After an interruption of the store, every key is looked up until the nest has checked for lost
+//! commits.
 
 use std::time::Duration;
 

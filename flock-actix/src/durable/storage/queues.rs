@@ -1,4 +1,12 @@
 //! The gates that have something to commit. Each is here at most once, which bounds the queues.
+//!
+//! One large or failing write must not hold up the small writes of other birds. So there are four
+//! *lanes*: two for writes of up to 64 KiB, one for larger ones, and one for those that exceed
+//! 2 MiB or fail while the store works.
+//!
+//! The two small lanes let two processes of the database server work for one nest. The second
+//! begins only with a batch that is at least as large as the first's. Otherwise the same rows would
+//! be spread over more commits, which is slower than one lane where the disk is the limit.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -7,6 +7,10 @@
 //!
 //! Trust is a lease, which the control thread renews. After a pause of the process the lease has
 //! run out, even if a bird's thread is the first to run again.
+//!
+//! The lease is renewed while the nest has a link to every member, and the store lists no unknown
+//! nest. An instance that finds a rival's stamp in its row hatches again, and no caller sees an
+//! error.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,5 +1,14 @@
 //! The state machine of an instance's turns. [`Machine::end`] is the one way to end a turn, and
 //! [`Machine::take_output`] returns what to commit and what to release.
+//!
+//! Flock sees the end of a turn after each handler, and before and after each poll of the actor.
+//! The actor futures and timers that run within one poll count as one turn. For example, the first
+//! of two futures produces an answer, and the second panics. The answer then fails with `Crashed`.
+//!
+//! What a turn encodes is decoded once as a check, so that a state that can't be stored costs only
+//! its own turn. If undoing a turn fails, the instance ends, as after a panic. A species without
+//! methods doesn't undo its state and maps in place: its instance ends, and the next one reads them
+//! from the store.
 
 use std::mem::take;
 

@@ -2,6 +2,10 @@
 //!
 //! Most birds are filled in batches, on condition of their stamps. A bird that is large, or too busy for
 //! that, is filled alone under a claim.
+//!
+//! A fill changes no stamp, so it supersedes no instance. A *claim* is a random number on the
+//! bird's gap. A write without the view clears it, and one that changes the state's rows removes
+//! the gap.
 
 use std::ops::Range;
 use std::sync::Arc;

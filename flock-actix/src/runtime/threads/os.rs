@@ -3,6 +3,9 @@
 //! The control thread has a `System` of its own, in which no user code runs. All other threads
 //! belong to the birds' `System`, and so does every `Arbiter` that a bird starts. The first worker
 //! is that `System`'s main arbiter, so actix runs every `SystemService` there.
+//!
+//! With a single `System`, a bird's `SystemService` could block the control thread. If a bird stops
+//! its `System` or `Arbiter`, the control thread shuts the nest down.
 
 use std::io;
 use std::sync::Arc;

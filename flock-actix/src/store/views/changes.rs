@@ -1,4 +1,11 @@
 //! What a bird's commit does to views.
+//!
+//! For a build that knows nothing of views, a trigger on `flock_birds` leaves the gaps. A store
+//! gets that trigger with its first view, and newer builds turn it off for their own commits.
+//!
+//! In PostgreSQL, each commit shares an advisory lock before it reads the list of views, and a
+//! declaration takes that lock alone. Otherwise a bird that is being created could escape both the
+//! scan and its gap.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,10 @@
 //! [`Index`], which a view asks for so that SQL finds its rows.
+//!
+//! An index has the expressions of the database views, and the condition that its first column
+//! isn't `NULL`. So the planner never takes it for Flock's own statements. It names no view's id,
+//! because SQLite would then need a build for each version, and all commits wait for one.
+//!
+//! No index may refuse a row, because nests that don't know it write rows, too.
 
 use crate::store::views::catalog::{Column, ColumnType};
 

@@ -2,6 +2,8 @@
 //!
 //! A snapshot says where the log ended at its moment. The items before that come from the store, and the later
 //! ones with the feed. Both pass the user's filter.
+//!
+//! Items also come from the store after a gap, and if they exceed 1 MiB.
 
 use std::any::TypeId;
 use std::collections::VecDeque;

@@ -10,6 +10,13 @@
 //! - The bird's species is [fenced](crate::Me::fenced): its fencing tokens must always grow. The
 //!   tokens are timestamps, so the new owner waits until its clock is certainly past the bird's
 //!   last token.
+//!
+//! Under a quorum policy, the wait is `stable_after` plus 8 s. A nest starts no birds at all in
+//! that time if any bird might run on the missing nest. It must assume so just after it joins or
+//! regains its quorum, and if the missing nest hadn't finished handing birds over.
+//!
+//! A new nest takes over the members' wait. Each member with a quorum says in `Held` how much
+//! longer it waits. If all have said so, the new nest waits only for the longest of these times.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -7,6 +7,9 @@
 //!   owner stays, and merges the other instance's state.
 //! - Each side started its own bird under the name. The last writer wins: the registry record with
 //!   the greatest timestamp stays, and the other bird ends.
+//!
+//! All starts on demand have the same idempotency key. So if calls start a bird on both sides, its
+//! instances merge without `Event::Conflict`.
 
 use crate::bugs::{Bug, planted};
 use crate::nest::birds::Birds;

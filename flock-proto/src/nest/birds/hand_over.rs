@@ -3,6 +3,30 @@
 //! The old nest runs the bird until the new owner is ready. Then the old nest ends the instance,
 //! and offers the new owner a `Handover` with the hand-over data: state, crash times and fencing
 //! token. The old nest keeps this data until it learns that the bird runs elsewhere or was stopped.
+//!
+//! ```text
+//! old owner                                        new owner
+//!     |  Seal, lists the birds that will move          |
+//!     |----------------------------------------------->|  waits until all members have sealed
+//!     |                                         Ready  |
+//!     |<-----------------------------------------------|
+//!     |  ends the instance                             |
+//!     |  Depart, with the bird's state                 |
+//!     |----------------------------------------------->|  hatches the bird
+//!     |                                       Hatched  |
+//!     |<-----------------------------------------------|
+//!     |  forwards waiting and late calls               |
+//! ```
+//!
+//! The instance may go on answering while it ends, because the new owner waits for `Depart` and
+//! forwards calls until then. So a slow end needs no message of its own, and works with all
+//! versions.
+//!
+//! - The new owner hatches the bird only when each nest that runs an instance has sent `Depart` or
+//!   `Ended`. The instance with the greatest fencing token continues, and merges the others'
+//!   states.
+//! - A receiver that doesn't own the bird answers `Refused`, and the sender keeps the state.
+//! - Nests remember an accepted `Depart` for a minute, so a duplicate gets the same answer.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,5 +1,13 @@
 //! Reacts to changes of the registry: reports events, answers requests, and marks the changed names
 //! to be checked.
+//!
+//! A nest that compares registries sees that a name has another bird, but doesn't learn why. It
+//! assumes a stop, and deletes the old bird's reminders. The new bird inherits them only if the old
+//! one may have vanished without a stop:
+//!
+//! - A conflict: the new bird's record was rewritten, as it is when a conflict is settled.
+//! - An idle end: a call had started the old bird, and it runs or sleeps on this nest, or did so in
+//!   the last minute.
 
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;

@@ -1,5 +1,9 @@
 //! Dials the seeds and missing nests, and decides whether this nest may found a flock because no
 //! seed leads to one.
+//!
+//! A nest that has joined redials its seeds after 2 s, and then at growing intervals of up to a
+//! minute. Other nests behind the same DNS name or load balancer may have formed a separate flock.
+//! If it finds one, the two flocks merge.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

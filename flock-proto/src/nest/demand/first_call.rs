@@ -5,6 +5,8 @@
 //!
 //! After a bird is stopped, a call that was made earlier must not restart it. So calls and stop
 //! requests carry timestamps: see `birds/two_step_stop.rs`.
+//!
+//! A nest keeps the timestamp of a stop for a minute. Older calls fail with `NoSuchBird`.
 
 use std::time::Duration;
 

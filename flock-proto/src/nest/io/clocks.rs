@@ -10,6 +10,13 @@
 //!
 //! Reminders need less proof than timestamps, because users compute their times from the system
 //! clock. They follow a disputed jump unless a peer votes against it.
+//!
+//! A jump is large if it exceeds 10 s. Following a wrong one could do permanent damage. For
+//! example, a fencing token with next year's date would make a database reject all later writes
+//! with correct tokens.
+//!
+//! During a dispute, the nest accepts links from nests with either time. If a peer rejects the old
+//! time, it repeats the handshake with the new one. A clock within 10 s of both times has no vote.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

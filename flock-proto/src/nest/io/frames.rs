@@ -1,4 +1,10 @@
 //! Sending, receiving and relaying control frames.
+//!
+//! A relay forwards a frame only over a direct link, so a frame crosses at most two links.
+//!
+//! Once a link has been quiet for 500 ms, retried requests, their claims and their answers also go
+//! through two relays. Such a request is answered after about 1 s. A nest that owns the name asks
+//! its peers in turn for an acknowledgement instead, so each silent link can add 250 ms.
 
 use bytes::Bytes;
 

@@ -1,4 +1,8 @@
 //! The open links: greetings, heartbeats, and the round-trip times that pings measure.
+//!
+//! In a flock of two, a link gets a heartbeat after 0.5 idle seconds, and is closed after 1.5 s of
+//! silence. With n peers, the interval is n/3 s, and the limit is 1.5 intervals plus 0.75 s. The
+//! nest then closes all its connections to that peer, and dials again.
 
 use std::time::Duration;
 

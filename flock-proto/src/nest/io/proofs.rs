@@ -3,6 +3,8 @@
 //! The driver opens no link between such nests. But a nest without a store has links to both, and so
 //! may one of version 0.1.2. An *unproven* nest has no route: it gets no `Held`, no seal and no call,
 //! so it can't come up or take over birds.
+//!
+//! A nest is proven once a row with its name and address is renewed, after about 4 s.
 
 use crate::nest::io::peers::Peers;
 use crate::wire::{Frame, Header};

@@ -1,4 +1,17 @@
 //! The conditions under which a joining nest may come up, or form a new flock.
+//!
+//! 1. The joining nest dials every address of every seed. Other nests list it as a member, but it
+//!    runs no birds.
+//! 2. Each `Up` nest acknowledges that with `Held`, which has its version vector and names all
+//!    nests that are up.
+//! 3. The joining nest becomes `Up` once it has `Held` from all of them, and the registry
+//!    operations that their vectors cover.
+//! 4. About 250 ms later, the others add it to their hash rings, and hand birds over.
+//!
+//! If several nests start together, the one whose name sorts first forms the flock, 200 ms after
+//! its first link to another of them. No nest does so while a peer's `Held` names a nest that is
+//! up. If a link closes before its peer has become a member, the nest waits for `form_after` again,
+//! and for at least 2 s.
 
 use std::time::Duration;
 

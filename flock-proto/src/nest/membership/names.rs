@@ -5,6 +5,18 @@
 //! the name. A join needs the confirmation of every member, so one member that knows is enough.
 //!
 //! `connections/name_claim.rs` has what the refused nest does.
+//!
+//! These nests hold a name:
+//!
+//! - a member, until it has left or is declared dead;
+//! - a linked nest that isn't a member, until its link closes or has been silent for 4.7 s;
+//! - a joining nest of which only the card has arrived, for 1 s;
+//! - a nest that was up, whose link has closed, and whose card a joining namesake has replaced. It
+//!   holds the name until its port is closed, or for 4.7 s after its last frame.
+//!
+//! If two joining nests claim a name at different members, the greater ID wins. If two nests with
+//! one name have come up without seeing each other, members keep one, refuse the other, and report
+//! `NameTaken`. The refused nest runs on as a flock of its own until one of the two is stopped.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -2,6 +2,12 @@
 //!
 //! A reminder belongs to one bird, identified by the operation that started it. Every nest deletes
 //! the reminder when that bird's record is removed, so no reminder can bring a stopped bird back.
+//!
+//! A change is confirmed once one other member has it. The bird's nest fires a reminder as a local
+//! call, and then writes a tombstone or the next due time. If the handler returns an error, the
+//! entry gets the time of the next attempt. Any other failure postpones only this nest's timer.
+//!
+//! Tombstones are kept for a minute, or for up to an hour while an unreachable nest may return.
 
 use crate::collections::name_sets::{NameList, NameSet};
 use crate::nest::instances::Instances;

@@ -1,6 +1,16 @@
 //! Replicates reminders. A nest pushes its changes to all members. Anti-entropy repairs lost
 //! pushes: nests compare digests, and pull the buckets that differ. A nest pulls from one peer at a
 //! time.
+//!
+//! A nest of version 0.1.1 would drop a reminder's value, and fire a plain reminder. So it gets a
+//! *placeholder* instead: a plain entry with the same name and timestamp that is never due.
+//!
+//! - The placeholder replaces earlier versions of the reminder, keeps the idle bird in the
+//!   registry, and lets the bird cancel or replace the reminder.
+//! - On newer nests, it loses against the entry that it stands for, and `list` omits it. If the
+//!   value is lost, the placeholder stays until the bird replaces or cancels the reminder, or ends.
+//! - Newer nests keep two sets of digests. They compare the one with placeholders with old nests,
+//!   and the one with values with each other, so both comparisons come to rest.
 
 use std::collections::BTreeSet;
 

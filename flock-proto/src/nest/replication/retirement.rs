@@ -13,6 +13,11 @@
 //! The vector's *horizon* is the greatest retired incarnation. A smaller incarnation without an
 //! entry in the vector counts as retired too. A nest adopts a peer's horizon once it has all
 //! operations that the peer has.
+//!
+//! **Known limit:** After a partition of more than an hour, a bird that was stopped on one side may
+//! come back from the other. That needs two conditions. The other side has rewritten the bird's
+//! record. And either no log still has the removal, or the name had several concurrent records. No
+//! bird is ever lost because of a long partition.
 
 use crate::collections::nest_map::{NestMap, without};
 use crate::nest::io::Io;

@@ -4,6 +4,11 @@
 //! idempotency key of the start with the record. So a nest that loses a name lists before its
 //! `Seal` message the requests that it has executed, and whose requesters may lack the answer. The
 //! new owner executes no request before it has that message.
+//!
+//! The new owner keeps the list for a minute. A stop *may have been executed* if it is listed, or
+//! if the lists may be incomplete. They may be if a nest has died meanwhile, runs an older version,
+//! or differs in species or labels. Only such a stop succeeds if it finds no bird. It spares a bird
+//! that was started after it was requested.
 
 use crate::collections::name_map::NameMap;
 use crate::nest::io::Io;

@@ -9,6 +9,9 @@
 //!
 //! This file sends the checkpoints of birds that run here. `checkpoint_store.rs` stores those of
 //! other nests' birds.
+//!
+//! The old nest drops its copy after a minute at the latest. If a bird can't take a checkpoint that
+//! its standby needs, it is asked again, with a pause that doubles from 1 s to 10 minutes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,4 +1,9 @@
 //! What counts against one limit: that of the flock, or that of a key.
+//!
+//! The granter doesn't know exactly when an attempt begins, because a commit lies between the grant
+//! and the attempt. So a slot counts against a rate from its grant, until one period after the nest
+//! has reported that the attempt has begun. Otherwise a slow commit could delay the attempts of one
+//! period, and they would begin together with those of the next.
 
 use std::collections::VecDeque;
 
