@@ -5,7 +5,7 @@
 //!
 #![doc = concat!("[guide]: ", env!("CARGO_PKG_REPOSITORY"), "/blob/HEAD/docs/build/feeds.md")]
 
-// For contributors. The files below carry events and presence lists, as `docs/internals/feeds.md` describes.
+// For contributors. The files below carry events and presence lists, as `publisher` describes.
 //
 // Uses `delivery`, which knows feeds only as its `Service`.
 //

@@ -29,7 +29,7 @@
 //! sim.run().expect("both nests are up within turmoil's limit of ten seconds");
 //! ```
 //!
-//! `docs/internals/simulator.md` lists which code simulated nests share with real ones.
+//! `tests/exploration/simulator/README.md` lists which code simulated nests share with real ones.
 //!
 //! A test that needs no faults of the network needs no turmoil simulation either: see [`simulate`].
 

@@ -1,4 +1,4 @@
-//! The stored formats. `docs/internals/durable.md` specifies them.
+//! The stored formats. `docs/internals/formats.md` specifies them.
 //!
 //! - `record`: all that a row keeps. Each feature defines its own part of it.
 //! - `wake_at`: the column by which sleeping birds are found. `time`: times as they are stored.

@@ -1,5 +1,5 @@
 //! The invariants that the simulator checks. Their numbers refer to the list in
-//! `docs/internals/simulator.md`.
+//! `tests/exploration/simulator/README.md`.
 //!
 //! - `check/lives.rs`: one instance of each bird, growing fencing tokens, restart limits, no
 //!   resurrection.
@@ -41,7 +41,7 @@ use crate::{BirdName, Dot, Fence, Fingerprint, NestId, NestName, Time};
 /// A broken invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broken {
-    /// The number of the invariant, as listed in `docs/internals/simulator.md`.
+    /// The number of the invariant, as listed in `tests/exploration/simulator/README.md`.
     pub invariant: &'static str,
     /// A description of the violation.
     pub what: String,

@@ -1,4 +1,4 @@
-//! The flags in the store. `docs/internals/durable.md` specifies their format.
+//! The flags in the store. `docs/internals/formats.md` specifies their format.
 //!
 //! They are `notes`. In a store that can't keep those, each nest has only its own flags.
 

@@ -1,5 +1,5 @@
 //! The stored format of kept copies: the values of a bird that an upgrade, a dropped field or a restore has
-//! overwritten. `docs/internals/durable.md` specifies it.
+//! overwritten. `docs/internals/formats.md` specifies it.
 //!
 //! A copy consists of receipts: a head, and a part for each value. So it commits with the change, expires
 //! by the store's clock, is exported, and needs no table that an older nest would lack.

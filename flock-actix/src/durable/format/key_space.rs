@@ -1,4 +1,4 @@
-//! How the maps and logs of a bird share its entries in the store. `docs/internals/durable.md` specifies the format.
+//! How the maps and logs of a bird share its entries in the store. `docs/internals/formats.md` specifies the format.
 //!
 //! They aren't in a table of their own, so that a deletion by an older nest erases them, too.
 

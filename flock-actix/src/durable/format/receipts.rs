@@ -1,5 +1,5 @@
 //! What the store notes about keyed calls, outbox messages and requests that have taken effect, so that their
-//! repeats are recognised. `docs/internals/durable.md` specifies the format.
+//! repeats are recognised. `docs/internals/formats.md` specifies the format.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The stored format of a bird: the `record` of its row. `docs/internals/durable.md` specifies it.
+//! The stored format of a bird: the `record` of its row. `docs/internals/formats.md` specifies it.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

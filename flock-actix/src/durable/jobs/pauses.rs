@@ -1,5 +1,5 @@
 //! The types of job that an operator has paused. They are `notes`, and
-//! `docs/internals/durable.md` specifies their format.
+//! `docs/internals/formats.md` specifies their format.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

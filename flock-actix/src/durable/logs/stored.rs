@@ -1,4 +1,4 @@
-//! The stored form of a log. `docs/internals/durable.md` specifies it.
+//! The stored form of a log. `docs/internals/formats.md` specifies it.
 
 use std::ops::Range;
 

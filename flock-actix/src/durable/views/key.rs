@@ -1,4 +1,4 @@
-//! [`ViewKey`]: keys whose bytes sort as their values do. `docs/internals/views.md` specifies the bytes.
+//! [`ViewKey`]: keys whose bytes sort as their values do. `docs/internals/formats.md` specifies the bytes.
 //!
 //! This doesn't go through serde, which knows nothing of `Ord`, and writes most times as text.
 //!

@@ -1,4 +1,4 @@
-//! Encodes the rows of a view, and checks their limits. `docs/internals/views.md` specifies the format.
+//! Encodes the rows of a view, and checks their limits. `docs/internals/formats.md` specifies the format.
 
 use std::io::Write as _;
 

@@ -3,7 +3,7 @@
 //! The model covers how nests agree on the members, and how they move, start and stop birds. It
 //! follows the same rules as `flock-proto/src/nest`. Everything else is left out: there are no
 //! bytes, no clocks, and no real hash ring. So a run with two or three nests and a few events has
-//! few enough states to check all of them. `docs/internals/model-checker.md` describes how to run
+//! few enough states to check all of them. This crate's `README.md` describes how to run
 //! the model and what it has found.
 //!
 //! - `rules`: the names of the rules. Each can be switched off; the model must then find a

@@ -14,7 +14,7 @@ pub enum Proof {
     States(&'static str),
     /// Follow random runs of this configuration, with this seed and this number of steps.
     Ways(&'static str, u64, u64),
-    /// No configuration is known that fails without the rule. `docs/internals/model-checker.md`
+    /// No configuration is known that fails without the rule. This crate's `README.md`
     /// says why the rule is kept.
     None,
 }

@@ -100,7 +100,7 @@ rules! {
     DepartToSealed,
     /// If a peer refuses a hand-over, its last `Seal` message becomes invalid. The refusal shows
     /// that the peer's view has changed. (No tested configuration fails without this rule: see
-    /// `docs/internals/model-checker.md`.)
+    /// this crate's `README.md`.)
     RefusalsUnseal,
     /// The old owner keeps a moving bird's state until the new owner has acknowledged the
     /// hand-over.
@@ -111,18 +111,18 @@ rules! {
     /// another nest.
     FreeSnaps,
     /// While a hand-over to a running nest is unanswered, the sender may not hatch the bird itself.
-    /// (No tested configuration fails without this rule: see `docs/internals/model-checker.md`.)
+    /// (No tested configuration fails without this rule: see this crate's `README.md`.)
     SentSnapsWait,
     /// A nest may have to refuse a bird whose sender is gone. It then keeps the bird's state, and
     /// passes the bird on to the owner. (No tested configuration fails without this rule: see
-    /// `docs/internals/model-checker.md`.)
+    /// this crate's `README.md`.)
     KeepOrphans,
     /// A nest that refuses a hand-over answers the sender even if the sender isn't in its view,
     /// because the sender may be alive and waiting.
     RefuseAll,
     /// A nest remembers which birds it took over, and gives the same answer to a repeated
     /// hand-over. (No tested configuration fails without this rule: see
-    /// `docs/internals/model-checker.md`.)
+    /// this crate's `README.md`.)
     RememberAccepted,
     /// Instances are identified by nest and fencing token, because two nests may have used the same
     /// token.
@@ -136,12 +136,12 @@ rules! {
     JoinerHeldByAll,
     /// A joining nest becomes a full member only once it knows all registry operations that the
     /// members know. (No tested configuration fails without this rule: see
-    /// `docs/internals/model-checker.md`.)
+    /// this crate's `README.md`.)
     JoinerKnows,
     /// A leaving nest stays until it has nothing left to hand over or to answer.
     LeaverIdle,
     /// A leaving nest stays until every other nest has confirmed the same view. (No tested
-    /// configuration fails without this rule: see `docs/internals/model-checker.md`.)
+    /// configuration fails without this rule: see this crate's `README.md`.)
     LeaverAgreed,
     /// A leaving nest stays until every other nest knows all registry operations that the leaving
     /// nest knows.
@@ -152,7 +152,7 @@ rules! {
     /// caused.
     TwoHolders,
     /// An answer carries the request's registry operation and all earlier operations of the sender.
-    /// (No tested configuration fails without this rule: see `docs/internals/model-checker.md`.)
+    /// (No tested configuration fails without this rule: see this crate's `README.md`.)
     WholePrefix,
     /// A start request stores its idempotency key in the bird's registry record, so that a retry is
     /// recognised.
@@ -245,7 +245,7 @@ rules! {
     ResealFormerOwners,
     /// If a name's owner changes without a view change, the former owner refuses its queued
     /// hand-overs. (No tested configuration fails without this rule: see
-    /// `docs/internals/model-checker.md`.)
+    /// this crate's `README.md`.)
     FormerOwnersRefuse,
     /// A nest keeps the bird's state from an `Ended` message, even if another nest owns the name. A
     /// later record may make this nest the owner. Applies if nests differ in which birds they can
@@ -288,7 +288,7 @@ rules! {
     /// A record that is marked as stopping loses every conflict with an unmarked record.
     MarksLose,
     /// Requests for a name wait while its record is marked as stopping. (No tested configuration
-    /// fails without this rule: see `docs/internals/model-checker.md`.)
+    /// fails without this rule: see this crate's `README.md`.)
     MarksDelayRequests,
     /// After a bird's record is removed, requests for its name wait until all instances of the bird
     /// have ended. Applies if nests differ in which birds they can run.

@@ -77,7 +77,7 @@ pub use work::{BUGS, PlantedBug, WorkTally, run_work_scenario};
 /// An invariant that was violated.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Broken {
-    /// The invariant's name in `docs/internals/simulator.md`.
+    /// The invariant's name in this crate's `README.md`.
     pub invariant: &'static str,
     /// Describes how the invariant was violated.
     pub what: String,

@@ -1,5 +1,5 @@
 //! When the attempts of a type with a rate have begun, so that the rate outlasts its granter.
-//! `docs/internals/durable.md` specifies the stored format.
+//! `docs/internals/formats.md` specifies the stored format.
 //!
 //! The clocks of the writer and the reader may differ. So a part says when it expires by the writer's clock,
 //! and the store tells the reader how long that is from now. The reader shifts all times by the difference.
