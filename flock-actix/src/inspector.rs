@@ -16,6 +16,9 @@
 //! - `copies`: lists and shows kept copies. `walk`: visits the stored birds of a species.
 //! - `species`: the figures of each species and message.
 //! - `rates`: turns counters into rates.
+//!
+//! Up to 4,096 queries and answers from other nests can wait. Further ones are dropped, and their
+//! queries time out.
 
 pub(crate) mod birds;
 mod causes;

@@ -9,6 +9,9 @@
 //! - If no nest can take the call, it is routed again every 20 ms, until its deadline.
 //! - If the link breaks, a call is routed again only if none of its bytes were sent. All others end
 //!   as `OutcomeUnknown`, because the bird may have handled them.
+//!
+//! Up to 16,384 calls can wait for a route, and as many names for the core. A further call fails
+//! with `Overloaded`.
 
 use std::borrow::Cow;
 use std::sync::Arc;

@@ -4,6 +4,10 @@
 //! A bird enters the queue of moves only once its destination is ready to take it.
 //! `Instances::away` lists all birds that must move, including those that still wait for their
 //! destination.
+//!
+//! Up to 256 birds and 1 MiB of states move to one nest at a time. Further birds keep running until
+//! they can move. The limit on states applies after a bird has stopped, so calls to such a bird
+//! wait.
 
 use std::time::Duration;
 

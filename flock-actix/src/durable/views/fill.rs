@@ -6,6 +6,9 @@
 //! A fill changes no stamp, so it supersedes no instance. A *claim* is a random number on the
 //! bird's gap. A write without the view clears it, and one that changes the state's rows removes
 //! the gap.
+//!
+//! On PostgreSQL, a filler looks every 5 s whether a dump has left out the rows or the gaps. If so,
+//! it begins all scans again.
 
 use std::ops::Range;
 use std::sync::Arc;
