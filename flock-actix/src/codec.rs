@@ -12,7 +12,6 @@
 //!
 //! - `format`: the format's marker bytes, limits and errors.
 //! - `write`: encodes messages and answers. `read`: decodes all values.
-//! - `erased`: hides the types of values, so that little is compiled for each.
 //! - `kept`: encodes the values that nests store.
 //! - `versions`: the versions of stored values.
 //! - `digest`: tells whether two encoded messages are the same.
@@ -21,7 +20,6 @@
 
 pub(crate) mod as_json;
 mod digest;
-mod erased;
 mod floats;
 mod format;
 mod kept;
@@ -37,12 +35,12 @@ mod write;
 pub(crate) use crate::codec::digest::defaults::MessageType;
 pub(crate) use crate::codec::digest::digest;
 pub(crate) use crate::codec::digest::earlier::{digest_without, had_digest};
-pub(crate) use crate::codec::erased::{Slot, Value, ValueSlot, filled};
 pub(crate) use crate::codec::floats::find_non_finite;
 pub(crate) use crate::codec::format::{Format, is_own_error, is_readable};
 pub(crate) use crate::codec::kept::{Kept, encode_args, keep};
 pub(crate) use crate::codec::loss::{Doubted, Loss, Rename, decode_embedded};
 pub(crate) use crate::codec::read::notes::{Doubts, Watch};
+pub(crate) use crate::codec::read::slot::{Slot, filled};
 pub(crate) use crate::codec::read::{decode, decode_into};
 pub use crate::codec::versions::TypeVersion;
 pub(crate) use crate::codec::versions::{
@@ -50,4 +48,5 @@ pub(crate) use crate::codec::versions::{
     refuse_version_of, refuse_versions, split_version, with_version,
 };
 pub(crate) use crate::codec::weight::weigh;
+pub(crate) use crate::codec::write::value::{Value, ValueSlot};
 pub(crate) use crate::codec::write::{encode, encode_for, fingerprint};

@@ -29,7 +29,6 @@ use tokio::sync::{oneshot, watch};
 use tracing::Instrument;
 
 use crate::bird::handlers::Handlers;
-use crate::delivery::species::Species;
 use crate::bird::{Bird, message_handler};
 use crate::check::reader::Reader;
 use crate::control::core_handle::Core;
@@ -37,6 +36,7 @@ use crate::control::events::{Events, Hub};
 use crate::control::nest_actor::NestActor;
 use crate::control::{directory, lost_store};
 use crate::delivery::receive::FrameReceiver;
+use crate::delivery::species::Species;
 use crate::delivery::species::SpeciesTable;
 use crate::delivery::{self, DataPlane};
 use crate::directory::Directory;

@@ -7,8 +7,9 @@
 use bytes::Bytes;
 use flock_proto::wire::{MAX_DEPTH, MAX_VALUES};
 
-use crate::codec::erased::{Value, ValueSlot, filled, with_slot_like};
 use crate::codec::format::{Format, NIL};
+use crate::codec::read::slot::filled;
+use crate::codec::write::value::{Value, ValueSlot, with_slot_like};
 use crate::codec::write::{Encoded, Notes, read_back, write_value};
 use crate::older;
 

@@ -16,12 +16,13 @@ mod trial;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
-use crate::codec::erased::{Slot, Value, with_slot_like};
 use crate::codec::format::Format;
 pub(crate) use crate::codec::loss::trial::decode_embedded;
 use crate::codec::loss::trial::{Run, Trials};
 use crate::codec::read::notes::Doubts;
 use crate::codec::read::raw::Raw;
+use crate::codec::read::slot::Slot;
+use crate::codec::write::value::{Value, with_slot_like};
 use crate::codec::write::{Encoded, write_value};
 
 /// The most names in each list of a [`Loss`].

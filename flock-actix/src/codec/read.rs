@@ -7,11 +7,13 @@
 //! - `parts`: decodes lists and maps. `variant`: enum variants. `ext`: MessagePack's extension types.
 //!   This file: all other values.
 //! - `notes`: notices values that a type may drop. `raw`: walks through a payload.
+//! - `slot`: hides the type of the value.
 
 mod ext;
 pub(super) mod notes;
 mod parts;
 pub(super) mod raw;
+pub(super) mod slot;
 mod variant;
 
 use std::cell::RefCell;
@@ -19,12 +21,12 @@ use std::cell::RefCell;
 use serde::de::value::SeqDeserializer;
 use serde::de::{Deserialize, DeserializeOwned, Deserializer, Visitor};
 
-use crate::codec::erased::{Slot, filled};
 use crate::codec::format::{
     BYTE_LIST, Depth, ESCAPE, EXT, EXTENDED, Error, Format, I128, NIL, SOME, U128, VARIANT, of_type,
 };
 use crate::codec::read::notes::{Doubts, Notes};
 use crate::codec::read::parts::Parts;
+use crate::codec::read::slot::{Slot, filled};
 use crate::codec::read::variant::Variant;
 use crate::error::CallError;
 use crate::runtime::panics::caught;

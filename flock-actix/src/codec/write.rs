@@ -2,8 +2,10 @@
 //!
 //! - This file encodes single values.
 //! - `parts`: elements, entries and fields of lists, maps and structs; markers and lengths.
+//! - `value`: hides the type of the value.
 
 mod parts;
+pub(super) mod value;
 
 use std::cell::Cell;
 use std::fmt::Debug;
@@ -11,14 +13,15 @@ use std::fmt::Debug;
 use serde::{Serialize, Serializer, ser};
 
 use crate::codec::digest::digest;
-use crate::codec::erased::{Slot, Value, Writable, with_slot_like};
 use crate::codec::format::{
     Depth, ESCAPE, EXT, EXTENDED, Error, Format, I128, NIL, SOME, U128, VARIANT, of_type,
 };
 use crate::codec::read::decode_into;
+use crate::codec::read::slot::Slot;
 use crate::codec::write::parts::{
     BIN, Kind, Parts, write_head, write_len, write_number, write_text,
 };
+use crate::codec::write::value::{Value, Writable, with_slot_like};
 use crate::error::CallError;
 use crate::error::amounts::Excess;
 use crate::older;

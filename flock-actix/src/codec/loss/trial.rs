@@ -4,8 +4,8 @@ use std::cell::RefCell;
 
 use serde::de::DeserializeOwned;
 
-use crate::codec::erased::{Slot, filled};
 use crate::codec::read::notes::Notes;
+use crate::codec::read::slot::{Slot, filled};
 use crate::codec::read::{decode_into, decode_noting};
 use crate::error::CallError;
 

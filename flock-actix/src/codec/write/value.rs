@@ -1,7 +1,7 @@
-//! Hides the type of a value from the code that encodes and decodes it.
+//! Hides the type of a value from the code that encodes it.
 //!
 //! A user's program compiles a generic function again for each of its messages, answers and states. With
-//! these traits, that applies only to the calls of `serialize` and `deserialize`.
+//! these traits and `Slot`, that applies only to the calls of `serialize` and `deserialize`.
 
 use std::any::type_name;
 
@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::format::Error;
-use crate::codec::read::Input;
+use crate::codec::read::slot::{Slot, filled};
 use crate::codec::write::Writer;
 
 /// A value that can be encoded.
@@ -22,12 +22,6 @@ pub(crate) trait Writable {
 pub(crate) trait Value: Writable {
     /// Lends an empty slot for another value of this type.
     fn with_slot(&self, borrow: &mut dyn FnMut(&mut dyn ValueSlot));
-}
-
-/// The place for a value that is being decoded: an `Option` of its type.
-pub(crate) trait Slot {
-    fn fill(&mut self, input: &mut Input<'_>) -> Result<(), Error>;
-    fn type_name(&self) -> &'static str;
 }
 
 /// A slot whose value can be encoded again.
@@ -51,16 +45,6 @@ impl<T: Serialize + DeserializeOwned> Value for T {
     }
 }
 
-impl<T: DeserializeOwned> Slot for Option<T> {
-    fn fill(&mut self, input: &mut Input<'_>) -> Result<(), Error> {
-        input.read_into(self)
-    }
-
-    fn type_name(&self) -> &'static str {
-        type_name::<T>()
-    }
-}
-
 impl<T: Serialize + DeserializeOwned> ValueSlot for Option<T> {
     fn value(&self) -> Option<&dyn Value> {
         let Some(value) = self else { return None };
@@ -68,20 +52,8 @@ impl<T: Serialize + DeserializeOwned> ValueSlot for Option<T> {
     }
 }
 
-/// Takes the value from a slot whose decoding has succeeded.
-#[inline]
-pub(crate) fn filled<T>(slot: Option<T>) -> T {
-    let Some(value) = slot else { is_empty() };
-    value
-}
-
-#[cold]
-fn is_empty() -> ! {
-    unreachable!("a decoding either fills its slot or fails")
-}
-
 /// Calls `borrow` with an empty slot for the type of `value`.
-pub(super) fn with_slot_like<R>(
+pub(in crate::codec) fn with_slot_like<R>(
     value: &dyn Value,
     mut borrow: impl FnMut(&mut dyn ValueSlot) -> R,
 ) -> R {
