@@ -93,7 +93,7 @@ async fn feeds_commands_and_signals_have_their_released_frames() {
     drop(bob);
     let script = r#"
         < {"presence": {"joined": {}, "left": ["bob"]}}
-        < {"alive": {"x": 1}}"#;
+        < {"alive": {}}"#;
     talk(&mut ada, script).await;
 }
 
@@ -113,7 +113,7 @@ async fn logs_have_their_released_frames() {
         < {"start": {"snapshot": [], "present": {}}}"#;
     talk(&mut ada, script).await;
 
-    for (position, trimmed) in [(1, false), (0, false)] {
+    for (position, trimmed) in [(1, false), (0, true)] {
         let hello =
             json!({ "hello": { "version": 1, "from": { "log": id, "position": position } } });
         let log = json!({ "log": { "id": id, "position": 1, "trimmed": trimmed } });
@@ -142,5 +142,5 @@ async fn sockets_end_with_their_released_codes() {
     is_closed(&mut ada, 4404).await;
 
     bench.flock.nest(1).end_streams();
-    is_closed(&mut open(socket(&desk, "ada")).await, 1013).await;
+    is_closed(&mut open(socket(&desk, "ada")).await, 1012).await;
 }
