@@ -71,13 +71,9 @@ clippy() {
         lint clippy --workspace --test '*' --all-features -- -D warnings
 }
 
+# The published crates. `.ci/long` takes all packages.
 rustdoc() {
-    RUSTDOCFLAGS="-D warnings" lint doc --workspace --no-deps --all-features
-}
-
-# `.ci/long` tries each feature alone.
-no_features() {
-    lint clippy -p flock-actix -p released-api --lib --test released_api --no-default-features -- -D warnings
+    RUSTDOCFLAGS="-D warnings" lint doc -p flock-actix -p flock-actix-macros -p flock-proto --no-deps --all-features
 }
 
 dbos_peer() {
