@@ -67,6 +67,7 @@ pub enum TransactionRefusal {
     #[error("the nest {} runs a version of Flock without transactions; upgrade all nests first", Shown(.0))]
     OldNest(Box<str>),
     /// The calling nest has no store, or one without [`TRANSACTIONS`](crate::store::Capabilities::TRANSACTIONS).
+    /// Or a bird has views, and the calling nest's database user lacks the rights for them.
     #[error("transactions are unavailable: {}", Shown(.0))]
     StoreLacks(Box<str>),
 }

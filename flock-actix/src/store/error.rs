@@ -11,7 +11,7 @@ pub struct StoreError {
     text: String,
     culprits: Option<Box<[BirdName]>>,
     /// Whether the store works, but its user lacks the permissions for views.
-    pub(super) forbids_views: bool,
+    pub(crate) forbids_views: bool,
 }
 
 /// What is true after a [`StoreError`].

@@ -53,7 +53,6 @@ mod views;
 
 use std::pin::pin;
 use std::sync::Once;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -68,6 +67,7 @@ use crate::store::postgres::pool::{Lane, Pool};
 use crate::store::postgres::schema::{Content, Migrator};
 use crate::store::postgres::snapshots::Snapshots;
 use crate::store::postgres::supply::line::Hold;
+use crate::store::postgres::views::tables::ViewTables;
 use crate::store::postgres::views::witnesses::Witnesses;
 use crate::store::{
     Bounds, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview, PreviewsWithKeys,
@@ -82,8 +82,7 @@ pub(super) struct PostgresStore {
     pool: Pool,
     warnings: Once,
     migrator: Migrator,
-    /// Whether this nest has found the tables for views. If not, their trigger notes its commits.
-    has_views: AtomicBool,
+    view_tables: ViewTables,
     inbox: inbox::Upkeep,
     witnesses: Witnesses,
     snapshots: Snapshots,
@@ -97,7 +96,7 @@ impl PostgresStore {
             pool,
             warnings: Once::new(),
             migrator: Migrator::default(),
-            has_views: AtomicBool::new(false),
+            view_tables: ViewTables::default(),
             inbox: inbox::Upkeep::default(),
             witnesses: Witnesses::default(),
             snapshots: Snapshots::default(),
@@ -167,8 +166,8 @@ impl Store for PostgresStore {
             let open = |db: session::Db| async move {
                 let opened = schema::open(&db, dialer.settings()).await?;
                 self.migrator.use_part(&db, Part::Core).await?;
-                let has_views = views::catalog::has_tables(&db).await.unwrap_or(false);
-                self.has_views.store(has_views, Ordering::Relaxed);
+                // A nest without views starts even if it can't use their tables.
+                let _ = self.view_tables.find(&db).await;
                 Ok(opened)
             };
             // As a read, so that a failure is never an unknown outcome: opening can be repeated.
@@ -190,7 +189,9 @@ impl Store for PostgresStore {
             self.migrator.set_functions(self.pool.run(Lane::Read, find).await?);
             // A check only reads views, so it skips the test for the rights that a nest needs.
             let find = |db: session::Db| async move { views::catalog::are_readable(&db).await };
-            self.has_views.fetch_or(self.pool.run(Lane::Read, find).await?, Ordering::Relaxed);
+            if self.pool.run(Lane::Read, find).await? {
+                self.view_tables.on_found();
+            }
             Ok(())
         })
     }
@@ -246,11 +247,11 @@ impl Store for PostgresStore {
         self.pool.run_longer(lane, sql::time_for(writes), move |db| async move {
             let schema = changes::Schema {
                 functions: self.functions(),
-                has_views: self.has_views.load(Ordering::Relaxed),
+                has_views: self.view_tables.for_commit(&db, writes).await?,
                 can_claim_rows: self.has(Migration::TakenRows),
             };
             let result = queries::commit(&db, schema, flock, writes).await;
-            result.inspect_err(|failure| self.forget_views_after(failure))
+            result.inspect_err(|failure| self.view_tables.on_failure(failure))
         })
     }
 

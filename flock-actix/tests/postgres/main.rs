@@ -10,6 +10,7 @@ mod connections;
 mod costs;
 mod faults;
 mod fences;
+mod front_nests;
 mod groups;
 #[path = "../stores/helpers.rs"]
 mod helpers;

@@ -1,7 +1,9 @@
 //! A bird whose state and map have any size.
 
-use flock_actix::{BirdRef, CallError, Flock, Hatch, Stored, StoredMap, species};
+use flock_actix::views::{ViewRow, view};
+use flock_actix::{BirdRef, Builder, CallError, Flock, Hatch, Stored, StoredMap, species};
 use harness::PATIENCE;
+use serde::{Deserialize, Serialize};
 
 use crate::helpers::FLOCK;
 
@@ -31,6 +33,22 @@ impl Shelf {
     pub(crate) fn sizes(&self) -> (usize, usize) {
         (self.state.read().1.len(), self.books.read().len())
     }
+}
+
+#[derive(ViewRow, Serialize, Deserialize)]
+pub(crate) struct Counts {
+    #[key]
+    id: u64,
+    count: u64,
+}
+
+#[view("counts", of = Shelf)]
+fn counts(id: u64, state: &(u64, String)) -> Counts {
+    Counts { id, count: state.0 }
+}
+
+pub(crate) fn with_view(url: &str) -> Builder {
+    Flock::builder(FLOCK).store(url).species::<Shelf>().view::<Counts>()
 }
 
 pub(crate) async fn nest(url: &str) -> Flock {

@@ -142,7 +142,7 @@ impl Attempt {
 }
 
 impl Prepared {
-    /// After any error but `NotStored`, the transaction may have taken effect.
+    /// After any error but `NotStored` or a refusal, the transaction may have taken effect.
     pub(super) async fn commit(self, pacer: &mut Pacer) -> Result<(), CallError> {
         let renews_until = self.since + LEASE;
         let mut commit = ToTheEnd::new(self.attempt.plan.plane.clone(), self.commit_and_tell());
@@ -161,7 +161,7 @@ impl Prepared {
             group::commit(&plan.storage, plan.names.clone(), self.writes, self.since).await;
         let end = Step::End(match outcome {
             Ok(()) => Verdict::Committed,
-            Err(CallError::NotStored { .. }) => Verdict::Aborted,
+            Err(CallError::NotStored { .. } | CallError::Transaction(_)) => Verdict::Aborted,
             Err(_) => Verdict::Unknown,
         });
         let confirmations = Vec::from_iter(holds.into_iter().map(|it| it.end(&end, LEASE)));

@@ -124,7 +124,8 @@ impl Coordinator {
             .map_err(CallError::NotEncodable)?;
         let prepared = self.pacer.wait(attempt.prepare(returned)).await?;
         let committed = prepared.commit(&mut self.pacer).await;
-        self.is_in_doubt |= !matches!(committed, Err(CallError::NotStored { .. }));
+        self.is_in_doubt |=
+            !matches!(committed, Err(CallError::NotStored { .. } | CallError::Transaction(_)));
         committed
     }
 

@@ -12,7 +12,7 @@ use crate::durable::storage::held_up::Cause;
 use crate::durable::storage::history::Lineage;
 use crate::durable::storage::queues::{Lane, Place};
 use crate::durable::transactions::limits::SEND_WITHIN;
-use crate::error::CallError;
+use crate::error::{CallError, TransactionRefusal};
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::lock;
 use crate::store::{StoreError, StoreErrorKind, Write};
@@ -36,7 +36,7 @@ struct State {
     failed_alone: Option<u32>,
 }
 
-/// Commits all writes or none. After `NotStored` they can never land, and after `OutcomeUnknown` they may.
+/// Commits all writes or none. After `NotStored` or a refusal they can never land, and after `OutcomeUnknown` they may.
 pub(super) async fn commit(
     storage: &Arc<Storage>,
     names: Arc<[BirdName]>,
@@ -123,6 +123,10 @@ impl Entrant for Group {
     }
 
     fn set_apart(self: Arc<Self>, cause: Cause) {
+        let is_in_doubt = lock(&self.state).is_in_doubt;
+        if let Some(error) = cause.error().filter(|it| it.forbids_views && !is_in_doubt) {
+            return self.end(Err(TransactionRefusal::StoreLacks(error.to_string().into()).into()));
+        }
         self.requeue(cause.error(), Place::Last(Lane::Apart));
     }
 

@@ -1,6 +1,7 @@
 //! Views in PostgreSQL. The functions are in `migrations/06-views.sql`.
 //!
 //! - `catalog`: creates the tables, and reads the list of views.
+//! - `tables`: whether this nest can use them.
 //! - `database_views`: shows a view in SQL. `indexes`: builds the indexes that it asks for.
 //! - `witnesses`: notices that a dump has left out the rows.
 //! - `counts`: the queries whose work grows with a view.
@@ -11,9 +12,9 @@ pub(super) mod catalog;
 mod counts;
 pub(super) mod database_views;
 pub(super) mod indexes;
+pub(super) mod tables;
 pub(super) mod witnesses;
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use flock_proto::BirdName;
@@ -48,19 +49,11 @@ impl PostgresStore {
     {
         let longer = if lane == Lane::Query { QUERY_LIMIT } else { Duration::ZERO };
         self.pool.run_longer(lane, longer, move |db| async move {
-            if !self.has_views.load(Ordering::Relaxed) && !catalog::has_tables(&db).await? {
+            if !self.view_tables.find(&db).await? {
                 return Ok(T::default());
             }
-            self.has_views.store(true, Ordering::Relaxed);
-            query(db).await.inspect_err(|failure| self.forget_views_after(failure))
+            query(db).await.inspect_err(|failure| self.view_tables.on_failure(failure))
         })
-    }
-
-    /// A failover can lose the tables, and a permission can be revoked. Commits go on without them.
-    pub(super) fn forget_views_after(&self, failure: &Failure) {
-        if failure.code().is_some_and(|it| it.code().starts_with("42")) {
-            self.has_views.store(false, Ordering::Relaxed);
-        }
     }
 }
 
@@ -72,9 +65,9 @@ impl ViewStore for PostgresStore {
         nest: i64,
     ) -> StoreFuture<'a, ()> {
         self.pool.run(Lane::Upkeep, move |db| async move {
-            if !self.has_views.load(Ordering::Relaxed) {
+            if !self.view_tables.are_usable() {
                 catalog::create_tables(&db).await?;
-                self.has_views.store(true, Ordering::Relaxed);
+                self.view_tables.on_found();
             }
             if !self.migrator.uses(Part::Views) {
                 self.migrator.use_part(&db, Part::Views).await?;
