@@ -61,6 +61,7 @@ impl Flock {
     /// - [`MessagesLeft`](RequestError::MessagesLeft): its outbox isn't empty by the deadline.
     /// - [`ItemsLeft`](RequestError::ItemsLeft): the store is still removing its logs at the deadline.
     /// - [`StoreLacks`](RequestError::StoreLacks): the store can't list receipts.
+    /// - [`Store`](RequestError::Store): also if the store still has kept copies of the bird afterwards.
     /// - The errors of `delete`, but `NoSuchBird` only if the store has no trace of the name.
     pub fn erase(&self, name: &str) -> Request {
         let (flock, name) = (self.without_keeper(), BirdName::new(name));

@@ -1,13 +1,15 @@
-//! Erases a bird: deletes it with its rows in the inbox, replaces the answers of its keyed calls, lowers its
-//! flags, and waits for the end of its logs and its outbox.
+//! Erases a bird: deletes it with its rows in the inbox, replaces the answers of its keyed calls, checks that
+//! its copies are gone, lowers its flags, and waits for the end of its logs and its outbox.
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use flock_proto::SpeciesId;
 use tokio::time::timeout;
 
 use crate::durable::calls::operators as calls;
 use crate::durable::flags::operators as flags;
+use crate::durable::format::receipts::OF_COPIES;
 use crate::durable::format::record::Record;
 use crate::durable::inbox::operators as inbox;
 use crate::durable::logs::operators as logs;
@@ -17,12 +19,19 @@ use crate::durable::storage::gate::{Base, Gate};
 use crate::durable::storage::version::Version;
 use crate::error::RequestError;
 use crate::repair::end_request::EndRequest;
-use crate::store::{Changes, MARKER_LIFE, Row, Status};
+use crate::store::{Changes, MARKER_LIFE, Receipt, Row, Status, StoreError, StoreErrorKind};
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// The waits for the logs and the outbox end this long before the deadline, so that the caller learns the cause.
 const MARGIN: Duration = Duration::from_millis(500);
+
+/// How many pieces of copies one commit overwrites.
+const PIECES_AT_ONCE: usize = 2048;
+
+const COPIES_LEFT: &str = "the bird is deleted, but the store keeps copies of its values. On PostgreSQL, apply what \
+    `flockctl store schema` prints, and check the triggers on Flock's tables; for a store of your own, run the \
+    conformance suite. Then repeat the request";
 
 pub(crate) async fn erase(request: EndRequest) -> Result<(), RequestError> {
     // First, so that none of these rows starts the bird again.
@@ -33,11 +42,12 @@ pub(crate) async fn erase(request: EndRequest) -> Result<(), RequestError> {
         deleted => deleted.map(|()| true)?,
     };
     let had_traces = erase_answers(&request).await?;
+    let had_copies = erase_copies(&request).await?;
     let lowered = flags::lower(&request.storage, |it, _| it.bird == request.name).await;
     lowered.map_err(RequestError::Store)?;
     let had_items = erase_items(&request).await?;
     await_outbox(&request).await?;
-    (was_deleted || had_traces || had_rows || had_items)
+    (was_deleted || had_traces || had_copies || had_rows || had_items)
         .then_some(())
         .ok_or(RequestError::NoSuchBird)
 }
@@ -57,6 +67,33 @@ async fn erase_answers(request: &EndRequest) -> Result<bool, RequestError> {
         };
         if changes.is_empty() || commit(request, &mut rewrite, row.as_ref(), changes).await? {
             after = Some(last);
+        }
+    }
+}
+
+/// A deletion removes the copies, unless the store lacks its trigger. This overwrites any that are left with empty
+/// receipts that expire at once, and returns whether there were any.
+async fn erase_copies(request: &EndRequest) -> Result<bool, RequestError> {
+    let EndRequest { flock, storage, name, deadline } = request;
+    let mut rewrite = Rewrite::new(flock.plane(), name, *deadline);
+    let mut overwritten = None;
+    loop {
+        let pieces = storage.reads.list_receipts(name, OF_COPIES, PIECES_AT_ONCE).await;
+        let pieces = pieces.map_err(RequestError::Store)?;
+        let Some((first, _)) = pieces.first().cloned() else { return Ok(overwritten.is_some()) };
+        if overwritten.as_ref() == Some(&first) {
+            return Err(RequestError::Store(StoreError::new(
+                StoreErrorKind::Misconfigured,
+                COPIES_LEFT,
+            )));
+        }
+        let mut changes = Changes::default();
+        for (key, _) in pieces {
+            changes.receipts.insert(key, Receipt { value: Bytes::new(), life: Duration::ZERO });
+        }
+        let row = storage.reads.load_patiently(name).await.map_err(RequestError::Store)?;
+        if commit(request, &mut rewrite, row.as_ref(), changes).await? {
+            overwritten = Some(first);
         }
     }
 }

@@ -36,9 +36,12 @@ pub(crate) fn is_from_bird(receipt_key: &[u8]) -> bool {
     FROM_BIRDS.iter().any(|(prefix, _)| receipt_key.starts_with(prefix))
 }
 
+/// The keys of all pieces of kept copies lie between these two.
+pub(crate) const OF_COPIES: (&[u8], &[u8]) = (b"c", b"d");
+
 /// Whether this receipt holds a piece of a kept copy.
 pub(crate) fn is_part_of_copy(receipt_key: &[u8]) -> bool {
-    receipt_key.starts_with(b"c")
+    receipt_key.starts_with(OF_COPIES.0)
 }
 
 /// The receipt of a keyed call.

@@ -88,9 +88,10 @@ impl Version {
     }
 
     /// What is written beside the row. A deletion leaves no copy, not even one from the same commit.
+    /// An empty receipt erases a piece of one.
     pub(super) fn into_changes(mut self) -> Changes {
         if self.status == Status::Deleted {
-            self.changes.receipts.retain(|key, _| !is_part_of_copy(key));
+            self.changes.receipts.retain(|key, it| !is_part_of_copy(key) || it.value.is_empty());
         }
         self.changes
     }
