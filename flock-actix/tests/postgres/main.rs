@@ -12,6 +12,7 @@ mod faults;
 mod fences;
 mod front_nests;
 mod groups;
+mod half_migrations;
 #[path = "../stores/helpers.rs"]
 mod helpers;
 mod link;

@@ -4,7 +4,8 @@ use tokio_postgres::Client;
 use tokio_postgres::types::Type;
 
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::migrations::{Applied, Migration};
+use crate::store::postgres::migrations::Migration;
+use crate::store::postgres::schema::Applied;
 
 /// The functions that a user can call. Each variant includes those before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

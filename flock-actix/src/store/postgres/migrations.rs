@@ -1,14 +1,11 @@
 //! The list of migrations, whose SQL is in the folder of this name.
 //!
 //! No table records which of them a store has: a test suite's clean-up would empty it, and nests up to
-//! version 0.1.4 wouldn't keep it. The catalog is asked instead.
-
-use tokio_postgres::Client;
-
-use crate::store::postgres::failure::Failure;
+//! version 0.1.4 wouldn't keep it. Nor would it show that a file has stopped halfway. `schema::applied` asks the
+//! catalog instead.
 
 macro_rules! migrations {
-    ($($variant:ident: $file:literal, $part:ident, $mark:expr;)*) => {
+    ($($variant:ident: $file:literal, $part:ident, $marks:expr;)*) => {
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub(super) enum Migration {
             $($variant,)*
@@ -23,7 +20,7 @@ macro_rules! migrations {
                         name: $file,
                         sql: include_str!(concat!("migrations/", $file, ".sql")),
                         part: Part::$part,
-                        mark: $mark,
+                        marks: &$marks,
                     },)*
                 }
             }
@@ -32,33 +29,39 @@ macro_rules! migrations {
 }
 
 // To add a migration, write `migrations/NN-name.sql` with the next number, and add one line at the end of this list:
-// a name for Rust, the file, its `Part`, and a `Mark` that only this migration leaves in the catalog.
+// a name for Rust, the file, its `Part`, and a `Mark` for each change to an object that exists. What the file creates
+// needs no mark.
 //
 // - The file runs as one transaction, in the store's schema, after the earlier files of its part, and once. Its
 //   `lock_timeout` is 3 s. Lower that before a lock for which commits, inserts or queries would wait.
+// - To complete a file, Flock runs it again without the `CREATE` statements whose objects exist. So all other
+//   statements must be repeatable. Each must also work outside a transaction. `schema::statements` splits the file.
 // - Never change what a released file creates. Write a changed function out in full, with its settings.
 // - Older nests go on using the store. So keep each name and signature, and never overload a function.
 // - A nest may have to do without it, for lack of the right or of a lock. Its health then says so. Code that needs
 //   the migration asks `PostgresStore::has(Migration::Name)`.
 // - What belongs to one flock is no migration, but a `Step`: see `inbox::steps` and `database_views::pending`.
 migrations! {
-    Birds: "01-birds", Core, Mark::Relation("flock_format");
-    Maps: "02-maps", Core, Mark::Relation("flock_entries");
-    NamedMaps: "03-named-maps", Core, Mark::Function("flock_clear");
-    Batches: "04-batches", Core, Mark::Function("flock_preview");
-    Copies: "05-copies", Core, Mark::Function("flock_list_receipts");
-    Views: "06-views", Views, Mark::Relation("flock_view_format");
-    Witnesses: "07-witnesses", Views, Mark::Condition(MISSING_READS_THE_ROWS);
-    Logs: "08-logs", Core, Mark::Function("flock_sweep");
-    Wakes: "09-wakes", Core, Mark::Function("flock_wake");
-    Inbox: "10-inbox", Inbox, Mark::Relation("flock_inboxes");
-    TakenRows: "11-taken-rows", Inbox, Mark::Function("flock_inbox_claim");
-    Calls: "12-calls", Inbox, Mark::Function("flock_calls_insert");
-    Writes: "13-writes", Core, Mark::Function("flock_write");
-    Groups: "14-groups", Core, Mark::Function("flock_check_groups");
+    Birds: "01-birds", Core, [Mark::Settings("flock_expire")];
+    Maps: "02-maps", Core, [Mark::Settings("flock_expire_receipts")];
+    NamedMaps: "03-named-maps", Core, [];
+    Batches: "04-batches", Core, [Mark::Settings("flock_try_clear")];
+    Copies: "05-copies", Core, [];
+    Views: "06-views", Views, [Mark::Settings("flock_view_fill_entries")];
+    Witnesses: "07-witnesses", Views, [Mark::Condition(MISSING_READS_THE_ROWS), Mark::Body("flock_view_notice", "view_id <> 0")];
+    Logs: "08-logs", Core, [Mark::Settings("flock_read_without_trash")];
+    Wakes: "09-wakes", Core, [];
+    Inbox: "10-inbox", Inbox, [Mark::Settings("flock_inbox_take")];
+    TakenRows: "11-taken-rows", Inbox, [Mark::Body("flock_inbox_heads", "due.bird")];
+    Calls: "12-calls", Inbox, [Mark::Condition(REPLICAS_FOLLOW_IDS)];
+    Writes: "13-writes", Core, [Mark::Body("flock_wake", "with_entries")];
+    Groups: "14-groups", Core, [];
 }
 
-const MISSING_READS_THE_ROWS: &str = "EXISTS (
+const REPLICAS_FOLLOW_IDS: &str = "EXISTS (
+        SELECT FROM pg_trigger WHERE tgrelid = to_regclass('flock_inbox') AND tgname = 'flock_follow_ids' AND tgenabled <> 'O')";
+
+pub(super) const MISSING_READS_THE_ROWS: &str = "EXISTS (
         SELECT FROM pg_rewrite AS r JOIN pg_depend ON classid = r.tableoid AND objid = r.oid
         WHERE ev_class = to_regclass('flock_view_missing') AND refobjid = to_regclass('flock_view_rows'))";
 
@@ -73,11 +76,12 @@ pub(super) enum Part {
     Inbox,
 }
 
-/// What tells that a store has a migration. No later one may remove it.
+/// What tells that a migration has changed an object. No later one may remove it.
 enum Mark {
-    /// A table, view, index or sequence.
-    Relation(&'static str),
-    Function(&'static str),
+    /// This function has settings.
+    Settings(&'static str),
+    /// This function's body has this text.
+    Body(&'static str, &'static str),
     /// An expression that reads only the catalog, and doesn't fail in an empty database.
     Condition(&'static str),
 }
@@ -86,12 +90,14 @@ struct Entry {
     name: &'static str,
     sql: &'static str,
     part: Part,
-    mark: Mark,
+    marks: &'static [Mark],
 }
 
-/// The migrations that a store has.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Applied(Vec<Migration>);
+impl Part {
+    pub(super) fn migrations(self) -> impl Iterator<Item = Migration> {
+        Migration::ALL.iter().copied().filter(move |it| it.part() == self)
+    }
+}
 
 impl Migration {
     /// The file's name, without `.sql`.
@@ -107,32 +113,24 @@ impl Migration {
         self.entry().part
     }
 
-    /// A condition in SQL.
-    pub(super) fn is_applied(self) -> String {
-        match self.entry().mark {
-            Mark::Relation(name) => format!("to_regclass('{name}') IS NOT NULL"),
-            Mark::Function(name) => format!("to_regproc('{name}') IS NOT NULL"),
+    /// A condition in SQL for each of its marks.
+    pub(super) fn marks(self) -> impl Iterator<Item = String> {
+        let function = |name: &str, has: &str| {
+            format!("EXISTS (SELECT FROM pg_proc WHERE oid = to_regproc('{name}') AND {has})")
+        };
+        self.entry().marks.iter().map(move |mark| match *mark {
+            Mark::Settings(name) => function(name, "proconfig IS NOT NULL"),
+            Mark::Body(name, text) => function(name, &format!("strpos(prosrc, '{text}') > 0")),
             Mark::Condition(sql) => sql.into(),
+        })
+    }
+
+    /// Makes up for the work of its triggers, in a store that nests have used without them.
+    pub(super) const fn arrears(self) -> &'static str {
+        match self {
+            Self::Copies => include_str!("schema/arrears-of-copies.sql"),
+            Self::Views => include_str!("schema/arrears-of-views.sql"),
+            _ => "",
         }
-    }
-}
-
-impl Applied {
-    pub(super) async fn find(db: &Client) -> Result<Self, Failure> {
-        let marks: Vec<_> = Migration::ALL.iter().map(|it| it.is_applied()).collect();
-        let sql = format!("SELECT ARRAY[({}) IS TRUE]", marks.join(") IS TRUE, ("));
-        let found: Vec<bool> = db.query_typed_one(&sql, &[]).await?.try_get(0)?;
-        let applied = Migration::ALL.iter().zip(found).filter(|(_, is_found)| *is_found);
-        Ok(Self(applied.map(|(migration, _)| *migration).collect()))
-    }
-
-    pub(super) fn has(&self, migration: Migration) -> bool {
-        self.0.contains(&migration)
-    }
-
-    /// The other migrations of these parts, in their order.
-    pub(super) fn pending(&self, parts: &[Part]) -> Vec<Migration> {
-        let all = Migration::ALL.iter().copied();
-        all.filter(|it| parts.contains(&it.part()) && !self.has(*it)).collect()
     }
 }

@@ -1,11 +1,14 @@
 //! Checks that a server is fit to be the store, and creates the tables.
 //!
 //! - `step`: one transaction of DDL.
+//! - `applied`: how much of each migration a store has. `statements`: what a migration's file creates.
 //! - `migrator`: applies the migrations that a nest can do without, and tells of those that it lacks.
 //! - `content`: tells a store from emptied tables.
 
+mod applied;
 mod content;
 mod migrator;
+mod statements;
 mod step;
 
 use tokio_postgres::Client;
@@ -15,8 +18,9 @@ use crate::store::StoreError;
 use crate::store::postgres::access;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::holders::{self, Obstacle};
-use crate::store::postgres::migrations::{Applied, Migration, Part};
+use crate::store::postgres::migrations::{Migration, Part};
 use crate::store::postgres::place::Place;
+pub(super) use crate::store::postgres::schema::applied::Applied;
 pub(super) use crate::store::postgres::schema::content::Content;
 pub(super) use crate::store::postgres::schema::migrator::Migrator;
 pub(super) use crate::store::postgres::schema::step::Step;
@@ -115,9 +119,12 @@ pub(super) async fn open(db: &Client, settings: &Settings) -> Result<Place, Fail
 
 /// Applies all migrations of a part in one transaction, unless the store has the first.
 pub(super) async fn add_part(db: &Client, part: Part) -> Result<(), Failure> {
-    let all = Applied::default().pending(&[part]);
-    let Some(first) = all.first().copied() else { return Ok(()) };
-    let step = Step { sql: all.iter().map(|it| it.sql()).collect(), ..first.into() };
+    let applied = Applied::find(db).await?;
+    let Some(first) = part.migrations().next().filter(|it| !applied.has(*it)) else {
+        return Ok(());
+    };
+    let sql = part.migrations().map(|it| applied.step(it).sql).collect();
+    let step = Step { sql, ..applied.step(first) };
     match step.apply(db).await {
         Ok(_) => Ok(()),
         Err(failure) => Err(holders::explain(db, failure, Obstacle::Maintenance).await),
@@ -140,14 +147,19 @@ pub(super) async fn check_is_whole(db: &Client) -> Result<(), Failure> {
     }
 }
 
-/// Applies a migration without which no nest runs. Returns whether it was pending.
+/// Applies a migration without which no nest runs. Returns whether the store had nothing of it.
 async fn require(db: &Client, migration: Migration, guard: &str) -> Result<bool, Failure> {
-    match Step::from(migration).apply_after(db, guard).await {
+    let applied = Applied::find(db).await?;
+    if applied.has(migration) {
+        return Ok(false);
+    }
+    let is_new = !applied.is_begun(migration);
+    match applied.step(migration).apply_after(db, if is_new { guard } else { "" }).await {
         Err(failure) if failure.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
             let explained = access::explain(db, &failure).await;
             Err(explained.unwrap_or_else(|| failure.without_effect()).and(OR_BY_HAND).into())
         }
-        applied => applied,
+        has_run => Ok(has_run? && is_new),
     }
 }
 

@@ -10,9 +10,9 @@ use crate::store::ddl::{Script, Wanted};
 use crate::store::postgres::connection::{Dialer, Purpose};
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::locks::literal;
-use crate::store::postgres::migrations::{Applied, Part};
+use crate::store::postgres::migrations::Part;
 use crate::store::postgres::place::Place;
-use crate::store::postgres::schema::{self, Step};
+use crate::store::postgres::schema::{self, Applied, Step};
 use crate::store::postgres::views::database_views;
 use crate::store::postgres::views::indexes::FoundIndex;
 use crate::store::postgres::{access, inbox};
@@ -56,8 +56,9 @@ async fn list(db: &Client, dialer: &Dialer, wanted: &Wanted) -> Result<Script, F
         wanted.needs_inbox().then_some(Part::Inbox),
     ];
     let parts: Vec<_> = parts.into_iter().flatten().collect();
-    for migration in Applied::find(db).await?.pending(&parts) {
-        add(migration.into());
+    let applied = Applied::find(db).await?;
+    for migration in applied.pending(&parts) {
+        add(applied.step(migration));
     }
     let Wanted::Program { flock, views, has_inbox } = wanted else { return Ok(script) };
     if *has_inbox {

@@ -2,7 +2,7 @@
 
 -- First, so that of several nests that start together, all but one fail here and change nothing.
 CREATE TABLE flock_format (version integer PRIMARY KEY);
-INSERT INTO flock_format VALUES (1);
+INSERT INTO flock_format VALUES (1) ON CONFLICT DO NOTHING;
 
 -- The free space lets a new version of a row stay on its page, and then no index is written.
 CREATE TABLE flock_birds (

@@ -24,8 +24,11 @@ AS $$ BEGIN
 END $$;
 
 -- A `VACUUM` or a new index may take hours. While this waits for them, commits go on. Autovacuum gives way after a second.
-SET LOCAL lock_timeout = 1500;
-LOCK flock_birds IN SHARE UPDATE EXCLUSIVE MODE;
+-- In a block, because a bare `LOCK` fails outside a transaction.
+DO $$ BEGIN
+    SET LOCAL lock_timeout = 1500;
+    LOCK flock_birds IN SHARE UPDATE EXCLUSIVE MODE;
+END $$;
 
 -- A trigger, because older nests delete birds, too. Last, because commits wait from here on.
 CREATE TRIGGER flock_remove_copies AFTER UPDATE ON flock_birds FOR EACH ROW

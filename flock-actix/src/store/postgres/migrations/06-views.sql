@@ -7,7 +7,7 @@ SET LOCAL lock_timeout = 3000;
 
 -- First, so that of several nests that start together, all but one fail here and change nothing.
 CREATE TABLE flock_view_format (version integer PRIMARY KEY);
-INSERT INTO flock_view_format VALUES (1);
+INSERT INTO flock_view_format VALUES (1) ON CONFLICT DO NOTHING;
 
 CREATE TABLE flock_views (
     id          bigint           PRIMARY KEY,
@@ -364,8 +364,11 @@ BEGIN
 END $$;
 
 -- A `VACUUM` or a new index may take hours. While this waits for them, commits go on. Autovacuum gives way after a second.
-SET LOCAL lock_timeout = 1500;
-LOCK flock_birds IN SHARE UPDATE EXCLUSIVE MODE;
+-- In a block, because a bare `LOCK` fails outside a transaction.
+DO $$ BEGIN
+    SET LOCAL lock_timeout = 1500;
+    LOCK flock_birds IN SHARE UPDATE EXCLUSIVE MODE;
+END $$;
 
 -- Last, because commits wait from here on. A statement that calls `flock_view_commit` turns the trigger off for itself.
 CREATE TRIGGER flock_view_notice AFTER INSERT OR UPDATE ON flock_birds FOR EACH ROW

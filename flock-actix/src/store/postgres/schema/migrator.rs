@@ -10,8 +10,8 @@ use tokio_postgres::error::SqlState;
 use crate::runtime::lock;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::functions::{Functions, Reach};
-use crate::store::postgres::migrations::{Applied, Migration, Part};
-use crate::store::postgres::schema::step::Step;
+use crate::store::postgres::migrations::{Migration, Part};
+use crate::store::postgres::schema::applied::Applied;
 
 /// An attempt can make others wait for as long as the migration waits for its lock.
 const TRY_AGAIN_AFTER: Duration = Duration::from_secs(30);
@@ -107,7 +107,7 @@ impl Migrator {
         Ok(())
     }
 
-    /// Names the migrations that this nest does without.
+    /// Names the migrations that this nest does without, and those that aren't whole.
     pub(in crate::store::postgres) fn warning(&self) -> Option<String> {
         let state = lock(&self.0);
         let pending = state.applied.pending(&state.parts);
@@ -119,12 +119,13 @@ impl Migrator {
                 Some(it) => {
                     format!("It tries again after the error \"{}\". Wait, or apply", it.why)
                 }
+                None if pending.iter().all(|it| !state.parts.contains(&it.part())) => {
+                    "As the tables' owner, apply".into()
+                }
                 None => "Its user may not run their DDL. As the tables' owner, apply".into(),
             };
-            sentences.push(format!(
-                "this nest does without the migrations {}. {cause} what `flockctl store schema` prints",
-                names(pending)
-            ));
+            let lacks = describe(&state.applied, pending);
+            sentences.push(format!("{lacks}. {cause} what `flockctl store schema` prints"));
         }
         if !state.reach.lacks.is_empty() {
             let (migrations, rights): (Vec<_>, Vec<_>) = state.reach.lacks.iter().cloned().unzip();
@@ -140,18 +141,37 @@ impl Migrator {
 
 /// Applies the pending migrations of a part, up to the first for which the user lacks a right.
 pub(super) async fn catch_up(db: &Client, part: Part) -> Result<(), Failure> {
-    let pending = Applied::find(db).await?.pending(&[part]);
+    let mut applied = Applied::find(db).await?;
     // Asks first, because the server would log each refusal.
-    if pending.is_empty() || !db.query_typed_one(MAY_CREATE, &[]).await?.try_get::<_, bool>(0)? {
+    if part.migrations().all(|it| applied.is_whole(it))
+        || !db.query_typed_one(MAY_CREATE, &[]).await?.try_get::<_, bool>(0)?
+    {
         return Ok(());
     }
-    for migration in pending {
-        match Step::from(migration).apply(db).await {
+    for migration in part.migrations() {
+        if applied.is_whole(migration) {
+            continue;
+        }
+        match applied.step(migration).apply(db).await {
             Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => break,
-            applied => applied?,
+            has_run => has_run?,
         };
+        if applied.is_begun(migration) {
+            // It may have created a function again, which a later migration must replace.
+            applied = Applied::find(db).await?;
+        }
     }
     Ok(())
+}
+
+fn describe(applied: &Applied, pending: Vec<Migration>) -> String {
+    let (halves, absent): (Vec<_>, Vec<_>) =
+        pending.into_iter().partition(|it| applied.is_begun(*it));
+    let groups = [("the store has only a part of", halves), ("this nest does without", absent)];
+    let groups = groups.into_iter().filter(|(_, migrations)| !migrations.is_empty());
+    let clauses =
+        groups.map(|(words, migrations)| format!("{words} the migrations {}", names(migrations)));
+    clauses.collect::<Vec<_>>().join(", and ")
 }
 
 fn names(mut migrations: Vec<Migration>) -> String {

@@ -4,7 +4,6 @@ use tokio_postgres::Client;
 
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::locks::literal;
-use crate::store::postgres::migrations::Migration;
 
 /// Without this, later tables would go to the first schema that the user searches. Version 0.1.2 has
 /// put them there, so the other schemas stay.
@@ -66,15 +65,5 @@ END $guard$;
 
 {sql}"
         )
-    }
-}
-
-impl From<Migration> for Step {
-    fn from(migration: Migration) -> Self {
-        Self {
-            title: format!("the migration {}", migration.name()),
-            sql: migration.sql().into(),
-            is_done: migration.is_applied(),
-        }
     }
 }

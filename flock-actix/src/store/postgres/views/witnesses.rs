@@ -9,7 +9,7 @@ use tokio_postgres::Client;
 
 use crate::runtime::lock;
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::migrations::Migration;
+use crate::store::postgres::migrations::MISSING_READS_THE_ROWS;
 use crate::store::postgres::queries::texts;
 
 const LOOK_EVERY: Duration = Duration::from_secs(5);
@@ -55,8 +55,7 @@ pub(in crate::store::postgres) async fn find(db: &Client) -> Result<Finding, Fai
     // One message, so that the setting counts.
     let sql = format!(
         "SET LOCAL lock_timeout = 3000;
-         SELECT CASE WHEN {ARE_PRESENT} THEN 'present' WHEN {} THEN 'lost' END",
-        Migration::Witnesses.is_applied()
+         SELECT CASE WHEN {ARE_PRESENT} THEN 'present' WHEN {MISSING_READS_THE_ROWS} THEN 'lost' END"
     );
     Ok(match texts(db, &sql).await?.first().map(String::as_str) {
         Some("present") => Finding::Present,

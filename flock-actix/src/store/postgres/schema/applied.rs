@@ -1,0 +1,136 @@
+//! Finds out how much of each migration a store has, and what completes it.
+//!
+//! A file that ran outside a transaction may have stopped at any statement, and a tool that copies a schema may
+//! leave out the triggers. So this looks for each object that the file creates, and for each of its marks.
+
+use std::sync::LazyLock;
+
+use tokio_postgres::Client;
+
+use crate::store::postgres::failure::Failure;
+use crate::store::postgres::locks::literal;
+use crate::store::postgres::migrations::{Migration, Part};
+use crate::store::postgres::schema::statements::{self, Kind, Object};
+use crate::store::postgres::schema::step::Step;
+
+/// Those of all migrations, in the order of the files.
+static TRACES: LazyLock<Vec<Trace>> =
+    LazyLock::new(|| Migration::ALL.iter().copied().flat_map(Trace::all_of).collect());
+
+/// For each of the [`TRACES`], whether the store has it.
+#[derive(Clone, Debug, Default)]
+pub(in crate::store::postgres) struct Applied(Vec<bool>);
+
+/// Something that a migration leaves in the catalog.
+struct Trace {
+    migration: Migration,
+    /// `None` for a mark.
+    object: Option<Object>,
+    condition: String,
+}
+
+impl Applied {
+    pub(in crate::store::postgres) async fn find(db: &Client) -> Result<Self, Failure> {
+        let conditions: Vec<_> = TRACES.iter().map(|it| it.condition.as_str()).collect();
+        let sql = format!("SELECT ARRAY[({}) IS TRUE]", conditions.join(") IS TRUE, ("));
+        Ok(Self(db.query_typed_one(&sql, &[]).await?.try_get(0)?))
+    }
+
+    /// Whether a nest can use the migration: it has all its tables, views and functions, even if it isn't whole.
+    pub(in crate::store::postgres) fn has(&self, migration: Migration) -> bool {
+        let can_do_without = |it: Object| it.is_trigger() || it.kind == Kind::Index;
+        self.is_begun(migration) && self.missing(migration).all(can_do_without)
+    }
+
+    pub(super) fn is_begun(&self, migration: Migration) -> bool {
+        self.traces(migration).any(|(_, is_found)| is_found)
+    }
+
+    pub(super) fn is_whole(&self, migration: Migration) -> bool {
+        self.traces(migration).all(|(trace, is_found)| is_found || !trace.is_required())
+    }
+
+    /// The migrations of these parts that aren't whole, in their order. A part with half a migration always counts,
+    /// since nests without views rely on the triggers for views.
+    pub(in crate::store::postgres) fn pending(&self, parts: &[Part]) -> Vec<Migration> {
+        let all = || Migration::ALL.iter().copied().filter(|it| !self.is_whole(*it));
+        let halves: Vec<_> = all().filter(|it| self.is_begun(*it)).map(Migration::part).collect();
+        all().filter(|it| parts.contains(&it.part()) || halves.contains(&it.part())).collect()
+    }
+
+    /// The step that applies the migration, or the rest of it.
+    pub(in crate::store::postgres) fn step(&self, migration: Migration) -> Step {
+        let required = self.traces(migration).filter(|(it, _)| it.is_required());
+        let conditions: Vec<_> = required.map(|(it, _)| it.condition.as_str()).collect();
+        Step {
+            title: format!("the migration {}", migration.name()),
+            sql: match self.is_begun(migration) {
+                true => self.refusal(migration).unwrap_or_else(|| self.rest(migration)),
+                false => migration.sql().into(),
+            },
+            is_done: conditions.join("\n        AND "),
+        }
+    }
+
+    fn rest(&self, migration: Migration) -> String {
+        let missing: Vec<_> = self.missing(migration).collect();
+        let mut sql =
+            String::from("-- The store has a part of this migration. This is the rest.\n");
+        for statement in statements::split(migration.sql()) {
+            if statement.creates.is_none_or(|it| missing.contains(&it)) {
+                sql += statement.sql;
+            }
+        }
+        if missing.iter().any(|it| it.is_trigger()) {
+            sql += migration.arrears();
+        }
+        sql
+    }
+
+    /// A statement that fails, if a table is missing although the file has got past it. An empty table in its place
+    /// would hide the loss of its rows.
+    fn refusal(&self, migration: Migration) -> Option<String> {
+        let mut objects = self.objects(migration);
+        let (table, _) = objects.find(|(it, is_found)| it.kind == Kind::Table && !is_found)?;
+        let (later, _) = objects.find(|(_, is_found)| *is_found)?;
+        let complaint = literal(&format!(
+            "{:?} already exists, but the table {} doesn't. Restore that table. If it never had rows, drop the \
+             other objects of the migration {}. If these aren't Flock's, give Flock a schema of its own",
+            later.name,
+            table.name,
+            migration.name()
+        ));
+        Some(format!("DO $$ BEGIN RAISE duplicate_object USING MESSAGE = {complaint}; END $$;\n"))
+    }
+
+    fn missing(&self, migration: Migration) -> impl Iterator<Item = Object> {
+        self.objects(migration).filter_map(|(it, is_found)| (!is_found).then_some(it))
+    }
+
+    fn objects(&self, migration: Migration) -> impl Iterator<Item = (Object, bool)> {
+        self.traces(migration).filter_map(|(it, is_found)| Some((it.object?, is_found)))
+    }
+
+    fn traces(&self, migration: Migration) -> impl Iterator<Item = (&'static Trace, bool)> {
+        let own = TRACES.iter().enumerate().filter(move |(_, it)| it.migration == migration);
+        own.map(|(at, trace)| (trace, self.0.get(at) == Some(&true)))
+    }
+}
+
+impl Trace {
+    fn all_of(migration: Migration) -> impl Iterator<Item = Self> {
+        let objects = statements::split(migration.sql()).filter_map(|it| it.creates);
+        let objects =
+            objects.map(move |it| Self { migration, object: Some(it), condition: it.exists() });
+        objects.chain(migration.marks().map(move |condition| Self {
+            migration,
+            object: None,
+            condition,
+        }))
+    }
+
+    /// An administrator may replace an index with another, and building it again would stop all commits.
+    fn is_required(&self) -> bool {
+        self.object.is_none_or(|it| it.kind != Kind::Index)
+    }
+}
