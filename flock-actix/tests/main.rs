@@ -26,6 +26,7 @@ mod keys;
 mod leaving;
 mod long_calls;
 mod looking;
+mod lost_casts;
 mod mailer;
 mod many;
 mod migrating;

@@ -89,8 +89,9 @@ pub struct Counters {
     pub refused: u64,
     /// Incoming connections that were closed because too many other handshakes were in progress.
     pub crowded: u64,
-    /// Casts (messages that need no answer) that were lost because a queue was full, or because
-    /// they couldn't be encoded.
+    /// Casts (messages that need no answer) that this nest has dropped without handling them. For example,
+    /// a queue was full, their bird was stopped or didn't exist, they had waited past the deadline for calls, or
+    /// they couldn't be encoded or decoded. Casts that are lost with a link or a process can't be counted.
     pub lost_casts: u64,
     /// Answers that couldn't be sent to other nests, because a buffer was full or no link was open.
     /// The callers get [`CallError::Overloaded`](crate::CallError::Overloaded) or

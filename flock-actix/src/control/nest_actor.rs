@@ -431,7 +431,7 @@ impl NestActor {
         if casts > logged[0] {
             let count = casts - logged[0];
             tracing::warn!(
-                "{count} casts were dropped: inboxes or links were full, or the messages can't be encoded ({casts} so far)"
+                "{count} casts were dropped: queues were full, or their birds were gone or couldn't take them; the level `debug` logs the causes ({casts} so far)"
             );
         }
         if answers > logged[1] {

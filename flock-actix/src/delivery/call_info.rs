@@ -8,6 +8,9 @@ pub(crate) const NEVER_STARTS: Hlc = Hlc(0);
 /// A message that wakes a sleeping durable bird, but never starts one on demand.
 pub(crate) const WAKE: MessageId = MessageId::of("flock.wake");
 
+/// The message that every bird answers, and that keeps it awake.
+pub(crate) const CHIRP: MessageId = MessageId::of("flock.chirp");
+
 /// The request of a transaction for a bird.
 pub(crate) const HOLD: MessageId = MessageId::of("flock.hold");
 
@@ -56,4 +59,10 @@ impl CallInfo {
             weight: 0,
         }
     }
+}
+
+/// Whether a message counts as a lost cast if it is dropped. `keep_awake` also chirps at birds that don't exist.
+#[inline]
+pub(crate) fn counts_if_lost(is_call: bool, message: MessageId) -> bool {
+    !is_call && message != CHIRP
 }

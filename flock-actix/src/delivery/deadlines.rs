@@ -9,7 +9,6 @@ use flock_proto::{BirdName, Input, Time};
 
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
-use crate::delivery::envelope::fail_all;
 use crate::delivery::send::Parked;
 use crate::error::CallError;
 use crate::runtime::lock;
@@ -68,7 +67,7 @@ impl DataPlane {
         drop(parked);
         for Parked { name, envelope, .. } in due {
             if envelope.is_over(now) {
-                envelope.fail(CallError::TimedOut);
+                self.losses.fail(envelope, CallError::TimedOut);
             } else {
                 self.dispatch_or_fail(&name, envelope);
             }
@@ -163,5 +162,5 @@ impl DataPlane {
 /// Fails the messages whose deadline is before `until` or whose caller has gone.
 fn fail_overdue(entry: &BirdEntry, until: Time, error: &CallError) {
     let overdue = entry.with(|state| state.inbox.take_if(|envelope| envelope.is_over(until)));
-    fail_all(overdue, error);
+    entry.home.losses.fail_all(overdue, error);
 }

@@ -8,7 +8,7 @@ use flock_proto::{BirdName, Route, View};
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::call_info::NEVER_STARTS;
-use crate::delivery::envelope::{Envelope, fail_all};
+use crate::delivery::envelope::Envelope;
 use crate::error::CallError;
 use crate::runtime::lock;
 
@@ -91,7 +91,7 @@ impl DataPlane {
         // Fail the calls first. Their messages are then dropped on another thread, because dropping
         // a message runs user code.
         self.pending.fail_all(&CallError::Leaving);
-        self.aside(waiting, |_, waiting| fail_all(waiting, &CallError::Leaving));
+        self.aside(waiting, |plane, waiting| plane.losses.fail_all(waiting, &CallError::Leaving));
         if let Some((abandoned, thread)) =
             self.store.get().map(|it| it.close()).zip(self.side.thread.get())
         {
@@ -121,7 +121,7 @@ impl DataPlane {
         error: Option<CallError>,
     ) {
         if let Some(error) = error {
-            return fail_all(waiting, &error);
+            return self.losses.fail_all(waiting, &error);
         }
         for envelope in waiting {
             self.dispatch_or_fail(entry.name.as_str(), envelope);

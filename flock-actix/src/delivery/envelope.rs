@@ -162,7 +162,7 @@ impl Envelope {
     }
 
     /// Ends the call with an error, and drops the user's message. Catches a panic in the message's
-    /// `drop`.
+    /// `drop`. For a message that may be a cast, use [`Losses::fail`](super::losses::Losses::fail).
     pub(crate) fn fail(self, error: CallError) {
         let _ = caught(|| match self {
             Self::Typed(mut message) => message.fail(error),
@@ -206,12 +206,6 @@ impl Envelope {
             Self::Typed(mut message) => message.disarm(),
             Self::Encoded(call) => call.into_reply().disarm(),
         });
-    }
-}
-
-pub(crate) fn fail_all(messages: impl IntoIterator<Item = Envelope>, error: &CallError) {
-    for message in messages {
-        message.fail(error.clone());
     }
 }
 

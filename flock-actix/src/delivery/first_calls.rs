@@ -105,10 +105,12 @@ impl DataPlane {
                 false => self.first_call(&entry.name, info).map(|call| call.made),
             };
             match starts {
-                Ok(made) if made <= stopped => envelope.fail(after_stop(entry)),
-                Ok(_) if envelope.is_over(self.now()) => envelope.fail(CallError::TimedOut),
+                Ok(made) if made <= stopped => self.losses.fail(envelope, after_stop(entry)),
+                Ok(_) if envelope.is_over(self.now()) => {
+                    self.losses.fail(envelope, CallError::TimedOut)
+                }
                 Ok(_) => self.dispatch_or_fail(entry.name.as_str(), envelope),
-                Err(error) => envelope.fail(error),
+                Err(error) => self.losses.fail(envelope, error),
             }
         }
     }

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use flock_proto::BirdName;
 
+use crate::delivery::call_info::counts_if_lost;
 use crate::delivery::envelope::Envelope;
 use crate::error::CallError;
 
@@ -26,8 +27,7 @@ impl Losses {
         self.bad_frames.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// How many casts (messages that need no answer) were dropped since the nest started. A cast is
-    /// dropped if there is no room for it or it can't be encoded.
+    /// How many casts (messages that need no answer) this nest has dropped without handling them.
     pub(crate) fn lost_casts(&self) -> u64 {
         self.lost_casts.load(Ordering::Relaxed)
     }
@@ -46,10 +46,27 @@ impl Losses {
     /// as lost.
     pub(crate) fn lose(&self, envelope: Envelope) {
         self.overloaded.fetch_add(1, Ordering::Relaxed);
-        if !envelope.info().is_call {
-            self.count_lost_cast();
+        self.fail(envelope, CallError::Overloaded);
+    }
+
+    /// Drops a message. A call fails with `error`, and a cast is counted as lost.
+    pub(crate) fn fail(&self, envelope: Envelope, error: CallError) {
+        let info = envelope.info();
+        // An encoded cast is counted by its `ReplyTo`, which can also fail after the message is unpacked.
+        if matches!(envelope, Envelope::Typed(_)) && counts_if_lost(info.is_call, info.message) {
+            self.on_failed_cast(&error);
         }
-        envelope.fail(CallError::Overloaded);
+        envelope.fail(error);
+    }
+
+    pub(crate) fn fail_all(&self, messages: impl IntoIterator<Item = Envelope>, error: &CallError) {
+        messages.into_iter().for_each(|it| self.fail(it, error.clone()));
+    }
+
+    #[cold]
+    pub(super) fn on_failed_cast(&self, why: &CallError) {
+        tracing::debug!("dropped a cast: {why}");
+        self.count_lost_cast();
     }
 
     /// How many answers were lost since start, because a link was full or there was no route.

@@ -11,7 +11,7 @@ use flock_proto::{
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdPhase;
 use crate::delivery::boxed_call::BoxedCall;
-use crate::delivery::call_info::CallInfo;
+use crate::delivery::call_info::{CallInfo, counts_if_lost};
 use crate::delivery::envelope::{EncodedCall, Envelope, Payload};
 use crate::delivery::inbox::Inbox;
 use crate::delivery::reply::ReplyTo;
@@ -255,6 +255,7 @@ impl DataPlane {
                 redirected: head.redirected,
                 alone: link.is_some_and(|link| link.came_alone()),
                 armed: is_call,
+                counts_if_lost: counts_if_lost(is_call, head.message),
             },
         });
         if !has_room {

@@ -38,6 +38,9 @@ impl DataPlane {
         if self.members.is_me(head.origin) {
             return self.on_undelivered(head, body);
         }
+        if head.kind == (CallKind::Retry { call: false }) {
+            return self.losses.count_lost_cast();
+        }
         let mine = CallHead { fingerprint: self.members.load().fingerprint(), ..*head };
         if !matches!(head.kind, CallKind::Retry { .. })
             && self.send_back(link, &mine, body).is_err()

@@ -90,6 +90,8 @@ pub(crate) struct ReplyTo {
     pub(crate) alone: bool,
     /// Whether a reply must still be sent. Never set for a cast.
     pub(crate) armed: bool,
+    /// Whether [`Self::fail`] counts a lost cast.
+    pub(crate) counts_if_lost: bool,
 }
 
 impl ReplyTo {
@@ -100,6 +102,9 @@ impl ReplyTo {
 
     /// Sends an error in place of an answer.
     pub(crate) fn fail(mut self, error: CallError) {
+        if self.counts_if_lost {
+            self.plane.losses.on_failed_cast(&error);
+        }
         self.put(Err(error));
     }
 

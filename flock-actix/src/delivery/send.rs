@@ -27,7 +27,7 @@ use flock_proto::{
 use crate::codec::Format;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::call_info::CallInfo;
-use crate::delivery::envelope::{Envelope, fail_all};
+use crate::delivery::envelope::Envelope;
 use crate::delivery::{DataPlane, MAX_WAITING};
 use crate::error::CallError;
 use crate::older;
@@ -275,11 +275,11 @@ impl DataPlane {
         mut envelope: Envelope,
     ) -> Result<(), NoRoom> {
         if self.is_closed() {
-            envelope.fail(CallError::Leaving);
+            self.losses.fail(envelope, CallError::Leaving);
             return Ok(());
         }
         if envelope.is_cancelled() {
-            envelope.fail(CallError::TimedOut);
+            self.losses.fail(envelope, CallError::TimedOut);
             return Ok(());
         }
         loop {
@@ -290,7 +290,7 @@ impl DataPlane {
                 let view = self.members.load();
                 match phase {
                     BirdPhase::Grounded(why) => {
-                        envelope.fail(CallError::Grounded { reason: why.0 });
+                        self.losses.fail(envelope, CallError::Grounded { reason: why.0 });
                         return Ok(());
                     }
                     BirdPhase::Moved(to) if to.0 != view.me() && view.member(to.0).is_some() => {
@@ -307,7 +307,7 @@ impl DataPlane {
             // Validate the name only now: names found in the bird table are known to be valid.
             let Ok(name) = BirdName::new(name) else {
                 self.losses.count_bad_frame();
-                envelope.fail(CallError::NoSuchBird);
+                self.losses.fail(envelope, CallError::NoSuchBird);
                 return Ok(());
             };
             let &CallInfo { species, origin, hop, .. } = envelope.info();
@@ -341,7 +341,8 @@ impl DataPlane {
         let pushed = entry.push(envelope);
         if self.is_closed() {
             // `close` may have emptied the table already. The entry would then keep this nest alive.
-            fail_all(self.table.enter(&entry, BirdPhase::Gone, |_| true), &CallError::Leaving);
+            self.losses
+                .fail_all(self.table.enter(&entry, BirdPhase::Gone, |_| true), &CallError::Leaving);
         } else if is_new {
             self.waiting.fetch_add(1, Ordering::Relaxed);
             self.watch_age(&entry);
@@ -401,12 +402,7 @@ impl DataPlane {
                     LinkError::Closed => self.park(name.as_str(), envelope),
                 };
             }
-            Err(error) => {
-                if !info.is_call {
-                    self.losses.lose_cast(name, &error);
-                }
-                envelope.fail(error);
-            }
+            Err(error) => self.losses.fail(envelope, error),
         }
         Ok(())
     }
@@ -440,14 +436,14 @@ impl DataPlane {
         // True if this nest is leaving and no other nest can take over the birds.
         let is_last = view.ring().is_empty() && view.my_state() == Some(NestState::Leaving);
         if is_last && self.members.is_me(envelope.info().origin) {
-            envelope.fail(CallError::Leaving);
+            self.losses.fail(envelope, CallError::Leaving);
             return Ok(());
         }
         let mut parked = lock(&self.parked);
         if self.is_closed() {
             // Nothing would take the message out again, and it may hold this nest alive.
             drop(parked);
-            envelope.fail(CallError::Leaving);
+            self.losses.fail(envelope, CallError::Leaving);
             return Ok(());
         }
         if parked.len() >= MAX_PARKED {

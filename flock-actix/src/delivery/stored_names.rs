@@ -14,7 +14,6 @@ use flock_proto::{FirstCall, Input};
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::call_info::{CallInfo, NEVER_STARTS};
-use crate::delivery::envelope::fail_all;
 use crate::delivery::reply::ReplyTo;
 use crate::error::CallError;
 use crate::older;
@@ -94,11 +93,7 @@ impl DataPlane {
             .enter(entry, BirdPhase::Gone, |state| matches!(state.phase, BirdPhase::Waiting(_)));
         let (refused, others): (Vec<_>, Vec<_>) =
             waiting.into_iter().partition(|it| it.info().species == info.species);
-        refused
-            .iter()
-            .filter(|it| !it.info().is_call)
-            .for_each(|_| self.losses.lose_cast(&entry.name, error));
-        fail_all(refused, error);
+        self.losses.fail_all(refused, error);
         self.release(entry, others, None);
     }
 }

@@ -146,7 +146,7 @@ impl Pump {
             if may_have_waited
                 && envelope.is_over(*now.get_or_insert_with(|| self.entry.home.now()))
             {
-                envelope.fail(CallError::TimedOut);
+                self.entry.home.losses.fail(envelope, CallError::TimedOut);
             } else {
                 if self.checkpointer.is_some() && !envelope.is_cancelled() {
                     shared.in_flight().touched.set(true);
@@ -171,10 +171,20 @@ impl Pump {
         };
         self.handlers.count(&self.entry.home, message);
         let _span = spans::are_on().then(|| self.span(&envelope, message()).entered());
+        if matches!(&envelope, Envelope::Typed(it) if it.info().species != self.handlers.id) {
+            return self.refuse_other_species(envelope);
+        }
         match engine {
             Some(engine) => engine.run(envelope, actor),
             None => actor.handle(envelope),
         }
+    }
+
+    /// A typed message would fail by itself, but can't count a lost cast.
+    #[cold]
+    fn refuse_other_species(&self, envelope: Envelope) {
+        let actual = Some(self.handlers.species.into());
+        self.entry.home.losses.fail(envelope, CallError::WrongSpecies { actual });
     }
 
     #[cold]
@@ -198,7 +208,7 @@ impl Pump {
     /// notices the freeze at the next one.
     #[cold]
     fn leave_to_next_instance(&self, envelope: Envelope, task: &Context<'_>) {
-        self.entry.put_back(envelope).into_iter().for_each(|it| it.fail(CallError::Leaving));
+        self.entry.home.losses.fail_all(self.entry.put_back(envelope), &CallError::Leaving);
         if self.entry.phase() == BirdPhase::Running {
             task.waker().wake_by_ref();
         }

@@ -20,7 +20,7 @@ use tokio::time::{Sleep, sleep};
 
 use crate::collections::SortedSet;
 use crate::delivery::bird_entry::BirdEntry;
-use crate::delivery::envelope::{Envelope, fail_all};
+use crate::delivery::envelope::Envelope;
 use crate::durable::calls::repeats;
 use crate::durable::calls::terms::{Terms, Wrapped};
 use crate::durable::format::receipts::ShortForms;
@@ -162,7 +162,7 @@ impl Admission {
             envelope => envelope,
         };
         let Some(need) = self.need_of(&envelope, turns, inbox, now) else { return Some(envelope) };
-        inbox.put_back(envelope).into_iter().for_each(|it| it.fail(CallError::Leaving));
+        inbox.home.losses.fail_all(inbox.put_back(envelope), &CallError::Leaving);
         self.begin(need, turns, inbox, task);
         None
     }
@@ -330,5 +330,5 @@ pub(crate) fn fail_calls(inbox: &BirdEntry, need: Need, why: &dyn Display) {
         Need::FreshRow | Need::Receipts => Wrapped::of(it).is_some(),
     };
     let calls = inbox.with(|state| state.withdraw(|inbox| inbox.take_if(fails)));
-    fail_all(calls, &CallError::NotStored { reason: why.to_string() });
+    inbox.home.losses.fail_all(calls, &CallError::NotStored { reason: why.to_string() });
 }

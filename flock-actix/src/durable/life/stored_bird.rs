@@ -31,7 +31,6 @@ use crate::bird::handlers::Handlers;
 use crate::codec::Format;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::call_info::WAKE;
-use crate::delivery::envelope::fail_all;
 use crate::delivery::orders::InstanceEnd;
 use crate::delivery::species::Species;
 use crate::durable::calls::admission::{Need, fail_calls};
@@ -332,7 +331,7 @@ impl StoredBird {
             (state.inbox.take_if(|it| it.info().message == WAKE), !state.inbox.is_empty())
         });
         let is_only_woken = !wake_ups.is_empty() && !is_called;
-        fail_all(wake_ups, &CallError::NoSuchBird);
+        self.entry.home.losses.fail_all(wake_ups, &CallError::NoSuchBird);
         let is_left_over = self.had_row
             || !self.origin.labels.is_empty()
             || (has_ended && matches!(why, Why::Move | Why::NestLost));

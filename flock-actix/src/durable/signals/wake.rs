@@ -7,13 +7,11 @@ use std::time::Duration;
 use flock_proto::{BirdName, Hlc, MessageId, SpeciesId};
 
 use crate::delivery::DataPlane;
-use crate::delivery::call_info::{CallInfo, WAKE};
+use crate::delivery::call_info::{CHIRP, CallInfo, WAKE};
 use crate::error::CallError;
 
 /// A message that makes a durable bird check its row if it is awake.
 pub(crate) const CHECK: MessageId = MessageId::of("flock.check");
-
-pub(crate) const CHIRP: MessageId = MessageId::of("flock.chirp");
 
 /// The body of these messages, and the answer to others.
 pub(super) const NIL: &[u8] = &[0xc0];

@@ -16,7 +16,7 @@ use crate::bird::handlers::Handlers;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::call_info::{CallInfo, HOLD};
-use crate::delivery::envelope::{EncodedCall, Envelope, fail_all};
+use crate::delivery::envelope::{EncodedCall, Envelope};
 use crate::delivery::reply::ReplyTo;
 use crate::durable::calls::claims::Encode;
 use crate::durable::calls::terms::{Terms, Wrapped};
@@ -183,7 +183,7 @@ impl Member {
                 && Wrapped::of(it).is_some_and(|it| matches!(it.terms, Terms::Hold { .. }))
         };
         let requests = entry.with(|state| state.withdraw(|inbox| inbox.take_if(is_from_there)));
-        fail_all(requests, &CallError::Interrupted);
+        entry.home.losses.fail_all(requests, &CallError::Interrupted);
     }
 
     /// The method's answer goes to [`answer_method`].
