@@ -26,6 +26,7 @@ mod own_process;
 mod pgbouncer;
 mod polling;
 mod server;
+mod shared_session;
 mod shelf;
 mod tls;
 mod urls;

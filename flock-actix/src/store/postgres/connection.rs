@@ -17,7 +17,7 @@ use crate::store::postgres::failure::Failure;
 use crate::store::postgres::login::Logins;
 use crate::store::postgres::place::Place;
 use crate::store::postgres::schema::Content;
-use crate::store::postgres::session::{Db, Session};
+use crate::store::postgres::session::{Db, Preparing, Session};
 use crate::store::postgres::settings::{Login, Server, Settings, add_session_setting};
 use crate::store::postgres::tls::Connector;
 use crate::store::postgres::tls_settings::Mode;
@@ -46,6 +46,7 @@ pub(super) struct Dialer {
     /// The index of the server to try first.
     first: AtomicUsize,
     logins: Logins,
+    preparing: Arc<Preparing>,
     /// Where the store was opened. All later connections must lead there.
     pub(super) opened: OnceLock<Place>,
     /// Each connection has a clone.
@@ -64,6 +65,7 @@ impl Dialer {
         Ok(Self {
             first: AtomicUsize::new(first % settings.servers.len()),
             logins: Logins::new(&settings, credentials),
+            preparing: Preparing::new(settings.prepare),
             opened: OnceLock::new(),
             count: Arc::default(),
             settings,
@@ -187,7 +189,7 @@ impl Dialer {
             }
         });
         Ok(Connection {
-            client: Arc::new(Session::new(client, self.settings.prepare).await?),
+            client: Arc::new(Session::new(client, self.preparing.clone()).await?),
             activity,
             _keep_open: keep_open,
             _count: self.count.clone(),

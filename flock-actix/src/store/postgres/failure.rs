@@ -52,6 +52,17 @@ impl Failure {
         self.server_error().is_some_and(|error| error.message().contains("unsupported startup"))
     }
 
+    /// Whether the server has refused the name or the parameters of a prepared statement, which then had no effect.
+    pub(super) fn may_be_due_to_shared_session(&self) -> bool {
+        const CODES: [&str; 6] = ["26000", "42P05", "08P01", "42804", "22", "54000"];
+        // A pooler's own errors name no source file.
+        self.server_error().is_some_and(|error| {
+            error.parsed_severity() == Some(Severity::Error)
+                && error.file().is_some()
+                && CODES.iter().any(|it| error.code().code().starts_with(it))
+        })
+    }
+
     /// No connection was made.
     pub(super) fn in_connect(self) -> StoreError {
         if let Some(error) = self.tls_error() {
@@ -112,7 +123,7 @@ impl Failure {
             }
             // A trigger has refused a row.
             (_, "P0") => return StoreError::unavailable(text).due_to([]),
-            ("26000" | "42P05", _) => "Behind this pooler, the URL needs `prepare=never`",
+            ("26000" | "42P05" | "2201X", _) => "Behind this pooler, the URL needs `prepare=never`",
             (_, "28") => "Check the URL's user and password, and the server's pg_hba.conf",
             (_, "3D") => "Create the database, or correct the URL",
             (_, "3F") => "Create the schema and grant USAGE on it, or correct `search_path`",

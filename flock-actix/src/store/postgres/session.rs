@@ -1,19 +1,25 @@
 //! A client that prepares its frequent statements, where that is safe.
 //!
 //! A pooler in transaction mode can give each statement another session of the server. The name of a prepared
-//! statement may then mean nothing, or another client's statement. `directness` rules that out.
+//! statement may then mean nothing, or another client's statement. There are two guards against that:
+//!
+//! - `directness`: recognises most poolers at the login.
+//! - `seal`: makes a mistaken statement fail before it runs. The nest then sends it unprepared, and prepares no more.
 
 mod directness;
+mod seal;
 
 use std::collections::HashMap;
 use std::ops::Deref;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use tokio_postgres::types::{ToSql, Type};
-use tokio_postgres::{Client, Row, Statement};
+use tokio_postgres::{Client, Row};
 
 use crate::runtime::lock;
 use crate::store::postgres::failure::Failure;
+use crate::store::postgres::session::seal::Sealed;
 use crate::store::postgres::settings::Prepare;
 
 /// Further statements of a session stay unprepared.
@@ -26,47 +32,81 @@ pub(super) type Db = Arc<Session>;
 #[derive(Debug)]
 pub(super) struct Session {
     client: Client,
-    /// By their SQL. `None` if the session must prepare nothing.
-    prepared: Option<Mutex<HashMap<String, Statement>>>,
+    preparing: Arc<Preparing>,
+    seems_direct: bool,
+    /// By their SQL.
+    prepared: Mutex<HashMap<String, Sealed>>,
+}
+
+/// Whether the sessions of one store prepare their statements.
+#[derive(Debug)]
+pub(super) struct Preparing {
+    setting: Prepare,
+    /// Whether a session that seemed direct has turned out to be shared.
+    has_met_pooler: AtomicBool,
+}
+
+impl Preparing {
+    pub(super) fn new(setting: Prepare) -> Arc<Self> {
+        Arc::new(Self { setting, has_met_pooler: AtomicBool::new(false) })
+    }
+
+    fn on_pooler(&self) {
+        if !self.has_met_pooler.swap(true, Ordering::Relaxed) {
+            tracing::info!(
+                "a pooler shares this nest's sessions of PostgreSQL, so it prepares no more statements"
+            );
+        }
+    }
 }
 
 impl Session {
-    pub(super) async fn new(client: Client, prepare: Prepare) -> Result<Self, Failure> {
-        let prepares = match prepare {
-            Prepare::Always => true,
-            Prepare::IfDirect => directness::is_direct(&client).await?,
-            Prepare::Never => false,
-        };
-        Ok(Self { client, prepared: prepares.then(Mutex::default) })
+    pub(super) async fn new(client: Client, preparing: Arc<Preparing>) -> Result<Self, Failure> {
+        let seems_direct = directness::seems_direct(&client).await?;
+        Ok(Self { client, preparing, seems_direct, prepared: Mutex::default() })
     }
 
-    /// Runs a statement that a nest runs often. The same SQL must always come with the same types.
+    /// Whether the server's session belongs to this connection alone, as far as the nest knows.
+    pub(super) fn is_direct(&self) -> bool {
+        self.seems_direct && !self.preparing.has_met_pooler.load(Ordering::Relaxed)
+    }
+
+    /// Runs a `SELECT` that a nest runs often, and that has no `OFFSET` at its end. The same SQL must always come
+    /// with the same types.
     pub(super) async fn query_often(
         &self,
         sql: &str,
         values: &Values<'_>,
     ) -> Result<Vec<Row>, Failure> {
-        let Some(statement) = self.statement(sql, values).await? else {
-            return Ok(self.client.query_typed(sql, values).await?);
+        let is_repeat = match self.preparing.setting {
+            Prepare::Always => return self.query_prepared(sql, values).await,
+            Prepare::IfDirect if self.is_direct() => match self.query_prepared(sql, values).await {
+                Err(failure) if failure.may_be_due_to_shared_session() => true,
+                result => return result,
+            },
+            Prepare::IfDirect | Prepare::Never => false,
         };
-        let values: Vec<_> = values.iter().map(|(value, _)| *value).collect();
-        Ok(self.client.query(&statement, &values).await?)
+        let rows = self.client.query_typed(sql, values).await?;
+        if is_repeat {
+            self.preparing.on_pooler();
+        }
+        Ok(rows)
     }
 
-    async fn statement(
-        &self,
-        sql: &str,
-        values: &Values<'_>,
-    ) -> Result<Option<Statement>, Failure> {
-        let Some(prepared) = &self.prepared else { return Ok(None) };
-        let known = lock(prepared).get(sql).cloned();
-        if known.is_some() || lock(prepared).len() >= MAX_PREPARED {
-            return Ok(known);
-        }
-        let types: Vec<_> = values.iter().map(|(_, of)| of.clone()).collect();
-        let statement = self.client.prepare_typed(sql, &types).await?;
-        lock(prepared).insert(sql.into(), statement.clone());
-        Ok(Some(statement))
+    async fn query_prepared(&self, sql: &str, values: &Values<'_>) -> Result<Vec<Row>, Failure> {
+        let known = lock(&self.prepared).get(sql).cloned();
+        let statement = match known {
+            Some(statement) => statement,
+            None if lock(&self.prepared).len() >= MAX_PREPARED => {
+                return Ok(self.client.query_typed(sql, values).await?);
+            }
+            None => {
+                let statement = Sealed::prepare(&self.client, sql, values).await?;
+                lock(&self.prepared).insert(sql.into(), statement.clone());
+                statement
+            }
+        };
+        statement.query(&self.client, values).await
     }
 }
 

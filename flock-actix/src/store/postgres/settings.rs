@@ -48,7 +48,7 @@ pub(super) struct Settings {
 }
 
 /// When statements are prepared.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(super) enum Prepare {
     IfDirect,
     Always,

@@ -1,8 +1,8 @@
-//! Proves that a connection has one session of the server to itself.
+//! Tells whether a connection seems to have one session of the server to itself.
 //!
-//! At the login, a client gets a process id with which it can cancel its statements. A pooler that shares sessions
-//! must make that id up, because the client has no process of its own. So a connection is direct if the id is that
-//! of the process which runs its statements.
+//! At the login, a client gets a process id with which it can cancel its statements. Most poolers that share sessions
+//! make that id up, because the client has no process of its own. So a connection seems direct if the id is that
+//! of the process which runs its statements. That is no proof: pgagroal passes on the id of a real session.
 
 use std::convert::Infallible;
 use std::future::{Ready, ready};
@@ -17,7 +17,7 @@ use crate::store::postgres::tls::Stream;
 /// In a `CancelRequest`, the process id follows this code.
 const CANCEL_REQUEST: [u8; 4] = 80_877_102_u32.to_be_bytes();
 
-pub(super) async fn is_direct(client: &Client) -> Result<bool, Failure> {
+pub(super) async fn seems_direct(client: &Client) -> Result<bool, Failure> {
     let running: i32 = client.query_typed_one("SELECT pg_backend_pid()", &[]).await?.try_get(0)?;
     Ok(id_from_login(client).await == Some(running))
 }
