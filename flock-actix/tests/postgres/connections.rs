@@ -1,11 +1,14 @@
 //! How many connections a nest has, and which of them prepare their statements.
 
 use std::cell::Cell;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::time::Duration;
 
 use flock_actix::store::{Store, StoreSource};
 use futures_util::future::join_all;
 use harness::{Pooler, Postgres};
+use tokio::time::sleep;
 
 use crate::helpers::{open, postgres, put, skip, stamp, until};
 use crate::server::sessions;
@@ -82,6 +85,68 @@ async fn a_nest_that_gets_one_connection_goes_on_with_that() {
         "CREATE USER ada CONNECTION LIMIT 1; GRANT ALL ON ALL TABLES IN SCHEMA public TO ada";
     server.query(user).unwrap();
     keep_busy(&open(&server.url().replace("//postgres@", "//ada@")).await).await;
+}
+
+/// `limit` leaves the user `ada` six connections, after two nests have opened three or more each.
+async fn assert_busy_nests_make_room(limit: &str) {
+    let Some(server) = slow_server().await else { return };
+    server.query("CREATE USER ada; GRANT ALL ON ALL TABLES IN SCHEMA public TO ada").unwrap();
+    let url = server.url().replace("//postgres@", "//ada@");
+    let busy = [open(&url).await, open(&url).await];
+    let commit = async |store, name: &str| {
+        loop {
+            assert_eq!(put(store, name, None, 1).await, Ok(true));
+        }
+    };
+    let read = async |store| {
+        loop {
+            assert_eq!(stamp(store, "absent").await, Ok(None));
+            sleep(Duration::from_millis(10)).await;
+        }
+    };
+    let work = async |store, [a, b]: [&str; 2]| {
+        tokio::join!(commit(store, a), commit(store, b), read(store));
+    };
+    let until_sessions = async |wanted: RangeInclusive<usize>| {
+        until(&format!("there are {wanted:?} sessions"), async || {
+            sleep(Duration::from_millis(300)).await;
+            wanted.contains(&sessions(&server, "true"))
+        })
+        .await;
+    };
+    let start_third = async {
+        until_sessions(6..=8).await;
+        server.query(limit).unwrap();
+        until_sessions(4..=4).await;
+        assert_eq!(put(&open(&url).await, "e", None, 1).await, Ok(true));
+        server.query(&limit.replace('6', "-1")).unwrap();
+        until_sessions(6..=8).await;
+    };
+    tokio::select! {
+        () = work(&busy[0], ["a", "b"]) => {}
+        () = work(&busy[1], ["c", "d"]) => {}
+        () = start_third => {}
+    }
+}
+
+#[tokio::test]
+async fn busy_nests_leave_room_for_another_within_the_limit_of_their_role() {
+    assert_busy_nests_make_room("ALTER USER ada CONNECTION LIMIT 6").await;
+}
+
+#[tokio::test]
+async fn busy_nests_leave_room_for_another_within_the_limit_of_their_database() {
+    assert_busy_nests_make_room("ALTER DATABASE postgres CONNECTION LIMIT 6").await;
+}
+
+#[tokio::test]
+async fn a_busy_nest_leaves_room_for_another_within_the_limit_of_the_server() {
+    let settings = "max_connections = 7\nsuperuser_reserved_connections = 3";
+    let Some(server) = postgres(settings) else { return };
+    on_insert(&server, "PERFORM pg_sleep(0.2)").await;
+    let store = open(&server.url()).await;
+    keep_busy(&store).await;
+    assert_eq!(sessions(&server, "true"), 2);
 }
 
 #[tokio::test]

@@ -19,6 +19,7 @@ use crate::store::postgres::place::Place;
 use crate::store::postgres::schema::Content;
 use crate::store::postgres::session::{Db, Preparing, Session};
 use crate::store::postgres::settings::{Login, Server, Settings, add_session_setting};
+use crate::store::postgres::supply::room::Vacancies;
 use crate::store::postgres::tls::Connector;
 use crate::store::postgres::tls_settings::Mode;
 use crate::store::postgres::{access, schema};
@@ -188,8 +189,10 @@ impl Dialer {
                 () = async { _ = dropped.await; sleep(CLOSE_LIMIT).await } => {}
             }
         });
+        let session = Session::new(client, self.preparing.clone()).await?;
         Ok(Connection {
-            client: Arc::new(Session::new(client, self.preparing.clone()).await?),
+            vacancies: Vacancies::find(&session).await?,
+            client: Arc::new(session),
             activity,
             _keep_open: keep_open,
             _count: self.count.clone(),
@@ -202,6 +205,8 @@ impl Dialer {
 pub(super) struct Connection {
     client: Db,
     pub(super) activity: Activity,
+    /// What the server had left after the login.
+    pub(super) vacancies: Vacancies,
     _keep_open: oneshot::Sender<()>,
     _count: Arc<()>,
 }

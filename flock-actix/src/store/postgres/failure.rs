@@ -117,6 +117,11 @@ impl Failure {
         let remedy = match (code, code.get(..2).unwrap_or_default()) {
             ("XX001" | "XX002", _) => return damaged(text),
             ("53100", _) => return StoreError::unavailable(format!("{text}. Free some space")),
+            ("53300", _) => {
+                return StoreError::unavailable(format!(
+                    "{text}. Allow two connections for each nest"
+                ));
+            }
             ("57014", _) => {
                 let text = format!("{text}. If one bird causes this, raise `statement_timeout`");
                 return StoreError::unavailable(text).due_to([]);

@@ -4,8 +4,10 @@
 //! that wait for it end in their own time.
 //!
 //! - `line`: whose turn it is, and how many connections are needed.
+//! - `room`: how many the server can spare.
 
 pub(super) mod line;
+pub(super) mod room;
 
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
@@ -18,6 +20,8 @@ use crate::runtime::{lock, tasks};
 use crate::store::StoreError;
 use crate::store::postgres::connection::{Connection, Dialer};
 use crate::store::postgres::supply::line::{Hold, Line, PERIOD};
+use crate::store::postgres::supply::room::{Room, Vacancies};
+use crate::store::sql::OPERATION_LIMIT;
 
 /// The pause after a failed attempt doubles from the first to the last.
 const FIRST_PAUSE: Duration = Duration::from_millis(25);
@@ -44,6 +48,7 @@ pub(super) struct Supply {
 struct State {
     idle: Vec<Connection>,
     line: Line,
+    room: Room,
     lost: u64,
     is_dialing: bool,
     /// The last attempt, if it has failed.
@@ -125,9 +130,11 @@ impl Supply {
             }
         }
         let open = self.dialer.connections();
-        let may_dial =
+        let wants_more =
             open < self.dialer.settings().max_connections && state.line.wants_more(open, now);
-        if may_dial && !std::mem::replace(&mut state.is_dialing, true) {
+        if wants_more && open >= state.most() {
+            state.room.on_shortage();
+        } else if wants_more && !std::mem::replace(&mut state.is_dialing, true) {
             self.runtime.spawn(tasks::erased(self.clone().dial(start)));
         }
         None
@@ -147,14 +154,37 @@ impl Supply {
         {
             tracing::warn!("{}: can't open another connection: {error}", self.dialer.settings());
         }
-        lock(&self.state).on_attempt(result);
+        lock(&self.state).on_attempt(result, &self.dialer);
         self.changed.notify_waiters();
+    }
+
+    fn end_period(&self, needs: &mut [usize; SPARE_PERIODS]) {
+        // A connection that the server has closed must count as lost, and not as spare.
+        self.lost_connections();
+        let mut state = lock(&self.state);
+        needs.rotate_right(1);
+        needs[0] = state.line.end_period();
+        state.close_beyond(needs.iter().copied().fold(0, usize::max), &self.dialer);
+    }
+
+    async fn look_for_room(self: &Arc<Self>) {
+        if !lock(&self.state).room.is_worth_a_look(self.dialer.connections()) {
+            return;
+        }
+        let Ok((ticket, connection)) = self.take(Hold::Brief).await else { return };
+        let Ok(Ok(vacancies)) =
+            timeout(OPERATION_LIMIT, Vacancies::find(&connection.client())).await
+        else {
+            return self.on_failure();
+        };
+        lock(&self.state).room = Room::new(self.dialer.connections(), vacancies);
+        ticket.give_back(connection);
     }
 }
 
 impl Ticket<'_> {
     pub(super) fn give_back(self, connection: Connection) {
-        lock(&self.supply.state).idle.push(connection);
+        lock(&self.supply.state).keep(connection, &self.supply.dialer);
     }
 }
 
@@ -170,25 +200,34 @@ async fn close_spare_connections(supply: Weak<Supply>) {
     loop {
         sleep(PERIOD).await;
         let Some(supply) = supply.upgrade() else { return };
-        // A connection that the server has closed must count as lost, and not as spare.
-        supply.lost_connections();
-        let mut state = lock(&supply.state);
-        needs.rotate_right(1);
-        needs[0] = state.line.end_period();
-        let spare =
-            supply.dialer.connections().saturating_sub(needs.into_iter().fold(0, usize::max));
-        let closed = spare.min(state.idle.len());
-        state.idle.drain(..closed);
+        supply.end_period(&mut needs);
+        supply.look_for_room().await;
     }
 }
 
 impl State {
-    fn on_attempt(&mut self, result: Result<Connection, StoreError>) {
+    fn most(&self) -> usize {
+        self.room.most(self.line.fewest())
+    }
+
+    /// Makes the connection idle, and closes those that the server can't spare.
+    fn keep(&mut self, connection: Connection, dialer: &Dialer) {
+        self.idle.push(connection);
+        self.close_beyond(self.most(), dialer);
+    }
+
+    fn close_beyond(&mut self, most: usize, dialer: &Dialer) {
+        let spare = dialer.connections().saturating_sub(most).min(self.idle.len());
+        self.idle.drain(..spare);
+    }
+
+    fn on_attempt(&mut self, result: Result<Connection, StoreError>, dialer: &Dialer) {
         self.is_dialing = false;
         let pause = self.setback.take().map_or(FIRST_PAUSE, |last| last.pause * 2);
         match result {
             Ok(connection) => {
-                self.idle.push(connection);
+                self.room = Room::new(dialer.connections(), connection.vacancies);
+                self.keep(connection, dialer);
                 self.line.on_opened(Instant::now());
             }
             Err(error) => {

@@ -67,7 +67,7 @@ impl Line {
     /// Whether a nest with this many connections should open another one.
     pub(super) fn wants_more(&self, open: usize, now: Instant) -> bool {
         let waits: Duration = self.waiting.values().map(|(_, since)| now - *since).sum();
-        open < KEPT + self.long_holds() || self.waited + waits >= OPEN_AFTER
+        open < self.fewest() || self.waited + waits >= OPEN_AFTER
     }
 
     /// Forgets the waits that a new connection has cured.
@@ -81,11 +81,12 @@ impl Line {
     pub(super) fn end_period(&mut self) -> usize {
         self.waited = Duration::ZERO;
         let in_use = std::mem::take(&mut self.used).div_duration_f64(PERIOD);
-        KEPT + self.long_holds() + (4.0 * in_use) as usize
+        self.fewest() + (4.0 * in_use) as usize
     }
 
-    fn long_holds(&self) -> usize {
-        self.served.values().filter(|(hold, _)| *hold == Hold::Hours).count()
+    /// How many connections the nest needs even if it isn't busy.
+    pub(super) fn fewest(&self) -> usize {
+        KEPT + self.served.values().filter(|(hold, _)| *hold == Hold::Hours).count()
     }
 }
 
