@@ -54,10 +54,8 @@ impl Attempt {
         // In a repeat, all birds have just answered. So it may wait out a long queue, and doesn't starve.
         let patience = if is_repeat { TAKE_WITHIN } else { LEASE };
         let mut until = Time::NEVER;
-        let home = || plan.names.binary_search(plan.home.name()).unwrap_or_default();
-        let first = if planted(Bug::UnorderedTakes) { home() } else { 0 };
         let mut holds = Vec::with_capacity(birds.len());
-        for bird in birds[first..].iter().chain(&birds[..first]) {
+        for bird in birds {
             let key = plan.key_at(bird.name()).map_or(&[][..], |it| &it.bytes);
             let asked_at = plane.now();
             let granted =
@@ -73,7 +71,6 @@ impl Attempt {
                 Granted::Receipt(receipt) => return Ok(Begun::Receipt(receipt)),
             }
         }
-        holds.rotate_right(first);
         Ok(Begun::Attempt(Self { plan: plan.clone(), holds }))
     }
 

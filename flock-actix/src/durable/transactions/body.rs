@@ -118,8 +118,8 @@ impl Calls {
         species: SpeciesId,
         call: MethodCall,
     ) -> Result<Bytes, CallError> {
-        let not_named = |_| TransactionRefusal::NotNamed(bird.as_str().into());
-        let at = self.plan.names.binary_search(bird).map_err(not_named)?;
+        let not_named = || TransactionRefusal::NotNamed(bird.as_str().into());
+        let at = self.plan.names.iter().position(|it| it == bird).ok_or_else(not_named)?;
         if self.plan.birds[at].species != species {
             return Err(CallError::WrongSpecies { actual: None });
         }

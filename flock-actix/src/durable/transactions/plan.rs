@@ -16,6 +16,7 @@ use crate::durable::format::receipts::CallReceipt;
 use crate::durable::storage::Storage;
 use crate::durable::transactions::scope;
 use crate::error::{CallError, TransactionRefusal};
+use crate::runtime::bugs::{Bug, planted};
 
 pub(super) struct Plan {
     pub(super) plane: Arc<DataPlane>,
@@ -66,6 +67,9 @@ impl Plan {
         birds.push(home.clone());
         sort_by(&mut birds, |a, b| a.name().cmp(b.name()));
         birds.dedup_by(|a, b| a.name() == b.name());
+        if planted(Bug::UnorderedTakes) {
+            sort_by(&mut birds, |a, b| (a.name() != home.name()).cmp(&(b.name() != home.name())));
+        }
 
         let names = birds.iter().map(|it| it.name().clone()).collect();
         Ok(Self { plane, storage, home, birds, names, key })
