@@ -324,6 +324,9 @@ pub trait Hears<M: Wire>: Bird + Handler<M> {
     /// Whether that method takes the actor's context.
     #[doc(hidden)]
     const TAKES_CONTEXT: bool = false;
+    /// Whether it takes `&self`.
+    #[doc(hidden)]
+    const ONLY_READS: bool = false;
     /// Set if that method takes the result of a job.
     #[doc(hidden)]
     const JOB: Option<crate::durable::jobs::job::JobType> = None;
@@ -524,6 +527,7 @@ macro_rules! bird {
             const STORED_FIELDS: &'static [$crate::__private::StoredField] =
                 $crate::bird!(@probe $b, STORED_FIELDS);
             const HAS_PLAIN_FIELDS: bool = $crate::bird!(@probe $b, HAS_PLAIN_FIELDS);
+            const MAY_HAVE_CELLS: bool = $crate::bird!(@probe $b, MAY_HAVE_CELLS);
             const HANDLERS: &'static [$crate::__private::MessageHandler<Self>] = &[
                 $crate::__private::MessageHandler::new::<$crate::Chirp>(),
                 $($crate::__private::MessageHandler::new::<$m>(),)*

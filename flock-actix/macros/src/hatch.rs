@@ -51,6 +51,7 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
     let (members, values) = (data.fields.members(), fields.iter().map(Field::value));
     let stored = fields.iter().filter_map(Field::stored);
     let are_plain = fields.iter().filter_map(Field::is_plain);
+    let may_have_cells = fields.iter().filter_map(Field::may_have_cells);
     let needs = fields.iter().filter_map(|it| match it.source {
         Source::Map(_) => Some(quote!(NAMED_MAPS)),
         Source::Log(_) => Some(quote!(LOGS)),
@@ -69,6 +70,10 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
             const FIELDS_ARE_PLAIN: ::core::primitive::bool = {
                 use ::flock_actix::__private::Otherwise as _;
                 false #(|| #are_plain)*
+            };
+            const FIELDS_MAY_HAVE_CELLS: ::core::primitive::bool = {
+                use ::flock_actix::__private::Otherwise as _;
+                false #(|| #may_have_cells)*
             };
 
             fn fill(
@@ -188,6 +193,14 @@ impl Field {
             Source::Args | Source::Default => Some(quote!(true)),
             _ => None,
         }
+    }
+
+    /// Like [`Self::is_plain`], for a change through `&self`.
+    fn may_have_cells(&self) -> Option<TokenStream> {
+        let ty = &self.ty;
+        let is_plain = self.is_plain()?;
+        let probe = quote_spanned!(at(ty)=> <::flock_actix::__private::Probe<#ty>>);
+        Some(quote!(#is_plain && !#probe::IS_COPY && !#probe::IS_WITHOUT_CELLS))
     }
 
     /// Checks that the bird can have this field beside the earlier ones.

@@ -2,11 +2,13 @@
 //! Several traits exist only for the text of their compiler error.
 //!
 //! - `at_once`: recognises the handlers that return their answer.
+//! - `cells`: the types that `&self` can't change.
 //! - `error_text`: finds the `Err` in what a method returns.
 //! - `notice`: the messages that Flock itself sends to a method.
 //! - `unit_as_empty`: lets a message without arguments gain some.
 
 mod at_once;
+mod cells;
 mod error_text;
 mod notice;
 mod unit_as_empty;
@@ -21,6 +23,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::bird::by_id::ById;
+pub use crate::bird::expansion::cells::WithoutCells;
 pub use crate::bird::expansion::error_text::{ByDebug, ByDisplay, ByName, NoError, Output};
 pub use crate::bird::expansion::notice::{CheckNotice, Notice, NoticeOutput};
 pub use crate::bird::expansion::unit_as_empty::UnitAsEmpty;
@@ -71,6 +74,18 @@ impl<T: Hatch> Probe<T> {
     pub const STORED_FIELDS: &'static [StoredField] = T::FIELDS_STORE;
     /// Whether one of them can change, and isn't stored.
     pub const HAS_PLAIN_FIELDS: bool = T::FIELDS_ARE_PLAIN;
+    /// Whether such a field may even change through `&self`.
+    pub const MAY_HAVE_CELLS: bool = T::FIELDS_MAY_HAVE_CELLS;
+}
+
+impl<T: WithoutCells> Probe<T> {
+    /// The type can't change through a shared reference.
+    pub const IS_WITHOUT_CELLS: bool = true;
+}
+
+impl<T: Copy> Probe<T> {
+    /// Such a type owns no cell.
+    pub const IS_COPY: bool = true;
 }
 
 impl<B: OnDemand> Probe<B> {
@@ -127,6 +142,12 @@ pub trait Otherwise {
     const NEEDS: Capabilities = Capabilities::NONE;
     /// Without `Hatch`.
     const HAS_PLAIN_FIELDS: bool = true;
+    /// Without `Hatch`.
+    const MAY_HAVE_CELLS: bool = true;
+    /// Without `WithoutCells`.
+    const IS_WITHOUT_CELLS: bool = false;
+    /// Without `Copy`.
+    const IS_COPY: bool = false;
     /// Without `FromHatching`.
     const IS_PLAIN: bool = true;
     /// Without `OnDemand`.

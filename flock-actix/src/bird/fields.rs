@@ -26,6 +26,8 @@ pub trait Hatch: Bird {
     const FIELDS_STORE: &'static [StoredField] = &[];
     #[doc(hidden)]
     const FIELDS_ARE_PLAIN: bool = true;
+    #[doc(hidden)]
+    const FIELDS_MAY_HAVE_CELLS: bool = true;
 
     /// Builds the bird. [`#[species]`](macro@crate::species) calls this unless you write `hatch`,
     /// which can call it, too.

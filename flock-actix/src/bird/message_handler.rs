@@ -77,6 +77,8 @@ pub trait SpeciesInfo: Actor<Context = Context<Self>> {
     const STORED_FIELDS: &'static [StoredField] = &[];
     /// Whether its birds may have values that change, and that aren't stored.
     const HAS_PLAIN_FIELDS: bool = true;
+    /// Whether such a value may even change through `&self`.
+    const MAY_HAVE_CELLS: bool = true;
     /// Set if the species implements [`OnDemand`](crate::OnDemand).
     const DEMAND: Option<super::Demand> = None;
     /// The idle time, unless the nest sets another.
@@ -104,7 +106,8 @@ impl<B: Actor<Context = Context<B>>> MessageHandler<B> {
             id: B::ID,
             message_type: TypeId::of::<M>(),
             is_method: B::METHOD.is_some(),
-            leaves_traces: B::HAS_PLAIN_FIELDS || B::TAKES_CONTEXT,
+            leaves_traces: B::TAKES_CONTEXT
+                || if B::ONLY_READS { B::MAY_HAVE_CELLS } else { B::HAS_PLAIN_FIELDS },
             job: B::JOB,
             progress_of: B::PROGRESS_OF,
             schedule: None,

@@ -38,6 +38,7 @@ pub(super) fn implement(method: &Method, species: &Species) -> TokenStream {
         quote!(const INBOX: ::core::option::Option<&'static str> = ::core::option::Option::Some(#name);)
     });
     let takes_context = method.context.is_some();
+    let only_reads = method.only_reads;
     let not_compared = method.not_compared();
     quote_spanned! {span=>
         #(#cfgs)*
@@ -59,6 +60,7 @@ pub(super) fn implement(method: &Method, species: &Species) -> TokenStream {
                 const METHOD: ::core::option::Option<#private::Method<Self, #message>> =
                     ::core::option::Option::Some(__call);
                 const TAKES_CONTEXT: ::core::primitive::bool = #takes_context;
+                const ONLY_READS: ::core::primitive::bool = #only_reads;
                 const NOT_COMPARED: &'static [&'static str] = &[#(#not_compared),*];
                 #job
                 #inbox

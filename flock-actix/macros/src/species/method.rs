@@ -38,6 +38,8 @@ pub(super) struct Method {
     pub(super) arguments: Vec<Argument>,
     /// The position of the context among the arguments.
     pub(super) context: Option<usize>,
+    /// Whether it takes `&self`.
+    pub(super) only_reads: bool,
     pub(super) output: TokenStream,
 }
 
@@ -95,6 +97,9 @@ impl Method {
             schedule: Schedule::read(&schedule)?,
             name: options.name.clone().unwrap_or_else(|| LitStr::new(&name, ident.span())),
             output: read_output(sig, kind, species)?,
+            only_reads: sig.receiver().is_some_and(
+                |it| matches!(&*it.ty, Type::Reference(it) if it.mutability.is_none()),
+            ),
             vis: vis.clone(),
             docs: named(attrs, "doc"),
             cfgs: named(attrs, "cfg"),
