@@ -365,6 +365,9 @@ pub enum RequestError {
     /// This nest is shut down. The request may have taken effect.
     #[error("this nest is shut down")]
     Closed,
+    /// The request was made within a transaction, which couldn't undo it. Nothing has changed.
+    #[error(transparent)]
+    Transaction(TransactionRefusal),
 }
 
 /// Why a call failed. Each variant says whether the bird may have handled the call.

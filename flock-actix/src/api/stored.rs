@@ -13,6 +13,7 @@ use crate::calls::bird_ref::BirdRef;
 use crate::durable::format::record::Record;
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::PATIENCE;
+use crate::durable::transactions::scope;
 use crate::error::RequestError;
 use crate::flock::Flock;
 use crate::repair::end_request::EndRequest;
@@ -42,6 +43,7 @@ impl Flock {
         let (flock, name) = (self.without_keeper(), BirdName::new(name));
         Request::new(move |within| async move {
             let (name, storage) = (name?, flock.require_storage()?);
+            scope::refuse_request(&name)?;
             let deadline = storage.clocks.now() + within;
             let request = EndRequest { flock: flock.clone(), storage, name, deadline };
             flock.run_detached(within, async move { request.delete().await }).await
@@ -67,6 +69,7 @@ impl Flock {
         let (flock, name) = (self.without_keeper(), BirdName::new(name));
         Request::new(move |within| async move {
             let (name, storage) = (name?, flock.require_storage()?);
+            scope::refuse_request(&name)?;
             let capabilities = storage.store.capabilities();
             capabilities.require(Capabilities::COPIES).map_err(RequestError::StoreLacks)?;
             let deadline = storage.clocks.now() + within;
@@ -166,6 +169,11 @@ impl Flock {
         within: Duration,
     ) -> Option<Vec<Result<(), RequestError>>> {
         let (storage, flock) = (self.require_storage().ok()?, self.without_keeper());
+        for (name, _) in names {
+            if scope::is_in_body() && self.may_be_durable(&storage, name).await {
+                return Some(vec![scope::refuse_request(name); names.len()]);
+            }
+        }
         let deadline = storage.clocks.now() + within;
         let stop = |(name, _): &(BirdName, T)| {
             let (flock, storage, name) = (flock.clone(), storage.clone(), name.clone());
@@ -174,14 +182,26 @@ impl Flock {
         Some(self.run_each(names.iter().map(stop).collect(), within).await)
     }
 
+    async fn may_be_durable(&self, storage: &Storage, name: &BirdName) -> bool {
+        let wanted = name.clone();
+        let registered = self.core().inspect(move |nest| Some(nest.find(&wanted)?.species));
+        match registered.await.flatten() {
+            Some(species) => self.plane().view().is_durable(species),
+            None => !matches!(storage.reads.preview(name).await, Ok(None)),
+        }
+    }
+
     /// For each name, the error for a start request if a sleeping bird has the name. A durable bird
     /// makes this check itself when it hatches. For other species it is skipped while the store
-    /// fails, because they don't depend on the store.
+    /// fails, because they don't depend on the store. A transaction may start no durable bird.
     pub(super) async fn check_names<B: Bird, T>(
         &self,
         names: &[(BirdName, T)],
     ) -> Vec<Option<RequestError>> {
-        let storage = self.storage().filter(|it| !B::DURABLE && it.client.problem().is_none());
+        if B::DURABLE {
+            return names.iter().map(|(name, _)| scope::refuse_request(name).err()).collect();
+        }
+        let storage = self.storage().filter(|it| it.client.problem().is_none());
         let Some(storage) = storage else { return Vec::new() };
         let species_of = |(name, _): &(BirdName, T)| {
             let (storage, name) = (storage.clone(), name.clone());

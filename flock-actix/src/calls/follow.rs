@@ -15,6 +15,7 @@ use crate::calls::bird_ref::BirdRef;
 use crate::calls::callee::why_not_started;
 use crate::calls::following::{Follow, Following};
 use crate::delivery::DataPlane;
+use crate::durable::transactions::scope;
 use crate::error::{CallError, FollowError};
 use crate::feeds::follower::{Reader, Request, User};
 use crate::feeds::wire::{MAX_USER, Presence, check_presence_size, encode_value};
@@ -140,6 +141,9 @@ impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
     /// Checks the options, and returns the follower's call with the nest that makes it.
     pub(crate) fn prepare(self) -> Result<(Arc<DataPlane>, Request), FollowError> {
         let plane = self.bird.to.home().ok_or(CallError::Unbound)?;
+        if B::DURABLE && !B::ONLY_READS {
+            scope::refuse_plain_call(self.bird.name())?;
+        }
         if self.user.as_ref().is_some_and(|name| !(1..=MAX_USER).contains(&name.len())) {
             return Err(FollowError::BadUser);
         }

@@ -25,7 +25,6 @@ mod hold;
 mod limits;
 pub(super) mod member;
 pub(super) mod nest_transactions;
-#[cfg(feature = "metrics")]
 pub(crate) mod operators;
 pub(super) mod orphans;
 mod pacer;

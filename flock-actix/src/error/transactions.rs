@@ -70,4 +70,7 @@ pub enum TransactionRefusal {
     /// Or a bird has views, and the calling nest's database user lacks the rights for them.
     #[error("transactions are unavailable: {}", Shown(.0))]
     StoreLacks(Box<str>),
+    /// The transaction has made a request that changes this durable bird, such as `Flock::delete`.
+    #[error("a request that changes the bird {} can't be undone with the transaction; make it before or after `run`, or use `tx.call` and a method, which may call `Stored::delete`", Shown(.0))]
+    Request(Box<str>),
 }

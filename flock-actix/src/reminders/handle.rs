@@ -15,6 +15,7 @@ use crate::delivery::species::Species;
 use crate::durable::handle::EngineHandle;
 use crate::durable::reminders::schedule::MIN_PERIOD;
 use crate::durable::reminders::stored::StoredReminder;
+use crate::durable::transactions::scope;
 use crate::error::RequestError;
 use crate::flock::Flock;
 use crate::reminders::due::encode_value;
@@ -156,6 +157,9 @@ impl Reminders {
             ReminderAction::Cancel { key } => Some((key, None)),
             ReminderAction::List => None,
         };
+        if change.is_some() {
+            scope::refuse_request(&self.bird)?;
+        }
         let changed = change.as_ref().map(|it| it.0.clone());
         let stored = engine.change_reminder(change).await?;
         // The reminders from before the species became durable are still in memory.

@@ -6,6 +6,7 @@ use flock_proto::BirdName;
 use tokio::sync::oneshot;
 
 use crate::durable::outbox::operators::resume;
+use crate::durable::transactions::operators as transactions;
 use crate::error::RequestError;
 use crate::flock::Flock;
 
@@ -35,6 +36,7 @@ impl Flock {
     ) -> Result<usize, RequestError> {
         let from = BirdName::new(from)?;
         let to = BirdName::new(to)?;
+        transactions::refuse_request(&from)?;
         let storage = self.require_storage()?;
         let plane = self.plane().clone();
         let (done, result) = oneshot::channel();

@@ -1,8 +1,10 @@
-//! What operators read of transactions.
+//! What the metrics, the inspector and repairs need of transactions.
 
-use crate::durable::storage::Storage;
-use crate::durable::transactions::stats::Stats;
+pub(crate) use crate::durable::transactions::scope::refuse_request;
+#[cfg(feature = "metrics")]
+use crate::durable::{storage::Storage, transactions::stats::Stats};
 
+#[cfg(feature = "metrics")]
 pub(crate) const fn stats(storage: &Storage) -> &Stats {
     &storage.transactions.stats
 }

@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 
 use flock_proto::BirdName;
 
-use crate::error::{CallError, TransactionRefusal};
+use crate::error::{CallError, RequestError, TransactionRefusal};
 
 tokio::task_local! {
     /// The first mistake of the body that runs.
@@ -26,14 +26,24 @@ pub(super) async fn as_body<T>(
 #[inline]
 pub(super) fn refuse_in_body(
     mistake: impl FnOnce() -> TransactionRefusal,
-) -> Result<(), CallError> {
-    MISTAKE.try_with(|first| Err(first.get_or_init(mistake).clone().into())).unwrap_or(Ok(()))
+) -> Result<(), TransactionRefusal> {
+    MISTAKE.try_with(|first| Err(first.get_or_init(mistake).clone())).unwrap_or(Ok(()))
+}
+
+pub(crate) fn is_in_body() -> bool {
+    MISTAKE.try_with(|_| ()).is_ok()
+}
+
+/// Call this before a request changes a durable bird.
+pub(crate) fn refuse_request(bird: &BirdName) -> Result<(), RequestError> {
+    refuse_in_body(|| TransactionRefusal::Request(bird.as_str().into()))
+        .map_err(RequestError::Transaction)
 }
 
 /// Such a call would wait for its own transaction, or take effect although that is undone.
 #[inline]
 pub(crate) fn refuse_plain_call(bird: &BirdName) -> Result<(), CallError> {
-    refuse_in_body(|| TransactionRefusal::PlainCall(bird.as_str().into()))
+    Ok(refuse_in_body(|| TransactionRefusal::PlainCall(bird.as_str().into()))?)
 }
 
 pub(crate) fn in_old_job<F: Future>(attempt: F) -> impl Future<Output = F::Output> {
