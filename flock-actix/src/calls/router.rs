@@ -16,6 +16,7 @@ use crate::bird::{Hears, Wire};
 use crate::calls::bird_ref::BirdRef;
 use crate::calls::request::Reply;
 use crate::delivery::stats::CallKind;
+use crate::durable::transactions::held_back::Tray;
 use crate::durable::transactions::scope;
 use crate::error::CallError;
 use crate::flock::router::Router;
@@ -28,7 +29,7 @@ impl<B: Hears<M>, M: Wire> Handler<Call<B, M>> for Router {
 
     fn handle(
         &mut self,
-        Call { to, message, span, origin }: Call<B, M>,
+        Call { to, message, span, tray, origin }: Call<B, M>,
         _: &mut Context<Self>,
     ) -> Self::Result {
         let _entered = span.map(|span| span.entered());
@@ -36,11 +37,13 @@ impl<B: Hears<M>, M: Wire> Handler<Call<B, M>> for Router {
         let reply = match message.take() {
             // The call is sent here and not when the future is polled, so that calls keep their
             // order.
-            Some(message) => caught(|| send(message)).unwrap_or_else(|panic| {
-                tracing::error!("the code of a message for {} {panic}", to.name());
-                // The outcome is unknown, because the call may have been sent before the panic.
-                Reply::failed(CallError::OutcomeUnknown)
-            }),
+            Some(message) => {
+                caught(|| Tray::within(tray, || send(message))).unwrap_or_else(|panic| {
+                    tracing::error!("the code of a message for {} {panic}", to.name());
+                    // The outcome is unknown, because the call may have been sent before the panic.
+                    Reply::failed(CallError::OutcomeUnknown)
+                })
+            }
             None => {
                 super::measurement::rejected(&to.to, &CallKind::new(B::SPECIES, B::NAME));
                 Reply::failed(CallError::Overloaded)
@@ -53,12 +56,12 @@ impl<B: Hears<M>, M: Wire> Handler<Call<B, M>> for Router {
 impl<B: Hears<M>, M: Wire> Handler<Cast<B, M>> for Router {
     type Result = ();
 
-    fn handle(&mut self, Cast { to, message, span }: Cast<B, M>, _: &mut Context<Self>) {
+    fn handle(&mut self, Cast { to, message, span, tray }: Cast<B, M>, _: &mut Context<Self>) {
         let _entered = span.map(|span| span.entered());
         let Some(message) = message.take() else {
             return to.to.home().into_iter().for_each(|plane| plane.losses.count_lost_cast());
         };
-        if let Err(panic) = caught(|| to.do_send(message)) {
+        if let Err(panic) = caught(|| Tray::within(tray, || to.do_send(message))) {
             tracing::error!("the code of a message for {} {panic}", to.name());
         }
     }
@@ -71,14 +74,15 @@ pub struct Call<B, M> {
     pub(crate) to: BirdRef<B>,
     pub(crate) message: Queued<M>,
     span: Option<Span>,
+    tray: Option<Tray>,
     origin: Origin,
 }
 
 impl<B: Hears<M>, M: Wire> Call<B, M> {
     /// Creates a call to this bird.
     pub fn new(to: &BirdRef<B>, message: M) -> Self {
-        let Cast { to, message, span } = Cast::new(to, message);
-        Self { to, message, span, origin: Origin::current() }
+        let Cast { to, message, span, tray } = Cast::new(to, message);
+        Self { to, message, span, tray, origin: Origin::current() }
     }
 }
 
@@ -92,6 +96,7 @@ pub struct Cast<B, M> {
     pub(crate) to: BirdRef<B>,
     pub(crate) message: Queued<M>,
     span: Option<Span>,
+    tray: Option<Tray>,
 }
 
 impl<B: Hears<M>, M: Wire> Cast<B, M> {
@@ -101,7 +106,8 @@ impl<B: Hears<M>, M: Wire> Cast<B, M> {
         let is_refused = B::DURABLE && scope::refuse_plain_call(to.name()).is_err();
         let message =
             if is_refused { Queued(None) } else { Queued::within(MOST, &QUEUED, message) };
-        Self { to: to.clone(), message, span: spans::are_on().then(Span::current) }
+        let tray = B::DURABLE.then(Tray::current).flatten();
+        Self { to: to.clone(), message, span: spans::are_on().then(Span::current), tray }
     }
 }
 

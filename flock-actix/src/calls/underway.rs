@@ -19,7 +19,7 @@ use crate::delivery::missing_labels::Need;
 use crate::delivery::pending_calls::PendingCaller;
 use crate::delivery::send::{Full, NoRoom, Sent, Target, Way};
 use crate::delivery::stats::{CallKind, CallRoute};
-use crate::durable::transactions::scope;
+use crate::durable::transactions::{held_back, scope};
 use crate::error::CallError;
 use crate::overload::shedder::Pass;
 use crate::runtime::tasks::BoxFuture;
@@ -116,7 +116,11 @@ impl Underway {
         }
         let mut info = callee.info(plane, plane.hlc());
         // Only an `Envelope` can carry the call's span.
-        let way = if TRACED { Way::Unknown } else { to.way(plane, info.species) };
+        let way = match TRACED {
+            _ if callee.is_durable && held_back::applies() => Way::AfterCommit,
+            true => Way::Unknown,
+            false => to.way(plane, info.species),
+        };
         if plane.pending_calls().insert(&mut info, within.into(), way.link(), caller).is_none() {
             measurement::rejected(&to, &callee.kind);
             return Err(CallError::Overloaded);
@@ -262,11 +266,18 @@ pub(super) fn cast(
     letter: &mut dyn Letter,
 ) {
     let mut info = callee.info(plane, made);
-    let within = plane.settings.call_deadline;
+    let mut within = plane.settings.call_deadline;
     let parent = spans::are_on()
         .then(|| spans::cast(to.name(), callee.shown_as, callee.kind.message))
         .flatten();
-    let way = if parent.is_none() { to.way(plane, info.species) } else { Way::Unknown };
+    let way = match parent {
+        _ if callee.is_durable && held_back::applies() => {
+            within = within.saturating_add(held_back::EXTRA_TIME);
+            Way::AfterCommit
+        }
+        Some(_) => Way::Unknown,
+        None => to.way(plane, info.species),
+    };
     let post = Post { plane, to, way: &way, callee };
     let sent = post.over_link(letter, &info, within).unwrap_or_else(|| {
         info.deadline = plane.now() + within;
@@ -322,6 +333,10 @@ impl Post<'_> {
             Some(parent) => letter.seal(info).traced(parent),
             None => letter.seal(info),
         };
+        if matches!(self.way, Way::AfterCommit) {
+            held_back::keep(self.to, envelope);
+            return Sent::Accepted;
+        }
         match self.to.dispatch(self.plane, self.way, envelope) {
             Ok(()) => Sent::Accepted,
             Err(no_room) => Sent::NoRoom(no_room),

@@ -104,6 +104,8 @@ pub(crate) enum Way<'a> {
     Link(RemoteRoute),
     /// [`DataPlane::dispatch`] must find out.
     Unknown,
+    /// The sender keeps the message until its transaction has committed.
+    AfterCommit,
 }
 
 impl Way<'_> {

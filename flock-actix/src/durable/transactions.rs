@@ -11,6 +11,7 @@
 //!
 //! - `member`: runs the calls in one open turn, and hands over its write.
 //! - `proposal`: finds out what has become of that write. `orphans`: the writes of birds that have died.
+//! - `held_back`: what its methods send to durable birds. `read_check`: the end of a transaction that only reads.
 //! - `desk`: passes steps to the members on a nest.
 //!
 //! Both use `wire`, `limits` and `stats`. `nest_transactions` has what a nest keeps, and `operators` reads it.
@@ -21,6 +22,7 @@ pub(crate) mod builder;
 mod coordinator;
 mod desk;
 mod group;
+pub(crate) mod held_back;
 mod hold;
 mod limits;
 pub(super) mod member;
@@ -30,6 +32,7 @@ pub(super) mod orphans;
 mod pacer;
 mod plan;
 mod proposal;
+mod read_check;
 pub(crate) mod scope;
 mod stats;
-mod wire;
+pub(super) mod wire;

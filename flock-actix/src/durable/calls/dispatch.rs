@@ -22,6 +22,7 @@ use crate::durable::signals::remedies::{self, REMEDY};
 use crate::durable::signals::restart::{self, RESTART};
 use crate::durable::signals::wake::CHECK;
 use crate::durable::transactions::member::Wanted;
+use crate::durable::transactions::wire::Dialect;
 use crate::durable::turns::Turns;
 use crate::error::CallError;
 use crate::in_flight::InFlight;
@@ -73,6 +74,7 @@ impl Dispatch<'_> {
                 entry: self.entry.clone(),
                 handlers,
                 in_flight: in_flight.clone(),
+                dialect: Dialect::of(wrapped.payload),
             };
             return bird.take(call, key, actor);
         }

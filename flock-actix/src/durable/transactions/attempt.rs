@@ -14,7 +14,7 @@ use crate::durable::transactions::limits::{BODY_WITHIN, LEASE, MAX_BYTES, TAKE_W
 use crate::durable::transactions::pacer::Pacer;
 use crate::durable::transactions::plan::{Named, Plan};
 use crate::durable::transactions::wire::{
-    HandOver, KeyedAnswer, Returned, SentWrite, Step, Verdict,
+    Checked, HandOver, KeyedAnswer, Returned, SentWrite, Step, Verdict,
 };
 use crate::durable::transactions::{group, scope};
 use crate::error::{CallError, TransactionRefusal};
@@ -105,11 +105,18 @@ impl Attempt {
         Ok(returned)
     }
 
-    /// Ends a transaction that only reads. Each row is unchanged from before the last bird was taken until now.
-    pub(super) async fn check(self) -> Result<(), CallError> {
-        all(Vec::from_iter(self.holds.into_iter().map(|it| it.end(&Step::Check, TAKE_WITHIN))))
-            .await
-            .map(drop)
+    /// Ends a transaction that only reads. No rival had changed a row when the last bird was taken.
+    pub(super) async fn check(self, returned: &Returned) -> Result<(), CallError> {
+        let check = |it: &Hold| hold::send(&self.plan.plane, it.address, &Step::Check, TAKE_WITHIN);
+        let answers = all(self.holds.iter().map(check).collect()).await?;
+        let verdict = if returned.is_err { Verdict::Aborted } else { Verdict::Committed };
+        for (hold, answer) in self.holds.into_iter().zip(answers) {
+            match answer {
+                Some(Checked::AwaitsVerdict) => _ = hold.end(verdict).await,
+                None => hold.forget(),
+            }
+        }
+        Ok(())
     }
 
     pub(super) async fn prepare(self, returned: &Returned) -> Result<Prepared, CallError> {
@@ -156,12 +163,12 @@ impl Prepared {
         holds.iter_mut().for_each(Hold::put_in_doubt);
         let outcome =
             group::commit(&plan.storage, plan.names.clone(), self.writes, self.since).await;
-        let end = Step::End(match outcome {
+        let verdict = match outcome {
             Ok(()) => Verdict::Committed,
             Err(CallError::NotStored { .. } | CallError::Transaction(_)) => Verdict::Aborted,
             Err(_) => Verdict::Unknown,
-        });
-        let confirmations = Vec::from_iter(holds.into_iter().map(|it| it.end(&end, LEASE)));
+        };
+        let confirmations = Vec::from_iter(holds.into_iter().map(|it| it.end(verdict)));
         outcome?;
         let mut silent = Vec::new();
         for (confirmation, bird) in confirmations.into_iter().zip(&plan.birds) {

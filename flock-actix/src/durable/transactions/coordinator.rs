@@ -9,14 +9,13 @@ use crate::durable::calls::terms::is_in_repeated_job;
 use crate::durable::format::receipts::CallReceipt;
 use crate::durable::format::record::WITH_TRANSACTIONS;
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
-use crate::durable::storage::outage::Operation;
 use crate::durable::transactions::attempt::{Attempt, Begun, make_check_rows};
 use crate::durable::transactions::body::Transaction;
 use crate::durable::transactions::limits::MAX_BIRDS;
 use crate::durable::transactions::pacer::Pacer;
 use crate::durable::transactions::plan::Plan;
 use crate::durable::transactions::stats::Ending;
-use crate::durable::transactions::wire::Returned;
+use crate::durable::transactions::wire::{Returned, not_stored};
 use crate::durable::transactions::{orphans, scope};
 use crate::error::amounts::check_size;
 use crate::error::{CallError, TransactionRefusal};
@@ -110,14 +109,18 @@ impl Coordinator {
             return Err(TransactionRefusal::KeyTooOld.into());
         }
         self.pacer.wait(orphans::announce(plane, storage)).await?;
-        // The birds would be held in vain.
-        let outage = storage.client.lasting_error(Operation::Commit);
-        outage.map_or(Ok(()), |error| Err(CallError::NotStored { reason: error.to_string() }))
+        if storage.client.problem().is_some() {
+            // Nothing else may show that reads work again.
+            let read = storage.reads.preview(self.plan.home.name());
+            self.pacer.wait_until(self.pacer.deadline, read).await?.map_err(not_stored)?;
+        }
+        // The birds would be held in vain, and then couldn't hatch again.
+        storage.client.problem().map(not_stored).map_or(Ok(()), Err)
     }
 
     async fn finish(&mut self, attempt: Attempt, returned: &Returned) -> Result<(), CallError> {
         if self.plan.key.is_none() {
-            return self.pacer.wait(attempt.check()).await;
+            return self.pacer.wait(attempt.check(returned)).await;
         }
         let limit = self.plan.plane.settings.snapshot_bytes;
         check_size("the transaction is undone, because its answer", returned.answer.len(), limit)

@@ -13,7 +13,7 @@ use crate::delivery::DataPlane;
 use crate::delivery::call_info::{CallInfo, HOLD};
 use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
 use crate::durable::transactions::limits::{ANSWER_MARGIN, LEASE, TAKE_WITHIN};
-use crate::durable::transactions::wire::{self, Address, Step, Taken, Verdict};
+use crate::durable::transactions::wire::{self, Address, Dialect, Step, Taken, Verdict};
 use crate::error::CallError;
 
 /// Dropping this frees the bird.
@@ -36,7 +36,7 @@ pub(super) fn take(
     species: SpeciesId,
     key: &[u8],
 ) -> ToTheEnd<Result<Granted, CallError>> {
-    let body = Wrapped { terms: Terms::Hold { key }, message: HOLD, payload: &[] }.write();
+    let body = Wrapped { terms: Terms::Hold { key }, message: HOLD, payload: Dialect::OWN }.write();
     let info = CallInfo { made: plane.hlc(), ..CallInfo::new(plane.me(), species, TERMS) };
     let within = TAKE_WITHIN + ANSWER_MARGIN;
     let taken =
@@ -69,14 +69,18 @@ impl Hold {
         self.verdict = Some(Verdict::Unknown);
     }
 
-    /// Frees the bird with this step. The future resolves when the bird has carried it out.
+    /// Frees the bird. The future resolves when the bird has acted on the verdict.
     pub(super) fn end(
         mut self,
-        step: &Step,
-        within: Duration,
+        verdict: Verdict,
     ) -> impl Future<Output = Result<(), CallError>> + Send + use<> {
         self.verdict = None;
-        send(&self.plane, self.address, step, within)
+        send(&self.plane, self.address, &Step::End(verdict), LEASE)
+    }
+
+    /// For a bird that has freed itself.
+    pub(super) fn forget(mut self) {
+        self.verdict = None;
     }
 }
 

@@ -22,10 +22,13 @@ use crate::durable::calls::claims::Encode;
 use crate::durable::calls::terms::{Terms, Wrapped};
 use crate::durable::format::receipts::CallReceipt;
 use crate::durable::transactions::desk::{Order, Steps};
+use crate::durable::transactions::held_back::HeldBack;
 use crate::durable::transactions::limits::{ANSWER_MARGIN, MAX_BYTES};
 use crate::durable::transactions::proposal::Proposal;
+use crate::durable::transactions::read_check::ReadCheck;
 use crate::durable::transactions::wire::{
-    self, Address, HandOver, KeyedAnswer, MethodCall, Returned, SentWrite, Step, Taken, Verdict,
+    self, Address, Dialect, HandOver, KeyedAnswer, MethodCall, Returned, SentWrite, Step, Taken,
+    Unanswered, Verdict, not_stored,
 };
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::{End, Halt};
@@ -34,7 +37,7 @@ use crate::error::{CallError, TransactionRefusal};
 use crate::in_flight::{Flight, InFlight};
 use crate::runtime::bugs::{Bug, planted};
 use crate::spans;
-use crate::store::{StoreError, Write};
+use crate::store::Write;
 
 /// The instance that a transaction asks for.
 pub(crate) struct Wanted {
@@ -42,6 +45,7 @@ pub(crate) struct Wanted {
     pub(crate) entry: Arc<BirdEntry>,
     pub(crate) handlers: &'static Handlers,
     pub(crate) in_flight: Rc<InFlight>,
+    pub(crate) dialect: Dialect,
 }
 
 struct Member {
@@ -52,6 +56,7 @@ struct Member {
     first_turn: u64,
     /// Whether a method may have changed something that isn't undone, such as a plain field or a timer.
     has_traces: bool,
+    held_back: HeldBack,
     /// Makes a move wait.
     _flight: Flight,
 }
@@ -115,6 +120,7 @@ impl Wanted {
                 coordinator,
                 first_turn,
                 has_traces: false,
+                held_back: HeldBack::new(),
                 _flight: flight,
             })
             .serve()
@@ -150,7 +156,7 @@ impl Member {
                     if actor.is_stopping() { self.abort() } else { self.serve() }
                 }),
                 Step::HandOver(order) => Box::pin(self.hand_over(order, reply)).await,
-                Step::Check => Box::pin(self.check(reply)).await,
+                Step::Check => self.check(reply),
                 // A bird that must end doesn't wait with its coordinator.
                 Step::Renew if self.bird.entry.phase() == BirdPhase::Running => {
                     wire::answer(reply, Ok(()));
@@ -188,7 +194,7 @@ impl Member {
 
     /// The method's answer goes to [`answer_method`].
     fn call(&mut self, call: MethodCall, reply: ReplyTo, actor: &mut dyn AnyActor) {
-        let Wanted { turns, entry, handlers, in_flight } = &self.bird;
+        let Wanted { turns, entry, handlers, in_flight, .. } = &self.bird;
         let message = MessageId(call.message);
         let Some(method) = handlers.with_id(message).filter(|it| it.is_method) else {
             return reply.fail(CallError::NotHeard);
@@ -206,7 +212,8 @@ impl Member {
         let info = CallInfo::new(self.coordinator, handlers.id, message);
         let body = call.payload[..].into();
         let call = EncodedCall { info, body, held: None, reply, parent: None };
-        actor.handle(Envelope::Encoded(BoxedCall::new(|| call)));
+        let method = || actor.handle(Envelope::Encoded(BoxedCall::new(|| call)));
+        self.held_back.collect(method);
     }
 
     fn abort(self) -> Script {
@@ -218,14 +225,15 @@ impl Member {
 
     /// Call this after the calls were undone.
     fn wipe_traces(&self) {
+        self.held_back.discard();
         if self.has_traces {
             self.bird.turns.restart_without(self.first_turn);
         }
     }
 
-    /// Confirms that no rival has changed what a transaction has read.
-    async fn check(self: Box<Self>, reply: ReplyTo) -> Script {
-        let turns = &self.bird.turns;
+    /// Ends a transaction that only reads.
+    fn check(self, reply: ReplyTo) -> Script {
+        let turns = self.bird.turns.clone();
         let mut reply = Unanswered(Some(reply));
         if turns.parts().change_bird() || turns.parts().events.has_any() {
             let refusal = TransactionRefusal::ReadOnly(self.bird.entry.name.as_str().into());
@@ -233,14 +241,10 @@ impl Member {
             return self.abort();
         }
         turns.release();
-        reply.send(match planted(Bug::UncheckedReads) {
-            true => Ok(()),
-            false => match turns.gate().check_row(|| turns.version(), || false).await {
-                Ok(own_row) => own_row.map(drop).ok_or(CallError::Interrupted),
-                Err(error) => Err(not_stored(&error)),
-            },
-        });
-        go_on(turns)
+        let rest = go_on(&turns);
+        let Self { steps, held_back, bird: Wanted { dialect, .. }, .. } = self;
+        actix_rt::spawn(ReadCheck { turns, steps, held_back, dialect }.run(reply));
+        rest
     }
 
     async fn hand_over(self: Box<Self>, order: HandOver, reply: ReplyTo) -> Script {
@@ -273,7 +277,7 @@ impl Member {
     async fn seal(&self, HandOver { undoes, receipt }: HandOver) -> Result<Write, CallError> {
         let Wanted { turns, entry, .. } = &self.bird;
         if !planted(Bug::NoWitness) {
-            turns.gate().storage().history.verify().await.map_err(|it| not_stored(&it))?;
+            turns.gate().storage().history.verify().await.map_err(not_stored)?;
         }
         turns.release();
         if undoes {
@@ -297,7 +301,7 @@ impl Member {
     async fn settle(mut self: Box<Self>, proposal: Proposal) {
         while let Some(Order { step, reply }) = self.next_order().await {
             if let Step::End(verdict) = step {
-                proposal.settle(verdict).await;
+                proposal.settle(verdict, &self.held_back).await;
                 // If the instance is gone, the coordinator must ask the next one to check its row.
                 let is_current = self.bird.turns.gate().is_open();
                 return wire::answer(reply, is_current.then_some(()).ok_or(CallError::Interrupted));
@@ -305,7 +309,7 @@ impl Member {
             let is_renewal = matches!(step, Step::Renew);
             wire::answer(reply, is_renewal.then_some(()).ok_or(CallError::Interrupted));
         }
-        proposal.settle(Verdict::Unknown).await;
+        proposal.settle(Verdict::Unknown, &self.held_back).await;
     }
 }
 
@@ -314,26 +318,5 @@ fn go_on(turns: &Turns) -> Script {
     match turns.machine().why_halted() {
         None | Some(Halt::Deleted) => Script::Done,
         Some(_) => Script::after(pending()),
-    }
-}
-
-fn not_stored(error: &StoreError) -> CallError {
-    CallError::NotStored { reason: error.to_string() }
-}
-
-/// A reply that blames no panic if the instance ends first.
-struct Unanswered(Option<ReplyTo>);
-
-impl Unanswered {
-    fn send<T: serde::Serialize>(&mut self, outcome: Result<T, CallError>) {
-        if let Some(reply) = self.0.take() {
-            wire::answer(reply, outcome);
-        }
-    }
-}
-
-impl Drop for Unanswered {
-    fn drop(&mut self) {
-        self.send::<()>(Err(CallError::Interrupted));
     }
 }

@@ -11,6 +11,7 @@ use crate::durable::calls::admission::{LOOK_EVERY, Need, fail_calls};
 use crate::durable::storage::client::READ_AGAIN_AFTER;
 use crate::durable::storage::gate::{Base, Gate};
 use crate::durable::storage::version::Version;
+use crate::durable::transactions::held_back::HeldBack;
 use crate::durable::transactions::wire::Verdict;
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::{End, Halt};
@@ -28,7 +29,7 @@ pub(super) struct Proposal {
 impl Proposal {
     /// Lets the bird go on if the write has landed. Otherwise the bird hatches again, once the write can no
     /// longer land. The bird's gate holds all effects until then.
-    pub(super) async fn settle(self, verdict: Verdict) {
+    pub(super) async fn settle(self, verdict: Verdict, held_back: &HeldBack) {
         let has_landed = match verdict {
             Verdict::Committed => true,
             Verdict::Aborted => false,
@@ -41,6 +42,7 @@ impl Proposal {
         }
         if has_landed {
             self.turns.gate().on_lent_write_accepted();
+            held_back.release();
         } else {
             self.turns.end(End::Halt(Halt::Restarted));
             self.turns.gate().on_lent_write_refused();

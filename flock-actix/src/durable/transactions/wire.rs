@@ -1,6 +1,6 @@
 //! What a coordinator and its members send each other. `docs/internals/wire.md` specifies it.
 //!
-//! Structs travel as arrays, so a later version may only append fields, and only once all nests read them.
+//! Structs travel as arrays, so a later version may only append fields, and only for a [`Dialect`] that has them.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -17,6 +17,22 @@ use crate::delivery::reply::ReplyTo;
 use crate::error::{CallError, TransactionRefusal};
 use crate::store::views::{Kept, RowChanges, StoredRow, ViewChanges, ViewId};
 use crate::store::{Changes, Receipt, Row, Status, Write};
+
+/// Which answers a coordinator can read. It says so in the payload of its request for a bird.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Dialect {
+    /// That of version 0.1.5, which sends no payload.
+    First,
+    Second,
+}
+
+impl Dialect {
+    pub(super) const OWN: &[u8] = &[2];
+
+    pub(crate) const fn of(payload: &[u8]) -> Self {
+        if payload.is_empty() { Self::First } else { Self::Second }
+    }
+}
 
 /// Where the steps for a held bird go.
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -42,7 +58,7 @@ pub(super) enum Step {
     Renew,
     /// Answered with a [`SentWrite`].
     HandOver(HandOver),
-    /// Ends a transaction that only reads.
+    /// Ends a transaction that only reads. Answered with an optional [`Checked`].
     Check,
     End(Verdict),
 }
@@ -75,6 +91,13 @@ pub(super) struct KeyedAnswer {
     pub(super) key: Bytes,
     pub(super) digest: u64,
     pub(super) answer: Bytes,
+}
+
+/// Since [`Dialect::Second`].
+#[derive(Serialize, Deserialize)]
+pub(super) enum Checked {
+    /// The bird is free, but holds messages back until [`Step::End`].
+    AwaitsVerdict,
 }
 
 /// What has become of one attempt's writes.
@@ -137,6 +160,27 @@ pub(super) fn answer<T: Serialize>(reply: ReplyTo, outcome: Result<T, CallError>
         Err(error) => return reply.fail(error),
     };
     reply.send(Ok(encode(&answer).into()));
+}
+
+/// A reply that blames no panic if the instance ends first.
+pub(super) struct Unanswered(pub(super) Option<ReplyTo>);
+
+impl Unanswered {
+    pub(super) fn send<T: Serialize>(&mut self, outcome: Result<T, CallError>) {
+        if let Some(reply) = self.0.take() {
+            answer(reply, outcome);
+        }
+    }
+}
+
+impl Drop for Unanswered {
+    fn drop(&mut self) {
+        self.send::<()>(Err(CallError::Interrupted));
+    }
+}
+
+pub(super) fn not_stored(error: impl ToString) -> CallError {
+    CallError::NotStored { reason: error.to_string() }
 }
 
 pub(super) fn read_answer<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {

@@ -1,0 +1,129 @@
+//! The casts and calls that a held bird's methods send to durable birds. They wait for the commit.
+
+use std::fmt;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use crate::delivery::envelope::Envelope;
+use crate::delivery::send::Target;
+use crate::error::CallError;
+use crate::runtime::lock;
+
+/// A cast gets this much more time, so that it outlasts the wait for its verdict.
+pub(crate) const EXTRA_TIME: Duration = Duration::from_secs(30);
+
+tokio::task_local! {
+    static CURRENT: Tray;
+}
+
+/// The messages of one hold. Dropping this discards them.
+pub(super) struct HeldBack(Tray);
+
+/// Takes the messages of one hold, also from a router, which may get them after the verdict.
+#[derive(Clone)]
+pub(crate) struct Tray(Arc<Mutex<Fate>>);
+
+enum Fate {
+    Open(Vec<(Target, Envelope)>),
+    Committed,
+    Undone,
+}
+
+/// Whether a message to a durable bird must go to [`keep`].
+#[inline]
+pub(crate) fn applies() -> bool {
+    CURRENT.try_with(|_| ()).is_ok()
+}
+
+#[cold]
+pub(crate) fn keep(to: &Target, message: Envelope) {
+    let tray = CURRENT.get();
+    let mut fate = lock(&tray.0);
+    let pass_on = match &mut *fate {
+        Fate::Open(messages) => return messages.push((to.clone(), message)),
+        Fate::Committed => send,
+        Fate::Undone => discard,
+    };
+    drop(fate);
+    pass_on(to, message);
+}
+
+impl HeldBack {
+    pub(super) fn new() -> Self {
+        Self(Tray(Arc::new(Mutex::new(Fate::Open(Vec::new())))))
+    }
+
+    pub(super) fn collect(&self, method: impl FnOnce()) {
+        CURRENT.sync_scope(self.0.clone(), method);
+    }
+
+    /// Whether no message waits here, or is on its way through a router.
+    pub(super) fn is_empty(&self) -> bool {
+        let Tray(fate) = &self.0;
+        Arc::strong_count(fate) == 1 && matches!(&*lock(fate), Fate::Open(it) if it.is_empty())
+    }
+
+    /// Sends the messages, unless they were discarded.
+    pub(super) fn release(&self) {
+        self.settle(Fate::Committed, send);
+    }
+
+    pub(super) fn discard(&self) {
+        self.settle(Fate::Undone, discard);
+    }
+
+    /// The tray stays open until it is empty, so that no message overtakes another.
+    fn settle(&self, end: Fate, pass_on: fn(&Target, Envelope)) {
+        loop {
+            let mut fate = lock(&self.0.0);
+            let Fate::Open(messages) = &mut *fate else { return };
+            let messages = std::mem::take(messages);
+            if messages.is_empty() {
+                *fate = end;
+                return;
+            }
+            // Encoding or dropping a message runs the user's code.
+            drop(fate);
+            messages.into_iter().for_each(|(to, message)| pass_on(&to, message));
+        }
+    }
+}
+
+impl Drop for HeldBack {
+    fn drop(&mut self) {
+        self.discard();
+    }
+}
+
+impl Tray {
+    pub(crate) fn current() -> Option<Self> {
+        CURRENT.try_with(Clone::clone).ok()
+    }
+
+    /// Sends on behalf of the code for which [`Self::current`] has returned `tray`.
+    pub(crate) fn within<R>(tray: Option<Self>, send: impl FnOnce() -> R) -> R {
+        match tray {
+            Some(tray) => CURRENT.sync_scope(tray, send),
+            None => send(),
+        }
+    }
+}
+
+impl fmt::Debug for Tray {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Tray").finish_non_exhaustive()
+    }
+}
+
+fn send(to: &Target, message: Envelope) {
+    if let Some(plane) = to.home() {
+        plane.dispatch_or_fail(to.name().as_str(), message);
+    }
+}
+
+fn discard(_: &Target, message: Envelope) {
+    match message.info().is_call {
+        true => message.fail(CallError::NotStored { reason: "its transaction was undone".into() }),
+        false => message.disarm(),
+    }
+}
