@@ -281,16 +281,17 @@ impl Engine {
     /// Runs the handler of an admitted message, unless that is a repeat or one of Flock's own.
     #[inline]
     pub(crate) fn run(&self, envelope: Envelope, actor: &mut dyn AnyActor) {
-        let Self { turns, entry, handlers, in_flight, answers, was_taken, .. } = self;
+        let Self { turns, loaded, entry, handlers, in_flight, answers, was_taken, .. } = self;
         answers.begin_call();
         match envelope {
             Envelope::Encoded(call) => {
                 if call.info.message == WAKE
-                    && let Some(attempts) = &self.loaded.attempts
+                    && let Some(attempts) = &loaded.attempts
                 {
                     attempts.woken_at.set(Some(Instant::now()));
                 }
-                Dispatch { turns, entry, handlers, in_flight, answers, was_taken }.run(call, actor)
+                Dispatch { turns, loaded, entry, handlers, in_flight, answers, was_taken }
+                    .run(call, actor)
             }
             typed => actor.handle(typed),
         }

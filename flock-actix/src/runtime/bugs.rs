@@ -70,6 +70,8 @@ pub enum Bug {
     UnorderedTakes,
     /// A transaction that only reads checks no rows.
     UncheckedReads,
+    /// Each request of a transaction counts as made when it is sent.
+    RenewedTime,
 }
 
 #[cfg(feature = "turmoil")]

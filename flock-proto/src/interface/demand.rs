@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::wire::ReminderValue;
-use crate::{BirdName, Fence, ReqId, Time};
+use crate::{BirdName, Fence, Hlc, ReqId, Time};
 
 /// The largest encoded value of a reminder, in bytes.
 pub const MAX_REMINDER_VALUE: usize = 4096;
@@ -21,6 +21,8 @@ pub struct Origin {
     pub request: Option<u64>,
     /// The nest labels that the bird needs, besides those of its species.
     pub labels: Vec<String>,
+    /// The timestamp of a recent stop of the name's previous bird, and until when that counts.
+    pub last_stop: Option<(Hlc, Time)>,
 }
 
 /// A bird's request about its own reminders.

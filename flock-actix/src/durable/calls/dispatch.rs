@@ -17,6 +17,7 @@ use crate::durable::calls::parked::{ONLY_READS, Question};
 use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
 use crate::durable::format::receipts::ASK_PREFIX;
 use crate::durable::inbox::json;
+use crate::durable::life::loaded::Loaded;
 use crate::durable::signals::deletions::{self, DELETING};
 use crate::durable::signals::remedies::{self, REMEDY};
 use crate::durable::signals::restart::{self, RESTART};
@@ -29,6 +30,7 @@ use crate::in_flight::InFlight;
 
 pub(crate) struct Dispatch<'a> {
     pub(crate) turns: &'a Rc<Turns>,
+    pub(crate) loaded: &'a Loaded,
     pub(crate) entry: &'a Arc<BirdEntry>,
     pub(crate) handlers: &'static Handlers,
     pub(crate) in_flight: &'a Rc<InFlight>,
@@ -67,6 +69,9 @@ impl Dispatch<'_> {
             return call.into_reply().fail(CallError::NotHeard);
         };
         if let Terms::Hold { .. } = wrapped.terms {
+            if self.loaded.follows_stop_since(call.info.made) {
+                return call.into_reply().fail(CallError::NoSuchBird);
+            }
             let key = wrapped.terms.receipt_key();
             self.was_taken.set(true);
             let bird = Wanted {

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
+use flock_proto::{Hlc, Time};
 
 use crate::durable::jobs::attempts::Attempts;
 use crate::durable::storage::trust::Epoch;
@@ -23,9 +24,17 @@ pub(crate) struct Loaded {
     pub(crate) creates_bird: bool,
     /// Set if the bird has jobs, or can start some.
     pub(crate) attempts: Option<Rc<Attempts>>,
+    /// See [`Origin::last_stop`](flock_proto::Origin::last_stop).
+    pub(crate) last_stop: Option<(Hlc, Time)>,
 }
 
 impl Loaded {
+    /// Whether a request that was `made` then was meant for an earlier bird, which has been stopped.
+    pub(crate) fn follows_stop_since(&self, made: Hlc) -> bool {
+        let now = || self.turns.gate().storage().clocks.now();
+        self.last_stop.is_some_and(|(at, until)| made <= at && now() < until)
+    }
+
     pub(crate) fn may_have_row(&self) -> bool {
         self.turns.parts().row.exists()
     }

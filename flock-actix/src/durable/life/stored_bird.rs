@@ -249,8 +249,17 @@ impl StoredBird {
             turns.change(|parts, turn| parts.reminders.back_off(turn, reminder));
         }
         let attempts = self.attempts.clone();
-        let loaded =
-            Loaded { turns, args, is_on_demand, has_row, epoch, era, creates_bird, attempts };
+        let loaded = Loaded {
+            turns,
+            args,
+            is_on_demand,
+            has_row,
+            epoch,
+            era,
+            creates_bird,
+            attempts,
+            last_stop: self.origin.last_stop,
+        };
         let loaded = self.instance.insert(Rc::new(loaded)).clone();
         Ok(Engine::new(loaded, self.entry.clone(), self.handlers))
     }

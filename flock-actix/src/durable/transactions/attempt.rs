@@ -56,10 +56,8 @@ impl Attempt {
         let mut until = Time::NEVER;
         let mut holds = Vec::with_capacity(birds.len());
         for bird in birds {
-            let key = plan.key_at(bird.name()).map_or(&[][..], |it| &it.bytes);
             let asked_at = plane.now();
-            let granted =
-                pacer.wait_until(until, hold::take(plane, bird.name(), bird.species, key)).await;
+            let granted = pacer.wait_until(until, hold::take(plan, bird)).await;
             let now = plane.now();
             storage.transactions.stats.note_wait(bird.name(), now.since(asked_at), now);
             until = until.min(now + patience);
@@ -202,7 +200,7 @@ async fn wake_later_birds(plan: &Plan, is_repeat: bool) -> Result<(), CallError>
     for bird in plan.birds.iter().skip(1) {
         let way = bird.target.way(plane, bird.species);
         if is_repeat || !matches!(way, Way::Inbox(entry) if entry.phase() == BirdPhase::Running) {
-            chirps.push(wake::chirp(plane, bird.name(), bird.species, plane.hlc(), TAKE_WITHIN));
+            chirps.push(wake::chirp(plane, bird.name(), bird.species, plan.made(), TAKE_WITHIN));
         }
     }
     all(chirps).await.map(drop)

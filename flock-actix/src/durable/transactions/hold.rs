@@ -6,13 +6,13 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::{BirdName, SpeciesId};
 use serde::de::DeserializeOwned;
 
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::{CallInfo, HOLD};
 use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
 use crate::durable::transactions::limits::{ANSWER_MARGIN, LEASE, TAKE_WITHIN};
+use crate::durable::transactions::plan::{Named, Plan};
 use crate::durable::transactions::wire::{self, Address, Dialect, Step, Taken, Verdict};
 use crate::error::CallError;
 
@@ -29,15 +29,13 @@ pub(super) enum Granted {
     Receipt(Bytes),
 }
 
-/// Waits in the bird's mailbox. `key` is empty unless the bird keeps the transaction's key.
-pub(super) fn take(
-    plane: &Arc<DataPlane>,
-    name: &BirdName,
-    species: SpeciesId,
-    key: &[u8],
-) -> ToTheEnd<Result<Granted, CallError>> {
+/// Waits in the bird's mailbox.
+pub(super) fn take(plan: &Plan, bird: &Named) -> ToTheEnd<Result<Granted, CallError>> {
+    let plane = &plan.plane;
+    let name = bird.name();
+    let key = plan.key_at(name).map_or(&[][..], |it| &it.bytes);
     let body = Wrapped { terms: Terms::Hold { key }, message: HOLD, payload: Dialect::OWN }.write();
-    let info = CallInfo { made: plane.hlc(), ..CallInfo::new(plane.me(), species, TERMS) };
+    let info = CallInfo { made: plan.made(), ..CallInfo::new(plane.me(), bird.species, TERMS) };
     let within = TAKE_WITHIN + ANSWER_MARGIN;
     let taken =
         plane.call_decoding(name.as_str(), info, &body, within, |_, it| wire::read_answer(it));

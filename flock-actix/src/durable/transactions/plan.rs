@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flock_proto::{BirdName, MessageId, SpeciesId};
+use flock_proto::{BirdName, Hlc, MessageId, SpeciesId};
 use serde::Serialize;
 
 use crate::codec::{self, Format};
@@ -28,6 +28,7 @@ pub(super) struct Plan {
     pub(super) names: Arc<[BirdName]>,
     /// `None` if the transaction only reads.
     pub(super) key: Option<Key>,
+    made: Hlc,
 }
 
 #[derive(Clone)]
@@ -72,7 +73,12 @@ impl Plan {
         }
 
         let names = birds.iter().map(|it| it.name().clone()).collect();
-        Ok(Self { plane, storage, home, birds, names, key })
+        Ok(Self { made: plane.hlc(), plane, storage, home, birds, names, key })
+    }
+
+    /// All attempts count as made when the transaction began, so that none gets a bird that is stopped meanwhile.
+    pub(super) fn made(&self) -> Hlc {
+        if planted(Bug::RenewedTime) { self.plane.hlc() } else { self.made }
     }
 
     /// The key, if this bird keeps it.

@@ -7,7 +7,6 @@
 use crate::bugs::{Bug, planted};
 use crate::collections::nest_map::NestMap;
 use crate::nest::birds::Birds;
-use crate::nest::demand::first_call::origin;
 use crate::nest::instances::in_transit::Handover;
 use crate::nest::instances::instance::{Instance, InstancePhase, Suspension};
 use crate::nest::io::Io;
@@ -227,6 +226,7 @@ impl Birds {
         }
         let (lineage, snapshot, merges) =
             self.merges.inherit(io.peers(), &record, fence, handover.carried);
+        let is_durable = io.me.hosting.rules(record.species).durable;
         io.emit(Effect::Hatch {
             name: name.clone(),
             birth: record.birth,
@@ -237,7 +237,7 @@ impl Birds {
             crashes: handover.crashes,
             snapshot,
             merges,
-            origin: io.me.hosting.rules(record.species).durable.then(|| Box::new(origin(&record))),
+            origin: is_durable.then(|| Box::new(self.demand.origin(&record))),
         });
         if self.audience {
             io.report(Event::Hatching { bird: name.clone(), why });

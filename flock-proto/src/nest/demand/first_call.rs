@@ -24,16 +24,16 @@ use crate::{BirdName, Config, FirstCall, Hlc, Me, Origin, Route, Time, View};
 /// second while calls wait for the bird.
 const KEPT_FOR: Duration = Duration::from_secs(3);
 
-pub(crate) fn origin(record: &Record) -> Origin {
-    let labels = record.needs().labels().map(String::from).collect();
-    let request = match record.started_by {
-        StartedBy::Request(key) => Some(key),
-        StartedBy::Call => None,
-    };
-    Origin { request, labels }
-}
-
 impl Demand {
+    pub(crate) fn origin(&self, record: &Record) -> Origin {
+        let labels = record.needs().labels().map(String::from).collect();
+        let request = match record.started_by {
+            StartedBy::Request(key) => Some(key),
+            StartedBy::Call => None,
+        };
+        Origin { request, labels, last_stop: self.stopped.get(&record.name).copied() }
+    }
+
     /// Queues a request to start a bird on demand, from this nest or from a peer.
     pub(crate) fn note_first_call(&mut self, io: &Io, dirty: &mut NameList, call: FirstCall) {
         let calls = &mut self.first_calls;
