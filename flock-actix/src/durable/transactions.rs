@@ -5,6 +5,7 @@
 //! - `builder`, `body`: what a program uses. `plan`: the birds and the key.
 //! - `coordinator`: repeats attempts. `attempt`: takes the birds, and commits their writes.
 //! - `hold`: reaches a held bird. `pacer`: bounds each wait, and renews the birds' leases.
+//! - `parts`: tells a repeat that a restore has discarded one bird's changes.
 //! - `group`: the writes in the committer's queue. `scope`: what the current task is within.
 //!
 //! Each bird is a *member*:
@@ -30,6 +31,7 @@ pub(super) mod nest_transactions;
 pub(crate) mod operators;
 pub(super) mod orphans;
 mod pacer;
+mod parts;
 mod plan;
 mod proposal;
 mod read_check;

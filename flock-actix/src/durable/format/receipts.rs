@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use flock_proto::BirdName;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::collections::btree_map;
@@ -63,6 +64,11 @@ pub(crate) struct ShortForms {
     /// The digest of the message's short form, under each of its wire names.
     pub(crate) digests: Vec<u64>,
 }
+
+/// The receipt of a bird that a transaction has changed, if another bird keeps the key.
+///
+/// It has the form of a [`CallReceipt`], so the restores of all versions discard it with the bird's changes.
+pub(crate) struct PartReceipt;
 
 /// The receipt for the messages from one outbox. All earlier messages have met their fate, too.
 #[derive(Clone, Copy, Debug, Default)]
@@ -175,6 +181,25 @@ impl ShortForms {
         let (digests, _) = rest.strip_prefix(&Self::MARK)?.as_chunks();
         let digests = digests.iter().copied().map(u64::from_le_bytes).collect();
         Some(Self { of: u64::from_le_bytes(*of), digests })
+    }
+}
+
+impl PartReceipt {
+    const PREFIX: &[u8] = b"k\xff\0part";
+    const FORMAT: &[u8] = &[1];
+
+    /// `home` is the bird that keeps the transaction's `key`.
+    pub(crate) fn key(home: &BirdName, key: &[u8]) -> Bytes {
+        let hash = xxh3_128(&[home.as_str().as_bytes(), b"\0", key].concat());
+        [Self::PREFIX, &hash.to_le_bytes()].concat().into()
+    }
+
+    pub(crate) fn encode(life: Duration) -> Receipt {
+        CallReceipt { digest: 0, outcome: Some(Ok(Self::FORMAT.into())) }.encode(life)
+    }
+
+    pub(crate) fn is_discarded(value: &Bytes) -> bool {
+        CallReceipt::decode(value).is_ok_and(|it| it.outcome == Some(Err(CallError::Discarded)))
     }
 }
 

@@ -129,6 +129,20 @@ impl Reads {
         Ok(values)
     }
 
+    /// Reads the receipts that any of these birds have under one key.
+    pub(crate) async fn receipts_among(
+        &self,
+        names: &[BirdName],
+        key: &Bytes,
+    ) -> Result<Vec<Bytes>, StoreError> {
+        let reads = names.iter().map(|name| self.receipts.load((name.clone(), key.clone())));
+        let mut values = Vec::new();
+        for read in reads.collect::<Vec<_>>() {
+            values.extend(read.await?);
+        }
+        Ok(values)
+    }
+
     pub(crate) async fn receipt(
         &self,
         name: &BirdName,

@@ -16,7 +16,7 @@ use crate::durable::transactions::plan::{Named, Plan};
 use crate::durable::transactions::wire::{
     Checked, HandOver, KeyedAnswer, Returned, SentWrite, Step, Verdict,
 };
-use crate::durable::transactions::{group, scope};
+use crate::durable::transactions::{group, parts, scope};
 use crate::error::{CallError, TransactionRefusal};
 use crate::overload::origin::Origin;
 use crate::runtime::bugs::{Bug, planted};
@@ -134,11 +134,14 @@ impl Attempt {
         if sent.iter().map(SentWrite::size).sum::<usize>() > MAX_BYTES {
             return Err(TransactionRefusal::TooLarge.into());
         }
-        let writes = sent
+        let mut writes: Vec<_> = sent
             .into_iter()
             .zip(plan.names.iter())
             .map(|(it, name)| it.of_bird(name.clone()))
             .collect();
+        if !returned.is_err {
+            parts::add_receipts(plan, &mut writes);
+        }
         Ok(Prepared { attempt: self, writes, since })
     }
 }

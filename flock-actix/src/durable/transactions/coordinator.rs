@@ -16,7 +16,7 @@ use crate::durable::transactions::pacer::Pacer;
 use crate::durable::transactions::plan::Plan;
 use crate::durable::transactions::stats::Ending;
 use crate::durable::transactions::wire::{Returned, not_stored};
-use crate::durable::transactions::{orphans, scope};
+use crate::durable::transactions::{orphans, parts, scope};
 use crate::error::amounts::check_size;
 use crate::error::{CallError, TransactionRefusal};
 use crate::runtime::backoff::Backoff;
@@ -180,6 +180,7 @@ impl Coordinator {
             Finished::Ran(returned) => Ok(returned.answer),
             Finished::Before(receipt) => {
                 let answer = plan.key.as_ref().ok_or(CallError::KeyReused)?.outcome(&receipt)?;
+                self.pacer.wait(parts::check(plan)).await?;
                 // The first coordinator may have died before the birds had confirmed.
                 self.pacer
                     .wait_until(self.pacer.deadline, make_check_rows(plan, &plan.birds))
