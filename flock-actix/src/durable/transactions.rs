@@ -3,7 +3,8 @@
 //! The caller's task is the *coordinator*:
 //!
 //! - `builder`, `body`: what a program uses. `plan`: the birds and the key.
-//! - `coordinator`: repeats attempts. `attempt`: takes the birds, and commits their writes.
+//! - `coordinator`: repeats attempts. `attempt`: runs the user's code, and commits the birds' writes.
+//! - `taking`: gets the birds. `queues`: tells a bird that is in demand from one that is stuck.
 //! - `hold`: reaches a held bird. `pacer`: bounds each wait, and renews the birds' leases.
 //! - `parts`: tells a repeat that a restore has discarded one bird's changes.
 //! - `group`: the writes in the committer's queue. `scope`: what the current task is within.
@@ -34,7 +35,9 @@ mod pacer;
 mod parts;
 mod plan;
 mod proposal;
+mod queues;
 mod read_check;
 pub(crate) mod scope;
 mod stats;
+mod taking;
 pub(super) mod wire;

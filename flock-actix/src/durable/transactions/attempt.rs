@@ -1,15 +1,12 @@
-//! One attempt at a transaction: takes the birds, runs the user's code, and commits the birds' writes.
+//! One attempt at a transaction: runs the user's code, and commits the birds' writes.
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use flock_proto::Time;
 
-use crate::delivery::bird_entry::BirdPhase;
-use crate::delivery::send::Way;
 use crate::durable::signals::wake;
 use crate::durable::transactions::body::{Calls, Transaction};
-use crate::durable::transactions::hold::{self, Granted, Hold, ToTheEnd};
+use crate::durable::transactions::hold::{self, Hold, ToTheEnd, all};
 use crate::durable::transactions::limits::{BODY_WITHIN, LEASE, MAX_BYTES, TAKE_WITHIN};
 use crate::durable::transactions::pacer::Pacer;
 use crate::durable::transactions::plan::{Named, Plan};
@@ -29,12 +26,6 @@ pub(super) struct Attempt {
     holds: Vec<Hold>,
 }
 
-pub(super) enum Begun {
-    Attempt(Attempt),
-    /// An earlier attempt has left this receipt.
-    Receipt(Bytes),
-}
-
 /// An attempt whose birds have handed over their writes.
 pub(super) struct Prepared {
     attempt: Attempt,
@@ -43,33 +34,8 @@ pub(super) struct Prepared {
 }
 
 impl Attempt {
-    /// Takes the birds in the order of their names, so that transactions can't deadlock.
-    pub(super) async fn begin(
-        plan: &Arc<Plan>,
-        pacer: &mut Pacer,
-        is_repeat: bool,
-    ) -> Result<Begun, CallError> {
-        let Plan { plane, storage, birds, .. } = &**plan;
-        pacer.wait(wake_later_birds(plan, is_repeat)).await?;
-        // In a repeat, all birds have just answered. So it may wait out a long queue, and doesn't starve.
-        let patience = if is_repeat { TAKE_WITHIN } else { LEASE };
-        let mut until = Time::NEVER;
-        let mut holds = Vec::with_capacity(birds.len());
-        for bird in birds {
-            let asked_at = plane.now();
-            let granted = pacer.wait_until(until, hold::take(plan, bird)).await;
-            let now = plane.now();
-            storage.transactions.stats.note_wait(bird.name(), now.since(asked_at), now);
-            until = until.min(now + patience);
-            match granted?? {
-                Granted::Hold(hold) => {
-                    pacer.leases.push(hold.address);
-                    holds.push(hold);
-                }
-                Granted::Receipt(receipt) => return Ok(Begun::Receipt(receipt)),
-            }
-        }
-        Ok(Begun::Attempt(Self { plan: plan.clone(), holds }))
+    pub(super) const fn new(plan: Arc<Plan>, holds: Vec<Hold>) -> Self {
+        Self { plan, holds }
     }
 
     pub(super) async fn run<F: Future<Output = Result<Returned, CallError>>>(
@@ -164,13 +130,9 @@ impl Prepared {
         holds.iter_mut().for_each(Hold::put_in_doubt);
         let outcome =
             group::commit(&plan.storage, plan.names.clone(), self.writes, self.since).await;
-        let verdict = match outcome {
-            Ok(()) => Verdict::Committed,
-            Err(CallError::NotStored { .. } | CallError::Transaction(_)) => Verdict::Aborted,
-            Err(_) => Verdict::Unknown,
-        };
-        let confirmations = Vec::from_iter(holds.into_iter().map(|it| it.end(verdict)));
-        outcome?;
+        let tell = |(hold, bird): (Hold, _)| hold.end(outcome.verdict_for(bird));
+        let confirmations = Vec::from_iter(holds.into_iter().zip(&*plan.names).map(tell));
+        outcome.result?;
         let mut silent = Vec::new();
         for (confirmation, bird) in confirmations.into_iter().zip(&plan.birds) {
             if confirmation.await.is_err() {
@@ -193,29 +155,4 @@ pub(super) async fn make_check_rows(plan: &Plan, birds: &[Named]) {
     for check in checks {
         let _ = check.await;
     }
-}
-
-/// Waits until all birds but the first answer. So no bird is held while another wakes, or is out of reach. A first
-/// attempt skips those that run on this nest.
-async fn wake_later_birds(plan: &Plan, is_repeat: bool) -> Result<(), CallError> {
-    let plane = &plan.plane;
-    let mut chirps = Vec::new();
-    for bird in plan.birds.iter().skip(1) {
-        let way = bird.target.way(plane, bird.species);
-        if is_repeat || !matches!(way, Way::Inbox(entry) if entry.phase() == BirdPhase::Running) {
-            chirps.push(wake::chirp(plane, bird.name(), bird.species, plan.made(), TAKE_WITHIN));
-        }
-    }
-    all(chirps).await.map(drop)
-}
-
-/// Awaits calls that are all under way.
-async fn all<T>(
-    calls: Vec<impl Future<Output = Result<T, CallError>>>,
-) -> Result<Vec<T>, CallError> {
-    let mut answers = Vec::with_capacity(calls.len());
-    for call in calls {
-        answers.push(call.await?);
-    }
-    Ok(answers)
 }

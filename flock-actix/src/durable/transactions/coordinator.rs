@@ -9,12 +9,13 @@ use crate::durable::calls::terms::is_in_repeated_job;
 use crate::durable::format::receipts::CallReceipt;
 use crate::durable::format::record::WITH_TRANSACTIONS;
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
-use crate::durable::transactions::attempt::{Attempt, Begun, make_check_rows};
+use crate::durable::transactions::attempt::{Attempt, make_check_rows};
 use crate::durable::transactions::body::Transaction;
 use crate::durable::transactions::limits::MAX_BIRDS;
 use crate::durable::transactions::pacer::Pacer;
 use crate::durable::transactions::plan::Plan;
 use crate::durable::transactions::stats::Ending;
+use crate::durable::transactions::taking::{Begun, take_all};
 use crate::durable::transactions::wire::{Returned, not_stored};
 use crate::durable::transactions::{orphans, parts, scope};
 use crate::error::amounts::check_size;
@@ -83,8 +84,8 @@ impl Coordinator {
         body: impl FnOnce(Transaction) -> F,
     ) -> Result<Finished, CallError> {
         self.check_conditions().await?;
-        let attempt = match Attempt::begin(&self.plan, &mut self.pacer, self.is_repeat).await? {
-            Begun::Attempt(attempt) => attempt,
+        let attempt = match take_all(&self.plan, &mut self.pacer).await? {
+            Begun::Holds(holds) => Attempt::new(self.plan.clone(), holds),
             Begun::Receipt(receipt) => return Ok(Finished::Before(receipt)),
         };
         let returned = attempt.run(&mut self.pacer, self.is_repeat, body).await?;

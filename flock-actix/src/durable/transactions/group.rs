@@ -12,6 +12,7 @@ use crate::durable::storage::held_up::Cause;
 use crate::durable::storage::history::Lineage;
 use crate::durable::storage::queues::{Lane, Place};
 use crate::durable::transactions::limits::SEND_WITHIN;
+use crate::durable::transactions::wire::Verdict;
 use crate::error::{CallError, TransactionRefusal};
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::lock;
@@ -30,32 +31,61 @@ struct Group {
 
 #[derive(Default)]
 struct State {
-    coordinator: Option<oneshot::Sender<Result<(), CallError>>>,
+    coordinator: Option<oneshot::Sender<Outcome>>,
     /// Whether a commit has ended with an unknown outcome.
     is_in_doubt: bool,
     failed_alone: Option<u32>,
+    suspects: Vec<BirdName>,
 }
 
-/// Commits all writes or none. After `NotStored` or a refusal they can never land, and after `OutcomeUnknown` they may.
+pub(super) struct Outcome {
+    /// After `NotStored` or a refusal the writes can never land, and after `OutcomeUnknown` they may.
+    pub(super) result: Result<(), CallError>,
+    /// The birds whose rows may have blocked the commit.
+    suspects: Vec<BirdName>,
+}
+
+impl Outcome {
+    /// A suspect is made to fence. It then answers nobody until its row can be written, so the transactions of all
+    /// nests wait for it before they take other birds.
+    pub(super) fn verdict_for(&self, bird: &BirdName) -> Verdict {
+        match self.result {
+            Ok(()) => Verdict::Committed,
+            Err(CallError::NotStored { .. }) if !self.suspects.contains(bird) => Verdict::Aborted,
+            Err(CallError::Transaction(_)) => Verdict::Aborted,
+            Err(_) => Verdict::Unknown,
+        }
+    }
+}
+
+/// Commits all writes or none.
 pub(super) async fn commit(
     storage: &Arc<Storage>,
     names: Arc<[BirdName]>,
     writes: Vec<Write>,
     since: Time,
-) -> Result<(), CallError> {
+) -> Outcome {
     let (to, outcome) = oneshot::channel();
     let state = Mutex::new(State { coordinator: Some(to), ..State::default() });
     let rollbacks = storage.history.rollbacks();
     let group = Group { storage: storage.clone(), names, writes, since, rollbacks, state };
     storage.committer.enqueue(Arc::new(group), Place::Last(Lane::Small));
-    outcome.await.unwrap_or(Err(CallError::OutcomeUnknown))
+    outcome
+        .await
+        .unwrap_or(Outcome { result: Err(CallError::OutcomeUnknown), suspects: Vec::new() })
 }
 
 impl Group {
-    fn end(&self, outcome: Result<(), CallError>) {
-        if let Some(coordinator) = lock(&self.state).coordinator.take() {
-            let _ = coordinator.send(outcome);
+    fn end(&self, result: Result<(), CallError>) {
+        let mut state = lock(&self.state);
+        if let Some(coordinator) = state.coordinator.take() {
+            let _ =
+                coordinator.send(Outcome { result, suspects: std::mem::take(&mut state.suspects) });
         }
+    }
+
+    fn note_error(&self, error: &StoreError) {
+        lock(&self.state).is_in_doubt |= error.kind() == StoreErrorKind::OutcomeUnknown;
     }
 
     fn give_up(&self, reason: String) {
@@ -113,8 +143,7 @@ impl Entrant for Group {
 
     fn requeue(self: Arc<Self>, error: Option<&StoreError>, place: Place) {
         if let Some(error) = error {
-            lock(&self.state).is_in_doubt |= error.kind() == StoreErrorKind::OutcomeUnknown;
-            // One locked row must not hold the other birds for long.
+            self.note_error(error);
             if self.is_older_than(PATIENCE) {
                 return self.give_up(error.to_string());
             }
@@ -123,11 +152,17 @@ impl Entrant for Group {
     }
 
     fn set_apart(self: Arc<Self>, cause: Cause) {
-        let is_in_doubt = lock(&self.state).is_in_doubt;
-        if let Some(error) = cause.error().filter(|it| it.forbids_views && !is_in_doubt) {
+        let Cause::Error(error) = cause else {
+            return self.requeue(None, Place::Last(Lane::Apart));
+        };
+        if error.forbids_views && !lock(&self.state).is_in_doubt {
             return self.end(Err(TransactionRefusal::StoreLacks(error.to_string().into()).into()));
         }
-        self.requeue(cause.error(), Place::Last(Lane::Apart));
+        // The other birds must not wait for a locked row.
+        let named = error.culprits().filter(|it| !it.is_empty());
+        lock(&self.state).suspects = named.unwrap_or(&self.names).to_vec();
+        self.note_error(&error);
+        self.give_up(error.to_string());
     }
 
     fn fails_alone(&self, successes: u32) -> bool {

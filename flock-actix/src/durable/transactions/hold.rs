@@ -61,6 +61,17 @@ pub(super) fn send<R: DeserializeOwned + Send + 'static>(
     plane.send_step(to.nest, to.bird, &body, within, |_, it| wire::read_answer(it))
 }
 
+/// Awaits calls that are all under way.
+pub(super) async fn all<T>(
+    calls: Vec<impl Future<Output = Result<T, CallError>>>,
+) -> Result<Vec<T>, CallError> {
+    let mut answers = Vec::with_capacity(calls.len());
+    for call in calls {
+        answers.push(call.await?);
+    }
+    Ok(answers)
+}
+
 impl Hold {
     /// Call this before the bird's write may reach the store.
     pub(super) const fn put_in_doubt(&mut self) {

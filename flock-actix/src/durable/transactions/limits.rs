@@ -15,8 +15,12 @@ pub(super) const BODY_WITHIN: Duration = Duration::from_secs(2);
 pub(super) const LEASE: Duration = Duration::from_secs(3);
 pub(super) const RENEW_EVERY: Duration = Duration::from_millis(500);
 
-/// How long an attempt waits for its first bird, and at most for all others together.
+/// How long an attempt waits for one bird, and at most holds some while it waits for the others.
 pub(super) const TAKE_WITHIN: Duration = Duration::from_secs(10);
+
+/// A transaction frees its birds if the queue of the next one stands still for this long.
+pub(super) const STUCK_AFTER: Duration = Duration::from_millis(100);
+pub(super) const PATIENCE_GROWS_BY: u32 = 4;
 
 /// The coordinator listens this much longer than it waits. Otherwise the head of a long queue would often get
 /// its bird just after it has given up, and block that for a whole lease.

@@ -5,11 +5,13 @@ use std::sync::Mutex;
 use flock_proto::Time;
 
 use crate::durable::transactions::desk::Desk;
+use crate::durable::transactions::queues::Queues;
 use crate::durable::transactions::stats::Stats;
 
 #[derive(Default)]
 pub(crate) struct NestTransactions {
     pub(crate) desk: Desk,
+    pub(super) queues: Queues,
     pub(super) stats: Stats,
     pub(super) note: Mutex<KnownNote>,
     /// Locked while this nest writes that note.

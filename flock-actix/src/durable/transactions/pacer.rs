@@ -22,12 +22,25 @@ pub(super) struct Pacer {
     /// That of the whole transaction.
     pub(super) deadline: Time,
     pub(super) leases: Vec<Address>,
-    timer: Option<(CallId, Arc<Completion<()>>)>,
+    renew_at: Time,
+    timer: Option<Timer>,
+}
+
+struct Timer {
+    at: Time,
+    call: CallId,
+    elapsed: Arc<Completion<()>>,
 }
 
 impl Pacer {
-    pub(super) const fn new(plane: Arc<DataPlane>, deadline: Time) -> Self {
-        Self { plane, deadline, leases: Vec::new(), timer: None }
+    pub(super) fn new(plane: Arc<DataPlane>, deadline: Time) -> Self {
+        Self {
+            renew_at: plane.now() + RENEW_EVERY,
+            plane,
+            deadline,
+            leases: Vec::new(),
+            timer: None,
+        }
     }
 
     pub(super) async fn wait<T>(
@@ -43,46 +56,66 @@ impl Pacer {
         until: Time,
         work: impl Future<Output = T>,
     ) -> Result<T, CallError> {
-        let until = until.min(self.deadline);
+        self.wait_while(|| until, work).await?.ok_or(CallError::TimedOut)
+    }
+
+    /// Gives `None` at a time that may change meanwhile. Fails with `TimedOut` at the deadline.
+    pub(super) async fn wait_while<T>(
+        &mut self,
+        until: impl Fn() -> Time,
+        work: impl Future<Output = T>,
+    ) -> Result<Option<T>, CallError> {
         let mut work = pin!(work);
         poll_fn(|cx| match work.as_mut().poll(cx) {
-            Poll::Ready(output) => Poll::Ready(Ok(output)),
-            Poll::Pending => self.poll_timer(until, cx).map(Err),
+            Poll::Ready(output) => Poll::Ready(Ok(Some(output))),
+            Poll::Pending => self.poll_timer(until(), cx).map_ok(|()| None),
         })
         .await
     }
 
-    fn poll_timer(&mut self, until: Time, cx: &mut Context<'_>) -> Poll<CallError> {
-        let plane = &self.plane;
+    fn poll_timer(&mut self, until: Time, cx: &mut Context<'_>) -> Poll<Result<(), CallError>> {
         loop {
-            if plane.is_closed() {
-                return Poll::Ready(CallError::Leaving);
+            if self.plane.is_closed() {
+                return Poll::Ready(Err(CallError::Leaving));
             }
-            if let Some((_, timer)) = &self.timer {
-                let _ = ready!(timer.poll(cx));
+            if let Some(timer) = self.timer.as_ref().filter(|it| it.at <= until) {
+                let _ = ready!(timer.elapsed.poll(cx));
                 self.timer = None;
-                self.leases
-                    .iter()
-                    .for_each(|it| drop(hold::send::<()>(plane, *it, &Step::Renew, LEASE)));
             }
-            let now = plane.now();
-            if now >= until {
-                return Poll::Ready(CallError::TimedOut);
+            let now = self.plane.now();
+            if now >= self.deadline {
+                return Poll::Ready(Err(CallError::TimedOut));
+            } else if now >= until {
+                return Poll::Ready(Ok(()));
+            } else if now >= self.renew_at {
+                self.renew_at = now + RENEW_EVERY;
+                for lease in &self.leases {
+                    drop(hold::send::<()>(&self.plane, *lease, &Step::Renew, LEASE));
+                }
             }
-            let mut info = CallInfo::new(plane.me(), SpeciesId(0), HOLD);
-            let at = Timeout::At(until.min(now + RENEW_EVERY));
-            match plane.pending_calls().add(&mut info, |_, _| Ok(()), at, None, None) {
-                Some(timer) => self.timer = Some((info.id, timer)),
-                None => return Poll::Ready(CallError::Overloaded),
-            }
+            self.set_timer(until.min(self.deadline).min(self.renew_at))?;
+        }
+    }
+
+    fn set_timer(&mut self, at: Time) -> Result<(), CallError> {
+        self.cancel_timer();
+        let mut info = CallInfo::new(self.plane.me(), SpeciesId(0), HOLD);
+        let elapsed =
+            self.plane.pending_calls().add(&mut info, |_, _| Ok(()), Timeout::At(at), None, None);
+        self.timer =
+            Some(Timer { at, call: info.id, elapsed: elapsed.ok_or(CallError::Overloaded)? });
+        Ok(())
+    }
+
+    fn cancel_timer(&mut self) {
+        if let Some(timer) = self.timer.take() {
+            self.plane.pending_calls().remove(timer.call);
         }
     }
 }
 
 impl Drop for Pacer {
     fn drop(&mut self) {
-        if let Some((id, _)) = self.timer {
-            self.plane.pending_calls().remove(id);
-        }
+        self.cancel_timer();
     }
 }
