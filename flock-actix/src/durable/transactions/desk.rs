@@ -3,13 +3,15 @@
 
 use std::sync::{Arc, Mutex};
 
+use flock_proto::NestId;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use crate::codec::decode;
 use crate::collections::SortedMap;
+use crate::delivery::DataPlane;
 use crate::delivery::reply::ReplyTo;
-use crate::durable::transactions::limits::{LEASE, MAX_CALLS};
+use crate::durable::transactions::limits::{LEASE, LOOK_EVERY, MAX_CALLS};
 use crate::durable::transactions::wire::Step;
 use crate::error::CallError;
 use crate::runtime::lock;
@@ -31,18 +33,20 @@ pub(super) struct Order {
 /// The steps for one held bird. Once this is dropped, they fail with `Interrupted`.
 pub(super) struct Steps {
     desk: Desk,
+    plane: Arc<DataPlane>,
+    pub(super) coordinator: NestId,
     pub(super) ticket: u64,
     orders: mpsc::Receiver<Box<Order>>,
 }
 
 impl Desk {
-    pub(super) fn open(&self) -> Steps {
+    pub(super) fn open(&self, plane: Arc<DataPlane>, coordinator: NestId) -> Steps {
         let (to, orders) = mpsc::channel(2 * MAX_CALLS);
         let mut tickets = lock(&self.0);
         tickets.last += 1;
         let ticket = tickets.last;
         tickets.open.insert(ticket, to);
-        Steps { desk: self.clone(), ticket, orders }
+        Steps { desk: self.clone(), plane, coordinator, ticket, orders }
     }
 
     pub(crate) fn pass_on(&self, body: &[u8], reply: ReplyTo) {
@@ -62,9 +66,17 @@ impl Desk {
 }
 
 impl Steps {
-    /// Returns the next step, or `None` if the lease has ended.
+    /// Returns the next step, or `None` if the lease has ended or the coordinator's nest has gone.
     pub(super) async fn next(&mut self) -> Option<Order> {
-        Some(*timeout(LEASE, self.orders.recv()).await.ok()??)
+        let end = self.plane.now() + LEASE;
+        loop {
+            if let Ok(order) = timeout(LOOK_EVERY, self.orders.recv()).await {
+                return order.map(|it| *it);
+            }
+            if self.plane.now() >= end || self.plane.view().member(self.coordinator).is_none() {
+                return None;
+            }
+        }
     }
 }
 

@@ -15,6 +15,9 @@ pub(super) const BODY_WITHIN: Duration = Duration::from_secs(2);
 pub(super) const LEASE: Duration = Duration::from_secs(3);
 pub(super) const RENEW_EVERY: Duration = Duration::from_millis(500);
 
+/// How often a held bird that hears nothing looks whether its coordinator's nest is still a member.
+pub(super) const LOOK_EVERY: Duration = Duration::from_millis(100);
+
 /// How long an attempt waits for one bird, and at most holds some while it waits for the others.
 pub(super) const TAKE_WITHIN: Duration = Duration::from_secs(10);
 

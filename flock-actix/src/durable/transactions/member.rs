@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flock_proto::{MessageId, NestId};
+use flock_proto::MessageId;
 use tokio::time::timeout;
 
 use crate::bird::any_actor::{AnyActor, Script};
@@ -51,7 +51,6 @@ pub(crate) struct Wanted {
 struct Member {
     bird: Wanted,
     steps: Steps,
-    coordinator: NestId,
     /// The number of the first turn that may have seen the transaction.
     first_turn: u64,
     /// Whether a method may have changed something that isn't undone, such as a plain field or a timer.
@@ -106,18 +105,17 @@ impl Wanted {
                 reply.send::<()>(Err(error));
                 return Script::Done;
             }
-            let steps = self.turns.gate().storage().transactions.desk.open();
+            let desk = &self.turns.gate().storage().transactions.desk;
+            let steps = desk.open(self.entry.home.clone(), info.origin);
             reply.send(Ok(Taken::Held(Address {
                 nest: self.entry.home.me(),
                 bird: self.entry.hash,
                 ticket: steps.ticket,
             })));
             let first_turn = self.turns.keep_open();
-            let coordinator = info.origin;
             Box::new(Member {
                 bird: self,
                 steps,
-                coordinator,
                 first_turn,
                 has_traces: false,
                 held_back: HeldBack::new(),
@@ -185,7 +183,7 @@ impl Member {
         turns.gate().storage().transactions.stats.note_expired_hold();
         tracing::debug!(bird = %entry.name, "the bird frees itself from a silent transaction");
         let is_from_there = |it: &Envelope| {
-            it.info().origin == self.coordinator
+            it.info().origin == self.steps.coordinator
                 && Wrapped::of(it).is_some_and(|it| matches!(it.terms, Terms::Hold { .. }))
         };
         let requests = entry.with(|state| state.withdraw(|inbox| inbox.take_if(is_from_there)));
@@ -209,7 +207,7 @@ impl Member {
         let _span =
             spans::result(call.trace.as_ref(), place, handlers.shown_as, method.name).entered();
         let _excuse = call.is_repeat.then(|| in_flight.excuses.begin());
-        let info = CallInfo::new(self.coordinator, handlers.id, message);
+        let info = CallInfo::new(self.steps.coordinator, handlers.id, message);
         let body = call.payload[..].into();
         let call = EncodedCall { info, body, held: None, reply, parent: None };
         let method = || actor.handle(Envelope::Encoded(BoxedCall::new(|| call)));
