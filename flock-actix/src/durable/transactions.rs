@@ -7,6 +7,7 @@
 //! - `taking`: gets the birds. `queues`: tells a bird that is in demand from one that is stuck.
 //! - `hold`: reaches a held bird. `pacer`: bounds each wait, and renews the birds' leases.
 //! - `parts`: tells a repeat that a restore has discarded one bird's changes.
+//! - `stopwatch`: the time of the user's code.
 //! - `group`: the writes in the committer's queue. `scope`: what the current task is within.
 //!
 //! Each bird is a *member*:
@@ -39,5 +40,6 @@ mod queues;
 mod read_check;
 pub(crate) mod scope;
 mod stats;
+mod stopwatch;
 mod taking;
 pub(super) mod wire;

@@ -53,9 +53,9 @@ pub enum TransactionRefusal {
         "a transaction sends at most 4 MiB, and writes at most 4 MiB with its birds' states; split it, or move data into a `StoredMap`"
     )]
     TooLarge,
-    /// The transaction's own code has twice held its birds for 2 s.
+    /// The transaction's closure and methods have twice taken 2 s. Their waits for Flock don't count.
     #[error(
-        "the transaction has held its birds for 2 s; do slow work before it, or in a job that one of its methods starts"
+        "the transaction's closure and methods have held its birds for 2 s; do slow work before it, or in a job that one of its methods starts"
     )]
     TooSlow,
     /// A job is repeated after half the [life of keys](crate::Builder::keep_keys_for), and its key has no receipt.
@@ -73,4 +73,7 @@ pub enum TransactionRefusal {
     /// The transaction has made a request that changes this durable bird, such as `Flock::delete`.
     #[error("a request that changes the bird {} can't be undone with the transaction; make it before or after `run`, or use `tx.call` and a method, which may call `Stored::delete`", Shown(.0))]
     Request(Box<str>),
+    /// This bird has awaited a transaction that names it, in `hatch` or in a future of its actor.
+    #[error("the bird {} can't await a transaction that holds it; run the transaction in a job", Shown(.0))]
+    OwnBird(Box<str>),
 }

@@ -1,17 +1,18 @@
 //! One attempt at a transaction: runs the user's code, and commits the birds' writes.
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use flock_proto::Time;
 
 use crate::durable::signals::wake;
-use crate::durable::transactions::body::{Calls, Transaction};
+use crate::durable::transactions::body::{Calls, Returned, Transaction};
 use crate::durable::transactions::hold::{self, Hold, ToTheEnd, all};
-use crate::durable::transactions::limits::{BODY_WITHIN, LEASE, MAX_BYTES, TAKE_WITHIN};
+use crate::durable::transactions::limits::{LEASE, MAX_BYTES, RUN_WITHIN, TAKE_WITHIN};
 use crate::durable::transactions::pacer::Pacer;
 use crate::durable::transactions::plan::{Named, Plan};
 use crate::durable::transactions::wire::{
-    Checked, HandOver, KeyedAnswer, Returned, SentWrite, Step, Verdict,
+    Checked, HandOver, KeyedAnswer, SentWrite, Step, Verdict,
 };
 use crate::durable::transactions::{group, parts, scope};
 use crate::error::{CallError, TransactionRefusal};
@@ -39,7 +40,7 @@ impl Attempt {
     }
 
     pub(super) async fn run<F: Future<Output = Result<Returned, CallError>>>(
-        &self,
+        &mut self,
         pacer: &mut Pacer,
         is_repeat: bool,
         body: impl FnOnce(Transaction) -> F,
@@ -51,22 +52,37 @@ impl Attempt {
             tokio::select! {
                 biased;
                 Ok(error) = &mut interrupted => Err(error),
-                returned = scope::as_body(body) => returned,
+                returned = calls.time(scope::as_body(body)) => returned,
             }
         };
-        let until = self.plan.plane.now() + BODY_WITHIN;
-        let returned = match pacer.wait_until(until, body).await {
-            Err(CallError::TimedOut) if until < pacer.deadline && !calls.are_stuck() => {
-                return Err(TransactionRefusal::TooSlow.into());
-            }
-            ran => ran??,
-        };
+        let returned = self.supervise(pacer, &calls, body).await?;
         // The code may have stopped waiting for the call that has failed.
         if let Ok(error) = interrupted.try_recv() {
             return Err(error);
         }
         calls.close(returned.is_err)?;
         Ok(returned)
+    }
+
+    /// Limits the time of the user's code.
+    async fn supervise(
+        &mut self,
+        pacer: &mut Pacer,
+        calls: &Calls,
+        body: impl Future<Output = Result<Returned, CallError>>,
+    ) -> Result<Returned, CallError> {
+        let mut body = pin!(body);
+        let returned = pacer.wait_while(|| calls.deadline(), &mut body).await?;
+        calls.check_time()?;
+        if let Some(returned) = returned {
+            return returned;
+        }
+        self.holds.clear();
+        pacer.leases.clear();
+        // Only the open call's answer tells a method that blocks from a nest that is frozen.
+        let _ = pacer.wait_until(self.plan.plane.now() + RUN_WITHIN, body).await;
+        calls.check_time()?;
+        Err(CallError::TimedOut)
     }
 
     /// Ends a transaction that only reads. No rival had changed a row when the last bird was taken.

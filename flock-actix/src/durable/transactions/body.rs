@@ -1,8 +1,10 @@
 //! [`Transaction`], through which the user's code calls the birds of one attempt.
 
 use std::fmt;
-use std::future::pending;
+use std::future::{pending, poll_fn};
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use bytes::Bytes;
 use flock_proto::{BirdName, SpeciesId, Time};
@@ -13,9 +15,10 @@ use crate::bird::{Durable, Hears, Wire};
 use crate::calls::request::{Deferred, Outgoing, Unsent};
 use crate::codec::{self, Format};
 use crate::durable::transactions::hold;
-use crate::durable::transactions::limits::{BODY_WITHIN, LEASE, MAX_BYTES, MAX_CALLS};
+use crate::durable::transactions::limits::{MAX_BYTES, MAX_CALLS, RUN_WITHIN};
 use crate::durable::transactions::plan::Plan;
-use crate::durable::transactions::wire::{Address, MethodCall, Returned, Step};
+use crate::durable::transactions::stopwatch::Stopwatch;
+use crate::durable::transactions::wire::{Address, MethodAnswer, MethodCall, Step};
 use crate::error::{CallError, TransactionRefusal};
 use crate::runtime::lock;
 use crate::spans;
@@ -24,6 +27,12 @@ use crate::spans;
 /// it to your closure.
 pub struct Transaction(pub(super) Arc<Calls>);
 
+/// The result of the user's closure.
+pub(super) struct Returned {
+    pub(super) answer: Bytes,
+    pub(super) is_err: bool,
+}
+
 /// The calls of one attempt.
 pub(super) struct Calls {
     plan: Arc<Plan>,
@@ -31,14 +40,13 @@ pub(super) struct Calls {
     addresses: Vec<Address>,
     is_repeat: bool,
     state: Mutex<State>,
+    stopwatch: Mutex<Stopwatch>,
 }
 
 #[derive(Default)]
 struct State {
     begun: usize,
-    answered: usize,
     bytes: usize,
-    last_begun_at: Time,
     /// The first bird whose method has returned `Err`.
     failed: Option<BirdName>,
     /// Makes the coordinator drop the user's code.
@@ -109,7 +117,8 @@ impl Calls {
     ) -> (Arc<Self>, oneshot::Receiver<CallError>) {
         let (interrupt, interrupted) = oneshot::channel();
         let state = Mutex::new(State { interrupt: Some(interrupt), ..State::default() });
-        (Arc::new(Self { plan, addresses, is_repeat, state }), interrupted)
+        let stopwatch = Mutex::new(Stopwatch::start(plan.plane.now()));
+        (Arc::new(Self { plan, addresses, is_repeat, state, stopwatch }), interrupted)
     }
 
     async fn send(
@@ -123,14 +132,16 @@ impl Calls {
         if self.plan.birds[at].species != species {
             return Err(CallError::WrongSpecies { actual: None });
         }
-        lock(&self.state).begin(call.payload.len(), self.plan.plane.now())?;
-        let returned = hold::send(&self.plan.plane, self.addresses[at], &Step::Call(call), LEASE);
-        let Returned { answer, is_err } = returned.await?;
-        let mut state = lock(&self.state);
-        state.answered += 1;
+        let plane = &self.plan.plane;
+        self.check_time()?;
+        lock(&self.state).begin(call.payload.len())?;
+        lock(&self.stopwatch).on_call(plane.now());
+        let answered = hold::send(plane, self.addresses[at], &Step::Call(call), RUN_WITHIN);
+        let MethodAnswer { answer, is_err, micros } = answered.await?;
         if is_err {
-            state.failed.get_or_insert_with(|| bird.clone());
+            lock(&self.state).failed.get_or_insert_with(|| bird.clone());
         }
+        lock(&self.stopwatch).on_answer(Duration::from_micros(micros.unwrap_or(0)), plane.now());
         Ok(answer)
     }
 
@@ -140,11 +151,26 @@ impl Calls {
         }
     }
 
-    /// Whether most of the time has gone to one call, for example to a frozen nest.
-    pub(super) fn are_stuck(&self) -> bool {
-        let state = lock(&self.state);
-        state.answered < state.begun
-            && self.plan.plane.now().since(state.last_begun_at) > BODY_WITHIN / 2
+    /// Counts the time in the polls of the user's code.
+    pub(super) async fn time<T>(&self, body: impl Future<Output = T>) -> T {
+        let mut body = pin!(body);
+        let set_polled = |it| lock(&self.stopwatch).set_polled(it, self.plan.plane.now());
+        poll_fn(|cx| {
+            set_polled(true);
+            let polled = body.as_mut().poll(cx);
+            set_polled(false);
+            polled
+        })
+        .await
+    }
+
+    pub(super) fn deadline(&self) -> Time {
+        lock(&self.stopwatch).deadline()
+    }
+
+    pub(super) fn check_time(&self) -> Result<(), TransactionRefusal> {
+        let is_used_up = lock(&self.stopwatch).is_used_up(self.plan.plane.now());
+        if is_used_up { Err(TransactionRefusal::TooSlow) } else { Ok(()) }
     }
 
     /// Call this when the user's code has returned. Checks that an `Ok` may be committed.
@@ -153,17 +179,18 @@ impl Calls {
         state.has_returned = true;
         match is_err {
             true => Ok(()),
-            false if state.answered < state.begun => Err(TransactionRefusal::UnawaitedCall),
+            false if lock(&self.stopwatch).has_open_calls() => {
+                Err(TransactionRefusal::UnawaitedCall)
+            }
             false => state.refuse_after_failure(),
         }
     }
 }
 
 impl State {
-    fn begin(&mut self, bytes: usize, now: Time) -> Result<(), TransactionRefusal> {
+    fn begin(&mut self, bytes: usize) -> Result<(), TransactionRefusal> {
         self.refuse_after_failure()?;
         self.begun += 1;
-        self.last_begun_at = now;
         self.bytes += bytes;
         if self.begun > MAX_CALLS {
             return Err(TransactionRefusal::TooManyCalls);

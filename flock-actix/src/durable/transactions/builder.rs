@@ -13,11 +13,10 @@ use crate::bird::Durable;
 use crate::calls::bird_ref::BirdRef;
 use crate::calls::durable_call::KEYED_DEADLINE;
 use crate::durable::calls::claims::Encode as _;
-use crate::durable::transactions::body::Transaction;
+use crate::durable::transactions::body::{Returned, Transaction};
 use crate::durable::transactions::coordinator::Coordinator;
 use crate::durable::transactions::plan::{Key, Named, Plan};
 use crate::durable::transactions::stats::Ending;
-use crate::durable::transactions::wire::Returned;
 use crate::error::CallError;
 use crate::overload::shedder::Pass;
 use crate::spans;
@@ -131,8 +130,9 @@ impl TransactionBuilder {
     ///
     /// After `Ok`, all changes are committed. After `Err`, all are undone. Either result is stored with the key.
     ///
-    /// `body` may run several times, for example if a nest dies. It has 2 s, and should only compute and
-    /// [call](Transaction::call) the birds. Dropping this future frees them, but a commit that has begun goes on.
+    /// `body` may run several times, for example if a nest dies. It and its methods have 2 s. It should only
+    /// compute and [call](Transaction::call) the birds. Dropping this future frees them,
+    /// but a commit that has begun goes on.
     ///
     /// # Errors
     /// [`CallError::Transaction`] names a mistake or a limit. The others are those of a

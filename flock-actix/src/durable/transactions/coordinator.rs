@@ -10,13 +10,13 @@ use crate::durable::format::receipts::CallReceipt;
 use crate::durable::format::record::WITH_TRANSACTIONS;
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
 use crate::durable::transactions::attempt::{Attempt, make_check_rows};
-use crate::durable::transactions::body::Transaction;
+use crate::durable::transactions::body::{Returned, Transaction};
 use crate::durable::transactions::limits::MAX_BIRDS;
 use crate::durable::transactions::pacer::Pacer;
 use crate::durable::transactions::plan::Plan;
 use crate::durable::transactions::stats::Ending;
 use crate::durable::transactions::taking::{Begun, take_all};
-use crate::durable::transactions::wire::{Returned, not_stored};
+use crate::durable::transactions::wire::not_stored;
 use crate::durable::transactions::{orphans, parts, scope};
 use crate::error::amounts::check_size;
 use crate::error::{CallError, TransactionRefusal};
@@ -84,7 +84,7 @@ impl Coordinator {
         body: impl FnOnce(Transaction) -> F,
     ) -> Result<Finished, CallError> {
         self.check_conditions().await?;
-        let attempt = match take_all(&self.plan, &mut self.pacer).await? {
+        let mut attempt = match take_all(&self.plan, &mut self.pacer).await? {
             Begun::Holds(holds) => Attempt::new(self.plan.clone(), holds),
             Begun::Receipt(receipt) => return Ok(Finished::Before(receipt)),
         };
@@ -97,6 +97,9 @@ impl Coordinator {
         let Plan { plane, storage, key, .. } = &*self.plan;
         if self.plan.birds.len() > MAX_BIRDS {
             return Err(TransactionRefusal::TooManyBirds.into());
+        }
+        if let Some(bird) = self.plan.running_bird() {
+            return Err(TransactionRefusal::OwnBird(bird.as_str().into()).into());
         }
         if let Some(nest) = storage.nest_before_format(WITH_TRANSACTIONS) {
             return Err(TransactionRefusal::OldNest(nest.as_str().into()).into());

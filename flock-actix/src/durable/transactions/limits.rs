@@ -11,6 +11,10 @@ pub(super) const MAX_BYTES: usize = 4 << 20;
 /// How long the user's code may take in one attempt.
 pub(super) const BODY_WITHIN: Duration = Duration::from_secs(2);
 
+/// How long the birds stay held while no call is answered, and how long for all calls and the user's code.
+pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+pub(super) const RUN_WITHIN: Duration = Duration::from_secs(10);
+
 /// A held bird frees itself if it hears nothing for this long. A plain call's deadline is longer.
 pub(super) const LEASE: Duration = Duration::from_secs(3);
 pub(super) const RENEW_EVERY: Duration = Duration::from_millis(500);

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flock_proto::MessageId;
+use flock_proto::{MessageId, Time};
 use tokio::time::timeout;
 
 use crate::bird::any_actor::{AnyActor, Script};
@@ -27,8 +27,8 @@ use crate::durable::transactions::limits::{ANSWER_MARGIN, MAX_BYTES};
 use crate::durable::transactions::proposal::Proposal;
 use crate::durable::transactions::read_check::ReadCheck;
 use crate::durable::transactions::wire::{
-    self, Address, Dialect, HandOver, KeyedAnswer, MethodCall, Returned, SentWrite, Step, Taken,
-    Unanswered, Verdict, not_stored,
+    self, Address, Dialect, HandOver, KeyedAnswer, MethodAnswer, MethodCall, SentWrite, Step,
+    Taken, Unanswered, Verdict, not_stored,
 };
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::{End, Halt};
@@ -38,6 +38,11 @@ use crate::in_flight::{Flight, InFlight};
 use crate::runtime::bugs::{Bug, planted};
 use crate::spans;
 use crate::store::Write;
+
+tokio::task_local! {
+    /// Set if the coordinator reads how long the running method takes.
+    static METHOD_BEGAN: Option<Time>;
+}
 
 /// The instance that a transaction asks for.
 pub(crate) struct Wanted {
@@ -69,9 +74,11 @@ pub(crate) fn answer_method(
     is_err: bool,
     is_stopping: bool,
 ) {
+    let began = METHOD_BEGAN.try_with(|it| *it).ok().flatten();
+    let micros = began.map(|it| reply.plane.now().since(it).as_micros() as u64);
     let returned = match is_stopping {
         true => Err(TransactionRefusal::Stopped(turns.gate().name().as_str().into()).into()),
-        false => answer.encode().map(|answer| Returned { answer, is_err }),
+        false => answer.encode().map(|answer| MethodAnswer { answer, is_err, micros }),
     };
     wire::answer(reply, returned);
 }
@@ -192,7 +199,7 @@ impl Member {
 
     /// The method's answer goes to [`answer_method`].
     fn call(&mut self, call: MethodCall, reply: ReplyTo, actor: &mut dyn AnyActor) {
-        let Wanted { turns, entry, handlers, in_flight, .. } = &self.bird;
+        let Wanted { turns, entry, handlers, in_flight, dialect } = &self.bird;
         let message = MessageId(call.message);
         let Some(method) = handlers.with_id(message).filter(|it| it.is_method) else {
             return reply.fail(CallError::NotHeard);
@@ -211,7 +218,8 @@ impl Member {
         let body = call.payload[..].into();
         let call = EncodedCall { info, body, held: None, reply, parent: None };
         let method = || actor.handle(Envelope::Encoded(BoxedCall::new(|| call)));
-        self.held_back.collect(method);
+        let began = (*dialect >= Dialect::Second).then(|| entry.home.now());
+        METHOD_BEGAN.sync_scope(began, || self.held_back.collect(method));
     }
 
     fn abort(self) -> Script {

@@ -15,6 +15,7 @@ use crate::durable::calls::terms::MAX_KEY;
 use crate::durable::format::receipts::CallReceipt;
 use crate::durable::storage::Storage;
 use crate::durable::transactions::scope;
+use crate::durable::turns::Turns;
 use crate::error::{CallError, TransactionRefusal};
 use crate::runtime::bugs::{Bug, planted};
 
@@ -79,6 +80,13 @@ impl Plan {
     /// All attempts count as made when the transaction began, so that none gets a bird that is stopped meanwhile.
     pub(super) fn made(&self) -> Hlc {
         if planted(Bug::RenewedTime) { self.plane.hlc() } else { self.made }
+    }
+
+    /// The one of these birds whose actor polls the transaction, if any. Once held, it would stop doing so.
+    pub(super) fn running_bird(&self) -> Option<&BirdName> {
+        let turns =
+            Turns::current().filter(|it| Arc::ptr_eq(it.gate().storage(), &self.storage))?;
+        self.names.iter().find(|it| *it == turns.gate().name())
     }
 
     /// The key, if this bird keeps it.

@@ -53,7 +53,7 @@ pub(super) enum Taken {
 
 #[derive(Serialize, Deserialize)]
 pub(super) enum Step {
-    /// Answered with [`Returned`].
+    /// Answered with a [`MethodAnswer`].
     Call(MethodCall),
     Renew,
     /// Answered with a [`SentWrite`].
@@ -73,9 +73,12 @@ pub(super) struct MethodCall {
 }
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct Returned {
+pub(super) struct MethodAnswer {
     pub(super) answer: Bytes,
     pub(super) is_err: bool,
+    /// How long the method has run. Since [`Dialect::Second`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) micros: Option<u64>,
 }
 
 #[derive(Serialize, Deserialize)]
