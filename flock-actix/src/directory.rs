@@ -54,6 +54,9 @@ const PROVE_WITHIN: Duration = Duration::from_secs(1);
 /// How long a nest that ends waits for the removal of its row. A row that stays does no harm.
 const WITHDRAW_WITHIN: Duration = Duration::from_secs(1);
 
+/// The longest span for [`Directory::lost_nests`].
+const DEPARTURES_KEPT_FOR: Duration = Duration::from_mins(10);
+
 /// This nest's row in the table, and what it has read of the others.
 #[derive(Debug)]
 pub(crate) struct Directory {
@@ -73,8 +76,8 @@ pub(crate) struct Directory {
     listing: Mutex<Arc<Listing>>,
     /// The names of the other members of the flock.
     members: Mutex<Vec<NestName>>,
-    /// When one of them has last gone.
-    last_departure: Mutex<Option<Instant>>,
+    /// When members have lately gone, and the ids of their rows if these were known.
+    departures: Mutex<Vec<(Instant, Option<u64>)>>,
     /// How many readings have begun. They don't overlap.
     readings: AtomicU64,
     /// The number of the last reading that has finished, and whether it succeeded.
@@ -106,7 +109,7 @@ impl Directory {
             is_withdrawn: tokio::sync::Mutex::new(false),
             listing: Mutex::default(),
             members: Mutex::default(),
-            last_departure: Mutex::default(),
+            departures: Mutex::default(),
             readings: AtomicU64::new(0),
             last_reading: Mutex::new((0, true)),
             reading_finished: Notify::new(),
@@ -133,8 +136,12 @@ impl Directory {
     pub(crate) fn set_members(&self, members: impl Iterator<Item = NestName>) {
         let members: Vec<_> = members.filter(|name| name.as_str() != self.row.name).collect();
         let mut known = lock(&self.members);
-        if *known != members && known.iter().any(|it| !members.contains(it)) {
-            *lock(&self.last_departure) = Some(Instant::now());
+        if *known != members {
+            let listing = self.listing();
+            let gone = known.iter().filter(|it| !members.contains(it));
+            let mut departures = lock(&self.departures);
+            departures.retain(|(at, _)| at.elapsed() < DEPARTURES_KEPT_FOR);
+            departures.extend(gone.map(|it| (Instant::now(), listing.id_of(it))));
         }
         *known = members;
     }
@@ -154,11 +161,15 @@ impl Directory {
         self.listing().nests_before_format(format, &lock(&self.members))
     }
 
-    /// Whether a nest has left or died, or has lost the flock or the store, within this span.
-    pub(crate) fn has_lost_nest(&self, span: Duration) -> bool {
-        let last_departure = *lock(&self.last_departure);
-        last_departure.is_some_and(|it| it.elapsed() < span)
-            || self.listing().has_lost_nest(span, &lock(&self.members))
+    /// The rows' ids of the nests that have left or died, or have lost the flock or the store, within this span.
+    /// `None` stands for a nest whose row is unknown.
+    pub(crate) fn lost_nests(&self, span: Duration) -> Vec<Option<u64>> {
+        let mut lost =
+            Vec::from_iter(self.listing().lost_nests(span, &lock(&self.members)).map(Some));
+        lost.extend(
+            lock(&self.departures).iter().filter(|(at, _)| at.elapsed() < span).map(|(_, id)| id),
+        );
+        lost
     }
 
     /// The row's id of the nest that reads the inbox: the lowest among the members with inbox methods.

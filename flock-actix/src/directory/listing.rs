@@ -86,13 +86,24 @@ impl Listing {
         older.filter(runs).filter_map(|it| NestName::new(&it.row.name).ok()).collect()
     }
 
-    /// Whether a row that was written within `span` is stale, or isn't that of one of these `members`. A nest that
-    /// leaves in order removes its row, and one that is restarted has two.
-    pub(super) fn has_lost_nest(&self, span: Duration, members: &[NestName]) -> bool {
-        let recent = || self.rows.values().filter(|it| it.age < span);
-        let is_member = |it: &NestRow| members.iter().any(|name| name.as_str() == it.name);
-        recent().count() > members.len()
-            || recent().any(|it| it.age >= FRESH_FOR || !is_member(&it.row))
+    /// The ids of the rows that were written within `span`, and are stale or aren't those of these `members`. A nest
+    /// that leaves in order removes its row, and one that is restarted has two.
+    pub(super) fn lost_nests(
+        &self,
+        span: Duration,
+        members: &[NestName],
+    ) -> impl Iterator<Item = u64> {
+        let is_member = |it: &NestRow| {
+            members.iter().any(|name| name.as_str() == it.name && self.id_of(name) == Some(it.id))
+        };
+        let recent = self.rows.values().filter(move |it| it.age < span);
+        recent.filter(move |it| it.age >= FRESH_FOR || !is_member(&it.row)).map(|it| it.row.id)
+    }
+
+    /// The id of the youngest row with this name.
+    pub(super) fn id_of(&self, nest: &NestName) -> Option<u64> {
+        let rows = self.rows.values().filter(|it| it.row.name == nest.as_str());
+        rows.min_by_key(|it| it.age).map(|it| it.row.id)
     }
 
     /// The ids of those `members` that have inbox methods, and have written their rows lately.

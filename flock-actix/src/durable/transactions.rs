@@ -31,7 +31,7 @@ mod limits;
 pub(super) mod member;
 pub(super) mod nest_transactions;
 pub(crate) mod operators;
-pub(super) mod orphans;
+pub(crate) mod orphans;
 mod pacer;
 mod parts;
 mod plan;

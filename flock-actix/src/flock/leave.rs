@@ -18,6 +18,7 @@ use tokio::sync::watch;
 
 use crate::durable::jobs::leave::CutOffAttempt;
 use crate::durable::jobs::limits::recorder;
+use crate::durable::transactions::orphans;
 use crate::error::RequestError;
 use crate::flock::parts::NestParts;
 
@@ -107,6 +108,10 @@ impl NestParts {
         self.plane.shutdown.note_left();
         // An attempt may have been on the way to its thread when the leave began.
         self.hand_over_rates().await;
+        if let Some(storage) = self.storage.clone().filter(|_| left_behind.is_empty()) {
+            // Not on the control thread, because a store may be a user's code.
+            let _ = self.threads.executors.at(None).spawn(orphans::sign_off(storage)).await;
+        }
         if let Some(links) = self.links.upgrade() {
             let plane = self.plane.clone();
             links.wait_to_leave(CLOSING_TIMEOUT, move || plane.has_waiting_messages()).await;

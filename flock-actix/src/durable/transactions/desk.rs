@@ -49,6 +49,11 @@ impl Desk {
         Steps { desk: self.clone(), plane, coordinator, ticket, orders }
     }
 
+    /// Whether no bird is held, and each write that was handed over is settled.
+    pub(super) fn is_clear(&self) -> bool {
+        lock(&self.0).open.is_empty()
+    }
+
     pub(crate) fn pass_on(&self, body: &[u8], reply: ReplyTo) {
         let (ticket, step) = match decode::<(u64, Step)>(body) {
             Ok(decoded) => decoded,

@@ -16,6 +16,8 @@ pub(crate) struct NestTransactions {
     pub(super) note: Mutex<KnownNote>,
     /// Locked while this nest writes that note.
     pub(super) writing_note: tokio::sync::Mutex<()>,
+    /// The rows' ids of the nests that are known to have lately left without an orphan.
+    pub(super) clean_leaves: Mutex<Vec<u64>>,
 }
 
 /// What this nest knows of the note which says that the flock uses transactions. See `orphans`.

@@ -2,7 +2,8 @@
 //!
 //! The bird's next instance may load the old row just before such a write lands, and would then answer from
 //! half a transaction. So an instance that may follow an orphan commits a new stamp before its first answer. A
-//! note in the store spares that commit to all flocks that use no transactions.
+//! note in the store spares that commit to all flocks that use no transactions. Another says that a nest has left
+//! without an orphan.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use flock_proto::Why;
 use tokio::sync::oneshot;
+use tokio::time::timeout;
 
 use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
@@ -28,6 +30,9 @@ const RENEW_AFTER: Duration = Duration::from_mins(10);
 
 /// How long a nest relies on having found no note. A bird takes longer to leave an orphan and hatch here.
 const ABSENT_FOR: Duration = Duration::from_millis(500);
+
+/// How long a nest that leaves waits for the store.
+const SIGN_OFF_WITHIN: Duration = Duration::from_millis(500);
 
 /// Makes sure that the store has the note. A coordinator awaits this before it takes a bird.
 pub(super) async fn announce(plane: &DataPlane, storage: &Arc<Storage>) -> Result<(), CallError> {
@@ -59,12 +64,18 @@ async fn write_note(storage: &Storage) -> Result<(), StoreError> {
 
 /// Whether a bird that comes to this nest for this reason may have left an orphan elsewhere.
 pub(crate) async fn may_exist(storage: &Storage, why: Why) -> Result<bool, StoreError> {
-    let has_lost_nest =
-        || storage.directory.as_ref().is_some_and(|it| it.has_lost_nest(ORPHANS_LIVE_FOR));
-    let may_be_cut_off = matches!(why, Why::Move | Why::NestLost) || has_lost_nest();
-    if !may_be_cut_off || planted(Bug::TrustingSuccessor) {
+    if planted(Bug::TrustingSuccessor) {
         return Ok(false);
     }
+    if matches!(why, Why::Move | Why::NestLost) {
+        return has_note(storage).await;
+    }
+    let lost =
+        storage.directory.as_ref().map_or_else(Vec::new, |it| it.lost_nests(ORPHANS_LIVE_FOR));
+    Ok(!lost.is_empty() && has_note(storage).await? && !have_signed_off(storage, &lost).await?)
+}
+
+async fn has_note(storage: &Storage) -> Result<bool, StoreError> {
     let now = storage.clocks.now();
     let known = *lock(&storage.transactions.note);
     if now < known.read_again_at {
@@ -75,4 +86,41 @@ pub(crate) async fn may_exist(storage: &Storage, why: Why) -> Result<bool, Store
     known.exists = exists;
     known.read_again_at = now + if exists { RENEW_AFTER } else { ABSENT_FOR };
     Ok(exists)
+}
+
+/// Notes that this nest leaves no orphan, if that is so. Call this when all its birds have ended.
+pub(crate) async fn sign_off(storage: Arc<Storage>) {
+    let Some(directory) = &storage.directory else { return };
+    if !storage.transactions.desk.is_clear() || storage.client.problem().is_some() {
+        return;
+    }
+    let write = async {
+        if has_note(&storage).await == Ok(true) {
+            let note = Note { key: key_of_leave(directory.id()), value: FORMAT, life: NOTE_LIFE };
+            // Without the note, the other nests fence.
+            let _ = notes::commit(&storage, vec![note]).await;
+        }
+    };
+    let _ = timeout(SIGN_OFF_WITHIN, write).await;
+}
+
+async fn have_signed_off(storage: &Storage, nests: &[Option<u64>]) -> Result<bool, StoreError> {
+    let known = &storage.transactions.clean_leaves;
+    for nest in nests {
+        let Some(id) = *nest else { return Ok(false) };
+        if lock(known).contains(&id) {
+            continue;
+        }
+        if notes::read(storage, key_of_leave(id)).await? != Some(FORMAT) {
+            return Ok(false);
+        }
+        let mut known = lock(known);
+        known.retain(|it| *it != id && nests.contains(&Some(*it)));
+        known.push(id);
+    }
+    Ok(true)
+}
+
+fn key_of_leave(nest: u64) -> Bytes {
+    KEY.into_iter().chain(nest.to_le_bytes()).collect()
 }
