@@ -2,10 +2,12 @@
 //!
 //! - `market`: the nests, and the checks.
 //! - `callers`: run operations, and record them.
+//! - `erasures`: birds that are erased while a transaction names them.
 //! - `random`: the scenario of a seed.
 //! - `stories`: scripts for the windows that random faults rarely hit.
 
 mod callers;
+mod erasures;
 mod market;
 mod random;
 mod stories;
@@ -22,6 +24,8 @@ tally! {
         declined,
         /// Transactions that have deleted a bird.
         deletions,
+        /// Birds that were erased during or after a transaction, and must stay away.
+        erasures,
         /// Read transactions that were answered.
         audits,
         /// Operations whose callers got no answer.

@@ -10,6 +10,7 @@ use tokio::sync::oneshot::{Receiver, error::TryRecvError};
 
 use super::TransactionTally;
 use super::callers::{Callers, DEADLINE, Manner};
+use super::erasures::{Erased, Erasure, Visitor};
 use crate::panics::Watch;
 use crate::post::{Program, Setup};
 use crate::scenario_runner::ScenarioRunner;
@@ -18,6 +19,13 @@ use crate::{ScenarioResult, ledger, store};
 /// Without faults, an operation is answered within this many milliseconds.
 const PROMPTLY: u64 = 10_000;
 
+/// The first host, which in some scenarios has no species, and only coordinates.
+pub(super) const FRONT: &str = "anna";
+
+pub(super) fn with_species(nest: Builder) -> Builder {
+    transactions::add_to(nest).species::<Visitor>()
+}
+
 pub(super) struct Market<'a> {
     pub(super) world: ScenarioRunner<'a>,
     pub(super) callers: Callers,
@@ -25,6 +33,7 @@ pub(super) struct Market<'a> {
     /// Whether a bird may have a second instance that its nest doesn't know of.
     pub(super) may_be_stale: bool,
     followers: Followers,
+    erased: Erased,
     /// Each ends with its caller.
     running: Vec<Receiver<()>>,
     last_id: u64,
@@ -52,6 +61,7 @@ impl Market<'_> {
             did: TransactionTally::default(),
             may_be_stale: false,
             followers: Followers::default(),
+            erased: Erased::default(),
             running: Vec::new(),
             last_id: 0,
         };
@@ -95,6 +105,12 @@ impl Market<'_> {
     pub(super) fn begin(&mut self, host: usize, action: Action, manner: Manner) -> usize {
         let id = self.next_id();
         self.send(host, Operation { id, action }, manner)
+    }
+
+    pub(super) fn erase(&mut self, host: usize, erasure: Erasure) {
+        let erased = self.erased.clone();
+        let run = async move |nest| erased.run(&nest, erasure).await;
+        self.running.push(self.world.posts[host].ask(run));
     }
 
     pub(super) fn expect_answer(&mut self, place: usize) -> Option<()> {
@@ -150,6 +166,8 @@ impl Market<'_> {
     fn judge(&mut self) -> Option<()> {
         self.wait_for_callers()?;
         let settled = self.world.insist("L20", async |nest| transactions::settled(&nest).await)?;
+        let erased = self.erased.clone();
+        self.world.insist("L20", async move |nest| erased.check(nest).await)?;
         let mut history = self.callers.history();
         history.sightings = self.followers.sightings();
         for (anomaly, case) in transactions::check(&history, &settled) {
@@ -161,6 +179,7 @@ impl Market<'_> {
     fn tally(&self) -> TransactionTally {
         let history = self.callers.history();
         let mut did = self.did;
+        did.erasures = self.erased.count();
         did.sums = history.sums.len() as u64;
         did.events = history.sightings.iter().filter(|it| it.is_event).count() as u64;
         for record in &history.records {

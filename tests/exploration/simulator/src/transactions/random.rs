@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use flock_actix::turmoil::Bug;
-use flock_workloads::transactions::{self, Operation, PURSES, Purse};
+use flock_workloads::transactions::{Operation, PURSES, Purse};
 
 use super::TransactionTally;
 use super::callers::Manner;
-use super::market::Market;
+use super::erasures::Erasure;
+use super::market::{FRONT, Market, with_species};
 use crate::post::{Post, Stage};
 use crate::rest::PATIENCE;
 use crate::{ScenarioResult, ledger};
@@ -18,7 +19,10 @@ const FROZEN: u64 = 8_000;
 /// Runs the scenario of this seed in this thread, with nests that have this bug.
 pub fn run_transaction_scenario(seed: u64, bug: Option<Bug>) -> ScenarioResult<TransactionTally> {
     let idle = Duration::from_millis(if seed.is_multiple_of(2) { 300 } else { 60_000 });
-    let program = move |_: &str, nest| transactions::add_to(nest).idle_after::<Purse>(idle);
+    let program = move |host: &str, nest| match host {
+        FRONT if seed % 3 == 1 => nest,
+        _ => with_species(nest).idle_after::<Purse>(idle),
+    };
     Market::play(seed, bug, program, |market| {
         ledger::note("phase", "the store fails");
         market.suffer(40, Market::fail_store)?;
@@ -49,6 +53,7 @@ impl Market<'_> {
                 9..=13 => _ = self.world.come_back(),
                 14..=19 => self.release_commits(),
                 20..=29 => self.store().lock_row(None),
+                30..=39 => self.erase_someone(),
                 _ => {}
             }
             self.pause(500);
@@ -105,6 +110,21 @@ impl Market<'_> {
         };
         self.send(host, operation, manner);
         self.sample_sum(host);
+    }
+
+    fn erase_someone(&mut self) {
+        let Some(host) = self.world.some_up() else { return };
+        let visitor = self.next_id();
+        let rng = &mut self.world.rng;
+        let erasure = Erasure {
+            visitor,
+            purse: rng.below(PURSES as u64) as usize,
+            held_for: rng.below(400),
+            after: rng.below(500),
+            is_read: rng.one_in(2),
+            is_known_to_all: !self.may_be_stale,
+        };
+        self.erase(host, erasure);
     }
 
     /// Sometimes picks a recent operation, which may still run.

@@ -5,7 +5,8 @@ use flock_workloads::transactions::{self, Action, Operation, PURSES, Transfer};
 
 use super::TransactionTally;
 use super::callers::Manner;
-use super::market::Market;
+use super::erasures::Erasure;
+use super::market::{FRONT, Market, with_species};
 use crate::store::{Fault, Server};
 use crate::{ScenarioResult, ledger};
 
@@ -47,13 +48,14 @@ pub enum TransactionStory {
     DeclinedNumber,
     /// Transactions name the same birds in opposite orders.
     Crossing,
+    /// A bird is erased while a transaction waits for another.
+    Erasure,
 }
 
 impl TransactionStory {
     /// Runs the story in this thread, with nests that have this bug. The seed picks the hosts and the delays.
     pub fn run(self, seed: u64, bug: Option<Bug>) -> ScenarioResult<TransactionTally> {
-        let program =
-            |host: &str, nest| if host == "anna" { nest } else { transactions::add_to(nest) };
+        let program = |host: &str, nest| if host == FRONT { nest } else { with_species(nest) };
         Market::play(seed, bug, program, |market| {
             market.world.run(IN_DOUBT);
             // So that every nest knows that the flock uses transactions.
@@ -68,6 +70,7 @@ impl TransactionStory {
                 Self::AuditAfterStranger => market.audit_after_stranger(),
                 Self::RepeatAfterStranger => market.repeat_after_stranger(),
                 Self::DeclinedNumber => market.declined_number(),
+                Self::Erasure => market.erasure(),
                 Self::Crossing => (0..4).try_for_each(|_| market.cross_transfers()),
             }
         })
@@ -166,6 +169,21 @@ impl Market<'_> {
                 is_declined,
                 ..between(0, 1)
             }))
+        })
+    }
+
+    fn erasure(&mut self) -> Option<()> {
+        [false, true].into_iter().try_for_each(|is_read| {
+            let erasure = Erasure {
+                visitor: self.next_id(),
+                purse: 0,
+                held_for: 1_500,
+                after: 300,
+                is_read,
+                is_known_to_all: true,
+            };
+            self.erase(COORDINATOR, erasure);
+            self.wait_for_callers()
         })
     }
 

@@ -84,3 +84,8 @@ fn a_declined_transaction_skips_no_number() {
 fn crossing_transactions_do_not_deadlock() {
     assert_finds(Story::Crossing, "L20", &[Bug::UnorderedTakes]);
 }
+
+#[test]
+fn a_waiting_transaction_brings_no_erased_bird_back() {
+    assert_finds(Story::Erasure, "I37", &[Bug::RenewedTime]);
+}
