@@ -3,8 +3,13 @@
 //! - `purse`: the birds of these tests.
 //! - `together`: what commits, what is undone, and keys.
 //! - `waits`: nothing hangs. `mistakes`: what is refused.
+//! - `escapes`: nothing gets past an undoing, an erasure or a restore.
+//! - `neighbours`: one bird's trouble spares the others. `blame`: whose time counts.
 
+mod blame;
+mod escapes;
 mod mistakes;
+mod neighbours;
 mod purse;
 mod together;
 mod waits;

@@ -1,20 +1,25 @@
-//! A bird that uses all that a turn can change, and one with a plain field.
+//! A bird that uses all that a turn can change, and two with plain fields.
 
+use std::cell::Cell;
 use std::time::Duration;
 
-use actix::{ActorContext as _, AsyncContext as _, Context};
+use actix::{ActorContext as _, AsyncContext as _, Context, WrapFuture as _};
 use flock_actix::Builder;
+use flock_actix::calls::{Call, Cast};
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job};
 use flock_actix::logs::StoredLog;
 use flock_actix::prelude::*;
 use flock_actix::testing::TestFlock;
 use flock_actix::transactions::Transact as _;
 use flock_actix::views::{ViewRow, view};
+use futures_util::FutureExt as _;
 use serde::{Deserialize, Serialize};
 
 use crate::bench::{Diary, HOUR};
 
 pub(super) type Outcome<T = ()> = Result<T, MethodError>;
+
+pub(super) const SECOND: Duration = Duration::from_secs(1);
 
 /// How far a purse can be overdrawn.
 pub(super) const CREDIT: i64 = 1000;
@@ -28,6 +33,7 @@ pub(super) struct Purse {
     #[hatch(log = "lines")]
     lines: StoredLog<i64>,
     feed: Feed<Self>,
+    flock: Flock,
     #[hatch(data)]
     diary: Diary,
 }
@@ -93,6 +99,34 @@ impl Purse {
 
     pub(super) fn ring_soon(&mut self, ctx: &mut Context<Self>) {
         ctx.run_later(Duration::ZERO, |purse, _| purse.diary.note("rang"));
+    }
+
+    /// Sends 1111 coins, in each way that needs no await.
+    pub(super) fn tip(&self, to: BirdRef<Self>) {
+        to.do_send(PurseAddMessage { coins: 1 });
+        self.flock.router().do_send(Cast::new(&to, PurseAddMessage { coins: 10 }));
+        self.flock.router().do_send(Call::new(&to, PurseAddMessage { coins: 100 }));
+        tokio::spawn(to.add(1000).at_once());
+    }
+
+    /// Takes no message for this long.
+    pub(super) fn doze(&mut self, time: Duration, ctx: &mut Context<Self>) {
+        ctx.wait(tokio::time::sleep(time).into_actor(self));
+    }
+
+    pub(super) fn toil(&self, time: Duration) {
+        block(time);
+    }
+
+    pub(super) fn pay_itself(&mut self, is_atomic: bool, ctx: &mut Context<Self>) {
+        let [own] = purses(&self.flock, [self.id]);
+        let diary = self.diary.clone();
+        let paid =
+            async move { diary.note(format!("paid: {:?}", pay("own", &own, &own, 1).await)) };
+        match is_atomic {
+            true => ctx.wait(paid.into_actor(self)),
+            false => _ = ctx.spawn(paid.into_actor(self)),
+        }
     }
 
     pub(super) fn close(&mut self) -> i64 {
@@ -167,6 +201,28 @@ impl Numbers {
         self.cached = Some(next);
         *self.last.write() = next;
         next
+    }
+
+    pub(super) fn cached(&self) -> Option<u64> {
+        self.cached
+    }
+}
+
+#[derive(Hatch)]
+pub(super) struct Turnstile(#[hatch(default)] Cell<u64>);
+
+#[species("turnstile", id = u32)]
+impl Turnstile {
+    pub(super) fn pass(&self) -> u64 {
+        self.0.replace(self.0.get() + 1)
+    }
+}
+
+/// Lets time pass without yielding.
+pub(super) fn block(time: Duration) {
+    match flock_actix::turmoil::is_simulated() {
+        true => _ = tokio::time::advance(time).now_or_never(),
+        false => std::thread::sleep(time),
     }
 }
 

@@ -1,7 +1,6 @@
 //! No deadlock, no starvation, and no bird that is held for long.
 
 use std::future::pending;
-use std::time::Duration;
 
 use flock_actix::prelude::*;
 use flock_actix::transactions::{Transact as _, TransactionRefusal};
@@ -11,10 +10,8 @@ use tokio::time::{Instant, sleep};
 use crate::bench::*;
 use crate::transactions::purse::*;
 
-const SECOND: Duration = Duration::from_secs(1);
-
 /// Changes the purse, and then awaits what never comes.
-async fn hog(purse: &BirdRef<Purse>, diary: &Diary) -> Result<Outcome, CallError> {
+pub(super) async fn hog(purse: &BirdRef<Purse>, diary: &Diary) -> Result<Outcome, CallError> {
     let hog = purse.transaction("test", "hog", &()).run(async |tx| {
         tx.call(purse.add(1)).await?;
         diary.note("hogs");
@@ -24,7 +21,7 @@ async fn hog(purse: &BirdRef<Purse>, diary: &Diary) -> Result<Outcome, CallError
 }
 
 /// Returns that transaction once it holds the purse. Nothing polls it any more, as if its process were frozen.
-async fn frozen_hog<'a>(purse: &'a BirdRef<Purse>, diary: &'a Diary) -> impl Sized + 'a {
+pub(super) async fn frozen_hog<'a>(purse: &'a BirdRef<Purse>, diary: &'a Diary) -> impl Sized + 'a {
     let earlier = diary.lines("hogs").len();
     let mut hog = Box::pin(hog(purse, diary));
     while diary.lines("hogs").len() == earlier {
