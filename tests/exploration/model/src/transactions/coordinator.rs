@@ -1,4 +1,10 @@
 //! The steps of a coordinator. A request to a bird and its reply are one step.
+//!
+//! Three courses of the real code need no step of their own:
+//!
+//! - To its birds, a coordinator that frees them while it waits for a stuck one is one that `Dies` while it takes.
+//! - The verdict `Unknown` for a bird with a locked row acts as `LosesVerdict` does.
+//! - A bird that was only read checks its row after it is free. That passes only if it would have in `Collects`.
 
 use super::world::{Attempt, BIRDS, Coordinator, Phase, Seat, Stage, Verdict};
 use super::{Action, Party, Step, Trap};
