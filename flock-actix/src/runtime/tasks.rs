@@ -3,6 +3,9 @@
 //! The compiler copies tokio's code for a task for each type of future that is spawned. It also copies
 //! an `async fn`, with all that it awaits, into each codegen unit that awaits it. A box prevents both,
 //! for one allocation. The tasks of actors and of data links have no box, because calls poll them.
+//!
+//! An `async fn` that a user's program awaits is compiled in that program, even if it isn't generic. To keep
+//! a large one in this crate, return its box from a function that is neither generic nor `async`.
 
 use std::pin::Pin;
 

@@ -21,6 +21,7 @@ use crate::durable::transactions::stopwatch::Stopwatch;
 use crate::durable::transactions::wire::{Address, MethodAnswer, MethodCall, Step};
 use crate::error::{CallError, TransactionRefusal};
 use crate::runtime::lock;
+use crate::runtime::tasks::BoxFuture;
 use crate::spans;
 
 /// Calls the birds that a transaction holds. [`run`](crate::transactions::TransactionBuilder::run) passes
@@ -121,28 +122,31 @@ impl Calls {
         (Arc::new(Self { plan, addresses, is_repeat, state, stopwatch }), interrupted)
     }
 
-    async fn send(
-        &self,
-        bird: &BirdName,
+    fn send<'a>(
+        &'a self,
+        bird: &'a BirdName,
         species: SpeciesId,
         call: MethodCall,
-    ) -> Result<Bytes, CallError> {
-        let not_named = || TransactionRefusal::NotNamed(bird.as_str().into());
-        let at = self.plan.names.iter().position(|it| it == bird).ok_or_else(not_named)?;
-        if self.plan.birds[at].species != species {
-            return Err(CallError::WrongSpecies { actual: None });
-        }
-        let plane = &self.plan.plane;
-        self.check_time()?;
-        lock(&self.state).begin(call.payload.len())?;
-        lock(&self.stopwatch).on_call(plane.now());
-        let answered = hold::send(plane, self.addresses[at], &Step::Call(call), RUN_WITHIN);
-        let MethodAnswer { answer, is_err, micros } = answered.await?;
-        if is_err {
-            lock(&self.state).failed.get_or_insert_with(|| bird.clone());
-        }
-        lock(&self.stopwatch).on_answer(Duration::from_micros(micros.unwrap_or(0)), plane.now());
-        Ok(answer)
+    ) -> BoxFuture<'a, Result<Bytes, CallError>> {
+        Box::pin(async move {
+            let not_named = || TransactionRefusal::NotNamed(bird.as_str().into());
+            let at = self.plan.names.iter().position(|it| it == bird).ok_or_else(not_named)?;
+            if self.plan.birds[at].species != species {
+                return Err(CallError::WrongSpecies { actual: None });
+            }
+            let plane = &self.plan.plane;
+            self.check_time()?;
+            lock(&self.state).begin(call.payload.len())?;
+            lock(&self.stopwatch).on_call(plane.now());
+            let answered = hold::send(plane, self.addresses[at], &Step::Call(call), RUN_WITHIN);
+            let MethodAnswer { answer, is_err, micros } = answered.await?;
+            if is_err {
+                lock(&self.state).failed.get_or_insert_with(|| bird.clone());
+            }
+            lock(&self.stopwatch)
+                .on_answer(Duration::from_micros(micros.unwrap_or(0)), plane.now());
+            Ok(answer)
+        })
     }
 
     fn interrupt(&self, error: CallError) {

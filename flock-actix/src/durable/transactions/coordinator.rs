@@ -22,6 +22,7 @@ use crate::error::amounts::check_size;
 use crate::error::{CallError, TransactionRefusal};
 use crate::runtime::backoff::Backoff;
 use crate::runtime::bugs::{Bug, planted};
+use crate::runtime::tasks::BoxFuture;
 use crate::store::Capabilities;
 
 /// The first slow attempt may be due to a pause of the process.
@@ -83,14 +84,21 @@ impl Coordinator {
         &mut self,
         body: impl FnOnce(Transaction) -> F,
     ) -> Result<Finished, CallError> {
-        self.check_conditions().await?;
-        let mut attempt = match take_all(&self.plan, &mut self.pacer).await? {
+        let mut attempt = match self.begin().await? {
             Begun::Holds(holds) => Attempt::new(self.plan.clone(), holds),
             Begun::Receipt(receipt) => return Ok(Finished::Before(receipt)),
         };
         let returned = attempt.run(&mut self.pacer, self.is_repeat, body).await?;
         self.finish(attempt, &returned).await?;
         Ok(Finished::Ran(returned))
+    }
+
+    /// This, `finish` and `conclude` have a box, or each user's program would compile them.
+    fn begin(&mut self) -> BoxFuture<'_, Result<Begun, CallError>> {
+        Box::pin(async {
+            self.check_conditions().await?;
+            take_all(&self.plan, &mut self.pacer).await
+        })
     }
 
     async fn check_conditions(&mut self) -> Result<(), CallError> {
@@ -122,18 +130,28 @@ impl Coordinator {
         storage.client.problem().map(not_stored).map_or(Ok(()), Err)
     }
 
-    async fn finish(&mut self, attempt: Attempt, returned: &Returned) -> Result<(), CallError> {
-        if self.plan.key.is_none() {
-            return self.pacer.wait(attempt.check(returned)).await;
-        }
-        let limit = self.plan.plane.settings.snapshot_bytes;
-        check_size("the transaction is undone, because its answer", returned.answer.len(), limit)
+    fn finish<'a>(
+        &'a mut self,
+        attempt: Attempt,
+        returned: &'a Returned,
+    ) -> BoxFuture<'a, Result<(), CallError>> {
+        Box::pin(async move {
+            if self.plan.key.is_none() {
+                return self.pacer.wait(attempt.check(returned)).await;
+            }
+            let limit = self.plan.plane.settings.snapshot_bytes;
+            check_size(
+                "the transaction is undone, because its answer",
+                returned.answer.len(),
+                limit,
+            )
             .map_err(CallError::NotEncodable)?;
-        let prepared = self.pacer.wait(attempt.prepare(returned)).await?;
-        let committed = prepared.commit(&mut self.pacer).await;
-        self.is_in_doubt |=
-            !matches!(committed, Err(CallError::NotStored { .. } | CallError::Transaction(_)));
-        committed
+            let prepared = self.pacer.wait(attempt.prepare(returned)).await?;
+            let committed = prepared.commit(&mut self.pacer).await;
+            self.is_in_doubt |=
+                !matches!(committed, Err(CallError::NotStored { .. } | CallError::Transaction(_)));
+            committed
+        })
     }
 
     /// Returns whether another attempt follows.
@@ -163,35 +181,38 @@ impl Coordinator {
         *count < most
     }
 
-    async fn conclude(
+    fn conclude(
         &mut self,
         finished: Result<Finished, CallError>,
-    ) -> Result<Bytes, CallError> {
-        let finished = match finished {
-            Err(error) => self.look_for_receipt(error).await,
-            finished => finished,
-        };
-        let plan = &*self.plan;
-        plan.storage.transactions.stats.note_end(match &finished {
-            Ok(Finished::Ran(_)) if plan.key.is_none() => Ending::Read,
-            Ok(Finished::Ran(Returned { is_err: true, .. })) => Ending::Undone,
-            Ok(Finished::Ran(_)) => Ending::Committed,
-            Ok(Finished::Before(_)) => Ending::Repeated,
-            Err(CallError::Transaction(_)) => Ending::Refused,
-            Err(_) => Ending::Failed,
-        });
-        match finished? {
-            Finished::Ran(returned) => Ok(returned.answer),
-            Finished::Before(receipt) => {
-                let answer = plan.key.as_ref().ok_or(CallError::KeyReused)?.outcome(&receipt)?;
-                self.pacer.wait(parts::check(plan)).await?;
-                // The first coordinator may have died before the birds had confirmed.
-                self.pacer
-                    .wait_until(self.pacer.deadline, make_check_rows(plan, &plan.birds))
-                    .await?;
-                Ok(answer)
+    ) -> BoxFuture<'_, Result<Bytes, CallError>> {
+        Box::pin(async move {
+            let finished = match finished {
+                Err(error) => self.look_for_receipt(error).await,
+                finished => finished,
+            };
+            let plan = &*self.plan;
+            plan.storage.transactions.stats.note_end(match &finished {
+                Ok(Finished::Ran(_)) if plan.key.is_none() => Ending::Read,
+                Ok(Finished::Ran(Returned { is_err: true, .. })) => Ending::Undone,
+                Ok(Finished::Ran(_)) => Ending::Committed,
+                Ok(Finished::Before(_)) => Ending::Repeated,
+                Err(CallError::Transaction(_)) => Ending::Refused,
+                Err(_) => Ending::Failed,
+            });
+            match finished? {
+                Finished::Ran(returned) => Ok(returned.answer),
+                Finished::Before(receipt) => {
+                    let answer =
+                        plan.key.as_ref().ok_or(CallError::KeyReused)?.outcome(&receipt)?;
+                    self.pacer.wait(parts::check(plan)).await?;
+                    // The first coordinator may have died before the birds had confirmed.
+                    self.pacer
+                        .wait_until(self.pacer.deadline, make_check_rows(plan, &plan.birds))
+                        .await?;
+                    Ok(answer)
+                }
             }
-        }
+        })
     }
 
     /// An earlier attempt may have taken effect, and even have caused this error, for example by deleting a bird.
