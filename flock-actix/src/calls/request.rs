@@ -73,8 +73,9 @@ impl<B> BirdRef<B> {
 
     /// Sends a message without waiting for an answer (a *cast*), as `Addr::do_send` does.
     ///
-    /// The message may be lost silently: if the bird doesn't exist, if its mailbox or a buffer on the
-    /// way is full, or if no link to its nest is open.
+    /// The message may be lost: if the bird doesn't exist, if its mailbox or a buffer on the
+    /// way is full, or if no link to its nest is open. The nest that drops it logs a warning, and counts
+    /// it in its [counters](crate::Flock::counters).
     pub fn do_send<M: Wire>(&self, message: M)
     where
         B: Hears<M>,
