@@ -58,8 +58,14 @@ pub(super) struct Underway {
     id: CallId,
     /// The `route` label under which the metrics count this call if its answer arrives encoded.
     route: CallRoute,
+    extras: Option<Box<Extras>>,
+}
+
+/// What most calls lack. One box keeps the others small, and cheap to drop.
+#[derive(Default)]
+struct Extras {
     room: Option<Room>,
-    pass: Option<Box<Pass>>,
+    _pass: Option<Pass>,
     measurement: Option<Box<Measurement>>,
 }
 
@@ -69,15 +75,7 @@ type Room = BoxFuture<'static, ()>;
 impl Underway {
     #[inline]
     pub(super) fn new(callee: &'static Callee) -> Self {
-        Self {
-            to: None,
-            callee,
-            id: CallId::default(),
-            route: CallRoute::Remote,
-            room: None,
-            pass: None,
-            measurement: None,
-        }
+        Self { to: None, callee, id: CallId::default(), route: CallRoute::Remote, extras: None }
     }
 
     /// Registers the call as pending and sends it.
@@ -111,7 +109,7 @@ impl Underway {
         if callee.is_durable {
             scope::refuse_plain_call(to.name())?;
             if !wait && let Some(pass) = callee.admit(plane, &to)? {
-                self.pass = Some(Box::new(pass));
+                self.extras()._pass = Some(pass);
             }
         }
         let mut info = callee.info(plane, plane.hlc());
@@ -130,7 +128,7 @@ impl Underway {
         if TRACED || info.weight > 0 {
             let span = TRACED.then(|| spans::call(to.name(), callee.shown_as, callee.kind.message));
             parent = span.clone().map(Parent::Local);
-            self.measurement = Some(Measurement::begin(plane, info.weight, span));
+            self.extras().measurement = Some(Measurement::begin(plane, info.weight, span));
         }
         let post = Post { plane, to: &to, way: &way, callee };
         let sent = match post.over_link(letter, &info, within) {
@@ -140,16 +138,10 @@ impl Underway {
         drop(way);
         match sent {
             Sent::Accepted => {}
-            Sent::NoRoom(no_room) => self.room = wait_or_lose(plane, &to, no_room, wait),
+            Sent::NoRoom(no_room) => self.extras().room = wait_or_lose(plane, &to, no_room, wait),
             Sent::Failed(error) => {
                 plane.pending_calls().remove(info.id);
-                measurement::failed(
-                    &to,
-                    &callee.kind,
-                    info.id,
-                    error.label(),
-                    self.measurement.take(),
-                );
+                measurement::failed(&to, &callee.kind, info.id, error.label(), self.end_extras());
                 return Err(error);
             }
         }
@@ -180,8 +172,10 @@ impl Underway {
             envelope.map(|it| span.map(Parent::Local).into_iter().fold(it, Envelope::traced));
         let no_room = envelope.and_then(|it| to.dispatch(plane, &Way::Unknown, it).err());
         let room = no_room.and_then(|it| wait_or_lose(plane, to, it, wait));
+        let extras = (room.is_some() || measurement.is_some())
+            .then(|| Box::new(Extras { room, _pass: None, measurement }));
         let route = measurement::route_of(plane, to);
-        Ok(Self { to: Some(to.clone()), callee, id: info.id, route, room, pass: None, measurement })
+        Ok(Self { to: Some(to.clone()), callee, id: info.id, route, extras })
     }
 
     #[inline]
@@ -190,16 +184,17 @@ impl Underway {
     }
 
     #[inline]
-    pub(super) const fn waits_for_room(&self) -> bool {
-        self.room.is_some()
+    pub(super) fn waits_for_room(&self) -> bool {
+        self.extras.as_ref().is_some_and(|it| it.room.is_some())
     }
 
     #[inline]
     pub(super) fn poll_room(&mut self, cx: &mut Context<'_>) {
-        if let Some(room) = &mut self.room
+        if let Some(extras) = &mut self.extras
+            && let Some(room) = &mut extras.room
             && room.as_mut().poll(cx).is_ready()
         {
-            self.room = None;
+            extras.room = None;
         }
     }
 
@@ -210,10 +205,8 @@ impl Underway {
     }
 
     /// Records the outcome. `is_local` says that it didn't come in a reply, so the call is still pending.
-    #[inline]
+    #[inline(always)]
     pub(super) fn finish(&mut self, is_local: bool, error: Option<&mut CallError>) {
-        self.room = None;
-        self.pass = None;
         let Some(to) = self.to.take() else { return };
         let Some(plane) = to.home() else { return };
         let mut route = self.route;
@@ -226,9 +219,21 @@ impl Underway {
         }
         let stats = plane.stats.calls.of(&self.callee.kind, self.id);
         stats.answered[route as usize].fetch_add(1, Ordering::Relaxed);
-        if let Some(measurement) = self.measurement.take() {
+        if self.extras.is_some()
+            && let Some(measurement) = self.end_extras()
+        {
             measurement.finish(plane, stats, route, None);
         }
+    }
+
+    fn extras(&mut self) -> &mut Extras {
+        self.extras.get_or_insert_default()
+    }
+
+    /// Gives up the pass and the wait for room, and returns the measurement.
+    #[inline(never)]
+    fn end_extras(&mut self) -> Option<Box<Measurement>> {
+        self.extras.take()?.measurement
     }
 
     /// Makes the error as precise as this nest can, and records it.
@@ -245,13 +250,13 @@ impl Underway {
         {
             *error = CallError::NotHatched { reason };
         }
-        measurement::failed(to, &self.callee.kind, self.id, error.label(), self.measurement.take());
+        measurement::failed(to, &self.callee.kind, self.id, error.label(), self.end_extras());
     }
 
     #[cold]
     pub(super) fn cancel(&mut self, is_pending: bool) {
         let Some(to) = self.to.take() else { return };
-        measurement::failed(&to, &self.callee.kind, self.id, "cancelled", self.measurement.take());
+        measurement::failed(&to, &self.callee.kind, self.id, "cancelled", self.end_extras());
         if is_pending && let Some(plane) = to.home() {
             plane.give_up(self.id, to.name(), to.hash(), self.callee.id);
         }

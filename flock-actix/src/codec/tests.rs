@@ -17,7 +17,7 @@ use crate::codec::{keep, read, write};
 
 fn written<T: Serialize>(format: Format, value: &T) -> (Vec<u8>, write::Notes) {
     let mut bytes = Vec::new();
-    let notes = write::write(&mut bytes, format, value).expect("it can be encoded");
+    let notes = write::write_value(&mut bytes, format, value).expect("it can be encoded");
     (bytes, notes)
 }
 
@@ -283,13 +283,13 @@ fn values_nested_128_deep_arrive_and_deeper_ones_are_refused() {
         arrives(chain(256));
         let value = |n| (0..n).fold(Any::Nothing(()), |value, _| Any::List(vec![value]));
         arrives(value(128));
-        let fails = |written: Result<write::Notes, crate::codec::format::Error>| {
-            assert!(written.unwrap_err().to_string().contains("more than"));
+        let fails = |written: Result<write::Notes, String>| {
+            assert!(written.unwrap_err().contains("more than"));
         };
-        fails(write::write(&mut Vec::new(), Extended, &tree(65)));
-        fails(write::write(&mut Vec::new(), Extended, &nodes(129)));
-        fails(write::write(&mut Vec::new(), Extended, &chain(257)));
-        fails(write::write(&mut Vec::new(), Extended, &value(129)));
+        fails(write::write_value(&mut Vec::new(), Extended, &tree(65)));
+        fails(write::write_value(&mut Vec::new(), Extended, &nodes(129)));
+        fails(write::write_value(&mut Vec::new(), Extended, &chain(257)));
+        fails(write::write_value(&mut Vec::new(), Extended, &value(129)));
         // A payload that is nested too deeply must cause an error, not a stack overflow.
         for deep in [
             &[0x91; 1000][..],

@@ -56,7 +56,7 @@ impl Drop for Encoded {
     #[inline(always)]
     fn drop(&mut self) {
         if self.0.capacity() <= 1 << 16 {
-            let _ = SCRATCH.try_with(|scratch| scratch.set(std::mem::take(&mut self.0)));
+            let _ = SCRATCH.try_with(|scratch| scratch.swap(Cell::from_mut(&mut self.0)));
         }
     }
 }
@@ -69,18 +69,23 @@ pub(crate) fn encode_for(
     value: &dyn Value,
 ) -> Result<Encoded, CallError> {
     let mut encoded = Encoded::empty();
-    let written = write_value(&mut encoded.0, format, value).and_then(|notes| {
-        if format == Format::Plain {
-            older::check_plain(&encoded.0, notes.some_became_none)?;
-        }
-        if notes.wide_number {
-            with_slot_like(value, |slot| read_back(&encoded.0, &notes, slot))?;
-        }
+    let checked = match write_value(&mut encoded.0, format, value) {
+        Ok(notes) if format == Format::Extended && !notes.wide_number => return Ok(encoded),
+        written => written.and_then(|notes| check(&encoded.0, format, &notes, value)),
+    };
+    checked.map(|()| encoded).map_err(|why| not_encodable(species, why))
+}
+
+/// Checks that the receiver can decode what was written.
+#[cold]
+fn check(bytes: &[u8], format: Format, notes: &Notes, value: &dyn Value) -> Result<(), String> {
+    if format == Format::Plain {
+        older::check_plain(bytes, notes.some_became_none)?;
+    }
+    if notes.wide_number {
+        with_slot_like(value, |slot| read_back(bytes, notes, slot))
+    } else {
         Ok(())
-    });
-    match written {
-        Ok(()) => Ok(encoded),
-        Err(why) => Err(not_encodable(species, why)),
     }
 }
 
@@ -103,8 +108,14 @@ pub(super) fn write_value(
     format: Format,
     value: &dyn Writable,
 ) -> Result<Notes, String> {
-    match caught(|| write(out, format, value)) {
-        Ok(Ok(notes)) if out.len() <= MAX_PAYLOAD => Ok(notes),
+    if format == Format::Extended {
+        out.extend_from_slice(&[ESCAPE, EXTENDED]);
+    }
+    let mut output = Output::new(std::mem::take(out), format);
+    let written = caught(|| value.write_to(Writer::new(&mut output, Depth::default())));
+    *out = output.bytes;
+    match written {
+        Ok(Ok(())) if out.len() <= MAX_PAYLOAD => Ok(output.notes),
         failed => Err(why_not_written(value, failed, out.len())),
     }
 }
@@ -112,13 +123,13 @@ pub(super) fn write_value(
 #[cold]
 fn why_not_written(
     value: &dyn Writable,
-    written: Result<Result<Notes, Error>, String>,
+    written: Result<Result<(), Error>, String>,
     length: usize,
 ) -> String {
     of_type(
         value.type_name(),
         &match written {
-            Ok(Ok(_)) => {
+            Ok(Ok(())) => {
                 format!("when encoded, it has {}", Excess { size: length, limit: MAX_PAYLOAD })
             }
             Ok(Err(error)) => error.to_string(),
@@ -154,22 +165,6 @@ pub(super) struct Notes {
     pub(super) wide_number: bool,
     /// How deep its lists and maps are nested.
     pub(super) levels: u8,
-}
-
-/// Appends an encoded value to `out`.
-#[inline(always)]
-pub(super) fn write(
-    out: &mut Vec<u8>,
-    format: Format,
-    value: &dyn Writable,
-) -> Result<Notes, Error> {
-    if format == Format::Extended {
-        out.extend_from_slice(&[ESCAPE, EXTENDED]);
-    }
-    let mut output = Output::new(std::mem::take(out), format);
-    let written = value.write_to(Writer::new(&mut output, Depth::default()));
-    *out = output.bytes;
-    written.map(|()| output.notes)
 }
 
 struct Output {

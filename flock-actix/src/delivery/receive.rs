@@ -231,33 +231,36 @@ impl DataPlane {
         let now = link.and_then(|link| link.heard_at()).unwrap_or_else(|| self.now());
         let limit = self.settings.inbox.bytes.saturating_mul(FULL_INBOXES);
         let has_room = self.waiting_bytes.has_room(body.len(), limit);
-        let mut call = BoxedCall::new(|| EncodedCall {
-            info: CallInfo {
-                id: head.id,
-                deadline: now + head.remaining,
-                species: head.species,
-                message: head.message,
-                made: head.hlc,
-                origin: head.origin,
-                is_call,
-                hop: head.hop,
-                among: 0,
-                weight: 0,
+        let mut call = BoxedCall::new(
+            #[inline(always)]
+            || EncodedCall {
+                info: CallInfo {
+                    id: head.id,
+                    deadline: now + head.remaining,
+                    species: head.species,
+                    message: head.message,
+                    made: head.hlc,
+                    origin: head.origin,
+                    is_call,
+                    hop: head.hop,
+                    among: 0,
+                    weight: 0,
+                },
+                body: Payload::new(),
+                held: None,
+                parent: None,
+                reply: ReplyTo {
+                    plane: self.clone(),
+                    link: link.cloned(),
+                    origin: head.origin,
+                    id: head.id,
+                    redirected: head.redirected,
+                    alone: link.is_some_and(|link| link.came_alone()),
+                    armed: is_call,
+                    counts_if_lost: counts_if_lost(is_call, head.message),
+                },
             },
-            body: Payload::new(),
-            held: None,
-            parent: None,
-            reply: ReplyTo {
-                plane: self.clone(),
-                link: link.cloned(),
-                origin: head.origin,
-                id: head.id,
-                redirected: head.redirected,
-                alone: link.is_some_and(|link| link.came_alone()),
-                armed: is_call,
-                counts_if_lost: counts_if_lost(is_call, head.message),
-            },
-        });
+        );
         if !has_room {
             self.losses.lose(Envelope::Encoded(call));
             return None;

@@ -45,7 +45,11 @@ impl<R: Serialize + DeserializeOwned> AnswerTo<R> {
     #[inline]
     pub(crate) fn finish(self, outcome: Result<R, CallError>) {
         match self {
-            Self::Caller(mut caller) => caller.finish(outcome),
+            Self::Caller(mut caller) => {
+                caller.finish(outcome);
+                // It is empty now, but the compiler would still call its `drop`.
+                std::mem::forget(caller);
+            }
             Self::Nest(reply, species) => reply.encode(species, outcome),
         }
     }

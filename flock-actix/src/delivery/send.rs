@@ -201,6 +201,7 @@ impl DataPlane {
 
     /// Appends a message that originates on this nest to a link. Returns `false` if the link rejects
     /// it. The caller must then use [`Target::dispatch`].
+    #[inline(always)]
     pub(crate) fn append_call(
         &self,
         route: &RemoteRoute,

@@ -47,7 +47,7 @@ pub(crate) fn explained(panic: String, message: Option<&str>) -> String {
 }
 
 /// Runs user code. If it panics, returns the panic message as the error.
-#[inline]
+#[inline(always)]
 pub(crate) fn caught<R>(run: impl FnOnce() -> R) -> Result<R, String> {
     catch_unwind(AssertUnwindSafe(run)).map_err(text_of)
 }
