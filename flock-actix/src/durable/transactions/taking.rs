@@ -52,6 +52,10 @@ pub(super) async fn take_all(plan: &Plan, pacer: &mut Pacer) -> Result<Begun, Ca
 async fn greet_later_birds(plan: &Plan) -> Result<(), CallError> {
     let chirp =
         |it: &Named| wake::chirp(&plan.plane, it.name(), it.species, plan.made(), TAKE_WITHIN);
+    if let [first, _, ..] = &plan.birds[..] {
+        // Nests remember an erasure only if its bird was awake. Nobody needs this answer.
+        drop(chirp(first));
+    }
     all(plan.birds[1..].iter().map(chirp).collect()).await.map(drop)
 }
 

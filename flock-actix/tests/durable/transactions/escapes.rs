@@ -86,6 +86,20 @@ async fn a_transaction_from_before_an_erasure_does_not_bring_the_bird_back() {
     }
 }
 
+#[simulated::test]
+async fn a_transaction_does_not_bring_back_a_bird_that_slept_when_it_began() {
+    let (mut flock, diary) = town(1).await;
+    purses(flock.nest(0), [1])[0].add(1).await.unwrap().unwrap();
+    flock.restart_all().await;
+    let [user, cart] = purses(flock.nest(0), [1, 2]);
+    let hog = frozen_hog(&cart, &diary).await;
+    let mut paid = Box::pin(pay("key", &user, &cart, 5));
+    assert!(is_held(&mut paid).await);
+    flock.nest(0).erase(user.name().as_str()).await.unwrap();
+    drop(hog);
+    assert_eq!(paid.await, Err(CallError::NoSuchBird));
+}
+
 /// Does to the bird's keys what a restore does. Returns them with the values that they had.
 async fn discard_keys(store: &Valve, purse: &BirdRef<Purse>) -> String {
     let row = store.row(purse.name().as_str()).await.unwrap();
