@@ -2,7 +2,7 @@
 //!
 //! A restore changes only the receipts of its own bird. So each bird that a transaction changes gets one.
 
-use crate::durable::format::receipts::PartReceipt;
+use crate::durable::format::receipts::{CallReceipt, PartReceipt};
 use crate::durable::format::record::Record;
 use crate::durable::transactions::plan::Plan;
 use crate::error::CallError;
@@ -11,8 +11,11 @@ use crate::store::{Row, Status, Write};
 
 pub(super) fn add_receipts(plan: &Plan, writes: &mut [Write]) {
     let Some(key) = &plan.key else { return };
+    // The birds' nests say how long keys are kept. A coordinator without species may have another setting.
+    let own = CallReceipt::key(&key.bytes);
+    let life = writes.iter().find_map(|it| Some(it.changes.receipts.get(&own)?.life));
     let key = PartReceipt::key(plan.home.name(), &key.bytes);
-    let receipt = PartReceipt::encode(plan.plane.settings.keep_keys_for);
+    let receipt = PartReceipt::encode(life.unwrap_or(plan.plane.settings.keep_keys_for));
     for Write { row, changes, .. } in writes {
         if row.name != *plan.home.name() && may_be_changed(row) {
             changes.receipts.insert(key.clone(), receipt.clone());
