@@ -72,6 +72,16 @@ impl HeldBack {
         self.settle(Fate::Undone, discard);
     }
 
+    /// Discards the messages of a transaction that may have succeeded, and counts its casts as lost.
+    pub(super) fn lose(&self) {
+        self.settle(Fate::Undone, |to, message| {
+            if let Some(plane) = to.home().filter(|_| !message.info().is_call) {
+                plane.losses.count_lost_cast();
+            }
+            discard(to, message);
+        });
+    }
+
     /// The tray stays open until it is empty, so that no message overtakes another.
     fn settle(&self, end: Fate, pass_on: fn(&Target, Envelope)) {
         loop {

@@ -249,8 +249,16 @@ impl Member {
         turns.release();
         let rest = go_on(&turns);
         let Self { steps, held_back, bird: Wanted { dialect, .. }, .. } = self;
-        actix_rt::spawn(ReadCheck { turns, steps, held_back, dialect }.run(reply));
-        rest
+        let has_sent = !held_back.is_empty();
+        let checked = actix_rt::spawn(ReadCheck { turns, steps, held_back, dialect }.run(reply));
+        if !has_sent {
+            return rest;
+        }
+        // The casts of the next handler would overtake those that are held back.
+        Script::after(async move {
+            let _ = checked.await;
+            rest
+        })
     }
 
     async fn hand_over(self: Box<Self>, order: HandOver, reply: ReplyTo) -> Script {
