@@ -217,5 +217,5 @@ fn the_released_client_works_with_the_current_servers_across_a_deploy() {
     ada.browser.wait_for("#cursor", "ada points at 3, 4");
     assert_eq!(fetch(&format!("{}/ban", site.nginx.url), &[], "ada").0, 200);
     ada.browser.wait_for("#status", "ended: refused");
-    assert_eq!(ada.run("return room.send({ rename: 'x' }).catch((it) => it.status)"), 411);
+    assert_eq!(ada.run("return room.send({ rename: 'x' }).catch((it) => it.status)"), 410);
 }

@@ -38,7 +38,7 @@ async fn a_script_for_the_release_gets_its_json_and_exit_codes() {
 
     jar(&nest, 1).weigh().deadline(PATIENCE).await.unwrap();
     script.wait_for("jobs", 0, "broken", "jobs");
-    script.wait_for("failing", 0, "broken", "refusal");
+    script.wait_for("failing", 0, "broken", "failing");
 }
 
 #[tokio::test]
@@ -48,7 +48,7 @@ async fn a_script_for_the_release_includes_stranded_birds_in_an_undo() {
     deploy_and_upgrade(&store).await;
     let nest = nest(&store, "first").await;
     let mut script = Script { ctl: Ctl::of(&nest), shapes: Shapes::of(OWN) };
-    script.expect("undo-upgrade purse 2 --stranded", 9, "undone");
+    script.expect("undo-upgrade purse 2 --stranded", 8, "undone");
 }
 
 #[test]
@@ -57,5 +57,5 @@ fn a_script_for_the_release_gets_the_pending_migrations() {
     let mut script = Script { ctl: Ctl::default(), shapes: Shapes::of(OWN) };
     script.expect(&format!("store schema --store {}", server.url()), 0, "schema");
     assert_eq!(script.shapes.unseen().collect::<Vec<_>>(), ["/undone/splitting"]);
-    assert!(on(&server.url()).ok("store schema").contains("CREATE CHAIR"));
+    assert!(on(&server.url()).ok("store schema").contains("CREATE TABLE"));
 }

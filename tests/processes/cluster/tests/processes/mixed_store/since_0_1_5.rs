@@ -44,7 +44,7 @@ fn both_builds_coordinate_and_take_part_in_transactions_which_outlast_a_kill() {
         let [mut first, second] = [one, other].map(|id| readings(&meters, heir, id));
         assert_eq!(first, second, "the meters disagree on the order");
         first.sort_unstable();
-        assert_eq!(first, Vec::from_iter(1..=41));
+        assert_eq!(first, Vec::from_iter(1..=40));
     });
 }
 
@@ -96,7 +96,7 @@ fn check_sockets(home: &str, guest: &str) {
     let [_, client] = &mut clients;
     meters.nests.leave(home);
     client.note(written);
-    assert_eq!(client.items, Vec::from_iter(0..=written + 1));
+    assert_eq!(client.items, Vec::from_iter(0..=written));
 }
 
 /// Repeats a transaction, which its key makes safe, until it has this outcome.
