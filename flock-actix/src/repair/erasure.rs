@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use crate::durable::calls::operators as calls;
 use crate::durable::flags::operators as flags;
-use crate::durable::format::receipts::OF_COPIES;
+use crate::durable::format::copies::OF_COPIES;
 use crate::durable::format::record::Record;
 use crate::durable::inbox::operators as inbox;
 use crate::durable::logs::operators as logs;

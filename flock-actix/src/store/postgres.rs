@@ -19,7 +19,7 @@
 //! - `views`: the tables and queries of views.
 //! - `inbox`: the table and queries of the inbox.
 //! - `transfer`: one long transaction that reads or fills all tables. Nests don't use it.
-//! - `failure`: says what an error of PostgreSQL means.
+//! - `failure`: says what an error of PostgreSQL means. `quoting`: puts text into SQL.
 
 mod access;
 mod activity;
@@ -38,6 +38,7 @@ mod options;
 mod place;
 mod pool;
 mod queries;
+mod quoting;
 mod schema;
 pub(super) mod script;
 mod session;

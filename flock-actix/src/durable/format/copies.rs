@@ -18,6 +18,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::codec;
 use crate::durable::format::effects::Effects;
+pub(crate) use crate::durable::format::receipts::OF_COPIES;
 use crate::durable::format::record::State;
 use crate::durable::storage::Storage;
 use crate::store::{Changes, Receipt};

@@ -6,8 +6,8 @@ use tokio_postgres::Client;
 
 use crate::store::StoreError;
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::locks::literal;
 use crate::store::postgres::queries::texts;
+use crate::store::postgres::quoting::literal;
 
 /// Describes the row `a` of `pg_stat_activity`. Of another user's session, only a member of
 /// `pg_read_all_stats` sees the state and the time. Of the statement, this has only the first word,

@@ -18,10 +18,10 @@ use crate::store::inbox::{Backlog, InboxRow, InboxStore, Order, Pick, RowId, Set
 use crate::store::postgres::PostgresStore;
 use crate::store::postgres::failure::Failure;
 pub(super) use crate::store::postgres::inbox::upkeep::Upkeep;
-use crate::store::postgres::locks::literal;
 use crate::store::postgres::migrations::{Migration, Part};
 use crate::store::postgres::pool::Lane;
 use crate::store::postgres::queries::{column, read_rows};
+use crate::store::postgres::quoting::literal;
 use crate::store::postgres::schema::{self, OR_BY_HAND, Step};
 use crate::store::postgres::session::{Db, Values};
 use crate::store::sql::integer;

@@ -6,6 +6,7 @@ use tokio_postgres::Client;
 use crate::store::Write;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::queries::texts;
+use crate::store::postgres::quoting::literal;
 use crate::store::sql::parse_name;
 
 /// Returns the birds among `writes` whose rows another transaction has locked, also those in the inbox.
@@ -45,19 +46,4 @@ fn with_locked_inbox_rows(writes: &[Write]) -> String {
              SELECT true FROM flock_inbox WHERE id = taken.id FOR UPDATE SKIP LOCKED) IS NULL",
         numbers.join(",")
     )
-}
-
-/// Writes each byte that could have a meaning as an escape, so that no text and no setting of the server can
-/// end the literal, or a dollar quote around it.
-pub(super) fn literal(text: &str) -> String {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b" _-.,:=<>()[]{}\"*".contains(&byte);
-    if text.bytes().all(is_plain) {
-        return format!("'{text}'");
-    }
-    let write = |byte| match byte {
-        b'\'' => "''".into(),
-        _ if is_plain(byte) => char::from(byte).to_string(),
-        _ => format!("\\x{byte:02x}"),
-    };
-    format!("E'{}'", text.bytes().map(write).collect::<String>())
 }

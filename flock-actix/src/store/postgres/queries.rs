@@ -10,6 +10,7 @@ use crate::store::postgres::changes::{Columns, Schema};
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::functions::Functions;
 use crate::store::postgres::holders::{self, Obstacle};
+use crate::store::postgres::quoting::literal;
 use crate::store::postgres::session::{Db, Session, Values};
 use crate::store::postgres::views::arguments::Commit;
 use crate::store::postgres::{access, locks};
@@ -213,7 +214,7 @@ pub(super) async fn species(db: &Client, flock: &str) -> Result<Vec<String>, Fai
     let sql = format!(
         "SET LOCAL lock_timeout = 3000; SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off;
          SET LOCAL enable_sort = off; SET LOCAL jit = off; {}",
-        select_species(&locks::literal(flock), |_| String::new())
+        select_species(&literal(flock), |_| String::new())
     );
     texts(db, &sql).await
 }

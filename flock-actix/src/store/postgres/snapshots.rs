@@ -15,8 +15,8 @@ use crate::runtime::lock;
 use crate::store::Write;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::holders::{PREPARED, SESSION};
-use crate::store::postgres::locks::literal;
 use crate::store::postgres::queries::texts;
+use crate::store::postgres::quoting::literal;
 
 /// A look-up normally reads up to five pages.
 const TOO_MANY_PAGES: u64 = 50;

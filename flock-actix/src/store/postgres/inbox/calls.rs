@@ -5,7 +5,7 @@
 
 use crate::store::StoreError;
 use crate::store::inbox::sql::Names;
-use crate::store::postgres::locks::literal;
+use crate::store::postgres::quoting::literal;
 use crate::store::postgres::schema::Step;
 
 /// These follow the first view, and need [`Migration::Calls`](crate::store::postgres::migrations::Migration::Calls).

@@ -8,8 +8,8 @@ use std::sync::LazyLock;
 use tokio_postgres::Client;
 
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::locks::literal;
 use crate::store::postgres::migrations::{Migration, Part};
+use crate::store::postgres::quoting::literal;
 use crate::store::postgres::schema::statements::{self, Kind, Object};
 use crate::store::postgres::schema::step::Step;
 

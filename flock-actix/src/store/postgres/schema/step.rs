@@ -3,7 +3,7 @@
 use tokio_postgres::Client;
 
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::locks::literal;
+use crate::store::postgres::quoting::literal;
 
 /// Without this, later tables would go to the first schema that the user searches. Version 0.1.2 has
 /// put them there, so the other schemas stay.

@@ -8,7 +8,7 @@ use data_encoding::HEXLOWER;
 use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow};
 
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::locks::literal;
+use crate::store::postgres::quoting::literal;
 use crate::store::postgres::session::Db;
 use crate::store::sql::{damaged, parse_name};
 use crate::store::views::{Found, Progress, QUERY_LIMIT, Read, ViewId};

@@ -9,7 +9,7 @@ use tokio_postgres::types::Type;
 
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::holders::{self, Obstacle};
-use crate::store::postgres::locks::literal;
+use crate::store::postgres::quoting::literal;
 use crate::store::postgres::schema::Step;
 use crate::store::postgres::session::Db;
 use crate::store::views::sql::{DatabaseView, Dialect};
