@@ -192,6 +192,9 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
 
     /// Whether the live page, its API and `flockctl bird` show the state and the map of a
     /// [durable](crate::Stored) bird to those who have the token. Set it to `false` for secrets.
+    ///
+    /// That also hides its logs and kept copies. The birds' names stay visible, and so do the names,
+    /// keys and errors of their jobs. It hides nothing from those who can read the database.
     const SHOWS_STATE: bool = true;
 
     /// The fields that this build has removed on purpose, by their stored names. A name applies at any

@@ -255,6 +255,8 @@ pub enum RequestError {
     BadLabel(String),
     /// Labels, reminders or the values of reminders are unavailable, because a member runs an older
     /// Flock version. Nothing changed.
+    ///
+    #[doc = include_str!("error/old_nests.md")]
     #[error(
         "labels, reminders or their values are unavailable while a nest runs an older version of Flock; upgrade all nests"
     )]
@@ -528,6 +530,9 @@ pub enum CallError {
     /// back values from before that call. So its effect may be gone. This call wasn't handled.
     ///
     /// Flock 0.1.3 returns [`Erased`](Self::Erased) instead.
+    ///
+    /// A call from the last second before a copy was made gets this error, too, because their times
+    /// come from different clocks.
     #[error(
         "a call with this key was handled before, but a restore of the bird may have undone it"
     )]

@@ -26,5 +26,37 @@
 //! ```
 //!
 //! In Rust, [`into_inbox_row`](crate::Outgoing::into_inbox_row) makes these three values from a typed call.
+//!
+//! In the names of the inbox, the flock's name is spelled as for views. A nest refuses to start if another
+//! flock's inbox has the same spelling.
+//!
+//! # Arguments
+//!
+//! If an argument isn't what serde writes for its type, Flock converts it:
+//!
+//! | type | also takes | refuses |
+//! |---|---|---|
+//! | an integer | `500.00`, `5e2`, `"500"` | `500.5`; more than 15 digits if it has an exponent |
+//! | a float | `"0.1"`, `"NaN"`, `"Infinity"` | a number that is too large for it |
+//! | `bool` | `1`, `0`, `"true"`, `"false"`, `"t"`, `"f"` | any other number |
+//! | `String` | an integer | any other number |
+//! | `SystemTime` | a time with its zone, from 1970 on: `now()`, or `datetime('now') \|\| 'Z'` in SQLite | a time without a zone; a number |
+//! | `Duration` | `"01:30:00"`, or an `interval` in PostgreSQL's default style. A day has 24 hours. | months; a number |
+//! | `Vec<u8>` | a `bytea` | |
+//! | a struct, list, map or enum; all of `args` | a text that holds its JSON, as when a driver encodes twice | |
+//!
+//! A float arrives as the nearest one to its digits, so it is exact if the sender writes them all.
+//! SQLite's `json_object` may write only 15: pass `printf('%!.17g', x)` there. Pass a decimal type as a
+//! text.
+//!
+//! Inside a type with serde's `flatten`, `tag` or `untagged`, only numbers such as `500.00` are
+//! converted. A type of `serde_bytes` takes any text as its bytes, so use `Vec<u8>` for a `bytea`.
+//!
+//! # `COPY`
+//!
+//! `COPY` needs `flock_calls_<flock>`. On PostgreSQL, it takes about ten times as long for each row as
+//! one `INSERT … SELECT` into `flock_inbox_<flock>`. On SQLite, only `flock_calls_<flock>` tells a
+//! client how many rows a statement has changed. It is a table with ids of its own there, and its column
+//! `inbox_id` has the row's number.
 
 pub use crate::durable::inbox::row::InboxRow;

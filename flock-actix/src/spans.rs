@@ -2,6 +2,24 @@
 //!
 //! All spans have the level `DEBUG`, and their target is this module. If the level were `INFO`,
 //! every program with default log settings would pay for two spans per call.
+//!
+//! | span | what it covers | fields |
+//! |---|---|---|
+//! | `flock.call` | a call, until the caller has the outcome | `bird`, `species`, `message_type`, `outcome` |
+//! | `flock.cast` | sending a message that has no answer | `bird`, `species`, `message_type` |
+//! | `flock.handle` | a handler, until its answer is ready. Its parent is `flock.call`. With the feature `otel`, the parent can also be `flock.cast`. | `nest`, `bird`, `species`, `message_type` |
+//! | `flock.hatch` | one attempt to hatch a bird | `nest`, `bird`, `species`, `attempt`, `outcome` |
+//! | `flock.transaction` | a transaction with all its attempts. Its calls are below it. | `operation`, `bird`, `birds`, `outcome` |
+//! | `flock.job` | one attempt at a job. It is in the trace of the call that has started the job, also after a restart. | `bird`, `job`, `attempt`, `outcome` |
+//! | `flock.move` | a hand-over, until the new nest accepts the bird | `nest`, `bird`, `reason`, `to` |
+//! | `flock.join` | `Builder::join` | `flock`, `nest`, `outcome` |
+//!
+//! A trace can break off in two cases:
+//!
+//! - Flock has to send a call again by another route, for example because its bird has moved. The
+//!   handler's span then lacks its parent.
+//! - A hand-written actix handler returns an `AtomicResponse`. Its future runs outside the span, unless
+//!   you add `.in_current_span()` to that future.
 
 use bytes::Bytes;
 use flock_proto::wire::TraceContext;

@@ -244,6 +244,12 @@ impl Builder {
 
     /// Sets the nest's weight. A nest of weight 2 gets about twice as many birds as a nest of
     /// weight 1, and a nest of weight 0 gets none. The largest weight is 64. Default: 1.
+    ///
+    /// Give weight 0 to a nest without species. Otherwise starts and stops may take an extra hop
+    /// through it, and can time out on a slow link.
+    ///
+    /// Nests of equal weight get nearly equal shares. With 100,000 birds, the fullest of three nests
+    /// has at most 3 % more birds than the average. The fullest of ten has at most 6 % more.
     pub const fn weight(mut self, weight: u32) -> Self {
         self.chosen.weight = Some(weight);
         self
@@ -253,6 +259,10 @@ impl Builder {
     /// [`Flock::rebalance`]. Default: [`Rebalancing::Active`].
     ///
     /// Each nest follows its own setting, so use the same setting for all nests of a flock.
+    ///
+    /// A passive nest also stops waiting when another nest leaves. So after a rolling restart, only the
+    /// last nest stays empty. A nest that waits does run the birds for which no other nest has the
+    /// species and labels.
     pub const fn rebalancing(mut self, when: Rebalancing) -> Self {
         self.chosen.rebalancing = Some(when);
         self
@@ -277,6 +287,9 @@ impl Builder {
     /// birds or changes its weight. It doesn't apply when this nest leaves, or when birds move
     /// after a partition has healed. A bird keeps running and answering calls while it waits to
     /// move.
+    ///
+    /// A bird whose move waits for long calls or for jobs already counts. So with a low limit, a few
+    /// such birds delay the moves of all others.
     pub const fn moves_at_once(mut self, most: usize) -> Self {
         self.chosen.moves_at_once = Some(most);
         self
@@ -318,6 +331,13 @@ impl Builder {
     ///
     /// If the name belongs to a live nest that isn't leaving, `join` doesn't wait. It fails with
     /// [`StartError::NameTaken`].
+    ///
+    /// Of several new processes with one name, one joins. Two cases remain:
+    ///
+    /// - Processes that reach no common member can both join. When they meet, one runs on as a flock of
+    ///   its own until you stop it.
+    /// - If a duplicate first reaches a joining nest, the running one may be taken for dead for a
+    ///   moment. It rejoins, and the duplicate fails.
     pub const fn wait_for_name(mut self, wait: Duration) -> Self {
         self.chosen.wait_for_name = Some(wait);
         self
@@ -371,6 +391,13 @@ impl Builder {
     /// take longer fail with [`CallError::Interrupted`](crate::CallError::Interrupted). A bird
     /// that moves goes on answering other calls meanwhile. [`Bird::before_end`] then gets the same
     /// time. Default: 5 s.
+    ///
+    /// A move waits for calls in up to three rounds of this length. Together they get at most two
+    /// thirds of the [leave timeout](Self::leave_timeout), but never less than one round. In the second
+    /// round, quick calls can overtake slow ones. Nothing overtakes a cast.
+    ///
+    /// A bird takes no further message if it is stopped or superseded, loses the quorum, ends with the
+    /// last nest, or moves within a minute after a partition.
     pub const fn drain_timeout(mut self, wait: Duration) -> Self {
         self.chosen.drain_timeout = Some(wait);
         self
@@ -399,6 +426,9 @@ impl Builder {
     ///
     /// This matters if nests start during a partition. They have never seen the other side, so
     /// without this setting each side considers itself the majority.
+    ///
+    /// Neither [`Flock::forget`] nor a leave lowers this number, so lower it if the flock shrinks for
+    /// good.
     pub const fn expect(mut self, nests: u32) -> Self {
         self.chosen.expect = Some(nests);
         self
@@ -455,6 +485,14 @@ impl Builder {
     /// listens for 1.5 s. This gives the former peers of a restarted nest time to dial it.
     ///
     /// Dropping the future shuts the nest down. So does dropping the last [`Flock`] handle later.
+    ///
+    /// # With a store
+    /// The addresses in the store serve as seeds until they are 6 s old. If nothing answers there, this
+    /// nest waits at most 10 s. If it is refused there, it founds a flock, keeps dialling, and isn't
+    /// ready. So nests that start together with different keys may wait for each other.
+    ///
+    /// A nest that can't reach its store keeps its members, but admits no new nest with a store.
+    /// After 10 s, `join` takes that as a refusal.
     ///
     /// # Errors
     /// - [`NotJoined`](StartError::NotJoined): no seed accepted this nest, and at least one refused

@@ -18,6 +18,9 @@ pub(super) fn labelled(args: Bytes, labels: &[String]) -> Result<Arguments, Requ
 impl<B> Start<B> {
     /// Runs this bird only on nests with this [label](crate::Builder::label), even when it moves.
     /// Call this repeatedly to require several labels.
+    ///
+    /// Calls to such a bird may pass through another nest, and arrive out of order, so prefer
+    /// [`NEST_LABELS`](crate::Bird::NEST_LABELS).
     pub fn on(mut self, label: impl Into<String>) -> Self {
         self.labels.push(label.into());
         self

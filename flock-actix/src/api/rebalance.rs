@@ -129,6 +129,8 @@ impl Flock {
     /// The nest counts a few thousand names at a time, and does its other work in between. If the
     /// ring changes before all names are counted, the count starts again.
     ///
+    /// [`Change::Join`] assumes that the new nest has the species and labels of this one.
+    ///
     /// # Errors
     /// [`PlanError`] if the change is impossible, or this nest is shut down.
     pub async fn plan(&self, change: Change) -> Result<flock_proto::Plan, PlanError> {

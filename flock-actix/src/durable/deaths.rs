@@ -14,6 +14,9 @@
 //! After a second death, outbox messages go one at a time, so that only the deadly one pauses. The
 //! mark of a row of the inbox is a setback. The first has an empty error, so that a row which only
 //! waits through a restart doesn't count as failing.
+//!
+//! No deaths are counted for a call from the user's code, or for the `hatch` of a bird that wasn't
+//! woken for its work.
 
 pub(crate) mod marked;
 pub(crate) mod probations;

@@ -116,6 +116,15 @@ pub enum Problem {
         why: String,
     },
     /// In the last hour, this nest has seen that the store had lost confirmed commits.
+    ///
+    /// A nest looks for its newest commits before the next, and every 2 s for five minutes. If one is
+    /// missing, all its durable birds hatch again, and their calls in progress fail. An outbox message
+    /// whose delivery was lost is sent again, unless its sender has committed its removal.
+    ///
+    /// A nest can't report commits that it didn't make, such as those of a nest that died with the
+    /// primary. A message that is on its way at the moment of the failover can arrive although its
+    /// sender's commit is lost. The keys of lost calls are lost with them, so their repeats take
+    /// effect.
     StoreWentBack,
     /// Messages in outboxes have waited for more than 30 s, and the nest keeps trying. Those that are
     /// parked need [`Flock::resume_outbox`].
@@ -253,6 +262,9 @@ pub enum Problem {
     },
     /// These members may have another store. This nest neither calls them nor takes their calls.
     /// While one of them is up, birds can't move.
+    ///
+    /// This happens if a nest without a store has the seeds of two flocks with one name. Stop the nests
+    /// with the wrong store.
     UnprovenStore(Vec<NestName>),
     /// The store has a trouble that fails no call yet: expired rows can't be removed, this nest's
     /// row can't be renewed, SQLite's log keeps growing, an old snapshot slows PostgreSQL, or a
@@ -268,6 +280,11 @@ pub enum Problem {
     },
     /// The commits of some birds have been failing or waiting for 2 s, apart from the others. For
     /// example, another transaction has locked their rows. The nest keeps trying.
+    ///
+    /// Such a bird keeps its changes, and the calls in that commit wait. Further calls fail with
+    /// `NotStored`. A locked row holds up the other birds for 0.1 s, or for 3 s without the migration
+    /// `04-batches`. A locked table stops all commits, and so does any transaction in SQLite: that is
+    /// [`StoreFails`](Self::StoreFails).
     #[non_exhaustive]
     CommitsHeldUp {
         /// How many birds wait.

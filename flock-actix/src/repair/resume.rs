@@ -24,6 +24,19 @@ impl Flock {
     ///
     /// The sender needn't run, and notices within 30 s. Repeating the request is safe.
     ///
+    /// # Parked messages
+    /// A receiver's note of a sender expires 30 days after the last message. To leave a wide margin, a
+    /// message that finds no note is parked after half that time. Old messages are parked, or sent
+    /// after this request, only if one of those that wait was sent with `deliver`. Otherwise they
+    /// return with `may_have_arrived: true`.
+    ///
+    /// Two rules apply to messages before `number` that were sent with `send`:
+    ///
+    /// - If one is less than 15 days old, the request fails. It will arrive or return by itself, so
+    ///   give its number instead.
+    /// - If the one just before `number` is older, it returns with `may_have_arrived: true`, because
+    ///   the receiver's note marks it as withdrawn. Earlier ones count as delivered.
+    ///
     /// # Errors
     /// [`NoSuchMessage`](RequestError::NoSuchMessage) unless a message with this number, or the number
     /// before it, waits. [`TimedOut`](RequestError::TimedOut) if the receiver or the store doesn't

@@ -109,6 +109,9 @@ impl Tls {
     /// Adds a certificate revocation list (CRL) issued by the authority, in PEM format. Nests with
     /// a revoked certificate are refused.
     ///
+    /// Flock ignores the list's own date of expiry. Open connections aren't checked again, so also stop
+    /// the revoked nest.
+    ///
     /// # Errors
     /// The file can't be read or isn't a revocation list, or this nest's own certificate is
     /// revoked. All files are read again, so every error of
@@ -125,6 +128,12 @@ impl Tls {
     }
 
     /// Reads all files again. New links use the new certificates, and open links stay open.
+    ///
+    /// To replace the CA, take these steps, and reload all nests after each:
+    ///
+    /// 1. Add the new CA to each nest's CA file.
+    /// 2. Give each nest a certificate from the new CA.
+    /// 3. Remove the old CA from the files.
     ///
     /// # Errors
     /// - Every error of [`from_pem_files`](Self::from_pem_files) is possible.

@@ -24,6 +24,8 @@ impl Capabilities {
     /// whose keys have up to 1,024 bytes. When it accepts a write with
     /// [`Status::Deleted`](super::Status::Deleted), it removes the name's receipts whose keys begin
     /// with `c`.
+    ///
+    /// Without this, the store keeps neither flags nor the pauses and rates of jobs.
     pub const COPIES: Self = Self(2);
 
     /// Birds can have [logs](crate::logs), whose items are entries with keys from

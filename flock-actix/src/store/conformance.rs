@@ -12,6 +12,9 @@
 //! ```
 //!
 //! A store that wraps another one must also pass [`check_wrapper`].
+//!
+//! The checks can't tell whether a commit survives a power failure, or the crash of one server among
+//! several.
 
 // For contributors:
 //

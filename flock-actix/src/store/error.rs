@@ -22,6 +22,8 @@ pub enum StoreErrorKind {
     /// succeed.
     Unavailable,
     /// The store didn't confirm a write. It may have been applied, or may still be applied.
+    ///
+    /// A back end that can't tell must return this, and never `Unavailable`.
     OutcomeUnknown,
     /// The store can't be used until somebody changes a setting: the URL, a password or a
     /// permission is wrong, or the data isn't Flock's or has a newer format. Nothing was written.

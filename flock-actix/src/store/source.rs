@@ -8,6 +8,26 @@ use crate::store::ddl::{Script, Wanted};
 use crate::store::{Store, StoreError};
 
 /// A URL or a [`Store`], as [`Builder::store`](crate::Builder::store) takes it.
+///
+/// A nest refuses a store that would make stored birds look new:
+///
+/// | case | remedy |
+/// |---|---|
+/// | The name of a new SQLite file has a comment, a `$`, a `;`, a stray quote or an invisible character. | Correct the URL. A file that exists opens under any name. |
+/// | Flock's tables are in a schema that the user doesn't search. | Add `schema=NAME` to the URL. A second store is created only if the URL names its schema. |
+/// | Row-level security may hide rows from the user. Each read of a bird checks this. | Connect as the tables' owner, or add a policy `USING (true)`. A policy on the column `flock` alone works, too, if `flock_nests` has the same. |
+///
+/// # Linking SQLite
+/// The feature `sqlite` compiles SQLite into your program, and `sqlite-system` links the system's
+/// library. You need version 3.37 if only one nest writes to the file, and otherwise 3.51.3.
+///
+/// Flock accepts `rusqlite` 0.32 to 0.41, so that it fits your other dependencies. With the feature
+/// `sqlite`, the version of `rusqlite` decides which SQLite is compiled in; `rusqlite::version()`
+/// returns it.
+///
+/// With `sqlite-system`, `rusqlite` 0.41 links only with SQLite 3.45.3 or later. With an older library,
+/// the linker misses a symbol such as `sqlite3_set_clientdata`. In that case, run `cargo update
+/// rusqlite --precise 0.37.0`.
 #[derive(Clone)]
 pub struct StoreSource(Source);
 

@@ -13,6 +13,9 @@ const DURABLE_IDLE_TIME: Duration = Duration::from_secs(60);
 impl Builder {
     /// Adds a label to this nest. Birds that ask for a label run only on nests that have it: see
     /// [`Bird::NEST_LABELS`](crate::Bird::NEST_LABELS) and [`Start::on`](crate::Request::on).
+    ///
+    /// Labels are compared exactly. The nest's health names one that birds have needed in the last
+    /// minute and that no nest has, for up to 64 combinations of species and labels.
     pub fn label(mut self, label: impl Into<String>) -> Self {
         self.chosen.labels.get_or_insert_default().push(label.into());
         self

@@ -62,6 +62,19 @@ impl Builder {
     ///
     /// Calls from birds and jobs are never refused, nor are those with
     /// [`wait_when_full`](crate::calls::Outgoing::wait_when_full).
+    /// Neither are casts, waits for an outcome, or the repeats that Flock makes of a keyed call. A task
+    /// that a job spawns counts as a new caller.
+    ///
+    /// The calls that arrive before a rush is noticed are all accepted. So some answers of its first
+    /// seconds are late.
+    ///
+    /// These troubles aren't a rush:
+    ///
+    /// - **A slow `hatch` or handler** that awaits something refuses no call.
+    /// - **One hot bird** can't crowd out the others. If calls must be refused, those to birds that
+    ///   already have one are refused first.
+    /// - **A short outage** of the store or of a nest is waited out. About a thousand calls can wait in
+    ///   the flock, shared evenly among its nests. Only further ones are refused.
     pub const fn shed_after(mut self, wait: Duration) -> Self {
         self.chosen.shed_after = Some(wait);
         self

@@ -32,6 +32,9 @@ pub(crate) struct Arguments {
 #[derive(Subcommand)]
 pub(crate) enum Command {
     /// Sum up the flock and its problems
+    ///
+    /// With --json, prints the answer of /api/cluster, and adds `flock`, `calls`, `moving`, `stored`,
+    /// `nest_states` and `bird_states`.
     Status,
     /// List the nests
     Nests,
@@ -43,8 +46,13 @@ pub(crate) enum Command {
         name: String,
     },
     /// Show the recent events of all nests
+    ///
+    /// With --follow, waits up to two minutes for a nest that restarts. With --json, prints one line
+    /// for each event.
     Events(Events),
     /// Call a method that has `#[message(inbox)]`, and print its answer
+    ///
+    /// The exit code is 1 if the method returns an error.
     Call(Call),
     /// Stop a bird and delete its reminders; a stored state stays
     Stop(Confirmed),
@@ -54,6 +62,9 @@ pub(crate) enum Command {
         name: String,
     },
     /// Let a durable bird hatch again from the store, or restart the attempt at one of its jobs
+    ///
+    /// A restart of a bird interrupts its calls, and those attempts that have reported progress. A job
+    /// that is allowed only one attempt can't be restarted.
     Restart {
         /// The bird's name
         name: String,
@@ -68,10 +79,14 @@ pub(crate) enum Command {
     /// List the copies that the store has kept of a bird or a species
     Copies(Copies),
     /// Put a bird's state and maps back, from a kept copy or an export
+    ///
+    /// The bird's followers get a new snapshot. Views lack the bird until they have filled it in again.
     Restore(Restore),
     /// Put back the birds of a species that a release has upgraded
     UndoUpgrade(UndoUpgrade),
     /// List the birds that need attention after a release or a restore
+    ///
+    /// The exit code is 7 if there are any.
     Flagged,
     /// Lower the flags of birds that you have dealt with
     Unflag(Unflag),
@@ -90,6 +105,10 @@ pub(crate) enum Command {
     /// List the jobs, reminders, outbox messages, returns and rows of the inbox that fail
     Failing,
     /// Try failing work now
+    ///
+    /// Like `drop`, this reaches all work that you select, even if `failing` lists only a part. After
+    /// 8 s the command returns, and the nest goes on. Rows of the inbox have no species, so --species
+    /// selects none.
     Retry(Work),
     /// Give failing work up for good; with a bird and --work, any job
     Drop {
@@ -102,6 +121,8 @@ pub(crate) enum Command {
     /// Let a stalled or parked outbox go on at a message, and drop those before it
     Resume(Resume),
     /// Move all birds away from a nest
+    ///
+    /// The nest stays ready. A restart ends the drain, unless the nest has FLOCK_WEIGHT=0.
     Drain(Drain),
     /// Give a drained nest its birds back
     Undrain {
@@ -302,12 +323,17 @@ pub(crate) struct Drain {
 #[derive(Subcommand)]
 pub(crate) enum Views {
     /// Remove the rows of all versions of a view; a nest that still has it fills it again
+    ///
+    /// After 8 s the command returns, and the nest goes on. If that nest stops or the store fails
+    /// before the view is gone, repeat the command.
     Remove(Confirmed),
 }
 
 #[derive(Subcommand)]
 pub(crate) enum Jobs {
     /// Begin no further attempt at this type of job, also after restarts
+    ///
+    /// Attempts that already run go on. Birds can still start such jobs, and these wait.
     Pause {
         /// The type's name
         name: String,
@@ -326,6 +352,8 @@ pub(crate) enum Store {
     /// Add the flocks of an export to a store: all of it, or nothing
     Import(Import),
     /// Print the migrations that a PostgreSQL store lacks, as SQL; change nothing
+    ///
+    /// That includes the migrations for views, which add a trigger that each commit pays for.
     Schema {
         /// The store's URL [default: FLOCK_STORE or FLOCK_STORE_FILE]
         #[arg(long, value_name = "URL")]

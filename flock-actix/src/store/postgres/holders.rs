@@ -1,5 +1,8 @@
 //! Names the sessions that hold a lock for which Flock has waited in vain. The server's error names
 //! neither them nor the lock.
+//!
+//! Up to three are named. None is if the holder has ended, or if several transactions share the lock on
+//! a row.
 
 use flock_proto::BirdName;
 use tokio_postgres::Client;

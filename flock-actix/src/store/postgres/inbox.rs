@@ -2,6 +2,16 @@
 //!
 //! - `calls`: the DDL of a flock's second view, and of the guards of its first.
 //! - `upkeep`: applies that when it can, and warns. `exposure`: finds roles that a lock has missed.
+//!
+//! Logical replication copies no sequences. So on a subscriber, a trigger keeps the sequence of
+//! `flock_inbox` ahead of each row that arrives. If another tool has copied the rows, the next insert
+//! moves the sequence past them. So new calls follow those that wait. Two cases need you to copy the
+//! sequence's value:
+//!
+//! - Your program keeps the ids of calls. Those of rows that were gone before the copy began can be
+//!   given out again.
+//! - A tool without triggers has left the sequence with an old value, and your inserts are
+//!   `SERIALIZABLE`. These move only a sequence that starts again.
 
 mod calls;
 mod exposure;

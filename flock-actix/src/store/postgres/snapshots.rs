@@ -2,6 +2,13 @@
 //!
 //! The server keeps every version of a row that the oldest snapshot might need, and each read of the row
 //! goes through them all. How much that costs depends on the load, so it is measured.
+//!
+//! A nest looks every 5 s. If it finds the same snapshot again, it counts the pages that some look-ups
+//! read. About five are normal, and 50 are a problem.
+//!
+//! A nest notices an old snapshot only if Flock's user may read `pg_stat_activity`. The problem's text
+//! shows the state and the time of another user's session only if Flock's user is a member of
+//! `pg_read_all_stats`.
 
 use std::collections::VecDeque;
 use std::fmt::Write as _;

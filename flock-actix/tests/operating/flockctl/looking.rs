@@ -154,6 +154,6 @@ fn the_manual_has_every_command() {
     let commands = help.split("Commands:\n").nth(1).unwrap().split("\n\n").next().unwrap().lines();
     let names = commands.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
     let names: Vec<_> = names.filter(|name| !["", "help"].contains(name)).collect();
-    let missing: Vec<_> = names.iter().filter(|it| !page.contains(&format!("| `{it}"))).collect();
+    let missing: Vec<_> = names.iter().filter(|it| !page.contains(&format!(" `{it}`"))).collect();
     assert!(names.len() > 10 && missing.is_empty(), "{missing:?} of {names:?}");
 }

@@ -1,4 +1,11 @@
 //! Finds the roles that are locked out of the inbox's table, but can change it through a view.
+//!
+//! A nest with an inbox method looks every 5 s, and names up to ten.
+//!
+//! | a role counts as locked out if | if it is meant to call birds |
+//! |---|---|
+//! | `flock_inbox` has row-level security, and the role has no policy that is `true` | `CREATE POLICY billing ON flock_inbox FOR INSERT TO billing WITH CHECK (true)` |
+//! | default privileges give it the right, and it lacks that on `flock_inbox` | grant it the right on `flock_inbox` |
 
 use tokio_postgres::Client;
 use tokio_postgres::types::Type;

@@ -2,6 +2,19 @@
 //!
 //! A file that ran outside a transaction may have stopped at any statement, and a tool that copies a schema may
 //! leave out the triggers. So this looks for each object that the file creates, and for each of its marks.
+//!
+//! It doesn't insist on indexes, and leaves a disabled trigger alone. Nests use a partial migration if
+//! it has all its tables, views and functions.
+//!
+//! | what is missing | what happens |
+//! |---|---|
+//! | the trigger of `05-copies` | The rest also removes the kept copies of deleted birds. Commits wait while it reads `flock_receipts`. |
+//! | a trigger of `06-views` | The rest also removes the view rows of deleted birds, and has all views filled again. Commits wait while it reads `flock_view_rows`. |
+//! | a table, although later objects of its migration exist | The rest fails, and names the table. An empty one would hide the loss of its rows. |
+//! | the function `flock_commit` | No nest starts, because the tables may be a tool's inexact copy. Create the store again. |
+//!
+//! If you apply the numbered files themselves, give each one transaction, as `psql
+//! --single-transaction` does. They also work without, but may then wait for a lock without limit.
 
 use std::sync::LazyLock;
 
