@@ -202,6 +202,9 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     ///
     /// If a stored state or entry has a value in any other field that its type lacks, the nest reports
     /// [`Problem::FieldDropped`](crate::Problem::FieldDropped). Nil and empty collections don't count.
+    ///
+    /// `OldState::decode` and `Flock::stored_state` don't report a drop inside serde's `flatten`, `tag` or
+    /// `untagged`.
     const DROPPED_FIELDS: &'static [&'static str] = &[];
 
     /// Whether to refuse a value that looks as if a field was renamed: one struct drops a field that isn't

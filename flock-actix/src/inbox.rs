@@ -58,5 +58,27 @@
 //! one `INSERT … SELECT` into `flock_inbox_<flock>`. On SQLite, only `flock_calls_<flock>` tells a
 //! client how many rows a statement has changed. It is a table with ids of its own there, and its column
 //! `inbox_id` has the row's number.
+//!
+//! # Withdrawing rows
+//!
+//! The rows of one `INSERT` have the same `inserted_at`. So you can find a mistaken insert, and delete what
+//! is left of it:
+//!
+//! ```sql
+//! SELECT inserted_at, method, count(*) FROM flock_calls_shop GROUP BY 1, 2 ORDER BY 3 DESC LIMIT 10;
+//!
+//! DELETE FROM flock_calls_shop WHERE id IN (
+//!     SELECT id FROM flock_calls_shop WHERE inserted_at = '2026-03-01 09:30:00.123' ORDER BY id DESC LIMIT 10000)
+//! RETURNING bird, args;
+//! ```
+//!
+//! Repeat the `DELETE` until it finds no row. It returns the rows that never take effect; the others
+//! already have.
+//!
+//! A bird may be handling a row just as you delete it. The store then refuses that commit, and other calls
+//! in the same commit fail with `NotStored`. They had no effect, and Flock repeats those that have a key.
+//!
+//! Until a `DELETE` commits, the birds of its rows wait for it, and on SQLite all commits do. That is the
+//! reason for the `LIMIT`. On PostgreSQL, you can leave it out, which ends the mistake sooner.
 
 pub use crate::durable::inbox::row::InboxRow;

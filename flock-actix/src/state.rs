@@ -1,4 +1,41 @@
 //! What a durable bird keeps beside its [`Stored`](crate::Stored) state: maps, versions and its outbox.
+//!
+//! # Outages
+//!
+//! **If the store is away or full,** the nest repeats its commits, and answers the waiting calls when it is
+//! back. Further calls that write can fail. Awake birds with nothing to commit still answer reads.
+//!
+//! **If one nest alone loses the store,** its durable birds and its share of the reminders go to the other
+//! nests within 15 s. Changes that it couldn't commit fail with `NotStored` or `OutcomeUnknown`. It keeps
+//! its other birds, passes calls on, and isn't ready (`Problem::StoreLost`). The birds return when the
+//! store has worked for 10 s, or up to 160 s after repeated losses. A species that no other nest can run
+//! stays, and a bird that needs this nest's label is unplaced.
+//!
+//! # Two instances
+//!
+//! In a partition or after a freeze, a bird can have two instances. The store accepts a commit only on top
+//! of the version that was read, whatever the clocks and the policy, and the loser reads the row again.
+//! That is slow if both keep writing; `Policy::Majority` avoids it.
+//!
+//! A nest is in doubt while it can't reach a member, and for 5 s after a heal or a pause of its process.
+//! Its birds then compare their rows before they handle messages, which costs one read of the store. If a
+//! machine is gone for good, `Flock::forget` ends the doubt; otherwise it lasts an hour. Nests that don't
+//! know of each other at all notice that within 3 s, and may answer reads from old state until then.
+//!
+//! # Starts and stops
+//!
+//! A bird with an id is first stored when it first changes. A bird that you start under a name has no idle
+//! time by default, and starts again after all nests were down. A stop removes a bird's arguments and
+//! reminders, and keeps its state.
+//!
+//! - `start` returns when the bird's row is committed. It fails with `AlreadyExists` if a sleeping bird has
+//!   the name. For a species that isn't durable, this check is skipped on nests without a store and while
+//!   the store fails.
+//! - `stop` wakes a sleeping bird in order to stop it. Stop durable birds from a nest that has the store:
+//!   other nests don't find a sleeping bird, and don't reach the row of one that is grounded or moving.
+//! - After a `delete` has timed out, the bird may be stopped or erased, and a commit that had begun may
+//!   land within 5 s.
+//! - A bird that is grounded keeps its state. A restart of all nests revives it.
 
 pub use crate::bird::Durable;
 pub use crate::bird::macros::versioned;

@@ -28,6 +28,40 @@
 //! }
 //! # fn main() {}
 //! ```
+//!
+//! # SQL
+//!
+//! In the name of a view's database view, the flock's capitals become small, and all its characters but
+//! ASCII letters and digits become `_`. These three are a stable interface:
+//!
+//! | database view | content |
+//! |---|---|
+//! | `shop_orders` | The rows. A query fails while the view isn't complete, and names the number of missing birds. SQLite words that as an error of a JSON path. |
+//! | `shop_orders_partial` | The same without that check. |
+//! | `flock_view_status` | `flock`, `name` and `missing` for each view. It is complete if `missing` is 0. |
+//!
+//! # Changed views in SQL
+//!
+//! SQL changes to a new version when that is complete, or when no nest has the old one. On PostgreSQL, the
+//! database view keeps its rights, owner, options, comments, defaults, triggers and rules. So does each
+//! column that stays. Default privileges apply only when a view is first created.
+//!
+//! | change of the row | PostgreSQL's view | your objects that depend on it |
+//! |---|---|---|
+//! | none, or another order of the fields | keeps its columns | go on working |
+//! | a new field, at any place | gets a new last column | go on working |
+//! | a field is removed or renamed, or gets another SQL type | is made anew, in the order of the fields | must be dropped first |
+//! | a rollback takes a new field away | is made anew, but if objects depend on it, the column stays and is `NULL` | go on working, unless they use that column |
+//!
+//! So the order of the columns depends on the view's history. Name them in your queries. A rollback counts
+//! as one while the store still has the old version, which is for an hour.
+//!
+//! While the change can't be made, SQL keeps the old version, whose queries fail once a bird has changed.
+//! Health names the dependent objects, the session that is reading the view, or the missing permission, and
+//! the nest tries again every 5 s. Each attempt can make readers wait for half a second.
+//!
+//! In SQLite, the columns always have the order of the fields. Your triggers on the view are kept, and your
+//! views keep working while the columns that they name exist.
 
 /// Derives [`ViewKey`](trait@ViewKey) for an enum or a struct. Keys sort as by `#[derive(Ord)]`.
 pub use flock_actix_macros::ViewKey;
@@ -35,6 +69,34 @@ pub use flock_actix_macros::ViewKey;
 ///
 /// A field's type decides on its column in SQL. `#[view_row(text)]` makes the column text instead, as an enum
 /// needs, and `#[view_row(json)]` makes it JSON.
+///
+/// | field | PostgreSQL | SQLite |
+/// |---|---|---|
+/// | `bool` | `boolean` | 0 or 1 |
+/// | `i8` to `i64`, `u8` to `u32` | `bigint` | integer |
+/// | `u64`, `usize`, `i128`, `u128` | `numeric` | integer; beyond `i64`, a text of its digits |
+/// | `f32`, `f64`; `Duration` in seconds | `double precision`, with NaN and infinities | real; NaN is `NULL` |
+/// | `String`, `char`, `BirdName`; the variant of an enum without fields that derives `ViewKey` | `text` | text |
+/// | `Uuid` | `uuid` | text |
+/// | instants | `timestamptz`, in microseconds | `2026-03-01 09:30:00.000`, in UTC |
+/// | dates | `date` | `2026-03-01` |
+/// | `Option` or `Reverse` of these; a struct with one unnamed field that derives `ViewKey` | the inner type, or `NULL` | the same |
+/// | any with `#[view_row(text)]` | `text`: what serde writes, and its JSON if that is no text. `None` is `NULL`. | the same |
+/// | any other, and any with `#[view_row(json)]` | `jsonb` | what `json_extract` gives |
+///
+/// In SQLite, compare an instant with a text: `placed < datetime('now', '-1 hour')`. Integers are exact.
+/// Inside JSON, one that fits neither `i64` nor `u64` is a text of its digits.
+///
+/// A nest warns of each enum without fields that is JSON. `text` changes the column's type, so the view is
+/// filled anew. `json` keeps the rows, and ends the warning.
+///
+/// In SQL, a NUL in a text is U+FFFD, a time is kept within the years 1 to 9999, and a NaN inside JSON is
+/// `null`. Queries in Rust return all values as they were.
+///
+/// Instants, dates and `Uuid` get these columns only with the feature of their crate's name, and only from
+/// `jiff` 1, `chrono` 0.4, `time` 0.3 and `uuid` 1. Otherwise the field is JSON, and the nest logs a
+/// warning at its start. That includes all times of `jiff` 0.2, and times without a zone, such as
+/// `NaiveDateTime`. For a `timestamptz`, put `SystemTime::from(timestamp)` into the row.
 pub use flock_actix_macros::ViewRow;
 /// Makes a function a view, and implements [`View`] for the rows that it returns.
 ///
@@ -51,6 +113,72 @@ pub use flock_actix_macros::ViewRow;
 /// | `index(field, …)` | an index for SQL on these fields of the row; repeat it for further indexes |
 /// | `version = 2` | raise it if the rows change although the function's own code doesn't |
 /// | `continues = "…"` | keeps the rows of an earlier version through a deploy; [`Builder::check`](crate::Builder::check) prints the text |
+///
+/// Each view needs a row type of its own. The function must not use fields with `#[serde(skip)]`. If it
+/// panics or exceeds a limit, the turn is undone. Deleting a bird removes its rows, and a stopped bird
+/// keeps them.
+///
+/// After a log is trimmed or deleted, the nests remove its rows from `flock_view_rows` in pieces. Until
+/// that is done, queries in Rust are slower, because they check each row against `flock_trash`.
+///
+/// A fill reads a long log in parts. Items are never rewritten, so the function must accept each item that
+/// the log still has.
+///
+/// # Filling
+///
+/// A fill wakes no bird, and goes on after a restart. A bird whose rows are absent or out of date is
+/// *missing*.
+///
+/// | event | what happens |
+/// |---|---|
+/// | The view gets a new version, even by renaming a variable. | The old one is removed an hour after its last nest. |
+/// | You change a called function, a type inside a field or a serde default, and forget to raise `version`. | After each start, the filling nest compares a sample of birds with their rows, and reports a difference in its health. |
+/// | A nest without this version changes a bird: in a rolling deploy, or after a rollback. | The bird is missing until a nest with the view has read it, usually within a second. |
+/// | The function fails for a stored bird, or its state can't be read. | The bird stays missing, and health names it with the cause. Mend the function, or change or delete the bird. |
+/// | You remove the view from the program. | Its rows stay for a rollback, until `flockctl views remove NAME`. |
+///
+/// After a rollback, a bird that only the withdrawn build can read is left out of the view, so that queries
+/// work again. That happens about 10 s after the last nest with another version of the view has gone. The
+/// bird is flagged, and gets its rows back when a nest can read it.
+///
+/// A `continues` holds for one flock, so repeat the option for each. The check offers it only if the stored
+/// version is complete and has a bird. Equal rows don't prove an equal meaning: a new filter may not apply
+/// to any bird yet.
+///
+/// # Indexes
+///
+/// A nest builds indexes in the background, without filling the view anew. If it can't, its health has the
+/// cause and the statement, and it tries again after 5 s to 10 minutes. Each index makes commits slower. A
+/// text must be the only column of its index, and floats and JSON can't have one.
+///
+/// | | PostgreSQL | SQLite |
+/// |---|---|---|
+/// | commits during a build | go on | wait, for about a second at most |
+/// | a build needs | a user who owns `flock_view_rows`, and a `statement_timeout` that is long enough | at most 100,000 rows and 32 MiB in all views together |
+/// | a build waits for | the end of all older transactions, and other builds | the current commit |
+/// | an index of a text serves | `=`, `IN` and `LIKE 'abc%'` | `=`, `IN`, ranges and `ORDER BY` |
+///
+/// Other indexes serve `=`, `IN` and ranges. An index lacks the rows whose first column is `NULL`, so a
+/// query uses it only if it has a condition on that column.
+///
+/// An index is on `flock_view_rows`, and its name begins with `flock_view_rows_by_` and its fields. All
+/// views and versions whose columns have these names and types share it, so a changed view needs no new
+/// one. **Flock drops no index.** When no view asks for it any more, run `DROP INDEX`, on PostgreSQL with
+/// `CONCURRENTLY`.
+///
+/// Some versions of SQLite before 3.42, such as 3.40, can't open a file that has such an index while
+/// `trusted_schema` is off, as it is in a nest. A nest with such a version builds none. Drop the indexes
+/// before you move a file to it.
+///
+/// For any other index, copy the column's expression from the view's definition (`\d+` in psql). On
+/// PostgreSQL, always write `CONCURRENTLY`, or all commits wait:
+///
+/// ```sql
+/// CREATE INDEX CONCURRENTLY orders_by_id ON flock_view_rows (view_id, ((columns ->> 'id:int')::bigint));
+/// ```
+///
+/// Never make it `UNIQUE`, and keep texts that can exceed 2,000 bytes out of a B-tree: a row that an index
+/// refuses holds up its bird.
 pub use flock_actix_macros::view;
 
 pub use crate::durable::views::cursor::Cursor;

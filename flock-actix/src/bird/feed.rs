@@ -282,6 +282,17 @@ impl<B: Publishes> Feed<B> {
     /// }
     /// # fn main() { std::hint::black_box(Room::lock as fn(&Room)); }
     /// ```
+    ///
+    /// A recheck costs one call for each follower.
+    ///
+    /// - A refused follower can still read the events of earlier turns that were on their way.
+    /// - A recheck empties the presence list, also that of `feed.present()`. Each name comes back with the
+    ///   batch after its follower was admitted. `report_presence` tells the bird only of the names that stay
+    ///   away, 2 s after the last one has come back.
+    /// - After a move or a crash, the next instance shows the names that the followers bring along, before it
+    ///   has checked them. A name leaves when its follower is refused.
+    /// - If the bird isn't durable, nothing undoes a recheck, and the new `Start` can also replace events of
+    ///   the messages just before it.
     pub fn recheck_followers(&self) {
         const {
             assert!(

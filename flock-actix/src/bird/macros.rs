@@ -59,6 +59,92 @@
 /// | `#[serde(…)]` | an argument | as on a field, such as `default`, `rename` or `alias` |
 /// | `#[message]` | the only argument | it is an existing message, and keeps its name and bytes |
 ///
+/// A method can't have the name of a method of `BirdRef`, such as `send`. If it calls another method on
+/// `self`, only the outer result decides whether the turn is undone. Nothing is undone in a bird that is
+/// `in_memory`.
+///
+/// A method that takes a whole message has that type as its wire name, as it is written, such as
+/// `Due<u64>`. A species' wire name has 1 to 255 bytes. Leading underscores of an argument don't count. The
+/// expansion needs the dependency `flock-actix` under that name.
+///
+/// # Ids
+///
+/// An id's text becomes part of the bird's name. So `Display` must write different texts for different ids,
+/// and the same text in all builds.
+///
+/// A bird's name appears in the nests' log files, and outlives an erasure. If an id such as an e-mail
+/// address must stay out of both, use a keyed hash of it as the id.
+///
+/// # Hooks and hand-written handlers
+///
+/// Write hooks such as `hatch` and `started` in the block, without `pub`. A message that awaits gets a
+/// `Handler`, whose `Err` undoes nothing.
+///
+/// ```
+/// use actix::prelude::*;
+/// use flock_actix::birds::{Gone, Hatching};
+/// use flock_actix::prelude::*;
+///
+/// #[derive(Hatch)]
+/// struct Seat(Stored<Option<String>>);
+///
+/// #[derive(Message, serde::Serialize, serde::Deserialize)]
+/// #[rtype(result = "u64")]
+/// struct Price;
+///
+/// #[species("seat", id = u32, handlers(Price))]
+/// impl Seat {
+///     async fn hatch(id: u32, bird: &Hatching) -> anyhow::Result<Self> {
+///         anyhow::ensure!(id < 500, Gone);
+///         Self::fill(id, bird) // or, without the derive: Ok(Self(bird.state()?))
+///     }
+/// }
+///
+/// impl Handler<Price> for Seat {
+///     type Result = ResponseFuture<u64>;
+///     fn handle(&mut self, _: Price, _: &mut Context<Self>) -> Self::Result {
+///         Box::pin(async { 42 }) // may await
+///     }
+/// }
+/// ```
+///
+/// # Renaming a species
+///
+/// Keep the original name and prefix for good, as in
+/// `#[species("purchase", id = u64, prefix = "order-", formerly = "order")]`. Metrics, traces and health
+/// show the new name. If you have deployed without one of them, you can mend that:
+///
+/// **The build lacks `formerly`.** Health reports the stored birds as `Problem::UnknownStoredSpecies`, as
+/// it does for a removed species, and their work waits. Add `formerly = "order"`. If the faulty build has
+/// already stored birds under the new name, also add `formerly = "purchase"`, after the first. The nests
+/// then take these birds over, too.
+///
+/// **The build has another prefix.** Health reports the birds with the earlier prefix as
+/// `Problem::BirdsWithoutId`. Go back to that prefix. If both prefixes have birds by then, keep the first
+/// prefix, and move the birds of the second:
+///
+/// 1. List them with `Flock::stored_birds`.
+/// 2. Read the `stored_state` of each, and pass it in a call to the bird with the first prefix.
+/// 3. Delete them.
+///
+/// # From `bird!` to methods
+///
+/// A species can change in a rolling deploy, with its stored data, reminders, waiting messages and keys.
+/// Keep its wire name and prefix, and leave its map without a name. Remove `bird!` and the impls of
+/// `Actor`, `Bird` and `ById`. Add `in_memory` if it wasn't `durable`. List the messages in `handlers(…)`,
+/// and then replace handlers by methods as you like:
+///
+/// | message | method with the same wire name and bytes |
+/// |---|---|
+/// | any type `Add` | `fn add(&mut self, #[message] add: Add)`, which returns the message's result |
+/// | `struct Add { amount: u64 }` | `fn add(&mut self, amount: u64)` |
+/// | `struct Add(u64)` | the same with `#[message(transparent)]`; it can't gain arguments |
+/// | `struct Get;` | `fn get(&self)` |
+/// | listed as `Due<u64> as "due"` | `#[message(name = "due")]` |
+///
+/// `MethodError` has the bytes of a `String`. Check each handler that changes the state and then returns
+/// `Err`: as a method, it loses that change.
+///
 pub use flock_actix_macros::species;
 
 /// Fills the fields of a bird whenever it hatches.

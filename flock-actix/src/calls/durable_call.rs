@@ -63,6 +63,37 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
     /// }
     /// ```
     ///
+    /// Calls with keys aren't ordered. Each costs one commit, and at most one read of the store. After three
+    /// panics the call fails with `Crashed`, and they count as one crash of the bird.
+    ///
+    /// The panics of an ask, and of a keyed call in a job's later attempts, don't count as crashes.
+    ///
+    /// To get the stored answer of a bird that was stopped or deleted, the calling nest needs the store, or the
+    /// bird must have an id.
+    ///
+    /// A keyed call that changes nothing creates no bird, and leaves a stopped one as it is. Only its key
+    /// remains, until that expires. In SQL, `flock_birds` has a deletion marker for such a name, which goes
+    /// after an hour. Exception: a stopped bird with jobs or returns passes them to the next bird of its name,
+    /// which any call then creates.
+    ///
+    /// The encoded answer can be as large as a state. With a larger one the call fails with `NotEncodable`. A
+    /// method is then undone. A hand-written handler takes effect, and the repeats fail, too.
+    ///
+    /// # A repeat must be the same message
+    ///
+    /// Flock compares a repeat with the first call. The order within a map doesn't count, but a set is encoded
+    /// as a list. So use a `BTreeSet` instead of a `HashSet`.
+    ///
+    /// `#[message(not_compared(request_id))]` leaves an argument out of the comparison. Add it in the same
+    /// release as the argument, or a repeat that reaches the other build can fail with `KeyReused`. Such an
+    /// argument can't have `#[serde(rename)]`, and its message can't be `transparent`.
+    ///
+    /// A field that has its default doesn't count either. Flock learns the defaults of a type by decoding a
+    /// message once without each field, and remembers them. One call gets up to 1,024 such trials, with 32 MiB
+    /// in all. So a message of 1 MiB gets 32, and a field beyond those counts in the comparison. So does a
+    /// field whose default differs each time, such as a random id. If a release changes a default, the old
+    /// default in the old build and the new one in the new build count as equal.
+    ///
     /// # Errors
     /// [`KeyReused`](CallError::KeyReused) if the key belongs to another message, and
     /// [`BadKey`](CallError::BadKey) unless it has 1 to 255 bytes. Those of any call.

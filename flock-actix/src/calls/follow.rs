@@ -34,6 +34,8 @@ impl<B: Publishes> BirdRef<B> {
     /// follower only with [`while_ok`](FollowRequest::while_ok), or if the species
     /// [checks its followers](Publishes::CHECKS_FOLLOWERS).
     ///
+    /// If the snapshot's handler returns a future, read the state before, and not within the future.
+    ///
     /// # Errors
     /// A [`FollowError`] if the feed can't take the follower, or if the first call fails.
     pub fn follow<M: Wire>(&self, message: M) -> FollowRequest<B, M>
@@ -59,6 +61,15 @@ impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
     /// Several followers with one name are one entry, which has the value of the newest.
     ///
     /// The name has 1 to 255 bytes, and the encoded value at most 1 KiB.
+    ///
+    /// To change the value, follow again, and then drop the old follower. A name leaves the list 1 s after its
+    /// last follower has ended.
+    ///
+    /// - Changes go out in batches, about every 60 ms. A new follower's own name comes with the next batch.
+    /// - A name also leaves 1 s after its nest is known to be dead.
+    /// - The list outlives moves, crashes and the death of the bird's nest, because the followers bring it to
+    ///   the next instance. Until the first of them has arrived there, `feed.present()` is empty. Names that
+    ///   don't come back leave 2 s after the last one that does.
     pub fn present_as(self, name: &str, value: B::Presence) -> Self {
         Self { presence: Some((name.into(), value)), ..self }
     }
@@ -99,6 +110,8 @@ impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
     /// [`Follow::End`]. If the actor's mailbox stays full, the follower lags, and gets a new snapshot.
     ///
     /// Keep the result in the actor, so that the follower ends with it.
+    ///
+    /// The items don't keep a following bird awake, unless it calls `Awake::touch`.
     pub fn forward_to(self, to: Recipient<Follow<M::Result, B::Event, B::Presence>>) -> Forwarding {
         let (guard, dropped) = oneshot::channel();
         match self.begin() {

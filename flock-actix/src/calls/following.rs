@@ -22,6 +22,19 @@ use crate::feeds::record::Content;
 ///
 /// It can be serialized for a browser. As JSON, it is an object with one of the keys `start`,
 /// `event`, `presence` and `end`.
+///
+/// # Recovery
+///
+/// | what happens | what the follower gets |
+/// |---|---|
+/// | The bird moves or crashes, or its nest dies. | `Start`, from the next instance |
+/// | The follower, or its whole nest, falls 8 MiB behind. | `Start`. |
+/// | A connection between two nests breaks for a few seconds. | the next events, a little later |
+/// | A partition cuts the follower off from the bird. | `Start` from the instance on its own side, and again after the heal if that instance ends or merges |
+/// | Another instance has changed the state of a durable bird. | `Start`, within a few seconds |
+/// | The bird is stopped or deleted. | the remaining events, and `End(Stopped)` |
+/// | The follower's own message panics when it is sent again, for example on a stale cursor. | `End` with `Crashed`. The other followers get `Start`. The crash doesn't count towards the restart limit. |
+/// | The bird is grounded, or the follower's own nest shuts down. | `End` with that `CallError` |
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case", bound = "S: Serialize, E: Serialize, V: Serialize")]
 pub enum Follow<S, E, V = ()> {

@@ -81,6 +81,13 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
     /// move. A value that is there only for a moment may be missed, so let the outcome stay. If the bird
     /// deletes itself during the wait, the method still sees its last state.
     ///
+    /// That last state isn't stored. A waiter misses it if it comes late, if the nest dies, if the commit takes
+    /// more than 4 s, or if its message has more than 4 KiB. So if clients may come late, let a reminder delete
+    /// the bird some time afterwards.
+    ///
+    /// Each wait that ends counts once in `flock_calls_total`, also if it times out. It doesn't count in
+    /// `flock_call_seconds`.
+    ///
     /// # Errors
     /// [`TimedOut`](CallError::TimedOut) after the deadline, which is 30 s by default. That cancels nothing,
     /// so you can wait again. [`NotEncodable`](CallError::NotEncodable) if the method writes; its turn is

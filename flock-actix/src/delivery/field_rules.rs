@@ -1,7 +1,7 @@
 //! Decodes a species' values by its rules for fields that a type drops or seems to have renamed.
 //!
-//! Each value that one build stores and another reads must be decoded here. `docs/reference/releases.md`
-//! lists them.
+//! Each value that one build stores and another reads must be decoded here. `Bird::REFUSES_RENAMES`
+//! says what a refusal does to each. Events of feeds and snapshots of birds in memory aren't examined.
 
 use std::collections::BTreeSet;
 use std::fmt;

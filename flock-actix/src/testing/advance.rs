@@ -61,6 +61,19 @@ impl TestFlock {
     /// Deadlines of calls, idle times and the timers of actix and tokio stay in real time. Keys expire by
     /// this clock only in [the flock's own store](Self::store).
     ///
+    /// Presence and the pauses after crashes stay in real time, too.
+    ///
+    /// Before the first step, it wakes each durable bird that has no idle time and doesn't run, as after
+    /// `restart_all`. So a reminder that `hatch` sets misses no firing.
+    ///
+    /// A step waits for commits, hatches, the attempts of jobs, the handlers of reminders, outbox messages with
+    /// their handlers and returns, and for casts to reach their handlers. It doesn't wait for other futures,
+    /// such as an open long poll or a task that a bird has spawned.
+    ///
+    /// An outbox message that its receiver refuses is tried at each step, and whenever its age has doubled. If
+    /// the receiver can't hatch or panics, an attempt takes real time, and is made only when the age has grown
+    /// 64-fold or reaches a limit.
+    ///
     /// # Panics
     /// - If the flock doesn't [settle in time](Self::settle_within), for example because the store is
     ///   away or a handler hangs. The message says what is unfinished.

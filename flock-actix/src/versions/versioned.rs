@@ -50,6 +50,10 @@ use crate::versions::OldState;
 /// [`Flock::stored_state`](crate::Flock::stored_state). Only a whole value has a version. So such a
 /// type is refused as a field, as a key, in a job, in a reminder and in an outbox, and so is a state such
 /// as `Option<Profile>`. Calls, answers and events carry no version.
+///
+/// In place of `Option<Profile>`, give the version to `struct State(Option<Profile>)`, which has the same
+/// bytes. The items of a log are upgraded as a state is. Stored answers and the rows of views are read
+/// without an upgrade.
 pub trait Versioned: Registered + Sized + 'static {
     /// The version with which this build stores the state, from 1. A state of a higher version is
     /// refused, so an older build never overwrites it.
@@ -72,6 +76,16 @@ pub trait Versioned: Registered + Sized + 'static {
     /// this version, and its bird is [flagged](crate::watching::Flag::Stranded).
     ///
     /// Remove the function in a later release, when you no longer need the rollback.
+    ///
+    /// Values are compared in their encoded form, in which the order of a map or a `HashSet` doesn't count. A
+    /// value doesn't fit if `downgrade` or `upgrade` panics for it. An entry of a map changes its stored
+    /// version only when its bird writes it.
+    ///
+    /// `downgrade` has a cost. Each write also downgrades and upgrades the value, and encodes it several times.
+    ///
+    /// If a stored value is upgraded, and `downgrade` doesn't give that value back, one of the two functions
+    /// loses data. The check fails for such a *lossy upgrade*. A nest that meets one flags the bird, and keeps
+    /// a copy of the old value.
     fn downgrade(&self) -> Option<impl Serialize + DeserializeOwned> {
         None::<()>
     }

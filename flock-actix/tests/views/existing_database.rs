@@ -1,4 +1,4 @@
-//! Runs `docs/build/existing-database.md`: birds beside tables, and wallets that move out of a table and back.
+//! Runs `examples/existing-database`: birds beside tables, and wallets that move out of a table and back.
 //!
 //! `shop` has the guide's steps, `birds` its Rust, and `old_tables` the client of its `hatch`. The tests here
 //! follow the money. Those in `dependents` follow the views, keys, grants and policies on the tables.

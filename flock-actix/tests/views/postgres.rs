@@ -84,7 +84,7 @@ async fn slow_queries_and_a_new_index_delay_no_commit_and_no_wake(site: &Site) {
     .unwrap();
     let (lock, builder) =
         (hold(site, "SELECT pg_advisory_xact_lock(7)").await, hold(site, "COMMIT").await);
-    let guide = std::fs::read_to_string("../docs/reference/views.md").unwrap();
+    let guide = std::fs::read_to_string("src/views.rs").unwrap().replace("/// ", "");
     let create_index = guide.lines().find(|it| it.starts_with("CREATE INDEX")).unwrap();
     let waiting = "SELECT count(*) FROM pg_locks WHERE NOT granted";
     let calls = async {

@@ -155,10 +155,13 @@ async fn the_documentation_the_board_and_the_alerts_name_the_exported_metrics() 
 #[tokio::test]
 async fn each_outcome_of_calls_is_counted_from_0() {
     let nest = watched(Flock::builder("test")).local().await.unwrap();
-    // Another test checks that this table lists the variants of `CallError`.
-    let errors = fs::read_to_string(docs("reference/errors.md")).unwrap();
-    let table = errors.split("\n## ").find(|it| it.starts_with("CallError")).unwrap();
-    let variants = table.lines().filter_map(|row| row.strip_prefix("| `")?.split('`').next());
+    let errors = include_str!("../../src/error.rs");
+    let (_, body) = errors.split_once("pub enum CallError {\n").unwrap();
+    let (body, _) = body.split_once("\n}").unwrap();
+    // rustfmt puts each variant on a line of its own, indented by four spaces.
+    let lines = body.lines().filter_map(|line| line.strip_prefix("    "));
+    let lines = lines.filter(|line| line.starts_with(char::is_uppercase));
+    let variants = lines.filter_map(|line| line.split([' ', '(', ',']).next());
     // A refused call is never made, and counts in `flock_transactions_total`.
     let variants = variants.filter(|it| *it != "Transaction");
     let variants: Vec<_> = variants.chain(["Ok", "Cancelled"]).collect();

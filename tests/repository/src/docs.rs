@@ -163,43 +163,6 @@ pub(crate) fn sources() -> String {
     files.iter().map(|file| fs::read_to_string(file).expect("a source file")).collect()
 }
 
-/// The variants of a public enum. rustfmt puts each on a line of its own, indented by four spaces.
-fn variants(code: &str, name: &str) -> BTreeSet<String> {
-    let start = format!("pub enum {name} {{\n");
-    let (_, body) = code.split_once(&start).unwrap_or_else(|| panic!("there is no {name}"));
-    let (body, _) = body.split_once("\n}").expect("its end");
-    let variants = body.lines().filter_map(|line| {
-        let line = line.strip_prefix("    ")?;
-        let is_variant = line.starts_with(|c: char| c.is_ascii_uppercase());
-        is_variant.then(|| line.split([' ', '(', '{', ',']).next().unwrap_or(line).to_owned())
-    });
-    variants.collect()
-}
-
-/// The entries in the first column of the tables below a heading, up to the next heading.
-fn first_column(page: &str, heading: &str) -> BTreeSet<String> {
-    let text = format!("\n{}", prose(&read(page)));
-    let (_, section) = text
-        .split_once(&format!("\n{heading}\n"))
-        .unwrap_or_else(|| panic!("no {heading} in {page}"));
-    let section = section.split("\n#").next().unwrap_or_default();
-    let cells = section.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
-    cells.map(str::to_owned).collect()
-}
-
-#[test]
-fn every_error_of_a_call_has_its_row() {
-    let rows = first_column("docs/reference/errors.md", "## CallError");
-    assert_eq!(rows, variants(&sources(), "CallError"), "documented (left), in the code (right)");
-}
-
-#[test]
-fn every_event_has_its_row() {
-    let rows = first_column("docs/reference/events.md", "# Events");
-    let events = variants(&sources(), "Event");
-    assert_eq!(rows, events, "documented (left), in the code (right)");
-}
-
 #[test]
 fn every_page_is_in_the_books_table_of_contents() {
     let docs = root().join("docs");

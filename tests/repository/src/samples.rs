@@ -20,7 +20,8 @@ fn samples() -> Vec<Sample> {
         let text = read(&page);
         let page = page.strip_prefix(root()).expect("a page of the repository").to_string_lossy();
         let is_in_book = page.starts_with("docs/") && !page.starts_with("docs/internals/");
-        if !is_in_book && !["README.md", "flock-actix/README.md"].contains(&&*page) {
+        let others = ["README.md", "flock-actix/README.md", "examples/existing-database/README.md"];
+        if !is_in_book && !others.contains(&&*page) {
             continue;
         }
         for (start, _) in text.match_indices("```rust") {

@@ -36,6 +36,10 @@ impl<T> Stored<T> {
     /// The call is repeated for about an hour while the other bird can't answer. It gives up at once if
     /// there is no such bird.
     ///
+    /// It also gives up, with `may_have_run`, once half the lifetime of keys has passed since its first
+    /// attempt. That makes 12 hours by default. The same age applies to a job that runs a transaction with
+    /// `attempt.key()`.
+    ///
     /// # Errors
     /// Those of [`run`](Self::run).
     pub fn ask<B, M>(&mut self, name: &str, call: Outgoing<B, M>) -> Result<String, JobError>

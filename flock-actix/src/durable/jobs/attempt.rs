@@ -213,6 +213,9 @@ impl AttemptError {
 
     /// A final error, such as a declined card. The job gives up, and tells its bird that it has had
     /// **no effect**, in any attempt.
+    ///
+    /// Flock takes your word for it, even if an earlier attempt has timed out. If the error says nothing about
+    /// earlier attempts, as with a rejected password, return [`in_doubt`](Self::in_doubt).
     pub fn permanent(why: impl Display) -> Self {
         Self::new(why, Next::GiveUp { may_have_run: false })
     }
@@ -226,12 +229,16 @@ impl AttemptError {
     /// again after this time, and up to a quarter more. That uses no attempt, and doesn't set `may_have_run`.
     ///
     /// A job is put off only [for a limited time](crate::jobs::JobPolicy::put_off_for), and for at least 100 ms.
+    ///
+    /// If the job has stored a checkpoint, `may_have_run` is set all the same.
     pub fn not_now(time: Duration, why: impl Display) -> Self {
         Self::new(why, Next::PutOff { after: time, is_for_key: false })
     }
 
     /// Like [`not_now`](Self::not_now). Until then, no other job of this type and
     /// [key](crate::jobs::Job::limit_key) begins either, on any nest. They wait for at most an hour.
+    ///
+    /// A nest that starts meanwhile doesn't know of that pause.
     pub fn not_now_for_key(time: Duration, why: impl Display) -> Self {
         Self::new(why, Next::PutOff { after: time, is_for_key: true })
     }

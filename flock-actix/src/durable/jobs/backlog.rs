@@ -1,5 +1,9 @@
 //! How many jobs of each type wait for a slot or a time, for operators. There can be millions, so a nest
 //! estimates that from the index of `wake_at` and a sample of the rows.
+//!
+//! A job is *waiting* if its next attempt is due, *put off* after `not_now`, and *retrying* after a
+//! failure. They are counted every 5 s. Beyond 100 birds, the numbers are estimates, which can miss a rare
+//! type.
 
 use flock_proto::BirdName;
 use serde::{Deserialize, Serialize};

@@ -8,6 +8,13 @@ use crate::codec::{self, Loss};
 use crate::delivery::field_rules::{Decoder, Unfit};
 
 /// The type of a job's checkpoints: see [`Job::CHECKPOINT`](crate::jobs::Job::CHECKPOINT).
+///
+/// If a job doesn't declare it, Flock learns the type only when the job calls `last_checkpoint`. So make
+/// that call first. Without the declaration, Flock also misses a renamed field inside serde's `flatten`,
+/// `tag` or `untagged`, and a field that has become `Versioned`.
+///
+/// To change the type while jobs are under way, make the checkpoint an `untagged` enum of the new and the
+/// old type. Put the new type first, and give it a required field that the old one lacks.
 #[derive(Clone, Copy, Debug)]
 pub struct CheckpointType(Option<TryRead>);
 

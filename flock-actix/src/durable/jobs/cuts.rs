@@ -4,6 +4,8 @@
 //! doesn't count towards the policy's limit. A job that is cut again goes *on probation*: for the first
 //! second of its next attempt, no other suspect begins on the nest. A death in that time isn't excused. Each
 //! further death doubles the probation.
+//!
+//! A probation lasts at most 64 s. From the ninth death on, every death counts.
 
 use serde::{Deserialize, Serialize};
 

@@ -16,6 +16,9 @@ use crate::durable::jobs::stored::{JobFailure, JobResult};
 /// The job is removed in the commit of that method's changes, so they take effect once. If the method
 /// returns an error or panics, its turn is undone, and it gets the same result again after a pause of
 /// 1 s to 10 minutes. The job doesn't run again.
+///
+/// If nobody needs the result, leave the method out, and list the job in the attribute:
+/// `#[species("user", id = u64, jobs(Welcome))]`. A job that gives up is still logged.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Done<J: Job> {

@@ -175,6 +175,9 @@ impl<T> Stored<T> {
     /// The `name` is for [`cancel_job`](Self::cancel_job) and for operators. Several jobs may have one
     /// name. A bird's jobs run at the same time, and end in any order.
     ///
+    /// Each commit of a bird writes all its jobs, and their number is limited. For thousands of mails, give
+    /// each recipient a bird, or start the next batch when one has ended.
+    ///
     /// # Errors
     /// See [`JobError`]. Nothing has changed then.
     pub fn run<J: Job>(&mut self, name: &str, job: J) -> Result<String, JobError> {

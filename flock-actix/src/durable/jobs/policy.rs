@@ -11,6 +11,39 @@ use crate::durable::jobs::limits::limit::{Limits, Rate};
 /// # use std::time::Duration; use flock_actix::jobs::JobPolicy;
 /// const POLICY: JobPolicy = JobPolicy::new().timeout(Duration::from_secs(600)).attempts(3);
 /// ```
+///
+/// All keys have the same limits. To give some tenants higher ones, start their jobs as a second type.
+///
+/// # Fairness
+///
+/// A running attempt holds a *slot*. The keys get slots in rotation. Within one key, a nest begins the
+/// oldest job of its awake birds first.
+///
+/// - One key gets at most three quarters of the slots that the other keys leave. The last eighth of all
+///   slots goes only to keys that have no running attempt, one slot to each. Both rules apply to the slots
+///   of each nest, and to `at_once_in_flock`. For example, a customer with 64 hanging webhooks takes 48 of
+///   64 slots, and a second one takes 8 more. The last 8 are left for other customers.
+/// - After 32 failures in a row, of one key or of the whole type, a slot rests for a second after each
+///   further failure. So in an outage, a job can be shown as waiting for a slot while no attempt runs.
+///
+/// # When the flock can exceed a limit
+///
+/// - **In a partition,** each side that may run birds applies the limits by itself. So does a nest that was
+///   frozen until the others declared it dead. If a limit must hold even then, let only the majority run.
+/// - **When an attempt is cut short** by a kill, a deploy or its time-out, the next one can begin while the
+///   service still works on the first request. Flock counts only the attempts that run. So with a limit of
+///   two at once, the service can briefly see four requests. A repeat has the same `attempt.key()`.
+/// - **When a nest dies,** or leaves while the store fails, the attempts that it has begun in its last
+///   seconds may not count against a rate.
+///
+/// # During a deploy
+///
+/// After a change of the members, no job with limits begins until all nests have reported their attempts.
+///
+/// - If two builds have different limits, the stricter ones hold.
+/// - A nest whose build lacks the limits ignores them, and health says so.
+/// - Limits and pauses go by the name of the job's type, as it is written in `Done<…>`. While a deploy
+///   renames a type, each of the two names has the limits for itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use]
 pub struct JobPolicy {
@@ -117,6 +150,21 @@ impl JobPolicy {
     }
 
     /// Sets how many attempts begin within any span of this length, in the whole flock. Default: no limit.
+    ///
+    /// All `count` attempts can begin at once. Repeats count, and so do attempts that are put off. For a daily
+    /// quota, keep a count in a bird's state.
+    ///
+    /// A rate holds through deploys, because each nest stores when its attempts have begun. That costs up to
+    /// one commit a second. A nest that dies loses the starts of its last second, or of one period if that is
+    /// 5 s or less.
+    ///
+    /// One nest counts for the whole flock. If its successor can't know the earlier starts, it spreads the
+    /// attempts evenly over its first period. A span that includes the change can then have up to twice the
+    /// rate. That happens in these cases:
+    ///
+    /// - The store lacks the capability `COPIES`.
+    /// - A nest fails to store its starts within 2 s of the change.
+    /// - The starts can't be read, or are more than 1,000,000. The nest logs a warning.
     ///
     /// # Panics
     /// Unless `count` is 1 to 1,000,000, and `period` is 1 ms to an hour.

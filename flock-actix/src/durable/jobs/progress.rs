@@ -27,6 +27,26 @@ use crate::error::amounts::check_size;
 ///
 /// Reports arrive in order, before the job's [`Done`](crate::jobs::Done), and only from the attempt that
 /// runs now. They aren't stored, and cost no commit unless the method writes.
+///
+/// If the method returns an error, the report is lost. If the bird crashes, an attempt that has reported
+/// fails, and the next one begins from the checkpoint. Only the last attempt that the policy allows runs
+/// on.
+///
+/// # Attempts that wait for their bird
+///
+/// An attempt waits for its bird in `checkpoint`, and in `report` once the bird is 256 reports or 1 MiB
+/// behind. If the bird's row is locked, or the bird can't hatch, Flock ends the attempt after 10 s of such
+/// waiting. Another job can then have its slot. The next attempt follows when the bird works again.
+///
+/// Such an attempt doesn't count towards `attempts`. Nor does one that fails after the store has failed to
+/// commit its checkpoint.
+///
+/// There are three exceptions:
+///
+/// - After eight such attempts without progress, further ones count. The job may be the cause itself.
+/// - While the store fails or is slow for all birds, the attempt goes on waiting.
+/// - A job with one attempt waits for as long as its `timeout`, if that is longer. It then ends with
+///   `may_have_run`.
 #[non_exhaustive]
 pub struct JobProgress<J, T = String> {
     /// The name that the bird gave the job.

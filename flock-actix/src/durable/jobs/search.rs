@@ -3,6 +3,13 @@
 //! A nest wakes the first birds of a type's queues, so that they are ready when a slot becomes
 //! free. It stops once enough of them wait: see `wants_more` in `slots/rota.rs`. A nest of weight 0
 //! wakes no bird for its free slots.
+//!
+//! A sleeping bird whose jobs have several types or keys waits in the queue of the oldest job whose type
+//! isn't paused. It wakes every five minutes for the others.
+//!
+//! A bird that Flock has woken for a slot stays awake for it, even if its idle time is short. It still
+//! falls asleep if the nest's budget of memory requires that, or if more than 16,384 birds wait for the
+//! type on its nest. It is then woken again within 30 s.
 
 use crate::durable::format::wake_at::Queue;
 use crate::durable::jobs::nest_jobs::NestJobs;

@@ -138,6 +138,9 @@ impl<T: Serialize + DeserializeOwned + 'static> StoredLog<T> {
     ///
     /// While a map has moved only in part, a turn that calls [`push`](Self::push) is undone, because its
     /// item would come before older ones.
+    ///
+    /// Call `move_from` again until it returns `true`, for example from a reminder. Until then, insert new
+    /// items into the map.
     pub fn move_from<K: Ord + Clone, V>(
         &mut self,
         map: &mut StoredMap<K, V>,

@@ -45,6 +45,8 @@ impl<T> Stored<T> {
     /// The message is delivered with the first turn of its handler. Later turns aren't repeated after a
     /// crash, so the receiver should make its changes without awaiting.
     ///
+    /// A bird stays awake until its outbox is empty, and each of its commits writes the whole outbox.
+    ///
     /// # Errors
     /// The outbox is full, or the message can't be stored or returned: see [`OutboxError`]. Nothing has
     /// changed then, so send before you change the state.

@@ -15,6 +15,17 @@ use crate::durable::outbox::stored::EncodedUndelivered;
 ///
 /// It arrives as a [reminder](crate::Stored::remind) does, so the changes of its handler take effect
 /// once.
+///
+/// | the receiver | the message comes back |
+/// |---|---|
+/// | doesn't exist, or has another species | at once |
+/// | returns `Err` from its method, or makes a change that can't be encoded or exceeds a limit | at once |
+/// | panics in its method | after three panics in a row |
+/// | can't be reached, can't hatch, doesn't accept this type of message, or is grounded after too many crashes | after an hour (`Builder::deliver_within`) |
+///
+/// These panics don't count as crashes of the receiver. No message comes back during an outage of the
+/// store, but the outage counts towards that hour. A stopped sender keeps its returned messages for the
+/// next bird of its name, and a deleted one drops them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Undelivered<M> {

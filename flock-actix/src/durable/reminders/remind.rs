@@ -26,6 +26,9 @@ impl<T> Stored<T> {
     /// `hatch` may set the same reminder each time. One that is due then still fires, and a periodic
     /// one that counts from now keeps its rhythm. Setting the same `Cron` again changes nothing.
     ///
+    /// To delete a bird that is no longer used, set the same reminder at each use, as in
+    /// `state.remind("idle", 30 * DAY)`. Let its method call `state.delete()`.
+    ///
     /// # Errors
     /// Nothing has changed after any of these:
     ///

@@ -58,6 +58,34 @@ use crate::versions::{OldState, versioned};
 /// The whole state is encoded after each turn that writes. If it can't be encoded and read back, or
 /// is larger than [`snapshot_bytes`](crate::Builder::snapshot_bytes) (1 MiB), the turn is undone,
 /// and its call fails with [`CallError::NotEncodable`].
+///
+/// # Undoing
+///
+/// An undo takes back the turn's changes to the state, maps, logs, views and reminders. It also takes back
+/// its jobs, outbox messages and events, and a deletion. Plain fields keep their changes, unless the bird
+/// has panicked.
+///
+/// Keep caches in plain fields, and not in `#[serde(skip)]` fields of the state. An undo decodes the
+/// earlier state anew, so skipped fields get their defaults.
+///
+/// Timers and messages that an undone method has given to `ctx` still run. Exceeding a limit never grounds
+/// a bird. If a hand-written handler or a timer exceeds one, the bird hatches again.
+///
+/// # Hand-written handlers
+///
+/// A `ResponseFuture` has one turn. A `ResponseActFuture` or an `AtomicResponse` has several, and each
+/// commits by itself. The answer waits for the state at the future's end.
+///
+/// A stored map or log that `hatch` doesn't ask for stays as it is, and the nest logs a warning.
+///
+/// If a handler of several turns fails with `Crashed` or `Interrupted`, its last turn isn't stored, but
+/// earlier ones may be.
+///
+/// A future that holds the guard of `write()` across an await keeps its turn open. The bird's other
+/// messages and answers wait until the guard is dropped, and the nest logs a warning.
+///
+/// The answer to a message sent to `ctx.address()` doesn't wait for the commit. A `ResponseFuture` or
+/// `ResponseActFuture` that an undone turn has woken directly, as in a long poll, fails with that turn.
 pub struct Stored<T> {
     value: Rc<RefCell<T>>,
     pub(in crate::durable) turns: Rc<Turns>,

@@ -15,6 +15,8 @@ use crate::durable::views::cell::Cell;
 use crate::store::views::ColumnType;
 
 /// A type that can sort the rows of a view. [Derive](macro@crate::views::ViewKey) it for your own.
+///
+/// Several rows can have the same key. Their order is arbitrary, but fixed.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` can't be the key of a view",
     label = "Flock doesn't know how this type sorts",

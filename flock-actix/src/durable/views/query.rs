@@ -28,6 +28,12 @@ const MANY: u64 = 10_000;
 const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
 
 /// A query of the view `V`, from [`Flock::view`]. `Keys` are the key fields that have no condition yet.
+///
+/// Each query sees one moment, but each page is a query of its own. So a row whose key changes between two
+/// pages may be missed or seen twice.
+///
+/// A nest runs four queries at a time, and opens further connections for slow ones, so that commits and
+/// wakes go on. A query that takes 30 s fails. PostgreSQL then ends a count, too; SQLite finishes it.
 #[must_use = "a query does nothing until `.page(n)`, `.all()` or `.count()` is awaited"]
 pub struct Query<V: ViewRow, Keys = <V as ViewRow>::Key> {
     selection: Selection,

@@ -2,6 +2,9 @@
 //!
 //! No restore changes a bird's arguments or the items of its logs. If the old build can't read those, the
 //! bird would lose its changes for nothing.
+//!
+//! A nest judges this by its own types. If it runs the new build or lacks these types, it leaves each bird
+//! alone in which such a value has a version above 1. `--stranded` puts these birds back all the same.
 
 use std::sync::Arc;
 

@@ -1,4 +1,8 @@
 //! Takes back the upgrades of a species' states and entries, a page of birds for each request.
+//!
+//! A bird with an entry in the new version needs `--changed`. One with an entry that the release has added
+//! also needs `--force`, which removes it. Entries that the release has removed aren't put back;
+//! `flockctl copies` has their old values. `old_build.rs` has the rules for logs and arguments.
 
 use std::sync::{Arc, Mutex};
 

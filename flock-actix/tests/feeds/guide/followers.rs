@@ -1,4 +1,4 @@
-//! The followers that the manual shows.
+//! Followers of the manual's board: a stream and an actor.
 
 use std::collections::BTreeMap;
 

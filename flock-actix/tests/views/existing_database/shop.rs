@@ -8,8 +8,10 @@ use crate::postgres::url;
 use crate::site::{Site, filled};
 
 const GUIDE: &str = concat!(
-    include_str!("../../../../docs/build/existing-database.md"),
-    include_str!("../../../../docs/reference/views.md"),
+    include_str!("../../../../examples/existing-database/README.md"),
+    "```sql\n",
+    include_str!("../../../../examples/existing-database/replace_table.sql"),
+    "```",
 );
 
 /// The guide's only block of SQL that begins with these words.
