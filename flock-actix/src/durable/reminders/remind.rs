@@ -26,6 +26,9 @@ impl<T> Stored<T> {
     /// `hatch` may set the same reminder each time. One that is due then still fires, and a periodic
     /// one that counts from now keeps its rhythm. Setting the same `Cron` again changes nothing.
     ///
+    /// Times follow the clock of the bird's nest. If that is an hour ahead, reminders fire early. A retry
+    /// that is scheduled meanwhile comes up to an hour late once the clock is corrected.
+    ///
     /// To delete a bird that is no longer used, set the same reminder at each use, as in
     /// `state.remind("idle", 30 * DAY)`. Let its method call `state.delete()`.
     ///

@@ -38,7 +38,7 @@ pub(super) use calls::{
 pub(super) use commits::{committed, store_goes_back, stored_reminder_fires};
 pub(super) use diaries::{
     Errand, check_letters, diary_may_stop, errand_begins, errand_ends, line_written, set_stranger,
-    unanswered_line, unhandled_line,
+    set_wrong_clock, unanswered_line, unhandled_line,
 };
 pub(super) use feeds::{
     bird_is_told, bird_sees, count_present, feed_item, feeds_amiss, follower_begins, follower_ends,

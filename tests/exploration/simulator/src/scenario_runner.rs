@@ -492,6 +492,7 @@ impl ScenarioRunner<'_> {
                 self.posts[host].name(),
                 if wrong { "the clock is set wrong" } else { "the clock is corrected" },
             );
+            ledger::set_wrong_clock(self.posts[host].name(), wrong);
             ledger::did(|did| did.clocks += 1);
             self.amiss = self.amiss.max(ledger::now() + AFTERMATH);
             self.posts[host].set_clock(Duration::from_secs(if wrong { 3_600 } else { 0 }));

@@ -186,7 +186,7 @@ impl Handler<Undelivered<Letter>> for Diary {
 impl Handler<Due<u64>> for Diary {
     type Result = Result<(), Retry>;
     fn handle(&mut self, due: Due<u64>, _: &mut Context<Self>) -> Self::Result {
-        ledger::stored_reminder_fires(self.id, due.value);
+        ledger::stored_reminder_fires(self.flock.name(), self.id, due.value);
         self.write(Line::Reminded(due.value));
         Ok(())
     }
@@ -195,7 +195,7 @@ impl Handler<Due<u64>> for Diary {
 impl Handler<Due<Slow>> for Diary {
     type Result = ResponseActFuture<Self, Result<(), Retry>>;
     fn handle(&mut self, due: Due<Slow>, _: &mut Context<Self>) -> Self::Result {
-        ledger::stored_reminder_fires(self.id, due.value.0);
+        ledger::stored_reminder_fires(self.flock.name(), self.id, due.value.0);
         Box::pin(self.write_later(Line::Reminded(due.value.0)).map(|(), _, _| Ok(())))
     }
 }

@@ -76,8 +76,9 @@ pub(crate) fn committed(write: &Write) {
 }
 
 /// Checks that the turn which has set this reminder is committed.
-pub(crate) fn stored_reminder_fires(diary: u64, number: u64) {
+pub(crate) fn stored_reminder_fires(nest: &str, diary: u64, number: u64) {
     with(|ledger| {
+        ledger.note(nest, format_args!("reminder {number} of diary-{diary} fires"));
         let has_cause =
             |all| lines_of(all, diary).any(|it| matches!(it, Line::Planned(n, _) if n == number));
         let commits = &ledger.commits;
@@ -86,7 +87,7 @@ pub(crate) fn stored_reminder_fires(diary: u64, number: u64) {
             ledger
                 .fail("I26", format!("reminder {number} of diary-{diary} fires, but isn't stored"));
         }
-        ledger.diaries.note_firing(number, ledger.now);
+        ledger.diaries.note_firing(number, nest);
     });
 }
 

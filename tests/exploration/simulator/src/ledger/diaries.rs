@@ -22,8 +22,10 @@ pub(super) struct Diaries {
     stops: BTreeMap<u64, u64>,
     /// When each line was first asked for.
     asked: BTreeMap<Line, u64>,
-    /// The reminders that a clock which was ahead has fired. A retry follows that clock, too.
-    fired_early: BTreeSet<u64>,
+    /// The nests whose clocks are an hour ahead.
+    wrong_clocks: BTreeSet<String>,
+    /// The reminders that such a nest has fired. A retry follows its clock, and so comes after the scenario.
+    fired_by_wrong_clock: BTreeSet<u64>,
     /// The letters whose senders' commits the store has lost. They may have been on their way.
     lost_letters: BTreeSet<u64>,
     /// Whether a nest that the flock doesn't know of may have changed the diaries.
@@ -67,6 +69,13 @@ pub(crate) fn errand_begins(number: u64, errand: Errand) -> Begun {
 
 pub(crate) fn set_stranger(has_stranger: bool) {
     with(|ledger| ledger.diaries.has_stranger = has_stranger);
+}
+
+pub(crate) fn set_wrong_clock(nest: &str, is_wrong: bool) {
+    with(|ledger| match is_wrong {
+        true => ledger.diaries.wrong_clocks.insert(nest.into()),
+        false => ledger.diaries.wrong_clocks.remove(nest),
+    });
 }
 
 pub(crate) fn line_written(life: u64, line: Line) {
@@ -129,10 +138,9 @@ impl Ledger {
 }
 
 impl Diaries {
-    pub(super) fn note_firing(&mut self, number: u64, now: u64) {
-        let later = Line::Planned(number, now + 1000)..=Line::Planned(number, u64::MAX);
-        if self.asked.range(later).next().is_some() {
-            self.fired_early.insert(number);
+    pub(super) fn note_firing(&mut self, number: u64, nest: &str) {
+        if self.wrong_clocks.contains(nest) {
+            self.fired_by_wrong_clock.insert(number);
         }
     }
 
@@ -206,7 +214,7 @@ impl Diaries {
             }
             Line::Planned(number, _) => {
                 exists(diary, Line::Reminded(number))
-                    || self.fired_early.contains(&number)
+                    || self.fired_by_wrong_clock.contains(&number)
                     || self.stops.get(&diary) >= self.asked.get(&line)
             }
             _ => true,
