@@ -16,7 +16,7 @@ use crate::durable::storage::client::PATIENCE;
 use crate::durable::transactions::scope;
 use crate::error::RequestError;
 use crate::flock::Flock;
-use crate::repair::end_request::EndRequest;
+use crate::repair::end_request::{EndRequest, runs_without_store};
 use crate::repair::erasure;
 use crate::store::{Capabilities, ListedBird, Status};
 use crate::versions::{OldState, versioned};
@@ -56,6 +56,9 @@ impl Flock {
     /// The keys still prevent a second effect: a repeat fails with
     /// [`CallError::Erased`](crate::CallError::Erased). So they and the bird's name stay in the store
     /// until they expire. Backups and the database's own files may keep more.
+    ///
+    /// A sleeping bird is woken first, so that the nests can refuse the calls and transactions that began
+    /// before the erasure. If it must not hatch, delete it first.
     ///
     /// After an error, repeat the request. It goes on where it has stopped.
     ///
@@ -186,8 +189,9 @@ impl Flock {
         let wanted = name.clone();
         let registered = self.core().inspect(move |nest| Some(nest.find(&wanted)?.species));
         match registered.await.flatten() {
-            Some(species) => self.plane().view().is_durable(species),
-            None => !matches!(storage.reads.preview(name).await, Ok(None)),
+            Some(species) if self.plane().view().is_durable(species) => true,
+            Some(species) if runs_without_store(self, species) => false,
+            _ => !matches!(storage.reads.preview(name).await, Ok(None)),
         }
     }
 

@@ -29,27 +29,43 @@ pub(crate) struct EndRequest {
 impl EndRequest {
     /// A sleeping bird is woken, so that the registry orders the stop against calls and starts.
     pub(crate) async fn stop(self) -> Result<(), RequestError> {
-        let plane = self.flock.plane();
         let registered = self.registered().await?;
-        if registered.is_some_and(|species| !plane.view().is_durable(species)) {
+        if registered.is_some_and(|species| runs_without_store(&self.flock, species)) {
             return self.stop_registered().await;
         }
-        let row =
-            self.storage.reads.load_patiently(&self.name).await.map_err(RequestError::Store)?;
-        let Some(Row { species, record, .. }) = row.filter(|row| row.status == Status::Live) else {
-            return self.stop_registered().await;
-        };
+        let Some(row) = self.live_row().await? else { return self.stop_registered().await };
         if registered.is_none() {
-            // If the bird doesn't wake, this request marks its row.
-            let within = PATIENCE.min(self.time_left()? / 2);
-            let _ =
-                wake::wake(plane, &self.name, SpeciesId::of(&species), plane.hlc(), within).await;
+            self.wake(&row).await?;
         }
-        self.reach(Goal::Stop(Record::decode(&record).ok().map(|record| record.birth))).await
+        self.reach(Goal::Stop(Record::decode(&row.record).ok().map(|record| record.birth))).await
+    }
+
+    /// Wakes a sleeping bird as `stop` does, so that no earlier call or transaction starts it again.
+    pub(crate) async fn wake_and_delete(&self) -> Result<(), RequestError> {
+        if self.registered().await?.is_none()
+            && let Some(row) = self.live_row().await?
+        {
+            self.wake(&row).await?;
+        }
+        self.delete().await
     }
 
     pub(crate) async fn delete(&self) -> Result<(), RequestError> {
         self.reach(Goal::Erase(self.storage.random())).await
+    }
+
+    async fn live_row(&self) -> Result<Option<Row>, RequestError> {
+        let row = self.storage.reads.load_patiently(&self.name).await;
+        Ok(row.map_err(RequestError::Store)?.filter(|row| row.status == Status::Live))
+    }
+
+    async fn wake(&self, row: &Row) -> Result<(), RequestError> {
+        let plane = self.flock.plane();
+        let species = SpeciesId::of(&row.species);
+        let within = PATIENCE.min(self.time_left()? / 2);
+        // If the bird doesn't wake, this request writes its row.
+        let _ = wake::wake(plane, &self.name, species, plane.hlc(), within).await;
+        Ok(())
     }
 
     async fn reach(&self, goal: Goal) -> Result<(), RequestError> {
@@ -111,4 +127,11 @@ impl EndRequest {
         let left = self.deadline.since(self.storage.clocks.now());
         if left.is_zero() { Err(RequestError::TimedOut) } else { Ok(left) }
     }
+}
+
+/// False also if no nest has the species, because only the store can tell then.
+pub(crate) fn runs_without_store(flock: &Flock, species: SpeciesId) -> bool {
+    let view = flock.plane().view();
+    let mut profiles = view.members().iter().flat_map(|it| &it.profile);
+    !view.is_durable(species) && profiles.any(|it| it.species.contains(&species))
 }

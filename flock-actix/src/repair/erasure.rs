@@ -37,7 +37,7 @@ pub(crate) async fn erase(request: EndRequest) -> Result<(), RequestError> {
     // First, so that none of these rows starts the bird again.
     let had_rows =
         inbox::erase(&request.storage, &request.name).await.map_err(RequestError::Store)?;
-    let was_deleted = match request.delete().await {
+    let was_deleted = match request.wake_and_delete().await {
         Err(RequestError::NoSuchBird) => false,
         deleted => deleted.map(|()| true)?,
     };

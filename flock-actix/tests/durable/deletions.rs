@@ -1,8 +1,10 @@
 //! A deletion takes effect once and in time, and leaves nothing of what it erases.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use flock_actix::store::Status;
+use flock_actix::testing::TestFlock;
 use flock_actix::{Event, RequestError};
 use harness::TempDir;
 
@@ -92,4 +94,22 @@ async fn what_is_erased_or_removed_is_not_in_the_sqlite_file() {
     bench.nest(0).delete("clerk-1").await.unwrap();
     bench.nest(0).stop("vault").await.unwrap();
     assert_eq!(found().await, [false; 2]);
+}
+
+#[simulated::test]
+async fn a_stop_marks_the_row_of_a_bird_whose_species_has_no_nest() {
+    let store = Valve::default();
+    let shared = store.clone();
+    let is_first = AtomicBool::new(true);
+    let flock = TestFlock::with(2, move |nest| match is_first.swap(false, Ordering::Relaxed) {
+        true => nest.store(shared.clone()).species::<List>().data(Diary::default()),
+        false => nest.store(shared.clone()),
+    });
+    let flock = flock.await;
+    let list = flock.nest(0).start::<List>("list-1", 1).await.unwrap();
+    push(&list, 1).await.unwrap();
+    flock.nest(0).leave().await.unwrap();
+    eventually(async || flock.nest(1).nests().await.len() == 1).await;
+    assert_eq!(flock.nest(1).stop("list-1").await, Ok(()));
+    assert_eq!(store.row("list-1").await.map(|it| it.status), Some(Status::Stopped));
 }

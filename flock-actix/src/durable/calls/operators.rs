@@ -8,7 +8,7 @@ use bytes::Bytes;
 use flock_proto::BirdName;
 
 use crate::collections::SortedSet;
-use crate::durable::format::receipts::{CallReceipt, FROM_BIRDS};
+use crate::durable::format::receipts::{CallReceipt, FROM_BIRDS, PartReceipt};
 use crate::durable::format::time::micros;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
@@ -76,6 +76,10 @@ pub(crate) async fn erase_page(
     let Some((last, _)) = page.last().cloned() else { return Ok(None) };
     let mut changes = Changes::default();
     for (key, receipt) in page {
+        // It has no answer, and without it the transaction's repeat would report success.
+        if PartReceipt::has_key(&key) && PartReceipt::is_discarded(&receipt.value) {
+            continue;
+        }
         let erased = CallReceipt::ERASED.encode(receipt.life);
         changes.receipts.extend((erased != receipt).then_some((key, erased)));
     }

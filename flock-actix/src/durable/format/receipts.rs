@@ -198,6 +198,10 @@ impl PartReceipt {
         CallReceipt { digest: 0, outcome: Some(Ok(Self::FORMAT.into())) }.encode(life)
     }
 
+    pub(crate) fn has_key(receipt_key: &[u8]) -> bool {
+        receipt_key.starts_with(Self::PREFIX)
+    }
+
     pub(crate) fn is_discarded(value: &Bytes) -> bool {
         CallReceipt::decode(value).is_ok_and(|it| it.outcome == Some(Err(CallError::Discarded)))
     }

@@ -100,6 +100,21 @@ async fn a_transaction_does_not_bring_back_a_bird_that_slept_when_it_began() {
     assert_eq!(paid.await, Err(CallError::NoSuchBird));
 }
 
+#[simulated::test]
+async fn a_transaction_that_waits_for_the_store_does_not_bring_back_a_sleeping_bird() {
+    let mut bench = Bench::with(1, |nest| nest.species::<Purse>()).await;
+    purses(bench.nest(0), [1])[0].add(1).await.unwrap().unwrap();
+    bench.flock.restart_all().await;
+    let [user, cart] = purses(bench.nest(0), [1, 2]);
+    // A nest's first transaction commits a note before it wakes any bird.
+    bench.store.set(Commits::Wait);
+    let mut paid = Box::pin(pay("key", &user, &cart, 5));
+    assert!(is_held(&mut paid).await);
+    bench.store.set(Commits::Pass);
+    bench.nest(0).erase(user.name().as_str()).await.unwrap();
+    assert_eq!(paid.await, Err(CallError::NoSuchBird));
+}
+
 /// Does to the bird's keys what a restore does. Returns them with the values that they had.
 async fn discard_keys(store: &Valve, purse: &BirdRef<Purse>) -> String {
     let row = store.row(purse.name().as_str()).await.unwrap();
@@ -131,6 +146,8 @@ async fn a_repeat_is_told_that_a_restore_has_discarded_a_part() {
     discard_keys(&bench.store, &witness).await;
     assert_eq!(pay().await, Ok(Ok(5)));
     let stored_form = discard_keys(&bench.store, &payee).await;
+    assert_eq!(pay().await, Err(CallError::Discarded));
+    bench.nest(0).erase(payee.name().as_str()).await.unwrap();
     assert_eq!(pay().await, Err(CallError::Discarded));
     assert_eq!(stored_form, "6bff00706172744c5d0802414c66081ab7c7646b00ce70: 00000000000000000001");
 }

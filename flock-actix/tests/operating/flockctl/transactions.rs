@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use flock_actix::Flock;
 use flock_actix::transactions::Transact as _;
+use flock_actix::{CallError, Flock};
 use harness::TempDir;
 
 use crate::flockctl::program::{Ctl, row};
 use crate::flockctl::purse::faulty::{Purse, PurseCalls as _};
-use crate::flockctl::purse::nest;
+use crate::flockctl::purse::{nest, purse};
 use crate::flockctl::restores::{coins, copies, upgraded};
 use crate::flockctl::stores::on;
 
@@ -55,6 +55,10 @@ async fn only_a_bird_that_a_transaction_has_changed_needs_force_to_go_back() {
     let forced = ctl.ok("undo-upgrade purse 2 --changed --force --yes");
     assert!(forced.contains("HAS LOST ITS PART OF A TRANSACTION\npurse-1\n"), "{forced}");
     assert_eq!([coins(&first, 0).await, coins(&first, 1).await], ["a b"; 2]);
+
+    let [one, other, read] = [0, 1, 2].map(|id| purse(&first, id));
+    let repeat = read.transaction("fill", "put", &[0_u32, 1, 2]).with(&one).with(&other);
+    assert_eq!(repeat.run(async |_| Ok::<(), ()>(())).await, Err(CallError::Discarded));
 }
 
 #[tokio::test]
