@@ -53,7 +53,8 @@ pub fn retry<T>(mut attempt: impl FnMut() -> anyhow::Result<T>) -> anyhow::Resul
 
 /// Waits until `count` has reached `goal`, however slowly. Fails if it doesn't grow for a minute.
 pub fn reach(goal: usize, mut count: impl FnMut() -> anyhow::Result<usize>) -> anyhow::Result<()> {
-    let (mut most, mut has_grown) = (0, Instant::now());
+    let mut most = 0;
+    let mut has_grown = Instant::now();
     loop {
         match count() {
             Ok(now) if now >= goal => return Ok(()),

@@ -16,7 +16,8 @@ fn a_customer_buys_seats_in_two_shows_and_is_erased_while_the_books_stay() {
     if !is_installed("chromedriver") {
         return;
     }
-    let (_core, provider) = (Core::take(), sandbox());
+    let _core = Core::take();
+    let provider = sandbox();
     let nests = Nests::of(1, None, Some(provider.clone()));
     let browser = Browser::start(env!("CARGO_TARGET_TMPDIR"), "shop");
     let url = nests.url().unwrap();

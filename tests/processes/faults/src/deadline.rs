@@ -17,7 +17,8 @@ static CURRENT: Mutex<Duration> = Mutex::new(SHORTEST);
 
 /// Makes a call with the current deadline, and adjusts that by the time which the call has taken.
 pub(crate) async fn within<T>(call: impl AsyncFnOnce(Duration) -> T) -> T {
-    let (deadline, begun) = (*lock(&CURRENT), Instant::now());
+    let deadline = *lock(&CURRENT);
+    let begun = Instant::now();
     let outcome = call(deadline).await;
     let mut current = lock(&CURRENT);
     *current = adjusted(*current, begun.elapsed() > deadline / 2);

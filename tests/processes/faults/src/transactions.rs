@@ -23,7 +23,8 @@ pub fn run(plan: &Plan, progress: &dyn Fn(&str)) -> Result<Coverage> {
     let cluster = Cluster::start(plan, Workload::Purses)?;
     let load = Load::new(&cluster, plan.seed);
     let gaps = || {
-        let (sightings, tally) = (cluster.sightings()?, cluster.tally()?);
+        let sightings = cluster.sightings()?;
+        let tally = cluster.tally()?;
         let mut history = load.history();
         history.sightings = sightings;
         anyhow::Ok(coverage_of(&history, tally).gaps)

@@ -23,7 +23,8 @@ const OWN: &str = include_str!("v0_1_5.json");
 #[tokio::test]
 async fn a_script_for_the_release_gets_its_json_and_exit_codes() {
     let folder = TempDir::new().unwrap();
-    let (store, export) = (sqlite(&folder, "jars.db"), path(&folder, "jars.jsonl"));
+    let store = sqlite(&folder, "jars.db");
+    let export = path(&folder, "jars.jsonl");
     let nest = host(Flock::builder("shop")).store(&store).http("127.0.0.1:0").http_token(TOKEN);
     let nest = nest.local().await.unwrap();
     let mut script = Script { ctl: Ctl::of(&nest), shapes: Shapes::of(ROUTES) };

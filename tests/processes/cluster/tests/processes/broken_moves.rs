@@ -164,7 +164,8 @@ fn stop_birds_during_their_moves() -> Result<(), String> {
     nests.forget_travels();
     // Keep these birds busy for 4 s. This delays their moves, because a bird gets up to 5 s to
     // finish its calls before it moves.
-    let (begun, hold) = (Instant::now(), Duration::from_secs(4));
+    let begun = Instant::now();
+    let hold = Duration::from_secs(4);
     let late = |name: &String| Command::RaiseLate(name.clone(), hold);
     let late: Vec<_> = held
         .iter()
@@ -177,7 +178,8 @@ fn stop_birds_during_their_moves() -> Result<(), String> {
         all if all >= others => Ok(()),
         some => Err(format!("{some} of {others} have moved")),
     });
-    let (gone, come) = (given_away(&nests), nests.come_to("nest-2"));
+    let gone = given_away(&nests);
+    let come = nests.come_to("nest-2");
     within(hold, begun.elapsed(), "moving the other birds")?;
     assert_eq!(gone.len(), others);
     assert!(held.iter().all(|name| !come.contains(name)), "a bird has moved too soon");

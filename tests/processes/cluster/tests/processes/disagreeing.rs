@@ -51,7 +51,8 @@ fn freeze_while_others_join_and_leave() -> Result<(), String> {
     // Freeze `nest-2`, so that it doesn't notice that one nest leaves and another joins. The freeze
     // is too short for the others to declare `nest-2` dead.
     let leaver = nests.take("nest-1");
-    let (frozen, stopped) = (nests.nest("nest-2"), Instant::now());
+    let frozen = nests.nest("nest-2");
+    let stopped = Instant::now();
     frozen.signal("STOP");
     leaver.signal("TERM");
     let (newcomer, was_frozen_for) = thread::scope(|scope| {
