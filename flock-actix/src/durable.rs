@@ -16,6 +16,7 @@
 //!
 //! - `state`: the handles `Stored` and `StoredMap`. Their participants are in `turns`.
 //! - `jobs`, `reminders`, `outbox`, `views`, `logs`, `inbox`, `transactions`.
+//! - `absence`: the users whom a bird expects. It keeps them as reminders.
 //!
 //! `repair`, `inspector` and `monitor` use a feature only through its module `operators`.
 //!
@@ -30,6 +31,7 @@
 //! - `warnings`: risky patterns in a bird's code. `headroom`: birds that come near their limits.
 //! - `strays`: the stored birds that no call reaches. `flags`: birds that operators must look at.
 
+pub(crate) mod absence;
 mod alarm;
 mod bird_store;
 pub(crate) mod calls;

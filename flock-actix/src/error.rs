@@ -370,6 +370,9 @@ pub enum RequestError {
     /// The request was made within a transaction, which couldn't undo it. Nothing has changed.
     #[error(transparent)]
     Transaction(TransactionRefusal),
+    /// [`Feed::expect`](crate::Feed::expect) was refused for this reason. Nothing changed.
+    #[error("the bird can't expect this user: {}", Shown(.0))]
+    BadExpectation(String),
 }
 
 /// Why a call failed. Each variant says whether the bird may have handled the call.

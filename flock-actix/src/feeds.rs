@@ -16,6 +16,7 @@
 // - `joining`: handles the call with which a follower begins, and admits or refuses the follower.
 // - `locating`: tells a socket how far the feed is.
 // - `pull_server`: queues the items that another nest pulls.
+// - `departures`: when the flock has last lost a nest.
 // - `row_checks`: makes followed durable birds check their rows after a partition.
 //
 // On the follower's nest:
@@ -39,6 +40,7 @@
 // of the follower's nest may be taken under a publisher's, but never the other way round.
 
 mod backlog;
+mod departures;
 mod follow_calls;
 pub(crate) mod follower;
 pub(crate) mod joining;
@@ -68,6 +70,7 @@ use crate::delivery::DataPlane;
 use crate::delivery::reply::ReplyTo;
 use crate::delivery::service::Service;
 use crate::durable::storage::Storage;
+use crate::feeds::departures::Departures;
 use crate::feeds::follow_calls::FollowCalls;
 use crate::feeds::pending_joins::PendingJoins;
 use crate::feeds::publisher::table::Publishers;
@@ -90,6 +93,7 @@ pub(crate) struct Feeds {
     /// `None` if the nest has no store.
     storage: Option<Arc<Storage>>,
     row_checks: RowChecks,
+    pub(crate) departures: Departures,
     clients: PullClients,
     calls: FollowCalls,
     joins: PendingJoins,
@@ -105,6 +109,8 @@ pub(crate) struct FeedCounts {
     pub(crate) followers: AtomicUsize,
     /// Those of them that wait for a snapshot.
     pub(crate) waiting: AtomicUsize,
+    /// Those of them that have ended, but aren't dropped yet.
+    pub(crate) ended: AtomicUsize,
     pub(crate) published: AtomicU64,
     /// Events that were too large or couldn't be encoded.
     pub(crate) refused: AtomicU64,
@@ -125,6 +131,14 @@ impl Feeds {
         service.downcast_ref().expect("each data plane is made with feeds as its service")
     }
 
+    /// Removes the followers that have ended here, and the sessions with nests that are gone.
+    pub(crate) fn sweep_sessions(&self, plane: &Arc<DataPlane>, now: Time) {
+        let view = plane.view();
+        self.departures.note(&view, now);
+        self.clients.sweep(plane, &view, now);
+        self.servers.sweep(plane, &view, now);
+    }
+
     /// Returns a number above 0 that this nest hasn't used for a feed, subscription, session or
     /// join.
     fn fresh_number(&self) -> u64 {
@@ -138,9 +152,7 @@ impl Service for Feeds {
     }
 
     fn sweep(&self, plane: &Arc<DataPlane>, now: Time) {
-        let view = plane.view();
-        self.clients.sweep(plane, &view, now);
-        self.servers.sweep(plane, &view, now);
+        self.sweep_sessions(plane, now);
         self.publishers.sweep(now);
         if let Some(storage) = &self.storage {
             self.row_checks.sweep(plane, storage, now);

@@ -115,9 +115,9 @@ pub trait Publishes: Bird {
 /// # }
 /// ```
 pub struct Feed<B> {
-    publisher: Arc<Publisher>,
+    pub(crate) publisher: Arc<Publisher>,
     /// Set if the bird is durable.
-    turns: Option<EventTurns>,
+    pub(crate) turns: Option<EventTurns>,
     bird: PhantomData<fn() -> B>,
 }
 
@@ -332,6 +332,8 @@ impl<B: Publishes> Feed<B> {
     ///
     /// Those who were present at the bird's previous instance aren't reported as having joined.
     /// They are in [`present`](Self::present), and are reported when they leave.
+    ///
+    /// A change is lost if the bird's nest dies. Where an absence must not be missed, use [`expect`](Self::expect).
     pub fn report_presence(&self, to: Recipient<PresenceChange<B::Presence>>) {
         let plane = self.publisher.plane().clone();
         self.publisher.listen(Arc::new(move |change| {

@@ -15,7 +15,7 @@ use crate::error::CallError;
 pub(crate) struct EngineHandle(pub(super) Arc<Gate>);
 
 /// Ties the events that a bird publishes to its turns.
-pub(crate) struct EventTurns(Rc<Turns>);
+pub(crate) struct EventTurns(pub(super) Rc<Turns>);
 
 impl EngineHandle {
     /// `None` unless the instance's `hatch` is running on this thread.

@@ -47,6 +47,16 @@ pub(super) fn of_no_copies(gate: &Gate, why: &str) {
     }
 }
 
+pub(super) fn of_unlisted_followers(gate: &Gate) {
+    if is_new(gate, Pattern::UnlistedFollowers) {
+        tracing::warn!(
+            "{} finds a user absent, and none of its followers is present under a name; if that \
+                 user is among them, follow with `present_as`",
+            Shown(gate.name().as_str())
+        );
+    }
+}
+
 fn is_new(gate: &Gate, pattern: Pattern) -> bool {
     gate.storage().warned.insert(gate.species(), pattern)
 }

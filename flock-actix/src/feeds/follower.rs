@@ -156,7 +156,10 @@ impl Follower {
     pub(super) fn end(&self, error: FollowError) {
         let mut state = lock(&self.state);
         self.set_waiting(&mut state, false);
-        state.end.get_or_insert(Box::new(error));
+        if state.end.is_none() {
+            state.end = Some(Box::new(error));
+            Feeds::of(&self.plane).counts.ended.fetch_add(1, Ordering::Relaxed);
+        }
         let waker = state.waker.take();
         drop(state);
         waker.into_iter().for_each(Waker::wake);
@@ -175,6 +178,7 @@ impl Follower {
 impl Drop for Follower {
     fn drop(&mut self) {
         self.set_waiting(&mut lock(&self.state), false);
+        Feeds::of(&self.plane).counts.ended.fetch_sub(self.has_ended().into(), Ordering::Relaxed);
         Feeds::of(&self.plane).counts.followers.fetch_sub(1, Ordering::Relaxed);
     }
 }

@@ -172,6 +172,15 @@ impl PresenceList {
         self.unsettled.is_empty() && self.hidden.is_empty()
     }
 
+    pub(super) fn is_connected(&self, name: &str) -> bool {
+        self.newest(&name.into()).is_some()
+    }
+
+    /// Whether the name is shown, or only hidden by a recheck.
+    pub(super) fn remembers(&self, name: &str) -> bool {
+        self.shown.contains_key(name) || self.hidden.contains(name)
+    }
+
     /// Everybody who is shown.
     pub(super) fn list(&self) -> Record {
         Record::list(self.shown.iter().map(|(name, it)| (name.to_string(), it.clone())).collect())

@@ -3,6 +3,7 @@
 //!
 //! - `subscription`: the followers of one nest, and the records that they get.
 //! - `held`: the steps that wait for a commit. `table`: all feeds of a nest.
+//! - `attendance`: who is there, for a bird that expects users.
 //!
 //! The way of an event:
 //!
@@ -21,6 +22,7 @@
 //! of an older version gets none. The follower's nest skips the records for other users before
 //! anything decodes them.
 
+pub(crate) mod attendance;
 pub(crate) mod held;
 mod subscription;
 pub(super) mod table;
@@ -38,6 +40,7 @@ use crate::delivery::bird_entry::BirdEntry;
 use crate::error::CallError;
 use crate::feeds::Feeds;
 use crate::feeds::presence::{Connection, LeaveReason, PresenceList};
+use crate::feeds::publisher::attendance::Watcher;
 use crate::feeds::publisher::held::{HeldSteps, Hold};
 use crate::feeds::publisher::subscription::{Sink, Subscription};
 use crate::feeds::pull_server::PullServer;
@@ -79,6 +82,7 @@ struct State {
     /// A task works them off.
     held: HeldSteps,
     listener: Option<Listener>,
+    watcher: Watcher,
     /// Keeps the bird awake while it has followers.
     awake: Option<Arc<AtomicBool>>,
     is_undone: bool,
@@ -443,6 +447,7 @@ impl Publisher {
     fn settle_presence(self: &Arc<Self>, now: Time) {
         let state = &mut *lock(&self.state);
         let change = state.presence.settle(now);
+        state.watcher.wake();
         if let Some(news) = state.presence.news_for_bird(change.as_ref(), now) {
             state.listener.iter().for_each(|tell| tell(&news));
         }

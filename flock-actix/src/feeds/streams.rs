@@ -15,6 +15,10 @@ pub(crate) struct Streams {
 }
 
 impl Streams {
+    pub(super) fn have_ended(&self) -> bool {
+        self.must_end.load(Ordering::SeqCst)
+    }
+
     /// Ends all streams, also those that begin later.
     pub(crate) fn end(&self) {
         self.must_end.store(true, Ordering::SeqCst);

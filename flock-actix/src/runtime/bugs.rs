@@ -72,6 +72,10 @@ pub enum Bug {
     UncheckedReads,
     /// Each request of a transaction counts as made when it is sent.
     RenewedTime,
+    /// A bird's row isn't due while its expected users are present.
+    UncheckedPresence,
+    /// A bird doesn't notice that a missing user has connected.
+    UnseenArrivals,
 }
 
 #[cfg(feature = "turmoil")]

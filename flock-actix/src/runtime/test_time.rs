@@ -34,6 +34,8 @@ pub(crate) struct Calendar {
     pub(crate) ahead: i64,
     /// Set during `advance`.
     pub(crate) stands_at: Option<Time>,
+    /// Set during `advance`: where it ends.
+    pub(crate) advances_to: Option<Time>,
     /// Set during `advance_while_hanging`: the type of job whose attempts don't hold the time up.
     pub(crate) hanging: Option<TypeId>,
     /// Grows with each change.
@@ -62,10 +64,11 @@ impl TestTime {
         stands_at.unwrap_or_else(|| SystemClock::default().read().shifted(ahead))
     }
 
-    /// Makes the time stand at this value.
-    pub(crate) fn stand_at(&self, time: Time, hanging: Option<TypeId>) {
+    /// Makes the time stand at this value, on its way to `end`.
+    pub(crate) fn stand_at(&self, time: Time, end: Time, hanging: Option<TypeId>) {
         self.calendar.change(|it| {
             it.stands_at = Some(time);
+            it.advances_to = Some(end);
             it.hanging = hanging;
             it.step += 1;
         });
@@ -75,6 +78,7 @@ impl TestTime {
     pub(crate) fn resume(&self, now: Time) {
         self.calendar.change(|it| {
             it.ahead = it.stands_at.take().map_or(it.ahead, |at| at.ahead_of(now));
+            it.advances_to = None;
             it.hanging = None;
             it.step += 1;
         });

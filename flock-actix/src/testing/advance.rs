@@ -6,11 +6,13 @@
 //! - `survey`: the outcome of one survey.
 //! - `nests`: the work in progress, and the reminders in memory.
 //! - `hanging`: the attempts that aren't waited for.
+//! - `presence`: the followers of birds that expect users.
 //! - `residents`: the birds that should run, but don't yet.
 //! - `rows`: the reminders and messages in the store.
 
 mod hanging;
 mod nests;
+mod presence;
 mod residents;
 mod rows;
 mod survey;
@@ -25,6 +27,7 @@ use crate::durable::jobs::job::Job;
 use crate::runtime::clock::SystemClock;
 use crate::testing::TestFlock;
 use crate::testing::advance::nests::Nests;
+use crate::testing::advance::presence::Presence;
 use crate::testing::advance::residents::Residents;
 use crate::testing::advance::rows::Rows;
 use crate::testing::advance::survey::Survey;
@@ -57,6 +60,9 @@ impl TestFlock {
     ///
     /// It waits for each attempt at a job. To pass time during one, use
     /// [`advance_while_hanging`](Self::advance_while_hanging).
+    ///
+    /// If birds can [expect users](crate::Feed::expect), it first waits until they know who is there. After a
+    /// follower has ended, that takes a second of real time.
     ///
     /// Deadlines of calls, idle times and the timers of actix and tokio stay in real time. Keys expire by
     /// this clock only in [the flock's own store](Self::store).
@@ -131,6 +137,7 @@ struct Advance<'a> {
     flock: &'a TestFlock,
     /// The type of job whose attempts are expected to hang.
     hanging: Option<TypeId>,
+    presence: Presence,
     residents: Residents,
     rows: Rows,
     now: Time,
@@ -145,11 +152,12 @@ impl<'a> Advance<'a> {
         let now = machine.shifted(calendar.ahead);
         let ahead = now.since(machine).saturating_add(span);
         assert!(ahead <= MAX_AHEAD, "`advance` can move the clock by 100 years in all");
-        flock.time.stand_at(now, hanging);
+        flock.time.stand_at(now, now + span, hanging);
         Nests::of(flock).tick();
         Self {
             flock,
             hanging,
+            presence: Presence::default(),
             residents: Residents::default(),
             rows: Rows::default(),
             now,
@@ -164,7 +172,7 @@ impl<'a> Advance<'a> {
         // First, so that no nest takes an expired receipt for a lost one.
         nests.note_jump();
         self.flock.store.age(span);
-        self.flock.time.stand_at(self.now, self.hanging);
+        self.flock.time.stand_at(self.now, self.end, self.hanging);
         nests.tick();
     }
 
@@ -208,10 +216,12 @@ impl<'a> Advance<'a> {
             nests.check_agreement().await?;
             self.residents.wake(nests).await?;
         }
+        self.presence.check(nests)?;
         nests.check_work()?;
         self.rows.survey(nests, &self.flock.time, survey).await?;
         nests.flush().await;
         nests.survey_reminders(survey).await?;
+        self.presence.check(nests)?;
         nests.check_work()
     }
 }

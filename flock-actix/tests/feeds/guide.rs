@@ -7,3 +7,4 @@ mod events;
 mod followers;
 mod proxied;
 mod room;
+mod table;

@@ -5,9 +5,11 @@
 //! - `recovery`: crashes, moves, kills, partitions and stops. `panics`: messages that panic when repeated.
 //! - `limits`: slow followers, and too many. `refusals`: followers whose snapshot is an `Err`.
 //! - `presence`: who is there. `actors`: followers that are actors or birds. `topics`: `Topic`.
+//! - `absence`: the users whom a bird expects.
 //! - `browsers`: server-sent events, and errors as statuses. `other_builds`: callers that disagree with the bird.
 //! - `guide`: the code that the manual quotes, also behind nginx.
 
+mod absence;
 mod actors;
 mod bench;
 mod birds;

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use flock_proto::Time;
 
 /// The last second of the year 9999, in microseconds since 1970.
-const LAST_TIME: i64 = 253_402_300_799_000_000;
+pub(crate) const LAST_TIME: i64 = 253_402_300_799_000_000;
 
 pub(crate) fn micros(span: Duration) -> i64 {
     i64::try_from(span.as_micros()).unwrap_or(i64::MAX)

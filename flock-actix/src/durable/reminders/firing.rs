@@ -9,6 +9,7 @@ use std::time::Duration;
 use flock_proto::Time;
 
 use crate::bird::any_actor::{NotHandled, PollResult};
+use crate::durable::absence::expectation::Expectation;
 use crate::durable::format::time::micros;
 use crate::durable::reminders::stored::StoredReminder;
 use crate::durable::storage::clocks::Clocks;
@@ -62,7 +63,8 @@ impl Firing {
 
     /// What follows the reminder once it is handled.
     pub(super) fn next(&self, now: i64) -> Option<StoredReminder> {
-        self.successor.clone().or_else(|| self.reminder.next(now))
+        let expectation = || Some(Expectation::of(&self.reminder)?.after_notice(now));
+        self.successor.clone().or_else(|| self.reminder.next(now)).or_else(expectation)
     }
 
     pub(super) fn poll(&mut self, clocks: &Clocks) -> Poll<Result<(), NotHandled>> {

@@ -42,6 +42,14 @@ impl Reminders {
         self.open.as_ref().unwrap_or(&self.sealed)
     }
 
+    /// The reminder with this name, or what follows it if it is being handled.
+    pub(crate) fn upcoming(&self, name: &BirdName) -> Option<StoredReminder> {
+        match self.firing.as_ref().filter(|it| it.reminder.name == *name) {
+            Some(firing) if firing.overruled == Overruled::No => firing.next(firing.began),
+            _ => self.list().named(name).next().cloned(),
+        }
+    }
+
     /// Sets or cancels a reminder in the open turn.
     pub(crate) fn put(
         &mut self,

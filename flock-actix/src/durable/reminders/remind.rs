@@ -5,10 +5,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
+use crate::durable::absence::expectation::Expectation;
 use crate::durable::format::record::WITH_JOBS;
 use crate::durable::handle::EngineHandle;
 use crate::durable::reminders::schedule::{Times, When};
-use crate::durable::reminders::stored::{PendingChange, StoredReminder, Value};
+use crate::durable::reminders::stored::{PendingChange, ReminderList, StoredReminder, Value};
 use crate::durable::state::stored::Stored;
 use crate::error::RequestError;
 use crate::reminders::due::encode_value;
@@ -95,7 +96,7 @@ impl<T> Stored<T> {
 
     /// Returns the bird's reminders, the earliest first.
     pub fn reminders(&self) -> Vec<Reminder> {
-        self.turns.parts().reminders.list().own().map(StoredReminder::message).collect()
+        listed(self.turns.parts().reminders.list())
     }
 }
 
@@ -109,6 +110,11 @@ impl EngineHandle {
         let (answer, answered) = oneshot::channel();
         self.0.add_change(PendingChange { change, answer });
         let list = answered.await.unwrap_or(Err(RequestError::NoSuchBird))?;
-        Ok(list.own().map(StoredReminder::message).collect())
+        Ok(listed(&list))
     }
+}
+
+/// Leaves out the expected users, or a bird that cancels all its reminders would forget them.
+fn listed(list: &ReminderList) -> Vec<Reminder> {
+    list.own().filter(|it| !Expectation::is_in(it)).map(StoredReminder::message).collect()
 }

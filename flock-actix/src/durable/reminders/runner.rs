@@ -9,6 +9,8 @@ use crate::bird::handlers::{Accepted, Handlers};
 use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
+use crate::durable::absence::expectation::Expectation;
+use crate::durable::absence::lookout::Lookout;
 use crate::durable::alarm::Alarm;
 use crate::durable::calls::methods::end_notice;
 use crate::durable::reminders::declared::{self, Schedules};
@@ -24,13 +26,14 @@ use crate::reminders::reminder::Reminder;
 pub(crate) struct ReminderRunner {
     handlers: &'static Handlers,
     schedules: Option<Box<Schedules>>,
+    lookout: Option<Box<Lookout>>,
     alarm: Alarm,
 }
 
 impl ReminderRunner {
     pub(crate) fn new(handlers: &'static Handlers, entry: &BirdEntry, turns: &Turns) -> Self {
         let schedules = Schedules::of(entry, turns.parts().reminders.list());
-        Self { handlers, schedules, alarm: Alarm::default() }
+        Self { handlers, schedules, lookout: Lookout::of(entry), alarm: Alarm::default() }
     }
 
     /// Whether the bird must look at its reminders now. If not, its task is woken when it must.
@@ -40,7 +43,8 @@ impl ReminderRunner {
             schedules.apply(turns);
         }
         let due_at = turns.parts().reminders.due_at();
-        due_at.is_some_and(|at| self.alarm.poll(at, turns, task))
+        self.lookout.as_ref().is_some_and(|it| it.has_news(turns, task.waker()))
+            || due_at.is_some_and(|at| self.alarm.poll(at, turns, task))
     }
 
     /// Fires the earliest reminder, if it is due and no other is being handled. Until its handler's last
@@ -53,6 +57,9 @@ impl ReminderRunner {
         in_flight: &Rc<InFlight>,
         task: &Waker,
     ) -> Poll<()> {
+        if self.lookout.as_ref().is_some_and(|it| !it.review(turns)) {
+            return Poll::Ready(());
+        }
         let suspect = turns.parts().reminders.suspect(turns.gate());
         if let Some(suspect) = suspect {
             turns.change(|parts, turn| parts.reminders.mark(turn, suspect));
@@ -112,6 +119,10 @@ pub(crate) fn message_of(
 ) -> Result<(&'static Accepted, Vec<u8>), String> {
     if let Some(wire_name) = reminder.declared_by() {
         return declared::message_of(handlers, wire_name, reminder.due_time());
+    }
+    if let Some(expectation) = Expectation::of(reminder) {
+        let value = Some(expectation.notice(|it| handlers.name_of_type(it))?);
+        return message_of(handlers, &StoredReminder { value, ..reminder.clone() });
     }
     let handler = handlers.all().find(|handler| match &reminder.value {
         Some(value) => handler.name == value.message,

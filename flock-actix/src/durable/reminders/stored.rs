@@ -129,6 +129,11 @@ impl StoredReminder {
         self
     }
 
+    /// Whether an earlier instance has set it.
+    pub(crate) const fn is_loaded(&self) -> bool {
+        self.setting.version == 0
+    }
+
     /// The wire name of the method that has declared this schedule, if one has.
     pub(crate) fn declared_by(&self) -> Option<&str> {
         self.value.as_ref()?.message.strip_prefix(DECLARED)

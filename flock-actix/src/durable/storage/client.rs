@@ -94,6 +94,11 @@ impl Client {
         lock(&self.outage).problem(self.clocks.now())
     }
 
+    /// When the store has last failed or been slow.
+    pub(crate) fn last_trouble(&self) -> Option<flock_proto::Time> {
+        lock(&self.outage).last_trouble()
+    }
+
     /// The store's error, if this operation has been failing for longer than calls wait.
     pub(crate) fn lasting_error(&self, operation: Operation) -> Option<StoreError> {
         let (error, since) = lock(&self.outage).error_of(operation)?.clone();

@@ -75,6 +75,16 @@ impl Clocks {
         &self.system_clock.host
     }
 
+    /// Puts routine work off until a test has finished moving the time, which would otherwise stop for it
+    /// again and again.
+    pub(crate) fn not_within_advance(&self, due: i64) -> i64 {
+        #[cfg(feature = "testing")]
+        if let Some(end) = self.test_time().and_then(|it| it.shared.calendar().advances_to) {
+            return due.max(since_1970(end));
+        }
+        due
+    }
+
     /// Whether a test is moving the time, so that nothing may wait for real time to pass.
     pub(crate) fn is_time_simulated(&self) -> bool {
         #[cfg(feature = "testing")]

@@ -27,6 +27,8 @@ struct Condition {
     running: usize,
     /// When the last operation ended, or the first of the running ones began.
     progress: Time,
+    /// When an operation has last failed, or ended after a long wait.
+    trouble: Option<Time>,
 }
 
 impl Outage {
@@ -41,6 +43,9 @@ impl Outage {
     pub(super) fn end(&mut self, operation: Operation, now: Time) {
         let condition = &mut self.0[operation as usize];
         condition.running = condition.running.saturating_sub(1);
+        if now.since(condition.progress) >= SLOW_AFTER {
+            condition.trouble = Some(now);
+        }
         condition.progress = now;
     }
 
@@ -55,11 +60,16 @@ impl Outage {
         let condition = &mut self.0[operation as usize];
         let since = condition.error.as_ref().map_or(now, |(_, since)| *since);
         condition.error = error.map(|error| (error.clone(), since));
+        condition.trouble = error.map(|_| now).or(condition.trouble);
         match (failed_before, self.error()) {
             (false, Some((error, _))) => Some(Event::StoreFails { why: error.to_string() }),
             (true, None) => Some(Event::StoreWorks),
             _ => None,
         }
+    }
+
+    pub(super) fn last_trouble(&self) -> Option<Time> {
+        self.0.iter().filter_map(|it| it.trouble).max()
     }
 
     pub(super) fn error_of(&self, operation: Operation) -> Option<&(StoreError, Time)> {

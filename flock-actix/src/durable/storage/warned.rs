@@ -16,6 +16,7 @@ pub(crate) enum Pattern {
     /// A map or a log.
     Unused(KeySpace),
     NoCopies,
+    UnlistedFollowers,
     /// With the wire name of the reminder's message, if it has a value.
     HandlerAtRisk(Option<String>),
 }

@@ -30,6 +30,11 @@ impl Publishers {
         lock(&self.by_name).get(bird).cloned()
     }
 
+    #[cfg(feature = "testing")]
+    pub(crate) fn all(&self) -> Vec<Arc<Publisher>> {
+        lock(&self.by_name).values().cloned().collect()
+    }
+
     /// Gives the followers of this bird a new snapshot, because its state has changed without events.
     pub(crate) fn restart(&self, bird: &BirdName) {
         self.find(bird).inspect(|publisher| publisher.take(Step::Restart, || None));

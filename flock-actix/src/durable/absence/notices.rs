@@ -1,0 +1,30 @@
+//! [`Absent`] and [`Returned`], which a bird gets for the users whom it expects.
+
+use std::any::TypeId;
+
+use serde::{Deserialize, Serialize};
+
+use crate::delivery::species::Species;
+use crate::reminders::due::Due;
+
+/// A user whom the bird [expects](crate::Feed::expect) has been away for the given time. Write a method that
+/// takes `Due<Absent>`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Absent {
+    /// The name that the bird has passed to `expect`.
+    pub user: String,
+}
+
+/// A user who was [`Absent`] is present again. To hear of that, write a method that takes `Due<Returned>`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Returned {
+    /// The name that the bird has passed to `expect`.
+    pub user: String,
+}
+
+/// Whether the species has a method for this notice.
+pub(crate) fn hears<Notice: 'static>(species: &Species) -> bool {
+    (species.message_of_type)(TypeId::of::<Due<Notice>>()).is_some()
+}
