@@ -28,13 +28,14 @@
 //! - `panics`: distinguishes intended panics from all others.
 //! - `tally`: counts what has happened. `questions`: waits for what a nest answers.
 //! - `work`: the second kind of scenario. `deploys`: the third. `tenants`: the fourth. `ledgers`: the fifth.
-//!   `rush`: the sixth. `transactions`: the seventh.
+//!   `rush`: the sixth. `transactions`: the seventh. `absences`: the eighth.
 #![cfg(feature = "turmoil")]
 
 // First, because other modules use its macro.
 #[macro_use]
 mod tally;
 
+mod absences;
 mod birds;
 mod deploys;
 mod expected_state;
@@ -64,6 +65,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use serde::Serialize;
 
+pub use absences::{AbsenceTally, run_absence_scenario};
 pub use deploys::{DeployTally, run_deploy_scenario};
 pub use flock_workloads::deploys::Mistake;
 pub use ledgers::{LedgerTally, run_ledger_scenario};

@@ -1,6 +1,7 @@
 //! Random scenarios for real nests on simulated hosts. `cargo test` runs the first seeds, and
 //! `.ci/long` the bulk.
 
+mod absences;
 mod deploys;
 mod invariants;
 mod ledgers;

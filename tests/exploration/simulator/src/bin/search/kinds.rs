@@ -28,6 +28,7 @@ pub(crate) const KINDS: &[Kind] = &[
     Kind { name: "deploys", group: "nests", options: &["--deploys"] },
     Kind { name: "tenants", group: "nests", options: &["--tenants"] },
     Kind { name: "ledgers", group: "nests", options: &["--ledgers"] },
+    Kind { name: "absences", group: "nests", options: &["--absences"] },
     Kind { name: "rush", group: "nests", options: &["--rush"] },
     Kind { name: "transactions", group: "nests", options: &["--transactions"] },
 ];

@@ -7,19 +7,21 @@ use std::io::Write as _;
 use std::process::ExitCode;
 
 use flock_simulator::{
-    BUGS, Counts, ScenarioResult, run_deploy_scenario, run_ledger_scenario, run_rush_scenario,
-    run_scenario, run_tenant_scenario, run_transaction_scenario, run_with_key, run_work_scenario,
+    BUGS, Counts, ScenarioResult, run_absence_scenario, run_deploy_scenario, run_ledger_scenario,
+    run_rush_scenario, run_scenario, run_tenant_scenario, run_transaction_scenario, run_with_key,
+    run_work_scenario,
 };
 use serde_json::json;
 
 const USAGE: &str = "\
-usage: story SEED [--keyed | --work [BUG] | --deploys | --tenants | --ledgers | --rush | --transactions] [--json]
+usage: story SEED [--keyed | --work [BUG] | --deploys | --tenants | --ledgers | --absences | --rush | --transactions] [--json]
        story SEED --core KIND [--shrink]
   --keyed    the nests have a key, so their links are encrypted
   --work     a scenario with methods, jobs, views and deploys; the nests have the planted bug BUG
   --deploys  a scenario in which no call and no query may fail in a deploy or a rollback
   --tenants  a scenario with limits, reports and waiters
   --ledgers  a scenario with logs and an inbox
+  --absences a scenario with tables that expect players
   --rush     a scenario with more calls than the store can take
   --transactions
              a scenario with transactions across birds
@@ -39,6 +41,7 @@ fn main() -> ExitCode {
         (Some(seed), ["--deploys"]) => tell(&run_deploy_scenario(seed, None), in_json),
         (Some(seed), ["--tenants"]) => tell(&run_tenant_scenario(seed, None), in_json),
         (Some(seed), ["--ledgers"]) => tell(&run_ledger_scenario(seed, None), in_json),
+        (Some(seed), ["--absences"]) => tell(&run_absence_scenario(seed, None), in_json),
         (Some(seed), ["--rush"]) => tell(&run_rush_scenario(seed, None), in_json),
         (Some(seed), ["--transactions"]) => tell(&run_transaction_scenario(seed, None), in_json),
         (Some(seed), ["--work"]) => tell(&run_work_scenario(seed, None), in_json),
