@@ -1,12 +1,19 @@
 //! The changes of a commit as columns, and the calls of the functions that apply them.
+//!
+//! - `older`: the same for a store whose user can't call `flock_write`.
+
+pub(super) mod older;
 
 use std::ops::Range;
 
 use bytes::Bytes;
+use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
 use crate::store::inbox::RowId;
+use crate::store::postgres::failure::Failure;
 use crate::store::postgres::functions::Functions;
+use crate::store::postgres::session::{Session, Values};
 use crate::store::postgres::views::arguments::{Arguments, Commit, append, append_or_null};
 use crate::store::sql::TRASHED_AT_ONCE;
 use crate::store::{LOG_KEYS, Status, Write};
@@ -20,14 +27,33 @@ pub(super) struct Schema {
     pub(super) can_claim_rows: bool,
 }
 
+/// Runs the statement that commits. `rows` are the first nine arguments of `flock_write`.
+///
+/// The accepted positions come as one row, so that they fit into the socket's buffer even if the nest freezes.
+pub(super) async fn send(
+    db: &Session,
+    schema: Schema,
+    writes: &[&Write],
+    rows: &Values<'_>,
+) -> Result<Vec<Row>, Failure> {
+    let columns = Columns::of(writes, schema);
+    let mut all = rows.to_vec();
+    let birds = columns.birds(&mut all);
+    let changes = columns.placeholders(&mut all);
+    let views = columns.views.placeholders(&mut all);
+    let accepted = format!("flock_write($1, {birds}{changes}{views})");
+    let accepted = columns.with_group_check(accepted, &mut all);
+    let accepted = columns.with_removals(accepted, &mut all);
+    db.query_often(&format!("SELECT {accepted}"), &all).await
+}
+
+/// A *place* is the position of a change's write, counted from 1.
 #[derive(Default)]
-pub(super) struct Columns<'a> {
-    kept: Birds<'a>,
-    cleared: Birds<'a>,
-    entries: Birds<'a>,
+struct Columns<'a> {
+    entry_places: Vec<i64>,
     entry_keys: Vec<&'a [u8]>,
     entry_values: Vec<Option<&'a [u8]>>,
-    receipts: Birds<'a>,
+    receipt_places: Vec<i64>,
     receipt_keys: Vec<&'a [u8]>,
     receipt_values: Vec<&'a [u8]>,
     receipt_lives: Vec<f64>,
@@ -39,6 +65,8 @@ pub(super) struct Columns<'a> {
     required: InboxRows<'a>,
     /// For each write in a group, its position and the group.
     grouped: (Vec<i64>, Vec<i64>),
+    /// Empty if the nest doesn't use the tables for views.
+    views: Commit<'a>,
 }
 
 #[derive(Default)]
@@ -59,44 +87,26 @@ struct Ranges<'a> {
     ends: Vec<&'a [u8]>,
 }
 
-impl Schema {
-    pub(super) fn has_trash(self) -> bool {
-        self.functions >= Functions::ForLogs
-    }
-
-    /// Begins the names of the functions that commit without `flock_write`.
-    fn prefix(self) -> &'static str {
-        if self.functions >= Functions::ForBatches { "flock_try" } else { "flock" }
-    }
-}
-
 impl<'a> Columns<'a> {
-    pub(super) fn of(writes: impl Iterator<Item = &'a Write>, schema: Schema) -> Self {
+    fn of(writes: &[&'a Write], schema: Schema) -> Self {
         let mut all = Self::default();
-        for (place, Write { row, changes, group, .. }) in (1..).zip(writes) {
+        for (place, Write { row, changes, group, .. }) in (1..).zip(writes.iter().copied()) {
             let bird = (place, row.name.as_str());
             let is_deleted = row.status == Status::Deleted;
             all.grouped.extend(group.map(|it| (place, it.cast_signed())));
-            all.kept.extend((is_deleted && !row.is_spent_marker()).then_some(bird));
             all.cleared_ranges.add_all(bird, &changes.cleared_ranges);
-            if schema.has_trash() {
-                if changes.clears_entries {
-                    all.cleared_ranges.add(bird, &[], LOG_KEYS);
-                }
-                all.trashed_ranges.add_all(bird, &changes.trashed_ranges);
-                all.deleted.extend((is_deleted && schema.has_views).then_some(bird));
-            } else {
-                // Only a deletion trashes anything here, for a nest whose user lacks the rights for logs.
-                let clears = changes.clears_entries || !changes.trashed_ranges.is_empty();
-                all.cleared.extend(clears.then_some(bird));
+            if changes.clears_entries {
+                all.cleared_ranges.add(bird, &[], LOG_KEYS);
             }
+            all.trashed_ranges.add_all(bird, &changes.trashed_ranges);
+            all.deleted.extend((is_deleted && schema.has_views).then_some(bird));
             for (key, value) in &changes.entries {
-                all.entries.extend([bird]);
+                all.entry_places.push(place);
                 all.entry_keys.push(key);
                 all.entry_values.push(value.as_deref());
             }
             for (key, receipt) in &changes.receipts {
-                all.receipts.extend([bird]);
+                all.receipt_places.push(place);
                 all.receipt_keys.push(key);
                 all.receipt_values.push(&receipt.value);
                 all.receipt_lives.push(receipt.life.as_secs_f64());
@@ -106,46 +116,32 @@ impl<'a> Columns<'a> {
                 all.required.add_all(place, &changes.required_rows);
             }
         }
+        if schema.has_views {
+            all.views = Commit::of(writes.iter().copied());
+        }
         all
     }
 
-    /// Returns the query that commits. `all` has the arguments of `flock_commit`, and gets the others.
-    ///
-    /// The accepted positions come as one row, so that they fit into the socket's buffer even if the nest freezes.
-    pub(super) fn query<'v>(
-        &'v self,
-        schema: Schema,
-        views: Option<&'v Commit<'_>>,
-        all: &mut Arguments<'v>,
-    ) -> String {
-        let rows = format!("$2, $3, {}, $5, $6, $7, $8, $9", self.conditions(all));
-        if schema.functions >= Functions::ForWrites {
-            let changes = self.placeholders(all);
-            let sql =
-                format!("flock_write($1, {rows}{changes}{})", Commit::placeholders(views, all));
-            let sql = self.with_group_check(sql, all);
-            return format!("SELECT {}", self.with_removals(sql, all));
-        }
-        let flock = if views.is_some() { Commit::FLOCK } else { "$1" };
-        let sql = format!("ARRAY(SELECT {}_commit({flock}, {rows}))", schema.prefix());
-        let sql = self.with_changes(sql, schema.prefix(), all);
-        let sql = self.with_removals(sql, all);
-        match views {
-            Some(views) => views.query(&sql, all),
-            None => format!("SELECT {sql}"),
-        }
+    /// Returns the arguments for the birds' rows. If the inbox lacks a required row, `flock_inbox_claim`
+    /// replaces the stamp that its write has seen (`$4`) by the write's own (`$5`).
+    fn birds<'v>(&'v self, all: &mut Arguments<'v>) -> String {
+        let seen = match self.required.places.is_empty() {
+            true => "$4".into(),
+            false => format!("flock_inbox_claim($4, $5{})", append(all, self.required.values())),
+        };
+        format!("$2, $3, {seen}, $5, $6, $7, $8, $9")
     }
 
     /// Adds the arguments of `flock_write` for ranges, entries and receipts.
     fn placeholders<'v>(&'v self, all: &mut Arguments<'v>) -> String {
         let ranges = self.cleared_ranges.values();
         let entries: Arguments<'v> = vec![
-            (&self.entries.0, Type::INT8_ARRAY),
+            (&self.entry_places, Type::INT8_ARRAY),
             (&self.entry_keys, Type::BYTEA_ARRAY),
             (&self.entry_values, Type::BYTEA_ARRAY),
         ];
         let receipts: Arguments<'v> = vec![
-            (&self.receipts.0, Type::INT8_ARRAY),
+            (&self.receipt_places, Type::INT8_ARRAY),
             (&self.receipt_keys, Type::BYTEA_ARRAY),
             (&self.receipt_values, Type::BYTEA_ARRAY),
             (&self.receipt_lives, Type::FLOAT8_ARRAY),
@@ -158,33 +154,7 @@ impl<'a> Columns<'a> {
         .concat()
     }
 
-    /// Returns the expression for the stamps that the writes must find. `all` has those that they have seen
-    /// as its fourth argument and their own as its fifth, and gets the other arguments.
-    fn conditions<'v>(&'v self, all: &mut Arguments<'v>) -> String {
-        match self.required.places.is_empty() {
-            true => "$4".into(),
-            false => format!("flock_inbox_claim($4, $5{})", append(all, self.required.values())),
-        }
-    }
-
-    /// Wraps the expression for the accepted positions in the calls for entries and receipts.
-    fn with_changes<'v>(
-        &'v self,
-        mut sql: String,
-        prefix: &str,
-        all: &mut Arguments<'v>,
-    ) -> String {
-        if !self.cleared_ranges.starts.is_empty() {
-            sql = format!("{prefix}_clear($1, {sql}{})", append(all, self.cleared_ranges.values()));
-        }
-        let changed = [&self.kept, &self.cleared, &self.entries, &self.receipts];
-        if changed.iter().any(|(places, _)| !places.is_empty()) {
-            sql = format!("{prefix}_change($1, {sql}{})", append(all, self.values()));
-        }
-        sql
-    }
-
-    /// Wraps it in the call that fails if a group is only partly accepted.
+    /// Wraps the expression for the accepted positions in the call that fails if a group is only partly accepted.
     fn with_group_check<'v>(&'v self, sql: String, all: &mut Arguments<'v>) -> String {
         let (places, groups) = &self.grouped;
         if places.is_empty() {
@@ -207,25 +177,6 @@ impl<'a> Columns<'a> {
             sql = format!("flock_inbox_take($1, {sql}{})", append(all, self.taken.values()));
         }
         sql
-    }
-
-    /// The arguments of `flock_change`.
-    fn values(&self) -> Arguments<'_> {
-        vec![
-            (&self.kept.0, Type::INT8_ARRAY),
-            (&self.kept.1, Type::TEXT_ARRAY),
-            (&self.cleared.0, Type::INT8_ARRAY),
-            (&self.cleared.1, Type::TEXT_ARRAY),
-            (&self.entries.0, Type::INT8_ARRAY),
-            (&self.entries.1, Type::TEXT_ARRAY),
-            (&self.entry_keys, Type::BYTEA_ARRAY),
-            (&self.entry_values, Type::BYTEA_ARRAY),
-            (&self.receipts.0, Type::INT8_ARRAY),
-            (&self.receipts.1, Type::TEXT_ARRAY),
-            (&self.receipt_keys, Type::BYTEA_ARRAY),
-            (&self.receipt_values, Type::BYTEA_ARRAY),
-            (&self.receipt_lives, Type::FLOAT8_ARRAY),
-        ]
     }
 }
 

@@ -6,13 +6,12 @@ use flock_proto::BirdName;
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
-use crate::store::postgres::changes::{Columns, Schema};
+use crate::store::postgres::changes::{self, Schema, older};
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::functions::Functions;
 use crate::store::postgres::holders::{self, Obstacle};
 use crate::store::postgres::quoting::literal;
 use crate::store::postgres::session::{Db, Session, Values};
-use crate::store::postgres::views::arguments::Commit;
 use crate::store::postgres::{access, locks};
 use crate::store::sql::{
     EXPIRED_AT_ONCE, SWEPT_AT_ONCE, age, damaged, integer, page_start, parse_name, parse_status,
@@ -103,12 +102,11 @@ async fn send(
         (&column(sorted, |(_, it)| it.row.wake_at), Type::INT8_ARRAY),
         (&column(sorted, |(_, it)| &it.row.record[..]), Type::BYTEA_ARRAY),
     ];
-    let in_order = || sorted.iter().map(|(_, write)| *write);
-    let changes = Columns::of(in_order(), schema);
-    let views = schema.has_views.then(|| Commit::of(in_order(), schema.has_trash()));
-    let mut values = values.to_vec();
-    let sql = changes.query(schema, views.as_ref(), &mut values);
-    let rows = db.query_often(&sql, &values).await?;
+    let writes = column(sorted, |(_, write)| *write);
+    let rows = match schema.functions >= Functions::ForWrites {
+        true => changes::send(db, schema, &writes, values).await?,
+        false => older::send(db, schema, &writes, values).await?,
+    };
     Ok(read_rows(&rows, |row| Ok(row.try_get(0)?))?.pop().unwrap_or_default())
 }
 

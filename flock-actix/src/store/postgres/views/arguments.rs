@@ -14,7 +14,7 @@ type Owners<'a> = (Vec<i64>, Vec<i64>, Vec<&'a str>);
 
 /// The arguments of `flock_view_put`.
 #[derive(Default)]
-pub(super) struct Put<'a> {
+pub(in crate::store::postgres) struct Put<'a> {
     parts: Owners<'a>,
     part_sources: Vec<Option<&'a [u8]>>,
     part_kept: Vec<i32>,
@@ -29,10 +29,10 @@ pub(super) struct Put<'a> {
 /// The arguments of `flock_view_commit`, and of the `flock_view_put` after it.
 #[derive(Default)]
 pub(in crate::store::postgres) struct Commit<'a> {
-    kinds: Vec<i64>,
+    pub(in crate::store::postgres) kinds: Vec<i64>,
     kind_species: Vec<&'a str>,
     kept: (Vec<i64>, Vec<i64>),
-    put: Put<'a>,
+    pub(in crate::store::postgres) put: Put<'a>,
 }
 
 impl<'a> Put<'a> {
@@ -63,8 +63,12 @@ impl<'a> Put<'a> {
         }
     }
 
+    pub(in crate::store::postgres) const fn is_empty(&self) -> bool {
+        self.part_kept.is_empty()
+    }
+
     /// Returns the call, with these expressions as its first arguments. Adds the others to `all`.
-    pub(super) fn call<'v>(
+    pub(in crate::store::postgres) fn call<'v>(
         &'v self,
         views: &str,
         accepted: &str,
@@ -93,19 +97,13 @@ impl<'a> Put<'a> {
 }
 
 impl<'a> Commit<'a> {
-    /// Evaluates to the flock's name, and turns the trigger off for the statement.
-    pub(in crate::store::postgres) const FLOCK: &'static str =
-        "set_config('flock.keeps_views', $1, true)";
-
-    /// If the store `has_trash`, `flock_add_trash` looks after the deleted birds.
-    pub(in crate::store::postgres) fn of(
-        writes: impl Iterator<Item = &'a Write>,
-        has_trash: bool,
-    ) -> Self {
-        let (mut all, mut kinds) = (Self::default(), Vec::new());
+    pub(in crate::store::postgres) fn of(writes: impl Iterator<Item = &'a Write>) -> Self {
+        let mut all = Self::default();
+        let mut kinds = Vec::new();
         for (place, Write { row, changes, .. }) in (1..).zip(writes) {
             if row.status == Status::Deleted {
-                all.kinds.push(if has_trash { 0 } else { -1 });
+                // `flock_add_trash` removes the bird from the views.
+                all.kinds.push(0);
                 continue;
             }
             let kind = (row.species.as_str(), &changes.views.kept);
@@ -132,34 +130,16 @@ impl<'a> Commit<'a> {
         all
     }
 
-    /// Returns the query that evaluates `accepted`, changes the views, and has `accepted` as its first
-    /// column. `all` begins with the flock and the names.
-    pub(in crate::store::postgres) fn query<'v>(
-        &'v self,
-        accepted: &str,
-        all: &mut Arguments<'v>,
-    ) -> String {
-        let views = format!("flock_view_commit($1, accepted, $2{})", append(all, self.arguments()));
-        let columns = match self.put.part_kept.is_empty() {
-            true => format!("accepted, {views}"),
-            false => self.put.call(&views, "accepted", all),
-        };
-        format!("SELECT {columns} FROM (SELECT {accepted} AS accepted OFFSET 0) AS batch")
-    }
-
     /// Adds the last arguments of `flock_write`.
     pub(in crate::store::postgres) fn placeholders<'v>(
-        views: Option<&'v Self>,
+        &'v self,
         all: &mut Arguments<'v>,
     ) -> String {
-        let Some(views) = views else {
-            return Self::placeholders(Some(&Self::default()), &mut vec![]);
-        };
-        append_or_null(all, views.arguments(), views.kinds.len())
-            + &append_or_null(all, views.put.arguments(), views.put.part_kept.len())
+        append_or_null(all, self.arguments(), self.kinds.len())
+            + &append_or_null(all, self.put.arguments(), self.put.part_kept.len())
     }
 
-    fn arguments(&self) -> Arguments<'_> {
+    pub(in crate::store::postgres) fn arguments(&self) -> Arguments<'_> {
         vec![
             (&self.kinds, Type::INT8_ARRAY),
             (&self.kind_species, Type::TEXT_ARRAY),

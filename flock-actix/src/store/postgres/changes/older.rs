@@ -1,0 +1,141 @@
+//! The commit without `flock_write`, for a store that lacks a migration or a user who lacks a right.
+//!
+//! It nests the calls of older functions. Each takes the accepted positions, and passes them on.
+//!
+//! | the store lacks | so the commit |
+//! |---|---|
+//! | `13-writes` | calls `flock_try_commit`, `flock_try_clear`, `flock_try_change`, and the functions for views |
+//! | also `08-logs` | has no trash, and removes all entries and view rows of a deleted bird at once |
+//! | also `04-batches` | calls `flock_commit`, `flock_clear` and `flock_change`, which wait longer for a lock |
+
+use tokio_postgres::Row;
+use tokio_postgres::types::Type;
+
+use crate::store::postgres::changes::{Birds, Columns, Ranges, Schema};
+use crate::store::postgres::failure::Failure;
+use crate::store::postgres::functions::Functions;
+use crate::store::postgres::session::{Session, Values};
+use crate::store::postgres::views::arguments::{Arguments, append};
+use crate::store::{Status, Write};
+
+/// Evaluates to the flock's name, and turns the trigger for views off for the statement.
+const FLOCK_THAT_KEEPS_VIEWS: &str = "set_config('flock.keeps_views', $1, true)";
+
+/// The kind of write for which `flock_view_commit` removes the bird from all views.
+const DELETION: i64 = -1;
+
+/// Takes the place of [`send`](super::send).
+pub(in crate::store::postgres) async fn send(
+    db: &Session,
+    schema: Schema,
+    writes: &[&Write],
+    rows: &Values<'_>,
+) -> Result<Vec<Row>, Failure> {
+    let batch = Batch::of(writes, schema);
+    let mut all = rows.to_vec();
+    let sql = batch.query(schema, &mut all);
+    db.query_often(&sql, &all).await
+}
+
+/// The columns, with those that only `flock_change` takes.
+#[derive(Default)]
+struct Batch<'a> {
+    columns: Columns<'a>,
+    /// The deletion markers that must not expire.
+    kept: Birds<'a>,
+    /// The birds that lose all their entries.
+    cleared: Birds<'a>,
+    entry_names: Vec<&'a str>,
+    receipt_names: Vec<&'a str>,
+}
+
+impl<'a> Batch<'a> {
+    fn of(writes: &[&'a Write], schema: Schema) -> Self {
+        let mut batch = Self { columns: Columns::of(writes, schema), ..Self::default() };
+        for (place, Write { row, changes, .. }) in (1..).zip(writes.iter().copied()) {
+            let name = row.name.as_str();
+            let is_kept = row.status == Status::Deleted && !row.is_spent_marker();
+            batch.kept.extend(is_kept.then_some((place, name)));
+            batch.entry_names.extend(changes.entries.keys().map(|_| name));
+            batch.receipt_names.extend(changes.receipts.keys().map(|_| name));
+        }
+        if schema.functions < Functions::ForLogs {
+            batch.remove_at_once(writes);
+        }
+        batch
+    }
+
+    /// Replaces the changes that need `flock_add_trash`.
+    fn remove_at_once(&mut self, writes: &[&'a Write]) {
+        let columns = &mut self.columns;
+        columns.cleared_ranges = Ranges::default();
+        columns.trashed_ranges = Ranges::default();
+        columns.deleted = Birds::default();
+        for (place, Write { row, changes, .. }) in (1..).zip(writes.iter().copied()) {
+            let bird = (place, row.name.as_str());
+            columns.cleared_ranges.add_all(bird, &changes.cleared_ranges);
+            // Without logs, only a deletion trashes anything.
+            let clears = changes.clears_entries || !changes.trashed_ranges.is_empty();
+            self.cleared.extend(clears.then_some(bird));
+        }
+        for (kind, write) in columns.views.kinds.iter_mut().zip(writes) {
+            if write.row.status == Status::Deleted {
+                *kind = DELETION;
+            }
+        }
+    }
+
+    fn query<'v>(&'v self, schema: Schema, all: &mut Arguments<'v>) -> String {
+        let columns = &self.columns;
+        let prefix = if schema.functions >= Functions::ForBatches { "flock_try" } else { "flock" };
+        let flock = if schema.has_views { FLOCK_THAT_KEEPS_VIEWS } else { "$1" };
+        let mut accepted =
+            format!("ARRAY(SELECT {prefix}_commit({flock}, {}))", columns.birds(all));
+        if !columns.cleared_ranges.starts.is_empty() {
+            let ranges = append(all, columns.cleared_ranges.values());
+            accepted = format!("{prefix}_clear($1, {accepted}{ranges})");
+        }
+        let changed = [&self.kept.1, &self.cleared.1, &self.entry_names, &self.receipt_names];
+        if changed.iter().any(|names| !names.is_empty()) {
+            accepted = format!("{prefix}_change($1, {accepted}{})", append(all, self.changes()));
+        }
+        let accepted = columns.with_removals(accepted, all);
+        if schema.has_views {
+            self.with_views(&accepted, all)
+        } else {
+            format!("SELECT {accepted}")
+        }
+    }
+
+    /// Returns the query that evaluates `accepted`, changes the views, and has `accepted` as its first column.
+    fn with_views<'v>(&'v self, accepted: &str, all: &mut Arguments<'v>) -> String {
+        let views = &self.columns.views;
+        let active =
+            format!("flock_view_commit($1, accepted, $2{})", append(all, views.arguments()));
+        let columns = match views.put.is_empty() {
+            true => format!("accepted, {active}"),
+            false => views.put.call(&active, "accepted", all),
+        };
+        format!("SELECT {columns} FROM (SELECT {accepted} AS accepted OFFSET 0) AS batch")
+    }
+
+    /// The arguments of `flock_change`.
+    fn changes(&self) -> Arguments<'_> {
+        let columns = &self.columns;
+        vec![
+            (&self.kept.0, Type::INT8_ARRAY),
+            (&self.kept.1, Type::TEXT_ARRAY),
+            (&self.cleared.0, Type::INT8_ARRAY),
+            (&self.cleared.1, Type::TEXT_ARRAY),
+            (&columns.entry_places, Type::INT8_ARRAY),
+            (&self.entry_names, Type::TEXT_ARRAY),
+            (&columns.entry_keys, Type::BYTEA_ARRAY),
+            (&columns.entry_values, Type::BYTEA_ARRAY),
+            (&columns.receipt_places, Type::INT8_ARRAY),
+            (&self.receipt_names, Type::TEXT_ARRAY),
+            (&columns.receipt_keys, Type::BYTEA_ARRAY),
+            (&columns.receipt_values, Type::BYTEA_ARRAY),
+            (&columns.receipt_lives, Type::FLOAT8_ARRAY),
+        ]
+    }
+}
