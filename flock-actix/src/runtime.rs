@@ -1,4 +1,4 @@
-//! Threads, sockets and clocks, of this machine or of a simulated host, and the process's logger.
+//! Threads, sockets and clocks, of this machine or of a simulated host, the process's logger, and files with secrets.
 
 pub(crate) mod activity;
 pub(crate) mod around;
@@ -21,6 +21,7 @@ pub(crate) mod sockets;
 pub(crate) mod tasks;
 #[cfg(feature = "testing")]
 pub(crate) mod test_time;
+pub(crate) mod text_file;
 pub(crate) mod threads;
 pub(crate) mod watched;
 

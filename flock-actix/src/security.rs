@@ -1,7 +1,6 @@
 //! Keys, certificates, and encrypted connections. Uses only `runtime`.
 //!
 //! - `cluster_key`, `certificates`: the credentials that users configure.
-//! - `text_file`: reads files with keys, certificates and other secrets.
 //! - `secure_stream`: the two directions of a connection, encrypted or plain.
 //! - `noise`: key exchange for nests that share a cluster key.
 //! - `noise_record`: encryption for those nests.
@@ -20,7 +19,6 @@ pub(crate) mod noise_messages;
 #[cfg(feature = "noise")]
 pub(crate) mod noise_record;
 pub(crate) mod secure_stream;
-pub(crate) mod text_file;
 #[cfg(feature = "tls")]
 pub(crate) mod tls_session;
 

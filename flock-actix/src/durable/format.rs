@@ -5,8 +5,11 @@
 //! - `receipts`: what has taken effect. `key_space`: the keys of maps. `copies`: kept copies.
 //! - `spellings`: the states that are stored as a text or a time.
 //! - `effects`: whether jobs or messages have begun or ended between two versions of a record.
+//! - `damage`: whether a record in an export can be read.
 
 pub(crate) mod copies;
+#[cfg(feature = "ctl")]
+pub(crate) mod damage;
 pub(crate) mod effects;
 pub(crate) mod key_space;
 pub(crate) mod receipts;

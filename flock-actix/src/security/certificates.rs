@@ -22,9 +22,9 @@ use rustls::version::TLS13;
 use rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection};
 
 use crate::error::advice;
+use crate::runtime::text_file;
 use crate::security::certificates::verifier::Trust;
 pub(crate) use crate::security::certificates::verifier::{names, why};
-use crate::security::text_file;
 
 /// The application protocol (ALPN) of the TLS connections. It includes the wire version, so nests
 /// without a common version fail in the TLS handshake.

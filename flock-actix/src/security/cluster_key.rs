@@ -12,7 +12,7 @@ use data_encoding::{
 use zeroize::Zeroizing;
 
 use crate::error::advice;
-use crate::security::text_file;
+use crate::runtime::text_file;
 
 const BYTES: usize = 32;
 

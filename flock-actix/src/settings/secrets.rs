@@ -5,13 +5,13 @@ use std::path::Path;
 use flock_proto::Shown;
 
 use crate::error::advice;
+use crate::runtime::text_file;
 #[cfg(feature = "tls")]
 use crate::security::certificates::Tls;
 #[cfg(feature = "noise")]
 use crate::security::cluster_key::ClusterKey;
 #[cfg(feature = "noise")]
 use crate::security::noise::Keyring;
-use crate::security::text_file;
 use crate::settings::field::Kind;
 #[cfg(feature = "tls")]
 use crate::settings::field::Output;

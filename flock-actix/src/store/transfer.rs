@@ -5,10 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::durable::format::record::{FORMAT, Record};
 pub use crate::store::items::{Counts, Item, Piece, Table, ViewGap, ViewRow, ViewVersion};
 use crate::store::source::{Database, StoreSource};
-use crate::store::{Status, StoreError, postgres, sqlite};
+use crate::store::{StoreError, postgres, sqlite};
 
 /// One transaction. Dropping it rolls it back. Its methods may block the thread.
 #[derive(Debug)]
@@ -149,15 +148,4 @@ impl Session {
             Connection::Postgres(it) => it.commit().await,
         }
     }
-}
-
-/// Says why no nest of this build could read the item, if it is such a bird.
-pub fn damage(item: &Item) -> Option<String> {
-    let Item::Bird(row) = item else { return None };
-    let why = match row.record.first() {
-        None if row.status == Status::Deleted => return None,
-        Some(format) if *format > FORMAT => "is damaged, or from a later version of Flock",
-        _ => Record::decode(&row.record).err().map(|_| "is damaged")?,
-    };
-    Some(format!("the record of {} {why}", row.name))
 }

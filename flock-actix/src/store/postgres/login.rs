@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use crate::runtime::lock;
-use crate::security::text_file;
+use crate::runtime::text_file;
 use crate::store::StoreError;
 use crate::store::credentials::Credentials;
 use crate::store::postgres::settings::{DEFAULT_SOCKET, Login, Server, Settings};

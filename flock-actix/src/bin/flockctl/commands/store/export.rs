@@ -5,7 +5,8 @@ use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use flock_actix::store::transfer::{Item, Session, Table, damage};
+use flock_actix::__private::damage;
+use flock_actix::store::transfer::{Item, Session, Table};
 use serde_json::json;
 
 use crate::arguments::Export;

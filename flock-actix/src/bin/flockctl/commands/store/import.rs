@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flock_actix::store::transfer::{Counts, Item, Session, ViewGap, ViewRow, damage};
+use flock_actix::__private::damage;
+use flock_actix::store::transfer::{Counts, Item, Session, ViewGap, ViewRow};
 use serde_json::json;
 
 use crate::arguments::Import;

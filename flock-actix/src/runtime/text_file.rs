@@ -76,7 +76,7 @@ fn utf8(text: &[u8]) -> Zeroizing<Vec<u8>> {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use crate::security::text_file::*;
+    use crate::runtime::text_file::*;
 
     /// Returns `text` in the various formats that editors might save it in, each with a
     /// description.
