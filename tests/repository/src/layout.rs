@@ -231,6 +231,18 @@ fn delivery_knows_nothing_of_the_engine_and_supervision_only_its_door() {
     assert_eq!(engine_files_used_by("supervision"), door.into());
 }
 
+#[test]
+fn the_store_and_all_that_it_imports_stay_below_the_engine() {
+    let files = source_of("flock-actix");
+    let mut edges: BTreeMap<Module, BTreeSet<Module>> = BTreeMap::new();
+    for module in files.modules.keys().filter(|it| !it.is_empty()) {
+        let used = files.used_by(module).into_iter().map(|it| it[..1].to_vec());
+        edges.entry(module[..1].to_vec()).or_default().extend(used);
+    }
+    let below: Vec<_> = reached(&edges, &vec!["store".into()]).into_iter().flatten().collect();
+    assert_eq!(below, ["collections", "runtime", "store"]);
+}
+
 /// The parts of `durable` that belong to no feature, and that operators' code may use directly.
 const SHARED_WITH_OPERATORS: [&str; 11] = [
     "storage",
