@@ -464,10 +464,13 @@ pub enum CallError {
     /// [renamed](crate::Bird::REFUSES_RENAMES).
     #[error("not decodable (do all nests run compatible builds?): {}", Shown(.0))]
     NotDecodable(String),
-    /// This nest can't encode the message, or the bird's nest can't encode the answer. In the
-    /// second case, the bird has handled the call. Also returned if the call has left a
-    /// [`Stored`](crate::Stored) state that can't be stored; that change is undone.
-    #[error("a value can't be sent or stored: {}", Shown(.0))]
+    /// Flock has refused a value or a change. The text says why. There are three cases:
+    ///
+    /// - The message can't be encoded, or can't be sent in this way. The bird hasn't handled the call.
+    /// - The call's change can't be committed, and is undone. For example, a [`Stored`](crate::Stored)
+    ///   state exceeds its limit, a view fails, or the bird deletes itself while a job is unfinished.
+    /// - The answer can't be encoded. The bird has handled the call.
+    #[error("a value or a change was refused: {}", Shown(.0))]
     NotEncodable(String),
     /// The [`BirdRef`](crate::BirdRef) isn't bound to a flock, because it was deserialized outside
     /// Flock. Nothing was sent.

@@ -177,6 +177,7 @@ async fn a_method_can_end_its_bird_only_when_its_jobs_have_ended_or_are_cancelle
         bench.tell(id, [job(Kind::Usual, "cancelled", [Act::Wait])]).await;
         let refused = bench.buyer(id).apply(vec![end.clone()]).await;
         assert!(matches!(refused, Err(CallError::NotEncodable(_))), "{refused:?}");
+        assert!(refused.unwrap_err().to_string().contains("change was refused"));
         bench.tell(id, [Op::Cancel("cancelled".into()), end]).await;
         bench.all_asleep().await;
         assert_eq!(bench.store.row(&format!("buyer-{id}")).await.unwrap().wake_at, None);
