@@ -22,6 +22,7 @@
 //!
 //! The rest:
 //!
+//! - `tasks`: what [`start`] gives each feature, so that it can start its own tasks.
 //! - `format`: the record, the receipts and the column `wake_at`.
 //! - `sleepers`: finds and wakes the birds that exist only in the store.
 //! - `signals`: Flock's own messages to a bird. `bird_store`: what `delivery` asks of the storage.
@@ -54,7 +55,37 @@ pub(crate) mod sleepers;
 pub(crate) mod state;
 pub(crate) mod storage;
 pub(crate) mod strays;
+mod tasks;
 pub(crate) mod transactions;
 mod turns;
 pub(crate) mod views;
 mod warnings;
+
+use std::sync::Arc;
+
+use crate::control::core_handle::Core;
+use crate::delivery::DataPlane;
+use crate::durable::storage::Storage;
+use crate::durable::tasks::Tasks;
+use crate::durable::views::upkeep::OwnViews;
+use crate::runtime::threads::Executors;
+
+/// Gives the nest its store, and starts the tasks of the storage and of each feature.
+pub(crate) fn start(
+    storage: &Arc<Storage>,
+    plane: &Arc<DataPlane>,
+    core: &Arc<Core>,
+    threads: &Executors,
+    views: OwnViews,
+) {
+    let tasks = Tasks { plane, core, storage, thread: threads.at(None) };
+    // A single worker loads and commits for itself, and each saves two changes of thread. Among several
+    // workers, one that is blocked must not hold up the others.
+    storage.start(threads.at((threads.workers() == 1).then_some(0)), tasks.thread);
+    views.start(tasks);
+    flags::upkeep::start(tasks);
+    jobs::start(tasks);
+    inbox::start(tasks);
+    sleepers::start(tasks);
+    let _ = plane.store.set(Box::new(storage.clone()));
+}

@@ -40,6 +40,7 @@ use crate::delivery::species::Species;
 use crate::delivery::species::SpeciesTable;
 use crate::delivery::{self, DataPlane};
 use crate::directory::Directory;
+use crate::durable;
 use crate::durable::jobs::nest_jobs::{self, JobKinds};
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::Client;
@@ -653,7 +654,7 @@ impl Builder {
         if let Some(storage) = &storage {
             storage.jobs.set_kinds(self.job_kinds);
             storage.jobs.set_paused(&opened.paused_jobs);
-            store::start(storage.clone(), &plane, &core, executors, opened.views);
+            durable::start(storage, &plane, &core, executors, opened.views);
         }
         let (flock, id) = (self.flock, nest.id());
         let identity =

@@ -23,3 +23,13 @@ pub(crate) mod reader;
 pub(crate) mod row;
 pub(crate) mod survey;
 mod under_way;
+
+use crate::durable::tasks::Tasks;
+
+pub(super) fn start(tasks: Tasks<'_>) {
+    let Tasks { plane, storage, .. } = tasks;
+    if plane.all_species().any(|it| it.has_inbox) {
+        tasks.spawn(reader::run(plane.clone(), storage.clone()));
+    }
+    tasks.spawn(survey::run(storage.clone()));
+}

@@ -60,3 +60,21 @@ mod supervised;
 #[cfg(feature = "testing")]
 mod test_attempt;
 pub(super) mod waits;
+
+use crate::durable::jobs::limits::{recorder, reporter, service};
+use crate::durable::tasks::Tasks;
+
+/// Starts the tasks for limits and pauses.
+pub(super) fn start(tasks: Tasks<'_>) {
+    let Tasks { plane, storage, .. } = tasks;
+    tasks.spawn(service::grant(plane.clone(), storage.clone()));
+    for slots in storage.jobs.types() {
+        tasks.spawn(reporter::run(plane.clone(), storage.clone(), slots.clone()));
+        if let Some(journal) = slots.journal.clone() {
+            tasks.spawn(recorder::keep_writing(journal, storage.clone()));
+        }
+    }
+    if !storage.jobs.types().is_empty() {
+        tasks.spawn(pauses::keep_reading(storage.clone()));
+    }
+}

@@ -28,19 +28,11 @@ mod unwoken;
 
 use std::sync::Arc;
 
-use crate::control::core_handle::Core;
-use crate::delivery::DataPlane;
 use crate::durable::sleepers::pace::Pace;
-use crate::durable::storage::Storage;
-use crate::runtime::threads::Executor;
+use crate::durable::tasks::Tasks;
 
 /// Starts the tasks that wake birds. They end when the nest shuts down.
-pub(crate) fn start(
-    plane: &Arc<DataPlane>,
-    core: &Arc<Core>,
-    storage: &Arc<Storage>,
-    thread: &Executor,
-) {
+pub(super) fn start(Tasks { plane, core, storage, thread }: Tasks<'_>) {
     let pace = Arc::new(Pace::new(plane.clone(), storage.clone()));
     thread.spawn(due::wake_when_due(pace.clone()));
     thread.spawn(failing::keep_searching(pace.clone()));

@@ -134,7 +134,7 @@ impl Storage {
 
     /// Starts the tasks that commit and load. They end with the thread, or when the nest shuts down.
     /// Commits and the reads for hatches run `near_birds`.
-    pub(crate) fn start(&self, near_birds: &Executor, loads_on: &Executor) {
+    pub(super) fn start(&self, near_birds: &Executor, loads_on: &Executor) {
         for lane in Lane::ALL {
             near_birds.spawn(self.committer.clone().run(lane));
         }

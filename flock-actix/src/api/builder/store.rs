@@ -8,16 +8,10 @@ use flock_proto::NestName;
 
 use crate::check::Check;
 use crate::check::reader::{Build, Reader};
-use crate::control::core_handle::Core;
-use crate::delivery::DataPlane;
 use crate::delivery::species::Species;
 use crate::directory::{Directory, row_id};
 use crate::durable::format::record;
-use crate::durable::jobs::limits::{recorder, reporter, service};
 use crate::durable::jobs::pauses;
-use crate::durable::storage::Storage;
-use crate::durable::views::upkeep::OwnViews;
-use crate::durable::{flags, inbox, sleepers};
 use crate::runtime::threads::Executors;
 use crate::store::ddl::Wanted;
 use crate::store::{NestRow, Store, StoreError, StoreErrorKind, StoreSource};
@@ -241,41 +235,4 @@ where
         }
         tokio::time::sleep(OPEN_EVERY).await;
     }
-}
-
-/// Gives the nest its store, and starts the tasks that commit, load and wake birds.
-pub(super) fn start(
-    storage: Arc<Storage>,
-    plane: &Arc<DataPlane>,
-    core: &Arc<Core>,
-    threads: &Executors,
-    views: OwnViews,
-) {
-    // A single worker loads and commits for itself, and each saves two changes of thread. Among several
-    // workers, one that is blocked must not hold up the others.
-    storage.start(threads.at((threads.workers() == 1).then_some(0)), threads.at(None));
-    let data_thread = threads.at(None);
-    if let Some(upkeep) = views.start(plane.clone(), storage.clone()) {
-        data_thread.spawn(core.clone().until_closed(upkeep));
-    }
-    data_thread.spawn(flags::upkeep::run(plane.clone(), storage.clone()));
-    data_thread.spawn(core.clone().until_closed(service::grant(plane.clone(), storage.clone())));
-    for slots in storage.jobs.types() {
-        let reporter = reporter::run(plane.clone(), storage.clone(), slots.clone());
-        data_thread.spawn(core.clone().until_closed(reporter));
-        if let Some(journal) = slots.journal.clone() {
-            let recorder = recorder::keep_writing(journal, storage.clone());
-            data_thread.spawn(core.clone().until_closed(recorder));
-        }
-    }
-    if !storage.jobs.types().is_empty() {
-        data_thread.spawn(core.clone().until_closed(pauses::keep_reading(storage.clone())));
-    }
-    if plane.all_species().any(|it| it.has_inbox) {
-        let reader = inbox::reader::run(plane.clone(), storage.clone());
-        data_thread.spawn(core.clone().until_closed(reader));
-    }
-    data_thread.spawn(core.clone().until_closed(inbox::survey::run(storage.clone())));
-    sleepers::start(plane, core, &storage, data_thread);
-    let _ = plane.store.set(Box::new(storage));
 }

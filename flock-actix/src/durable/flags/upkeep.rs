@@ -10,6 +10,7 @@ use crate::delivery::DataPlane;
 use crate::durable::flags::subject::Subject;
 use crate::durable::flags::{Flag, Flagged, operators, stored};
 use crate::durable::storage::Storage;
+use crate::durable::tasks::Tasks;
 use crate::store::{Status, StoreError};
 use crate::versions::way_back::WayBack;
 
@@ -18,7 +19,11 @@ const READ_EVERY: Duration = Duration::from_secs(5);
 /// After each read, the nest looks whether this many flagged birds still exist.
 const LOOKED_UP_AT_ONCE: usize = 16;
 
-pub(crate) async fn run(plane: Arc<DataPlane>, storage: Arc<Storage>) {
+pub(in crate::durable) fn start(tasks: Tasks<'_>) {
+    tasks.thread.spawn(run(tasks.plane.clone(), tasks.storage.clone()));
+}
+
+async fn run(plane: Arc<DataPlane>, storage: Arc<Storage>) {
     let mut read_at = Instant::now();
     let mut looked_up = None;
     let mut logged = SortedSet::new();

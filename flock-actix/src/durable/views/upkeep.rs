@@ -13,6 +13,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::collections::SortedMap;
 use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
+use crate::durable::tasks::Tasks;
 use crate::durable::views::definition::OwnView;
 use crate::durable::views::fill::{Fill, Situation};
 use crate::durable::views::indexes::{BuildTurn, Indexer};
@@ -95,18 +96,18 @@ impl OwnViews {
         Ok(())
     }
 
-    /// Hands the views to the nest's birds, and returns the task that looks after them.
-    pub(crate) fn start(
-        self,
-        plane: Arc<DataPlane>,
-        storage: Arc<Storage>,
-    ) -> Option<impl Future<Output = ()>> {
+    /// Hands the views to the nest's birds, and starts the task that looks after them.
+    pub(in crate::durable) fn start(self, tasks: Tasks<'_>) {
+        let Tasks { plane, storage, .. } = tasks;
         storage.views.set(self.views.iter().map(|it| it.kept.clone()));
+        if self.views.is_empty() {
+            return;
+        }
         let throttle = Throttle::new(storage.client.clone());
         let (duties, add_at, removal, build_turn) = Default::default();
         let mut upkeep = Upkeep {
-            plane,
-            storage,
+            plane: plane.clone(),
+            storage: storage.clone(),
             nest: self.nest,
             throttle,
             duties,
@@ -114,7 +115,7 @@ impl OwnViews {
             removal,
             build_turn,
         };
-        (!self.views.is_empty()).then_some(async move {
+        tasks.spawn(async move {
             loop {
                 // Queries and fills report a store that fails.
                 if let Err(error) = upkeep.look(&self.views).await {
@@ -122,7 +123,7 @@ impl OwnViews {
                 }
                 sleep(LOOK_EVERY).await;
             }
-        })
+        });
     }
 }
 
