@@ -75,9 +75,13 @@ pub(super) async fn keep_searching(pace: Arc<Pace>) {
         }
         let begun = Instant::now();
         let mut has_failed = false;
-        for species in durable() {
+        let view = pace.plane.view();
+        let scan = |name| Scan::new(&pace.storage, name, share::slots(&view, SpeciesId::of(name)));
+        let mut scans: Vec<_> = durable().map(|species| scan(species.name)).collect();
+        skip_empty_parts(&pace.storage, &mut scans).await;
+        for (species, scan) in durable().zip(scans) {
             // While the store fails, the last findings stand.
-            match search(&pace, species).await {
+            match search(&pace, species, scan).await {
                 Ok(found) => pace.storage.failing.set(species.name, found),
                 Err(_) => has_failed = true,
             }
@@ -88,10 +92,23 @@ pub(super) async fn keep_searching(pace: Arc<Pace>) {
     }
 }
 
-async fn search(pace: &Pace, species: &Species) -> Result<Found, StoreError> {
-    let Pace { plane, storage, .. } = pace;
+/// Most parts of the index are empty, and one read tells that for all species. After an error each scan
+/// reads its own, so that one damaged row can't stop the others.
+async fn skip_empty_parts(storage: &Storage, scans: &mut [Scan<'_>]) {
+    let queries: Vec<_> = scans.iter().flat_map(|it| it.queries.clone()).collect();
+    if queries.is_empty() {
+        return;
+    }
+    let found = storage.client.read(|store, flock| store.any_due(flock, &queries)).await;
+    let mut found = found.unwrap_or_default().into_iter();
+    for scan in scans {
+        scan.queries.retain(|_| found.next() != Some(false));
+    }
+}
+
+async fn search(pace: &Pace, species: &Species, mut scan: Scan<'_>) -> Result<Found, StoreError> {
+    let storage = &pace.storage;
     let id = SpeciesId::of(species.name);
-    let mut scan = Scan::new(storage, species.name, share::slots(&plane.view(), id));
     let unwoken = pace.unwoken.of(id, storage.clocks.now());
     // A sample for each sign of failure, so that a million failing jobs hide no failing reminder.
     let [mut stuck, mut queued, mut marked] = <[Sample; 3]>::default();
