@@ -7,6 +7,7 @@
 //! - `events`: distributes events to the log and to readers.
 //! - `directory`: passes the store's table of nests to the core and the links.
 //! - `lost_store`: leaves the durable birds to other nests while only this one can't use the store.
+//! - `registry_news`: tells that a bird may have fallen asleep, on any nest.
 //! - `status`: what health checks need to know about the core.
 
 pub(crate) mod core_handle;
@@ -15,4 +16,5 @@ pub(crate) mod events;
 pub(crate) mod lost_store;
 pub(crate) mod nest_actor;
 mod pending_requests;
+mod registry_news;
 pub(crate) mod status;

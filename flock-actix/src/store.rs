@@ -199,8 +199,8 @@ pub trait Store: Debug + Send + Sync + 'static {
     fn due<'a>(&'a self, flock: &'a str, query: &'a DueQuery) -> StoreFuture<'a, Vec<WakeUp>>;
 
     /// Returns for each query whether [`due`](Self::due) has a bird for it, whatever its limit. A
-    /// nest asks this four times a second, with a query for each species. The default calls `due` for
-    /// each; a store on a server should need only one round trip.
+    /// nest asks this up to four times a second, with queries for each species, whose times may lie ahead.
+    /// The default calls `due` for each; a store on a server should need only one round trip.
     fn any_due<'a>(
         &'a self,
         flock: &'a str,

@@ -11,6 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::control::events::Hub;
 use crate::control::nest_actor::{NestActor, Wake};
+use crate::control::registry_news::RegistryNews;
 use crate::control::status::Status;
 use crate::error::RequestError;
 use crate::runtime::clock::Clock;
@@ -37,6 +38,7 @@ pub(crate) struct Core {
     pub(crate) events: Arc<Hub>,
     closed: Watched<bool>,
     pub(crate) status: Mutex<Status>,
+    pub(crate) registry_news: RegistryNews,
     /// Passes messages from other nests to the `inspector` module. These are the live page's
     /// queries and the replies to them.
     pub(crate) posts: OnceLock<mpsc::Sender<(flock_proto::NestId, bytes::Bytes)>>,
@@ -92,6 +94,7 @@ impl Core {
             events,
             closed: Watched::default(),
             status: Mutex::default(),
+            registry_news: RegistryNews::default(),
             posts: OnceLock::new(),
             #[cfg(feature = "metrics")]
             inspections: Mutex::default(),

@@ -1,6 +1,7 @@
 //! The durable birds that are asleep. They exist only in the store, and cost the nests no memory.
 //!
 //! - `due`: wakes the birds whose rows are due. `search`: one part of the index in which it looks.
+//! - `lull`: lets an idle nest skip most of those looks.
 //! - `failing`: finds the work that fails, for operators. `sample`: the rows that it reads.
 //! - `backlog`: counts the jobs that wait for a slot.
 //! - `paused`: wakes the birds that a paused type of job would hide.
@@ -15,6 +16,7 @@
 mod backlog;
 pub(super) mod due;
 mod failing;
+mod lull;
 pub(crate) mod operators;
 mod pace;
 mod paused;
@@ -28,13 +30,14 @@ mod unwoken;
 
 use std::sync::Arc;
 
+use crate::durable::sleepers::lull::Lull;
 use crate::durable::sleepers::pace::Pace;
 use crate::durable::tasks::Tasks;
 
 /// Starts the tasks that wake birds. They end when the nest shuts down.
 pub(super) fn start(Tasks { plane, core, storage, thread }: Tasks<'_>) {
     let pace = Arc::new(Pace::new(plane.clone(), storage.clone()));
-    thread.spawn(due::wake_when_due(pace.clone()));
+    thread.spawn(due::wake_when_due(pace.clone(), Lull::new(pace.clone(), core.clone())));
     thread.spawn(failing::keep_searching(pace.clone()));
     thread.spawn(strays::keep_looking(plane.clone(), core.clone(), storage.clone()));
     for species in plane.all_species().filter(|species| species.rules.durable) {

@@ -73,6 +73,8 @@ pub(crate) struct Valve {
     locked_out: Arc<AtomicUsize>,
     /// The name of each row that was asked for.
     pub(crate) loaded: Arc<Mutex<Vec<BirdName>>>,
+    /// How often nests have asked for due rows.
+    pub(crate) polls: Arc<AtomicUsize>,
     /// The writes of the last commit.
     pub(crate) last: Arc<Mutex<Vec<Write>>>,
     /// The key of the receipt that was written last.
@@ -223,7 +225,17 @@ impl Store for Valve {
     }
 
     fn due<'a>(&'a self, flock: &'a str, query: &'a DueQuery) -> StoreFuture<'a, Vec<WakeUp>> {
+        self.polls.fetch_add(1, Ordering::SeqCst);
         self.memory.due(flock, query)
+    }
+
+    fn any_due<'a>(
+        &'a self,
+        flock: &'a str,
+        queries: &'a [DueQuery],
+    ) -> StoreFuture<'a, Vec<bool>> {
+        self.polls.fetch_add(1, Ordering::SeqCst);
+        self.memory.any_due(flock, queries)
     }
 
     fn list<'a>(

@@ -16,13 +16,11 @@ use tokio::time::sleep;
 use crate::collections::SortedMap;
 use crate::durable::format::wake_at::{Queue, WakeAt};
 use crate::durable::jobs;
+use crate::durable::sleepers::lull::Lull;
 use crate::durable::sleepers::pace::Pace;
-use crate::durable::sleepers::search::{PAGE, Search, Wanted};
+use crate::durable::sleepers::search::{PAGE, POLL_EVERY, Search, Wanted};
 use crate::runtime::bugs::{Bug, planted};
 use crate::store::WakeUp;
-
-/// The pause between two searches for due rows.
-pub(super) const POLL_EVERY: Duration = Duration::from_millis(250);
 
 /// How many wake-ups a nest remembers for each species. Further birds that stay due are woken in
 /// every pass, as fast as the pace allows.
@@ -57,7 +55,7 @@ struct Attempts {
 
 /// Asks the store about all searches at once. Each that has rows gets a pass of its own, so that a long
 /// pass delays no other.
-pub(super) async fn wake_when_due(pace: Arc<Pace>) {
+pub(super) async fn wake_when_due(pace: Arc<Pace>, mut lull: Lull) {
     if planted(Bug::SoundSleep) {
         return;
     }
@@ -92,6 +90,10 @@ pub(super) async fn wake_when_due(pace: Arc<Pace>) {
             }
         }
         sleep(POLL_EVERY).await;
+        if passes.is_empty() {
+            let searches: Vec<_> = idle.iter().map(|(search, _)| search).collect();
+            lull.wait(&searches).await;
+        }
     }
 }
 

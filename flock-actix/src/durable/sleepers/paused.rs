@@ -7,9 +7,9 @@ use tokio::time::sleep;
 
 use crate::durable::format::wake_at::Queue;
 use crate::durable::jobs::slots::JobKind;
-use crate::durable::sleepers::due::{POLL_EVERY, wake_all};
+use crate::durable::sleepers::due::wake_all;
 use crate::durable::sleepers::pace::Pace;
-use crate::durable::sleepers::search::{Search, Wanted};
+use crate::durable::sleepers::search::{POLL_EVERY, Search, Wanted};
 
 pub(super) async fn follow_pauses(pace: Arc<Pace>, species: &'static str) {
     let jobs = &pace.storage.jobs;

@@ -15,6 +15,9 @@ use crate::store::DueQuery;
 
 pub(super) const PAGE: usize = 256;
 
+/// The pause between two searches for due rows.
+pub(super) const POLL_EVERY: Duration = Duration::from_millis(250);
+
 /// Only one of this many polls asks for rows that another build must have written.
 const RARELY: u64 = 20;
 
@@ -88,7 +91,11 @@ impl Search {
     }
 
     pub(super) fn first_page(&self, pace: &Pace) -> DueQuery {
-        let now = pace.storage.clocks.system_time();
+        self.first_page_at(pace.storage.clocks.system_time(), pace)
+    }
+
+    /// The query that the nest would make at this time.
+    pub(super) fn first_page_at(&self, now: i64, pace: &Pace) -> DueQuery {
         let rows = match &self.wanted {
             Wanted::Due => Rows::Due(now),
             Wanted::DueIn(queue) => Rows::DueIn(*queue, now),

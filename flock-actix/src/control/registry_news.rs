@@ -1,0 +1,38 @@
+//! Tells other threads that a bird may have fallen asleep or ended, on any nest.
+
+use flock_proto::{Event, Input};
+
+use crate::runtime::watched::Watched;
+
+/// The second byte of a `Frame::Ops`, in which a nest sends its changes to the registry.
+const OPS: u8 = 21;
+
+/// Counts the news.
+#[derive(Debug, Default)]
+pub(crate) struct RegistryNews(Watched<u64>);
+
+impl RegistryNews {
+    /// Events aren't enough: the core has none for a bird that wakes and sleeps within one frame.
+    pub(super) fn on_inputs(&self, inputs: &[Input]) {
+        let has_ops =
+            |it: &Input| matches!(it, Input::Frame { frame, .. } if frame.get(1) == Some(&OPS));
+        if inputs.iter().any(has_ops) {
+            self.0.change(|count| *count += 1);
+        }
+    }
+
+    pub(super) fn on_events(&self, events: &[Event]) {
+        if events.iter().any(|it| matches!(it, Event::Ended(..))) {
+            self.0.change(|count| *count += 1);
+        }
+    }
+
+    pub(crate) fn count(&self) -> u64 {
+        *self.0.borrow()
+    }
+
+    /// Waits until there is news beyond this count.
+    pub(crate) async fn after(&self, count: u64) {
+        self.0.wait_for(|it| *it != count).await;
+    }
+}
