@@ -118,26 +118,32 @@ impl OwnViews {
         tasks.spawn(async move {
             loop {
                 // Queries and fills report a store that fails.
-                if let Err(error) = upkeep.look(&self.views).await {
+                let pause = upkeep.look(&self.views).await.unwrap_or_else(|error| {
                     tracing::debug!("can't look after the views: {error}");
-                }
-                sleep(LOOK_EVERY).await;
+                    LOOK_EVERY
+                });
+                sleep(pause).await;
             }
         });
     }
 }
 
 impl Upkeep {
-    async fn look(&mut self, own: &[OwnView]) -> Result<(), StoreError> {
+    /// Returns the pause before the next look. While other nests fill all its views, this one has nothing
+    /// to do until one of their leases can end.
+    async fn look(&mut self, own: &[OwnView]) -> Result<Duration, StoreError> {
         let storage = self.storage.clone();
         let views = views_of(&*storage.store)?;
         let flock = &storage.flock;
         let all = views.list(flock).await?;
+        let mut pause = LEASE;
         for view in own {
             let declaration @ Declaration { id, name, .. } = &view.kept.declaration;
             let listed = all.iter().find(|it| it.id == *id);
             let is_filler = listed.is_some_and(|it| it.filler == self.nest);
             let is_on_duty = is_filler && listed.is_some_and(|it| it.is_active);
+            let of_another = listed.filter(|it| it.is_active && !is_filler);
+            pause = pause.min(of_another.map_or(Duration::ZERO, |it| LEASE.saturating_sub(it.age)));
             if !is_on_duty && self.duties.remove(id).is_some() {
                 storage.views.forget_troubles(name);
             }
@@ -153,7 +159,7 @@ impl Upkeep {
                 spent.into_iter().for_each(|it| self.remove(it));
             }
         }
-        Ok(())
+        Ok(pause.max(LOOK_EVERY))
     }
 
     /// Adds a view that the store lacks, renews this nest's lease, or takes over one that has ended.
