@@ -4,7 +4,8 @@
 //! [`Reminders`]. They arrive as [`Reminder`], or as [`Due`] if they have a value.
 //!
 //! If a reminder is due before its turn is committed, the bird's messages wait with it. A bird handles one
-//! reminder at a time, and a sleeping one wakes up to 250 ms late.
+//! reminder at a time, and a sleeping one wakes up to 250 ms late. If an operator has just written its row,
+//! as in a restore, an idle flock can take 2 s to notice that.
 //!
 //! # A `#[schedule]` in a deploy
 //!
