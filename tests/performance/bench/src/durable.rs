@@ -11,7 +11,7 @@
 //!
 //! What with:
 //!
-//! - `database`: a temporary store. `bare`: writes its rows without Flock.
+//! - `database`: a temporary store. `bare`: writes its rows without Flock. `pgbench`: runs that program.
 //! - `nest`: a child process that runs the `birds`, and calls them. `child`: one with other birds.
 
 mod bare;
@@ -26,6 +26,7 @@ pub(super) mod jobs;
 pub(super) mod ledgers;
 pub(super) mod nest;
 pub(super) mod once;
+mod pgbench;
 pub(super) mod requests;
 mod sleepers;
 mod updates;

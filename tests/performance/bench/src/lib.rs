@@ -37,6 +37,7 @@
 //! - `lists`: a change in a state of many structs, and the memory of millions of durable birds.
 //! - `durable::jobs`: jobs, compared with DBOS, and while a provider is down.
 //! - `durable::requests`: whole requests, beside plain SQL.
+//! - `durable::requests::scripts`: the scripts of `pgbench`, beside that program.
 //! - `durable::ledgers`: long logs, and the inbox.
 //! - `durable::views`: views, compared with an ordinary table.
 //! - `feeds`: feeds and presence, compared with a plain TCP fan-out and with calls.
@@ -117,6 +118,7 @@ const BENCHES: &[Bench] = &[
     durable::jobs::BENCH,
     durable::ledgers::BENCH,
     durable::requests::BENCH,
+    durable::requests::scripts::BENCH,
     durable::views::BENCH,
     feeds::BENCH,
     examples::BANK,

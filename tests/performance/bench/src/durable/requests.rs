@@ -3,15 +3,19 @@
 //! - `birds`: the requests with Flock. `tables`: the same with transactions and a table of jobs.
 //! - `service`: several nests, whose birds are new or asleep. This file has the best case: one nest, all awake.
 //! - `transactions`: transfers and carts as transactions across birds.
+//! - `scripts`: the bench `pgbench`.
+//! - `many_keys`: keyed calls to a bird that has many keys.
 //! - `scenes`: draws requests. `sides`: lets Flock and SQL take turns. `meters`: what the server and this process have used.
 //! - `distance`: a proxy that delays the server's answers.
 //! - `promptness`: reminders, and the work of a dead nest, beside such requests.
 
 mod birds;
 mod distance;
+mod many_keys;
 mod meters;
 pub(crate) mod promptness;
 mod scenes;
+pub(crate) mod scripts;
 mod service;
 mod sides;
 mod tables;
@@ -35,7 +39,7 @@ pub(crate) const BENCH: Bench = Bench {
     name: "requests",
     what: "checkouts and transfers on PostgreSQL, beside plain SQL; keeps its data in TMPDIR",
     options: &[
-        ("--only", "service,rush,near,far,promptness,transactions,far-transactions"),
+        ("--only", "service,rush,near,far,promptness,transactions,far-transactions,many-keys"),
         ("--rounds", "3"),
         ("--seconds", "3"),
         ("--nests", "3"),
@@ -57,9 +61,7 @@ fn run(options: &Options, progress: &Progress) -> Result<Report> {
     for part in options.text("--only").split(',') {
         progress.now(part);
         figures.heading = format!("{part}: ");
-        let mut database = Database::with(Store::Postgres, "max_connections = 100")?;
-        let port = database.server.as_mut().context("no server")?.listen()?;
-        let url = format!("postgres://postgres@127.0.0.1:{port}/postgres");
+        let (database, url) = start_server()?;
         let mut serve = |part| {
             let plan = Plan { part, url: url.clone(), nests, rounds, minutes };
             LocalSet::new().block_on(&runtime, service::measure(plan, progress, &mut figures))
@@ -75,11 +77,21 @@ fn run(options: &Options, progress: &Progress) -> Result<Report> {
             }
             "transactions" => runtime.block_on(transactions.near(&url, &mut figures))?,
             "far-transactions" => runtime.block_on(transactions.far(&url, &mut figures))?,
+            "many-keys" => {
+                runtime.block_on(many_keys::measure(transactions, &url, &mut figures))?
+            }
             "promptness" => promptness::measure(&database, rounds, &mut figures)?,
             _ => return Err(Misuse(format!("--only: unknown part: {part}")).into()),
         }
     }
     Ok(figures.into_report())
+}
+
+/// Also returns the server's URL by TCP.
+fn start_server() -> Result<(Database, String)> {
+    let mut database = Database::with(Store::Postgres, "max_connections = 100")?;
+    let port = database.server.as_mut().context("no server")?.listen()?;
+    Ok((database, format!("postgres://postgres@127.0.0.1:{port}/postgres")))
 }
 
 async fn compare(url: &str, rounds: usize, span: Duration, figures: &mut Figures) -> Result<()> {

@@ -1,14 +1,14 @@
 //! Changes to many birds, against what a service does without Flock: one `UPDATE` for each request.
 
 use std::path::PathBuf;
-use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use flock_faults::Store;
 
 use super::database::Database;
 use super::nest::{Load, Nest, Species};
+use super::pgbench::Pgbench;
 use super::{Figures, Run, median};
 
 /// The targets hold for the first number of callers.
@@ -57,7 +57,7 @@ pub(super) fn measure(store: Store, run: &Run<'_>, figures: &mut Figures) -> Res
 
 /// `pgbench` with a prepared statement, on a table with a row for each bird.
 struct Updates {
-    program: PathBuf,
+    program: Pgbench,
     script: PathBuf,
     database: Database,
 }
@@ -75,23 +75,12 @@ impl Updates {
         let script = database.folder.path().join("update.sql");
         let update = "UPDATE items SET price = price + 1 WHERE id = :id RETURNING price";
         std::fs::write(&script, format!("\\set id random(1, {rows})\n{update};\n"))?;
-        let server = database.server.as_ref().context("no server")?;
-        let folder = server.query("SELECT setting FROM pg_config WHERE name = 'BINDIR'")?;
-        Ok(Self { program: PathBuf::from(folder).join("pgbench"), script, database })
+        Ok(Self { program: Pgbench::of(&database)?, script, database })
     }
 
-    /// Returns the updates per second. Runs for whole seconds.
+    /// Returns the updates per second.
     fn run(&self, connections: u64, span: Duration) -> Result<f64> {
-        let mut command = Command::new(&self.program);
-        command
-            .args(["--no-vacuum", "--protocol=prepared", "--jobs=2", "--file"])
-            .arg(&self.script);
-        command
-            .arg(format!("--client={connections}"))
-            .arg(format!("--time={}", span.as_secs().max(1)));
-        let output = command.arg(self.database.url()).output().context("cannot run `pgbench`")?;
-        let text = String::from_utf8(output.stdout)?;
-        let rate = text.lines().find_map(|line| line.strip_prefix("tps = ")?.split(' ').next());
-        Ok(rate.with_context(|| String::from_utf8_lossy(&output.stderr).into_owned())?.parse()?)
+        let script = format!("--file={}", self.script.display());
+        self.program.per_second(&self.database.url(), &script, connections, span)
     }
 }

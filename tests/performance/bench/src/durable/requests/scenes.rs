@@ -37,9 +37,7 @@ impl Scene {
 
     /// A random key, and two different ids.
     pub(super) fn draw_among(self, ids: u64) -> Request {
-        static DRAWN: AtomicU64 = AtomicU64::new(1);
-        let mix = DRAWN.fetch_add(1, Relaxed).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        let mix = (mix ^ mix >> 31).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mix = random();
         let from = 1 + (mix >> 8) % (ids - 1);
         let other = (from + 1 + (mix >> 36) % (ids - 1)) % ids;
         let to = if self == Self::HotTransfer { 0 } else { other };
@@ -55,6 +53,13 @@ impl Scene {
     ) -> Result<u64> {
         keep_calling(callers, span, async |caller| make(caller, self.draw()).await).await
     }
+}
+
+/// The numbers never repeat, and are the same in each run.
+pub(super) fn random() -> u64 {
+    static DRAWN: AtomicU64 = AtomicU64::new(1);
+    let mix = DRAWN.fetch_add(1, Relaxed).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    (mix ^ mix >> 31).wrapping_mul(0xbf58_476d_1ce4_e5b9)
 }
 
 /// Lets each caller make one request after the other, and returns their number.

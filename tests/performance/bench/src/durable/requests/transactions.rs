@@ -55,6 +55,7 @@ impl Plan {
     pub(super) async fn near(self, url: &str, figures: &mut Figures) -> Result<()> {
         let market = Market::open(self, url).await?;
         market.compare_costs(1.5, figures).await?;
+        market.compare_single(figures).await?;
         market.compare_rates(Kind::Transfer, 1.5, figures).await?;
         market.compare_rates(Kind::Cart, 0.7, figures).await?;
         market.audit_and_close().await
@@ -63,7 +64,7 @@ impl Plan {
     pub(super) async fn far(self, url: &str, figures: &mut Figures) -> Result<()> {
         let market = Market::open(self, &distance::add_to(url)?).await?;
         market.compare_rates(Kind::Transfer, 2.0, figures).await?;
-        market.compare_rates(Kind::Cart, 1.0, figures).await?;
+        market.compare_rates(Kind::Cart, 2.5, figures).await?;
         market.audit_and_close().await
     }
 }
@@ -108,6 +109,13 @@ impl Market {
         figures.show(&format!("{kind:?} in SQL, per second"), median(&rates, |it| it.1));
         figures.show(&format!("{kind:?} in SQL, connections"), connections as f64);
         figures.at_least(&format!("{kind:?} ÷ SQL"), median(&rates, |it| it.0 / it.1), least);
+        Ok(())
+    }
+
+    async fn compare_single(&self, figures: &mut Figures) -> Result<()> {
+        let rate = async |side| self.per_second(side, Kind::Transfer, 1).await;
+        let rates = in_turns(self.plan.rounds, rate).await?;
+        compare(figures, "Transfer, one at a time, per second", &rates, |it| *it);
         Ok(())
     }
 
