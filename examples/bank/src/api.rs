@@ -9,6 +9,7 @@ use flock_actix::{BirdRef, CallError, Flock};
 use serde::Deserialize;
 
 use crate::account::{ACCOUNTS, Account, AccountCalls, Outcome, Statement};
+use crate::sale::{CONCERT, Concert, NoTicket, Purchase, SELLER};
 use crate::transfer::Transfer;
 
 /// A read may queue behind transfers, so it waits as long as they do.
@@ -28,6 +29,7 @@ pub(crate) async fn put_transfer(
     flock: Data<Flock>,
     Query(request): Query<Request>,
 ) -> Result<(String, StatusCode)> {
+    check_key(&request.key)?;
     if let Some(mistake) = mistake(&request) {
         return Err(error::ErrorBadRequest(mistake));
     }
@@ -45,6 +47,34 @@ pub(crate) async fn put_transfer(
     })
 }
 
+#[derive(Deserialize)]
+pub(crate) struct TicketRequest {
+    key: String,
+    buyer: i64,
+}
+
+#[put("/ticket")]
+pub(crate) async fn put_ticket(
+    flock: Data<Flock>,
+    Query(request): Query<TicketRequest>,
+) -> Result<(String, StatusCode)> {
+    check_key(&request.key)?;
+    if known(request.buyer)? == SELLER {
+        return Err(error::ErrorBadRequest("the seller can't buy a ticket\n"));
+    }
+    let purchase = Purchase {
+        key: request.key,
+        buyer: account(&flock, request.buyer)?,
+        concert: flock.by_id::<Concert>(CONCERT).map_err(error::ErrorInternalServerError)?,
+        seller: account(&flock, SELLER.into())?,
+    };
+    Ok(match purchase.make().await.map_err(failed)? {
+        Ok(number) => (format!("{number}\n"), StatusCode::OK),
+        Err(NoTicket::Declined) => ("declined\n".into(), StatusCode::PAYMENT_REQUIRED),
+        Err(NoTicket::SoldOut) => ("sold out\n".into(), StatusCode::GONE),
+    })
+}
+
 #[get("/accounts/{id}")]
 pub(crate) async fn get_account(flock: Data<Flock>, id: Path<i64>) -> Result<Json<Statement>> {
     account(&flock, *id)?.show().fresh().deadline(READ_DEADLINE).await.map(Json).map_err(failed)
@@ -59,10 +89,15 @@ fn known(id: i64) -> Result<u32> {
     id.ok_or_else(|| error::ErrorNotFound("unknown account\n"))
 }
 
-fn mistake(Request { key, payer, payee, cents }: &Request) -> Option<&'static str> {
+fn check_key(key: &str) -> Result<()> {
     if !(1..=64).contains(&key.len()) || !key.bytes().all(|byte| byte.is_ascii_graphic()) {
-        Some("key must have 1 to 64 visible ASCII characters\n")
-    } else if payer == payee {
+        return Err(error::ErrorBadRequest("key must have 1 to 64 visible ASCII characters\n"));
+    }
+    Ok(())
+}
+
+fn mistake(Request { payer, payee, cents, .. }: &Request) -> Option<&'static str> {
+    if payer == payee {
         Some("payer and payee must differ\n")
     } else {
         (*cents <= 0).then_some("cents must be positive\n")

@@ -10,6 +10,7 @@ use flock_actix::Builder;
 
 use crate::account::Account;
 use crate::ledger::{BalanceRow, LedgerRow};
+use crate::sale::Concert;
 use crate::{api, demo};
 
 const USAGE: &str = "usage: bank [bench TRANSFERS CUTS KILLS | check | schema | serve NAME HTTP-ADDRESS NEST-ADDRESS [SEED]...]";
@@ -18,6 +19,7 @@ pub(crate) fn run(nest: Builder) -> Result<ExitCode> {
     let store = env::var("DATABASE_URL").unwrap_or_else(|_| "sqlite:bank.db".into());
     let nest = nest.store(store).shed_after(Duration::from_millis(200));
     let nest = nest.species::<Account>().view::<BalanceRow>().view::<LedgerRow>();
+    let nest = nest.species::<Concert>();
 
     let args: Vec<_> = env::args().skip(1).collect();
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
@@ -57,8 +59,8 @@ async fn serve(nest: Builder, http: &str) -> Result<()> {
     let flock = nest.join().await?;
 
     let data = web::Data::new(flock.clone());
-    let app =
-        move || App::new().app_data(data.clone()).service((api::put_transfer, api::get_account));
+    let routes = || (api::put_transfer, api::put_ticket, api::get_account);
+    let app = move || App::new().app_data(data.clone()).service(routes());
     let server = HttpServer::new(app).bind(http)?;
     println!("http://{}", server.addrs()[0]);
     harness::attach(&flock); // only for the demonstration

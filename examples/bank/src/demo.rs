@@ -1,9 +1,11 @@
-//! The demonstration: transfers during network partitions and `kill -9`, and an audit.
+//! The demonstration: transfers during network partitions and `kill -9`, an audit, and a sale.
 //!
 //! - `clients`: send and retry transfers, and keep their own books.
 //! - `audit`: compares the accounts with these books.
+//! - `buyers`: the sale.
 
 mod audit;
+mod buyers;
 mod clients;
 
 use std::time::Instant;
@@ -50,6 +52,7 @@ pub(crate) fn run(transfers: usize, cuts: usize, kills: usize) -> Result<serde_j
     send_mistakes(&cluster)?;
     audit::run(&cluster, &books, transfers)?;
     ensure!(cuts == 0 || fenced > 0, "no bird had two instances during a cut");
+    buyers::run(&cluster)?;
     Ok(serde_json::json!({
         "transfers": transfers,
         "paid": books.paid,

@@ -2,11 +2,12 @@
 //!
 //! - `account`: the bird, which approves or declines payments, and takes deposits and credits.
 //! - `transfer`: the transaction between two accounts.
+//! - `sale`: many transactions that need the same birds.
 //! - `book`: the bird's state.
 //! - `ledger`: the lines of an account, and the tables in SQL.
 //! - `api`: the HTTP handlers.
 //! - `commands`: the command line, and the server.
-//! - `demo`: transfers during partitions and `kill -9`, and an audit.
+//! - `demo`: transfers during partitions and `kill -9`, an audit, and a sale.
 
 mod account;
 mod api;
@@ -14,6 +15,7 @@ mod book;
 mod commands;
 mod demo;
 mod ledger;
+mod sale;
 mod transfer;
 
 use std::process::ExitCode;

@@ -7,6 +7,7 @@ mod book;
 mod commands;
 mod demo;
 mod ledger;
+mod sale;
 mod transfer;
 
 use std::process::ExitCode;

@@ -20,11 +20,6 @@ pub(super) fn run(cluster: &Cluster, clients: &Books, transfers: usize) -> Resul
     // The restart leaves only what is stored.
     cluster.restart_all()?;
     let accounts = statements(cluster)?;
-    let check = |what: &str, expected: i64, found: i64| {
-        println!("  {what}: {found}");
-        ensure!(found == expected, "{what}: expected {expected}, found {found}");
-        Ok(())
-    };
     let sum = |count: fn(&Statement) -> usize| accounts.iter().map(count).sum::<usize>() as i64;
     check("transfers recorded", transfers as i64, sum(|it| it.paid + it.declined))?;
     let total = i64::from(ACCOUNTS) * OPENING_CENTS;
@@ -35,7 +30,13 @@ pub(super) fn run(cluster: &Cluster, clients: &Books, transfers: usize) -> Resul
     check("payments minus deposits", 0, sum(|it| it.paid) - sum(|it| it.received))
 }
 
-fn statements(cluster: &Cluster) -> Result<Vec<Statement>> {
+pub(super) fn check(what: &str, expected: i64, found: i64) -> Result<()> {
+    println!("  {what}: {found}");
+    ensure!(found == expected, "{what}: expected {expected}, found {found}");
+    Ok(())
+}
+
+pub(super) fn statements(cluster: &Cluster) -> Result<Vec<Statement>> {
     let http = Http::default();
     let read = |id| {
         let url = cluster.url(NESTS[0], &format!("/accounts/{id}"))?;

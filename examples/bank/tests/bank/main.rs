@@ -2,6 +2,7 @@
 //!
 //! - `readme`: the demonstration, and the commands of the README.
 //! - `credits`: the inbox.
+//! - `sale`: the tickets.
 //! - `releases`: a deploy and a rollback under load.
 //! - `released`: the stores of earlier versions of Flock.
 //! - `outbox`: the transfers of those versions.
@@ -44,5 +45,6 @@ mod outbox;
 mod readme;
 mod released;
 mod releases;
+mod sale;
 mod schema;
 mod server;

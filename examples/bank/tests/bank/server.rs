@@ -32,6 +32,10 @@ impl Server {
         Http::default().put(&format!("{}/transfer?{query}", self.url))?.finish()
     }
 
+    pub(crate) fn buy(&self, query: &str) -> Result<(u16, String)> {
+        Http::default().put(&format!("{}/ticket?{query}", self.url))?.finish()
+    }
+
     pub(crate) fn statement(&self, account: usize) -> Result<String> {
         let url = format!("{}/accounts/{account}", self.url);
         let (status, body) = Http::default().get(&url, None)?.finish()?;
