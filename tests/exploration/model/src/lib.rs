@@ -23,7 +23,7 @@
 //! - `search`: the initial state, and random runs.
 //! - `show`: prints the steps that lead to a state.
 //!
-//! [`transactions`] is a second model, which shares only the search.
+//! [`transactions`] and [`rounds`] are further models, which share only the search.
 
 mod actions;
 mod birds;
@@ -39,6 +39,7 @@ mod proofs;
 mod quorum;
 mod register;
 mod requests;
+pub mod rounds;
 mod rules;
 mod scenes;
 mod seals;

@@ -1,7 +1,7 @@
 //! Checks every state of small flocks and of transactions, and that each rule of their protocols is needed.
 
 use flock_model::transactions::{self, Property, Trap};
-use flock_model::{Config, Model, Proof, Rule, small, vast};
+use flock_model::{Config, Model, Proof, Rule, rounds, small, vast};
 
 fn stays_whole(config: Config) {
     let model = Model::new(config);
@@ -109,4 +109,33 @@ fn each_trap_of_transactions_is_found() {
 fn the_survivor_of_a_partition_can_lag_behind_unanswered_transactions() {
     let scene = transactions::beyond_the_promise();
     violates(&transactions::Model { scene, trap: None }, Property::NoStaleAnswer);
+}
+
+#[test]
+fn rounds_of_transactions_violate_no_property() {
+    let is_large = std::env::var_os("LARGE_SCENES").is_some();
+    for scene in if is_large { rounds::large() } else { rounds::small() } {
+        let model = rounds::Model { scene, trap: None };
+        let found = model.explore(20_000_000);
+        if let Some(broken) = &found.broken {
+            panic!("{}", model.tell(broken));
+        }
+        println!("{}: {} states", scene.called, found.states);
+        assert!(found.complete, "{} has too many states for a test", scene.called);
+        assert!(found.at_rest > 0, "{} never comes to rest", scene.called);
+    }
+}
+
+#[test]
+fn each_trap_of_rounds_is_found() {
+    let mut missed = Vec::new();
+    for &(trap, scene, property) in rounds::Trap::PROOFS {
+        let model = rounds::Model { scene, trap: Some(trap) };
+        let broken = model.explore(2_000_000).broken;
+        let broken = broken.inspect(|it| println!("{trap:?} in {}", model.tell(it)));
+        if broken.is_none_or(|it| it.violation.invariant != property.name()) {
+            missed.push(trap);
+        }
+    }
+    assert!(missed.is_empty(), "these traps don't violate their properties: {missed:?}");
 }

@@ -1,0 +1,120 @@
+//! A transaction: it queues, runs its closure in a round, and tries again until it has an answer.
+
+use super::world::{Call, Phase, Queue, Set, Stage, Transaction};
+use super::{Action, Party, Step, Trap};
+use crate::space::Next;
+
+/// A transaction goes alone after this many attempts in shared rounds.
+const SHARED_ATTEMPTS: u8 = 3;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Act {
+    Queue,
+    Call(Queue, usize),
+    Return(Queue),
+}
+
+impl Step<'_> {
+    pub(super) fn offer_member(&self, who: usize, next: &mut Next<Action>) {
+        next.due.extend(self.next_act(who).map(|act| Action(Party::Member(who, act))));
+    }
+
+    pub(super) fn next_act(&self, who: usize) -> Option<Act> {
+        let transaction = &self.world.transactions[who];
+        if transaction.stage == Stage::Outside {
+            return Some(Act::Queue);
+        }
+        let queue = self.running_in(who)?;
+        let uncalled =
+            self.scene.plans[who].calls.iter().find(|it| !transaction.called().has(**it));
+        match uncalled.filter(|_| !self.declines(who)) {
+            Some(&bird) => self.has_turn(queue, who, bird).then_some(Act::Call(queue, bird)),
+            None => Some(Act::Return(queue)),
+        }
+    }
+
+    pub(super) fn member_acts(&mut self, who: usize, act: Act) {
+        match act {
+            Act::Queue => self.queue(who),
+            Act::Call(queue, bird) => {
+                let call = Call { member: who, kept: self.world.round(queue).kept };
+                match self.world.holds(queue, bird).then(|| self.run_method(bird, call)).flatten() {
+                    None => self.leave(who),
+                    seen => self.world.transactions[who].seen[bird] = seen,
+                }
+            }
+            Act::Return(queue) => {
+                self.world.round(queue).returned.add(who);
+                if !self.declines(who) {
+                    self.world.round(queue).kept.add(who);
+                } else if self.planted(Trap::EarlyDeclines) {
+                    self.answer(who);
+                }
+            }
+        }
+    }
+
+    /// The queue of the round in which this transaction's closure runs.
+    pub(super) fn running_in(&self, who: usize) -> Option<Queue> {
+        let Stage::Seated(queue) = self.world.transactions[who].stage else { return None };
+        let round = self.world.rounds[&queue];
+        (round.phase == Phase::Running && !round.returned.has(who)).then_some(queue)
+    }
+
+    fn queue(&mut self, who: usize) {
+        let Transaction { wanted, shared_attempts, .. } = self.world.transactions[who];
+        let queue = match wanted != Set::NONE && shared_attempts < SHARED_ATTEMPTS {
+            true => Queue::Shared { nest: self.scene.plans[who].nest, wanted },
+            false => Queue::Alone(who as u8),
+        };
+        self.world.transactions[who].stage = Stage::Queued(queue);
+        self.ensure_round(queue);
+    }
+
+    fn has_turn(&self, queue: Queue, who: usize, bird: usize) -> bool {
+        let round = self.world.rounds[&queue];
+        let earlier = (round.members - round.returned).each().filter(|&it| it < who).collect();
+        !self.scene.named_by(earlier).has(bird) || self.planted(Trap::OverlappingMembers)
+    }
+
+    fn declines(&self, who: usize) -> bool {
+        let buyers = self.scene.scarce.and_then(|bird| self.world.transactions[who].seen[bird]);
+        buyers.is_some_and(|it| it != Set::NONE)
+    }
+
+    /// A bird's first refusal may be chance. After another, the transaction waits for that bird.
+    pub(super) fn on_refused(&mut self, who: usize, birds: Set) {
+        self.leave(who);
+        let learns = !self.planted(Trap::EndlessTries);
+        let transaction = &mut self.world.transactions[who];
+        for bird in birds.each() {
+            if transaction.refusers.has(bird) && learns {
+                transaction.wanted.add(bird);
+            }
+            transaction.refusers.add(bird);
+        }
+    }
+
+    pub(super) fn leave(&mut self, who: usize) {
+        let transaction = &mut self.world.transactions[who];
+        transaction.seen = Default::default();
+        if let Stage::Seated(queue) = std::mem::take(&mut transaction.stage) {
+            self.world.round(queue).members.remove(who);
+        }
+    }
+
+    pub(super) fn go_alone(&mut self, who: usize) {
+        self.leave(who);
+        self.world.transactions[who] = Transaction::default();
+    }
+
+    pub(super) fn answer(&mut self, who: usize) {
+        self.check_answer(who);
+        self.end_transaction(who);
+    }
+
+    pub(super) fn end_transaction(&mut self, who: usize) {
+        self.leave(who);
+        self.world.transactions[who] = Transaction { stage: Stage::Done, ..Transaction::default() };
+    }
+}
