@@ -97,7 +97,7 @@ impl Bank {
     pub(super) async fn open(url: &str, count: usize, branches: u64) -> Result<Self> {
         let mut nests = Vec::new();
         for _ in 0..count {
-            let nest = Flock::builder("pgbench").store(url).bind("127.0.0.1:0");
+            let nest = Flock::builder("pgbench").store(url).bind("127.0.0.1:0").stay_awake();
             nests.push(
                 nest.species::<Account>().species::<Teller>().species::<Branch>().join().await?,
             );
