@@ -10,12 +10,12 @@
 //! - `stopwatch`: the time of the user's code.
 //! - `group`: the writes in the committer's queue. `scope`: what the current task is within.
 //!
-//! Each bird is a *member*:
+//! On the side of each bird:
 //!
-//! - `member`: runs the calls in one open turn, and hands over its write.
+//! - `held_bird`: runs the calls in one open turn, and hands over its write.
 //! - `proposal`: finds out what has become of that write. `orphans`: the writes of birds that have died.
 //! - `held_back`: what its methods send to durable birds. `read_check`: the end of a transaction that only reads.
-//! - `desk`: passes steps to the members on a nest.
+//! - `desk`: passes steps to the held birds on a nest.
 //!
 //! Both use `wire`, `limits` and `stats`. `nest_transactions` has what a nest keeps, and `operators` reads it.
 
@@ -26,9 +26,9 @@ mod coordinator;
 mod desk;
 mod group;
 pub(crate) mod held_back;
+pub(super) mod held_bird;
 mod hold;
 mod limits;
-pub(super) mod member;
 pub(super) mod nest_transactions;
 pub(crate) mod operators;
 pub(crate) mod orphans;

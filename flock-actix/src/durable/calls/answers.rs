@@ -17,7 +17,7 @@ use crate::delivery::reply::AnswerTo;
 use crate::durable::calls::claims::{Claim, Claimed};
 use crate::durable::calls::methods::note_stop;
 use crate::durable::calls::parked::Parked;
-use crate::durable::transactions::member;
+use crate::durable::transactions::held_bird;
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
 use crate::error::CallError;
@@ -111,7 +111,7 @@ impl Answers {
         if turns.machine().is_held()
             && let AnswerTo::Nest(reply, _) = &mut to
         {
-            return member::answer_method(
+            return held_bird::answer_method(
                 turns,
                 reply.take(),
                 &answer,

@@ -22,7 +22,7 @@ use crate::durable::signals::deletions::{self, DELETING};
 use crate::durable::signals::remedies::{self, REMEDY};
 use crate::durable::signals::restart::{self, RESTART};
 use crate::durable::signals::wake::CHECK;
-use crate::durable::transactions::member::Wanted;
+use crate::durable::transactions::held_bird::Wanted;
 use crate::durable::transactions::wire::Dialect;
 use crate::durable::turns::Turns;
 use crate::error::CallError;

@@ -53,7 +53,7 @@ pub(crate) struct Wanted {
     pub(crate) dialect: Dialect,
 }
 
-struct Member {
+struct HeldBird {
     bird: Wanted,
     steps: Steps,
     /// The number of the first turn that may have seen the transaction.
@@ -120,7 +120,7 @@ impl Wanted {
                 ticket: steps.ticket,
             })));
             let first_turn = self.turns.keep_open();
-            Box::new(Member {
+            Box::new(HeldBird {
                 bird: self,
                 steps,
                 first_turn,
@@ -150,7 +150,7 @@ impl Wanted {
     }
 }
 
-impl Member {
+impl HeldBird {
     /// Carries out the next step, and returns the rest of the script.
     fn serve(mut self: Box<Self>) -> Script {
         Script::after(async move {
