@@ -17,6 +17,7 @@
 //! - `field_rules`: refuses values in which a field seems renamed, and tells which fields are dropped.
 //! - `reply`: sends answers to their callers.
 //! - `encoded_calls`: calls from this nest whose message is already encoded.
+//! - `tries`: the messages of transactions that don't wait for a held bird.
 //! - `service`: calls to a nest itself, and the interface of the layer that answers them.
 //!
 //! When something goes wrong:
@@ -93,6 +94,7 @@ pub(crate) mod species;
 pub(crate) mod stamps;
 pub(crate) mod stats;
 pub(crate) mod stored_names;
+pub(crate) mod tries;
 mod unproven;
 
 use std::collections::VecDeque;

@@ -20,6 +20,7 @@ pub(crate) struct Accepted {
     pub(crate) is_method: bool,
     /// Whether the method can change what no undoing reaches: a plain field, or the actor's context.
     pub(crate) leaves_traces: bool,
+    pub(crate) takes_context: bool,
     /// Set if the message is the result of a job.
     pub(crate) job: Option<JobType>,
     /// Set if it is a report of this type of job.

@@ -108,6 +108,7 @@ impl<B: Actor<Context = Context<B>>> MessageHandler<B> {
             is_method: B::METHOD.is_some(),
             leaves_traces: B::TAKES_CONTEXT
                 || if B::ONLY_READS { B::MAY_HAVE_CELLS } else { B::HAS_PLAIN_FIELDS },
+            takes_context: B::TAKES_CONTEXT,
             job: B::JOB,
             progress_of: B::PROGRESS_OF,
             schedule: None,

@@ -1,7 +1,7 @@
 //! The state of one bird name on this nest: its phase, its instance, its mailbox and its commands.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 
@@ -69,6 +69,8 @@ pub(crate) struct BirdEntry {
     /// Set while the instance is waiting for a message after finding the mailbox empty. Only written
     /// while `state` is locked.
     pub(super) asleep: AtomicBool,
+    /// What transactions are doing with the bird. See `tries`.
+    pub(super) occupancy: AtomicU8,
     pub(crate) home: Arc<DataPlane>,
     pub(crate) hash: u64,
     pub(crate) name: BirdName,
@@ -263,6 +265,7 @@ impl BirdEntry {
             news: AtomicBool::default(),
             gone: AtomicBool::default(),
             asleep: AtomicBool::default(),
+            occupancy: AtomicU8::default(),
             state: Mutex::new(State { phase, ..State::default() }),
             home: home.clone(),
             hash: name.hash64(),

@@ -11,8 +11,15 @@ pub(crate) const WAKE: MessageId = MessageId::of("flock.wake");
 /// The message that every bird answers, and that keeps it awake.
 pub(crate) const CHIRP: MessageId = MessageId::of("flock.chirp");
 
+/// Wraps a message to a durable bird, such as a keyed call or a [`HOLD`].
+pub(crate) const TERMS: MessageId = MessageId::of("flock.terms");
+
 /// The request of a transaction for a bird.
 pub(crate) const HOLD: MessageId = MessageId::of("flock.hold");
+
+/// The same request if it must not wait, and a chirp that a held bird answers at once. See `tries`.
+pub(crate) const TRY: MessageId = MessageId::of("flock.try");
+pub(crate) const KNOCK: MessageId = MessageId::of("flock.knock");
 
 /// The metadata of a call or cast.
 #[derive(Clone, Copy, Debug)]

@@ -26,9 +26,9 @@ use flock_proto::{
 
 use crate::codec::Format;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
-use crate::delivery::call_info::CallInfo;
+use crate::delivery::call_info::{CallInfo, TRY};
 use crate::delivery::envelope::Envelope;
-use crate::delivery::{DataPlane, MAX_WAITING};
+use crate::delivery::{DataPlane, MAX_WAITING, tries};
 use crate::error::CallError;
 use crate::older;
 use crate::runtime::lock;
@@ -288,7 +288,7 @@ impl DataPlane {
         loop {
             let mut local = hint;
             if let Some(entry) = self.table.find(name, hash) {
-                let Err((back, phase)) = entry.push(envelope) else { return Ok(()) };
+                let Err((back, phase)) = entry.receive(envelope) else { return Ok(()) };
                 envelope = back;
                 let view = self.members.load();
                 match phase {
@@ -316,6 +316,10 @@ impl DataPlane {
             let &CallInfo { species, origin, hop, .. } = envelope.info();
             let callee = Callee { hash, species, received: origin != self.me() };
             match route(&self.members.load(), local, callee, hop) {
+                Step::Want if envelope.info().message == TRY => {
+                    self.losses.fail(envelope, tries::REFUSED);
+                    return Ok(());
+                }
                 Step::Want if self.shutdown.has_left() && (callee.received || hop > 0) => {
                     return self.return_to_sender(name.as_str(), envelope);
                 }

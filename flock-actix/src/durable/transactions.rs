@@ -1,23 +1,34 @@
 //! Transactions across birds. `docs/internals/transactions.md` explains the protocol.
 //!
-//! The caller's task is the *coordinator*:
+//! Each attempt at a transaction is a *member* of a *round*, which holds birds and commits once. Without
+//! contention it is the only member.
+//!
+//! In the caller's task:
 //!
 //! - `builder`, `body`: what a program uses. `plan`: the birds and the key.
-//! - `coordinator`: repeats attempts. `attempt`: runs the user's code, and commits the birds' writes.
-//! - `taking`: gets the birds. `queues`: tells a bird that is in demand from one that is stuck.
-//! - `hold`: reaches a held bird. `pacer`: bounds each wait, and renews the birds' leases.
+//! - `coordinator`: repeats attempts. `joining`: finds a round for each. `attempt`: runs the user's code.
+//! - `stopwatch`: the time of that code. `scope`: what the current task is within.
 //! - `parts`: tells a repeat that a restore has discarded one bird's changes.
-//! - `stopwatch`: the time of the user's code.
-//! - `group`: the writes in the committer's queue. `scope`: what the current task is within.
+//!
+//! The way of a round:
+//!
+//! - `lobby`: where transactions queue for busy birds. `usher`: the task that serves one queue.
+//! - `taking`: waits for birds. `queues`: tells a bird that is in demand from one that is stuck.
+//! - `seating`: tries the members' other birds, and looks up their keys. `round_size`: how many it admits.
+//! - `roster`: which member may call which bird.
+//! - `round`: commits the birds' writes. `group`: these writes in the committer's queue.
+//! - `hold`: reaches a held bird. `pacer`: bounds each wait, and renews the birds' leases.
 //!
 //! On the side of each bird:
 //!
-//! - `held_bird`: runs the calls in one open turn, and hands over its write.
+//! - `wanted`: grants a hold. `keys`: looks up the keys of members.
+//! - `held_bird`: carries out the steps. `held_turns`: one turn for each member, and the write of all.
 //! - `proposal`: finds out what has become of that write. `orphans`: the writes of birds that have died.
-//! - `held_back`: what its methods send to durable birds. `read_check`: the end of a transaction that only reads.
+//! - `held_back`: what its methods send to durable birds. `read_check`: the end of a round that only reads.
 //! - `desk`: passes steps to the held birds on a nest.
 //!
-//! Both use `wire`, `limits` and `stats`. `nest_transactions` has what a nest keeps, and `operators` reads it.
+//! All use `wire`, `members`, `limits` and `stats`. `nest_transactions` has what a nest keeps, and `operators`
+//! reads it.
 
 mod attempt;
 pub(crate) mod body;
@@ -27,8 +38,13 @@ mod desk;
 mod group;
 pub(crate) mod held_back;
 pub(super) mod held_bird;
+mod held_turns;
 mod hold;
+mod joining;
+mod keys;
 mod limits;
+mod lobby;
+mod members;
 pub(super) mod nest_transactions;
 pub(crate) mod operators;
 pub(crate) mod orphans;
@@ -38,8 +54,14 @@ mod plan;
 mod proposal;
 mod queues;
 mod read_check;
+mod roster;
+mod round;
+mod round_size;
 pub(crate) mod scope;
+mod seating;
 mod stats;
 mod stopwatch;
 mod taking;
+mod usher;
+pub(super) mod wanted;
 pub(super) mod wire;

@@ -19,6 +19,7 @@ use crate::durable::jobs::operators as jobs;
 use crate::durable::outbox::operators as outbox;
 use crate::durable::storage::Storage;
 use crate::durable::strays::{Cause, Strays};
+use crate::durable::transactions::operators as transactions;
 use crate::durable::views::operators as views;
 use crate::flock::Flock;
 use crate::overload::load::Bottleneck;
@@ -343,6 +344,17 @@ pub enum Problem {
         /// The first three.
         examples: Vec<BirdName>,
     },
+    /// A [transaction](crate::transactions) of this nest has been queueing for a bird for a second. Or in the
+    /// last 2 s, one was [shed](crate::Builder::shed_after) because of that bird's queue.
+    #[non_exhaustive]
+    TransactionsQueue {
+        /// The bird. Of several, it is the last one with a refusal, or else the one with the longest wait.
+        bird: BirdName,
+        /// How many of this nest's transactions wait for it.
+        waiting: usize,
+        /// Whether transactions are refused with [`CallError::Busy`](crate::CallError::Busy).
+        is_shedding: bool,
+    },
 }
 
 impl Flock {
@@ -418,6 +430,13 @@ fn of_storage(plane: &DataPlane, storage: &Storage) -> Vec<Problem> {
     let mut all = Vec::new();
     if let Some(it) = storage.committer.held_up() {
         all.push(Problem::CommitsHeldUp { birds: it.birds, first: it.first, why: it.why });
+    }
+    if let Some(it) = transactions::most_crowded(storage) {
+        all.push(Problem::TransactionsQueue {
+            bird: it.bird,
+            waiting: it.waiting,
+            is_shedding: it.is_shedding,
+        });
     }
     let is_recent = |at| plane.now().since(at) < ROLLBACK_SHOWN_FOR;
     if storage.history.last_rollback().is_some_and(is_recent) {

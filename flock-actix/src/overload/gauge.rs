@@ -46,6 +46,11 @@ impl Gauge {
         let time = waits.map(|(since, end)| end.since(since)).max().unwrap_or_default();
         Wait { time, advances: last.is_some() }
     }
+
+    /// The wait of the last work that has succeeded, however long ago that was.
+    pub(crate) fn last(&self) -> Duration {
+        lock(&self.0).last.map_or(Duration::ZERO, |(since, end)| end.since(since))
+    }
 }
 
 impl Timing {

@@ -66,7 +66,7 @@ pub enum Bug {
     KeptPlainFields,
     /// A job repeats its transaction however old its key is.
     AgelessKeys,
-    /// A transaction first takes the bird on which it was begun.
+    /// A transaction takes its birds itself, and first the one on which it was begun.
     UnorderedTakes,
     /// A transaction that only reads checks no rows.
     UncheckedReads,
@@ -76,6 +76,10 @@ pub enum Bug {
     UncheckedPresence,
     /// A bird doesn't notice that a missing user has connected.
     UnseenArrivals,
+    /// A member of a round calls a bird before the earlier members have ended.
+    UnorderedMembers,
+    /// A round admits several members with one key.
+    TwinMembers,
 }
 
 #[cfg(feature = "turmoil")]

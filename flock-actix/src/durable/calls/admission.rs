@@ -194,6 +194,8 @@ impl Admission {
 
     fn knows_receipts(&mut self, wrapped: &Wrapped<'_>, turns: &Turns) -> bool {
         let terms = wrapped.terms;
+        // A round names its keys later.
+        self.has_receipts |= matches!(terms, Terms::Hold { .. });
         let Some(key) = terms.receipt_key() else { return true };
         self.has_receipts = true;
         if let Some(second) = second_receipt(wrapped, &key, turns) {

@@ -9,7 +9,7 @@ use crate::bird::any_actor::AnyActor;
 use crate::bird::handlers::Handlers;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::boxed_call::BoxedCall;
-use crate::delivery::call_info::{CHIRP, WAKE};
+use crate::delivery::call_info::{CHIRP, KNOCK, TRY, WAKE};
 use crate::delivery::envelope::Envelope;
 use crate::durable::calls::answers::Answers;
 use crate::durable::calls::claims::{self, KeyRules, Ruling};
@@ -22,8 +22,8 @@ use crate::durable::signals::deletions::{self, DELETING};
 use crate::durable::signals::remedies::{self, REMEDY};
 use crate::durable::signals::restart::{self, RESTART};
 use crate::durable::signals::wake::CHECK;
-use crate::durable::transactions::held_bird::Wanted;
-use crate::durable::transactions::wire::Dialect;
+use crate::durable::transactions::wanted::Wanted;
+use crate::durable::transactions::wire::{Dialect, RoundRequest};
 use crate::durable::turns::Turns;
 use crate::error::CallError;
 use crate::in_flight::InFlight;
@@ -47,10 +47,10 @@ impl Dispatch<'_> {
             return call.into_reply().fail(CallError::WrongSpecies { actual });
         }
         match call.info.message {
-            TERMS => self.run_wrapped(call, actor),
+            TERMS | TRY => self.run_wrapped(call, actor),
             // The row that is due belongs to an earlier bird, and the waker looks after it.
             WAKE if !turns.parts().row.exists() => call.into_reply().fail(CallError::NoSuchBird),
-            WAKE | CHECK => {
+            WAKE | CHECK | KNOCK => {
                 call.info.message = CHIRP;
                 actor.handle(Envelope::Encoded(call));
             }
@@ -69,7 +69,8 @@ impl Dispatch<'_> {
             return call.into_reply().fail(CallError::NotHeard);
         };
         if let Terms::Hold { .. } = wrapped.terms {
-            if self.loaded.follows_stop_since(call.info.made) {
+            let last_stop = self.loaded.recent_stop();
+            if last_stop.is_some_and(|at| call.info.made <= at) {
                 return call.into_reply().fail(CallError::NoSuchBird);
             }
             let key = wrapped.terms.receipt_key();
@@ -80,6 +81,8 @@ impl Dispatch<'_> {
                 handlers,
                 in_flight: in_flight.clone(),
                 dialect: Dialect::of(wrapped.payload),
+                round: RoundRequest::of(wrapped.payload),
+                last_stop,
             };
             return bird.take(call, key, actor);
         }

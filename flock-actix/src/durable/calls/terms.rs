@@ -5,11 +5,11 @@
 use bytes::Bytes;
 use flock_proto::MessageId;
 
+pub(crate) use crate::delivery::call_info::TERMS;
+use crate::delivery::call_info::TRY;
 use crate::delivery::envelope::Envelope;
 use crate::durable::format::receipts::{CallReceipt, OutboxReceipt, of_inbox_row};
 use crate::store::inbox::RowId;
-
-pub(crate) const TERMS: MessageId = MessageId::of("flock.terms");
 
 /// The longest key of a call, in bytes.
 pub(crate) const MAX_KEY: usize = u8::MAX as usize;
@@ -68,7 +68,9 @@ impl<'a> Wrapped<'a> {
     #[inline]
     pub(crate) fn of(envelope: &'a Envelope) -> Option<Self> {
         match envelope {
-            Envelope::Encoded(call) if call.info.message == TERMS => Self::read(&call.body),
+            Envelope::Encoded(call) if matches!(call.info.message, TERMS | TRY) => {
+                Self::read(&call.body)
+            }
             _ => None,
         }
     }

@@ -33,9 +33,11 @@ pub(crate) const WITH_LIMITS: u8 = 5;
 /// The first format with logs.
 pub(crate) const WITH_LOGS: u8 = 6;
 
-/// What a nest announces in its row if it knows transactions. No record has this format, so the next format
-/// of records is 8.
+/// What a nest announces in its row if it knows transactions. No record has this format.
 pub(crate) const WITH_TRANSACTIONS: u8 = 7;
+
+/// What a nest announces in its row if its birds can serve a round of several transactions.
+pub(crate) const WITH_ROUNDS: u8 = 8;
 
 /// All that the store keeps about a bird, apart from the columns of its row.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -29,10 +29,10 @@ pub(crate) struct Loaded {
 }
 
 impl Loaded {
-    /// Whether a request that was `made` then was meant for an earlier bird, which has been stopped.
-    pub(crate) fn follows_stop_since(&self, made: Hlc) -> bool {
+    /// A request that was made until this time was meant for an earlier bird, which has been stopped.
+    pub(crate) fn recent_stop(&self) -> Option<Hlc> {
         let now = || self.turns.gate().storage().clocks.now();
-        self.last_stop.is_some_and(|(at, until)| made <= at && now() < until)
+        self.last_stop.filter(|(_, until)| now() < *until).map(|(at, _)| at)
     }
 
     pub(crate) fn may_have_row(&self) -> bool {

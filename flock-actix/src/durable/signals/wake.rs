@@ -7,7 +7,7 @@ use std::time::Duration;
 use flock_proto::{BirdName, Hlc, MessageId, SpeciesId};
 
 use crate::delivery::DataPlane;
-use crate::delivery::call_info::{CHIRP, CallInfo, WAKE};
+use crate::delivery::call_info::{CHIRP, CallInfo, KNOCK, WAKE};
 use crate::error::CallError;
 
 /// A message that makes a durable bird check its row if it is awake.
@@ -49,6 +49,20 @@ pub(crate) async fn start_scheduled(
 ) -> Result<(), CallError> {
     let name = BirdName::new(species).or(Err(CallError::NoSuchBird))?;
     chirp(plane, &name, SpeciesId::of(species), plane.hlc(), within).await
+}
+
+/// Like [`chirp`], but doesn't wait for a transaction that holds the bird.
+pub(crate) fn knock(
+    plane: &Arc<DataPlane>,
+    name: &BirdName,
+    species: SpeciesId,
+    made: Hlc,
+    within: Duration,
+) -> impl Future<Output = Result<(), CallError>> + Send + use<> {
+    let info = CallInfo { made, ..CallInfo::new(plane.me(), species, KNOCK) };
+    let answer = plane.call_encoded(name.as_str(), info, NIL, within);
+    // A bird of version 0.1.5 is awake when it says that it doesn't know this message.
+    async { answer.await.or_else(|it| if it == CallError::NotHeard { Ok(()) } else { Err(it) }) }
 }
 
 /// Sends a plain `Chirp`. It wakes or starts the bird as any call that was `made` then.

@@ -28,7 +28,7 @@
 //! is committed. If an earlier attempt may have landed, the calls in that commit get
 //! `OutcomeUnknown`.
 
-mod outlets;
+pub(crate) mod outlets;
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};

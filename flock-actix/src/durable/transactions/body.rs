@@ -14,11 +14,11 @@ use crate::bird::field_rules;
 use crate::bird::{Durable, Hears, Wire};
 use crate::calls::request::{Deferred, Outgoing, Unsent};
 use crate::codec::{self, Format};
-use crate::durable::transactions::hold;
-use crate::durable::transactions::limits::{MAX_BYTES, MAX_CALLS, RUN_WITHIN};
+use crate::durable::transactions::limits::{BODY_WITHIN, MAX_BYTES, MAX_CALLS, SHARE_OF_ROUND};
 use crate::durable::transactions::plan::Plan;
+use crate::durable::transactions::roster::Roster;
 use crate::durable::transactions::stopwatch::Stopwatch;
-use crate::durable::transactions::wire::{Address, MethodAnswer, MethodCall, Step};
+use crate::durable::transactions::wire::{MethodAnswer, MethodCall};
 use crate::error::{CallError, TransactionRefusal};
 use crate::runtime::lock;
 use crate::runtime::tasks::BoxFuture;
@@ -28,17 +28,11 @@ use crate::spans;
 /// it to your closure.
 pub struct Transaction(pub(super) Arc<Calls>);
 
-/// The result of the user's closure.
-pub(super) struct Returned {
-    pub(super) answer: Bytes,
-    pub(super) is_err: bool,
-}
-
 /// The calls of one attempt.
 pub(super) struct Calls {
-    plan: Arc<Plan>,
-    /// One for each of the plan's birds.
-    addresses: Vec<Address>,
+    pub(super) plan: Arc<Plan>,
+    roster: Arc<Roster>,
+    member: usize,
     is_repeat: bool,
     state: Mutex<State>,
     stopwatch: Mutex<Stopwatch>,
@@ -112,14 +106,15 @@ impl Transaction {
 impl Calls {
     /// The receiver gets the first error of a call.
     pub(super) fn new(
-        plan: Arc<Plan>,
-        addresses: Vec<Address>,
+        roster: Arc<Roster>,
+        member: usize,
         is_repeat: bool,
     ) -> (Arc<Self>, oneshot::Receiver<CallError>) {
+        let plan = roster.plan(member).clone();
         let (interrupt, interrupted) = oneshot::channel();
         let state = Mutex::new(State { interrupt: Some(interrupt), ..State::default() });
         let stopwatch = Mutex::new(Stopwatch::start(plan.plane.now()));
-        (Arc::new(Self { plan, addresses, is_repeat, state, stopwatch }), interrupted)
+        (Arc::new(Self { plan, roster, member, is_repeat, state, stopwatch }), interrupted)
     }
 
     fn send<'a>(
@@ -136,9 +131,10 @@ impl Calls {
             }
             let plane = &self.plan.plane;
             self.check_time()?;
+            self.check_share()?;
             lock(&self.state).begin(call.payload.len())?;
             lock(&self.stopwatch).on_call(plane.now());
-            let answered = hold::send(plane, self.addresses[at], &Step::Call(call), RUN_WITHIN);
+            let answered = self.roster.call(self.member, at, call);
             let MethodAnswer { answer, is_err, micros } = answered.await?;
             if is_err {
                 lock(&self.state).failed.get_or_insert_with(|| bird.clone());
@@ -169,12 +165,25 @@ impl Calls {
     }
 
     pub(super) fn deadline(&self) -> Time {
-        lock(&self.stopwatch).deadline()
+        let budget = if self.roster.is_shared() { SHARE_OF_ROUND } else { BODY_WITHIN };
+        lock(&self.stopwatch).deadline(budget)
     }
 
     pub(super) fn check_time(&self) -> Result<(), TransactionRefusal> {
-        let is_used_up = lock(&self.stopwatch).is_used_up(self.plan.plane.now());
-        if is_used_up { Err(TransactionRefusal::TooSlow) } else { Ok(()) }
+        if self.used() >= BODY_WITHIN { Err(TransactionRefusal::TooSlow) } else { Ok(()) }
+    }
+
+    /// Slow code must leave a round that it shares.
+    pub(super) fn check_share(&self) -> Result<(), CallError> {
+        if self.roster.is_shared() && self.used() >= SHARE_OF_ROUND {
+            self.roster.blame(self.member);
+            return Err(CallError::Interrupted);
+        }
+        Ok(())
+    }
+
+    fn used(&self) -> Duration {
+        lock(&self.stopwatch).used(self.plan.plane.now())
     }
 
     /// Call this when the user's code has returned. Checks that an `Ok` may be committed.

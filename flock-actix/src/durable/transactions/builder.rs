@@ -13,9 +13,10 @@ use crate::bird::Durable;
 use crate::calls::bird_ref::BirdRef;
 use crate::calls::durable_call::KEYED_DEADLINE;
 use crate::durable::calls::claims::Encode as _;
-use crate::durable::transactions::body::{Returned, Transaction};
+use crate::durable::transactions::body::Transaction;
 use crate::durable::transactions::coordinator::Coordinator;
 use crate::durable::transactions::plan::{Key, Named, Plan};
+use crate::durable::transactions::roster::Returned;
 use crate::durable::transactions::stats::Ending;
 use crate::error::CallError;
 use crate::overload::shedder::Pass;
@@ -132,7 +133,10 @@ impl TransactionBuilder {
     ///
     /// `body` may run several times, for example if a nest dies. It and its methods have 2 s. It should only
     /// compute and [call](Transaction::call) the birds. Dropping this future frees them,
-    /// but a commit that has begun goes on.
+    /// but once `body` has returned, the commit may go on.
+    ///
+    /// Transactions that wait for the same bird share its hold and its commit. Each has that bird to itself from
+    /// its first call there until `body` returns, so call the busiest bird last.
     ///
     /// # Errors
     /// [`CallError::Transaction`] names a mistake or a limit. The others are those of a
@@ -147,26 +151,28 @@ impl TransactionBuilder {
         E: Serialize + DeserializeOwned,
     {
         let plan = Arc::new(Plan::new(self.home, self.others, self.key?)?);
-        let _pass = if self.may_be_shed { admit(&plan)? } else { None };
+        let pass = if self.may_be_shed { admit(&plan)? } else { None };
         let body = move |tx| async move {
             let result = body(tx).await;
             Ok(Returned { answer: result.encode()?, is_err: result.is_err() })
         };
         #[cfg(feature = "testing")]
+        let mut pass = pass;
+        #[cfg(feature = "testing")]
         if plan.plane.settings.delivers_twice.load(std::sync::atomic::Ordering::Relaxed) {
-            let first = Box::pin(Coordinator::new(plan.clone(), self.within).run(body.clone()));
-            first.await?;
+            let first = Coordinator::new(plan.clone(), self.within, pass.take());
+            Box::pin(first.run(body.clone())).await?;
         }
         let name = plan.key.as_ref().map_or("read", |it| it.name);
         let span = spans::transaction(name, plan.home.name(), plan.birds.len());
-        let run = Box::pin(Coordinator::new(plan.clone(), self.within).run(body));
+        let run = Box::pin(Coordinator::new(plan.clone(), self.within, pass).run(body));
         let answer = run.instrument(span.clone()).await;
         spans::finish(&span, answer.as_ref().err().map(CallError::label));
         plan.plane.decode(&answer?)
     }
 }
 
-/// One pass covers all attempts, so that nothing is refused once it has begun.
+/// A transaction without a pass is never shed.
 fn admit(Plan { plane, storage, home, .. }: &Plan) -> Result<Option<Pass>, CallError> {
     let Some(shedder) = &plane.shedder else { return Ok(None) };
     let pass = shedder.admit(&plane.view(), home.species, home.target.hash(), plane.now());

@@ -9,17 +9,20 @@ use crate::durable::calls::terms::is_in_repeated_job;
 use crate::durable::format::receipts::CallReceipt;
 use crate::durable::format::record::WITH_TRANSACTIONS;
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
-use crate::durable::transactions::attempt::{Attempt, make_check_rows};
-use crate::durable::transactions::body::{Returned, Transaction};
+use crate::durable::transactions::body::Transaction;
+use crate::durable::transactions::joining::Joining;
 use crate::durable::transactions::limits::MAX_BIRDS;
 use crate::durable::transactions::pacer::Pacer;
 use crate::durable::transactions::plan::Plan;
+use crate::durable::transactions::roster::Returned;
+use crate::durable::transactions::round::{Seat, make_check_rows};
 use crate::durable::transactions::stats::Ending;
-use crate::durable::transactions::taking::{Begun, take_all};
+use crate::durable::transactions::taking::Begun;
 use crate::durable::transactions::wire::not_stored;
-use crate::durable::transactions::{orphans, parts, scope};
+use crate::durable::transactions::{attempt, orphans, parts, scope};
 use crate::error::amounts::check_size;
 use crate::error::{CallError, TransactionRefusal};
+use crate::overload::shedder::Pass;
 use crate::runtime::backoff::Backoff;
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::tasks::BoxFuture;
@@ -34,6 +37,7 @@ const ATTEMPTS_WITHOUT_BIRD: u32 = 6;
 pub(super) struct Coordinator {
     plan: Arc<Plan>,
     pacer: Pacer,
+    joining: Joining,
     backoff: Backoff,
     is_repeat: bool,
     /// Whether the commit of an attempt may have landed.
@@ -51,9 +55,10 @@ enum Finished {
 }
 
 impl Coordinator {
-    pub(super) fn new(plan: Arc<Plan>, within: Duration) -> Self {
+    pub(super) fn new(plan: Arc<Plan>, within: Duration, pass: Option<Pass>) -> Self {
         Self {
             pacer: Pacer::new(plan.plane.clone(), plan.plane.now() + within),
+            joining: Joining::new(plan.clone(), pass),
             plan,
             backoff: Backoff::CALLS,
             is_repeat: is_in_repeated_job(),
@@ -84,20 +89,20 @@ impl Coordinator {
         &mut self,
         body: impl FnOnce(Transaction) -> F,
     ) -> Result<Finished, CallError> {
-        let mut attempt = match self.begin().await? {
-            Begun::Holds(holds) => Attempt::new(self.plan.clone(), holds),
+        let mut seat = match self.begin().await? {
+            Begun::Holds(seat) => seat,
             Begun::Receipt(receipt) => return Ok(Finished::Before(receipt)),
         };
-        let returned = attempt.run(&mut self.pacer, self.is_repeat, body).await?;
-        self.finish(attempt, &returned).await?;
-        Ok(Finished::Ran(returned))
+        let returned = attempt::run(&mut seat, &mut self.pacer, self.is_repeat, body).await;
+        let finished = self.finish(&mut seat, returned).await;
+        finished.inspect_err(|error| self.on_failed(&seat, error))
     }
 
     /// This, `finish` and `conclude` have a box, or each user's program would compile them.
-    fn begin(&mut self) -> BoxFuture<'_, Result<Begun, CallError>> {
+    fn begin(&mut self) -> BoxFuture<'_, Result<Begun<Seat>, CallError>> {
         Box::pin(async {
             self.check_conditions().await?;
-            take_all(&self.plan, &mut self.pacer).await
+            self.joining.join(&mut self.pacer).await
         })
     }
 
@@ -132,26 +137,26 @@ impl Coordinator {
 
     fn finish<'a>(
         &'a mut self,
-        attempt: Attempt,
-        returned: &'a Returned,
-    ) -> BoxFuture<'a, Result<(), CallError>> {
+        seat: &'a mut Seat,
+        returned: Result<Returned, CallError>,
+    ) -> BoxFuture<'a, Result<Finished, CallError>> {
         Box::pin(async move {
-            if self.plan.key.is_none() {
-                return self.pacer.wait(attempt.check(returned)).await;
+            let returned = returned?;
+            if self.plan.key.is_some() {
+                let what = "the transaction is undone, because its answer";
+                check_size(what, returned.answer.len(), self.plan.plane.settings.snapshot_bytes)
+                    .map_err(CallError::NotEncodable)?;
             }
-            let limit = self.plan.plane.settings.snapshot_bytes;
-            check_size(
-                "the transaction is undone, because its answer",
-                returned.answer.len(),
-                limit,
-            )
-            .map_err(CallError::NotEncodable)?;
-            let prepared = self.pacer.wait(attempt.prepare(returned)).await?;
-            let committed = prepared.commit(&mut self.pacer).await;
-            self.is_in_doubt |=
-                !matches!(committed, Err(CallError::NotStored { .. } | CallError::Transaction(_)));
-            committed
+            seat.finish(&returned, &mut self.pacer).await?;
+            Ok(Finished::Ran(returned))
         })
+    }
+
+    fn on_failed(&mut self, seat: &Seat, error: &CallError) {
+        self.is_in_doubt |= seat.may_have_landed();
+        if !error.is_transient() || seat.roster.is_to_blame(seat.member) {
+            self.joining.go_alone();
+        }
     }
 
     /// Returns whether another attempt follows.
@@ -187,7 +192,7 @@ impl Coordinator {
     ) -> BoxFuture<'_, Result<Bytes, CallError>> {
         Box::pin(async move {
             let finished = match finished {
-                Err(error) => self.look_for_receipt(error).await,
+                Err(error) if error != CallError::Busy => self.look_for_receipt(error).await,
                 finished => finished,
             };
             let plan = &*self.plan;
@@ -197,6 +202,7 @@ impl Coordinator {
                 Ok(Finished::Ran(_)) => Ending::Committed,
                 Ok(Finished::Before(_)) => Ending::Repeated,
                 Err(CallError::Transaction(_)) => Ending::Refused,
+                Err(CallError::Busy) => Ending::Shed,
                 Err(_) => Ending::Failed,
             });
             match finished? {

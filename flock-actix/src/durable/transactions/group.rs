@@ -1,4 +1,4 @@
-//! The writes of one attempt, while the committer has them. They share a batch with those of other birds.
+//! The writes of one round, while the committer has them. They share a batch with those of other birds.
 
 use std::sync::{Arc, Mutex};
 
@@ -42,7 +42,7 @@ pub(super) struct Outcome {
     /// After `NotStored` or a refusal the writes can never land, and after `OutcomeUnknown` they may.
     pub(super) result: Result<(), CallError>,
     /// The birds whose rows may have blocked the commit.
-    suspects: Vec<BirdName>,
+    pub(super) suspects: Vec<BirdName>,
 }
 
 impl Outcome {

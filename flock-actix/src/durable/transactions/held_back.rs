@@ -16,10 +16,10 @@ tokio::task_local! {
     static CURRENT: Tray;
 }
 
-/// The messages of one hold. Dropping this discards them.
+/// The messages of one member's turn. Dropping this discards them.
 pub(super) struct HeldBack(Tray);
 
-/// Takes the messages of one hold, also from a router, which may get them after the verdict.
+/// Takes the messages of one turn, also from a router, which may get them after the verdict.
 #[derive(Clone)]
 pub(crate) struct Tray(Arc<Mutex<Fate>>);
 
@@ -68,10 +68,6 @@ impl HeldBack {
         self.settle(Fate::Committed, send);
     }
 
-    pub(super) fn discard(&self) {
-        self.settle(Fate::Undone, discard);
-    }
-
     /// Discards the messages of a transaction that may have succeeded, and counts its casts as lost.
     pub(super) fn lose(&self) {
         self.settle(Fate::Undone, |to, message| {
@@ -101,7 +97,7 @@ impl HeldBack {
 
 impl Drop for HeldBack {
     fn drop(&mut self) {
-        self.discard();
+        self.settle(Fate::Undone, discard);
     }
 }
 

@@ -1,38 +1,36 @@
-//! A bird that a transaction holds.
+//! A bird that a round holds.
 //!
-//! Its actor runs this script and nothing else: no messages, timers, futures, reminders or steps of jobs. All
-//! the transaction's calls are one open turn.
+//! Its actor runs this script and nothing else: no messages, timers, futures, reminders or steps of jobs.
 
 use std::future::pending;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use flock_proto::{MessageId, Time};
-use tokio::time::timeout;
 
 use crate::bird::any_actor::{AnyActor, Script};
 use crate::bird::handlers::Handlers;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::boxed_call::BoxedCall;
-use crate::delivery::call_info::{CallInfo, HOLD};
+use crate::delivery::call_info::CallInfo;
 use crate::delivery::envelope::{EncodedCall, Envelope};
 use crate::delivery::reply::ReplyTo;
+use crate::delivery::tries::{Occupancy, Occupied};
 use crate::durable::calls::claims::Encode;
 use crate::durable::calls::terms::{Terms, Wrapped};
-use crate::durable::format::receipts::CallReceipt;
 use crate::durable::transactions::desk::{Order, Steps};
-use crate::durable::transactions::held_back::HeldBack;
-use crate::durable::transactions::limits::{ANSWER_MARGIN, MAX_BYTES};
+use crate::durable::transactions::held_turns::HeldTurns;
+use crate::durable::transactions::keys;
+use crate::durable::transactions::limits::MAX_BYTES;
+use crate::durable::transactions::members::Fates;
 use crate::durable::transactions::proposal::Proposal;
 use crate::durable::transactions::read_check::ReadCheck;
 use crate::durable::transactions::wire::{
-    self, Address, Dialect, HandOver, KeyedAnswer, MethodAnswer, MethodCall, SentWrite, Step,
-    Taken, Unanswered, Verdict, not_stored,
+    self, Checked, Dialect, HandOver, Handed, KeyedAnswer, MethodAnswer, MethodCall, SentWrite,
+    Step, Unanswered, Verdict, not_stored,
 };
 use crate::durable::turns::Turns;
-use crate::durable::turns::machine::{End, Halt};
-use crate::durable::turns::receipts::Known;
+use crate::durable::turns::machine::Halt;
 use crate::error::{CallError, TransactionRefusal};
 use crate::in_flight::{Flight, InFlight};
 use crate::runtime::bugs::{Bug, planted};
@@ -44,25 +42,25 @@ tokio::task_local! {
     static METHOD_BEGAN: Option<Time>;
 }
 
-/// The instance that a transaction asks for.
-pub(crate) struct Wanted {
-    pub(crate) turns: Rc<Turns>,
-    pub(crate) entry: Arc<BirdEntry>,
-    pub(crate) handlers: &'static Handlers,
-    pub(crate) in_flight: Rc<InFlight>,
-    pub(crate) dialect: Dialect,
+pub(super) struct HeldBird {
+    pub(super) turns: Rc<Turns>,
+    pub(super) entry: Arc<BirdEntry>,
+    pub(super) handlers: &'static Handlers,
+    pub(super) in_flight: Rc<InFlight>,
+    pub(super) dialect: Dialect,
+    pub(super) steps: Steps,
+    pub(super) held: HeldTurns,
+    pub(super) occupied: Occupied,
+    /// Makes a move wait.
+    pub(super) _flight: Flight,
 }
 
-struct HeldBird {
-    bird: Wanted,
-    steps: Steps,
-    /// The number of the first turn that may have seen the transaction.
-    first_turn: u64,
-    /// Whether a method may have changed something that isn't undone, such as a plain field or a timer.
-    has_traces: bool,
-    held_back: HeldBack,
-    /// Makes a move wait.
-    _flight: Flight,
+/// How the members have ended.
+struct Summary {
+    fates: Fates,
+    receipts: Vec<KeyedAnswer>,
+    /// If not, the coordinator expects the answers for a transaction that is alone.
+    is_shared: bool,
 }
 
 /// Passes what a held bird's method has returned to the coordinator.
@@ -83,87 +81,29 @@ pub(crate) fn answer_method(
     wire::answer(reply, returned);
 }
 
-impl Wanted {
-    /// Answers the request for this bird. It must know the receipt with this key.
-    pub(crate) fn take(
-        self,
-        request: BoxedCall,
-        receipt_key: Option<Bytes>,
-        actor: &mut dyn AnyActor,
-    ) {
-        let info = request.info;
-        let reply = request.into_reply();
-        let receipt = match receipt_key.map(|key| self.turns.parts().receipts.get(&key)) {
-            None => None,
-            Some(Some(Known::Value(receipt))) => receipt,
-            Some(Some(Known::Running)) => return reply.fail(CallError::KeyReused),
-            Some(None) => return reply.fail(CallError::Overloaded),
-        };
-        if let Some(receipt) = receipt {
-            let answer = |committed: Result<(), _>| {
-                wire::answer(reply, committed.and(Ok(Taken::Receipt(receipt))))
-            };
-            return self.turns.hold(self.turns.version(), Box::new(answer));
-        }
-        let flight = self.in_flight.begin_call(HOLD);
-        let mut reply = Unanswered(Some(reply));
-        actor.run_alone(Script::after(async move {
-            if let Err(error) = self.finish_commits(&info).await {
-                reply.send::<()>(Err(error));
-                return Script::Done;
-            }
-            let desk = &self.turns.gate().storage().transactions.desk;
-            let steps = desk.open(self.entry.home.clone(), info.origin);
-            reply.send(Ok(Taken::Held(Address {
-                nest: self.entry.home.me(),
-                bird: self.entry.hash,
-                ticket: steps.ticket,
-            })));
-            let first_turn = self.turns.keep_open();
-            Box::new(HeldBird {
-                bird: self,
-                steps,
-                first_turn,
-                has_traces: false,
-                held_back: HeldBack::new(),
-                _flight: flight,
-            })
-            .serve()
-        }));
-    }
-
-    /// Waits until all earlier turns are committed, so that the transaction's write has no other changes.
-    async fn finish_commits(&self, request: &CallInfo) -> Result<(), CallError> {
-        let turns = &self.turns;
-        loop {
-            turns.end(End::Keep);
-            let left = request.deadline.since(self.entry.home.now()).saturating_sub(ANSWER_MARGIN);
-            // The future that holds a guard can't run now.
-            if left.is_zero() || turns.is_halted() || turns.machine().is_guarded() {
-                return Err(CallError::Interrupted);
-            }
-            if turns.is_committed() {
-                return Ok(());
-            }
-            timeout(left, turns.committed()).await.or(Err(CallError::TimedOut))??;
-        }
-    }
-}
-
 impl HeldBird {
     /// Carries out the next step, and returns the rest of the script.
-    fn serve(mut self: Box<Self>) -> Script {
+    pub(super) fn serve(mut self: Box<Self>) -> Script {
         Script::after(async move {
             let Some(Order { step, reply }) = self.next_order().await else { return self.abort() };
             match step {
-                Step::Call(call) => Script::act(move |actor| {
-                    self.call(call, reply, actor);
-                    if actor.is_stopping() { self.abort() } else { self.serve() }
-                }),
-                Step::HandOver(order) => Box::pin(self.hand_over(order, reply)).await,
-                Step::Check => self.check(reply),
+                Step::LookUp(keys) => {
+                    let mut reply = Unanswered(Some(reply));
+                    reply.send(Ok(Box::pin(keys::look_up(&self.turns, &keys)).await));
+                    self.serve()
+                }
+                Step::Call(call) => self.call(0, Fates::default(), call, reply),
+                Step::MemberCall { member, fates, call } => self.call(member, fates, call, reply),
+                Step::HandOver(HandOver { undoes, receipt }) => {
+                    Box::pin(self.hand_over(Summary::of_one(undoes, receipt), reply)).await
+                }
+                Step::HandOverAll(fates, receipts) => {
+                    Box::pin(self.hand_over(Summary::of_all(fates, receipts), reply)).await
+                }
+                Step::Check => self.check(&Summary::of_one(false, None), reply),
+                Step::CheckAll(fates) => self.check(&Summary::of_all(fates, Vec::new()), reply),
                 // A bird that must end doesn't wait with its coordinator.
-                Step::Renew if self.bird.entry.phase() == BirdPhase::Running => {
+                Step::Renew if self.entry.phase() == BirdPhase::Running => {
                     wire::answer(reply, Ok(()));
                     self.serve()
                 }
@@ -186,7 +126,7 @@ impl HeldBird {
     /// Turns away the other transactions of a silent nest. If it is dead, each would cost another lease.
     #[cold]
     fn on_silence(&self) {
-        let Wanted { entry, turns, .. } = &self.bird;
+        let Self { entry, turns, .. } = self;
         turns.gate().storage().transactions.stats.note_expired_hold();
         tracing::debug!(bird = %entry.name, "the bird frees itself from a silent transaction");
         let is_from_there = |it: &Envelope| {
@@ -197,58 +137,70 @@ impl HeldBird {
         entry.home.losses.fail_all(requests, &CallError::Interrupted);
     }
 
+    fn call(
+        mut self: Box<Self>,
+        member: usize,
+        fates: Fates,
+        call: MethodCall,
+        reply: ReplyTo,
+    ) -> Script {
+        Script::act(move |actor| {
+            self.run_method(member, fates, call, Unanswered(Some(reply)), actor);
+            if actor.is_stopping() { self.abort() } else { self.serve() }
+        })
+    }
+
     /// The method's answer goes to [`answer_method`].
-    fn call(&mut self, call: MethodCall, reply: ReplyTo, actor: &mut dyn AnyActor) {
-        let Wanted { turns, entry, handlers, in_flight, dialect } = &self.bird;
+    fn run_method(
+        &mut self,
+        member: usize,
+        fates: Fates,
+        call: MethodCall,
+        mut reply: Unanswered,
+        actor: &mut dyn AnyActor,
+    ) {
+        let Self { entry, handlers, in_flight, dialect, held, steps, .. } = self;
         let message = MessageId(call.message);
         let Some(method) = handlers.with_id(message).filter(|it| it.is_method) else {
-            return reply.fail(CallError::NotHeard);
+            return reply.send::<()>(Err(CallError::NotHeard));
         };
-        if turns.parts().row.deletes() {
-            let refusal = TransactionRefusal::Deleted(entry.name.as_str().into());
-            return wire::answer::<()>(reply, Err(refusal.into()));
-        }
-        self.has_traces |= method.leaves_traces && !planted(Bug::KeptPlainFields);
+        let turn = match held.enter(member, fates) {
+            Ok(turn) => turn,
+            Err(error) => return reply.send::<()>(Err(error)),
+        };
+        // From here on, a panic is this member's.
+        let Some(reply) = reply.0.take() else { return };
+        turn.has_used_context |= method.takes_context;
+        turn.has_traces |= method.leaves_traces && !planted(Bug::KeptPlainFields);
         handlers.count(&entry.home, || message);
         let place = (&entry.home.name, &entry.name);
         let _span =
             spans::result(call.trace.as_ref(), place, handlers.shown_as, method.name).entered();
         let _excuse = call.is_repeat.then(|| in_flight.excuses.begin());
-        let info = CallInfo::new(self.steps.coordinator, handlers.id, message);
+        let info = CallInfo::new(steps.coordinator, handlers.id, message);
         let body = call.payload[..].into();
         let call = EncodedCall { info, body, held: None, reply, parent: None };
         let method = || actor.handle(Envelope::Encoded(BoxedCall::new(|| call)));
         let began = (*dialect >= Dialect::Second).then(|| entry.home.now());
-        METHOD_BEGAN.sync_scope(began, || self.held_back.collect(method));
+        METHOD_BEGAN.sync_scope(began, || turn.held_back.collect(method));
     }
 
     fn abort(self) -> Script {
-        self.bird.turns.release();
-        self.bird.turns.end(End::Undo);
-        self.wipe_traces();
-        go_on(&self.bird.turns)
+        self.held.abort();
+        go_on(&self.turns)
     }
 
-    /// Call this after the calls were undone.
-    fn wipe_traces(&self) {
-        self.held_back.discard();
-        if self.has_traces {
-            self.bird.turns.restart_without(self.first_turn);
-        }
-    }
-
-    /// Ends a transaction that only reads.
-    fn check(self, reply: ReplyTo) -> Script {
-        let turns = self.bird.turns.clone();
+    /// Ends a round that only reads.
+    fn check(mut self, summary: &Summary, reply: ReplyTo) -> Script {
         let mut reply = Unanswered(Some(reply));
-        if turns.parts().change_bird() || turns.parts().events.has_any() {
-            let refusal = TransactionRefusal::ReadOnly(self.bird.entry.name.as_str().into());
-            reply.send::<()>(Err(refusal.into()));
+        if let Err(error) = self.held.end_reading(summary.fates) {
+            let culprit = self.held.culprit.filter(|_| summary.is_shared);
+            reply.send(culprit.map(Checked::SpoiltBy).ok_or(error));
             return self.abort();
         }
-        turns.release();
+        self.held.wipe_traces();
+        let Self { turns, steps, held: HeldTurns { held_back, .. }, dialect, .. } = self;
         let rest = go_on(&turns);
-        let Self { steps, held_back, bird: Wanted { dialect, .. }, .. } = self;
         let has_sent = !held_back.is_empty();
         let checked = actix_rt::spawn(ReadCheck { turns, steps, held_back, dialect }.run(reply));
         if !has_sent {
@@ -261,25 +213,28 @@ impl HeldBird {
         })
     }
 
-    async fn hand_over(self: Box<Self>, order: HandOver, reply: ReplyTo) -> Script {
-        let turns = self.bird.turns.clone();
+    async fn hand_over(mut self: Box<Self>, summary: Summary, reply: ReplyTo) -> Script {
+        let turns = self.turns.clone();
         let mut reply = Unanswered(Some(reply));
-        let undoes = order.undoes;
-        let write = match self.seal(order).await {
+        let write = match self.seal(summary.fates, summary.receipts).await {
             Ok(write) => write,
             Err(error) => {
-                reply.send::<()>(Err(error));
+                let culprit = self.held.culprit.filter(|_| summary.is_shared);
+                reply.send(culprit.map(Handed::SpoiltBy).ok_or(error));
                 return self.abort();
             }
         };
-        let entry = self.bird.entry.clone();
+        self.occupied.set(Occupancy::Committing);
+        let entry = self.entry.clone();
         let proposal =
             Proposal { turns: turns.clone(), entry, seen: write.seen, stamp: write.row.stamp };
         let write = Some(SentWrite::new(write)).filter(|it| it.size() <= MAX_BYTES);
-        reply.send(write.ok_or(TransactionRefusal::TooLarge.into()));
-        if undoes {
-            self.wipe_traces();
+        let write = write.ok_or(TransactionRefusal::TooLarge.into());
+        match summary.is_shared {
+            true => reply.send(write.map(|it| Handed::Write(Box::new(it), self.held.changed_by))),
+            false => reply.send(write),
         }
+        self.held.wipe_traces();
         // A task of its own, because the write must be settled even if the actor ends.
         let settled = actix_rt::spawn(self.settle(proposal));
         if !turns.is_halted() {
@@ -288,42 +243,43 @@ impl HeldBird {
         go_on(&turns)
     }
 
-    async fn seal(&self, HandOver { undoes, receipt }: HandOver) -> Result<Write, CallError> {
-        let Wanted { turns, entry, .. } = &self.bird;
+    async fn seal(&mut self, fates: Fates, receipts: Vec<KeyedAnswer>) -> Result<Write, CallError> {
         if !planted(Bug::NoWitness) {
-            turns.gate().storage().history.verify().await.map_err(not_stored)?;
+            self.turns.gate().storage().history.verify().await.map_err(not_stored)?;
         }
-        turns.release();
-        if undoes {
-            turns.end_call(End::Undo)?;
-        }
-        turns.change(|parts, turn| {
-            if turn.has_changes {
-                parts.copies.note_transaction();
-            }
-            parts.receipts.restamp();
-            if let Some(KeyedAnswer { key, digest, answer }) = receipt {
-                let receipt = CallReceipt { digest, outcome: Some(Ok(answer)) };
-                let life = entry.home.settings.keep_keys_for;
-                parts.receipts.put(CallReceipt::key(&key), receipt.encode(life));
-            }
-        });
-        turns.end_call(End::KeepOrUndo)?;
-        turns.gate().lend_write(|| turns.publish()).ok_or(CallError::Interrupted)
+        self.held.hand_over(fates, receipts, self.entry.home.settings.keep_keys_for)
     }
 
     async fn settle(mut self: Box<Self>, proposal: Proposal) {
         while let Some(Order { step, reply }) = self.next_order().await {
             if let Step::End(verdict) = step {
-                proposal.settle(verdict, &self.held_back).await;
+                self.obey(verdict, proposal).await;
                 // If the instance is gone, the coordinator must ask the next one to check its row.
-                let is_current = self.bird.turns.gate().is_open();
+                let is_current = self.turns.gate().is_open();
                 return wire::answer(reply, is_current.then_some(()).ok_or(CallError::Interrupted));
             }
             let is_renewal = matches!(step, Step::Renew);
             wire::answer(reply, is_renewal.then_some(()).ok_or(CallError::Interrupted));
         }
-        proposal.settle(Verdict::Unknown, &self.held_back).await;
+        self.obey(Verdict::Unknown, proposal).await;
+    }
+
+    async fn obey(&self, verdict: Verdict, proposal: Proposal) {
+        // A bird that must ask the store isn't well, so knocks wait for it.
+        self.occupied.set(Occupancy::Free);
+        proposal.settle(verdict, &self.held.held_back).await;
+    }
+}
+
+impl Summary {
+    fn of_one(is_err: bool, receipt: Option<KeyedAnswer>) -> Self {
+        let mut fates = Fates::default();
+        fates.note(0, is_err);
+        Self { fates, receipts: Vec::from_iter(receipt), is_shared: false }
+    }
+
+    const fn of_all(fates: Fates, receipts: Vec<KeyedAnswer>) -> Self {
+        Self { fates, receipts, is_shared: true }
     }
 }
 

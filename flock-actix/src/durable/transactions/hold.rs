@@ -1,4 +1,4 @@
-//! A coordinator's hold on one bird.
+//! A round's hold on one bird.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -9,19 +9,34 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 
 use crate::delivery::DataPlane;
-use crate::delivery::call_info::{CallInfo, HOLD};
+use crate::delivery::call_info::{CallInfo, HOLD, TRY};
 use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
 use crate::durable::transactions::limits::{ANSWER_MARGIN, LEASE, TAKE_WITHIN};
 use crate::durable::transactions::plan::{Named, Plan};
-use crate::durable::transactions::wire::{self, Address, Dialect, Step, Taken, Verdict};
+use crate::durable::transactions::wire::{
+    self, Address, Dialect, RoundRequest, Sharing, Step, Taken, Verdict,
+};
 use crate::error::CallError;
 
 /// Dropping this frees the bird.
 pub(super) struct Hold {
     plane: Arc<DataPlane>,
+    pub(super) bird: Named,
+    pub(super) purpose: Purpose,
     pub(super) address: Address,
-    /// What the bird is told then.
+    /// Set if the bird can serve several members.
+    pub(super) sharing: Option<Sharing>,
+    /// What the bird is told on a drop.
     verdict: Option<Verdict>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// A transaction takes the bird for itself.
+    Alone,
+    /// All members of a round have waited for it.
+    Wanted,
+    Tried,
 }
 
 pub(super) enum Granted {
@@ -30,23 +45,42 @@ pub(super) enum Granted {
 }
 
 /// Waits in the bird's mailbox.
-pub(super) fn take(plan: &Plan, bird: &Named) -> ToTheEnd<Result<Granted, CallError>> {
+pub(super) fn take(plan: &Plan, bird: &Named, purpose: Purpose) -> Request {
+    ask(plan, bird, purpose, Vec::new())
+}
+
+/// Fails if the bird sleeps, or is held by a transaction that may still wait for others. It keeps these keys.
+pub(super) fn try_take(plan: &Plan, bird: &Named, keys: Vec<Bytes>) -> Request {
+    ask(plan, bird, Purpose::Tried, keys)
+}
+
+type Request = ToTheEnd<Result<Granted, CallError>>;
+
+fn ask(plan: &Plan, bird: &Named, purpose: Purpose, keys: Vec<Bytes>) -> Request {
     let plane = &plan.plane;
     let name = bird.name();
-    let key = plan.key_at(name).map_or(&[][..], |it| &it.bytes);
-    let body = Wrapped { terms: Terms::Hold { key }, message: HOLD, payload: Dialect::OWN }.write();
-    let info = CallInfo { made: plan.made(), ..CallInfo::new(plane.me(), bird.species, TERMS) };
+    let wrap = |key: &[u8], payload: &[u8]| {
+        Wrapped { terms: Terms::Hold { key }, message: HOLD, payload }.write()
+    };
+    let body = match purpose {
+        Purpose::Alone => wrap(plan.key_at(name).map_or(&[][..], |it| &it.bytes), Dialect::OWN),
+        _ => wrap(&[], &RoundRequest { only_reads: plan.key.is_none(), keys }.payload()),
+    };
+    let message = if purpose == Purpose::Tried { TRY } else { TERMS };
+    let info = CallInfo { made: plan.made(), ..CallInfo::new(plane.me(), bird.species, message) };
     let within = TAKE_WITHIN + ANSWER_MARGIN;
     let taken =
         plane.call_decoding(name.as_str(), info, &body, within, |_, it| wire::read_answer(it));
     let plane = plane.clone();
+    let bird = bird.clone();
     ToTheEnd::new(plane.clone(), async move {
-        Ok(match taken.await? {
-            Taken::Held(address) => {
-                Granted::Hold(Hold { plane, address, verdict: Some(Verdict::Aborted) })
-            }
-            Taken::Receipt(receipt) => Granted::Receipt(receipt),
-        })
+        let (address, sharing) = match taken.await? {
+            Taken::Held(address) => (address, None),
+            Taken::Shared(address, sharing) => (address, Some(sharing)),
+            Taken::Receipt(receipt) => return Ok(Granted::Receipt(receipt)),
+        };
+        let verdict = Some(Verdict::Aborted);
+        Ok(Granted::Hold(Hold { plane, bird, purpose, address, sharing, verdict }))
     })
 }
 
@@ -73,6 +107,19 @@ pub(super) async fn all<T>(
 }
 
 impl Hold {
+    pub(super) fn send<R: DeserializeOwned + Send + 'static>(
+        &self,
+        step: &Step,
+        within: Duration,
+    ) -> impl Future<Output = Result<R, CallError>> + Send + use<R> {
+        send(&self.plane, self.address, step, within)
+    }
+
+    /// Whether the members' keys need no look-up. A wanted bird was asked before the members were known.
+    pub(super) fn has_new_keys(&self) -> bool {
+        self.purpose == Purpose::Tried && self.sharing.is_some_and(|it| it.has_new_keys)
+    }
+
     /// Call this before the bird's write may reach the store.
     pub(super) const fn put_in_doubt(&mut self) {
         self.verdict = Some(Verdict::Unknown);

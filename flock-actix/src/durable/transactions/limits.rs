@@ -39,3 +39,16 @@ pub(super) const SEND_WITHIN: Duration = Duration::from_secs(10);
 
 /// For this long after the loss of a nest, the writes that its birds have handed over may still land.
 pub(super) const ORPHANS_LIVE_FOR: Duration = Duration::from_secs(120);
+
+/// The most members of a round, and the most birds that they name together.
+pub(super) const MAX_MEMBERS: usize = 64;
+pub(super) const MAX_BIRDS_IN_ROUND: usize = 256;
+
+/// How long a round with several members waits for their closures.
+pub(super) const ROUND_WITHIN: Duration = Duration::from_millis(500);
+
+/// How long the user's code may take while other members share its round.
+pub(super) const SHARE_OF_ROUND: Duration = Duration::from_millis(100);
+
+/// How long a round waits until the store has looked up its keys.
+pub(super) const LOOK_UP_WITHIN: Duration = Duration::from_secs(1);

@@ -1,6 +1,7 @@
 //! What one nest keeps for all its transactions.
 
-use std::sync::Mutex;
+use std::any::Any;
+use std::sync::{Mutex, OnceLock};
 
 use flock_proto::Time;
 
@@ -11,6 +12,8 @@ use crate::durable::transactions::stats::Stats;
 #[derive(Default)]
 pub(crate) struct NestTransactions {
     pub(crate) desk: Desk,
+    /// For `Lobby::of`. The storage can't name that type, whose transactions build on the storage.
+    pub(super) lobby: OnceLock<Box<dyn Any + Send + Sync>>,
     pub(super) queues: Queues,
     pub(super) stats: Stats,
     pub(super) note: Mutex<KnownNote>,

@@ -1,8 +1,14 @@
-//! What the metrics, the inspector and repairs need of transactions.
+//! What health, the metrics, the inspector and repairs need of transactions.
 
+use crate::durable::storage::Storage;
+use crate::durable::transactions::lobby::{Crowded, Lobby};
 pub(crate) use crate::durable::transactions::scope::refuse_request;
 #[cfg(feature = "metrics")]
-use crate::durable::{storage::Storage, transactions::stats::Stats};
+use crate::durable::transactions::stats::Stats;
+
+pub(crate) fn most_crowded(storage: &Storage) -> Option<Crowded> {
+    Lobby::of(storage).most_crowded(storage.clocks.now())
+}
 
 #[cfg(feature = "metrics")]
 pub(crate) const fn stats(storage: &Storage) -> &Stats {

@@ -3,31 +3,25 @@
 //! A restore changes only the receipts of its own bird. So each bird that a transaction changes gets one.
 
 use crate::durable::format::receipts::{CallReceipt, PartReceipt};
-use crate::durable::format::record::Record;
+use crate::durable::transactions::members::Members;
 use crate::durable::transactions::plan::Plan;
 use crate::error::CallError;
 use crate::runtime::backoff::Backoff;
-use crate::store::{Row, Status, Write};
+use crate::store::Write;
 
-pub(super) fn add_receipts(plan: &Plan, writes: &mut [Write]) {
+/// Each write comes with the members that have changed its bird.
+pub(super) fn add_receipts(plan: &Plan, member: usize, writes: &mut [(Write, Members)]) {
     let Some(key) = &plan.key else { return };
     // The birds' nests say how long keys are kept. A coordinator without species may have another setting.
     let own = CallReceipt::key(&key.bytes);
-    let life = writes.iter().find_map(|it| Some(it.changes.receipts.get(&own)?.life));
+    let life = writes.iter().find_map(|(it, _)| Some(it.changes.receipts.get(&own)?.life));
     let key = PartReceipt::key(plan.home.name(), &key.bytes);
     let receipt = PartReceipt::encode(life.unwrap_or(plan.plane.settings.keep_keys_for));
-    for Write { row, changes, .. } in writes {
-        if row.name != *plan.home.name() && may_be_changed(row) {
+    for (Write { row, changes, .. }, changed_by) in writes {
+        if changed_by.has(member) && row.name != *plan.home.name() {
             changes.receipts.insert(key.clone(), receipt.clone());
         }
     }
-}
-
-/// A turn that is part of a transaction notes its stamp in the record. A deletion leaves no record.
-fn may_be_changed(row: &Row) -> bool {
-    row.status == Status::Deleted
-        || Record::decode(&row.record)
-            .is_ok_and(|it| it.transaction == Some(row.stamp.cast_unsigned()))
 }
 
 /// Fails with `Discarded` unless all parts still stand. Waits for a store that fails.

@@ -66,6 +66,8 @@ impl Plan {
                 return Err(TransactionRefusal::OtherFlock(bird.name().as_str().into()).into());
             }
         }
+        // Of two references with one name, this one must stay.
+        birds.retain(|it| it.name() != home.name());
         birds.push(home.clone());
         sort_by(&mut birds, |a, b| a.name().cmp(b.name()));
         birds.dedup_by(|a, b| a.name() == b.name());
@@ -98,6 +100,16 @@ impl Plan {
 impl Named {
     pub(super) fn name(&self) -> &BirdName {
         self.target.name()
+    }
+
+    pub(super) fn hash(&self) -> u64 {
+        self.target.hash()
+    }
+}
+
+impl PartialEq for Named {
+    fn eq(&self, other: &Self) -> bool {
+        self.hash() == other.hash() && self.species == other.species && self.name() == other.name()
     }
 }
 

@@ -29,7 +29,7 @@ pub(super) struct Proposal {
 impl Proposal {
     /// Lets the bird go on if the write has landed. Otherwise the bird hatches again, once the write can no
     /// longer land. The bird's gate holds all effects until then.
-    pub(super) async fn settle(self, verdict: Verdict, held_back: &HeldBack) {
+    pub(super) async fn settle(self, verdict: Verdict, held_back: &[HeldBack]) {
         let has_landed = match verdict {
             Verdict::Committed => true,
             Verdict::Aborted => false,
@@ -42,7 +42,7 @@ impl Proposal {
         }
         if has_landed {
             self.turns.gate().on_lent_write_accepted();
-            held_back.release();
+            held_back.iter().for_each(HeldBack::release);
         } else {
             self.turns.end(End::Halt(Halt::Restarted));
             self.turns.gate().on_lent_write_refused();

@@ -18,7 +18,7 @@ use crate::runtime::bugs::{Bug, planted};
 pub(super) struct ReadCheck {
     pub(super) turns: Rc<Turns>,
     pub(super) steps: Steps,
-    pub(super) held_back: HeldBack,
+    pub(super) held_back: Vec<HeldBack>,
     pub(super) dialect: Dialect,
 }
 
@@ -28,20 +28,20 @@ impl ReadCheck {
             return reply.send::<()>(Err(error));
         }
         if self.held_back.is_empty() || self.dialect < Dialect::Second {
-            self.held_back.release();
+            self.held_back.iter().for_each(HeldBack::release);
             return reply.send(Ok(()));
         }
         reply.send(Ok(Checked::AwaitsVerdict));
         while let Some(order) = self.steps.next().await {
             if matches!(order.step, Step::End(Verdict::Committed)) {
-                self.held_back.release();
+                self.held_back.iter().for_each(HeldBack::release);
             }
             wire::answer(order.reply, Ok(()));
             if !matches!(order.step, Step::Renew) {
                 return;
             }
         }
-        self.held_back.lose();
+        self.held_back.iter().for_each(HeldBack::lose);
     }
 
     async fn check_row(&self) -> Result<(), CallError> {

@@ -36,6 +36,8 @@ pub(crate) enum Ending {
 pub(crate) struct Stats {
     endings: [AtomicU64; Ending::ALL.len()],
     aborts: AtomicU64,
+    rounds: AtomicU64,
+    round_members: AtomicU64,
     expired_holds: AtomicU64,
     waits: Mutex<Waits>,
 }
@@ -84,6 +86,14 @@ impl Stats {
         self.aborts.fetch_add(1, Relaxed);
     }
 
+    /// One commit has stored the results of this many transactions.
+    pub(super) fn note_round(&self, members: usize) {
+        if members > 1 {
+            self.rounds.fetch_add(1, Relaxed);
+            self.round_members.fetch_add(members as u64, Relaxed);
+        }
+    }
+
     /// A bird on this nest has lost its coordinator.
     pub(super) fn note_expired_hold(&self) {
         self.expired_holds.fetch_add(1, Relaxed);
@@ -108,6 +118,14 @@ impl Stats {
 
     pub(crate) fn aborts(&self) -> u64 {
         self.aborts.load(Relaxed)
+    }
+
+    pub(crate) fn rounds(&self) -> u64 {
+        self.rounds.load(Relaxed)
+    }
+
+    pub(crate) fn round_members(&self) -> u64 {
+        self.round_members.load(Relaxed)
     }
 
     pub(crate) fn expired_holds(&self) -> u64 {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flock_proto::Time;
 
-use crate::durable::transactions::limits::{ANSWER_WITHIN, BODY_WITHIN, RUN_WITHIN};
+use crate::durable::transactions::limits::{ANSWER_WITHIN, RUN_WITHIN};
 
 /// Runs while the closure is polled, or awaits something other than a call. The methods' time is added.
 pub(super) struct Stopwatch {
@@ -53,16 +53,16 @@ impl Stopwatch {
         self.open_calls > 0
     }
 
-    pub(super) fn is_used_up(&mut self, now: Time) -> bool {
+    pub(super) fn used(&mut self, now: Time) -> Duration {
         self.advance(now);
-        self.used >= BODY_WITHIN
+        self.used
     }
 
     /// When the birds must be freed if nothing else happens.
-    pub(super) fn deadline(&self) -> Time {
+    pub(super) fn deadline(&self, budget: Duration) -> Time {
         let next = match self.has_open_calls() {
             true => self.progress + ANSWER_WITHIN,
-            false => self.read_at + BODY_WITHIN.saturating_sub(self.used),
+            false => self.read_at + budget.saturating_sub(self.used),
         };
         next.min(self.began + RUN_WITHIN)
     }

@@ -1,4 +1,4 @@
-//! Takes the birds of one attempt, and holds none of them for long while another is stuck.
+//! Takes the birds that a round waits for, and holds none of them for long while another is stuck.
 
 use std::time::Duration;
 
@@ -6,21 +6,21 @@ use bytes::Bytes;
 use flock_proto::Time;
 
 use crate::durable::signals::wake;
-use crate::durable::transactions::hold::{self, Granted, Hold, all};
+use crate::durable::transactions::hold::{self, Granted, Hold, Purpose, all};
 use crate::durable::transactions::limits::{LEASE, PATIENCE_GROWS_BY, STUCK_AFTER, TAKE_WITHIN};
 use crate::durable::transactions::pacer::Pacer;
 use crate::durable::transactions::plan::{Named, Plan};
 use crate::error::CallError;
 
-pub(super) enum Begun {
-    /// One for each of the plan's birds.
-    Holds(Vec<Hold>),
+pub(super) enum Begun<T> {
+    Holds(T),
     /// An earlier attempt has left this receipt.
     Receipt(Bytes),
 }
 
 struct Taking<'a> {
     plan: &'a Plan,
+    purpose: Purpose,
     pacer: &'a mut Pacer,
     holds: Vec<Hold>,
     /// When the first of them was granted.
@@ -31,12 +31,23 @@ struct Taking<'a> {
 }
 
 /// Takes the birds in the order of their names, so that transactions can't deadlock.
-pub(super) async fn take_all(plan: &Plan, pacer: &mut Pacer) -> Result<Begun, CallError> {
-    pacer.wait(greet_later_birds(plan)).await?;
-    let holds = Vec::with_capacity(plan.birds.len());
-    let mut taking =
-        Taking { plan, pacer, holds, since: Time::NEVER, patience: STUCK_AFTER, longest: LEASE };
-    while let Some(bird) = plan.birds.get(taking.holds.len()) {
+pub(super) async fn take_all(
+    plan: &Plan,
+    birds: &[Named],
+    purpose: Purpose,
+    pacer: &mut Pacer,
+) -> Result<Begun<Vec<Hold>>, CallError> {
+    let holds = Vec::with_capacity(birds.len());
+    let mut taking = Taking {
+        plan,
+        purpose,
+        pacer,
+        holds,
+        since: Time::NEVER,
+        patience: STUCK_AFTER,
+        longest: LEASE,
+    };
+    while let Some(bird) = birds.get(taking.holds.len()) {
         let place = taking.holds.len();
         match taking.take(bird).await? {
             Granted::Receipt(receipt) => return Ok(Begun::Receipt(receipt)),
@@ -49,14 +60,19 @@ pub(super) async fn take_all(plan: &Plan, pacer: &mut Pacer) -> Result<Begun, Ca
 }
 
 /// Waits until all birds but the first answer. So no bird is held for one that sleeps, or is already stuck.
-async fn greet_later_birds(plan: &Plan) -> Result<(), CallError> {
+pub(super) async fn greet_later_birds(plan: &Plan, birds: &[Named]) -> Result<(), CallError> {
+    if let [first, _, ..] = birds {
+        // Nests remember an erasure only if its bird was awake. Nobody needs this answer.
+        drop(wake::chirp(&plan.plane, first.name(), first.species, plan.made(), TAKE_WITHIN));
+    }
+    greet(plan, &birds[1..]).await
+}
+
+/// Waits until each of these birds has been free.
+pub(super) async fn greet(plan: &Plan, birds: &[Named]) -> Result<(), CallError> {
     let chirp =
         |it: &Named| wake::chirp(&plan.plane, it.name(), it.species, plan.made(), TAKE_WITHIN);
-    if let [first, _, ..] = &plan.birds[..] {
-        // Nests remember an erasure only if its bird was awake. Nobody needs this answer.
-        drop(chirp(first));
-    }
-    all(plan.birds[1..].iter().map(chirp).collect()).await.map(drop)
+    all(birds.iter().map(chirp).collect()).await.map(drop)
 }
 
 impl Taking<'_> {
@@ -64,7 +80,7 @@ impl Taking<'_> {
         let Plan { plane, storage, .. } = self.plan;
         let asked_at = plane.now();
         let waiter = storage.transactions.queues.join(bird.name(), asked_at);
-        let mut request = hold::take(self.plan, bird);
+        let mut request = hold::take(self.plan, bird, self.purpose);
         let mut granted = None;
         if !self.holds.is_empty() {
             let until = || (waiter.moved_at() + self.patience).min(self.since + self.longest);
@@ -78,7 +94,10 @@ impl Taking<'_> {
             None => self.pacer.wait(request).await,
         };
         let now = plane.now();
-        storage.transactions.stats.note_wait(bird.name(), now.since(asked_at), now);
+        // Those in a queue count their own waits.
+        if self.purpose == Purpose::Alone {
+            storage.transactions.stats.note_wait(bird.name(), now.since(asked_at), now);
+        }
         granted.inspect(|_| waiter.on_served(now))
     }
 

@@ -1,4 +1,4 @@
-//! What a coordinator and its members send each other. `docs/internals/wire.md` specifies it.
+//! What a coordinator and its birds send each other. `docs/internals/wire.md` specifies it.
 //!
 //! Structs travel as arrays, so a later version may only append fields, and only for a [`Dialect`] that has them.
 
@@ -7,13 +7,15 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::{BirdName, NestId};
+use flock_proto::{BirdName, Hlc, NestId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::codec::decode;
 use crate::collections::btree_map;
 use crate::delivery::reply::ReplyTo;
+use crate::durable::format::record::Record;
+use crate::durable::transactions::members::{Fates, Members};
 use crate::error::{CallError, TransactionRefusal};
 use crate::store::views::{Kept, RowChanges, StoredRow, ViewChanges, ViewId};
 use crate::store::{Changes, Receipt, Row, Status, Write};
@@ -34,6 +36,24 @@ impl Dialect {
     }
 }
 
+/// Follows the dialect in a round's request for a bird.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct RoundRequest {
+    pub(super) only_reads: bool,
+    /// For a try: the members' keys that this bird keeps.
+    pub(super) keys: Vec<Bytes>,
+}
+
+impl RoundRequest {
+    pub(super) fn payload(&self) -> Vec<u8> {
+        [Dialect::OWN, &encode(self)].concat()
+    }
+
+    pub(crate) fn of(payload: &[u8]) -> Option<Self> {
+        decode(payload.get(Dialect::OWN.len()..).filter(|it| !it.is_empty())?).ok()
+    }
+}
+
 /// Where the steps for a held bird go.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Address {
@@ -49,6 +69,16 @@ pub(super) enum Taken {
     Held(Address),
     /// The key has this receipt, so the bird stays free.
     Receipt(Bytes),
+    /// The answer to a [`RoundRequest`]. Only such a bird gets the steps for several members.
+    Shared(Address, Sharing),
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Sharing {
+    /// A transaction that was made until then has meant an earlier bird.
+    pub(super) last_stop: Option<Hlc>,
+    /// Whether the bird knows that no key of the request has a receipt.
+    pub(super) has_new_keys: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -61,6 +91,34 @@ pub(super) enum Step {
     /// Ends a transaction that only reads. Answered with an optional [`Checked`].
     Check,
     End(Verdict),
+    /// Answered with a [`KeyState`] for each key.
+    LookUp(Vec<Bytes>),
+    /// Like `Call`. All earlier members that name the bird have ended.
+    MemberCall {
+        member: usize,
+        fates: Fates,
+        call: MethodCall,
+    },
+    /// Answered with [`Handed`].
+    HandOverAll(Fates, Vec<KeyedAnswer>),
+    /// Like `Check`.
+    CheckAll(Fates),
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum KeyState {
+    New,
+    Receipt(Bytes),
+    /// The store hasn't answered, or a handler with this key still runs.
+    Unknown,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Handed {
+    /// With the members that have changed the bird.
+    Write(Box<SentWrite>, Members),
+    /// This member's turn can't be stored. The bird has undone all turns.
+    SpoiltBy(usize),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -101,6 +159,8 @@ pub(super) struct KeyedAnswer {
 pub(super) enum Checked {
     /// The bird is free, but holds messages back until [`Step::End`].
     AwaitsVerdict,
+    /// This member has changed the bird. Only [`Step::CheckAll`] gets this answer.
+    SpoiltBy(usize),
 }
 
 /// What has become of one attempt's writes.
@@ -234,6 +294,13 @@ impl SentWrite {
             source.len() + rows.iter().map(|it| it.0.len() + it.1.len() + it.2.len()).sum::<usize>()
         });
         self.record.len() + entries.chain(receipts).chain(sources).sum::<usize>()
+    }
+
+    /// A turn that changes its bird notes its stamp in the record, but a deletion leaves no record.
+    pub(super) fn may_change_bird(&self) -> bool {
+        self.status == Status::Deleted
+            || Record::decode(&self.record)
+                .is_ok_and(|it| it.transaction == Some(self.stamp.cast_unsigned()))
     }
 
     pub(super) fn of_bird(self, name: BirdName) -> Write {

@@ -127,6 +127,12 @@ impl Problem {
             .quoting(why),
             Self::OverBudget { used, budget } => Wording::plain(describe_excess(*used, *budget)),
             Self::Shedding { bottleneck } => Wording::plain(bottleneck.advice()),
+            Self::TransactionsQueue { bird, is_shedding, .. } => Wording::plain(format!(
+                "transactions {} the bird {}. Unless it or the store is stuck, call it last in \
+                 each transaction, or split it into several birds",
+                if *is_shedding { "are refused, because too many wait for" } else { "queue for" },
+                Shown(bird.as_str())
+            )),
             Self::StoreWentBack => Wording::plain(
                 "the store has lost commits in the last hour, so answered changes are gone. Keep \
                  the old database's disk, and find out what happened before the failover or \

@@ -81,6 +81,10 @@ pub(super) fn write_transactions(out: &mut Writer<'_>, storage: &Storage) -> fmt
     out.counters("transactions", "Transactions made on this nest.", ["outcome"], rows)?;
     let help = "Attempts at transactions that were given up and made again.";
     out.counter("transaction_aborts", help, stats.aborts())?;
+    let help = "Commits that several transactions on a busy bird have shared.";
+    out.counter("transaction_rounds", help, stats.rounds())?;
+    let help = "Transactions that have shared such a commit.";
+    out.counter("transaction_round_members", help, stats.round_members())?;
     let help = "Times that a held bird has heard no more from its transaction.";
     out.counter("transaction_expired_holds", help, stats.expired_holds())?;
     let help = "How long transactions have waited for each bird.";

@@ -14,17 +14,29 @@ use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::lock;
 use crate::store::{Status, StoreError, StoreErrorKind, Write};
 
+/// Keeps a gate's versions from the committer. Dropping it closes the gate, so that they are never committed.
+pub(crate) struct Loan(Option<Arc<Gate>>);
+
+impl Loan {
+    /// Returns the write for all that was published. Later versions wait for its verdict.
+    pub(crate) fn into_write(mut self) -> Option<Write> {
+        let write = Gate::begin_commit(self.0.as_ref()?)?;
+        self.0 = None;
+        Some(write)
+    }
+}
+
+impl Drop for Loan {
+    fn drop(&mut self) {
+        self.0.iter().for_each(Gate::on_lent_write_refused);
+    }
+}
+
 impl Gate {
-    /// Returns the write for the version that `publish` hands over, and keeps it from the committer. All earlier
-    /// versions must be committed. Later ones wait for its verdict. Without a write, the gate is closed.
-    pub(crate) fn lend_write(self: &Arc<Self>, publish: impl FnOnce()) -> Option<Write> {
+    /// All published versions must be committed.
+    pub(crate) fn lend(self: &Arc<Self>) -> Loan {
         lock(&self.state).is_queued = true;
-        publish();
-        let write = Self::begin_commit(self);
-        if write.is_none() {
-            self.on_lent_write_refused();
-        }
-        write
+        Loan(Some(self.clone()))
     }
 
     pub(crate) fn on_lent_write_accepted(self: &Arc<Self>) {

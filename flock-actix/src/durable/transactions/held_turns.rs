@@ -1,0 +1,221 @@
+//! The turns of a held bird: one for each member that calls it, and the write of them all.
+//!
+//! A member's turn stays open until a later step tells its fate. It is then sealed or undone in place. A sealed turn
+//! can't be undone, so the bird hatches again if the round doesn't commit.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use crate::durable::format::receipts::CallReceipt;
+use crate::durable::storage::gate::outlets::Loan;
+use crate::durable::transactions::held_back::HeldBack;
+use crate::durable::transactions::members::{Fates, Members};
+use crate::durable::transactions::wire::KeyedAnswer;
+use crate::durable::turns::Turns;
+use crate::durable::turns::machine::End;
+use crate::error::{CallError, TransactionRefusal};
+use crate::store::Write;
+
+pub(super) struct HeldTurns {
+    turns: Rc<Turns>,
+    only_reads: bool,
+    /// The number of the first turn that may have seen the round.
+    first_turn: u64,
+    open: Option<MemberTurn>,
+    /// Keeps the sealed turns from the committer.
+    loan: Option<Loan>,
+    /// Whether a turn that has ended has left traces.
+    has_traces: bool,
+    /// The number of a turn that was undone, and has left traces. No later member may see those.
+    tainted_from: Option<u64>,
+    /// The member whose turn couldn't be kept. A later one may have seen its turn on another bird.
+    pub(super) culprit: Option<usize>,
+    pub(super) changed_by: Members,
+    /// What the kept turns have sent.
+    pub(super) held_back: Vec<HeldBack>,
+}
+
+pub(super) struct MemberTurn {
+    member: usize,
+    number: u64,
+    /// Whether a method may have changed something that isn't undone, such as a plain field or a timer.
+    pub(super) has_traces: bool,
+    pub(super) has_used_context: bool,
+    pub(super) held_back: HeldBack,
+}
+
+impl HeldTurns {
+    pub(super) fn begin(turns: Rc<Turns>, only_reads: bool) -> Self {
+        Self {
+            first_turn: turns.keep_open(),
+            turns,
+            only_reads,
+            open: None,
+            loan: None,
+            has_traces: false,
+            tainted_from: None,
+            culprit: None,
+            changed_by: Members::default(),
+            held_back: Vec::new(),
+        }
+    }
+
+    /// Returns this member's turn, and ends that of an earlier one. `Interrupted` sends it to another round.
+    pub(super) fn enter(
+        &mut self,
+        member: usize,
+        fates: Fates,
+    ) -> Result<&mut MemberTurn, CallError> {
+        let deletes = self.turns.parts().row.deletes();
+        // Sealing a deletion ends the instance. And what a method has spawned must get to run, before a later
+        // member's error restarts the bird.
+        let must_be_last = deletes || self.open.as_ref().is_some_and(|it| it.has_used_context);
+        match self.open.as_ref().map(|it| it.member) {
+            Some(open) if open == member && deletes => {
+                return Err(TransactionRefusal::Deleted(self.name()).into());
+            }
+            // This member has left the round while its call was on the way.
+            Some(open) if open > member => return Err(CallError::Interrupted),
+            Some(open) if must_be_last && fates.kept.has(open) => {
+                return Err(CallError::Interrupted);
+            }
+            Some(open) if open < member => self.pass_on(fates),
+            _ => {}
+        }
+        self.check_unspoilt()?;
+        if self.tainted_from.is_some() {
+            return Err(CallError::Interrupted);
+        }
+        Ok(self.open.get_or_insert_with(|| MemberTurn {
+            member,
+            number: self.turns.keep_open(),
+            has_traces: false,
+            has_used_context: false,
+            held_back: HeldBack::new(),
+        }))
+    }
+
+    fn pass_on(&mut self, fates: Fates) {
+        // A failure leaves a culprit, whom the coordinator learns at the end.
+        let _ = match self.only_reads {
+            true => self.end_reading(fates),
+            false => self.end_writing(fates),
+        };
+        if !self.turns.is_halted() {
+            self.turns.keep_open();
+        }
+    }
+
+    /// Ends the open turn of a round that only reads.
+    pub(super) fn end_reading(&mut self, fates: Fates) -> Result<(), CallError> {
+        self.check_unspoilt()?;
+        self.turns.release();
+        if self.undo_unless(fates.returned)?.is_none() {
+            return Ok(());
+        }
+        if self.turns.parts().change_bird() || self.turns.parts().events.has_any() {
+            self.culprit = self.open.as_ref().map(|it| it.member);
+            return Err(TransactionRefusal::ReadOnly(self.name()).into());
+        }
+        self.close_turn(fates.kept);
+        Ok(())
+    }
+
+    fn end_writing(&mut self, fates: Fates) -> Result<(), CallError> {
+        self.check_unspoilt()?;
+        self.turns.release();
+        match self.undo_unless(fates.kept)? {
+            Some(member) => self.seal(Some(member), Vec::new(), Duration::ZERO),
+            None => Ok(()),
+        }
+    }
+
+    /// Ends the last turn, and returns the write of all. The receipts are kept for `life`.
+    pub(super) fn hand_over(
+        &mut self,
+        fates: Fates,
+        receipts: Vec<KeyedAnswer>,
+        life: Duration,
+    ) -> Result<Write, CallError> {
+        self.check_unspoilt()?;
+        self.turns.release();
+        let last = self.undo_unless(fates.kept)?;
+        self.seal(last, receipts, life)?;
+        self.turns.publish();
+        self.loan.take().and_then(Loan::into_write).ok_or(CallError::Interrupted)
+    }
+
+    fn check_unspoilt(&self) -> Result<(), CallError> {
+        if self.culprit.is_some() || self.turns.is_halted() {
+            Err(CallError::Interrupted)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Returns the member whose turn is still open.
+    fn undo_unless(&mut self, spared: Members) -> Result<Option<usize>, CallError> {
+        if let Some(turn) = self.open.take_if(|it| !spared.has(it.member)) {
+            self.has_traces |= turn.has_traces;
+            self.tainted_from = turn.has_traces.then_some(turn.number);
+            self.turns.end_call(End::Undo).inspect_err(|_| self.culprit = Some(turn.member))?;
+        }
+        Ok(self.open.as_ref().map(|it| it.member))
+    }
+
+    fn seal(
+        &mut self,
+        member: Option<usize>,
+        receipts: Vec<KeyedAnswer>,
+        life: Duration,
+    ) -> Result<(), CallError> {
+        self.turns.change(|parts, turn| {
+            if let Some(member) = member.filter(|_| turn.has_changes) {
+                parts.copies.note_transaction();
+                self.changed_by.add(member);
+            }
+            // Even a turn without changes needs a version, or its events would leave at once.
+            parts.receipts.restamp();
+            for KeyedAnswer { key, digest, answer } in receipts {
+                let receipt = CallReceipt { digest, outcome: Some(Ok(answer)) };
+                parts.receipts.put(CallReceipt::key(&key), receipt.encode(life));
+            }
+        });
+        let sealed = self.turns.end_call(End::KeepOrUndo);
+        if sealed.is_err() || self.turns.machine().is_guarded() {
+            self.culprit = member;
+            return sealed.and(Err(CallError::Interrupted));
+        }
+        self.loan.get_or_insert_with(|| self.turns.gate().lend());
+        self.close_turn(member.map(Members::only).unwrap_or_default());
+        Ok(())
+    }
+
+    fn close_turn(&mut self, kept: Members) {
+        let Some(turn) = self.open.take() else { return };
+        self.has_traces |= turn.has_traces;
+        if kept.has(turn.member) && !turn.held_back.is_empty() {
+            self.held_back.push(turn.held_back);
+        }
+    }
+
+    /// Ends the instance if an undone turn has left traces. The sealed turns aren't lost by that.
+    pub(super) fn wipe_traces(&self) {
+        if let Some(turn) = self.tainted_from {
+            self.turns.restart_without(turn);
+        }
+    }
+
+    /// Undoes the turns of all members.
+    pub(super) fn abort(self) {
+        self.turns.release();
+        self.turns.end(End::Undo);
+        if self.loan.is_some() || self.has_traces || self.open.is_some_and(|it| it.has_traces) {
+            self.turns.restart_without(self.first_turn);
+        }
+    }
+
+    fn name(&self) -> Box<str> {
+        self.turns.gate().name().as_str().into()
+    }
+}

@@ -1,0 +1,288 @@
+//! Counts how many of this nest's transactions name each bird, and queues those that wait for a round.
+//!
+//! A transaction in a queue holds nothing and has done nothing, so this is where a rush is shed.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use flock_proto::{BirdName, Hlc, SpeciesId, Time};
+use tokio::sync::oneshot;
+
+use crate::durable::storage::Storage;
+use crate::durable::transactions::limits::{MAX_BIRDS_IN_ROUND, MAX_MEMBERS, STUCK_AFTER};
+use crate::durable::transactions::plan::{Named, Plan};
+use crate::durable::transactions::round::Seat;
+use crate::durable::transactions::round_size::{Course, RoundSize};
+use crate::error::CallError;
+use crate::runtime::bugs::{Bug, planted};
+use crate::runtime::lock;
+
+/// Health names a bird for which a transaction has been queueing this long.
+pub(super) const LONG_WAIT: Duration = Duration::from_secs(1);
+
+/// How long a refusal shows in the nest's health.
+const SHOWN_FOR: Duration = Duration::from_secs(2);
+
+#[derive(Default)]
+pub(super) struct Lobby(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    /// By the hashes of the birds' names. A collision only costs time.
+    demands: HashMap<u64, Demand>,
+    /// Each has an usher, who removes it. Its keys are tickets.
+    queues: HashMap<Wants, BTreeMap<u64, Waiter>>,
+    last_ticket: u64,
+    /// The bird for which a transaction was last shed.
+    refusal: Option<(BirdName, Time)>,
+}
+
+#[derive(Default)]
+struct Demand {
+    transactions: usize,
+    is_wanted: bool,
+    /// When a round has last got the bird.
+    held_at: Option<Time>,
+    size: RoundSize,
+    side_door: Option<Arc<tokio::sync::Mutex<()>>>,
+}
+
+/// What all transactions in one queue have in common.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(super) struct Wants {
+    birds: Vec<(BirdName, SpeciesId)>,
+    /// Those that only read have rounds of their own, which need no commit.
+    writes: bool,
+}
+
+pub(super) struct Waiter {
+    pub(super) plan: Arc<Plan>,
+    pub(super) since: Time,
+    /// Whether it needs a round to itself.
+    pub(super) is_alone: bool,
+    /// Set if it may be shed.
+    pub(super) shed_at: Option<Time>,
+    pub(super) reply: oneshot::Sender<Reply>,
+}
+
+/// How the wait in a queue ends.
+pub(super) enum Reply {
+    Seat(Seat),
+    /// An earlier attempt has left this receipt.
+    Receipt(Bytes),
+    /// The tries at these birds were refused.
+    Lacks(Vec<Named>),
+    /// Its bird couldn't look up the key.
+    UnknownKey,
+    /// One of its birds knows no rounds.
+    OldBird,
+    Failed(CallError),
+}
+
+/// A bird whose queue is too long.
+pub(crate) struct Crowded {
+    pub(crate) bird: BirdName,
+    pub(crate) waiting: usize,
+    pub(crate) is_shedding: bool,
+}
+
+impl Wants {
+    pub(super) fn new(plan: &Plan, birds: &[Named]) -> Self {
+        let birds = birds.iter().map(|it| (it.name().clone(), it.species)).collect();
+        Self { birds, writes: plan.key.is_some() }
+    }
+
+    fn first(&self) -> &BirdName {
+        &self.birds[0].0
+    }
+}
+
+impl Waiter {
+    pub(super) fn tell(self, reply: Reply) {
+        // The caller may have gone. Dropping its seat then lets the round go on.
+        let _ = self.reply.send(reply);
+    }
+}
+
+impl Lobby {
+    pub(super) fn of(storage: &Storage) -> &Self {
+        let lobby = storage.transactions.lobby.get_or_init(|| Box::new(Self::default()));
+        lobby.downcast_ref().expect("only this function sets the field")
+    }
+
+    /// Returns a ticket, which keeps the transaction's place in all queues.
+    pub(super) fn enter(&self, plan: &Plan) -> u64 {
+        let mut state = lock(&self.0);
+        for bird in &plan.birds {
+            state.demands.entry(bird.hash()).or_default().transactions += 1;
+        }
+        state.last_ticket += 1;
+        state.last_ticket
+    }
+
+    pub(super) fn leave(&self, plan: &Plan) {
+        let demands = &mut lock(&self.0).demands;
+        for bird in &plan.birds {
+            match demands.get_mut(&bird.hash()) {
+                Some(demand) if demand.transactions > 1 => demand.transactions -= 1,
+                _ => _ = demands.remove(&bird.hash()),
+            }
+        }
+    }
+
+    /// The bird that most other transactions name, too. Among equals, all choose the same.
+    pub(super) fn busiest(&self, plan: &Plan) -> Option<Named> {
+        let demands = &lock(&self.0).demands;
+        let shared = plan.birds.iter().rev().filter_map(|bird| {
+            Some((bird, demands.get(&bird.hash()).filter(|it| it.transactions > 1)?))
+        });
+        shared.max_by_key(|(_, it)| (it.transactions, it.is_wanted)).map(|(bird, _)| bird.clone())
+    }
+
+    pub(super) fn note_held<'a>(&self, birds: impl Iterator<Item = &'a Named>, now: Time) {
+        let demands = &mut lock(&self.0).demands;
+        for bird in birds {
+            demands.entry(bird.hash()).and_modify(|it| it.held_at = Some(now));
+        }
+    }
+
+    pub(super) fn has_just_answered(&self, bird: &Named, now: Time) -> bool {
+        let held_at = lock(&self.0).demands.get(&bird.hash()).and_then(|it| it.held_at);
+        held_at.is_some_and(|at| now.since(at) < STUCK_AFTER)
+    }
+
+    /// Refuses a newcomer before it wakes any bird, if a whole round waits and is already late.
+    pub(super) fn admit(&self, wants: &Wants, aim: Duration, now: Time) -> Result<(), CallError> {
+        let mut state = lock(&self.0);
+        let full = state.queues.get(wants).filter(|it| it.len() >= MAX_MEMBERS);
+        if full.and_then(|it| it.values().next()).is_some_and(|it| now.since(it.since) > aim) {
+            state.note_refusal(wants, now);
+            return Err(CallError::Busy);
+        }
+        Ok(())
+    }
+
+    /// Returns whether the queue is new, and so needs an usher.
+    pub(super) fn push(&self, wants: &Wants, ticket: u64, waiter: Waiter) -> bool {
+        let mut state = lock(&self.0);
+        state.demands.entry(wants.first().hash64()).and_modify(|it| it.is_wanted = true);
+        let is_new = !state.queues.contains_key(wants);
+        state.queues.entry(wants.clone()).or_default().insert(ticket, waiter);
+        is_new
+    }
+
+    pub(super) fn withdraw(&self, wants: &Wants, ticket: u64) -> Option<Waiter> {
+        lock(&self.0).queues.get_mut(wants)?.remove(&ticket)
+    }
+
+    /// Refuses a transaction, unless a round has taken it.
+    pub(super) fn shed(&self, wants: &Wants, ticket: u64, now: Time) {
+        if let Some(waiter) = self.withdraw(wants, ticket) {
+            lock(&self.0).note_refusal(wants, now);
+            waiter.tell(Reply::Failed(CallError::Busy));
+        }
+    }
+
+    /// The queues for several birds take turns to ask for the busiest, or their holds could fill its mailbox.
+    pub(super) fn side_door(&self, wants: &Wants) -> Option<Arc<tokio::sync::Mutex<()>>> {
+        let mut state = (wants.birds.len() > 1).then(|| lock(&self.0))?;
+        let busiest = state.busiest_of(wants).hash64();
+        Some(state.demands.get_mut(&busiest)?.side_door.get_or_insert_default().clone())
+    }
+
+    /// The newest transaction in a queue. Removes the queue if it is empty.
+    pub(super) fn newest_or_close(&self, wants: &Wants) -> Option<Arc<Plan>> {
+        let queues = &mut lock(&self.0).queues;
+        let newest = queues.get(wants)?.values().next_back().map(|it| it.plan.clone());
+        if newest.is_none() {
+            queues.remove(wants);
+        }
+        newest
+    }
+
+    /// Removes the transactions that were made until then.
+    pub(super) fn take_until(&self, wants: &Wants, made: Hlc) -> Vec<Waiter> {
+        lock(&self.0).take_if(wants, |it| it.plan.made() <= made)
+    }
+
+    /// Removes the members of the next round. If that is full, sheds the others that are late.
+    pub(super) fn take_members(&self, wants: &Wants, now: Time) -> Vec<Waiter> {
+        let mut state = lock(&self.0);
+        let size = state.demands.get(&wants.first().hash64()).map(|it| it.size);
+        let mut room = Room { seats: size.unwrap_or_default().members, ..Room::default() };
+        let members = state.take_if(wants, |it| room.admits(it));
+        let is_late = |it: &Waiter| room.seats == 0 && it.shed_at.is_some_and(|at| at < now);
+        let late = state.take_if(wants, is_late);
+        if !late.is_empty() {
+            state.note_refusal(wants, now);
+        }
+        drop(state);
+        late.into_iter().for_each(|it| it.tell(Reply::Failed(CallError::Busy)));
+        members
+    }
+
+    pub(super) fn note_course(&self, wants: &Wants, course: &Course) {
+        let demands = &mut lock(&self.0).demands;
+        demands.entry(wants.first().hash64()).and_modify(|it| it.size.adapt(course));
+    }
+
+    pub(super) fn most_crowded(&self, now: Time) -> Option<Crowded> {
+        let state = lock(&self.0);
+        let State { queues, refusal, .. } = &*state;
+        let shed = refusal.as_ref().filter(|(_, at)| now.since(*at) < SHOWN_FOR);
+        let oldest = queues
+            .iter()
+            .filter_map(|(wants, queue)| {
+                Some((queue.values().next()?.since, state.busiest_of(wants)))
+            })
+            .filter(|(since, _)| now.since(*since) >= LONG_WAIT)
+            .min();
+        let bird = shed.map(|(bird, _)| bird).or(oldest.map(|(_, bird)| bird))?;
+        let own = queues.iter().filter(|(wants, _)| state.busiest_of(wants) == bird);
+        let waiting = own.map(|(_, queue)| queue.len()).sum();
+        Some(Crowded { bird: bird.clone(), waiting, is_shedding: shed.is_some() })
+    }
+}
+
+impl State {
+    fn busiest_of<'a>(&self, wants: &'a Wants) -> &'a BirdName {
+        let demand = |bird: &&BirdName| self.demands.get(&bird.hash64()).map(|it| it.transactions);
+        wants.birds.iter().map(|(bird, _)| bird).max_by_key(demand).unwrap_or(wants.first())
+    }
+
+    fn note_refusal(&mut self, wants: &Wants, now: Time) {
+        self.refusal = Some((self.busiest_of(wants).clone(), now));
+    }
+
+    fn take_if(&mut self, wants: &Wants, mut goes: impl FnMut(&Waiter) -> bool) -> Vec<Waiter> {
+        let Some(queue) = self.queues.get_mut(wants) else { return Vec::new() };
+        queue.extract_if(.., |_, it| goes(it)).map(|(_, it)| it).collect()
+    }
+}
+
+/// A round that is being filled.
+#[derive(Default)]
+struct Room {
+    seats: usize,
+    birds: HashSet<u64>,
+    keys: HashSet<(u64, Bytes)>,
+}
+
+impl Room {
+    fn admits(&mut self, Waiter { plan, is_alone, .. }: &Waiter) -> bool {
+        if self.seats == 0 || (*is_alone && !self.birds.is_empty()) {
+            return false;
+        }
+        // A client's retry stays for the next round, where it finds the receipt.
+        let key = plan.key.as_ref().map(|it| (plan.home.hash(), it.bytes.clone()));
+        if key.is_some_and(|it| !self.keys.insert(it)) && !planted(Bug::TwinMembers) {
+            return false;
+        }
+        self.birds.extend(plan.birds.iter().map(Named::hash));
+        let fits = self.birds.len() <= MAX_BIRDS_IN_ROUND;
+        self.seats = if fits && !is_alone { self.seats - 1 } else { 0 };
+        fits
+    }
+}

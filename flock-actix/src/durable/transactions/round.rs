@@ -1,0 +1,290 @@
+//! A round that holds all its birds, and its end: each bird hands over one write, and one group commits them.
+//!
+//! A round with one member sends only the steps that version 0.1.5 knows.
+
+use std::future::pending;
+use std::sync::Arc;
+
+use flock_proto::Time;
+use tokio::sync::oneshot;
+
+use crate::durable::signals::wake;
+use crate::durable::transactions::hold::{Hold, Purpose, ToTheEnd, all};
+use crate::durable::transactions::limits::{LEASE, MAX_BYTES, TAKE_WITHIN};
+use crate::durable::transactions::members::{Fates, Members};
+use crate::durable::transactions::pacer::Pacer;
+use crate::durable::transactions::plan::{Named, Plan};
+use crate::durable::transactions::roster::{Returned, Roster, Use};
+use crate::durable::transactions::wire::{
+    Address, Checked, HandOver, Handed, SentWrite, Step, Verdict,
+};
+use crate::durable::transactions::{group, parts};
+use crate::error::{CallError, TransactionRefusal};
+use crate::runtime::bugs::{Bug, planted};
+use crate::store::Write;
+
+/// Dropping this undoes all calls.
+pub(super) struct Round {
+    pub(super) roster: Arc<Roster>,
+    holds: Vec<Hold>,
+}
+
+/// One member's part in a round. Dropping it undoes that member's calls, unless its closure has returned.
+pub(super) struct Seat {
+    pub(super) roster: Arc<Roster>,
+    pub(super) member: usize,
+    role: Role,
+}
+
+enum Role {
+    /// The only member finishes its round itself, which saves the way to another thread.
+    Alone(Round),
+    /// The usher tells the outcome.
+    Shared(oneshot::Receiver<Result<(), CallError>>),
+    /// The member has stopped waiting for that, and the round goes on.
+    Untold,
+    Left,
+}
+
+/// A round whose members have ended.
+struct Closing {
+    roster: Arc<Roster>,
+    fates: Fates,
+    needed: Vec<(Hold, Use)>,
+    /// Wanted birds that need no write. The next round would get them too early, and try the others in vain.
+    idle: Vec<Hold>,
+}
+
+impl Seat {
+    pub(super) fn alone(round: Round) -> Self {
+        Self { roster: round.roster.clone(), member: 0, role: Role::Alone(round) }
+    }
+
+    pub(super) const fn shared(
+        roster: Arc<Roster>,
+        member: usize,
+        outcome: oneshot::Receiver<Result<(), CallError>>,
+    ) -> Self {
+        Self { roster, member, role: Role::Shared(outcome) }
+    }
+
+    /// The birds whose leases this member must renew.
+    pub(super) fn leases(&self) -> Vec<Address> {
+        let Role::Alone(round) = &self.role else { return Vec::new() };
+        round.holds.iter().map(|it| it.address).collect()
+    }
+
+    /// Resolves if the round goes on without this member.
+    pub(super) async fn evicted(&mut self) {
+        let Role::Shared(outcome) = &mut self.role else { return pending().await };
+        let _ = outcome.await;
+        self.role = Role::Left;
+    }
+
+    pub(super) fn leave(&mut self) {
+        self.roster.end(self.member, None);
+        self.role = Role::Left;
+    }
+
+    /// Returns when the member may be answered. Even an `Err` of its closure may be due to an earlier member.
+    pub(super) async fn finish(
+        &mut self,
+        returned: &Returned,
+        pacer: &mut Pacer,
+    ) -> Result<(), CallError> {
+        self.roster.end(self.member, Some(returned));
+        match std::mem::replace(&mut self.role, Role::Left) {
+            Role::Alone(round) => {
+                let confirmed = round.finish(pacer).await?;
+                pacer.leases.clear();
+                pacer.wait_until(Time::NEVER, confirmed).await
+            }
+            Role::Shared(outcome) => {
+                let told = pacer.wait_until(Time::NEVER, outcome).await;
+                told.inspect_err(|_| self.role = Role::Untold)?
+                    .unwrap_or(Err(CallError::Interrupted))
+            }
+            Role::Untold | Role::Left => Err(CallError::Interrupted),
+        }
+    }
+
+    pub(super) fn may_have_landed(&self) -> bool {
+        let may_commit =
+            matches!(self.role, Role::Untold) || self.roster.bytes_in_store().is_some();
+        may_commit && self.roster.fates().returned.has(self.member)
+    }
+}
+
+impl Drop for Seat {
+    fn drop(&mut self) {
+        self.leave();
+    }
+}
+
+impl Round {
+    pub(super) fn new(plans: Vec<Arc<Plan>>, holds: Vec<Hold>) -> Self {
+        Self { roster: Arc::new(Roster::new(plans, &holds)), holds }
+    }
+
+    /// Call this when all members have ended. They may be answered once the returned future has resolved.
+    pub(super) async fn finish(self, pacer: &mut Pacer) -> Result<ToTheEnd<()>, CallError> {
+        let closing = self.free_unused_birds();
+        let plane = closing.plan().plane.clone();
+        if closing.plan().key.is_none() || closing.needed.is_empty() {
+            pacer.wait(closing.check()).await?;
+            return Ok(ToTheEnd::new(plane, async {}));
+        }
+        let since = plane.now();
+        let (writes, bytes) = pacer.wait(closing.collect_writes()).await?;
+        closing.roster.set_bytes_in_store(Some(bytes));
+        let mut commit = ToTheEnd::new(plane, closing.commit_and_tell(writes, since));
+        if let Ok(outcome) = pacer.wait_until(since + LEASE, &mut commit).await {
+            return outcome;
+        }
+        // The birds' own nests may have a better way to the store.
+        pacer.leases.clear();
+        pacer.wait(commit).await
+    }
+
+    fn free_unused_birds(self) -> Closing {
+        let fates = self.roster.fates();
+        let mut needed = Vec::with_capacity(self.holds.len());
+        let mut idle = Vec::new();
+        for (hold, used) in self.holds.into_iter().zip(self.roster.take_uses()) {
+            if used.is_needed(fates) {
+                needed.push((hold, used));
+            } else if hold.purpose == Purpose::Wanted {
+                idle.push(hold);
+            }
+        }
+        Closing { roster: self.roster, fates, needed, idle }
+    }
+}
+
+impl Closing {
+    /// All members have the same nest, and either all have keys or none.
+    fn plan(&self) -> &Arc<Plan> {
+        self.roster.plan(0)
+    }
+
+    /// Ends a round that only reads. No rival had changed a row when the last bird was taken.
+    async fn check(self) -> Result<(), CallError> {
+        let Self { roster, fates, needed, idle } = self;
+        let step = if roster.is_shared() { Step::CheckAll(fates) } else { Step::Check };
+        let checks = needed.iter().map(|(hold, _)| hold.send(&step, TAKE_WITHIN)).collect();
+        drop(idle);
+        let answers: Vec<Option<Checked>> = all(checks).await?;
+        for answer in &answers {
+            if let Some(Checked::SpoiltBy(member)) = answer {
+                roster.blame(*member);
+                return Err(CallError::Interrupted);
+            }
+        }
+        let verdict = if fates.kept.is_empty() { Verdict::Aborted } else { Verdict::Committed };
+        for ((hold, _), answer) in needed.into_iter().zip(answers) {
+            match answer {
+                Some(_) => _ = hold.end(verdict).await,
+                None => hold.forget(),
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns one write for each needed bird, and the size of all.
+    async fn collect_writes(&self) -> Result<(Vec<Write>, usize), CallError> {
+        let sent = match self.roster.is_shared() {
+            true => self.hand_over_for_all().await?,
+            false => self.hand_over_for_one().await?,
+        };
+        let bytes = sent.iter().map(|(write, _)| write.size()).sum();
+        if bytes > MAX_BYTES {
+            let largest = sent.iter().zip(&self.needed).max_by_key(|((write, _), _)| write.size());
+            largest.into_iter().for_each(|(_, (_, used))| self.roster.blame_sole_user(*used));
+            return Err(TransactionRefusal::TooLarge.into());
+        }
+        let named = sent.into_iter().zip(&self.needed).map(|((write, changed_by), (hold, _))| {
+            (write.of_bird(hold.bird.name().clone()), changed_by)
+        });
+        let mut writes = Vec::from_iter(named);
+        for member in self.fates.kept.each() {
+            parts::add_receipts(self.roster.plan(member), member, &mut writes);
+        }
+        Ok((writes.into_iter().map(|(write, _)| write).collect(), bytes))
+    }
+
+    /// Returns each write with the members that have changed its bird.
+    async fn hand_over_for_all(&self) -> Result<Vec<(SentWrite, Members)>, CallError> {
+        let ask = |(hold, used): &(Hold, Use)| {
+            hold.send(&Step::HandOverAll(self.fates, self.roster.receipts(*used)), LEASE)
+        };
+        let answers = Vec::from_iter(self.needed.iter().map(ask));
+        let mut sent = Vec::with_capacity(answers.len());
+        for (answer, (_, used)) in answers.into_iter().zip(&self.needed) {
+            match answer.await.inspect_err(|_| self.roster.blame_sole_user(*used))? {
+                Handed::Write(write, changed_by) => sent.push((*write, changed_by)),
+                Handed::SpoiltBy(member) => self.roster.blame(member),
+            }
+        }
+        if sent.len() == self.needed.len() { Ok(sent) } else { Err(CallError::Interrupted) }
+    }
+
+    async fn hand_over_for_one(&self) -> Result<Vec<(SentWrite, Members)>, CallError> {
+        let kept = self.fates.kept;
+        let ask = |(hold, used): &(Hold, Use)| {
+            let receipt = self.roster.receipts(*used).pop();
+            hold.send(&Step::HandOver(HandOver { undoes: kept.is_empty(), receipt }), LEASE)
+        };
+        let answers = all(self.needed.iter().map(ask).collect()).await?;
+        let with_member = |write: SentWrite| match write.may_change_bird() {
+            true => (write, kept),
+            false => (write, Members::default()),
+        };
+        Ok(answers.into_iter().map(with_member).collect())
+    }
+
+    async fn commit_and_tell(
+        mut self,
+        writes: Vec<Write>,
+        since: Time,
+    ) -> Result<ToTheEnd<()>, CallError> {
+        let plan = self.plan().clone();
+        self.needed.iter_mut().for_each(|(hold, _)| hold.put_in_doubt());
+        let names = writes.iter().map(|it| it.row.name.clone()).collect();
+        let outcome = group::commit(&plan.storage, names, writes, since).await;
+        if let Err(CallError::NotStored { .. } | CallError::Transaction(_)) = outcome.result {
+            self.roster.set_bytes_in_store(None);
+        }
+        let mut confirmations = Vec::with_capacity(self.needed.len());
+        for (hold, used) in self.needed {
+            let bird = hold.bird.clone();
+            if outcome.suspects == std::slice::from_ref(bird.name()) {
+                self.roster.blame_sole_user(used);
+            }
+            confirmations.push((hold.end(outcome.verdict_for(bird.name())), bird));
+        }
+        outcome.result?;
+        plan.storage.transactions.stats.note_round(self.fates.returned.len());
+        Ok(ToTheEnd::new(plan.plane.clone(), async move {
+            let mut silent = Vec::new();
+            for (confirmation, bird) in confirmations {
+                if confirmation.await.is_err() {
+                    silent.push(bird);
+                }
+            }
+            make_check_rows(&plan, &silent).await;
+        }))
+    }
+}
+
+/// Makes sure that no instance of these birds still has its row from before a commit. One that can't be
+/// reached has no trust, and checks its row anyway.
+pub(super) async fn make_check_rows(plan: &Plan, birds: &[Named]) {
+    if planted(Bug::NoConfirmation) {
+        return;
+    }
+    let send = |bird: &Named| wake::check_row(&plan.plane, bird.name(), bird.species, LEASE);
+    let checks = Vec::from_iter(birds.iter().map(send));
+    for check in checks {
+        let _ = check.await;
+    }
+}

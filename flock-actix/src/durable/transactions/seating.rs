@@ -1,0 +1,123 @@
+//! Decides which of the transactions at the head of a queue take part in a round that holds their wanted birds.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use crate::delivery::DataPlane;
+use crate::durable::transactions::hold::{self, Granted, Hold};
+use crate::durable::transactions::limits::{LOOK_UP_WITHIN, ROUND_WITHIN, STUCK_AFTER};
+use crate::durable::transactions::lobby::{Reply, Waiter};
+use crate::durable::transactions::pacer::Pacer;
+use crate::durable::transactions::plan::{Named, Plan};
+use crate::durable::transactions::wire::{KeyState, Step};
+use crate::error::CallError;
+
+struct Seating<'a> {
+    plane: &'a Arc<DataPlane>,
+    pacer: &'a mut Pacer,
+    members: Vec<Waiter>,
+    holds: Vec<Hold>,
+}
+
+/// Returns the members and all their birds. The other candidates get their replies.
+pub(super) async fn seat(
+    plane: &Arc<DataPlane>,
+    candidates: Vec<Waiter>,
+    holds: Vec<Hold>,
+    patience: Duration,
+    pacer: &mut Pacer,
+) -> (Vec<Waiter>, Vec<Hold>) {
+    pacer.leases = holds.iter().map(|it| it.address).collect();
+    let mut seating = Seating { plane, pacer, members: candidates, holds };
+    seating.try_other_birds(patience).await;
+    seating.dismiss(obstacle);
+    seating.look_up_keys().await;
+    (seating.members, seating.holds)
+}
+
+impl Seating<'_> {
+    /// A bird that has got stuck since its wake can't refuse its try. So the wait ends when the answers cease.
+    async fn try_other_birds(&mut self, patience: Duration) {
+        let mut asked = Vec::from_iter(self.holds.iter().map(|it| it.bird.hash()));
+        let mut tries = Vec::new();
+        for plan in self.members.iter().rev().map(|it| &it.plan) {
+            for bird in &plan.birds {
+                if !asked.contains(&bird.hash()) {
+                    asked.push(bird.hash());
+                    tries.push(hold::try_take(plan, bird, self.keys_at(bird)));
+                }
+            }
+        }
+        let mut until = self.plane.now() + patience;
+        let latest = until + ROUND_WITHIN;
+        for answer in tries {
+            if let Ok(Ok(Granted::Hold(hold))) = self.pacer.wait_until(until, answer).await {
+                self.pacer.leases.push(hold.address);
+                self.holds.push(hold);
+                let now = self.plane.now();
+                if now < until {
+                    until = (now + STUCK_AFTER).clamp(until, latest);
+                }
+            }
+        }
+    }
+
+    async fn look_up_keys(&mut self) {
+        let mut questions = Vec::new();
+        for hold in self.holds.iter().filter(|it| !it.has_new_keys()) {
+            let keys = self.keys_at(&hold.bird);
+            if !keys.is_empty() {
+                let answer = hold.send::<Vec<KeyState>>(&Step::LookUp(keys), LOOK_UP_WITHIN);
+                questions.push((hold.bird.clone(), answer));
+            }
+        }
+        for (bird, answer) in questions {
+            let mut states = self.pacer.wait(answer).await.unwrap_or_default().into_iter();
+            self.dismiss(|plan, _| match (plan.home == bird).then(|| states.next())? {
+                Some(KeyState::New) => None,
+                Some(KeyState::Receipt(receipt)) => Some(Reply::Receipt(receipt)),
+                Some(KeyState::Unknown) | None => Some(Reply::UnknownKey),
+            });
+        }
+    }
+
+    /// The keys that this bird keeps, in the order of the members.
+    fn keys_at(&self, bird: &Named) -> Vec<Bytes> {
+        let plans = self.members.iter().map(|it| &it.plan).filter(|it| it.home == *bird);
+        plans.filter_map(|it| Some(it.key.as_ref()?.bytes.clone())).collect()
+    }
+
+    /// Sends away each member that gets a reply, and frees the birds that only those have named.
+    fn dismiss(&mut self, mut reply: impl FnMut(&Plan, &[Hold]) -> Option<Reply>) {
+        let before = self.members.len();
+        for member in std::mem::replace(&mut self.members, Vec::with_capacity(before)) {
+            match reply(&member.plan, &self.holds) {
+                Some(reply) => member.tell(reply),
+                None => self.members.push(member),
+            }
+        }
+        if self.members.len() < before {
+            self.holds
+                .retain(|hold| self.members.iter().any(|it| it.plan.birds.contains(&hold.bird)));
+        }
+    }
+}
+
+/// What keeps a transaction from using these birds.
+fn obstacle(plan: &Plan, holds: &[Hold]) -> Option<Reply> {
+    let mut lacking = Vec::new();
+    for bird in &plan.birds {
+        match holds.iter().find(|it| it.bird == *bird).map(|it| it.sharing) {
+            None => lacking.push(bird.clone()),
+            // A nest of version 0.1.5 has just joined.
+            Some(None) => return Some(Reply::OldBird),
+            Some(Some(sharing)) if sharing.last_stop.is_some_and(|at| plan.made() <= at) => {
+                return Some(Reply::Failed(CallError::NoSuchBird));
+            }
+            Some(Some(_)) => {}
+        }
+    }
+    (!lacking.is_empty()).then_some(Reply::Lacks(lacking))
+}
