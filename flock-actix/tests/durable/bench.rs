@@ -171,6 +171,10 @@ impl Store for Valve {
         self.memory.preview_with_keys(flock, names, bounds, most_keys)
     }
 
+    fn inbox(&self) -> Option<&dyn flock_actix::store::inbox::InboxStore> {
+        self.memory.inbox().filter(|_| !self.lacks_capabilities)
+    }
+
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
         Box::pin(async move {
             if !self.distance.is_zero() {

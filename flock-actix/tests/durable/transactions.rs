@@ -5,11 +5,17 @@
 //! - `waits`: nothing hangs. `mistakes`: what is refused.
 //! - `escapes`: nothing gets past an undoing, an erasure or a restore.
 //! - `neighbours`: one bird's trouble spares the others. `blame`: whose time counts.
+//! - `shop`: scripts that share a round. `rounds`: what each member keeps. `culprits`: members in trouble.
+//!   `crowds`: many callers on one bird.
 
 mod blame;
+mod crowds;
+mod culprits;
 mod escapes;
 mod mistakes;
 mod neighbours;
 mod purse;
+mod rounds;
+mod shop;
 mod together;
 mod waits;

@@ -116,7 +116,7 @@ async fn a_transaction_that_waits_for_the_store_does_not_bring_back_a_sleeping_b
 }
 
 /// Does to the bird's keys what a restore does. Returns them with the values that they had.
-async fn discard_keys(store: &Valve, purse: &BirdRef<Purse>) -> String {
+pub(super) async fn discard_keys(store: &Valve, purse: &BirdRef<Purse>) -> String {
     let row = store.row(purse.name().as_str()).await.unwrap();
     let mut write = Write::new(Some(row.stamp), row);
     let keys = store.list_receipts("test", purse.name(), (b"k", b"l"), Bounds::new(9, 999));

@@ -67,6 +67,25 @@ impl Purse {
         (0..notes).for_each(|at| _ = self.notes.insert(at, "x".repeat(50_000)));
     }
 
+    /// Leaves a turn that can't be stored.
+    pub(super) fn bloat(&mut self) {
+        self.notes.insert(0, "x".repeat(2 << 20));
+    }
+
+    /// Publishes an event, and changes nothing.
+    pub(super) fn chime(&mut self) {
+        self.feed.publish(&0);
+    }
+
+    #[message(inbox)]
+    pub(super) fn jot(&mut self) {
+        self.diary.note("effect: jotted");
+    }
+
+    pub(super) fn remind_now(&mut self) -> Outcome {
+        Ok(self.coins.remind("now", Duration::ZERO)?)
+    }
+
     /// Uses each participant once.
     pub(super) fn celebrate(&mut self, coins: i64, guest: BirdRef<Self>) -> Outcome {
         self.add(coins)?;
@@ -99,6 +118,11 @@ impl Purse {
 
     pub(super) fn ring_soon(&mut self, ctx: &mut Context<Self>) {
         ctx.run_later(Duration::ZERO, |purse, _| purse.diary.note("rang"));
+    }
+
+    pub(super) fn spawn_note(&mut self, ctx: &mut Context<Self>) {
+        let diary = self.diary.clone();
+        ctx.spawn(async move { diary.note("spawned") }.into_actor(self));
     }
 
     /// Sends 1111 coins, in each way that needs no await.
