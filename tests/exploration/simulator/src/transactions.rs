@@ -2,11 +2,13 @@
 //!
 //! - `market`: the nests, and the checks.
 //! - `callers`: run operations, and record them.
+//! - `crowds`: many operations on one hot bird.
 //! - `erasures`: birds that are erased while a transaction names them.
 //! - `random`: the scenario of a seed.
 //! - `stories`: scripts for the windows that random faults rarely hit.
 
 mod callers;
+mod crowds;
 mod erasures;
 mod market;
 mod random;

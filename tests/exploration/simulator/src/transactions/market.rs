@@ -1,6 +1,7 @@
 //! What random scenarios and stories share: nests with purses, their callers, and the checks at the end.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use flock_actix::Builder;
 use flock_actix::turmoil::{Bug, plant};
@@ -23,7 +24,8 @@ const PROMPTLY: u64 = 10_000;
 pub(super) const FRONT: &str = "anna";
 
 pub(super) fn with_species(nest: Builder) -> Builder {
-    transactions::add_to(nest).species::<Visitor>()
+    // No number of intended panics may ground a bird.
+    transactions::add_to(nest).species::<Visitor>().restarts(1000, Duration::from_secs(1))
 }
 
 pub(super) struct Market<'a> {

@@ -1,4 +1,4 @@
-//! Random operations in three phases: beside a failing store, in a deploy, and under all faults.
+//! Random operations in four phases: beside a failing store, in a deploy, under all faults, and on a hot bird.
 
 use std::time::Duration;
 
@@ -30,7 +30,9 @@ pub fn run_transaction_scenario(seed: u64, bug: Option<Bug>) -> ScenarioResult<T
         market.deploy()?;
         ledger::note("phase", "everything fails");
         market.may_be_stale = true;
-        market.suffer(100, Market::fail_anything)
+        market.suffer(100, Market::fail_anything)?;
+        ledger::note("phase", "a hot bird");
+        market.suffer_in_crowds()
     })
 }
 
@@ -58,6 +60,27 @@ impl Market<'_> {
             }
             self.pause(500);
         }
+        self.recover()
+    }
+
+    fn suffer_in_crowds(&mut self) -> Option<()> {
+        for _ in 0..6 {
+            self.send_crowd();
+            self.send_crowd();
+            self.pause(400);
+            if self.world.rng.one_in(2) {
+                self.did.faults += 1;
+                self.fail_anything();
+            }
+            self.pause(4_000);
+            self.release_commits();
+            self.store().lock_row(None);
+            self.world.come_back();
+        }
+        self.recover()
+    }
+
+    fn recover(&mut self) -> Option<()> {
         self.release_commits();
         self.store().lock_row(None);
         self.world.wait_for_members()?;

@@ -50,6 +50,8 @@ pub enum TransactionStory {
     Crossing,
     /// A bird is erased while a transaction waits for another.
     Erasure,
+    /// Crowds on several nests want one bird.
+    HotBird,
 }
 
 impl TransactionStory {
@@ -71,6 +73,7 @@ impl TransactionStory {
                 Self::RepeatAfterStranger => market.repeat_after_stranger(),
                 Self::DeclinedNumber => market.declined_number(),
                 Self::Erasure => market.erasure(),
+                Self::HotBird => market.hot_bird(),
                 Self::Crossing => (0..4).try_for_each(|_| market.cross_transfers()),
             }
         })
@@ -183,6 +186,15 @@ impl Market<'_> {
                 is_known_to_all: true,
             };
             self.erase(COORDINATOR, erasure);
+            self.wait_for_callers()
+        })
+    }
+
+    fn hot_bird(&mut self) -> Option<()> {
+        self.follow(COORDINATOR, 0);
+        (0..4).try_for_each(|_| {
+            self.send_crowd();
+            self.send_crowd();
             self.wait_for_callers()
         })
     }

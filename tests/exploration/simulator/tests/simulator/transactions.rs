@@ -89,3 +89,8 @@ fn crossing_transactions_do_not_deadlock() {
 fn a_waiting_transaction_brings_no_erased_bird_back() {
     assert_finds(Story::Erasure, "I37", &[Bug::RenewedTime]);
 }
+
+#[test]
+fn the_members_of_a_round_are_serializable_and_take_effect_once() {
+    assert_finds(Story::HotBird, "I37", &[Bug::UnorderedMembers, Bug::TwinMembers]);
+}

@@ -60,6 +60,11 @@ impl Purse {
         self.book(id, voucher.balance)
     }
 
+    /// Panics without a message.
+    pub fn burst(&self) {
+        std::panic::resume_unwind(Box::new("the purse bursts"));
+    }
+
     pub fn look(&self) -> View {
         self.contents.read().view
     }

@@ -90,6 +90,9 @@ impl Client<'_> {
                 if transfer.has_effects {
                     tx.call(payee.announce(self.id, credited)).await;
                 }
+                if transfer.panics {
+                    tx.call(payee.burst()).await;
+                }
                 if transfer.is_declined { Err(seen) } else { Ok(seen) }
             })
             .await

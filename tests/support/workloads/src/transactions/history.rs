@@ -55,6 +55,8 @@ pub struct Transfer {
     pub has_effects: bool,
     /// The body returns `Err` after all its calls.
     pub is_declined: bool,
+    /// A method of the payee panics after all other calls.
+    pub panics: bool,
 }
 
 impl Operation {
@@ -73,6 +75,7 @@ impl Operation {
                 is_numbered: random.random_ratio(1, 3),
                 has_effects: random.random_ratio(1, 3),
                 is_declined: random.random_ratio(1, 5),
+                panics: false,
             }),
             8..=9 => Action::Fund { purse, voucher },
             10 => Action::Redeem { purse, voucher },
@@ -84,6 +87,23 @@ impl Operation {
         Self { id, action }
     }
 
+    /// Like [`Self::random`], but all transactions have the purse 0, and a few transfers panic.
+    pub fn on_hot_purse(id: u64, seed: u64) -> Self {
+        let mut operation = Self::random(id, seed);
+        match &mut operation.action {
+            Action::Transfer(it) => {
+                if it.from != 0 && it.consults != Some(0) {
+                    it.to = 0;
+                }
+                it.panics = id.is_multiple_of(23);
+            }
+            Action::Audit(purses) if !purses.contains(&0) => purses.push(0),
+            Action::Fund { purse, .. } | Action::Redeem { purse, .. } => *purse = 0,
+            _ => {}
+        }
+        operation
+    }
+
     pub const fn has_key(&self) -> bool {
         !matches!(self.action, Action::Audit(_) | Action::Read(_) | Action::FreshRead(_))
     }
@@ -91,7 +111,7 @@ impl Operation {
     /// The lasting birds to whose lists it appends, if it commits.
     pub(super) fn writes(&self) -> BTreeSet<usize> {
         match self.action {
-            Action::Transfer(it) if !it.is_declined => {
+            Action::Transfer(it) if !it.is_declined && !it.panics => {
                 [it.from, it.to].into_iter().chain(it.is_numbered.then_some(TILL)).collect()
             }
             Action::Fund { purse, .. } | Action::Redeem { purse, .. } | Action::Append(purse) => {
