@@ -92,6 +92,13 @@ async fn join(settings: &Settings, link: &StoreLink, followers: &Followers) -> R
     Ok(flock)
 }
 
+async fn round_members(flock: &Flock) -> u64 {
+    let metrics = flock.metrics().await;
+    let value =
+        metrics.lines().find_map(|it| it.strip_prefix("flock_transaction_round_members_total "));
+    value.and_then(|it| it.parse().ok()).unwrap_or(0)
+}
+
 fn hide_ordered_panics() {
     let show = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -150,6 +157,7 @@ async fn execute(flock: &Flock, link: &StoreLink, followers: &Followers, order: 
             idle_ends: flock.counters().await.idle_ends,
             superseded: SUPERSEDED.load(Ordering::Relaxed),
             lost_confirmations: link.lost_confirmations(),
+            round_members: round_members(flock).await,
         }),
         Order::Cut(names) => {
             flock.cut(names);

@@ -220,6 +220,8 @@ pub(crate) struct Tally {
     /// Instances that ended because another one had changed the state.
     pub(crate) superseded: u64,
     pub(crate) lost_confirmations: u64,
+    /// Transactions that have shared a commit.
+    pub(crate) round_members: u64,
 }
 
 impl std::ops::AddAssign for Tally {
@@ -227,5 +229,6 @@ impl std::ops::AddAssign for Tally {
         self.idle_ends += other.idle_ends;
         self.superseded += other.superseded;
         self.lost_confirmations += other.lost_confirmations;
+        self.round_members += other.round_members;
     }
 }

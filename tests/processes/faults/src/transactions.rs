@@ -8,7 +8,7 @@ mod faults;
 mod load;
 
 use anyhow::{Context as _, Result, ensure};
-use flock_workloads::transactions::{Action, History, Outcome, Record, check};
+use flock_workloads::transactions::{Action, History, Outcome, Record, Transfer, check};
 
 use self::load::Load;
 use crate::cluster::{Cluster, PLACES};
@@ -70,6 +70,7 @@ fn coverage_of(history: &History, tally: Tally) -> Coverage {
     ] {
         coverage.show(what, count as u64, least);
     }
+    coverage.show("transactions that have shared a round", tally.round_members, 20);
     coverage.show("commits whose confirmation was lost", tally.lost_confirmations, 1);
     coverage
 }
@@ -78,6 +79,12 @@ const fn is_answered(record: &Record) -> bool {
     matches!(record.outcome, Outcome::Answered(_))
 }
 
+/// Leaves out those that are meant to fail.
 const fn is_keyed_transaction(action: &Action) -> bool {
-    matches!(action, Action::Transfer(_) | Action::Fund { .. } | Action::Redeem { .. })
+    matches!(
+        action,
+        Action::Transfer(Transfer { panics: false, .. })
+            | Action::Fund { .. }
+            | Action::Redeem { .. }
+    )
 }

@@ -95,7 +95,7 @@ fn steps(address: &str) -> u64 {
     count.expect("the metrics don't count the steps")
 }
 
-fn get(address: &str, path: &str) -> String {
+pub(crate) fn get(address: &str, path: &str) -> String {
     let answer = Http::default().get(&format!("http://{address}{path}"), None);
     let (status, body) = answer.and_then(harness::Answer::finish).expect("the request has failed");
     assert_eq!(status, 200, "{path}: {body}");

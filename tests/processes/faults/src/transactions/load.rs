@@ -20,6 +20,10 @@ const CLIENTS_PER_NEST: usize = 3;
 /// The pause of each client. It leaves the machine time for other tests.
 const PAUSE: Duration = Duration::from_millis(40);
 
+/// Each nest also gets crowds of this many operations on one hot purse, with this pause between two.
+const CROWD: usize = 8;
+const PAUSE_OF_CROWDS: Duration = Duration::from_millis(800);
+
 const SAMPLE_EVERY: Duration = Duration::from_millis(100);
 
 /// How many transactions each nest must answer before a fault ends, and before the next begins.
@@ -58,6 +62,7 @@ impl<'a> Load<'a> {
         thread::scope(|scope| {
             let ending = Ending(&self.is_over);
             for place in PLACES {
+                scope.spawn(move || self.keep_crowding(place));
                 // Only one client repeats through another nest, because it waits while either is frozen.
                 scope.spawn(move || self.keep_operating(place, (place + 1) % PLACES.len()));
                 for _ in 1..CLIENTS_PER_NEST {
@@ -80,6 +85,20 @@ impl<'a> Load<'a> {
                 self.operate(place_of_repeats, &operation);
             }
             thread::sleep(PAUSE);
+        }
+    }
+
+    fn keep_crowding(&self, place: usize) {
+        while !self.is_over.load(Relaxed) {
+            let ids = [(); CROWD].map(|()| self.next_id.fetch_add(1, Relaxed));
+            let crowd = ids.map(|id| Operation::on_hot_purse(id, self.seed << 32 ^ id));
+            let retry = crowd.iter().rfind(|it| it.has_key());
+            thread::scope(|scope| {
+                for operation in crowd.iter().chain(retry) {
+                    scope.spawn(move || self.operate(place, operation));
+                }
+            });
+            thread::sleep(PAUSE_OF_CROWDS);
         }
     }
 

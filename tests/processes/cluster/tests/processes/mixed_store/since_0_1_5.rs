@@ -2,6 +2,8 @@
 
 mod client;
 
+use std::ops::RangeInclusive;
+
 use flock_tests::protocol::MeterCommand::{Read, Serve, Share};
 use flock_tests::protocol::{Command, Metered, Shared};
 use flock_tests::{Release, eventually};
@@ -9,7 +11,7 @@ use harness::TempDir;
 use serde_json::json;
 
 use crate::mixed_store::meters::Meters;
-use crate::mixed_store::pair::{SOON, both_ways_on_each_store};
+use crate::mixed_store::pair::{BOTH, SOON, both_ways_on_each_store, on_each_store};
 use client::Client;
 
 #[test]
@@ -46,6 +48,67 @@ fn both_builds_coordinate_and_take_part_in_transactions_which_outlast_a_kill() {
         first.sort_unstable();
         assert_eq!(first, Vec::from_iter(1..=40));
     });
+}
+
+#[test]
+fn a_hot_bird_keeps_one_order_through_a_deploy_and_a_rollback() {
+    on_each_store(|pair| {
+        let mut meters = Meters::start(pair.release, pair.store, "released", BOTH);
+        rush(&mut meters, &BOTH, 1..=24, |_| {});
+        if pair.release == Release::V0_1_5 {
+            assert_eq!(shared_rounds(&meters), 0);
+        }
+        meters.assert_all_frames_were_understood();
+        rush(&mut meters, &["current"], 25..=48, |it| it.nests.leave("released"));
+        // The current nest notices within seconds that the other has gone. These transactions all decline.
+        let mut last = 1000;
+        eventually(SOON, || {
+            last += 8;
+            rush(&mut meters, &["current"], -last..=7 - last, |_| {});
+            if shared_rounds(&meters) > 0 { Ok(()) } else { Err("no round was shared") }
+        });
+        rush(&mut meters, &["current"], 49..=72, |it| it.join("released"));
+        rush(&mut meters, &BOTH, 73..=96, |_| {});
+
+        let mut hot = readings(&meters, "released", meters.ids[0]);
+        for id in &meters.ids[1..] {
+            let own = hot.iter().copied().filter(|it| buyer_of(&meters, *it) == *id);
+            assert_eq!(readings(&meters, "current", *id), Vec::from_iter(own));
+        }
+        hot.sort_unstable();
+        assert_eq!(hot, Vec::from_iter(1..=96));
+    });
+}
+
+/// Begins a transaction with the first meter for each reading, all at once, and awaits their outcomes.
+fn rush(
+    meters: &mut Meters,
+    nests: &[&str],
+    readings: RangeInclusive<i64>,
+    meanwhile: fn(&mut Meters),
+) {
+    let with = meters.ids[0];
+    let mut under_way = Vec::new();
+    for (reading, nest) in readings.zip(nests.iter().cycle()) {
+        let share = Command::Meter(buyer_of(meters, reading), Share { with, reading });
+        under_way.push((reading, meters.nests.nest(nest).begin::<Result<Shared, String>>(share)));
+    }
+    meanwhile(meters);
+    for (reading, outcome) in under_way {
+        let wanted = if reading < 0 { Err("it is negative".into()) } else { Ok(Shared::Committed) };
+        assert_eq!(outcome.wait(), wanted, "transaction {reading}");
+    }
+}
+
+fn buyer_of(meters: &Meters, reading: i64) -> u32 {
+    meters.ids[1 + reading.unsigned_abs() as usize % (meters.ids.len() - 1)]
+}
+
+fn shared_rounds(meters: &Meters) -> u64 {
+    let address: String = meters.nests.nest("current").ask(Command::HttpAddress);
+    let metrics = crate::costs::get(&address, "/metrics");
+    let value = metrics.lines().find_map(|it| it.strip_prefix("flock_transaction_rounds_total "));
+    value.expect("the metric exists").parse().unwrap()
 }
 
 #[test]
