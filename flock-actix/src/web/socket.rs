@@ -1,6 +1,6 @@
 //! [`Socket`], which carries a feed to a browser, and its commands and signals back.
 //!
-//! - `protocol`: the messages, the close codes and the limits. `client.js`: the other end.
+//! - `protocol`: the messages, the close codes and the limits. The crate's folder `client` has the other end.
 //! - `connection`: the loop, which knows no web server. `pace`: its limits in time.
 //! - `downstream`: turns the follower's items into messages. `history`: the same for a log.
 //! - `commands`: runs commands in order. `acks`: holds their answers back behind their events.

@@ -14,7 +14,7 @@ pub struct ClientScript;
 
 impl ClientScript {
     /// The module's text, for a bundler or another server.
-    pub const SOURCE: &str = include_str!("client.js");
+    pub const SOURCE: &str = include_str!("../../../client/client.js");
 
     pub(super) const HEADERS: [(&str, &str); 2] =
         [("content-type", "text/javascript; charset=utf-8"), ("cache-control", "no-cache")];
