@@ -29,9 +29,12 @@ pub type HttpResult<T> = Result<T, HttpError>;
 /// | 410 | The answer for this key was erased with its bird. |
 /// | 413 | A transaction has too many birds or calls. |
 /// | 422 | The key was used for another request. |
-/// | 500 | a panic, a [`MethodError`], an `anyhow::Error`, or a mistake in the program |
+/// | 500 | a panic, a [`MethodError`], or a mistake in the program |
 /// | 503 | The bird, the view or the store is unavailable or overloaded. [`CallError::Busy`] adds `Retry-After`, and isn't logged. |
 /// | 504 | No answer has come, and the request may have taken effect. |
+///
+/// An `anyhow::Error` gets the status of the first of Flock's errors among its causes, or else 500. A variant with
+/// `#[error(transparent)]` hides its error from that search.
 ///
 /// Implement `From` for the errors of your own methods:
 ///
@@ -86,6 +89,15 @@ impl HttpError {
         if self.is_shed { Some(1) } else { None }
     }
 
+    /// Logs what the client doesn't learn.
+    fn caused_by(self, cause: &(dyn Error + 'static)) -> Self {
+        // The nest logs a rush once.
+        if self.status >= 500 && !self.is_shed {
+            log(self.status, cause);
+        }
+        self
+    }
+
     const fn fixed(status: u16, text: &'static str) -> Self {
         Self { status, text: Cow::Borrowed(text), is_shed: false }
     }
@@ -97,12 +109,7 @@ pub(crate) trait ForClient: Error + Sized + 'static {
 
     /// Like `for_client`, and logs what the client doesn't learn.
     fn reported(&self) -> HttpError {
-        let error = self.for_client();
-        // The nest logs a rush once.
-        if error.status >= 500 && !error.is_shed {
-            log(error.status, self);
-        }
-        error
+        self.for_client().caused_by(self)
     }
 }
 
@@ -237,6 +244,12 @@ macro_rules! convert {
                 error.reported()
             }
         })*
+
+        /// `None` if this isn't one of Flock's errors.
+        fn recognise(error: &(dyn Error + 'static)) -> Option<HttpError> {
+            error.downcast_ref::<HttpError>().cloned()
+                $(.or_else(|| error.downcast_ref::<$source>().map(ForClient::for_client)))*
+        }
     };
 }
 
@@ -244,10 +257,9 @@ convert!(CallError, FollowError, LogError, MethodError, NameError, RequestError,
 
 impl From<anyhow::Error> for HttpError {
     fn from(error: anyhow::Error) -> Self {
-        if error.downcast_ref() == Some(&CallError::Busy) {
-            return Self::BUSY;
-        }
-        log(Self::INTERNAL.status, &*error);
-        Self::INTERNAL
+        // The chain hides the type of a value that was given to `context`.
+        let as_context = || error.downcast_ref().map(CallError::for_client);
+        let known = error.chain().find_map(recognise).or_else(as_context);
+        known.unwrap_or(Self::INTERNAL).caused_by(&*error)
     }
 }
