@@ -17,14 +17,18 @@ const STABLE_MS = 5000;
 // A snapshot may come before the others have returned. Their names wait this long after the last has come.
 const RETURN_MS = 1000;
 
+const LOST = 1006;
 const RESTART = 1012;
 /** The close codes after which another connection would fail in the same way. */
-const FINAL_CODES = new Map([[4400, 400], [4403, 403], [4404, 404]]);
+const FINAL_CODES = new Map([[4400, 400], [4403, 403], [4404, 404], [4409, 409]]);
 /** The same for the statuses of the server's handler. A 404 may come from the old build in a deploy. */
 const FINAL_STATUSES = [400, 401, 403, 410];
+const UNAUTHORIZED = 401;
+/** The server expects to refuse the handshake, because the page's origin isn't its host. */
+const OTHER_HOST = 421;
 
 /**
- * `connecting` lasts until the first snapshot. `ended` is final.
+ * `connecting` lasts until the first snapshot or failure. `ended` is final.
  * @typedef {"connecting" | "live" | "reconnecting" | "ended"} Status
  */
 
@@ -34,12 +38,18 @@ const FINAL_STATUSES = [400, 401, 403, 410];
  */
 
 /**
- * The types of one kind of socket, as its JSON has them.
+ * The types of one kind of socket, as its JSON has them. Leave out those that it doesn't carry.
  * @typedef {{ snapshot: any, event: any, presence: any, item: any, signal: any, command: any, answer: any }} Types
  */
 
 /**
- * @template {Types} [T=Types]
+ * A URL, which may be relative to the page, or a function that gives one for each request. `refused` says that the
+ * server has answered the last one with 401.
+ * @typedef {string | URL | ((last: { refused: boolean }) => string | URL | Promise<string | URL>)} Address
+ */
+
+/**
+ * @template {Partial<Types>} [T=Types]
  * @typedef {object} Options
  * @property {(snapshot: T["snapshot"]) => void} [onSnapshot] Replace all that earlier snapshots and events have said.
  * @property {(event: T["event"]) => void} [onEvent] The next event after the snapshot.
@@ -76,8 +86,8 @@ export class SocketError extends Error {
 
 /**
  * Opens a socket, and keeps it open until the server refuses it or `close` is called.
- * @template {Types} [T=Types]
- * @param {string | URL} url It may be relative to the page.
+ * @template {Partial<Types>} [T=Types]
+ * @param {Address} url
  * @param {Options<T>} [options]
  * @returns {Socket<T>}
  */
@@ -85,7 +95,7 @@ export function connect(url, options = {}) {
   return new Socket(url, options);
 }
 
-/** @template {Types} [T=Types] */
+/** @template {Partial<Types>} [T=Types] */
 export class Socket {
   /** @type {Status} */
   status = "connecting";
@@ -98,6 +108,17 @@ export class Socket {
   #options;
   /** @type {WebSocket | undefined} */
   #socket;
+  /** Stands for the connection that is open or on its way. @type {symbol | undefined} */
+  #attempt;
+  /** How many handshakes have succeeded. */
+  #opened = 0;
+  #wasRefused = false;
+  /** The server names the user by a tag, and refuses a connection for another. @type {{ salt: string, tag?: string }} */
+  #owner = { salt: randomId() };
+  /** Commands wait for this connection's first message, so that none goes out before its user is known. */
+  #isWelcome = false;
+  /** The beginning of a large message. */
+  #parts = "";
   #failures = 0;
   #liveSince = Infinity;
   /** Ends a silent connection, or the pause before the next one. @type {ReturnType<typeof setTimeout> | undefined} */
@@ -116,22 +137,27 @@ export class Socket {
   #listeners = new AbortController();
 
   /**
-   * @param {string | URL} url
+   * @param {Address} url
    * @param {Options<T>} options
    */
   constructor(url, options) {
-    this.#url = new URL(url, globalThis.location?.href);
-    this.#url.protocol = this.#url.protocol.replace("ws", "http");
+    this.#url = typeof url === "function" ? url : httpUrl(url);
     this.#options = options;
     this.bookmark = options.from;
+    // Vue calls methods on a proxy, which has no private fields.
+    for (const name of /** @type {const} */ (["send", "signal", "close"])) {
+      Object.defineProperty(this, name, { value: this[name].bind(this), writable: true, configurable: true });
+    }
     const { signal } = this.#listeners;
-    const resume = () => this.#socket || this.#open();
-    // A browser may keep a page for its back button, with an open socket. The user would stay present.
-    globalThis.addEventListener?.("pagehide", () => this.#drop(), { signal });
+    const resume = () => this.#attempt || this.#open();
+    // With an open socket, the user would stay present.
+    whenPageIsCached(() => this.#drop(), signal);
     globalThis.addEventListener?.("pageshow", resume, { signal });
     globalThis.addEventListener?.("online", resume, { signal });
     const offline = () => this.#socket && this.#reconnect(new SocketError(503, "the network is down"));
     globalThis.addEventListener?.("offline", offline, { signal });
+    // Not at once, because the function may use the result of `connect`.
+    queueMicrotask(() => this.status === "connecting" && options.onStatus?.(this.status));
     this.#open();
   }
 
@@ -147,9 +173,7 @@ export class Socket {
       if (this.status === "ended") throw new SocketError(410, "the socket has ended");
       if (this.#pending.length >= MAX_WAITING) throw new SocketError(429, "too many commands are waiting");
       if (isTooLarge(body)) throw new SocketError(413, "the command has more than 64 KiB");
-      // `crypto.randomUUID` would need HTTPS.
-      const id = [...crypto.getRandomValues(new BigUint64Array(2))].map((it) => it.toString(36)).join("-");
-      this.#pending.push({ id, body, resolve, reject });
+      this.#pending.push({ id: randomId(), body, resolve, reject });
       this.#flush();
     });
   }
@@ -166,31 +190,60 @@ export class Socket {
     this.#flush();
   }
 
-  /** Ends the socket. Commands without an answer are rejected. */
+  /** Ends the socket. Commands without an answer are rejected, but the server still runs those that have gone out. */
   close() {
     this.#end(new SocketError(410, "the socket was closed"));
   }
 
   #open() {
-    const url = new URL(this.#url);
-    url.protocol = url.protocol.replace("http", "ws");
-    url.hash = "";
-    const socket = (this.#socket = new WebSocket(url));
-    let hasOpened = false;
+    const attempt = (this.#attempt = Symbol());
+    const refused = this.#wasRefused;
     this.#watchSilence();
+    if (this.#url instanceof URL) return this.#dial(this.#url, refused);
+    this.#freshUrl(refused)
+      .then((url) => attempt === this.#attempt && this.#dial(url, refused))
+      .catch((error) => {
+        if (attempt !== this.#attempt) return;
+        if (error instanceof SocketError && FINAL_STATUSES.includes(error.status)) this.#end(error);
+        else this.#reconnect(new SocketError(503, `the function for the URL has failed: ${error}`));
+      });
+  }
+
+  /** @param {boolean} refused */
+  async #freshUrl(refused) {
+    return this.#url instanceof URL ? this.#url : httpUrl(await this.#url({ refused }));
+  }
+
+  /**
+   * @param {URL} url
+   * @param {boolean} refused Whether this is the second try after a 401.
+   */
+  #dial(url, refused) {
+    const socket = (this.#socket = new WebSocket(url.href.replace(/^http/, "ws")));
+    const opened = this.#opened;
     socket.onopen = () => {
-      hasOpened = true;
-      socket.send(JSON.stringify({ hello: { version: VERSION, last: this.#options.last, from: this.bookmark } }));
-      this.#flush();
+      this.#opened++;
+      this.#wasRefused = false;
+      const hello = { version: VERSION, last: this.#options.last, from: this.bookmark, owner: this.#owner, parts: true };
+      socket.send(JSON.stringify({ hello }));
     };
     socket.onmessage = ({ data }) => {
       this.#watchSilence();
-      this.#receive(JSON.parse(data));
+      this.#isWelcome = true;
+      try {
+        this.#receive(JSON.parse(data));
+      } finally {
+        this.#flush();
+      }
     };
-    socket.onclose = (event) => {
-      this.#onClose(event);
-      if (!hasOpened) this.#askWhy();
+    /** @param {{ code: number, reason: string }} close */
+    const onClose = (close) => {
+      if (opened === this.#opened) this.#askWhy(refused);
+      this.#onClose(close);
     };
+    socket.onclose = onClose;
+    // After a failed handshake, Node.js reports no `close`.
+    socket.onerror = () => onClose({ code: LOST, reason: "" });
   }
 
   /** @param {{ code: number, reason: string }} close */
@@ -201,22 +254,23 @@ export class Socket {
     this.#reconnect(new SocketError(503, reason || "the connection is lost"));
   }
 
-  /** A browser hides the status of a failed handshake, but not that of an ordinary request. */
-  async #askWhy() {
-    try {
-      const signal = AbortSignal.timeout(SILENCE_MS);
-      // The handshake has sent the cookies, also to another origin.
-      const response = await fetch(this.#url, { cache: "no-store", credentials: "include", signal });
-      const isText = response.headers.get("content-type")?.startsWith("text/plain");
-      const text = (isText && (await response.text()).trim()) || `the server answers with ${response.status}`;
-      if (this.status !== "reconnecting") return;
-      const why = new SocketError(response.status, text);
-      if (FINAL_STATUSES.includes(why.status)) this.#end(why);
-      // One failure may have passed before this request.
-      else if (this.#failures > 1) this.#options.onStatus?.(this.status, why);
-    } catch {
-      // The server is away, and the next connection is planned already.
-    }
+  /**
+   * A browser hides the status of a failed handshake, but not that of an ordinary request.
+   * @param {boolean} refused
+   */
+  async #askWhy(refused) {
+    const opened = this.#opened;
+    // The handshake may have used up its URL's token. If the server is away, the next connection is planned already.
+    const why = await this.#freshUrl(refused).then(fetchRefusal).catch(() => undefined);
+    if (!why || this.status !== "reconnecting" || opened !== this.#opened) return;
+    this.#wasRefused = why.status === UNAUTHORIZED;
+    if (this.#wasRefused && !refused && typeof this.#url === "function") return;
+    if (FINAL_STATUSES.includes(why.status)) return this.#end(why);
+    // One failure may have passed before this request.
+    if (this.#failures <= 1) return;
+    // If a handshake has ever succeeded, the proxy treats it differently from this request.
+    if (why.status === OTHER_HOST && !opened) this.#end(why);
+    else this.#options.onStatus?.(this.status, why);
   }
 
   #watchSilence() {
@@ -226,9 +280,12 @@ export class Socket {
 
   #drop() {
     clearTimeout(this.#timer);
-    if (this.#socket) this.#socket.onopen = this.#socket.onmessage = this.#socket.onclose = null;
-    this.#socket?.close();
-    this.#socket = undefined;
+    const socket = this.#socket;
+    if (socket) socket.onopen = socket.onmessage = socket.onclose = socket.onerror = null;
+    socket?.close();
+    this.#socket = this.#attempt = undefined;
+    this.#isWelcome = false;
+    this.#parts = "";
     this.#inFlight = 0;
   }
 
@@ -266,7 +323,7 @@ export class Socket {
   }
 
   #flush() {
-    if (this.#socket?.readyState !== WebSocket.OPEN) return;
+    if (!this.#isWelcome || this.#socket?.readyState !== WebSocket.OPEN) return;
     for (const command of this.#pending.slice(this.#inFlight, MAX_IN_FLIGHT)) {
       const { wall, steady } = (command.sent ??= { wall: Date.now(), steady: performance.now() });
       // The first clock can be set back, and the second may stand still while the computer sleeps.
@@ -288,11 +345,20 @@ export class Socket {
   /**
    * Each case changes the socket's own state first, because the user's function may throw.
    * @param {Record<string, any>} message
+   * @returns {void}
    */
   #receive(message) {
     const [[kind, content]] = Object.entries(message);
     const options = this.#options;
     switch (kind) {
+      case "owner":
+        this.#owner.tag ??= content;
+        return;
+      case "part": {
+        const text = this.#parts + content.text;
+        this.#parts = content.last ? "" : text;
+        return content.last ? this.#receive(JSON.parse(text)) : undefined;
+      }
       case "start":
         this.#liveSince = Math.min(this.#liveSince, performance.now());
         this.#replacePresent(content.present);
@@ -333,7 +399,6 @@ export class Socket {
     this.#inFlight--;
     if (error) command.reject(new SocketError(error.status, error.text));
     else command.resolve(ok);
-    this.#flush();
   }
 
   /** @param {Record<string, T["presence"]>} present */
@@ -362,6 +427,50 @@ export class Socket {
     left.forEach((name) => this.present.delete(name));
     [...left, ...Object.keys(joined)].forEach((name) => this.#absent.delete(name));
   }
+}
+
+/**
+ * Calls `action` when the browser keeps the page for its back button, but after the page's own listeners for `pagehide`
+ * and `visibilitychange`, which may still send commands. Browsers differ in the order of these two events.
+ * @param {() => void} action
+ * @param {AbortSignal} signal
+ */
+function whenPageIsCached(action, signal) {
+  if (!globalThis.document || !globalThis.addEventListener) return;
+  let isLeaving = false;
+  /** @param {Event} event */
+  const listener = (event) => {
+    if ("persisted" in event) isLeaving = event.type === "pagehide" && Boolean(event.persisted);
+    if (isLeaving && document.hidden) return action();
+    // Listeners run in the order in which they were added.
+    const next = event.type === "pagehide" ? "visibilitychange" : "pagehide";
+    removeEventListener(next, listener);
+    addEventListener(next, listener, { signal });
+  };
+  for (const type of ["pagehide", "pageshow", "visibilitychange"]) addEventListener(type, listener, { signal });
+}
+
+/** @param {URL} url */
+async function fetchRefusal(url) {
+  const signal = AbortSignal.timeout(SILENCE_MS);
+  // The handshake has sent the page's origin, and the cookies, also to another origin.
+  const response = await fetch(url, { cache: "no-store", credentials: "include", referrerPolicy: "origin", signal });
+  const isText = response.headers.get("content-type")?.startsWith("text/plain");
+  const text = (isText && (await response.text()).trim()) || `the server answers with ${response.status}`;
+  return new SocketError(response.status, text);
+}
+
+/** @param {string | URL} address */
+function httpUrl(address) {
+  const url = new URL(address, globalThis.location?.href);
+  url.protocol = url.protocol.replace("ws", "http");
+  url.hash = "";
+  return url;
+}
+
+/** `crypto.randomUUID` would need HTTPS. */
+function randomId() {
+  return [...crypto.getRandomValues(new BigUint64Array(2))].map((it) => it.toString(36)).join("-");
 }
 
 /**

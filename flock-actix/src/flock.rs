@@ -70,12 +70,20 @@ impl Flock {
     /// dropped.
     pub(crate) fn new(parts: NestParts) -> Self {
         let parts = Arc::new(parts);
+        let _ = parts.plane.whole.set(Arc::<NestParts>::downgrade(&parts));
         Self { keeper: Some(Arc::new(Keeper(parts.clone()))), parts }
     }
 
     /// Makes a handle that doesn't keep the nest running.
     pub(crate) fn without_keeper(&self) -> Self {
         Self { parts: self.parts.clone(), keeper: None }
+    }
+
+    /// Makes such a handle to the nest of a data plane. `None` if that nest is gone.
+    #[cfg(feature = "ws")]
+    pub(crate) fn of(plane: &DataPlane) -> Option<Self> {
+        let parts = plane.whole.get()?.upgrade()?.downcast().ok()?;
+        Some(Self { parts, keeper: None })
     }
 
     pub(crate) const fn parts(&self) -> &Arc<NestParts> {

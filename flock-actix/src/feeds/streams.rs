@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::task::Waker;
 
 use slab::Slab;
+use tokio::sync::watch;
 
 use crate::runtime::lock;
 
@@ -12,6 +13,10 @@ use crate::runtime::lock;
 pub(crate) struct Streams {
     must_end: AtomicBool,
     wakers: Mutex<Slab<Waker>>,
+    #[cfg(any(feature = "ws", feature = "metrics"))]
+    pub(crate) open_sockets: Headcount,
+    /// The sockets that run the commands of a client that has left.
+    pub(crate) finishing_sockets: Headcount,
 }
 
 impl Streams {
@@ -58,5 +63,30 @@ impl StreamEnd {
 impl Drop for StreamEnd {
     fn drop(&mut self) {
         self.remove();
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Headcount(watch::Sender<()>);
+
+/// Is counted until it is dropped.
+#[cfg(feature = "ws")]
+pub(crate) struct Counted {
+    _receiver: watch::Receiver<()>,
+}
+
+impl Headcount {
+    #[cfg(feature = "ws")]
+    pub(crate) fn enter(&self) -> Counted {
+        Counted { _receiver: self.0.subscribe() }
+    }
+
+    #[cfg(feature = "metrics")]
+    pub(crate) fn count(&self) -> usize {
+        self.0.receiver_count()
+    }
+
+    pub(crate) async fn until_none(&self) {
+        self.0.closed().await;
     }
 }

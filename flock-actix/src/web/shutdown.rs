@@ -1,15 +1,23 @@
 //! Ends server-sent events and sockets when the web server shuts down.
 
 use std::future::pending;
+use std::time::Duration;
+
+use tokio::time::timeout;
 
 use crate::feeds::Feeds;
 use crate::flock::Flock;
 use crate::runtime::signals::Signals;
 
+const LAST_COMMANDS_WITHIN: Duration = Duration::from_secs(5);
+
 impl Flock {
     /// Returns a future for a web server's graceful shutdown. After SIGTERM or SIGINT, it
     /// [ends this nest's streams](Self::end_streams) and resolves. The server then only waits for ordinary
     /// requests. A second signal ends the process.
+    ///
+    /// Before it resolves, it waits up to 5 s for the commands of sockets whose clients have left, because nobody
+    /// would send those again.
     ///
     /// ```ignore
     /// HttpServer::new(app).shutdown_signal(flock.shutdown_signal()).bind(address)?.run().await?;
@@ -44,6 +52,7 @@ impl Flock {
                 }
             }
             streams.end();
+            let _ = timeout(LAST_COMMANDS_WITHIN, streams.finishing_sockets.until_none()).await;
         }
     }
 

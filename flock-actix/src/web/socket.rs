@@ -4,6 +4,8 @@
 //! - `connection`: the loop, which knows no web server. `pace`: its limits in time.
 //! - `downstream`: turns the follower's items into messages. `history`: the same for a log.
 //! - `commands`: runs commands in order. `acks`: holds their answers back behind their events.
+//! - `owner`: keeps a client with one user. `parts`: splits large messages.
+//! - `leftovers`: runs the commands of a client that has left.
 //! - `signals`: passes the client's signals on.
 //! - `admission`: checks the request. `script`: serves the client.
 //! - `for_actix_ws`, `for_axum_ws`: each server's WebSocket as a transport.
@@ -18,7 +20,10 @@ pub(super) mod for_actix_ws;
 #[cfg(feature = "axum-ws")]
 pub(super) mod for_axum_ws;
 mod history;
+mod leftovers;
+mod owner;
 mod pace;
+mod parts;
 pub(crate) mod protocol;
 mod script;
 mod signals;
@@ -89,6 +94,9 @@ impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
     /// Take the user from the session. The socket gets that user's [private events](crate::Feed::publish_to),
     /// and its commands and signals carry that name, which has 1 to 200 bytes.
     ///
+    /// A client ends if a later connection has another user. So the name must be the same for each connection:
+    /// keep a guest's random name in a cookie or in the URL.
+    ///
     /// If the snapshot is a `Result`, the client gets the value inside its `Ok`. An `Err` refuses the client,
     /// which then stops connecting.
     pub fn socket(self, user: &str) -> Socket<B> {
@@ -114,6 +122,10 @@ impl<B: Publishes> Socket<B> {
     ///
     /// After an error with the status 503 or 504, `run` gets the command again, and later commands wait.
     /// This happens only if the command has used its key. Any other error goes to the client.
+    ///
+    /// If the client leaves, the commands that have arrived still run, for up to 60 s in all. Its user stays
+    /// present until then. A command with several calls can stay half done if its nest dies and its client never
+    /// returns, so prefer a [transaction](crate::transactions).
     pub fn commands<C, R, F>(mut self, run: impl Fn(Command<B, C>) -> F + Send + 'static) -> Self
     where
         C: DeserializeOwned,

@@ -175,18 +175,6 @@ async fn errors_and_panics_are_answers_and_the_socket_goes_on() {
 }
 
 #[simulated::test]
-async fn a_running_command_finishes_after_its_client_has_gone_and_the_next_does_not_begin() {
-    let bench = Bench::new(1).await;
-    let mut ada = bench.enter(0, "ada").await;
-    ada.command(1, json!({ "add_twice": ["first", "second"] })).await;
-    ada.command(2, json!({ "add": "third" })).await;
-    ada.gets(&[event("first")]).await;
-    drop(ada);
-    sleep(5 * SECOND).await;
-    assert_eq!(bench.added(0).await, ["first", "second"]);
-}
-
-#[simulated::test]
 async fn a_command_that_ends_its_own_socket_is_acknowledged() {
     let bench = Bench::new(2).await;
     let mut ada = bench.enter(1, "ada").await;

@@ -31,7 +31,8 @@ const handlers = {
   onTrimmed: view.clearLines,
   onPresence: (people) => view.showPeople(people, me),
   onStatus(status, why) {
-    if (status !== "live") view.showStatus(status === "ended" ? why.message : "Reconnecting…", false);
+    if (status === "connecting") view.showStatus("Connecting…", false);
+    else if (status !== "live") view.showStatus(status === "ended" ? why.message : "Reconnecting…", false);
   },
 };
 
@@ -77,7 +78,6 @@ if (room && me) {
   byId("compose").onsubmit = say;
   byId("older").onclick = loadOlder;
   byId("text").focus();
-  view.showStatus("Connecting…", false);
   socket = connect(`live?${new URLSearchParams({ room, name: me })}`, handlers);
 } else {
   byId("door").elements.room.value = room || "lobby";

@@ -7,10 +7,18 @@ use flock_proto::Shown;
 use crate::error::HttpError;
 use crate::web::socket::Socket;
 
+const OTHER_ORIGIN: &str = "the page comes from another origin, or a proxy has replaced the header Host; \
+    pass Host on (nginx: `proxy_set_header Host $http_host`; Vite: no `changeOrigin`), or use \
+    `Socket::allow_origin`";
+
+const NO_UPGRADE: &str = "this is a WebSocket; a proxy must pass on the headers Upgrade and Connection, \
+    and with HTTP/2, a route of axum needs `any` instead of `get`";
+
 /// The headers that say where a request comes from, and where it goes.
 #[derive(Debug)]
 pub(super) struct Origins {
     origin: Option<String>,
+    referrer: Option<String>,
     /// A page can't set these for a WebSocket, so both can be trusted.
     hosts: [Option<String>; 2],
 }
@@ -18,16 +26,17 @@ pub(super) struct Origins {
 impl Origins {
     pub(super) fn read<'a>(header: impl Fn(&str) -> Option<&'a [u8]>) -> Self {
         let text = |name| header(name).map(|it| String::from_utf8_lossy(it).into_owned());
-        Self { origin: text("origin"), hosts: ["host", "x-forwarded-host"].map(text) }
+        Self {
+            origin: text("origin"),
+            referrer: text("referer"),
+            hosts: ["host", "x-forwarded-host"].map(text),
+        }
     }
 
     /// Programs other than browsers send no origin, and have no cookies of the user's.
     pub(super) fn check<B>(&self, socket: &Socket<B>) -> Result<(), HttpError> {
         let Some(origin) = &self.origin else { return Ok(()) };
-        let host = origin.strip_prefix("https://").or_else(|| origin.strip_prefix("http://"));
-        let is_own = |own: &String| host.is_some_and(|host| host.eq_ignore_ascii_case(own));
-        let is_listed = socket.origins.iter().any(|it| it.eq_ignore_ascii_case(origin));
-        if is_listed || self.hosts.iter().flatten().any(is_own) {
+        if self.allows(origin, socket) {
             return Ok(());
         }
         // Only once, because any site can cause it.
@@ -41,15 +50,34 @@ impl Origins {
                 Shown(self.hosts[0].as_deref().unwrap_or_default()),
             );
         }
-        Err(HttpError::new(403, "the page comes from another origin"))
+        Err(HttpError::new(403, OTHER_ORIGIN))
+    }
+
+    /// The answer to an ordinary request. The client makes one to learn why it is refused, because a browser hides
+    /// the status of a failed handshake. Such a request has its page's origin only as the referrer.
+    pub(super) fn no_handshake<B>(&self, socket: &Socket<B>) -> HttpError {
+        match self.origin.as_deref().or(self.referrer.as_deref().map(origin_of)) {
+            // Not 403, which would end each client: a proxy may give handshakes other headers than this request.
+            Some(origin) if !self.allows(origin, socket) => HttpError::new(421, OTHER_ORIGIN),
+            _ => HttpError::new(426, NO_UPGRADE),
+        }
+    }
+
+    fn allows<B>(&self, origin: &str, socket: &Socket<B>) -> bool {
+        let (host, default_port) = match origin.split_once("://") {
+            Some(("https", host)) => (Some(host), ":443"),
+            Some(("http", host)) => (Some(host), ":80"),
+            _ => (None, ""),
+        };
+        let is_same = |one: &str, other: &str| {
+            one.trim_end_matches(default_port)
+                .eq_ignore_ascii_case(other.trim_end_matches(default_port))
+        };
+        let is_own = |host| self.hosts.iter().flatten().any(|own| is_same(own, host));
+        host.is_some_and(is_own) || socket.origins.iter().any(|listed| is_same(listed, origin))
     }
 }
 
-/// The answer to an ordinary request. The client makes one to learn whether the user's handler refuses it,
-/// because a browser hides the status of a failed handshake.
-pub(super) fn no_handshake() -> HttpError {
-    HttpError::new(
-        426,
-        "this is a WebSocket; a proxy must pass on the headers Upgrade and Connection",
-    )
+fn origin_of(url: &str) -> &str {
+    url.match_indices('/').nth(2).map_or(url, |(path, _)| &url[..path])
 }

@@ -17,6 +17,7 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use crate::calls::bird_ref::BirdRef;
 use crate::error::{HttpError, HttpResult};
+use crate::flock::Flock;
 use crate::runtime::backoff::Backoff;
 use crate::runtime::panics::caught;
 use crate::runtime::tasks::BoxFuture;
@@ -39,11 +40,13 @@ pub struct Command<B, C> {
     pub body: C,
     /// Pass it to [`once`](crate::calls::Outgoing::once).
     pub key: CommandKey,
+    /// For calls to other birds. This handle doesn't keep the nest running.
+    pub flock: Flock,
 }
 
 impl<B, C: fmt::Debug> fmt::Debug for Command<B, C> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { bird, user, body, key } = self;
+        let Self { bird, user, body, key, .. } = self;
         f.debug_tuple("Command").field(bird.name()).field(user).field(body).field(key).finish()
     }
 }
@@ -76,8 +79,8 @@ impl AsRef<[u8]> for CommandKey {
 
 type Attempt = BoxFuture<'static, HttpResult<Bytes>>;
 
-/// Begins one attempt, from the client's message, the user and the key. The answer is JSON.
-pub(super) type Run = Box<dyn Fn(Bytes, &str, CommandKey) -> HttpResult<Attempt> + Send>;
+/// Begins one attempt, from the client's message, the user, the key and the nest. The answer is JSON.
+pub(super) type Run = Box<dyn Fn(Bytes, &str, CommandKey, Flock) -> HttpResult<Attempt> + Send>;
 
 pub(super) fn erase<B: 'static, C: DeserializeOwned, R: Serialize, F>(
     bird: BirdRef<B>,
@@ -86,10 +89,10 @@ pub(super) fn erase<B: 'static, C: DeserializeOwned, R: Serialize, F>(
 where
     F: Future<Output = HttpResult<R>> + Send + 'static,
 {
-    Box::new(move |text, user, key| {
+    Box::new(move |text, user, key, flock| {
         let body = protocol::body(&text)?;
         let is_used = key.is_used.clone();
-        let running = run(Command { bird: bird.clone(), user: user.into(), body, key });
+        let running = run(Command { bird: bird.clone(), user: user.into(), body, key, flock });
         let command = std::any::type_name::<C>();
         Ok(Box::pin(async move {
             let answer = protocol::json(&running.await?)?;
@@ -113,6 +116,7 @@ fn warn_of_unused_key(command: &str) {
 pub(super) struct Commands {
     run: Option<Run>,
     user: Arc<str>,
+    flock: Flock,
     /// An older command might outlive its key, and so take effect twice.
     max_age: Duration,
     /// `step` belongs to the first of them.
@@ -137,8 +141,9 @@ enum Step {
 }
 
 impl Commands {
-    pub(super) const fn new(run: Option<Run>, user: Arc<str>, max_age: Duration) -> Self {
-        Self { run, user, max_age, queue: VecDeque::new(), step: None }
+    pub(super) fn new(run: Option<Run>, user: Arc<str>, flock: Flock) -> Self {
+        let max_age = flock.plane().settings.keep_keys_for / 2;
+        Self { run, user, flock, max_age, queue: VecDeque::new(), step: None }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -188,6 +193,12 @@ impl Commands {
         }
     }
 
+    /// Keeps only the command that is running.
+    pub(super) fn drop_waiting(&mut self) {
+        self.step.take_if(|step| matches!(step, Step::Pause(_)));
+        self.queue.truncate(self.step.is_some().into());
+    }
+
     /// Waits for the attempt that is running, and begins no other. Returns its acknowledgement if it is final.
     pub(super) async fn finish(&mut self) -> Option<Bytes> {
         let Some(Step::Attempt(attempt)) = &mut self.step else { return None };
@@ -207,7 +218,7 @@ impl Commands {
         // An id has no slash, so the keys of different users never meet.
         let key = format!("socket/{}/{}", command.id, self.user).into();
         let key = CommandKey { key, is_used: command.is_safe_to_repeat.clone() };
-        caught(|| run(command.text.clone(), &self.user, key))
+        caught(|| run(command.text.clone(), &self.user, key, self.flock.clone()))
             .unwrap_or_else(|it| Err(panicked(&it)))
     }
 

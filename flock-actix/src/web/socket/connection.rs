@@ -16,14 +16,17 @@ use crate::delivery::DataPlane;
 use crate::error::FollowError;
 use crate::feeds::Feeds;
 use crate::feeds::follower::{self, Reader};
-use crate::feeds::streams::StreamEnd;
+use crate::feeds::streams::{Counted, StreamEnd};
+use crate::flock::Flock;
 use crate::runtime::panics::caught;
 use crate::web::socket::acks::Acks;
 use crate::web::socket::commands::{Commands, Run};
 use crate::web::socket::downstream::{Downstream, FeedTypes};
 use crate::web::socket::history::{History, LogSource};
+use crate::web::socket::leftovers::{self, FINISH_WITHIN};
 use crate::web::socket::pace::{Pulse, Rate};
-use crate::web::socket::protocol::{Close, Code, MAX_PENDING, Message, Request, Wish};
+use crate::web::socket::parts::Parts;
+use crate::web::socket::protocol::{Close, Code, Hello, MAX_PENDING, Message, Request};
 use crate::web::socket::signals::{Rewrite, Signals};
 
 /// How many messages one poll sends before the other tasks of the thread have their turn.
@@ -34,8 +37,8 @@ const HELLO_WITHIN: Duration = Duration::from_secs(10);
 /// The time limit for each step of closing.
 const CLOSE_WITHIN: Duration = Duration::from_secs(2);
 
-/// How long the command that is running may go on after its socket has closed.
-const FINISH_WITHIN: Duration = Duration::from_secs(60);
+/// How many frames are still read from a connection that takes no more.
+const MAX_LAST_FRAMES: usize = 1000;
 
 /// One server's WebSocket. After an error, the connection is lost.
 pub(super) trait Transport {
@@ -79,7 +82,9 @@ struct Connection {
     signals: Signals,
     pulse: Pulse,
     rate: Rate,
+    parts: Parts,
     end: StreamEnd,
+    counted: Counted,
     /// The frame for which the transport had no room.
     unsent: Option<Outgoing>,
     pong: Option<Bytes>,
@@ -109,28 +114,35 @@ impl Connection {
     async fn open(plan: Box<Plan>, transport: &mut impl Transport) -> Result<Box<Self>, Close> {
         let Plan { user, follower, types, log, commands, signals } = *plan;
         let (plane, mut request) = follower?;
-        let mut end = StreamEnd::of(&Feeds::of(&plane).streams);
+        let flock = Flock::of(&plane).ok_or(Close::RESTART)?;
+        let streams = &Feeds::of(&plane).streams;
+        let mut end = StreamEnd::of(streams);
         let mut rate = Rate::new();
         let hello = poll_fn(|cx| match end.is_due(cx.waker()) {
             true => Poll::Ready(Err(Close::RESTART)),
             false => poll_hello(transport, &mut rate, cx),
         });
-        let wish = timeout(HELLO_WITHIN, hello).await.map_err(|_| Close::SILENT)??;
+        let hello = timeout(HELLO_WITHIN, hello).await.map_err(|_| Close::SILENT)??;
+        // Before the bird is followed, so that the other user doesn't even become present.
+        let tag = hello.owner.map(|it| it.confirm(&user).ok_or(Close::OTHER_USER)).transpose()?;
+        let greeting = tag.map(|tag| Message::<'_, ()>::Owner(tag).json()).transpose()?;
         request.while_ok = true;
         if let Some(user) = &mut request.user {
             user.log = log.as_ref().map(|log| log.name().into());
             user.hears_signals = signals.is_some();
         }
-        let history = log.map(|log| Box::new(History::new(log, wish)));
+        let history = log.map(|log| Box::new(History::new(log, hello.wish)));
         Ok(Box::new(Self {
             feed: Downstream::new(Reader::new(&plane, request), types, history),
-            commands: Commands::new(commands, user.clone(), plane.settings.keep_keys_for / 2),
+            commands: Commands::new(commands, user.clone(), flock),
             acks: Acks::default(),
             signals: Signals::new(signals, user),
             pulse: Pulse::new(),
             rate,
+            parts: Parts::new(hello.joins_parts),
             end,
-            unsent: None,
+            counted: streams.open_sockets.enter(),
+            unsent: greeting.map(Outgoing::Text),
             pong: None,
             problem: None,
         }))
@@ -151,7 +163,12 @@ impl Connection {
         }
         self.signals.drive(self.feed.reader(), cx);
         let snapshots = self.feed.snapshots();
-        self.write(transport, cx)?;
+        if let Err(why) = self.write(transport, cx) {
+            if why.code == Code::ClientLeft {
+                self.read_rest(transport, cx)?;
+            }
+            return Err(why);
+        }
         if self.feed.snapshots() != snapshots {
             // Commands and signals don't begin without a snapshot, so poll them again now.
             cx.waker().wake_by_ref();
@@ -169,6 +186,22 @@ impl Connection {
                 Incoming::Ping(payload) => self.pong = Some(payload),
                 Incoming::Pong(payload) => self.pulse.on_pong(&payload),
                 Incoming::Other => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// A write can fail while the client's last commands are still unread.
+    fn read_rest(
+        &mut self,
+        transport: &mut impl Transport,
+        cx: &mut Context<'_>,
+    ) -> Result<(), Close> {
+        for _ in 0..MAX_LAST_FRAMES {
+            match transport.poll_read(cx)? {
+                Poll::Ready(Incoming::Text(text)) => self.on_message(text)?,
+                Poll::Ready(_) => {}
+                Poll::Pending => break,
             }
         }
         Ok(())
@@ -215,7 +248,13 @@ impl Connection {
             self.feed.skip_waiting_signals();
             return Poll::Pending;
         }
-        let text = ready!(self.poll_text(cx))?;
+        let text = match self.parts.next() {
+            Some(part) => part?,
+            None => {
+                let message = ready!(self.poll_text(cx))?;
+                self.parts.begin(message)?
+            }
+        };
         self.pulse.count(text.len());
         Poll::Ready(Ok(Outgoing::Text(text)))
     }
@@ -240,14 +279,20 @@ impl Connection {
     }
 
     async fn finish(self: Box<Self>, transport: impl Transport, why: Close) {
-        let Self { feed, mut commands, mut acks, unsent, .. } = *self;
-        drop(feed);
+        let Self { feed, mut commands, mut acks, unsent, parts, counted, .. } = *self;
+        drop(counted);
         let mut last = Vec::from_iter(unsent);
+        // axum reports a lost connection in the same way as a broken frame.
+        if matches!(why.code, Code::ClientLeft | Code::Violation) {
+            tokio::join!(biased; leftovers::run(feed, commands), close(transport, last, why));
+            return;
+        }
+        drop(feed);
         // A command may have caused this end. No further event comes, and its client won't ask again.
-        if matches!(why.code, Code::Refused | Code::Gone) {
+        if why.is_refusal() {
             let ack = timeout(CLOSE_WITHIN, commands.finish()).await;
             ack.ok().flatten().into_iter().for_each(|ack| acks.push(ack));
-            last.extend(acks.into_all().map(Outgoing::Text));
+            last.extend(parts.flatten().chain(acks.into_all()).map(Outgoing::Text));
         }
         // A command that makes several calls isn't cut off between them.
         let _ =
@@ -260,7 +305,7 @@ fn poll_hello(
     transport: &mut impl Transport,
     rate: &mut Rate,
     cx: &mut Context<'_>,
-) -> Poll<Result<Wish, Close>> {
+) -> Poll<Result<Hello, Close>> {
     let text = loop {
         ready!(rate.poll_allowed(cx));
         let incoming = ready!(transport.poll_read(cx))?;
@@ -270,7 +315,7 @@ fn poll_hello(
         }
     };
     Poll::Ready(match Request::decode(&text)? {
-        Request::Hello(wish) => Ok(wish),
+        Request::Hello(hello) => Ok(hello),
         _ => Err(Close::violation("the first message is `hello`")),
     })
 }

@@ -141,6 +141,19 @@ impl Downstream {
         }
     }
 
+    /// Reads all that has come, for a client that has left. Fails once the feed has ended.
+    pub(super) fn skip_all(&mut self, cx: &mut Context<'_>) -> Result<(), Close> {
+        while let Poll::Ready(read) = self.reader.poll_as::<()>(cx.waker(), |_| None) {
+            match read {
+                Read::Start(start) if start.granted.is_none() => return Err(Close::TRY_AGAIN),
+                Read::Start(_) => self.snapshots += 1,
+                Read::End(error) => return Err((*error).into()),
+                Read::Record(_) | Read::Event(_) => {}
+            }
+        }
+        Ok(())
+    }
+
     fn on_start(&mut self, start: &Start) -> Result<(), Close> {
         let plane = self.reader.plane();
         let Some(granted) = start.granted else {

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use futures_core::Stream;
 use futures_sink::Sink;
 
-use crate::web::socket::admission::{Origins, no_handshake};
+use crate::web::socket::admission::Origins;
 use crate::web::socket::connection::{Incoming, Outgoing, Transport, serve};
 use crate::web::socket::protocol::{Close, MAX_MESSAGE};
 use crate::web::socket::{ClientScript, Socket};
@@ -45,7 +45,7 @@ impl FromRequest for ActixUpgrade {
 
 impl ActixUpgrade {
     /// Returns the response that opens the socket. A page of another origin gets 403, and a request that is no
-    /// WebSocket's handshake gets 426.
+    /// WebSocket's handshake gets 426, or 421 if its referrer has another origin.
     pub fn serve<B>(self, socket: Socket<B>) -> HttpResponse {
         let Self { request, payload } = self;
         let origins = Origins::read(|name| request.headers().get(name).map(HeaderValue::as_bytes));
@@ -59,7 +59,7 @@ impl ActixUpgrade {
         let Ok((response, session, messages)) =
             payload.and_then(|it| actix_ws::handle(&request, it))
         else {
-            return no_handshake().error_response();
+            return origins.no_handshake(&socket).error_response();
         };
         let messages = messages.max_frame_size(MAX_MESSAGE);
         let transport = ActixSocket { session, messages, unparsed, fragments: Vec::new() };
@@ -91,7 +91,8 @@ impl Stream for Limited {
         if let Some(Ok(bytes)) = &read {
             self.unparsed.update(|unparsed| unparsed + bytes.len());
         }
-        Poll::Ready(read)
+        // actix-ws would report a lost connection before the frames that have come with it.
+        Poll::Ready(read.filter(Result::is_ok))
     }
 }
 

@@ -12,7 +12,7 @@ use futures_sink::Sink;
 use http::HeaderValue;
 use http::request::Parts;
 
-use crate::web::socket::admission::{Origins, no_handshake};
+use crate::web::socket::admission::Origins;
 use crate::web::socket::connection::{Incoming, Outgoing, Transport, serve};
 use crate::web::socket::protocol::{Close, MAX_MESSAGE};
 use crate::web::socket::{ClientScript, Socket};
@@ -22,6 +22,8 @@ const READ_BUFFER: usize = 2 << 10;
 const WRITE_BUFFER: usize = 16 << 10;
 
 /// An argument of a handler of axum, which serves a [`Socket`]. Needs the feature `axum-ws`.
+///
+/// Route the handler with `any`, not `get`: over HTTP/2, a handshake has the method `CONNECT`.
 #[derive(Debug)]
 pub struct AxumUpgrade {
     origins: Origins,
@@ -47,8 +49,9 @@ impl<S: Send + Sync> FromRequestParts<S> for AxumUpgrade {
 
 impl AxumUpgrade {
     /// Returns the response that opens the socket. A page of another origin gets 403, and a request that is no
-    /// WebSocket's handshake gets 426.
+    /// WebSocket's handshake gets 426, or 421 if its referrer has another origin.
     pub fn serve<B>(self, socket: Socket<B>) -> Response {
+        let no_handshake = || self.origins.no_handshake(&socket);
         let upgrade =
             self.origins.check(&socket).and_then(|()| self.upgrade.ok_or_else(no_handshake));
         let plan = socket.plan;

@@ -9,6 +9,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
 use crate::error::{CallError, FollowError, ForClient as _, HttpError, LogError};
+use crate::web::socket::owner::Owner;
 
 const VERSION: u32 = 1;
 
@@ -30,9 +31,17 @@ const MAX_REASON: usize = 123;
 /// A message from the client. The body of a command or a signal is decoded later, with [`body`].
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Request {
-    Hello(Wish),
+    Hello(Hello),
     Command { id: String, age: Duration },
     Signal,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Hello {
+    pub(super) wish: Wish,
+    /// The client of version 0.1.5 has neither of these.
+    pub(super) owner: Option<Owner>,
+    pub(super) joins_parts: bool,
 }
 
 /// Where the client's history begins.
@@ -47,8 +56,18 @@ pub(crate) enum Wish {
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Sent<T> {
-    Hello { version: u32, last: Option<u64>, from: Option<Bookmark> },
-    Command { id: String, age: u64, body: T },
+    Hello {
+        version: u32,
+        last: Option<u64>,
+        from: Option<Bookmark>,
+        owner: Option<Owner>,
+        parts: Option<bool>,
+    },
+    Command {
+        id: String,
+        age: u64,
+        body: T,
+    },
     Signal(T),
 }
 
@@ -59,16 +78,20 @@ struct Bookmark {
     position: u64,
 }
 
+impl Bookmark {
+    fn wish(self) -> Result<Wish, Close> {
+        let log = self.log.parse().map_err(|_| Close::violation("the log's id is invalid"))?;
+        Ok(Wish::From { log, position: self.position })
+    }
+}
+
 impl Request {
     pub(crate) fn decode(text: &[u8]) -> Result<Self, Close> {
         let sent = serde_json::from_slice::<Sent<IgnoredAny>>(text);
         match sent.map_err(|_| Close::violation("the message isn't part of the protocol"))? {
-            Sent::Hello { version: VERSION, last, from: None } => {
-                Ok(Self::Hello(Wish::Last(last.unwrap_or(u64::MAX))))
-            }
-            Sent::Hello { version: VERSION, from: Some(Bookmark { log, position }), .. } => {
-                let log = log.parse().map_err(|_| Close::violation("the log's id is invalid"))?;
-                Ok(Self::Hello(Wish::From { log, position }))
+            Sent::Hello { version: VERSION, last, from, owner, parts } => {
+                let wish = from.map_or(Ok(Wish::Last(last.unwrap_or(u64::MAX))), Bookmark::wish)?;
+                Ok(Self::Hello(Hello { wish, owner, joins_parts: parts == Some(true) }))
             }
             Sent::Hello { .. } => Err(Close::violation("this server speaks only version 1")),
             Sent::Command { id, age, .. } if is_id(&id) => {
@@ -131,6 +154,8 @@ pub(super) enum Message<'a, T = ()> {
     Log { id: String, position: u64, trimmed: bool },
     Item { position: u64, value: &'a T },
     Signal { user: &'a str, value: &'a T },
+    Owner(String),
+    Part { text: &'a str, last: bool },
     Problem(String),
     Alive {},
     Close { code: u16, reason: &'a str },
@@ -182,11 +207,13 @@ pub(super) enum Code {
     Violation = 4400,
     Refused = 4403,
     Gone = 4404,
+    OtherUser = 4409,
 }
 
 impl Close {
     pub(super) const CLIENT_LEFT: Self = Self::new(Code::ClientLeft, "");
     pub(super) const FAILURE: Self = Self::new(Code::Failure, "internal error");
+    pub(super) const OTHER_USER: Self = Self::new(Code::OtherUser, "another user has logged in");
     pub(super) const RESTART: Self = Self::new(Code::Restart, "the server restarts");
     pub(super) const SILENT: Self = Self::new(Code::Silent, "the client is silent or too slow");
     pub(super) const TRY_AGAIN: Self = Self::new(Code::TryAgain, "unavailable; try again later");
@@ -198,6 +225,11 @@ impl Close {
 
     pub(super) const fn violation(reason: &'static str) -> Self {
         Self::new(Code::Violation, reason)
+    }
+
+    /// Whether the bird takes nothing more from this client.
+    pub(super) const fn is_refusal(&self) -> bool {
+        matches!(self.code, Code::Refused | Code::Gone)
     }
 
     pub(super) fn reason(&self) -> &str {

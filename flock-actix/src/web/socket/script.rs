@@ -13,7 +13,7 @@ pub async fn client_script() -> ClientScript {
 pub struct ClientScript;
 
 impl ClientScript {
-    /// The module's text, for a bundler or another server.
+    /// The module's text, for another server. For a bundler, the crate's folder `client` is an npm package.
     pub const SOURCE: &str = include_str!("../../../client/client.js");
 
     pub(super) const HEADERS: [(&str, &str); 2] =
