@@ -20,7 +20,12 @@ javascript() {
         (cd "$lint" && npm ci --ignore-scripts --no-audit --no-fund) || return 1
     fi
     "$lint/node_modules/.bin/eslint" --config "$lint/eslint.config.js" --max-warnings 0 . || return 1
-    "$lint/node_modules/.bin/tsc" --project "$lint"
+    "$lint/node_modules/.bin/tsc" --project "$lint" || return 1
+    # The declarations are committed, so that a path installs the client without a build.
+    if ! diff flock-actix/client/client.d.ts target/client/client.d.ts; then
+        echo "the client's declarations are outdated: cp target/client/client.d.ts flock-actix/client" >&2
+        return 1
+    fi
 }
 
 # Django has no type annotations, so mypy skips its imports.
