@@ -253,6 +253,7 @@ impl<B: Publishes> Feed<B> {
         };
         let event = event.inspect_err(|_| _ = counts.refused.fetch_add(1, Ordering::Relaxed))?;
         counts.published.fetch_add(1, Ordering::Relaxed);
+        self.publisher.recent_events.fetch_add(1, Ordering::Relaxed);
         Ok(event)
     }
 

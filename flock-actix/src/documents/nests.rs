@@ -127,6 +127,10 @@ pub struct Figures {
     pub idle_ends: u64,
     /// The followers on the nest. `None` from a version without feeds.
     pub followers: Option<usize>,
+    /// The open WebSockets. `None` from version 0.1.5 and older, as is the next.
+    pub sockets: Option<usize>,
+    /// The events that the nest's birds publish.
+    pub events_per_second: Option<f64>,
     pub moving: usize,
     pub waiting_to_move: usize,
     pub moved: u64,
@@ -150,6 +154,8 @@ pub struct Busy {
     pub name: BirdName,
     pub nest: NestName,
     pub handled_per_second: f64,
+    #[serde(default)]
+    pub events_per_second: f64,
     pub queued: usize,
 }
 

@@ -27,7 +27,7 @@ pub(crate) mod held;
 mod subscription;
 pub(super) mod table;
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -69,6 +69,8 @@ pub(crate) struct Limits {
 pub(crate) struct Publisher {
     entry: Arc<BirdEntry>,
     has_handle: AtomicBool,
+    /// The events since the last report for the live page.
+    pub(crate) recent_events: AtomicU32,
     id: FeedId,
     limits: Limits,
     opened: Time,
@@ -150,8 +152,15 @@ impl Publisher {
         }
         let (id, opened) = ((plane.me(), Feeds::of(plane).fresh_number()), plane.now());
         let (has_handle, state) = (AtomicBool::new(true), Mutex::default());
-        let publisher =
-            Arc::new(Self { entry: entry.clone(), has_handle, id, limits, opened, state });
+        let publisher = Arc::new(Self {
+            entry: entry.clone(),
+            has_handle,
+            recent_events: AtomicU32::new(0),
+            id,
+            limits,
+            opened,
+            state,
+        });
         if !plane.is_closed() {
             by_name.insert(entry.name.clone(), publisher.clone());
         }

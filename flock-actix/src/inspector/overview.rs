@@ -147,7 +147,10 @@ impl Inspector {
         let (reports, plane) = (self.reports().await?, self.flock.plane());
         let species: SortedSet<_> = reports.fresh().flat_map(|(_, it)| &it.species).collect();
         let mut busiest: Vec<_> = reports.fresh().flat_map(|(_, it)| &it.busiest).collect();
-        sort_by(&mut busiest, |a, b| b.handled_per_second.total_cmp(&a.handled_per_second));
+        sort_by(&mut busiest, |a, b| {
+            let [a, b] = [a, b].map(|it| it.handled_per_second + it.events_per_second);
+            b.total_cmp(&a)
+        });
         busiest.truncate(LISTED);
         let waited_for = most_waited_for(reports.fresh().flat_map(|(_, it)| &it.waited_for));
         let lost = lock(&self.flock.core().status).lost.clone();

@@ -82,6 +82,26 @@ pub(super) struct Move {
     seconds: f64,
 }
 
+/// What a bird has done since the last report.
+struct Activity {
+    name: BirdName,
+    handled: u32,
+    events: u32,
+    queued: usize,
+}
+
+fn busiest(mut birds: Vec<Activity>, nest: &NestName, seconds: f64) -> Vec<Busy> {
+    sort_by_key(&mut birds, |it| u64::from(it.handled) + u64::from(it.events) + it.queued as u64);
+    let busiest = birds.into_iter().rev().take(LISTED).map(|it| Busy {
+        name: it.name,
+        nest: nest.clone(),
+        handled_per_second: f64::from(it.handled) / seconds,
+        events_per_second: f64::from(it.events) / seconds,
+        queued: it.queued,
+    });
+    busiest.collect()
+}
+
 #[derive(Default)]
 pub(super) struct Reporter {
     /// The last report, and when it expires.
@@ -89,6 +109,7 @@ pub(super) struct Reporter {
     calls: Window,
     kinds: species::Windows,
     commits: Window,
+    events: Window,
     /// The CPU time of the process at the previous report.
     cpu_time: Option<Duration>,
 }
@@ -121,13 +142,14 @@ impl Reporter {
 
     fn count(&mut self, flock: &Flock) -> Option<Report> {
         let (plane, mut busy) = (flock.plane(), Vec::new());
+        let feeds = Feeds::of(plane);
+        let event_counts = feeds.publishers.take_event_counts();
         let census = Census::take(flock, |entry, state| {
-            if state.handled > 0 || !state.inbox.is_empty() {
-                busy.push((
-                    std::mem::take(&mut state.handled),
-                    state.inbox.len(),
-                    entry.name.clone(),
-                ));
+            let events = event_counts.get(&entry.name).copied().unwrap_or(0);
+            let handled = std::mem::take(&mut state.handled);
+            let queued = state.inbox.len();
+            if handled > 0 || events > 0 || queued > 0 {
+                busy.push(Activity { name: entry.name.clone(), handled, events, queued });
             }
         })?;
         let (now, kinds) = (Instant::now(), Calls::by_kind(plane));
@@ -136,7 +158,10 @@ impl Reporter {
         report.species = plane.all_species().map(|it| it.name.to_owned()).collect();
         let figures = &mut report.figures;
         (figures.version, figures.queued) = (env!("CARGO_PKG_VERSION").to_owned(), census.queued);
-        figures.followers = Some(Feeds::of(plane).counts.followers.load(Relaxed));
+        figures.followers = Some(feeds.counts.followers.load(Relaxed));
+        figures.sockets = Some(feeds.streams.open_sockets.count());
+        let published = Tally { count: feeds.counts.published.load(Relaxed), ..Tally::default() };
+        figures.events_per_second = self.events.add(now, published).map(|it| it.per_second);
         figures.restarts =
             plane.all_species().flat_map(|it| &it.restarts).map(|it| it.load(Relaxed)).sum();
         figures.birds.extend((census.unplaced > 0).then(|| ("unplaced".into(), census.unplaced)));
@@ -156,18 +181,9 @@ impl Reporter {
             figures.calls_per_second = Some(rates.per_second);
             figures.failures_per_second = Some(rates.failures_per_second);
             figures.p99_seconds = rates.p99_seconds;
-            let handled = busy.iter().map(|it| u64::from(it.0)).sum::<u64>();
+            let handled = busy.iter().map(|it| u64::from(it.handled)).sum::<u64>();
             figures.handled_per_second = Some(handled as f64 / seconds);
-            sort_by_key(&mut busy, |(handled, queued, _)| {
-                (*handled as usize).saturating_add(*queued)
-            });
-            let busiest = busy.into_iter().rev().take(LISTED).map(|(handled, queued, name)| Busy {
-                name,
-                nest: plane.name.clone(),
-                handled_per_second: f64::from(handled) / seconds,
-                queued,
-            });
-            report.busiest = busiest.collect();
+            report.busiest = busiest(busy, &plane.name, seconds);
         }
         Some(report)
     }

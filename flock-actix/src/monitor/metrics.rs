@@ -19,7 +19,7 @@ use crate::delivery::species::{Restart, shown};
 use crate::durable::outbox::operators as outbox;
 use crate::durable::storage::Storage;
 use crate::durable::storage::outage::Operation;
-use crate::feeds::{FeedCounts, Feeds};
+use crate::feeds::Feeds;
 use crate::flock::Flock;
 use crate::memory::{Budget, Usage};
 use crate::monitor::census::{Calls, Census};
@@ -78,7 +78,7 @@ impl Collector for NestCollector {
         health(out, flock)?;
         process(out, plane)?;
         calls(out, plane)?;
-        feeds(out, &Feeds::of(plane).counts)?;
+        feeds(out, Feeds::of(plane))?;
         memory(out, &plane.memory)?;
         if let Some(storage) = flock.storage() {
             store(out, storage)?;
@@ -169,7 +169,9 @@ fn calls(out: &mut Writer<'_>, plane: &DataPlane) -> fmt::Result {
     out.counters("lost_messages", "Dropped casts and answers.", ["kind"], rows)
 }
 
-fn feeds(out: &mut Writer<'_>, counts: &FeedCounts) -> fmt::Result {
+fn feeds(out: &mut Writer<'_>, feeds: &Feeds) -> fmt::Result {
+    out.gauge("sockets", "Open WebSockets on this nest.", feeds.streams.open_sockets.count())?;
+    let counts = &feeds.counts;
     let (all, waiting) = (counts.followers.load(Relaxed), counts.waiting.load(Relaxed));
     let rows = [(["following"], all.saturating_sub(waiting)), (["waiting"], waiting)];
     out.gauges("followers", "Followers on this nest.", ["state"], rows)?;

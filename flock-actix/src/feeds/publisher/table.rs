@@ -79,6 +79,17 @@ impl Publishers {
         durable.collect::<SortedMap<_, _>>().into_iter().collect()
     }
 
+    /// Returns the birds that have published since the last call, with the number of their events.
+    #[cfg(feature = "http")]
+    pub(crate) fn take_event_counts(&self) -> BTreeMap<BirdName, u32> {
+        let by_name = lock(&self.by_name);
+        let counts = by_name.iter().filter_map(|(name, publisher)| {
+            let count = publisher.recent_events.swap(0, std::sync::atomic::Ordering::Relaxed);
+            (count > 0).then(|| (name.clone(), count))
+        });
+        counts.collect()
+    }
+
     fn of_subscription(&self, subscription: u64) -> Option<Arc<Publisher>> {
         lock(&self.by_subscription).get(&subscription).cloned()
     }

@@ -7,6 +7,12 @@ import { showRing } from "./ring.js";
 import { sleepersLink } from "./sleepers.js";
 import { showSpecies } from "./species.js";
 
+/** The figures of feeds, which only a flock that uses them shows. */
+function feedFigures(nests) {
+  const isUsed = nests.some(({ figures }) => figures?.followers || figures?.events_per_second);
+  return isUsed ? [["Followers", "followers"], ["Sockets", "sockets"], ["Events/s", "events_per_second"]] : [];
+}
+
 export function showOverview(flock) {
   showRing(flock);
   showTotals(flock);
@@ -35,7 +41,7 @@ function showTotals({ nests, species }) {
   const [idleEnds, asleep] = [sum((it) => it.idle_ends), sum((it) => it.birds.asleep)];
   if (idleEnds || asleep) totals.push(["Idle ends", number(idleEnds)]);
   if (idleEnds || asleep || species.some((it) => it.durable)) totals.push(["Asleep", sleepersLink(species)]);
-  if (sum((it) => it.followers)) totals.push(["Followers", number(sum((it) => it.followers))]);
+  for (const [name, key] of feedFigures(nests)) totals.push([name, number(sum((it) => it[key]))]);
   if (sum((it) => it.birds.unplaced)) totals.push(["No eligible nest", birds("unplaced")]);
   show(byId("totals"), totals.map(([name, value]) => html("div", {}, html("dt", {}, name), html("dd", {}, value))));
 }
@@ -76,9 +82,7 @@ function showNests({ nests, config }) {
     ["Memory", (it) => size(it.figures?.memory_bytes), "number"],
     ["Version", version, "number"],
   ];
-  if (nests.some((nest) => nest.figures?.followers)) {
-    columns.splice(4, 0, ["Followers", (it) => number(it.figures?.followers), "number"]);
-  }
+  columns.splice(4, 0, ...feedFigures(nests).map(([name, key]) => [name, (it) => number(it.figures?.[key]), "number"]));
   if (!config.read_only) columns.push(["Action", drainButton]);
   show(byId("nests"), table(columns, nests, (it) => `${it.state} ${it.stale ? "stale" : ""}`));
   const mayRebalance = !config.read_only && nests.some((nest) => nest.pending_weight);
@@ -104,6 +108,9 @@ function showBusiest(birds) {
     ["Handled/s", (it) => number(it.handled_per_second), "number"],
     ["Queue", (it) => number(it.queued), "number"],
   ];
+  if (birds.some((it) => it.events_per_second)) {
+    columns.splice(3, 0, ["Events/s", (it) => number(it.events_per_second), "number"]);
+  }
   show(byId("busiest"), birds.length ? table(columns, birds) : remark("No bird is handling messages."));
 }
 

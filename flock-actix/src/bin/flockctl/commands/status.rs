@@ -76,9 +76,10 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
         let busiest = cluster.busiest.iter().map(|it| {
             let rate = Field::number(format!("{:.1}", it.handled_per_second));
             let [name, nest] = [it.name.as_str(), it.nest.as_str()].map(Field::text);
-            vec![name, nest, rate, Field::number(it.queued)]
+            let events = Field::number(format!("{:.1}", it.events_per_second));
+            vec![name, nest, rate, Field::number(it.queued), events]
         });
-        let heads = ["NAME", "NEST", "HANDLED/S", "QUEUED"];
+        let heads = ["NAME", "NEST", "HANDLED/S", "QUEUED", "EVENTS/S"];
         output.section("Busiest birds", &heads, busiest.collect())?;
         show_waits(output, &cluster.waited_for)?;
     }
