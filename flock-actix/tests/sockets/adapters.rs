@@ -171,3 +171,77 @@ async fn sigterm_ends_streams_and_sockets_while_a_request_finishes() {
         server.ends_well();
     }
 }
+
+#[tokio::test]
+#[ignore = "starts processes"]
+async fn the_host_may_have_the_default_port_of_the_origin() {
+    for target in Target::all() {
+        for (host, origin, refusal) in [
+            ("flock.test:443", "https://flock.test", None),
+            ("flock.test:80", "http://flock.test", None),
+            ("flock.test:443", "http://flock.test", Some(403)),
+            ("flock.test:8443", "https://flock.test", Some(403)),
+        ] {
+            let headers = [ADA, ("host", host), ("origin", origin)];
+            let client = Client::handshake(target.connect().await, "/rooms/7", &headers).await;
+            assert_eq!(client.err(), refusal, "{} at {host} with {origin}", target.name);
+        }
+    }
+}
+
+#[tokio::test]
+#[ignore = "starts processes"]
+async fn an_ordinary_request_learns_whether_the_origin_of_its_page_would_be_refused() {
+    for target in Target::all() {
+        for (site, status) in [("flock", "426"), ("friend", "426"), ("other", "421")] {
+            let referrer = format!("referer: https://{site}.test/a/page\r\n");
+            let answer =
+                read_until(&mut target.request("GET /shared", &referrer).await, "\r\n").await;
+            assert_eq!(answer.split(' ').nth(1), Some(status), "{} from {site}", target.name);
+        }
+    }
+}
+
+#[tokio::test]
+#[ignore = "starts processes"]
+async fn the_route_for_axum_takes_the_method_of_a_handshake_over_http_2() {
+    let target = Target { servers: Servers::start_all(&["axum"]), name: "axum" };
+    let mut request = target.request("CONNECT /rooms/7", "cookie: user=ada\r\n").await;
+    let answer = read_until(&mut request, "\r\n").await;
+    assert!(answer.starts_with("HTTP/1.1 426"), "the handler hasn't run: {answer}");
+}
+
+#[tokio::test]
+#[ignore = "starts processes"]
+async fn a_command_that_arrives_together_with_the_end_of_its_connection_takes_effect() {
+    for target in Target::all() {
+        let mut watcher = target.enter().await;
+        for title in (0..20).map(|it| it.to_string()) {
+            target.enter().await.command(&title, json!({ "rename": title })).await;
+            assert_eq!(
+                timeout(PATIENCE, watcher.next()).await,
+                Ok(event(&title)),
+                "{}",
+                target.name
+            );
+        }
+    }
+}
+
+#[tokio::test]
+#[ignore = "starts processes"]
+async fn sigterm_waits_for_the_commands_of_a_client_that_has_left() {
+    for mut target in Target::all() {
+        let mut ada = Client::handshake(target.connect().await, "/slow", &[]).await.unwrap();
+        ada.hello().await;
+        for title in ["first", "last"] {
+            ada.command(title, json!(title)).await;
+        }
+        ada.0.close(None).await.unwrap();
+        while !ada.0.next().await.unwrap().unwrap().is_close() {}
+        drop(ada);
+        target.servers.restart(target.name);
+        let start = read_until(&mut target.request("GET /events", "").await, "present").await;
+        assert!(start.contains("last"), "{}: {start}", target.name);
+    }
+}

@@ -1,60 +1,12 @@
 //! The manual's page in two browsers, behind nginx with one server on actix-web and one on axum.
 
-use flock_browser::{Balancer, Browser, Nginx, Server, fetch, is_installed, poll};
-use serde_json::{Value, json};
+use flock_browser::{fetch, poll};
+use serde_json::json;
 
-use crate::servers::{SERVERS, Servers};
-
-const LOCATION: &str = include_str!("guide/nginx.conf");
-
-struct Site {
-    nginx: Server,
-    servers: Servers,
-}
-
-struct Visitor {
-    browser: Browser,
-    cable: Balancer,
-}
-
-impl Site {
-    fn start() -> Option<Self> {
-        if !(Nginx::is_installed() && is_installed("chromedriver")) {
-            return None;
-        }
-        let servers = Servers::start_all(&SERVERS);
-        let upstream = SERVERS.map(|name| format!("unix:{}", servers.address(name).display()));
-        let nginx = Nginx::bind().with_upstream(&upstream).serve(servers.folder.path(), LOCATION);
-        Some(Self { nginx, servers })
-    }
-
-    /// Opens the page. `label` names the browser's folder.
-    fn visit(&self, label: &str, user: Option<&str>) -> Visitor {
-        let visitor = Visitor {
-            browser: Browser::start(env!("CARGO_TARGET_TMPDIR"), label),
-            cable: Balancer::start(),
-        };
-        visitor.cable.lead_to(Some(&self.nginx.url));
-        visitor.open("/empty");
-        if let Some(user) = user {
-            visitor.browser.evaluate(&format!("document.cookie = 'user={user}'"));
-        }
-        visitor.open("/");
-        visitor
-    }
-}
+use crate::servers::SERVERS;
+use crate::site::{CONFIG, Site, Visitor};
 
 impl Visitor {
-    fn open(&self, path: &str) {
-        self.browser.post("url", &json!({ "url": format!("{}{path}", self.cable.url) }));
-    }
-
-    /// Runs the body of an async function, which knows the page's socket as `room`.
-    fn run(&self, code: &str) -> Value {
-        self.browser
-            .evaluate(&format!("import('/page.js').then(async ({{ room }}) => {{ {code} }})"))
-    }
-
     fn begin_to_write(&self) {
         self.browser.evaluate(&format!("(async () => {{ {} }})()", include_str!("writer.js")));
     }
@@ -107,10 +59,7 @@ fn two_browsers_end_with_one_history_after_kills_a_deploy_an_offline_spell_and_a
         site.servers.start(name);
     }
     for name in SERVERS {
-        let old = site.servers.take(name);
-        old.terminate();
-        old.ends_well();
-        site.servers.start(name);
+        site.servers.restart(name);
         both_go_on();
     }
     assert!(both.iter().all(|it| it.count("sockets") >= 2), "a browser never had to reconnect");
@@ -173,7 +122,7 @@ fn the_client_learns_why_its_handler_refuses_it_and_keeps_whispers_and_errors_ap
     assert_eq!(statuses, json!([400, 413, 400]));
     let mistyped = visitor.run(
         "const { connect } = await import('/flock.js');
-         return new Promise((done) => connect('/roms/7', { onStatus: (_, why) => why.status === 404 && done(why.message) }))",
+         return new Promise((done) => connect('/roms/7', { onStatus: (_, why) => why?.status === 404 && done(why.message) }))",
     );
     assert_eq!(mistyped, "the server answers with 404");
     log_in("cy");
@@ -193,10 +142,7 @@ fn the_released_client_works_with_the_current_servers_across_a_deploy() {
     ada.begin_to_write();
     ada.goes_on();
     for name in SERVERS {
-        let old = site.servers.take(name);
-        old.terminate();
-        old.ends_well();
-        site.servers.start(name);
+        site.servers.restart(name);
         ada.goes_on();
     }
     let sent = ada.stop_writing();
@@ -218,4 +164,71 @@ fn the_released_client_works_with_the_current_servers_across_a_deploy() {
     assert_eq!(fetch(&format!("{}/ban", site.nginx.url), &[], "ada").0, 200);
     ada.browser.wait_for("#status", "ended: refused");
     assert_eq!(ada.run("return room.send({ rename: 'x' }).catch((it) => it.status)"), 410);
+}
+
+#[test]
+#[ignore = "needs nginx and a browser"]
+fn a_tab_ends_instead_of_going_on_as_the_user_who_has_logged_in_meanwhile() {
+    let Some(site) = Site::start() else { return };
+    let tab = site.visit("sockets-switch", Some("ada"));
+    tab.run("await room.send({ say: { text: 'early' } })");
+    tab.cable.cut();
+    tab.browser.wait_for("#status", "reconnecting");
+    tab.run("window.outcome = room.send({ say: { text: 'stranded' } }).catch((it) => it.status)");
+    tab.browser.evaluate("document.cookie = 'user=bob'");
+    tab.cable.lead_to(Some(&site.nginx.url));
+    assert_eq!(tab.run("return outcome"), 409);
+    tab.browser.wait_for("#status", "ended: another user has logged in");
+
+    tab.open("/");
+    tab.run("await room.send({ say: { text: 'own' } })");
+    assert_eq!(tab.lines(), ["ada: early", "bob: own"]);
+}
+
+#[test]
+#[ignore = "needs nginx and a browser"]
+fn what_a_page_sends_while_it_is_left_reloaded_or_closed_takes_effect() {
+    const SAVE: &str = "
+        const save = (text) => room.send({ say: { text } });
+        await save('live');
+        addEventListener('pagehide', () => save('pagehide'), { once: true });
+        document.addEventListener('visibilitychange', () => save('hidden'), { once: true });";
+    let Some(site) = Site::start() else { return };
+    let bob = site.visit("sockets-stays", Some("bob"));
+    let ada = site.visit("sockets-leaves", Some("ada"));
+    let are_saved = |times: usize| {
+        for line in ["ada: pagehide", "ada: hidden"] {
+            poll(|| bob.lines(), |lines| lines.iter().filter(|it| *it == line).count() == times);
+        }
+    };
+
+    ada.run(SAVE);
+    bob.browser.wait_for("#people", "ada");
+    ada.browser.evaluate("window.isCached = true");
+    ada.open("/empty");
+    are_saved(1);
+    poll(|| bob.browser.text("#people"), |people| people == "bob");
+    ada.browser.post("back", &json!({}));
+    assert_eq!(ada.browser.evaluate("window.isCached"), true);
+
+    ada.run(SAVE);
+    ada.browser.post("refresh", &json!({}));
+    are_saved(2);
+
+    ada.run(SAVE);
+    ada.browser.post("window/new", &json!({ "type": "window" }));
+    ada.browser.post("goog/cdp/execute", &json!({ "cmd": "Page.close", "params": {} }));
+    are_saved(3);
+}
+
+#[test]
+#[ignore = "needs nginx and a browser"]
+fn behind_a_proxy_that_replaces_the_host_both_clients_name_that_cause_and_the_current_one_ends() {
+    let config = CONFIG.replace("proxy_set_header Host $http_host;", "");
+    let Some(site) = Site::with(&config) else { return };
+    let ada = site.visit("sockets-host", Some("ada"));
+    let cause = "the page comes from another origin, or a proxy has replaced the header Host";
+    ada.browser.wait_for("#status", &format!("ended: {cause}"));
+    ada.open("/released");
+    ada.browser.wait_for("#status", &format!("reconnecting: {cause}"));
 }

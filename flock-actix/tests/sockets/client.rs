@@ -12,8 +12,8 @@ use tokio_tungstenite::tungstenite::{Error, Message};
 
 const PATIENCE: Duration = Duration::from_secs(120);
 
-pub(crate) trait Connection: AsyncRead + AsyncWrite + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Unpin> Connection for T {}
+pub(crate) trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Connection for T {}
 
 /// The socket, and the close code that the server has announced.
 pub(crate) struct Client(pub(crate) WebSocketStream<Box<dyn Connection>>, Value);

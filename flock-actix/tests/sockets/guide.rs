@@ -4,8 +4,10 @@
 
 pub mod for_actix_web;
 pub mod for_axum;
+pub mod purchase;
 pub mod room;
 pub mod socket;
+pub mod types;
 
 /// Stands in for a session. The cookie `user` names the user.
 pub fn user_of(cookies: Option<&[u8]>) -> flock_actix::web::HttpResult<String> {

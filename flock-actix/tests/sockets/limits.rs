@@ -38,6 +38,30 @@ async fn a_client_that_stops_reading_is_sent_little_more_and_is_closed_while_oth
 }
 
 #[simulated::test]
+async fn a_large_snapshot_reaches_a_slow_client_in_parts_and_a_released_client_whole() {
+    let bench = Bench::new(1).await;
+    let text = "€\"€€".repeat(60_000);
+    bench.desk(0).add(text.clone()).await.unwrap();
+    let mut slow = open(socket(&bench.desk(0), "slow")).await;
+    slow.send(json!({ "hello": { "version": 1, "parts": true } })).await;
+    let mut joined = String::new();
+    loop {
+        let message = slow.any().await;
+        let at_5_kb_a_second = SECOND * message.to_string().len() as u32 / 5000;
+        assert!(at_5_kb_a_second < 40 * SECOND, "the client would take this for silence");
+        sleep(at_5_kb_a_second).await;
+        joined += message["part"]["text"].as_str().unwrap();
+        if message["part"]["last"] == true {
+            break;
+        }
+    }
+    assert!(serde_json::from_str::<Value>(&joined).unwrap()["start"]["snapshot"][0] == text);
+    slow.command(1, json!({ "echo": "still there" })).await;
+    slow.gets(&[ack(1, "still there")]).await;
+    assert!(bench.connect(0, "released").await.next().await["start"][0] == text);
+}
+
+#[simulated::test]
 async fn an_idle_client_that_answers_pings_stays_and_gets_heartbeats() {
     let bench = Bench::new(1).await;
     let mut ada = bench.enter(0, "ada").await;

@@ -1,6 +1,8 @@
 //! The manual's room on actix-web and on axum, each as a process with a nest. They share an SQLite file, and
 //! listen on Unix sockets, whose addresses outlast a restart.
 
+mod slow;
+
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::net::UnixListener;
@@ -11,7 +13,7 @@ use std::{env, fs};
 use actix_web::web::{self, Data};
 use actix_web::{App, HttpResponse, HttpServer};
 use axum::extract::State;
-use axum::routing::{get, post};
+use axum::routing::{any, get, post};
 use flock_actix::Flock;
 use flock_actix::web::{ActixUpgrade, AxumUpgrade, HttpResult, Socket, Sse};
 use flock_browser::Server;
@@ -19,6 +21,7 @@ use harness::TempDir;
 
 use crate::guide::room::{Enter, Room, RoomCalls as _};
 use crate::guide::{for_actix_web, for_axum, socket};
+use crate::servers::slow::Slow;
 
 pub(crate) const SERVERS: [&str; 2] = ["actix-web", "axum"];
 
@@ -55,6 +58,8 @@ const FILES: [(&str, &str, &str); 5] = [
 pub(crate) struct Servers {
     running: BTreeMap<&'static str, Server>,
     pub(crate) folder: TempDir,
+    /// Whether the servers that start from now on get more calls than they can answer.
+    pub(crate) have_rush: bool,
 }
 
 impl Servers {
@@ -62,7 +67,7 @@ impl Servers {
         let folder = TempDir::new().unwrap();
         // The workers of nginx may run as another user.
         fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o755)).unwrap();
-        let mut servers = Self { running: BTreeMap::new(), folder };
+        let mut servers = Self { running: BTreeMap::new(), folder, have_rush: false };
         names.iter().for_each(|name| servers.start(name));
         servers
     }
@@ -71,7 +76,16 @@ impl Servers {
         let mut command = Command::new(env::current_exe().unwrap());
         command.args(["--exact", "servers::process", "--ignored", "--nocapture"]);
         command.env("SOCKETS_SERVER", self.address(name));
+        command.envs(self.have_rush.then_some(("SOCKETS_RUSH", "1")));
         self.running.insert(name, Server::start(command, "is listening"));
+    }
+
+    /// One step of a rolling deploy.
+    pub(crate) fn restart(&mut self, name: &'static str) {
+        let old = self.take(name);
+        old.terminate();
+        old.ends_well();
+        self.start(name);
     }
 
     /// Dropping the result kills the server.
@@ -90,8 +104,11 @@ async fn process() {
     let Some(address) = env::var_os("SOCKETS_SERVER").map(PathBuf::from) else { return };
     let name = address.file_name().unwrap().to_str().unwrap();
     let store = format!("sqlite:{}", address.with_file_name("rooms.db").display());
-    let flock =
-        Flock::builder("rooms").name(name).store(store).species::<Room>().join().await.unwrap();
+    let nest = Flock::builder("rooms").name(name).store(store).species::<Room>().species::<Slow>();
+    let flock = match env::var_os("SOCKETS_RUSH") {
+        Some(_) => slow::join_in_a_rush(nest).await,
+        None => nest.join().await.unwrap(),
+    };
     let shutdown = flock.shutdown_signal();
     let listener = listen(&address);
     println!("{name} is listening");
@@ -138,6 +155,13 @@ async fn serve_actix_web(
             )
         });
         app.route("/events", web::get().to(async |flock: Data<Flock>| events(&flock).await))
+            .route("/work", web::to(async |flock: Data<Flock>| slow::work(&flock).await))
+            .route(
+                "/slow",
+                web::to(async |flock: Data<Flock>, upgrade: ActixUpgrade| {
+                    upgrade.serve(shared_socket(&flock).commands(slow::rename))
+                }),
+            )
             .route(
                 "/ban",
                 web::post().to(async |flock: Data<Flock>, user: String| ban(&flock, user).await),
@@ -164,6 +188,13 @@ async fn serve_axum(
     });
     let app = app
         .route("/events", get(async |flock: State<Flock>| events(&flock).await))
+        .route("/work", any(async |flock: State<Flock>| slow::work(&flock).await))
+        .route(
+            "/slow",
+            any(async |flock: State<Flock>, upgrade: AxumUpgrade| {
+                upgrade.serve(shared_socket(&flock).commands(slow::rename))
+            }),
+        )
         .route("/ban", post(async |flock: State<Flock>, user: String| ban(&flock, user).await))
         .route(
             "/shared",

@@ -5,12 +5,13 @@ use axum::Router;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use axum::response::Response;
-use axum::routing::get;
+use axum::routing::{any, get};
 use flock_actix::Flock;
 use flock_actix::web::{AxumUpgrade, HttpResult, client_script};
 
 pub fn routes() -> Router<Flock> {
-    Router::new().route("/flock.js", get(client_script)).route("/rooms/{id}", get(room))
+    // `any`, because over HTTP/2 a handshake has the method CONNECT.
+    Router::new().route("/flock.js", get(client_script)).route("/rooms/{id}", any(room))
 }
 
 async fn room(

@@ -3,6 +3,7 @@ use std::collections::BTreeSet;
 use flock_actix::logs::StoredLog;
 use flock_actix::prelude::*;
 use serde::{Deserialize, Serialize};
+use ts_rs::TS; // only for TypeScript
 
 #[derive(Hatch)]
 pub struct Room {
@@ -18,7 +19,7 @@ struct State {
     banned: BTreeSet<String>,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, TS)]
 pub struct Line {
     pub from: String,
     pub to: Option<String>, // set for a whisper

@@ -3,6 +3,7 @@ use super::room::{Enter, Line, Room, RoomCalls};
 use flock_actix::BirdRef;
 use flock_actix::web::{Command, HttpError, HttpResult, Socket};
 use serde::{Deserialize, Serialize};
+use ts_rs::TS;
 
 pub fn socket(room: &BirdRef<Room>, user: &str) -> Socket<Room> {
     room.follow(Enter { user: user.into() })
@@ -15,15 +16,15 @@ pub fn socket(room: &BirdRef<Room>, user: &str) -> Socket<Room> {
         })
 }
 
-#[derive(Serialize, Deserialize)]
-struct Cursor {
+#[derive(Serialize, Deserialize, TS)]
+pub struct Cursor {
     x: f32,
     y: f32,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, TS)]
 #[serde(rename_all = "snake_case")]
-enum Edit {
+pub enum Edit {
     Say { to: Option<String>, text: String },
     Rename(String),
 }

@@ -4,13 +4,14 @@
 //! - `browser`: drives headless Chromium.
 //! - `balancer`: gives a browser one address for changing servers.
 //! - `http`: an HTTP client.
-//! - `nginx`: a reverse proxy.
+//! - `nginx`: a reverse proxy. `node`: Node.js.
 //! - `program`: finds and runs external programs.
 
 mod balancer;
 mod browser;
 mod http;
 mod nginx;
+mod node;
 mod program;
 
 use std::time::{Duration, Instant};
@@ -19,7 +20,8 @@ pub use balancer::Balancer;
 pub use browser::{Browser, SITE};
 pub use http::{JSON, fetch, open};
 pub use nginx::Nginx;
-pub use program::{Server, is_available, is_installed};
+pub use node::node;
+pub use program::{Server, is_available, is_installed, succeeds};
 
 /// Time limit for every wait.
 const PATIENCE: Duration = Duration::from_secs(30);

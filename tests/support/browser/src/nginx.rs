@@ -37,11 +37,9 @@ impl Nginx {
         Self { tls: Some([certificate, key]), ..self }
     }
 
-    /// Balances `http://nests` among these servers, and skips those that refuse a connection.
-    pub fn with_upstream(self, servers: &[String]) -> Self {
-        let servers: String =
-            servers.iter().map(|it| format!("server {it} max_fails=0;")).collect();
-        Self { upstream: format!("upstream nests {{ {servers} }}"), ..self }
+    /// Adds an `upstream` block.
+    pub fn with_upstream(self, block: String) -> Self {
+        Self { upstream: block, ..self }
     }
 
     /// The origin under which the browser sees nginx.

@@ -25,6 +25,14 @@ pub fn is_available(program: &str, trial: &mut Command) -> bool {
     found
 }
 
+/// Runs a command to its end, and checks that it has succeeded.
+#[track_caller]
+pub fn succeeds(command: &mut Command) {
+    let output = command.output().unwrap();
+    let text = [output.stdout, output.stderr].concat();
+    assert!(output.status.success(), "{command:?}:\n{}", String::from_utf8_lossy(&text));
+}
+
 /// A server process. Dropping this value kills the process and its children.
 #[derive(Debug)]
 pub struct Server {

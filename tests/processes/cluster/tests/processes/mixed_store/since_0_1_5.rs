@@ -121,6 +121,20 @@ fn sockets_of_the_release_reach_a_current_bird_and_follow_its_move() {
     check_sockets("current", "released");
 }
 
+#[test]
+fn the_current_client_for_browsers_goes_back_and_forth_between_both_builds() {
+    let Some(mut node) = flock_browser::node() else { return };
+    let folder = TempDir::in_memory().unwrap();
+    let store = format!("sqlite:{}", folder.path().join("meters").display());
+    let nests = ["released", "current"];
+    let meters = Meters::start(Release::tested(), store, "released", nests);
+    let id = meters.ids[0];
+    let addresses = nests.map(|nest| meters.ask::<String>(nest, id, Serve).unwrap());
+    node.current_dir(env!("CARGO_MANIFEST_DIR"));
+    node.arg("tests/processes/mixed_store/since_0_1_5/back_and_forth.mjs");
+    flock_browser::succeeds(node.args(addresses.map(|it| format!("http://{it}/{id}/ada"))));
+}
+
 /// Each nest serves one socket of a meter that runs on `home`. The users have the names of their nests.
 fn check_sockets(home: &str, guest: &str) {
     let folder = TempDir::in_memory().unwrap();

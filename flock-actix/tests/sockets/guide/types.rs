@@ -1,0 +1,20 @@
+#![allow(dead_code, reason = "only the types of the fields matter")]
+
+use super::room::Line;
+use super::socket::{Cursor, Edit};
+use ts_rs::TS;
+
+#[derive(TS)]
+pub struct RoomTypes {
+    pub snapshot: String, // without the `Result`
+    pub event: String,
+    pub presence: (),
+    pub item: Line,
+    pub signal: Cursor,
+    pub command: Edit,
+    pub answer: (),
+}
+
+pub fn export(folder: &std::path::Path) -> Result<(), ts_rs::ExportError> {
+    RoomTypes::export_all(&ts_rs::Config::new().with_out_dir(folder).with_large_int("number"))
+}

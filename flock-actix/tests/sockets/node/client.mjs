@@ -1,0 +1,130 @@
+// Tests of the client, with the manual's room.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { SocketError, connect } from "../../../client/client.js";
+import { Link } from "./link.mjs";
+
+// Less than the silence after which the client gives a connection up.
+const PATIENCE_MS = 30_000;
+
+/** @typedef {{ room: import("../../../client/client.js").Socket, lines: string[], statuses: string[], why?: SocketError }} Page */
+
+/**
+ * @param {string} name
+ * @param {(link: Link, open: (url?: import("../../../client/client.js").Address) => Page) => Promise<void>} body
+ */
+function scenario(name, body) {
+  test(name, { timeout: PATIENCE_MS }, async (context) => {
+    const link = await Link.start();
+    context.after(() => link.cut());
+    await body(link, (url = link.url) => {
+      const room = connect(url, {
+        onItem: ({ from, text }) => page.lines.push(`${from}: ${text}`),
+        onStatus: (status, why) => Object.assign(page, { why }).statuses.push(status),
+      });
+      const page = { room, lines: [], statuses: [] };
+      context.after(() => room.close());
+      return page;
+    });
+  });
+}
+
+/** @param {() => boolean} holds */
+async function until(holds) {
+  const signal = AbortSignal.timeout(PATIENCE_MS);
+  while (!holds()) await sleep(10, undefined, { signal });
+}
+
+/** @type {(page: Pick<Page, "room">, text: string) => Promise<"ok" | number>} */
+const say = ({ room }, text) => room.send({ say: { text } }).then(() => "ok", (error) => error.status);
+
+scenario("a new socket reports that it is connecting", async (_, open) => {
+  const page = open();
+  await say(page, "hello");
+  assert.deepEqual(page.statuses, ["connecting", "live"]);
+});
+
+scenario("the methods work through a proxy", async (_, open) => {
+  const room = new Proxy(open().room, {});
+  room.signal({ x: 1, y: 2 });
+  assert.equal(await say({ room }, "hello"), "ok");
+  room.close();
+  assert.equal(room.status, "ended");
+});
+
+scenario("a refused handshake ends the socket without waiting for silence", async (link, open) => {
+  link.userOf = () => undefined;
+  assert.equal(await say(open(), "hello"), 401);
+});
+
+scenario("the parts of a large message are joined", async (link, open) => {
+  const user = "a".repeat(200);
+  const text = "€".repeat(21_790);
+  link.userOf = () => user;
+  const page = open();
+  await Promise.all([say(page, text), say(page, text)]);
+  assert.deepEqual(page.lines, Array(2).fill(`${user}: ${text}`));
+  assert.ok(link.fromServer.includes('{"part":'));
+});
+
+scenario("an unanswered command isn't sent again as another user's", async (link, open) => {
+  const ada = open();
+  await say(ada, "early");
+  link.isDeaf = true;
+  const outcome = say(ada, "arrived");
+  await until(() => link.fromServer.includes("arrived"));
+  link.userOf = () => "bob";
+  link.cut();
+  assert.equal(await outcome, 504);
+  assert.deepEqual([ada.room.status, ada.why.status, ada.lines], ["ended", 409, ["ada: early"]]);
+  const bob = open();
+  await say(bob, "own");
+  assert.deepEqual(bob.lines, ["ada: early", "ada: arrived", "bob: own"]);
+});
+
+scenario("no command goes out before the client has heard whose socket it is", async (link, open) => {
+  link.isDeaf = true;
+  const page = open();
+  const outcome = say(page, "early");
+  await until(() => link.fromServer.includes("start"));
+  page.room.close();
+  assert.equal(await outcome, 410);
+});
+
+scenario("pending commands take effect once although their token has expired", async (link, open) => {
+  let valid = "old";
+  let cached = valid;
+  link.userOf = (token) => (token === valid ? "ada" : undefined);
+  const page = open(async ({ refused }) => `${link.url}?token=${(cached = refused ? valid : cached)}`);
+  await say(page, "early");
+  for (valid of ["second", "third"]) {
+    link.isDeaf = true;
+    const arrived = say(page, valid);
+    await until(() => link.fromServer.includes(valid));
+    link.cut();
+    assert.deepEqual(await Promise.all([arrived, say(page, "stranded")]), ["ok", "ok"]);
+  }
+  assert.deepEqual(page.lines, ["early", "second", "stranded", "third", "stranded"].map((it) => `ada: ${it}`));
+});
+
+scenario("the socket ends if the fresh token is refused, too", async (link, open) => {
+  link.userOf = () => undefined;
+  assert.equal(await say(open(() => link.url), "hello"), 401);
+});
+
+scenario("a function for the URL that fails is asked again, unless it refuses", async (link, open) => {
+  let calls = 0;
+  assert.equal(await say(open(() => (calls++ ? link.url : assert.fail("offline"))), "hello"), "ok");
+  assert.equal(await say(open(() => Promise.reject(new SocketError(401, "logged out"))), "hello"), 401);
+});
+
+scenario("a socket that is closed while it waits for its URL never connects", async (link, open) => {
+  const closed = open(async () => link.url);
+  closed.room.close();
+  await say(open(async () => link.url), "hello");
+  assert.deepEqual(closed.statuses, ["ended"]);
+  assert.equal(link.fromServer.match(/HTTP\/1.1 101/g).length, 1);
+});

@@ -1,0 +1,15 @@
+//! Runs scripts in Node.js.
+
+use std::process::Command;
+
+use crate::is_available;
+
+/// Returns the command for a Node.js that has `WebSocket`, if that [is available](is_available).
+pub fn node() -> Option<Command> {
+    let command = || {
+        let mut command = Command::new("node");
+        command.args(["--experimental-websocket", "--no-warnings"]);
+        command
+    };
+    is_available("Node.js 20.10", command().args(["-e", "WebSocket"])).then(command)
+}
