@@ -68,7 +68,7 @@ export class Socket<T extends Partial<Types> = Types> {
     bookmark: Bookmark | undefined;
     /**
      * Sends a command, also across lost connections. Resolves with its answer, after the events that it has caused.
-     * Rejects with a `SocketError`.
+     * Rejects with a `SocketError`. It waits in the page while there is no connection, or 32 others are unanswered.
      * @param {T["command"]} command
      * @returns {Promise<T["answer"]>}
      */

@@ -19,6 +19,8 @@ const RETURN_MS = 1000;
 
 const LOST = 1006;
 const RESTART = 1012;
+/** Tells the server that this client will send its commands again. */
+const WILL_RETURN = 4000;
 /** The close codes after which another connection would fail in the same way. */
 const FINAL_CODES = new Map([[4400, 400], [4403, 403], [4404, 404], [4409, 409]]);
 /** The same for the statuses of the server's handler. A 404 may come from the old build in a deploy. */
@@ -163,7 +165,7 @@ export class Socket {
 
   /**
    * Sends a command, also across lost connections. Resolves with its answer, after the events that it has caused.
-   * Rejects with a `SocketError`.
+   * Rejects with a `SocketError`. It waits in the page while there is no connection, or 32 others are unanswered.
    * @param {T["command"]} command
    * @returns {Promise<T["answer"]>}
    */
@@ -221,9 +223,10 @@ export class Socket {
   #dial(url, refused) {
     const socket = (this.#socket = new WebSocket(url.href.replace(/^http/, "ws")));
     const opened = this.#opened;
+    // One 401 renews the token once, even if the server is away now.
+    if (refused) this.#wasRefused = false;
     socket.onopen = () => {
       this.#opened++;
-      this.#wasRefused = false;
       const hello = { version: VERSION, last: this.#options.last, from: this.bookmark, owner: this.#owner, parts: true };
       socket.send(JSON.stringify({ hello }));
     };
@@ -261,7 +264,7 @@ export class Socket {
   async #askWhy(refused) {
     const opened = this.#opened;
     // The handshake may have used up its URL's token. If the server is away, the next connection is planned already.
-    const why = await this.#freshUrl(refused).then(fetchRefusal).catch(() => undefined);
+    const why = await this.#freshUrl(false).then(fetchRefusal).catch(() => undefined);
     if (!why || this.status !== "reconnecting" || opened !== this.#opened) return;
     this.#wasRefused = why.status === UNAUTHORIZED;
     if (this.#wasRefused && !refused && typeof this.#url === "function") return;
@@ -278,11 +281,12 @@ export class Socket {
     this.#timer = setTimeout(() => this.#reconnect(new SocketError(503, "the server is silent")), SILENCE_MS);
   }
 
-  #drop() {
+  /** @param {number} [code] */
+  #drop(code) {
     clearTimeout(this.#timer);
     const socket = this.#socket;
     if (socket) socket.onopen = socket.onmessage = socket.onclose = socket.onerror = null;
-    socket?.close();
+    socket?.close(code);
     this.#socket = this.#attempt = undefined;
     this.#isWelcome = false;
     this.#parts = "";
@@ -291,7 +295,7 @@ export class Socket {
 
   /** @param {SocketError} why */
   #reconnect(why) {
-    this.#drop();
+    this.#drop(WILL_RETURN);
     if (performance.now() - this.#liveSince > STABLE_MS) this.#failures = 0;
     this.#liveSince = Infinity;
     // The jitter keeps the clients of a dead server from all coming back at once.

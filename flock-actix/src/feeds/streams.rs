@@ -13,7 +13,6 @@ use crate::runtime::lock;
 pub(crate) struct Streams {
     must_end: AtomicBool,
     wakers: Mutex<Slab<Waker>>,
-    #[cfg(any(feature = "ws", feature = "metrics"))]
     pub(crate) open_sockets: Headcount,
     /// The sockets that run the commands of a client that has left.
     pub(crate) finishing_sockets: Headcount,

@@ -16,8 +16,8 @@ impl Flock {
     /// [ends this nest's streams](Self::end_streams) and resolves. The server then only waits for ordinary
     /// requests. A second signal ends the process.
     ///
-    /// Before it resolves, it waits up to 5 s for the commands of sockets whose clients have left, because nobody
-    /// would send those again.
+    /// Before it resolves, it waits up to 5 s for the commands that sockets have received, because their
+    /// clients may not return.
     ///
     /// ```ignore
     /// HttpServer::new(app).shutdown_signal(flock.shutdown_signal()).bind(address)?.run().await?;
@@ -52,13 +52,18 @@ impl Flock {
                 }
             }
             streams.end();
-            let _ = timeout(LAST_COMMANDS_WITHIN, streams.finishing_sockets.until_none()).await;
+            let last_commands = async {
+                streams.open_sockets.until_none().await;
+                streams.finishing_sockets.until_none().await;
+            };
+            let _ = timeout(LAST_COMMANDS_WITHIN, last_commands).await;
         }
     }
 
     /// Ends all server-sent events and sockets of this nest, also those that begin later. Their clients
     /// connect again. Call it when your web server begins to shut down, unless you use
-    /// [`shutdown_signal`](Self::shutdown_signal). Calls and other followers go on.
+    /// [`shutdown_signal`](Self::shutdown_signal). Calls and other followers go on. A socket first gets up to 2 s
+    /// to answer its commands.
     pub fn end_streams(&self) {
         Feeds::of(self.plane()).streams.end();
     }

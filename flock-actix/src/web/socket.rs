@@ -124,7 +124,9 @@ impl<B: Publishes> Socket<B> {
     /// This happens only if the command has used its key. Any other error goes to the client.
     ///
     /// If the client leaves, the commands that have arrived still run, for up to 60 s in all. Its user stays
-    /// present until then. A command with several calls can stay half done if its nest dies and its client never
+    /// present until then. After a lost connection, they begin only within 2 s, because the client may be back.
+    ///
+    /// A command with several calls can stay half done if its nest dies and its client never
     /// returns, so prefer a [transaction](crate::transactions).
     pub fn commands<C, R, F>(mut self, run: impl Fn(Command<B, C>) -> F + Send + 'static) -> Self
     where

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use serde_json::json;
 use tokio::time::sleep;
+use tokio_tungstenite::tungstenite::protocol::CloseFrame;
 
 use crate::bench::Bench;
-use crate::client::{Client, event};
+use crate::client::{Client, ack, closed, event};
 use crate::desk::DeskCalls as _;
 use crate::warnings;
 
@@ -93,4 +94,42 @@ async fn last_commands_wait_a_minute_for_the_store_and_are_then_given_up_with_a_
         assert_eq!(bench.added(0).await != ALL, is_given_up);
         assert_eq!(warnings().contains("has left are given up"), is_given_up, "{}", warnings());
     }
+}
+
+#[simulated::test]
+async fn no_command_begins_late_if_its_client_may_have_returned_and_sent_newer_ones() {
+    for says_so in [false, true] {
+        let bench = Bench::new(1).await;
+        let mut ada = bench.enter(0, "ada").await;
+        bench.flock.store().set_away(true);
+        send_all(&mut ada).await;
+        if says_so {
+            ada.0.close(Some(CloseFrame { code: 4000.into(), reason: "".into() })).await.unwrap();
+        }
+        drop(ada);
+        sleep(3 * SECOND).await;
+        bench.flock.store().set_away(false);
+        sleep(30 * SECOND).await;
+        assert!(!bench.added(0).await.contains(&"third".into()));
+    }
+}
+
+#[simulated::test]
+async fn a_restart_answers_the_commands_that_have_arrived_unless_they_are_stuck() {
+    let bench = Bench::new(2).await;
+    let mut ada = bench.enter(0, "ada").await;
+    send_all(&mut ada).await;
+    bench.flock.nest(0).end_streams();
+    ada.gets(&[event("first"), event("second")]).await;
+    // The first answer and the third event may come in either order.
+    ada.next().await;
+    ada.next().await;
+    ada.gets(&[ack(2, 3), closed(1012)]).await;
+
+    let mut bob = bench.connect(1, "bob").await;
+    bob.next().await;
+    bench.flock.store().set_away(true);
+    send_all(&mut bob).await;
+    bench.flock.nest(1).end_streams();
+    assert_eq!(tokio::time::timeout(3 * SECOND, bob.next()).await, Ok(closed(1012)));
 }

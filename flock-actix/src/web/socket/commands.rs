@@ -193,12 +193,6 @@ impl Commands {
         }
     }
 
-    /// Keeps only the command that is running.
-    pub(super) fn drop_waiting(&mut self) {
-        self.step.take_if(|step| matches!(step, Step::Pause(_)));
-        self.queue.truncate(self.step.is_some().into());
-    }
-
     /// Waits for the attempt that is running, and begins no other. Returns its acknowledgement if it is final.
     pub(super) async fn finish(&mut self) -> Option<Bytes> {
         let Some(Step::Attempt(attempt)) = &mut self.step else { return None };

@@ -4,13 +4,14 @@
 //! and a client that reads slowly holds up no command.
 
 use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
 use flock_proto::Shown;
-use tokio::time::timeout;
+use tokio::time::{Sleep, sleep, timeout};
 
 use crate::delivery::DataPlane;
 use crate::error::FollowError;
@@ -84,6 +85,8 @@ struct Connection {
     rate: Rate,
     parts: Parts,
     end: StreamEnd,
+    /// Set once a restart waits for commands.
+    grace: Option<Pin<Box<Sleep>>>,
     counted: Counted,
     /// The frame for which the transport had no room.
     unsent: Option<Outgoing>,
@@ -141,6 +144,7 @@ impl Connection {
             rate,
             parts: Parts::new(hello.joins_parts),
             end,
+            grace: None,
             counted: streams.open_sockets.enter(),
             unsent: greeting.map(Outgoing::Text),
             pong: None,
@@ -150,9 +154,6 @@ impl Connection {
 
     /// Does all that can be done now.
     fn drive(&mut self, transport: &mut impl Transport, cx: &mut Context<'_>) -> Result<(), Close> {
-        if self.end.is_due(cx.waker()) {
-            return Err(Close::RESTART);
-        }
         self.read(transport, cx)?;
         self.pulse.tick(cx)?;
         // Until the first snapshot, the bird may yet refuse the user.
@@ -173,7 +174,16 @@ impl Connection {
             // Commands and signals don't begin without a snapshot, so poll them again now.
             cx.waker().wake_by_ref();
         }
-        Ok(())
+        if self.must_restart(cx) { Err(Close::RESTART) } else { Ok(()) }
+    }
+
+    /// The commands that have arrived come first, because their page may be leaving.
+    fn must_restart(&mut self, cx: &mut Context<'_>) -> bool {
+        if !self.end.is_due(cx.waker()) {
+            return false;
+        }
+        let grace = self.grace.get_or_insert_with(|| Box::pin(sleep(CLOSE_WITHIN)));
+        self.commands.len() + self.acks.len() == 0 || grace.as_mut().poll(cx).is_ready()
     }
 
     fn read(&mut self, transport: &mut impl Transport, cx: &mut Context<'_>) -> Result<(), Close> {
@@ -280,14 +290,17 @@ impl Connection {
 
     async fn finish(self: Box<Self>, transport: impl Transport, why: Close) {
         let Self { feed, mut commands, mut acks, unsent, parts, counted, .. } = *self;
-        drop(counted);
         let mut last = Vec::from_iter(unsent);
         // axum reports a lost connection in the same way as a broken frame.
         if matches!(why.code, Code::ClientLeft | Code::Violation) {
-            tokio::join!(biased; leftovers::run(feed, commands), close(transport, last, why));
+            let finishing = Feeds::of(feed.reader().plane()).streams.finishing_sockets.enter();
+            drop(counted);
+            let rest = leftovers::run(feed, commands, why.is_goodbye);
+            tokio::join!(rest, close(transport, last, why));
+            drop(finishing);
             return;
         }
-        drop(feed);
+        drop((feed, counted));
         // A command may have caused this end. No further event comes, and its client won't ask again.
         if why.is_refusal() {
             let ack = timeout(CLOSE_WITHIN, commands.finish()).await;

@@ -126,7 +126,10 @@ impl Transport for Box<ActixSocket> {
             Some(Ok(Message::Continuation(Item::Last(part)))) => self.on_fragment(&part, true),
             Some(Ok(Message::Ping(payload))) => Ok(Incoming::Ping(payload)),
             Some(Ok(Message::Pong(payload))) => Ok(Incoming::Pong(payload)),
-            Some(Ok(Message::Close(_))) | None => Err(Close::CLIENT_LEFT),
+            Some(Ok(Message::Close(frame))) => {
+                Err(Close::by_client(frame.map(|it| it.code.into())))
+            }
+            None => Err(Close::CLIENT_LEFT),
             // A proxy may have closed only this direction, and would pass a final close code on.
             Some(Err(ProtocolError::Io(_))) if !is_too_large => Err(Close::CLIENT_LEFT),
             Some(_) => Err(Close::UNREADABLE),

@@ -73,7 +73,8 @@ impl Transport for Box<WebSocket> {
             Some(Ok(Message::Text(text))) => Ok(Incoming::Text(text.into())),
             Some(Ok(Message::Ping(_))) => Ok(Incoming::Other),
             Some(Ok(Message::Pong(payload))) => Ok(Incoming::Pong(payload)),
-            Some(Ok(Message::Close(_))) | None => Err(Close::CLIENT_LEFT),
+            Some(Ok(Message::Close(frame))) => Err(Close::by_client(frame.map(|it| it.code))),
+            None => Err(Close::CLIENT_LEFT),
             Some(Ok(Message::Binary(_)) | Err(_)) => Err(Close::UNREADABLE),
         })
     }

@@ -7,46 +7,53 @@ use std::future::poll_fn;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::feeds::Feeds;
 use crate::web::socket::commands::Commands;
 use crate::web::socket::downstream::Downstream;
+use crate::web::socket::protocol::Close;
 
 /// How long commands may go on after their socket has closed.
 pub(super) const FINISH_WITHIN: Duration = Duration::from_secs(60);
 
-pub(super) async fn run(mut feed: Downstream, mut commands: Commands) {
-    let _counted = Feeds::of(feed.reader().plane()).streams.finishing_sockets.enter();
-    let all = async {
-        poll_fn(|cx| poll_all(&mut feed, &mut commands, cx)).await;
-        commands.finish().await;
+/// A client that hasn't said goodbye may be back soon, at any nest. An old command without a key could then undo a
+/// newer one.
+const BEGIN_WITHOUT_GOODBYE_WITHIN: Duration = Duration::from_secs(2);
+
+pub(super) async fn run(mut feed: Downstream, mut commands: Commands, is_goodbye: bool) {
+    let deadline = Instant::now() + FINISH_WITHIN;
+    let begin_within = if is_goodbye { FINISH_WITHIN } else { BEGIN_WITHOUT_GOODBYE_WITHIN };
+    let outcome = timeout(begin_within, poll_fn(|cx| poll_all(&mut feed, &mut commands, cx))).await;
+    let bird = feed.reader().bird().clone();
+    drop(feed);
+    let _ = timeout_at(deadline, commands.finish()).await;
+    let cause = match &outcome {
+        Ok(Err(why)) if !why.is_refusal() => why.reason(),
+        Err(_) if is_goodbye => "they take too long",
+        _ => return,
     };
-    let _ = timeout(FINISH_WITHIN, all).await;
-    if commands.len() > 0 {
-        tracing::warn!(
-            target: "flock_actix::web",
-            bird = %feed.reader().bird(),
-            commands = commands.len(),
-            "the last commands of a client that has left are given up, because they take too long, \
-             or a bird or the store is unavailable"
-        );
-    }
+    tracing::warn!(
+        target: "flock_actix::web",
+        %bird,
+        commands = commands.len(),
+        "the last commands of a client that has left are given up: {cause}"
+    );
 }
 
 /// Is ready when no further command is to begin.
-fn poll_all(feed: &mut Downstream, commands: &mut Commands, cx: &mut Context<'_>) -> Poll<()> {
+fn poll_all(
+    feed: &mut Downstream,
+    commands: &mut Commands,
+    cx: &mut Context<'_>,
+) -> Poll<Result<(), Close>> {
     while commands.len() > 0 {
         match feed.skip_all(cx) {
-            Err(why) if why.is_refusal() => {
-                commands.drop_waiting();
-                break;
-            }
+            Err(why) if why.is_refusal() => return Poll::Ready(Err(why)),
             // Nobody reads the acknowledgement.
             _ if feed.has_started() => drop(ready!(commands.poll(cx))),
             Ok(()) => return Poll::Pending,
-            Err(_) => break,
+            Err(why) => return Poll::Ready(Err(why)),
         }
     }
-    Poll::Ready(())
+    Poll::Ready(Ok(()))
 }

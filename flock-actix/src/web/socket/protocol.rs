@@ -28,6 +28,9 @@ const MAX_PROBLEM_CHARS: usize = 300;
 /// A WebSocket's close frame has room for this many bytes of text.
 const MAX_REASON: usize = 123;
 
+/// The close code of a client that will connect again.
+const WILL_RETURN: u16 = 4000;
+
 /// A message from the client. The body of a command or a signal is decoded later, with [`body`].
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Request {
@@ -193,6 +196,8 @@ pub(super) fn ack(id: &str, outcome: Result<Bytes, HttpError>) -> Bytes {
 pub(crate) struct Close {
     pub(super) code: Code,
     reason: Cow<'static, str>,
+    /// Whether the client has closed the socket, and doesn't plan to return.
+    pub(super) is_goodbye: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -220,11 +225,16 @@ impl Close {
     pub(super) const UNREADABLE: Self = Self::violation("a message is a text of up to 64 KiB");
 
     const fn new(code: Code, reason: &'static str) -> Self {
-        Self { code, reason: Cow::Borrowed(reason) }
+        Self { code, reason: Cow::Borrowed(reason), is_goodbye: false }
     }
 
     pub(super) const fn violation(reason: &'static str) -> Self {
         Self::new(Code::Violation, reason)
+    }
+
+    /// For the client's close frame.
+    pub(super) fn by_client(code: Option<u16>) -> Self {
+        Self { is_goodbye: code != Some(WILL_RETURN), ..Self::CLIENT_LEFT }
     }
 
     /// Whether the bird takes nothing more from this client.
@@ -244,7 +254,7 @@ impl Close {
             503 | 504 => Code::TryAgain,
             _ => Code::Failure,
         };
-        Self { code, reason: error.to_string().into() }
+        Self { code, reason: error.to_string().into(), is_goodbye: false }
     }
 }
 
