@@ -12,7 +12,7 @@
 //! The other parts:
 //!
 //! - `reads`: reads rows, maps and receipts. `loader`: does so for many birds together.
-//! - `key_filter`: the receipts that needn't be read.
+//! - `key_filter`: the receipts that needn't be read. `key_listing`: makes that filter for a bird with many.
 //! - `notes`: small values that belong to the whole flock.
 //! - `history`: whether the store still has what it has confirmed.
 //! - `client`: runs each operation of the store. `outage`: whether the store works.
@@ -27,6 +27,7 @@ pub(crate) mod gate;
 pub(crate) mod held_up;
 pub(crate) mod history;
 pub(crate) mod key_filter;
+pub(crate) mod key_listing;
 mod loader;
 pub(crate) mod notes;
 pub(crate) mod outage;

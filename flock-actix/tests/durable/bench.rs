@@ -75,6 +75,8 @@ pub(crate) struct Valve {
     pub(crate) loaded: Arc<Mutex<Vec<BirdName>>>,
     /// How often nests have asked for due rows.
     pub(crate) polls: Arc<AtomicUsize>,
+    /// How often the receipts of birds were looked up or listed.
+    pub(crate) receipt_reads: Arc<AtomicUsize>,
     /// The writes of the last commit.
     pub(crate) last: Arc<Mutex<Vec<Write>>>,
     /// The key of the receipt that was written last.
@@ -115,6 +117,11 @@ impl Valve {
             is_set.await;
             self.held.fetch_sub(1, Ordering::SeqCst);
         }
+    }
+
+    fn count_receipt_read(&self, name: &BirdName) {
+        let is_bird = !name.as_str().starts_with("flock.");
+        self.receipt_reads.fetch_add(is_bird.into(), Ordering::SeqCst);
     }
 
     pub(crate) async fn row(&self, name: &str) -> Option<Row> {
@@ -215,6 +222,7 @@ impl Store for Valve {
         flock: &'a str,
         wanted: &'a [(BirdName, Bytes)],
     ) -> StoreFuture<'a, Vec<Option<Bytes>>> {
+        wanted.first().inspect(|(name, _)| self.count_receipt_read(name));
         self.memory.receipts(flock, wanted)
     }
 
@@ -225,6 +233,7 @@ impl Store for Valve {
         keys: (&'a [u8], &'a [u8]),
         bounds: Bounds,
     ) -> StoreFuture<'a, Vec<(Bytes, Receipt)>> {
+        self.count_receipt_read(name);
         self.memory.list_receipts(flock, name, keys, bounds)
     }
 

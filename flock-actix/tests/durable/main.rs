@@ -14,6 +14,7 @@
 //! - `long_polls`: hand-written handlers beside methods.
 //! - `methods`: what the macros write. `method_deploys`: methods beside other builds.
 //! - `keys`: calls with an idempotency key. `fresh`: reads that the store confirms.
+//! - `many_keys`: the reads and the memory of a bird with many keys.
 //! - `reuse`: names that are used again. `deletions`: requests that erase once, and leave nothing.
 //! - `till`: a bird with a feed, slow reminders and a shared state. `effects`: nothing leaves before
 //!   its commit. `limits`: birds that outgrow their limits.
@@ -52,6 +53,7 @@ mod lives;
 #[path = "../common/log.rs"]
 mod log;
 mod long_polls;
+mod many_keys;
 mod map;
 mod method_deploys;
 mod methods;

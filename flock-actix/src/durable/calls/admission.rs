@@ -107,7 +107,7 @@ impl Admission {
                 }
                 Ok(Finding::OtherRow) => {}
                 Ok(Finding::Receipts(keys, values)) => {
-                    turns.parts().receipts.learn(keys.into_iter().zip(values))
+                    turns.parts().receipts.learn(keys, values, turns.gate())
                 }
                 Err(error) => fail_calls(inbox, need, &error),
             }

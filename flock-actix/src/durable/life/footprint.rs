@@ -40,7 +40,7 @@ impl Footprint {
         let reminders: usize =
             reminders.map(|it| REMINDER + it.value.as_ref().map_or(0, |it| it.bytes.len())).sum();
         let stored = parts.state.weight() + parts.maps.weight() + parts.logs.weight();
-        self.charge.set(self.fixed + reminders + stored);
+        self.charge.set(self.fixed + reminders + stored + parts.receipts.weight());
         self.charge.bytes()
     }
 }

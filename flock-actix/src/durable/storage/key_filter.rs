@@ -7,26 +7,30 @@
 //! After an interruption of the store, every key is looked up until the nest has checked for lost
 //! commits.
 
+use std::collections::HashSet;
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
 use flock_proto::Time;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// A name with more receipts gets no filter, because each key makes its wake cost more.
+/// A name with more receipts gets its filter from `key_listing`, because each key makes its wake cost more.
 pub(super) const MOST_KEYS: usize = 16;
 
-/// With 64 keys, 3 of 100 new ones are looked up after all. With 256 keys, about half are.
-const BITS: usize = 512;
-const BITS_PER_KEY: u32 = 3;
+/// A filter with this many keys takes 10 MiB, and lets one of 2,400 new keys be looked up after all.
+pub(super) const MAX_KEYS: usize = 1_800_000;
+
+/// The receipts of the inbox, of keyed calls and of outboxes. Those of kept copies are too large to list.
+pub(super) const FILTERED: Range<&[u8]> = b"i".as_slice()..b"p".as_slice();
 
 /// The filter of a bird without a row expires after this time. A rival may have written a receipt and a
 /// deletion marker, and once that marker has expired, the store would accept this instance's first commit.
 const LIFE_WITHOUT_ROW: Duration = Duration::from_secs(600);
 
-/// A Bloom filter.
+/// A set of short hashes. Unlike a Bloom filter, it can grow without knowing the keys.
 pub(crate) struct KeyFilter {
-    bits: [u64; BITS / 64],
+    hashes: HashSet<u32>,
     /// A time before the keys were read.
     pub(crate) read_at: Time,
     /// Whether the bird got a row before the filter expired. The filter then never does.
@@ -34,31 +38,48 @@ pub(crate) struct KeyFilter {
 }
 
 impl KeyFilter {
-    pub(crate) fn new(keys: &[Bytes], read_at: Time, has_row: bool) -> Self {
-        let mut filter = Self { bits: Default::default(), read_at, is_lasting: has_row };
-        keys.iter().for_each(|key| filter.add(key));
-        filter
+    pub(crate) fn new<'a>(
+        keys: impl IntoIterator<Item = &'a Bytes>,
+        read_at: Time,
+        has_row: bool,
+    ) -> Self {
+        let hashes = keys.into_iter().map(|key| hash(key)).collect();
+        Self { hashes, read_at, is_lasting: has_row }
     }
 
     pub(crate) fn add(&mut self, key: &[u8]) {
-        places(key).for_each(|(word, bit)| self.bits[word] |= bit);
+        if !self.is_full() {
+            self.hashes.insert(hash(key));
+        }
+    }
+
+    /// The bytes on the heap. A slot takes five, and an eighth of the slots stay empty.
+    pub(crate) fn weight(&self) -> usize {
+        self.hashes.capacity() * 40 / 7
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.hashes.len() >= MAX_KEYS
+    }
+
+    /// Whether the filter will never exclude a key again.
+    pub(crate) fn is_spent(&self, now: impl Fn() -> Time) -> bool {
+        self.is_full() || (!self.is_lasting && now().since(self.read_at) > LIFE_WITHOUT_ROW)
     }
 
     /// Whether the bird surely has no receipt with this key. `has_row` says whether the store has confirmed a
     /// row that can't expire.
     pub(crate) fn excludes(&mut self, key: &[u8], has_row: bool, now: impl Fn() -> Time) -> bool {
-        if !self.is_lasting && now().since(self.read_at) > LIFE_WITHOUT_ROW {
+        if self.is_spent(now) {
             return false;
         }
         self.is_lasting |= has_row;
-        places(key).any(|(word, bit)| self.bits[word] & bit == 0)
+        FILTERED.contains(&key) && !self.hashes.contains(&hash(key))
     }
 }
 
-fn places(key: &[u8]) -> impl Iterator<Item = (usize, u64)> {
-    let hash = xxh3_64(key);
-    let numbers = (0..BITS_PER_KEY).map(move |n| usize::from((hash >> (16 * n)) as u16) % BITS);
-    numbers.map(|it| (it / 64, 1 << (it % 64)))
+fn hash(key: &[u8]) -> u32 {
+    xxh3_64(key) as u32
 }
 
 #[cfg(test)]
@@ -70,10 +91,19 @@ mod tests {
         let key = |n: u32| Bytes::from(format!("k{n}"));
         let start = Time::default();
         let mut filter = KeyFilter::new(&Vec::from_iter((0..16).map(key)), start, true);
-        (16..64).for_each(|n| filter.add(&key(n)));
+        (16..10_000).for_each(|n| filter.add(&key(n)));
         let mut excludes = |n: &u32| filter.excludes(&key(*n), true, || start);
-        assert_eq!((0..64).filter(&mut excludes).count(), 0);
-        assert!((1000..2000).filter(excludes).count() > 940);
+        assert_eq!((0..10_000).filter(&mut excludes).count(), 0);
+        assert!((10_000..20_000).filter(excludes).count() > 9_990);
+    }
+
+    #[test]
+    fn a_full_filter_stops_growing_and_excludes_nothing() {
+        let mut filter = KeyFilter::new(&[], Time::default(), true);
+        filter.hashes.extend(0..MAX_KEYS as u32);
+        filter.add(b"key");
+        assert_eq!((filter.hashes.len(), filter.weight()), (MAX_KEYS, 10 << 20));
+        assert!(!filter.excludes(b"key", true, Time::default));
     }
 
     #[test]

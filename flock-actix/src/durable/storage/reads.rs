@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use bytes::Bytes;
 use flock_proto::{BirdName, Time};
@@ -10,7 +11,7 @@ use tokio::sync::Semaphore;
 use crate::collections::{SortedMap, SortedSet};
 use crate::durable::format::key_space::is_item;
 use crate::durable::format::record::Record;
-use crate::durable::storage::client::{Client, Effort};
+use crate::durable::storage::client::{Client, Effort, within};
 use crate::durable::storage::key_filter::{KeyFilter, MOST_KEYS};
 use crate::durable::storage::loader::{Id, Loader};
 use crate::durable::storage::outage::Operation;
@@ -37,6 +38,10 @@ const FIRST_PAGES: usize = 4;
 /// The size of a page of receipts.
 const LISTED_BYTES: usize = 1 << 20;
 
+/// The limits of a page that no caller waits for.
+const LEISURELY_PAGE: Bounds = Bounds::new(1024, LISTED_BYTES);
+const LEISURELY_WITHIN: Duration = Duration::from_secs(30);
+
 pub(crate) type Entries = Vec<(Bytes, Bytes)>;
 
 pub(crate) struct Reads {
@@ -50,6 +55,7 @@ pub(crate) struct Reads {
     first_pages: Semaphore,
     /// One large read at a time leaves a connection, and a share of the link, to the small ones.
     large: Semaphore,
+    leisurely: Semaphore,
 }
 
 /// Asks for a row if it is small.
@@ -82,6 +88,7 @@ impl Reads {
             maps: Gauge::default(),
             first_pages: Semaphore::new(FIRST_PAGES),
             large: Semaphore::new(1),
+            leisurely: Semaphore::new(1),
             client,
         })
     }
@@ -167,6 +174,18 @@ impl Reads {
             )
         };
         self.client.patiently(read).await
+    }
+
+    /// Like [`Self::list_receipts`], for a read that only saves later ones. The nest makes one at a time, and
+    /// takes no failure for an outage.
+    pub(super) async fn list_receipts_at_leisure(
+        &self,
+        name: &BirdName,
+        keys: (&[u8], &[u8]),
+    ) -> Result<Vec<(Bytes, Receipt)>, String> {
+        let Client { store, flock, .. } = &*self.client;
+        let _permit = self.leisurely.acquire().await;
+        within(LEISURELY_WITHIN, store.list_receipts(flock, name, keys, LEISURELY_PAGE)).await
     }
 
     /// Like [`Self::load`], but tries again for as long as the client's patience lasts.

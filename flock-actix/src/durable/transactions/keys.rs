@@ -22,7 +22,7 @@ pub(super) async fn look_up(turns: &Turns, keys: &[Bytes]) -> Vec<KeyState> {
     let unknown = Vec::from_iter(keys.iter().filter(is_unknown).cloned());
     let read = timeout(LOOK_UP_WITHIN, gate.storage().reads.receipts(gate.name(), &unknown)).await;
     if let Ok(Ok(values)) = read {
-        turns.parts().receipts.learn(unknown.into_iter().zip(values));
+        turns.parts().receipts.learn(unknown, values, turns.gate());
     }
     keys.iter().map(|key| state_of(turns, key)).collect()
 }

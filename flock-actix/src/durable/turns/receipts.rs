@@ -1,6 +1,7 @@
 //! The bird's receipts as a participant of turns.
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use flock_proto::Time;
@@ -8,6 +9,7 @@ use flock_proto::Time;
 use crate::durable::format::receipts::of_inbox_row;
 use crate::durable::storage::gate::Gate;
 use crate::durable::storage::key_filter::KeyFilter;
+use crate::durable::storage::key_listing::KeyListing;
 use crate::durable::turns::participant::{Committed, Participant, Turn};
 use crate::runtime::bugs::{Bug, planted};
 use crate::store::inbox::RowId;
@@ -23,6 +25,8 @@ pub(crate) struct Receipts {
     looked_up: Time,
     found: HashMap<Bytes, Option<Bytes>>,
     filter: Option<KeyFilter>,
+    /// Set once a bird without a filter has looked up a receipt.
+    listing: Option<Box<KeyListing>>,
     /// Receipts that a look-up may not find yet, with the version that commits each.
     written: HashMap<Bytes, (Bytes, u64)>,
     by_version: VecDeque<(u64, Bytes)>,
@@ -75,8 +79,22 @@ impl Receipts {
         self.found = HashMap::new();
     }
 
-    pub(crate) fn learn(&mut self, found: impl IntoIterator<Item = (Bytes, Option<Bytes>)>) {
-        self.found.extend(found);
+    /// Takes the results of a look-up.
+    pub(crate) fn learn(&mut self, keys: Vec<Bytes>, values: Vec<Option<Bytes>>, gate: &Arc<Gate>) {
+        self.filter.take_if(|it| it.is_spent(|| gate.storage().clocks.now()));
+        if self.filter.is_none() {
+            let in_vain = values.iter().filter(|it| it.is_none()).count();
+            let mut listing = self.listing.take().unwrap_or_default();
+            self.filter = listing.advance(in_vain, self.written.keys(), gate);
+            self.listing = self.filter.is_none().then_some(listing);
+        }
+        self.found.extend(keys.into_iter().zip(values));
+    }
+
+    /// The bytes that the hashes of the keys take in memory.
+    pub(crate) fn weight(&self) -> usize {
+        self.filter.as_ref().map_or(0, KeyFilter::weight)
+            + self.listing.as_deref().map_or(0, KeyListing::weight)
     }
 
     pub(crate) fn get(&self, key: &[u8]) -> Option<Known> {
@@ -156,6 +174,7 @@ impl Participant for Receipts {
             turn.gate.rely_on_look_up(self.looked_up);
             self.found.remove(&key);
             self.filter.iter_mut().for_each(|it| it.add(&key));
+            self.listing.iter_mut().for_each(|it| it.add(&key));
             self.written.insert(key.clone(), (receipt.value.clone(), turn.version));
             self.by_version.push_back((turn.version, key.clone()));
             changes.receipts.insert(key, receipt);
