@@ -137,7 +137,7 @@ pub(crate) struct DataPlane {
     species: SpeciesTable,
     pub(crate) settings: Settings,
     pub(crate) nest: Arc<dyn NestHandle>,
-    wall: Clock,
+    pub(crate) wall: Clock,
     pub(crate) members: Members,
     pub(crate) stamps: Stamps,
     pub(crate) shutdown: Shutdown,

@@ -3,11 +3,14 @@
 //! The budget counts estimates, and not the memory of the process. That includes the application's, and
 //! doesn't shrink when birds sleep, because the allocator keeps what is freed.
 //!
-//! - `idle_birds`: chooses the birds that sleep early.
+//! - `idle_birds`: chooses the birds that sleep early. `uses`: tells the busy ones from those of a scan.
+//! - `lingering`: further limits for birds that stay awake.
 //! - `machine`: how much memory the process may use.
 
 mod idle_birds;
+mod lingering;
 mod machine;
+mod uses;
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
@@ -20,7 +23,12 @@ use tokio::time::{Instant, sleep};
 use crate::error::amounts::Size;
 pub(crate) use crate::memory::idle_birds::Candidacy;
 use crate::memory::idle_birds::{Candidates, Requests};
+pub(crate) use crate::memory::uses::{NOT_WORTH_A_MOVE, Uses};
+use crate::runtime::clock::Clock;
 use crate::runtime::lock;
+
+/// The default idle time of durable birds on demand. Waking one costs two reads, so it can be short.
+pub(crate) const DURABLE_IDLE_TIME: Duration = Duration::from_secs(60);
 
 /// The largest budget, which is also the default where the machine's memory is unknown.
 pub(crate) const MAX_BUDGET: u64 = 1 << 40;
@@ -32,6 +40,9 @@ const LAST_PAUSE: Duration = Duration::from_secs(1);
 /// Hatches wait for room at most this long, and only if a bird has ended within [`FREEING_FOR`].
 const HATCHES_WAIT: Duration = Duration::from_secs(1);
 const FREEING_FOR: Duration = Duration::from_millis(500);
+
+/// If no other bird has made room for this long, the regular ones are asked, too.
+const SPARE_REGULARS_FOR: Duration = Duration::from_millis(250);
 
 /// The nest reports a problem if it is over its budget, and nothing was freed for this long.
 const STUCK_AFTER: Duration = Duration::from_secs(5);
@@ -45,13 +56,17 @@ pub(crate) enum Usage {
     Events,
     /// The snapshots that followers haven't read yet.
     Snapshots,
+    /// The hashes of the keys that awake birds have seen.
+    Keys,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Budget {
     pub(crate) limit: usize,
+    /// Beyond this many candidates, birds stay awake only for the usual idle time.
+    most_birds: AtomicUsize,
     /// Indexed by [`Usage`].
-    used: [AtomicUsize; 3],
+    used: [AtomicUsize; 4],
     is_exceeded: Notify,
     candidates: Arc<Candidates>,
     /// While the budget is exceeded: since when, or when a bird last made room.
@@ -70,13 +85,21 @@ pub(crate) struct Charge {
 /// Half of what the process may use. The rest is for the application, for queues, and for what the
 /// estimates miss.
 pub(crate) fn default_budget() -> usize {
-    let bytes = machine::available().map_or(MAX_BUDGET, |all| (all / 2).min(MAX_BUDGET));
-    usize::try_from(bytes >> 20 << 20).unwrap_or(usize::MAX)
+    rounded(machine::available().map_or(MAX_BUDGET, |all| all / 2))
+}
+
+/// The default for a nest whose birds stay awake, and so use all of it.
+pub(crate) fn default_budget_to_fill() -> usize {
+    rounded(machine::to_fill())
+}
+
+fn rounded(bytes: u64) -> usize {
+    usize::try_from(bytes.min(MAX_BUDGET) >> 20 << 20).unwrap_or(usize::MAX)
 }
 
 impl Budget {
     pub(crate) fn new(limit: usize) -> Arc<Self> {
-        Arc::new(Self { limit, ..Self::default() })
+        Arc::new(Self { limit, most_birds: usize::MAX.into(), ..Self::default() })
     }
 
     pub(crate) fn used_by(&self, usage: Usage) -> usize {
@@ -88,8 +111,8 @@ impl Budget {
     }
 
     /// Lets the bird of this task be asked to sleep early.
-    pub(crate) fn enlist(&self, task: &std::task::Waker) -> Candidacy {
-        self.candidates.enlist(task)
+    pub(crate) fn enlist(&self, task: &std::task::Waker, uses: Option<Arc<Uses>>) -> Candidacy {
+        self.candidates.enlist(task, uses)
     }
 
     /// Resolves when another bird may hatch. Birds could otherwise wake faster than others can save.
@@ -112,7 +135,7 @@ impl Budget {
     }
 
     /// Asks idle birds to sleep whenever the budget is exceeded, for ever.
-    pub(crate) async fn enforce(self: Arc<Self>) {
+    pub(crate) async fn enforce(self: Arc<Self>, clock: Clock) {
         let mut requests = Requests::default();
         loop {
             self.is_exceeded.notified().await;
@@ -122,8 +145,9 @@ impl Budget {
                     progress = Instant::now();
                 }
                 *lock(&self.progress) = Some(progress);
+                let spares_at = (progress.elapsed() < SPARE_REGULARS_FOR).then(|| clock.now());
                 // A little more than needed, so that not each hatch causes a search.
-                requests.ask(&self.candidates, excess + self.limit / 64);
+                requests.ask(&self.candidates, excess + self.limit / 64, spares_at);
                 if let Some(used) = self.lasting_excess().filter(|_| !is_reported) {
                     is_reported = true;
                     tracing::warn!("{}", describe_excess(used, self.limit));

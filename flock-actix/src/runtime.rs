@@ -14,7 +14,6 @@ pub(crate) mod loan;
 pub(crate) mod log_interest;
 pub(crate) mod panics;
 pub(crate) mod persistent_actor;
-#[cfg(feature = "metrics")]
 pub(crate) mod process;
 pub(crate) mod signals;
 pub(crate) mod sockets;

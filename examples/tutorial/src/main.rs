@@ -28,6 +28,7 @@ async fn main() -> anyhow::Result<()> {
         .store("sqlite:cafe.db")
         .species::<Order>()
         .view::<Orders>()
+        .stay_awake() // idle orders sleep only when memory is short
         .settings(Settings::from_env()?) // the variables FLOCK_*
         .join()
         .await?;

@@ -697,7 +697,11 @@ impl Builder {
         if let Some(storage) = storage.clone() {
             executors.at(None).spawn(lost_store::watch(plane.clone(), storage, core.clone()));
         }
-        executors.at(None).spawn(core.clone().until_closed(plane.memory.clone().enforce()));
+        executors.at(None).spawn(core.clone().until_closed(plane.memory.clone().enforce(clock)));
+        if plane.settings.stays_awake {
+            let watch = plane.memory.clone().limit_lingering(clock);
+            executors.at(None).spawn(core.clone().until_closed(watch));
+        }
         if let Some(listener) = listener {
             links.accept(listener);
             links.keep_alive();

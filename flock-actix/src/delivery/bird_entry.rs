@@ -239,7 +239,7 @@ impl State {
         })
     }
 
-    fn has_news(&self) -> bool {
+    pub(super) fn has_news(&self) -> bool {
         self.instance.is_none() || self.rare.as_ref().is_some_and(|rare| !rare.commands.is_empty())
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flock_proto::{BirdName, Route, View};
+use flock_proto::{BirdName, NestState, Route, View};
 
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
@@ -57,6 +57,13 @@ impl DataPlane {
     /// Applies `Effect::Publish`: from now on, calls are routed by this membership view.
     pub(crate) fn publish(&self, view: Arc<View>) {
         let before = self.members.replace(view.clone());
+        if self.settings.stays_awake {
+            let hosts =
+                view.members().iter().filter(|it| it.state == NestState::Up && it.weight > 0);
+            self.memory.share_names_among(
+                hosts.flat_map(|it| &it.profile).filter(|it| !it.durable.is_empty()).count(),
+            );
+        }
         if before.fingerprint() == view.fingerprint() {
             return;
         }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use actix::Message;
-use flock_proto::{BirdName, CheckpointFailure, EndWhy, Fence, Input, NestName, Why};
+use flock_proto::{BirdName, CheckpointFailure, EndWhy, Fence, Input, NestName, SpeciesId, Why};
 
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase, InstanceHandle};
@@ -254,6 +254,25 @@ impl Instances<'_> {
         if let Some(order) = entry.with(|state| state.next().take()) {
             self.hatch(order);
         }
+    }
+
+    /// Removes a durable bird that has ended for a move, and leaves it asleep in the store. Returns `false` if
+    /// a message or a command has arrived meanwhile. The bird must then move after all.
+    pub(crate) fn give_name_back(
+        self,
+        entry: &Arc<BirdEntry>,
+        fence: Fence,
+        species: SpeciesId,
+    ) -> bool {
+        self.0.table.enter(entry, BirdPhase::Gone, |state| {
+            let is_unwanted = state.inbox.is_empty() && !state.has_news();
+            if is_unwanted {
+                // `Idled` would leave the record to the new owner, which would take the bird for a lost one.
+                self.0.nest.submit(Input::Displaced { name: entry.name.clone(), fence, species });
+            }
+            is_unwanted
+        });
+        entry.is_gone()
     }
 
     /// Removes an idle instance. Messages that have arrived meanwhile stay in the mailbox, in order.

@@ -32,6 +32,8 @@ pub(crate) struct Settings {
     pub(crate) snapshot_bytes: usize,
     /// The nest's budget of memory.
     pub(crate) memory_bytes: usize,
+    /// Whether durable birds on demand stay awake until that budget is used up.
+    pub(crate) stays_awake: bool,
     /// How long this nest keeps forwarding a bird's calls after the bird has moved away.
     pub(crate) forward_for: Duration,
     /// Default deadline of calls. Also the longest time that a cast may take to reach its bird.
@@ -65,6 +67,11 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
+    /// The part of the leave timeout in which unused birds go to sleep, before the others move.
+    pub(crate) fn time_to_dismiss(&self) -> Duration {
+        if self.stays_awake { self.leave_timeout / 10 } else { Duration::ZERO }
+    }
+
     /// The last value of this type that was passed to `Builder::data`.
     pub(crate) fn data<T: 'static>(&self) -> anyhow::Result<&T> {
         let value = self.data.iter().rev().find_map(|it| it.downcast_ref());
@@ -87,6 +94,7 @@ impl Default for Settings {
             leave_timeout: Duration::from_secs(30),
             snapshot_bytes: 1 << 20,
             memory_bytes: memory::default_budget(),
+            stays_awake: false,
             forward_for: Duration::from_secs(30),
             call_deadline: Duration::from_secs(5),
             shed_after: None,

@@ -55,6 +55,9 @@ pub(crate) struct Species {
     /// Returns the wire name of the message with this type, if the species accepts it.
     pub(crate) message_of_type: fn(TypeId) -> Option<&'static str>,
     pub(crate) rules: flock_proto::SpeciesRules,
+    pub(crate) sleep: Sleep,
+    /// How many birds have woken from the store on this nest.
+    pub(crate) wakes: AtomicU64,
     /// Whether this species uses checkpoints (copies of a bird's state that another nest holds).
     pub(crate) has_checkpoints: bool,
     /// Returns the wire name of a message that the species accepts.
@@ -68,6 +71,16 @@ pub(crate) struct Species {
     pub(crate) outage: Outage,
     /// How many times birds of this species were restarted on this nest, indexed by [`Restart`].
     pub(crate) restarts: [AtomicU64; 4],
+}
+
+/// When the idle birds of a species sleep.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Sleep {
+    /// After the idle time that was set, or never if there is none.
+    AsSet,
+    /// After the default time of durable birds on demand.
+    AfterDefaultTime,
+    WhenMemoryIsShort,
 }
 
 /// Why a bird hatches again.

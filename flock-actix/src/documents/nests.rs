@@ -61,6 +61,10 @@ for_clients! {
         pub restarts: u64,
         #[serde(default)]
         pub failing: u64,
+        #[serde(default)]
+        pub wakes: u64,
+        #[serde(default)]
+        pub could_stay_awake: bool,
         pub messages: Vec<Named<CallFigures>>,
         #[serde(flatten)]
         pub all: CallFigures,

@@ -30,6 +30,7 @@ use crate::durable::handle::EngineHandle;
 use crate::durable::jobs::runner::JobRunner;
 use crate::durable::life::footprint::Footprint;
 use crate::durable::life::loaded::Loaded;
+use crate::durable::life::stay::Stay;
 use crate::durable::outbox::dispatcher;
 use crate::durable::reminders::runner::ReminderRunner;
 use crate::durable::sleepers::due::WOKEN_AGAIN_WITHIN;
@@ -38,6 +39,7 @@ use crate::durable::turns::machine::{End, Halt};
 use crate::error::CallError;
 use crate::flock::Flock;
 use crate::in_flight::InFlight;
+use crate::memory::Uses;
 
 /// A bird yields once it has encoded this much of its state in one poll. The store then commits the first
 /// changes while the bird makes the next, and the other birds of the thread get their turn.
@@ -51,6 +53,7 @@ pub(crate) struct Engine {
     in_flight: Rc<InFlight>,
     admission: RefCell<Admission>,
     answers: Answers,
+    stay: Option<Stay>,
     /// The bird's version before the first message of this poll.
     first_version: Cell<u64>,
     /// Whether a transaction has taken the bird since its jobs and waiters last had their turn.
@@ -96,6 +99,7 @@ impl Engine {
             turns: loaded.turns.clone(),
             admission: Admission::new(loaded.epoch).into(),
             answers: Answers::new(loaded.turns.clone()),
+            stay: Stay::new(&loaded, &entry.home),
             loaded,
             entry,
             handlers,
@@ -242,6 +246,7 @@ impl Engine {
             return false;
         }
         driven.has_fired = true;
+        self.uses().inspect(|it| it.note(entry.home.now()));
         reminders.fire(turns, actor, &entry.home, in_flight, task.waker()).is_ready()
     }
 
@@ -384,6 +389,12 @@ impl Engine {
     #[inline]
     pub(crate) fn message_in(envelope: &Envelope) -> MessageId {
         Wrapped::of(envelope).map_or_else(|| envelope.info().message, |it| it.message)
+    }
+
+    /// Set on a nest whose birds stay awake.
+    #[inline]
+    pub(crate) fn uses(&self) -> Option<&Arc<Uses>> {
+        self.stay.as_ref().map(|it| &it.uses)
     }
 
     pub(crate) fn handle(&self) -> EngineHandle {

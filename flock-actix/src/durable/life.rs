@@ -2,11 +2,13 @@
 //!
 //! - `stored_bird`: loads the row before each instance, and waits for the last commit after it.
 //! - `loaded`: what an instance has found. `footprint`: how much memory it takes.
+//! - `stay`: what an instance needs to stay awake until memory is short.
 //! - `wake_ups`: pauses a bird whose hatch kills its process.
 //! - `row_end`: stops or erases a row from outside its instance.
 
 pub(crate) mod footprint;
 pub(crate) mod loaded;
 pub(crate) mod row_end;
+pub(crate) mod stay;
 pub(crate) mod stored_bird;
 mod wake_ups;

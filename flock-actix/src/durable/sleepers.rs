@@ -32,6 +32,7 @@ use std::sync::Arc;
 
 use crate::durable::sleepers::lull::Lull;
 use crate::durable::sleepers::pace::Pace;
+use crate::durable::storage::spot_checks;
 use crate::durable::tasks::Tasks;
 
 /// Starts the tasks that wake birds. They end when the nest shuts down.
@@ -40,6 +41,10 @@ pub(super) fn start(Tasks { plane, core, storage, thread }: Tasks<'_>) {
     thread.spawn(due::wake_when_due(pace.clone(), Lull::new(pace.clone(), core.clone())));
     thread.spawn(failing::keep_searching(pace.clone()));
     thread.spawn(strays::keep_looking(plane.clone(), core.clone(), storage.clone()));
+    if plane.settings.stays_awake {
+        let checks = spot_checks::keep_checking(storage.clone(), plane.wall);
+        thread.spawn(core.clone().until_closed(checks));
+    }
     for species in plane.all_species().filter(|species| species.rules.durable) {
         if !species.schedules.is_empty() {
             thread.spawn(scheduled::keep_running(plane.clone(), species.name));

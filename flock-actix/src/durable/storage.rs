@@ -15,6 +15,7 @@
 //! - `key_filter`: the receipts that needn't be read. `key_listing`: makes that filter for a bird with many.
 //! - `notes`: small values that belong to the whole flock.
 //! - `history`: whether the store still has what it has confirmed.
+//! - `spot_checks`: whether the birds that stay awake still match their rows.
 //! - `client`: runs each operation of the store. `outage`: whether the store works.
 //! - `trust`: whether another instance of a bird may have run unnoticed.
 //! - `clocks`: the times by which birds work. `warned`: the warnings that were given.
@@ -33,6 +34,7 @@ pub(crate) mod notes;
 pub(crate) mod outage;
 pub(crate) mod queues;
 pub(crate) mod reads;
+pub(crate) mod spot_checks;
 pub(crate) mod trust;
 pub(crate) mod version;
 pub(super) mod warned;
@@ -59,6 +61,7 @@ use crate::durable::storage::committer::Committer;
 use crate::durable::storage::history::History;
 use crate::durable::storage::queues::Lane;
 use crate::durable::storage::reads::Reads;
+use crate::durable::storage::spot_checks::SpotChecks;
 use crate::durable::storage::warned::Warned;
 use crate::durable::strays::KnownStrays;
 use crate::durable::transactions::nest_transactions::NestTransactions;
@@ -75,6 +78,7 @@ pub(crate) struct Storage {
     pub(crate) client: Arc<Client>,
     pub(crate) reads: Arc<Reads>,
     pub(crate) history: Arc<History>,
+    spot_checks: SpotChecks,
     pub(crate) committer: Arc<Committer>,
     pub(crate) keep_copies_for: Duration,
 
@@ -110,6 +114,7 @@ impl Storage {
             deaths: Deaths::new(client.clocks.clone()),
             keep_copies_for,
             history,
+            spot_checks: SpotChecks::default(),
             client,
             outboxes: Backlog::default(),
             inbox: NestInbox::default(),

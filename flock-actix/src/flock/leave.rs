@@ -3,6 +3,8 @@
 //! The first call to `Flock::leave` spawns a task on the nest's control thread. The task keeps
 //! running even if that caller stops waiting, and all callers get the same outcome.
 //!
+//! Birds that stay awake unused go to sleep first. Then:
+//!
 //! 1. The nest publishes the state `Leaving`. That takes it off the hash ring, so its birds move.
 //! 2. The core waits until the others have all that they need, or until `leave_timeout`. The
 //!    remaining birds then get up to a second to end.
@@ -21,6 +23,7 @@ use crate::durable::jobs::limits::recorder;
 use crate::durable::transactions::orphans;
 use crate::error::RequestError;
 use crate::flock::parts::NestParts;
+use crate::memory::NOT_WORTH_A_MOVE;
 
 /// The deadline for the request that tells the core to leave the flock. It is effectively infinite,
 /// because `Builder::leave_timeout` expires much earlier.
@@ -98,6 +101,7 @@ impl NestParts {
     /// The threads keep running.
     async fn hand_over(&self) -> Result<Departure, RequestError> {
         tracing::info!("this nest is leaving the flock");
+        self.dismiss_unused_birds().await;
         if let Some(storage) = &self.storage {
             // The rest of the time is for the birds' calls, their last commits and their moves.
             storage.jobs.leave.begin(self.plane.settings.leave_timeout / 3 * 2);
@@ -126,6 +130,16 @@ impl NestParts {
              cut_off the unfinished attempts at jobs)"
         );
         Ok(Departure { left_behind, cut_off })
+    }
+
+    /// Calls to the busy birds would otherwise wait until the nests have listed all the unused ones to each other.
+    async fn dismiss_unused_birds(&self) {
+        let plane = &self.plane;
+        if plane.settings.stays_awake {
+            let dismissed = plane.memory.dismiss(NOT_WORTH_A_MOVE, 0, plane.wall);
+            // The rest sleep when they are told to move.
+            let _ = tokio::time::timeout(plane.settings.time_to_dismiss(), dismissed).await;
+        }
     }
 
     /// Stores when this nest's attempts have begun. A store that fails doesn't delay the leave.

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::collections::{SortedMap, btree_map};
+use crate::delivery::species::Sleep;
 use crate::documents::nests::{self, CallFigures, Named};
 use crate::flock::Flock;
 use crate::inspector::rates::{Tally, Window, is_failure};
@@ -29,6 +30,10 @@ struct Species {
     restarts: u64,
     /// The birds whose jobs, reminders or returns keep failing.
     failing: u64,
+    /// How often a bird has woken from the store.
+    wakes: u64,
+    /// Whether `Builder::stay_awake` would apply to the species, and a nest lacks it.
+    could_stay_awake: bool,
     messages: SortedMap<String, CallFigures>,
 }
 
@@ -60,6 +65,8 @@ impl Windows {
                 birds: btree_map(birds.map(|((_, state), it)| ((*state).into(), *it as u64))),
                 restarts: species.restarts.iter().map(|count| count.load(Relaxed)).sum(),
                 failing: failing.get(species.name).map_or(0, |it| *it as u64),
+                wakes: species.wakes.load(Relaxed),
+                could_stay_awake: species.sleep == Sleep::AfterDefaultTime,
                 messages: species.handled.all().map(handled).collect(),
             };
             all.insert(species.name.into(), figures);
@@ -97,6 +104,8 @@ impl AllSpecies {
             species.durable |= more.durable;
             species.restarts = species.restarts.saturating_add(more.restarts);
             species.failing = species.failing.saturating_add(more.failing);
+            species.wakes = species.wakes.saturating_add(more.wakes);
+            species.could_stay_awake |= more.could_stay_awake;
             merge_counts(&mut species.birds, &more.birds);
             for (message, calls) in &more.messages {
                 species.messages.entry(message.clone()).or_default().merge(calls);
@@ -111,12 +120,32 @@ impl AllSpecies {
     /// The answer to `/api/species`.
     pub(super) fn document(self) -> Value {
         let species = self.0.into_iter().map(|(name, species)| {
-            let Species { renamed_to, durable, birds, restarts, failing, messages } = species;
+            let Species {
+                renamed_to,
+                durable,
+                birds,
+                restarts,
+                failing,
+                wakes,
+                could_stay_awake,
+                messages,
+            } = species;
             let mut all = CallFigures::default();
             messages.values().for_each(|calls| all.merge(calls));
             let messages =
                 messages.into_iter().map(|(name, figures)| Named { name, figures }).collect();
-            nests::Species { name, renamed_to, durable, birds, restarts, failing, messages, all }
+            nests::Species {
+                name,
+                renamed_to,
+                durable,
+                birds,
+                restarts,
+                failing,
+                wakes,
+                could_stay_awake,
+                messages,
+                all,
+            }
         });
         json!(species.collect::<Vec<_>>())
     }

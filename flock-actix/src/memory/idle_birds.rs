@@ -1,16 +1,23 @@
 //! Chooses the birds that sleep early, by the CLOCK algorithm: a hand goes round all candidates, and asks
 //! those that weren't used since it last came by. Unlike a list in the order of use, that costs a message
 //! no lock.
+//!
+//! A scan makes the hand go round faster than busy birds are called. So on a nest whose birds stay awake, the
+//! hand spares the [regular](Uses::is_regular) birds. They may take three quarters of the room. The rest gives
+//! other birds the time to become regular.
 
+use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU8, AtomicUsize};
 use std::sync::{Arc, Mutex};
 use std::task::Waker;
 use std::time::Duration;
 
+use flock_proto::Time;
 use slab::Slab;
 use tokio::time::Instant;
 
+use crate::memory::uses::Uses;
 use crate::runtime::lock;
 
 /// A bird that hasn't ended this long after it was asked no longer keeps others from being asked.
@@ -24,10 +31,11 @@ const SAVING: u8 = 3;
 const ENDED: u8 = 4;
 
 #[derive(Debug)]
-struct Candidate {
+pub(super) struct Candidate {
     state: AtomicU8,
     bytes: AtomicUsize,
     task: Waker,
+    uses: Option<Arc<Uses>>,
 }
 
 impl Candidate {
@@ -43,23 +51,69 @@ pub(super) struct Candidates(Mutex<Clock>);
 struct Clock {
     slots: Slab<Arc<Candidate>>,
     hand: usize,
+    shares: Shares,
+}
+
+/// The bytes that the hand has passed in this round.
+#[derive(Debug, Default)]
+struct Shares {
+    all: usize,
+    regular: usize,
+    /// What the regular birds had beyond their share in the last round, and haven't given up yet.
+    surplus: usize,
+}
+
+impl Shares {
+    fn begin_round(&mut self) {
+        *self = Self { surplus: self.regular.saturating_sub(self.all / 4 * 3), ..Self::default() };
+    }
 }
 
 impl Candidates {
-    pub(super) fn enlist(self: &Arc<Self>, task: &Waker) -> Candidacy {
+    pub(super) fn enlist(self: &Arc<Self>, task: &Waker, uses: Option<Arc<Uses>>) -> Candidacy {
         let (state, bytes) = (AtomicU8::new(USED), AtomicUsize::new(0));
-        let own = Arc::new(Candidate { state, bytes, task: task.clone() });
+        let own = Arc::new(Candidate { state, bytes, task: task.clone(), uses });
         let slot = lock(&self.0).slots.insert(own.clone());
         Candidacy { all: self.clone(), slot, own }
     }
 
+    pub(super) fn count(&self) -> usize {
+        lock(&self.0).slots.len()
+    }
+
+    pub(super) fn slots(&self) -> Range<usize> {
+        0..lock(&self.0).slots.capacity()
+    }
+
     /// Moves the hand by one slot. Returns the candidate there if it is to be asked.
-    fn advance(&self) -> Option<Arc<Candidate>> {
-        let Clock { slots, hand } = &mut *lock(&self.0);
+    fn advance(&self, spares_at: Option<Time>) -> Option<Arc<Candidate>> {
+        let Clock { slots, hand, shares } = &mut *lock(&self.0);
         *hand = (*hand + 1).checked_rem(slots.capacity())?;
+        if *hand == 0 {
+            shares.begin_round();
+        }
         let candidate = slots.get(*hand)?;
-        (!candidate.change(USED, UNUSED) && candidate.change(UNUSED, ASKED))
-            .then(|| candidate.clone())
+        let is_regular =
+            candidate.uses.as_ref().zip(spares_at).is_some_and(|(it, now)| it.is_regular(now));
+        let is_asked = !candidate.change(USED, UNUSED)
+            && (!is_regular || shares.surplus > 0)
+            && candidate.change(UNUSED, ASKED);
+        let bytes = candidate.bytes.load(Relaxed);
+        shares.all += bytes;
+        if is_regular && is_asked {
+            shares.surplus = shares.surplus.saturating_sub(bytes);
+        } else if is_regular {
+            shares.regular += bytes;
+        }
+        is_asked.then(|| candidate.clone())
+    }
+
+    /// Returns the candidate in this slot if it has lingered for this long, and so is to be asked.
+    pub(super) fn dismiss(&self, slot: usize, time: Duration, now: Time) -> Option<Arc<Candidate>> {
+        let candidate = lock(&self.0).slots.get(slot)?.clone();
+        let is_asked = candidate.uses.as_ref()?.has_lingered(time, now)
+            && (candidate.change(USED, ASKED) || candidate.change(UNUSED, ASKED));
+        is_asked.then_some(candidate)
     }
 }
 
@@ -121,16 +175,24 @@ impl Requests {
     }
 
     /// Asks birds until all that are expected to sleep free this much, or the hand has gone round once.
-    pub(super) fn ask(&mut self, candidates: &Candidates, bytes: usize) {
+    /// Spares the birds that are regular at the time `spares_at`.
+    pub(super) fn ask(&mut self, candidates: &Candidates, bytes: usize, spares_at: Option<Time>) {
         let mut expected: usize = self.0.iter().map(|(bird, _)| bird.bytes.load(Relaxed)).sum();
-        let (now, slots) = (Instant::now(), lock(&candidates.0).slots.capacity());
-        let mut unused = (0..slots).filter_map(|_| candidates.advance());
+        let mut unused = candidates.slots().filter_map(|_| candidates.advance(spares_at));
         while expected < bytes
             && let Some(bird) = unused.next()
         {
             expected += bird.bytes.load(Relaxed);
-            bird.task.wake_by_ref();
-            self.0.push((bird, now));
+            self.add(bird);
         }
+    }
+
+    pub(super) fn add(&mut self, asked: Arc<Candidate>) {
+        asked.task.wake_by_ref();
+        self.0.push((asked, Instant::now()));
+    }
+
+    pub(super) const fn count(&self) -> usize {
+        self.0.len()
     }
 }

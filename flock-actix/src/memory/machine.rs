@@ -8,6 +8,25 @@ pub(super) fn available() -> Option<u64> {
     available_below(Path::new("/"))
 }
 
+/// How much a nest may fill with idle birds. A machine without a limit may also run other nests, and the database.
+pub(super) fn to_fill() -> u64 {
+    let root = Path::new("/");
+    share_to_fill(available_below(root), physical(root))
+}
+
+/// How much a process with this budget may hold: its container's limit, or a third of a machine without one.
+pub(super) fn for_process(budget: u64) -> u64 {
+    match available() {
+        Some(all) if Some(all) == physical(Path::new("/")) => (2 * budget).clamp(all / 3, all),
+        limit => limit.unwrap_or(u64::MAX),
+    }
+}
+
+fn share_to_fill(available: Option<u64>, physical: Option<u64>) -> u64 {
+    let parts = if available == physical { 8 } else { 2 };
+    available.map_or(1 << 30, |all| all / parts)
+}
+
 fn available_below(root: &Path) -> Option<u64> {
     let groups = read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
     let limits = groups.lines().filter_map(|line| limit_of_group(root, line));
@@ -53,6 +72,13 @@ mod tests {
             std::fs::write(path, text).expect("a file");
         }
         available_below(root.path())
+    }
+
+    #[test]
+    fn idle_birds_get_half_of_a_container_an_eighth_of_a_machine_and_otherwise_a_fixed_amount() {
+        assert_eq!(share_to_fill(Some(512), Some(8192)), 256);
+        assert_eq!(share_to_fill(Some(8192), Some(8192)), 1024);
+        assert_eq!(share_to_fill(None, None), 1 << 30);
     }
 
     #[test]

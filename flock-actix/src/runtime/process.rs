@@ -1,9 +1,8 @@
 //! What the whole process uses of the machine.
 
-use std::time::Duration;
-
 /// The CPU time of all threads since the process began. `None` except on Linux and macOS.
-pub(crate) fn cpu_time() -> Option<Duration> {
+#[cfg(feature = "metrics")]
+pub(crate) fn cpu_time() -> Option<std::time::Duration> {
     #[cfg(any(target_os = "linux", target_os = "macos"))]
     return rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime).try_into().ok();
     #[cfg(not(any(target_os = "linux", target_os = "macos")))]

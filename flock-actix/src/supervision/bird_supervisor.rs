@@ -19,7 +19,7 @@ use crate::delivery::handled::Handled;
 use crate::delivery::instances::{InstanceOrder, StartInstances};
 use crate::delivery::orders::InstanceEnd;
 use crate::delivery::save_limit::SaveLimit;
-use crate::delivery::species::{HatchLimit, Outage, Species};
+use crate::delivery::species::{HatchLimit, Outage, Sleep, Species};
 use crate::flock::Flock;
 use crate::reminders::reminder::Reminder;
 use crate::runtime::heap;
@@ -85,6 +85,8 @@ pub(crate) fn species<B: Bird>() -> Species {
             durable: B::DURABLE,
             spread: B::MIGRATION.is_some_and(|migration| migration.standby.spread),
         },
+        sleep: Sleep::AsSet,
+        wakes: 0.into(),
         has_checkpoints: B::MIGRATION.is_some_and(|migration| migration.standby.is_on()),
         has_methods: handlers.has(|it| it.is_method),
         has_inbox: handlers.has(|it| it.inbox.is_some()),

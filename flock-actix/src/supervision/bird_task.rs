@@ -99,6 +99,11 @@ impl Running {
     /// Handles the end of the instance, and hatches the next one.
     async fn end(self, end: InstanceEnd) -> Option<Self> {
         let Self { mut restarter, instance } = self;
+        if matches!(end, InstanceEnd::Departed(Suspension::Move, _))
+            && restarter.is_unused(&instance)
+        {
+            restarter.rare().skips_move = true;
+        }
         let end = match end {
             InstanceEnd::Stopped(..) | InstanceEnd::Departed(..) | InstanceEnd::Idle => {
                 restarter.wind_down(instance, end).await
@@ -147,6 +152,8 @@ pub(super) struct Rare {
     merges: Vec<Bytes>,
     /// Set if the bird is durable.
     stored: Option<Box<StoredBird>>,
+    /// Whether the bird was told to move, and sleeps instead.
+    pub(super) skips_move: bool,
     /// For a species that rehatches: whether the next instance replaces a superseded one.
     pub(super) is_superseded: bool,
     /// For a species that rehatches: when the last hatch began.

@@ -2,6 +2,7 @@
 //! save. The bird goes on running in that queue, and leaves it when it has something to do.
 //!
 //! A durable bird also joins the queue before its time if the nest's budget of memory asks it to.
+//! One that stays awake joins it only then, and has no timer.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use crate::bird::shared::Shared;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::ending::Ending;
 use crate::delivery::save_limit::SaveTurn;
-use crate::memory::{Budget, Candidacy};
+use crate::memory::{Budget, Candidacy, Uses};
 use crate::older;
 use crate::supervision::idle_save::IdleSave;
 
@@ -29,6 +30,7 @@ const COARSEST_GRID: Duration = Duration::from_millis(50);
 
 pub(super) struct IdleTimer {
     tick: Duration,
+    stays_awake: bool,
     /// `None` until the first poll.
     sleep: Option<Pin<Box<Sleep>>>,
     /// The ticks since the bird was last busy.
@@ -44,7 +46,15 @@ pub(super) struct IdleTimer {
 impl IdleTimer {
     pub(super) fn new(idle_after: Duration) -> Box<Self> {
         let tick = (idle_after / TICKS).max(Duration::from_millis(1));
-        Box::new(Self { tick, sleep: None, quiet_ticks: 0, early: None, turn: None, _save: None })
+        Box::new(Self {
+            tick,
+            stays_awake: false,
+            sleep: None,
+            quiet_ticks: 0,
+            early: None,
+            turn: None,
+            _save: None,
+        })
     }
 
     /// Notes that the bird is in use.
@@ -55,8 +65,15 @@ impl IdleTimer {
     }
 
     /// Lets the budget ask this bird to sleep, which would free these bytes.
-    pub(super) fn may_sleep_early(&mut self, budget: &Budget, bytes: usize, task: &Waker) {
-        self.early.get_or_insert_with(|| budget.enlist(task)).set_bytes(bytes);
+    pub(super) fn may_sleep_early(
+        &mut self,
+        budget: &Budget,
+        bytes: usize,
+        uses: Option<&Arc<Uses>>,
+        task: &Waker,
+    ) {
+        self.stays_awake = uses.is_some_and(|it| it.stays_awake);
+        self.early.get_or_insert_with(|| budget.enlist(task, uses.cloned())).set_bytes(bytes);
     }
 
     /// Returns true if the bird has begun to save. Must always be called from the same task.
@@ -68,7 +85,8 @@ impl IdleTimer {
         shared: &Shared,
         task: &mut TaskContext<'_>,
     ) -> bool {
-        let is_tick = self.sleep.as_ref().is_none_or(|sleep| sleep.is_elapsed());
+        let is_tick =
+            !self.stays_awake && self.sleep.as_ref().is_none_or(|sleep| sleep.is_elapsed());
         if (!is_tick && !self.is_asked() && self.turn.is_none()) || actor.is_waiting() {
             return false;
         }

@@ -15,6 +15,8 @@
 //! 6. The core learns of the end. Only now may another instance hatch.
 //!
 //! An idle bird saves while it still runs, because it may stay awake. It then takes steps 4 to 6.
+//!
+//! A bird that stays awake unused goes to sleep when it is told to move. It takes steps 2 to 6.
 
 use std::future::{pending, poll_fn};
 use std::sync::Arc;
@@ -22,7 +24,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::{EndWhy, Event};
+use flock_proto::{EndWhy, Event, Profile};
 use tokio::time::sleep;
 
 use crate::delivery::bird_entry::BirdPhase;
@@ -32,6 +34,8 @@ use crate::delivery::species::Restart;
 use crate::durable::life::stored_bird::StoredBird;
 use crate::error::amounts::check_size;
 use crate::feeds::Feeds;
+use crate::memory::NOT_WORTH_A_MOVE;
+use crate::older;
 use crate::supervision::bird_task::Restarter;
 use crate::supervision::drain::Drain;
 use crate::supervision::failures::Failures;
@@ -85,11 +89,40 @@ impl Restarter {
         }
         // The nest's core must learn that the bird hatched before it learns of the bird's end.
         hatch_reports::flush();
+        if matches!(end, InstanceEnd::Departed(_, None)) && self.skips_move() {
+            let instances = self.plane().instances();
+            if instances.give_name_back(
+                self.entry(),
+                self.commands.fence(),
+                self.blueprint.handlers.id,
+            ) {
+                return true;
+            }
+        }
         let now = self.plane().now();
         let log = self.rare.as_ref().and_then(|rare| rare.crashes.as_ref());
         let crashes = log.map(|log| log.ages(now)).unwrap_or_default();
         self.plane().instances().instance_ended(self.entry(), self.commands.fence(), end, crashes);
         true
+    }
+
+    /// Whether this instance runs only because its nest keeps birds awake, and its name may leave the registry.
+    pub(super) fn is_unused(&self, instance: &Instance) -> bool {
+        let Some(engine) = instance.engine() else { return false };
+        let view = self.plane().view();
+        let species = self.blueprint.handlers.id;
+        // Only the bird's record keeps such a nest from starting it anew, without its state.
+        let lacks_store = |it: &Profile| it.species.contains(&species) && !it.is_durable(species);
+        engine.uses().is_some_and(|it| it.has_lingered(NOT_WORTH_A_MOVE, self.plane().now()))
+            && self.entry().may_sleep()
+            && !instance.shared.has_work()
+            && !engine.awaits_slot()
+            && !older::may_include_0_1_0(&view)
+            && !view.members().iter().filter_map(|it| it.profile.as_deref()).any(lacks_store)
+    }
+
+    fn skips_move(&self) -> bool {
+        self.rare.as_ref().is_some_and(|it| it.skips_move)
     }
 
     /// Prepares the next hatch of a bird whose species rehatches.
@@ -217,6 +250,7 @@ impl Restarter {
         }
         let continues =
             !matches!(end, InstanceEnd::Stopped(EndWhy::Stopped | EndWhy::LeftBehind, _));
+        let why = if self.skips_move() { Ending::Idle } else { why };
         let why = self.latest_ending(instance, why).await;
         let turn = LastTurn::announce(instance, self.entry().clone(), why);
         let ended = match Drain::new(instance, &self.commands, suspension).run().await {

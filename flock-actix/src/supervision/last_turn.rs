@@ -71,7 +71,7 @@ impl LastTurn {
         let turn = Rc::new(Self {
             entry,
             in_flight: instance.shared.in_flight().clone(),
-            notice: Cell::new(Some(why)),
+            notice: Cell::new(Some(why).filter(|why| *why != Ending::Idle)),
             stage: Cell::new(Stage::Draining),
             snapshot: Cell::new(None),
         });
@@ -135,7 +135,21 @@ impl LastTurn {
         merge_states(actor, &self.entry, &self.in_flight);
         Script::after(async move {
             let turn = self.wait_for_turn(plan).await;
-            Script::act(move |actor| self.save(actor, turn, plan))
+            Script::act(move |actor| match turn {
+                Ok(turn) if plan.why == Ending::Idle => self.save_idle(actor, turn, plan),
+                turn => self.save(actor, turn, plan),
+            })
+        })
+    }
+
+    /// For a bird that sleeps instead of moving. Unlike other idle birds, it can't stay if the hook fails.
+    fn save_idle(self: Rc<Self>, actor: &mut dyn AnyActor, turn: SaveTurn, plan: Plan) -> Script {
+        let save = actor.before_idle_end();
+        Script::after(async move {
+            let patience = self.entry.home.settings.drain_timeout;
+            let outcome = saved(save, self.time_is_up(patience, plan.latest)).await;
+            outcome.unwrap_or_else(|why| self.report(why));
+            Script::act(move |actor| self.save(actor, Ok(turn), plan))
         })
     }
 

@@ -99,7 +99,7 @@ impl Pump {
             idle.touch();
         }
         if let Some(bytes) = driven.new_size {
-            idle.may_sleep_early(&self.entry.home.memory, bytes, task.waker());
+            idle.may_sleep_early(&self.entry.home.memory, bytes, engine.uses(), task.waker());
         }
     }
 
@@ -136,6 +136,7 @@ impl Pump {
                 let now = *now.insert(self.entry.home.now());
                 let Some(admitted) = engine.admit(envelope, now, task) else { return };
                 envelope = admitted;
+                engine.uses().inspect(|it| it.note(now));
             } else if self.rehatches && shared.in_flight().was_frozen(&self.entry) {
                 return self.leave_to_next_instance(envelope, task);
             }

@@ -19,7 +19,7 @@
 //! - `till`: a bird with a feed, slow reminders and a shared state. `effects`: nothing leaves before
 //!   its commit. `limits`: birds that outgrow their limits.
 //! - `failover`: a store that loses commits.
-//! - `budget`: birds that sleep early, because memory has a budget.
+//! - `budget`: birds that sleep early, because memory has a budget. `staying_awake`: birds that sleep only then.
 //! - `rush`: calls that are shed, and changes that share a commit.
 //! - `buyer`: a bird with jobs. `jobs`: their tests.
 //! - `transactions`: several birds change together.
@@ -70,6 +70,7 @@ mod residents;
 mod reuse;
 mod rivals;
 mod rush;
+mod staying_awake;
 mod till;
 mod time;
 mod timers;

@@ -31,8 +31,10 @@ async fn reads_for(bench: &Bench, keys: Range<u64>, callers: usize) -> usize {
     let meter = bench.nest(0).by_id::<Meter>(1).unwrap();
     let before = bench.store.receipt_reads.load(SeqCst);
     // Descending, so that a new key lies in the part that a listing has passed.
-    let call = async |key| meter.tick().once((9999 - key).to_string()).deadline(PATIENCE).await.unwrap();
-    stream::iter(keys).for_each_concurrent(callers, |key: u64| call(key)).await;
+    let call = async |key: u64| {
+        meter.tick().once((9999 - key).to_string()).deadline(PATIENCE).await.unwrap()
+    };
+    stream::iter(keys).for_each_concurrent(callers, call).await;
     bench.store.receipt_reads.load(SeqCst) - before
 }
 
@@ -85,4 +87,14 @@ async fn a_listing_misses_no_key_whose_commit_was_under_way() {
         call(key).await.unwrap();
     }
     assert_eq!(ticks(&bench).await, 80);
+}
+
+#[simulated::test]
+async fn keys_take_at_most_a_quarter_of_the_budget_and_still_count_beyond_it() {
+    let bench = Bench::with(1, |nest| nest.species::<Meter>().memory_bytes(12_000)).await;
+    for _ in 0..2 {
+        reads_for(&bench, 0..600, 64).await;
+        assert!(bench.metric("flock_durable_bird_bytes").await < 9000.0);
+    }
+    assert_eq!(ticks(&bench).await, 600);
 }

@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use flock_proto::{NestName, SpeciesId};
 
+use crate::delivery::species::Sleep;
 use crate::durable::reminders::declared;
+use crate::memory::{self, DURABLE_IDLE_TIME};
 use crate::{Bird, Builder, StartError};
-
-/// The default idle time of durable birds on demand. Waking one costs two reads, so it can be short.
-const DURABLE_IDLE_TIME: Duration = Duration::from_secs(60);
 
 impl Builder {
     /// Adds a label to this nest. Birds that ask for a label run only on nests that have it: see
@@ -32,7 +31,7 @@ impl Builder {
     /// idle while it receives no messages and has no replies pending. The timeout may fire up to
     /// 25% late. Default: 60 s for a [durable](crate::Stored) species whose birds start
     /// [on demand](crate::OnDemand), and never for all others. For a durable species,
-    /// `Duration::MAX` means never.
+    /// `Duration::MAX` means never. See also [`stay_awake`](Self::stay_awake).
     ///
     /// The next call or [reminder](crate::Reminders) hatches the bird again. Its state is lost,
     /// unless it is durable or [`Bird::before_end`] saves it.
@@ -49,6 +48,49 @@ impl Builder {
         self
     }
 
+    /// Keeps durable birds awake until memory is short, so that they answer reads without the store.
+    ///
+    /// This applies to the species that would otherwise sleep after 60 s: those that are durable, start on
+    /// demand, and have no [`idle_after`](Self::idle_after). Nests with and without it can share a flock.
+    ///
+    /// # Limits
+    /// Idle birds sleep when the nest exceeds its [budget of memory](Self::memory_bytes). In a container with a
+    /// limit, the default is half of that. Otherwise it is an eighth of the machine's memory, or 1 GiB on other
+    /// systems than Linux.
+    ///
+    /// Birds that were visited only once sleep first, so a scan doesn't push the busy ones out. Up to three
+    /// quarters of the room are kept for birds that were used repeatedly, and within the last five minutes.
+    ///
+    /// Birds also sleep after the usual 60 s in these cases:
+    ///
+    /// - The nest has more than its equal share of the flock's awake birds, whose names every nest must know.
+    ///   The flock may have one for each 512 bytes of this nest's budget, and at most a million. A nest may
+    ///   have 250,000.
+    /// - On Linux, the process holds more than 85 % of its container's limit. Without a container, that limit
+    ///   is a third of the machine's memory, or twice the budget if that is more. This bounds what birds keep
+    ///   in plain fields, which the budget doesn't count.
+    ///
+    /// # Deploys and failures
+    /// A bird that was unused for 2 s sleeps instead of moving to another nest. It runs the hooks of an idle
+    /// bird, but ends even if they fail. It takes its turn under [`moves_per_second`](Self::moves_per_second).
+    /// A leaving nest spends up to a tenth of its [`leave_timeout`](Self::leave_timeout) on such birds.
+    /// The birds of a dead nest hatch only when they are needed.
+    ///
+    /// Every 10 s the nest compares 256 of these birds with their rows. If one differs, as after a restore
+    /// beneath running nests, all birds on the nest check their rows before their next message.
+    /// The nest also looks for its own newest commits. But if only one row changes behind its back, the nest
+    /// may need a whole round to notice: seven minutes for each 10,000 birds.
+    ///
+    /// # What programs see
+    /// An idle bird stays [`alive`](crate::Flock::alive), counts in [`count`](crate::Flock::count), and keeps
+    /// its actix timers. A bird that was [started](crate::Flock::start) by a request still sleeps after 60 s,
+    /// and stays awake from its next wake on.
+    pub fn stay_awake(mut self) -> Self {
+        self.settings.stays_awake = true;
+        self.settings.memory_bytes = memory::default_budget_to_fill();
+        self
+    }
+
     /// Validates the labels and the zone, and applies the idle timeouts to their species. Then
     /// copies each species' rules into `self.hosting`.
     pub(super) fn prepare_hosting(&mut self) -> Result<(), StartError> {
@@ -61,6 +103,10 @@ impl Builder {
         for species in self.species.values_mut().filter(|it| it.rules.durable && it.rules.on_demand)
         {
             species.rules.idle_after = Some(DURABLE_IDLE_TIME);
+            species.sleep = match self.settings.stays_awake {
+                true => Sleep::WhenMemoryIsShort,
+                false => Sleep::AfterDefaultTime,
+            };
         }
         for &(name, time) in &self.idle_times {
             let species = self
@@ -69,10 +115,12 @@ impl Builder {
                 .ok_or(StartError::MissingSpecies(name))?;
             let time = Some(time).filter(|time| *time < Duration::MAX || !species.rules.durable);
             species.rules.idle_after = time;
+            species.sleep = Sleep::AsSet;
         }
         self.check_schedules()?;
         for species in self.species.values_mut().filter(|it| !it.schedules.is_empty()) {
             species.rules.idle_after = None;
+            species.sleep = Sleep::AsSet;
         }
         self.hosting.species = self.species.iter().map(|(id, it)| (*id, it.rules)).collect();
         Ok(())

@@ -48,6 +48,7 @@ impl Builder {
     ///
     /// Default: half of the container's limit, or of the machine's memory. That is known only on Linux;
     /// other systems have no budget unless you set one. The upper limit is 1 TiB.
+    /// [`stay_awake`](Self::stay_awake) lowers the default outside a container.
     pub const fn memory_bytes(mut self, budget: usize) -> Self {
         self.chosen.memory_bytes = Some(budget);
         self
@@ -139,6 +140,7 @@ impl Builder {
         settle(&mut chosen.keep_copies_for, &mut plane.keep_copies_for);
         settle(&mut chosen.deliver_within, &mut plane.deliver_within);
 
+        core.leave_for -= plane.time_to_dismiss();
         core.take_over_after = core.stable_after.saturating_add(NOTICED_WITHIN);
     }
 }

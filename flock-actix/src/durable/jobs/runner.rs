@@ -90,7 +90,7 @@ impl JobRunner {
             flock: flock.clone(),
             waiters: Waiters::default(),
             marked: Vec::new(),
-            alarm: Alarm::default(),
+            alarm: Alarm::new(&entry.home),
         }))
     }
 

@@ -12,8 +12,12 @@ const BIRD: usize = 5600;
 /// The bytes that a reminder takes in memory, without its value.
 const REMINDER: usize = 256;
 
+/// Each bird may keep hashes of keys up to this size. Beyond it, all together get a quarter of the budget.
+const FEW_KEYS: usize = 1024;
+
 pub(crate) struct Footprint {
     charge: Charge,
+    keys: Charge,
     /// The bytes that don't depend on what the bird stores.
     fixed: usize,
     /// The version that is counted.
@@ -24,7 +28,12 @@ impl Footprint {
     /// `own` is the size of the actor and of its arguments.
     pub(crate) fn new(budget: &Arc<Budget>, own: usize) -> Self {
         let fixed = BIRD + own;
-        Self { charge: Charge::new(budget, Usage::Birds, fixed), fixed, version: None }
+        Self {
+            charge: Charge::new(budget, Usage::Birds, fixed),
+            keys: Charge::new(budget, Usage::Keys, 0),
+            fixed,
+            version: None,
+        }
     }
 
     /// Counts the newest version. Returns the bird's size, unless that version was counted before.
@@ -40,7 +49,16 @@ impl Footprint {
         let reminders: usize =
             reminders.map(|it| REMINDER + it.value.as_ref().map_or(0, |it| it.bytes.len())).sum();
         let stored = parts.state.weight() + parts.maps.weight() + parts.logs.weight();
-        self.charge.set(self.fixed + reminders + stored + parts.receipts.weight());
-        self.charge.bytes()
+        self.charge.set(self.fixed + reminders + stored);
+        // Busy birds never sleep, so only this keeps their keys from pushing all other birds out.
+        let budget = &self.keys.budget;
+        let keys = parts.receipts.weight();
+        if keys > self.keys.bytes().max(FEW_KEYS)
+            && budget.used_by(Usage::Keys) + keys - self.keys.bytes() > budget.limit / 4
+        {
+            parts.receipts.forget_keys();
+        }
+        self.keys.set(parts.receipts.weight());
+        self.charge.bytes() + self.keys.bytes()
     }
 }

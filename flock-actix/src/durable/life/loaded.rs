@@ -16,6 +16,8 @@ pub(crate) struct Loaded {
     pub(crate) is_on_demand: bool,
     /// Whether the bird existed in the store. If not, it is new, or takes over a stopped bird's state.
     pub(crate) has_row: bool,
+    /// Whether the instance has no idle time, and sleeps only when memory is short.
+    pub(crate) stays_awake: bool,
     /// The epoch of trust in which the row was read.
     pub(crate) epoch: Option<Epoch>,
     /// The store's era at that time.

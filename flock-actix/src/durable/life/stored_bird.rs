@@ -32,7 +32,7 @@ use crate::codec::Format;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::call_info::WAKE;
 use crate::delivery::orders::InstanceEnd;
-use crate::delivery::species::Species;
+use crate::delivery::species::{Sleep, Species};
 use crate::durable::calls::admission::{Need, fail_calls};
 use crate::durable::deaths::PAUSE_REASON;
 use crate::durable::door::Engine;
@@ -248,12 +248,19 @@ impl StoredBird {
         if let Some(reminder) = &self.interrupted {
             turns.change(|parts, turn| parts.reminders.back_off(turn, reminder));
         }
+        let is_wake = has_row && (is_first_hatch || why == Why::Wake);
+        species.wakes.fetch_add(is_wake.into(), Ordering::Relaxed);
+        // If its nest dies, the core hatches a bird with the record of a start request at once. So such a
+        // bird first sleeps as usual, which removes that record.
+        let stays_awake =
+            species.sleep == Sleep::WhenMemoryIsShort && self.origin.request.is_none();
         let attempts = self.attempts.clone();
         let loaded = Loaded {
             turns,
             args,
             is_on_demand,
             has_row,
+            stays_awake,
             epoch,
             era,
             creates_bird,

@@ -33,7 +33,7 @@ pub(crate) struct ReminderRunner {
 impl ReminderRunner {
     pub(crate) fn new(handlers: &'static Handlers, entry: &BirdEntry, turns: &Turns) -> Self {
         let schedules = Schedules::of(entry, turns.parts().reminders.list());
-        Self { handlers, schedules, lookout: Lookout::of(entry), alarm: Alarm::default() }
+        Self { handlers, schedules, lookout: Lookout::of(entry), alarm: Alarm::new(&entry.home) }
     }
 
     /// Whether the bird must look at its reminders now. If not, its task is woken when it must.

@@ -293,7 +293,11 @@ impl Gate {
     }
 
     /// Whether a row with this stamp is one of this instance's `versions`.
-    fn is_own(&self, stamp: Option<i64>, versions: std::ops::RangeInclusive<u64>) -> bool {
+    pub(super) fn is_own(
+        &self,
+        stamp: Option<i64>,
+        versions: std::ops::RangeInclusive<u64>,
+    ) -> bool {
         let version = stamp.map(|stamp| stamp.wrapping_sub(self.stamps).cast_unsigned());
         stamp == self.stamp_of(*versions.start())
             || (stamp.is_none() && self.may_have_no_row(*versions.start()))

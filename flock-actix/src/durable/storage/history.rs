@@ -206,6 +206,14 @@ impl History {
         }
     }
 
+    /// Looks for the witnesses if they are too old for the regular looks. A restore undoes these commits first.
+    pub(super) async fn look_for_old_witnesses(&self) {
+        if self.newest_witness().is_some_and(|at| self.client.clocks.now().since(at) >= LOOK_FOR) {
+            // A failure is reported as an outage.
+            let _ = self.loader.load(Witnesses).await;
+        }
+    }
+
     fn newest_witness(&self) -> Option<Time> {
         let state = lock(&self.state);
         state.commits.front().map(|(it, _)| it.at).max(state.deliveries.front().map(|it| it.at))

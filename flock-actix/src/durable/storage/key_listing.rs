@@ -44,11 +44,15 @@ struct Page {
 
 impl Default for KeyListing {
     fn default() -> Self {
-        Self { price: LOOK_UPS_PER_PAGE, progress: None }
+        Self::after_look_ups(LOOK_UPS_PER_PAGE)
     }
 }
 
 impl KeyListing {
+    pub(crate) const fn after_look_ups(price: usize) -> Self {
+        Self { price, progress: None }
+    }
+
     /// Call this for each receipt that the instance writes.
     pub(crate) fn add(&mut self, key: &[u8]) {
         self.progress.iter_mut().for_each(|it| it.filter.add(key));
@@ -89,7 +93,7 @@ impl KeyListing {
         let Some(progress) = &mut self.progress else { return false };
         if progress.filter.is_full() {
             // Enough keys may have expired by then.
-            *self = Self { price: MAX_KEYS, progress: None };
+            *self = Self::after_look_ups(MAX_KEYS);
             return false;
         }
         match progress.page.as_mut().map(oneshot::Receiver::try_recv) {

@@ -91,6 +91,12 @@ impl Receipts {
         self.found.extend(keys.into_iter().zip(values));
     }
 
+    /// Frees the hashes. The bird looks up each key for a while, and then lists those that haven't expired.
+    pub(crate) fn forget_keys(&mut self) {
+        self.listing = Some(Box::new(KeyListing::after_look_ups(self.weight())));
+        self.filter = None;
+    }
+
     /// The bytes that the hashes of the keys take in memory.
     pub(crate) fn weight(&self) -> usize {
         self.filter.as_ref().map_or(0, KeyFilter::weight)

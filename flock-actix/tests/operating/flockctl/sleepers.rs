@@ -113,3 +113,19 @@ async fn uuids_are_shown_as_uuids_and_wide_numbers_are_not() {
     assert_eq!(stored["state"], json!([id, 7_u128.to_be_bytes()]));
     assert_eq!(stored["entries"], json!([{ "key": id, "value": Uuid::nil() }]));
 }
+
+#[tokio::test]
+async fn status_suggests_staying_awake_only_while_most_calls_wake_their_bird() {
+    for stays_awake in [false, true] {
+        let store = MemoryStore::new();
+        let nest = shop(store.clone(), |it| if stays_awake { it.stay_awake() } else { it }).await;
+        place(&nest, 0, "ada", 1).await;
+        copy_order(store, 1..101).await;
+        for is_suggested in [!stays_awake, false] {
+            for id in 1..101 {
+                order(&nest, id).cents().await.unwrap();
+            }
+            Ctl::of(&nest).until("status", |it| it.out.contains("stay_awake()") == is_suggested);
+        }
+    }
+}

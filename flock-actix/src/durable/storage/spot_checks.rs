@@ -1,0 +1,108 @@
+//! Compares the birds that stay awake with their rows, a fixed number at a time.
+//!
+//! A row can change without a trace that `trust` or `history` would see. For example, an operator restores
+//! the tables while the nest only reads. A bird that sleeps finds the new row when it wakes, but one that
+//! stays awake would answer from its old state for ever.
+//!
+//! Such a change rarely affects one row alone. So if any row differs, each instance on the nest checks its
+//! own before its next message.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use slab::Slab;
+use tokio::time::sleep;
+
+use crate::collections::{SortedMap, SortedSet};
+use crate::durable::storage::Storage;
+use crate::durable::storage::client::within;
+use crate::durable::storage::gate::Gate;
+use crate::memory::Uses;
+use crate::runtime::clock::Clock;
+use crate::runtime::{lock, tasks};
+use crate::store::Bounds;
+
+const CHECK_EVERY: Duration = Duration::from_secs(10);
+const BIRDS_PER_CHECK: usize = 256;
+
+#[derive(Default)]
+pub(crate) struct SpotChecks(Mutex<Enrolled>);
+
+#[derive(Default)]
+struct Enrolled {
+    birds: Slab<Bird>,
+    /// The slot at which the next check begins.
+    next: usize,
+}
+
+#[derive(Clone)]
+struct Bird {
+    gate: Arc<Gate>,
+    uses: Arc<Uses>,
+}
+
+/// An instance is checked until this is dropped.
+pub(crate) struct Enrolment {
+    storage: Arc<Storage>,
+    slot: usize,
+}
+
+impl Enrolment {
+    pub(crate) fn new(gate: &Arc<Gate>, uses: Arc<Uses>) -> Self {
+        let storage = gate.storage().clone();
+        let bird = Bird { gate: gate.clone(), uses };
+        let slot = lock(&storage.spot_checks.0).birds.insert(bird);
+        Self { storage, slot }
+    }
+}
+
+impl Drop for Enrolment {
+    fn drop(&mut self) {
+        let _dropped_outside_the_lock = lock(&self.storage.spot_checks.0).birds.remove(self.slot);
+    }
+}
+
+pub(crate) async fn keep_checking(storage: Arc<Storage>, clock: Clock) {
+    let mut last_find = None;
+    loop {
+        sleep(CHECK_EVERY).await;
+        let mut birds = lock(&storage.spot_checks.0).next_birds();
+        // A bird without a message since the last find will check its row anyway. Finding it again would
+        // only make all others repeat their checks.
+        birds.retain(|it| last_find.is_none_or(|at| it.uses.last() >= at));
+        if birds.is_empty() {
+            continue;
+        }
+        storage.history.look_for_old_witnesses().await;
+        // In a task of its own, because the store may be a user's code, and panic.
+        if tasks::spawn(any_differs(storage.clone(), birds)).await.unwrap_or(false) {
+            last_find = Some(clock.now());
+            storage.client.trust.begin_epoch();
+        }
+    }
+}
+
+async fn any_differs(storage: Arc<Storage>, birds: Vec<Bird>) -> bool {
+    let committed: Vec<_> = birds.iter().map(|it| it.gate.last_committed()).collect();
+    let names: SortedSet<_> = birds.iter().map(|it| it.gate.name().clone()).collect();
+    let names = Vec::from_iter(names);
+    let read = storage.store.preview(&storage.flock, &names, Bounds::new(0, 0));
+    // Other reads notice an outage, after which all instances check their rows anyway.
+    let Ok(rows) = within(CHECK_EVERY, read).await else { return false };
+    let stamps: SortedMap<_, _> = rows.iter().map(|it| (&it.row.name, it.row.stamp)).collect();
+    birds.iter().zip(committed).any(|(Bird { gate, .. }, version)| {
+        // The bird may have gone on committing. Stamps are random, so no other instance has one this near.
+        !gate.is_own(stamps.get(&gate.name()).copied(), version..=version + u64::from(u32::MAX))
+    })
+}
+
+impl Enrolled {
+    fn next_birds(&mut self) -> Vec<Bird> {
+        let slots = (self.next..self.birds.capacity()).chain(0..self.next);
+        let birds = slots.filter_map(|slot| {
+            self.next = slot + 1;
+            self.birds.get(slot).cloned()
+        });
+        birds.take(BIRDS_PER_CHECK.min(self.birds.len())).collect()
+    }
+}
