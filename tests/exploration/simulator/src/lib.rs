@@ -70,7 +70,9 @@ pub use deploys::{DeployTally, run_deploy_scenario};
 pub use flock_workloads::deploys::Mistake;
 pub use ledgers::{LedgerTally, run_ledger_scenario};
 pub use rush::{RushTally, run_rush_scenario};
-pub use scenario_runner::{run_scenario, run_with_dead_connections, run_with_key};
+pub use scenario_runner::{
+    run_scenario, run_with_dead_connections, run_with_key, run_with_lingering_birds,
+};
 pub use tally::{Counts, Tally};
 pub use tenants::{TenantTally, run_tenant_scenario};
 pub use transactions::{TransactionStory, TransactionTally, run_transaction_scenario};

@@ -46,6 +46,8 @@ pub(super) struct Setup {
     /// Whether the trace may lack events. A joining nest emits one event for each existing bird,
     /// so thousands of birds overflow its event buffer.
     pub(super) may_lose_events: bool,
+    /// Set if the diaries stay awake: the budget of memory.
+    pub(super) stays_awake_within: Option<usize>,
     /// What the nests run in place of the usual birds.
     pub(super) program: Option<Program>,
 }
@@ -363,10 +365,13 @@ impl Users {
         if let Some(program) = &self.post.0.setup.program {
             return program(name, nest);
         }
+        let awake_or_not = |nest: Builder| match self.post.0.setup.stays_awake_within {
+            Some(budget) => nest.stay_awake().memory_bytes(budget),
+            None => nest.idle_after::<Diary>(IDLE_AFTER),
+        };
         let nest = match self.post.store() {
-            Some(_) => nest
+            Some(_) => awake_or_not(nest)
                 .species::<Diary>()
-                .idle_after::<Diary>(IDLE_AFTER)
                 .species::<Tenant>()
                 .idle_after::<Tenant>(IDLE_AFTER),
             None => nest,

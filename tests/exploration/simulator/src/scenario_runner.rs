@@ -63,12 +63,22 @@ pub fn run_with_dead_connections(seed: u64) -> ScenarioResult {
     run_with(seed, Setup { trusts_dead_connections: true, ..Setup::default() })
 }
 
+/// Like [`run_scenario`], with durable birds that stay awake. With an odd seed, a nest has room for only a few.
+pub fn run_with_lingering_birds(seed: u64) -> ScenarioResult {
+    let budget = if seed.is_multiple_of(2) { 1 << 30 } else { 40 << 10 };
+    run_with(seed, Setup { stays_awake_within: Some(budget), ..Setup::default() })
+}
+
 fn run_with(seed: u64, setup: Setup) -> ScenarioResult {
     let _watch = Watch::begin();
     ledger::begin(seed);
-    let store = (seed % 4 != 1).then(store::Server::new);
+    let birds_linger = setup.stays_awake_within.is_some();
+    let store = (birds_linger || seed % 4 != 1).then(store::Server::new);
     let mut scenario_runner = ScenarioRunner::new(seed, &setup, store);
     scenario_runner.has_followers = !seed.is_multiple_of(3);
+    if birds_linger {
+        scenario_runner.outdate_lingering_birds();
+    }
     scenario_runner.run_phases();
     let millis = ledger::now();
     // Drop the hosts before closing the log, because their destructors write to it.

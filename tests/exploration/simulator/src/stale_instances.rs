@@ -8,7 +8,8 @@ use flock_actix::Flock;
 use super::birds::diary::Line;
 use super::guests::{IDS, visit};
 use super::ledger::{self, Errand};
-use super::post::Post;
+use super::post::{Post, Stage};
+use super::rest::PATIENCE;
 use super::scenario_runner::ScenarioRunner;
 use super::store::{self, Fault};
 
@@ -21,7 +22,46 @@ const NOTICED_WITHIN: u64 = 5_000;
 /// Long enough for a nest to repeat a failed commit and to learn its outcome, in milliseconds.
 const REPEATED_WITHIN: u64 = 500;
 
+/// Long enough for each nest to make a spot check of its birds, in milliseconds.
+const SPOT_CHECKED_WITHIN: u64 = 11_000;
+
 impl ScenarioRunner<'_> {
+    /// Plays all these scenes, for diaries that no sleep brings up to date.
+    pub(super) fn outdate_lingering_birds(&mut self) {
+        self.gentle = false;
+        ledger::set_strict(false);
+        for scene in [Self::restore, Self::failover, Self::freeze, Self::strangers] {
+            self.rest();
+            if ledger::is_broken() {
+                return;
+            }
+            scene(self);
+        }
+    }
+
+    /// Puts a backup in place without any error, beneath new nests that have only read the diaries.
+    fn restore(&mut self) {
+        let backup = ledger::now();
+        (0..IDS).for_each(|diary| self.write(diary, Line::Plain));
+        self.run(3_000);
+        for host in self.up() {
+            self.leave(host);
+            if self.run_until(PATIENCE, |it| it.posts[host].stage() == Stage::Out) {
+                self.start(host);
+                self.run_until(PATIENCE, |it| it.posts[host].stage() == Stage::Up);
+            }
+        }
+        // New nests are in doubt for a while, and check each row once afterwards.
+        self.run(SPOT_CHECKED_WITHIN);
+        self.read_from_memory();
+        self.run(1_000);
+        self.store.as_mut().expect("durable birds have a store").restore(backup);
+        ledger::store_goes_back(backup, ledger::now() + SPOT_CHECKED_WITHIN);
+        self.run(SPOT_CHECKED_WITHIN);
+        self.read_from_memory();
+        self.run(1_000);
+    }
+
     /// Freezes a diary's nest until others have changed the diary. Only the end of the nest's lease
     /// tells the old instance that it must not answer from memory.
     pub(super) fn freeze(&mut self) {
@@ -99,11 +139,15 @@ impl ScenarioRunner<'_> {
         let busy = self.rng.below(IDS);
         self.keep_busy(busy, away + NOTICED_WITHIN);
         ledger::check_readers();
+        self.read_from_memory();
+        self.exchange_letters();
+    }
+
+    fn read_from_memory(&mut self) {
         for diary in 0..IDS {
             let Some(user) = self.some_up() else { return };
             self.errand(user, Errand { diary, line: None, is_careful: false });
         }
-        self.exchange_letters();
     }
 
     /// Calls the first `diaries` diaries for at least this many milliseconds.

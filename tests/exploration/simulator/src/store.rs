@@ -118,6 +118,12 @@ impl Server {
         way.away_until = ledger::now() + away;
     }
 
+    /// Loses the changes from the time `since` on, and lets no operation fail.
+    pub(super) fn restore(&mut self, since: u64) {
+        ledger::note("store", format_args!("is restored to {since} ms"));
+        self.tables.go_back(since);
+    }
+
     /// Starts a fault for one of these hosts, or for all.
     pub(super) fn fail(&self, rng: &mut Rng, mut hosts: Vec<&str>) {
         let fault = match rng.below(5) {

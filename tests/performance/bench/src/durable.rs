@@ -7,13 +7,14 @@
 //! - `updates`: against one `UPDATE` for each request. `costs`: round trips and WAL.
 //! - `instructions`: reads, writes, and calls to birds that aren't durable.
 //! - `sleepers`: millions of sleeping birds.
-//! - `faults`: the bench `durable-faults`. `once`, `jobs`, `ledgers`, `requests`, `views`: the benches of these names.
+//! - `faults`: the bench `durable-faults`. `awake`, `once`, `jobs`, `ledgers`, `requests`, `views`: the benches of these names.
 //!
 //! What with:
 //!
 //! - `database`: a temporary store. `bare`: writes its rows without Flock. `pgbench`: runs that program.
 //! - `nest`: a child process that runs the `birds`, and calls them. `child`: one with other birds.
 
+pub(super) mod awake;
 mod bare;
 mod birds;
 mod child;

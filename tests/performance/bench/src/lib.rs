@@ -35,6 +35,7 @@
 //! - `durable::faults`: whether durable birds lose an answered call while nests and stores fail.
 //! - `durable::once`: what keys, the outbox and a large map cost.
 //! - `lists`: a change in a state of many structs, and the memory of millions of durable birds.
+//! - `durable::awake`: birds that stay awake, in a scan, a deploy and a kill.
 //! - `durable::jobs`: jobs, compared with DBOS, and while a provider is down.
 //! - `durable::requests`: whole requests, beside plain SQL.
 //! - `durable::requests::scripts`: the scripts of `pgbench`, beside that program.
@@ -115,6 +116,7 @@ const BENCHES: &[Bench] = &[
     durable::once::BENCH,
     lists::change::BENCH,
     lists::memory::BENCH,
+    durable::awake::BENCH,
     durable::jobs::BENCH,
     durable::ledgers::BENCH,
     durable::requests::BENCH,
@@ -166,6 +168,7 @@ fn play(word: &str) -> Option<anyhow::Result<()>> {
         demand::nest::play,
         durable::nest::play,
         durable::faults::play,
+        durable::awake::play,
         durable::jobs::nest::play,
         durable::ledgers::nest::play,
         durable::requests::promptness::play,

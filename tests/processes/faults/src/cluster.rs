@@ -327,6 +327,7 @@ impl Cluster {
             provider: self.provider.address,
             is_stranger: false,
             has_views: true,
+            stays_awake: self.plan.seed.is_multiple_of(2),
         }
     }
 }

@@ -82,7 +82,7 @@ pub struct Plan {
     pub program: (PathBuf, Vec<String>),
     /// Where the birds are kept.
     pub store: Store,
-    /// Chooses the calls and the faults. It can't repeat their timing.
+    /// Chooses the calls and the faults. It can't repeat their timing. With an even seed, birds stay awake.
     pub seed: u64,
     /// Each fault happens once. Further rounds of faults begin until this time has passed.
     pub at_least: Duration,

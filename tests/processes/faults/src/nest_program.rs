@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use flock_actix::{BirdRef, CallError, Durable, Flock, Hears, NestState, Wire};
+use flock_actix::{Bird, BirdRef, Builder, CallError, Durable, Flock, Hears, NestState, Wire};
 use flock_workloads::buyers::{self, Buyer};
 use flock_workloads::clerks::{self, Clerk, ClerkCalls as _};
 use flock_workloads::errors::is_refusal;
@@ -70,12 +70,13 @@ async fn join(settings: &Settings, link: &StoreLink, followers: &Followers) -> R
     if settings.is_stranger {
         return Ok(nest.join().await?);
     }
+    let nest = if settings.stays_awake { nest.stay_awake() } else { nest };
     if settings.workload == Workload::Purses {
-        let flock = transactions::add_to(nest).idle_after::<Purse>(IDLE_AFTER).join().await?;
+        let flock = may_sleep::<Purse>(transactions::add_to(nest), settings).join().await?;
         followers.add(0, flock.by_id::<Purse>(0usize)?);
         return Ok(flock);
     }
-    let nest = nest.species::<Sleeper>().idle_after::<Sleeper>(IDLE_AFTER);
+    let nest = may_sleep::<Sleeper>(nest.species::<Sleeper>(), settings);
     let nest = nest.species::<Tenant>().idle_after::<Tenant>(deadline::SHORTEST);
     let nest = clerks::add_to(nest).idle_after::<Clerk>(IDLE_AFTER);
     let nest =
@@ -97,6 +98,10 @@ async fn round_members(flock: &Flock) -> u64 {
     let value =
         metrics.lines().find_map(|it| it.strip_prefix("flock_transaction_round_members_total "));
     value.and_then(|it| it.parse().ok()).unwrap_or(0)
+}
+
+fn may_sleep<B: Bird>(nest: Builder, settings: &Settings) -> Builder {
+    if settings.stays_awake { nest } else { nest.idle_after::<B>(IDLE_AFTER) }
 }
 
 fn hide_ordered_panics() {

@@ -48,6 +48,8 @@ pub(crate) struct Settings {
     pub(crate) is_stranger: bool,
     /// Whether the nest keeps the views up. It can query them in any case.
     pub(crate) has_views: bool,
+    /// Whether sleepers, purses and accounts stay awake until memory is short.
+    pub(crate) stays_awake: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -6,6 +6,7 @@ use std::sync::OnceLock;
 
 use flock_simulator::{
     Counts as _, ScenarioResult, Tally, run_scenario, run_with_dead_connections, run_with_key,
+    run_with_lingering_birds,
 };
 
 use crate::runs::{assert_holds, assert_same, check_all, seeds};
@@ -54,6 +55,20 @@ fn no_scenario_violates_an_invariant() {
     let seeds: BTreeSet<_> = seeds(4).chain(ONCE_BROKEN.iter().copied()).collect();
     let did = check_all(seeds.into_iter(), &[], scenario);
     assert_eq!(did.missing(), [] as [&str; 0], "these kinds of events never happened");
+}
+
+#[test]
+fn a_scenario_with_birds_that_stay_awake_violates_no_invariant() {
+    let result = run_with_lingering_birds(2);
+    assert_holds(2, &["--awake"], &result);
+    let did = result.did;
+    assert!(did.lost_changes > 0 && did.freezes > 0 && did.unnoticed_writes > 0, "{did:?}");
+}
+
+#[test]
+#[ignore = "long: the bulk of the seeds"]
+fn no_scenario_with_birds_that_stay_awake_violates_an_invariant() {
+    check_all(seeds(8), &["--awake"], run_with_lingering_birds);
 }
 
 /// Encrypted links must cope with the same network faults as plain ones, and the same seed must

@@ -51,7 +51,7 @@ fn run(options: &Options, progress: &Progress) -> Result<Report> {
 }
 
 /// A size that Linux keeps about this process, in bytes.
-fn own_memory(field: &str) -> Result<f64> {
+pub(crate) fn own_memory(field: &str) -> Result<f64> {
     let status = std::fs::read_to_string("/proc/self/status")?;
     let size = status.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
     let size = size.and_then(|it| it.trim().strip_suffix(" kB")).context("no such size")?;

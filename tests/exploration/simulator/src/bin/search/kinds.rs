@@ -24,6 +24,7 @@ pub(crate) const KINDS: &[Kind] = &[
     Kind { name: "releases", group: "core", options: &["--core", "releases"] },
     Kind { name: "calls", group: "nests", options: &[] },
     Kind { name: "keyed", group: "nests", options: &["--keyed"] },
+    Kind { name: "awake", group: "nests", options: &["--awake"] },
     Kind { name: "work", group: "nests", options: &["--work"] },
     Kind { name: "deploys", group: "nests", options: &["--deploys"] },
     Kind { name: "tenants", group: "nests", options: &["--tenants"] },

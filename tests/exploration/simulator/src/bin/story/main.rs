@@ -8,15 +8,16 @@ use std::process::ExitCode;
 
 use flock_simulator::{
     BUGS, Counts, ScenarioResult, run_absence_scenario, run_deploy_scenario, run_ledger_scenario,
-    run_rush_scenario, run_scenario, run_tenant_scenario, run_transaction_scenario, run_with_key,
+    run_rush_scenario, run_scenario, run_tenant_scenario, run_transaction_scenario, run_with_key, run_with_lingering_birds,
     run_work_scenario,
 };
 use serde_json::json;
 
 const USAGE: &str = "\
-usage: story SEED [--keyed | --work [BUG] | --deploys | --tenants | --ledgers | --absences | --rush | --transactions] [--json]
+usage: story SEED [--keyed | --awake | --work [BUG] | --deploys | --tenants | --ledgers | --absences | --rush | --transactions] [--json]
        story SEED --core KIND [--shrink]
   --keyed    the nests have a key, so their links are encrypted
+  --awake    durable birds stay awake, through a restore, lost commits and rivals
   --work     a scenario with methods, jobs, views and deploys; the nests have the planted bug BUG
   --deploys  a scenario in which no call and no query may fail in a deploy or a rollback
   --tenants  a scenario with limits, reports and waiters
@@ -38,6 +39,7 @@ fn main() -> ExitCode {
     match (seed, words.get(1..).unwrap_or_default()) {
         (Some(seed), []) => tell(&run_scenario(seed), in_json),
         (Some(seed), ["--keyed"]) => tell(&run_with_key(seed), in_json),
+        (Some(seed), ["--awake"]) => tell(&run_with_lingering_birds(seed), in_json),
         (Some(seed), ["--deploys"]) => tell(&run_deploy_scenario(seed, None), in_json),
         (Some(seed), ["--tenants"]) => tell(&run_tenant_scenario(seed, None), in_json),
         (Some(seed), ["--ledgers"]) => tell(&run_ledger_scenario(seed, None), in_json),
