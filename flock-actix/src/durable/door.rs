@@ -75,6 +75,8 @@ struct OwnWork {
 pub(crate) struct Driven {
     pub(crate) has_fired: bool,
     pub(crate) has_held_messages_back: bool,
+    /// Whether the bird has no idle time for now.
+    pub(crate) stays_awake: bool,
     /// The bytes that the bird takes in memory, if it has changed.
     pub(crate) new_size: Option<usize>,
 }
@@ -223,6 +225,10 @@ impl Engine {
         work.flags.update(turns);
         Driven {
             has_held_messages_back: !is_open,
+            // While many birds wait for slots in memory, the nest wakes no others. So one key's backlog must
+            // sleep, or it would hide the sleeping birds of other keys.
+            stays_awake: self.uses().is_some_and(|it| it.stays_awake)
+                && !work.jobs.as_ref().is_some_and(|it| it.is_in_line()),
             new_size: work.footprint.update(turns),
             ..driven
         }

@@ -30,7 +30,7 @@ const COARSEST_GRID: Duration = Duration::from_millis(50);
 
 pub(super) struct IdleTimer {
     tick: Duration,
-    stays_awake: bool,
+    pub(super) stays_awake: bool,
     /// `None` until the first poll.
     sleep: Option<Pin<Box<Sleep>>>,
     /// The ticks since the bird was last busy.
@@ -72,7 +72,6 @@ impl IdleTimer {
         uses: Option<&Arc<Uses>>,
         task: &Waker,
     ) {
-        self.stays_awake = uses.is_some_and(|it| it.stays_awake);
         self.early.get_or_insert_with(|| budget.enlist(task, uses.cloned())).set_bytes(bytes);
     }
 

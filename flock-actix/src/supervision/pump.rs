@@ -95,6 +95,7 @@ impl Pump {
         });
         self.may_have_waited |= driven.has_held_messages_back;
         let Some(idle) = &mut self.idle else { return };
+        idle.stays_awake = driven.stays_awake;
         if driven.has_fired {
             idle.touch();
         }

@@ -66,6 +66,7 @@ impl Builder {
     /// - The nest has more than its equal share of the flock's awake birds, whose names every nest must know.
     ///   The flock may have one for each 512 bytes of this nest's budget, and at most a million. A nest may
     ///   have 250,000.
+    /// - The bird's jobs wait for a slot.
     /// - On Linux, the process holds more than 85 % of its container's limit. Without a container, that limit
     ///   is a third of the machine's memory, or twice the budget if that is more. This bounds what birds keep
     ///   in plain fields, which the budget doesn't count.

@@ -254,6 +254,10 @@ impl JobRunner {
         }
     }
 
+    pub(crate) const fn is_in_line(&self) -> bool {
+        !self.waiters.is_empty()
+    }
+
     /// See [`Waiters::are_worth_keeping`].
     pub(crate) fn awaits_slot(&self) -> bool {
         self.waiters.are_worth_keeping()

@@ -119,6 +119,18 @@ async fn one_keys_sleeping_backlog_hides_no_other_key_and_stays_asleep() {
 }
 
 #[simulated::test]
+async fn a_backlog_sleeps_also_on_a_nest_whose_birds_stay_awake() {
+    let bench = Bench::with(1, |nest| nest.species::<Assistant>().stay_awake()).await;
+    bench.request(0, Policy::Plain, "b", SUCCEED).await;
+    for id in 1..=200 {
+        bench.request(id, Policy::Paced, "a", SUCCEED).await;
+    }
+    sleep(Duration::from_secs(140)).await;
+    assert!(bench.nest(0).counters().await.idle_ends > 100);
+    assert!(bench.nest(0).alive("assistant-0").await.unwrap());
+}
+
+#[simulated::test]
 async fn the_reminders_of_sleeping_birds_that_wait_with_a_key_fire_in_time() {
     let bench = behind_a_backlog(HANG, Some(MINUTE)).await;
     sleep(MINUTE + Duration::from_secs(2)).await;

@@ -55,6 +55,10 @@ impl Waiters {
         self.all.iter().any(|(it, _)| !it.of.is_paused() && it.of.waiting() <= MAX_KEPT_AWAKE)
     }
 
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
     pub(crate) fn clear(&mut self) {
         self.all.clear();
     }

@@ -8,8 +8,8 @@ use std::process::ExitCode;
 
 use flock_simulator::{
     BUGS, Counts, ScenarioResult, run_absence_scenario, run_deploy_scenario, run_ledger_scenario,
-    run_rush_scenario, run_scenario, run_tenant_scenario, run_transaction_scenario, run_with_key, run_with_lingering_birds,
-    run_work_scenario,
+    run_rush_scenario, run_scenario, run_tenant_scenario, run_transaction_scenario, run_with_key,
+    run_with_lingering_birds, run_work_scenario,
 };
 use serde_json::json;
 
