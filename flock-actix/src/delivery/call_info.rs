@@ -14,6 +14,9 @@ pub(crate) const CHIRP: MessageId = MessageId::of("flock.chirp");
 /// Wraps a message to a durable bird, such as a keyed call or a [`HOLD`].
 pub(crate) const TERMS: MessageId = MessageId::of("flock.terms");
 
+/// The first byte of a [`TERMS`] that wraps a [`HOLD`].
+pub(crate) const HOLD_KIND: u8 = 8;
+
 /// The request of a transaction for a bird.
 pub(crate) const HOLD: MessageId = MessageId::of("flock.hold");
 

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering::SeqCst;
 use bytes::Bytes;
 
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
-use crate::delivery::call_info::{KNOCK, TERMS, TRY};
+use crate::delivery::call_info::{HOLD_KIND, KNOCK, TERMS, TRY};
 use crate::delivery::envelope::Envelope;
 use crate::error::CallError;
 
@@ -63,8 +63,7 @@ impl BirdEntry {
     fn on_try(&self, envelope: Envelope) -> Result<(), (Envelope, BirdPhase)> {
         self.push(envelope)?;
         // After the commit, a hold in the mailbox would take the bird first.
-        let has_rival =
-            || self.with(|state| state.inbox.iter().any(|it| it.info().message == TERMS));
+        let has_rival = || self.with(|state| state.inbox.iter().any(is_hold));
         if self.is(Occupancy::Held)
             || (self.is(Occupancy::Committing) && has_rival())
             || self.phase() != BirdPhase::Running
@@ -95,4 +94,9 @@ impl BirdEntry {
     fn is(&self, occupancy: Occupancy) -> bool {
         self.occupancy.load(SeqCst) == occupancy as u8
     }
+}
+
+fn is_hold(envelope: &Envelope) -> bool {
+    let Envelope::Encoded(call) = envelope else { return false };
+    call.info.message == TERMS && call.body.first() == Some(&HOLD_KIND)
 }

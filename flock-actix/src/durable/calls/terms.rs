@@ -6,7 +6,7 @@ use bytes::Bytes;
 use flock_proto::MessageId;
 
 pub(crate) use crate::delivery::call_info::TERMS;
-use crate::delivery::call_info::TRY;
+use crate::delivery::call_info::{HOLD_KIND, TRY};
 use crate::delivery::envelope::Envelope;
 use crate::durable::format::receipts::{CallReceipt, OutboxReceipt, of_inbox_row};
 use crate::store::inbox::RowId;
@@ -85,7 +85,7 @@ impl<'a> Wrapped<'a> {
             Terms::Reading(Pending::None) => (5, &[]),
             Terms::Reading(Pending::OkNone) => (7, &[]),
             Terms::Inbox(row) => (6, &[row.number.cast_unsigned()]),
-            Terms::Hold { .. } => (8, &[]),
+            Terms::Hold { .. } => (HOLD_KIND, &[]),
         };
         body.push(kind);
         body.extend([self.message.0].iter().chain(numbers).flat_map(|it| it.to_le_bytes()));
@@ -120,7 +120,7 @@ impl<'a> Wrapped<'a> {
                 Terms::Inbox(RowId { number, key: *rest.split_off(..16)?.as_array()? })
             }
             7 => Terms::Reading(Pending::OkNone),
-            8 => {
+            HOLD_KIND => {
                 let length = usize::from(*rest.split_off_first()?);
                 Terms::Hold { key: rest.split_off(..length)? }
             }

@@ -24,6 +24,9 @@ use crate::runtime::bugs::{Bug, planted};
 /// A transaction goes alone after this many attempts in shared rounds.
 const SHARED_ATTEMPTS: u32 = 3;
 
+/// After this many refused tries, a transaction waits for all its birds. Among many, one would always be busy.
+const MOST_REFUSALS: usize = 4;
+
 /// A transaction is shed after this many times `shed_after`, even if its queue is short.
 const HOPELESS: u32 = 5;
 
@@ -174,8 +177,11 @@ impl Joining {
 
     /// A bird's first refusal may be chance. After its second, the transaction waits for it, and so can't starve.
     fn on_refused(&mut self, birds: &[Named]) {
+        let wants_all = self.refusers.len() >= MOST_REFUSALS;
         let is_wanted = |it: &&Named| {
-            self.wanted.contains(it) || (birds.contains(it) && self.refusers.contains(it))
+            wants_all
+                || self.wanted.contains(it)
+                || (birds.contains(it) && self.refusers.contains(it))
         };
         self.wanted = self.plan.birds.iter().filter(is_wanted).cloned().collect();
         self.refusers.extend_from_slice(birds);

@@ -18,7 +18,7 @@ async fn between_two<T>(shop: &Bench, culprit: impl Future<Output = T>) -> (T, [
     let all = async { tokio::join!(biased; shop.buy(10, &[SELL]), culprit, shop.buy(12, &[SELL])) };
     let (first, outcome, last) = shop.together(all).await;
     assert_eq!(successes(&[first, last]), [1, 2]);
-    (outcome, shop.runs())
+    (outcome, shop.closure_runs())
 }
 
 /// The same for a script that must have no effect.
@@ -67,7 +67,7 @@ async fn a_slow_closure_leaves_the_round_and_succeeds_alone() {
 async fn the_wait_for_earlier_members_does_not_make_a_closure_slow() {
     let shop = shop(1).await;
     shop.round(&[&[SELL, Sleep(SOON)][..]; 8]).await;
-    assert_eq!((shop.rounds().await, shop.runs()), ((1, 8), [1; 8]));
+    assert_eq!((shop.rounds().await, shop.closure_runs()), ((1, 8), [1; 8]));
 }
 
 #[simulated::test(virtual_only)]
@@ -76,7 +76,7 @@ async fn a_member_that_is_dropped_or_no_longer_polled_loses_its_seat() {
         let shop = shop(2).await;
         let stalls = async {
             let mut bought = Box::pin(shop.buy(11, &[SELL, Sleep(SECOND)]));
-            while shop.runs::<2>()[1] == 0 {
+            while shop.closure_runs::<2>()[1] == 0 {
                 tokio::time::timeout(SOON, &mut bought).await.unwrap_err();
             }
             (!is_dropped).then_some(bought)
@@ -133,7 +133,7 @@ async fn a_round_does_not_wait_for_a_bird_that_has_got_stuck() {
     let shop = shop(2).await;
     let doze = async { shop.purse(FIRST).doze(2 * SECOND).await.unwrap() };
     let bought = shop.together_after(shop.buy_all(&[&[SELL][..]; 3]), doze).await;
-    assert_eq!((bought, shop.runs()), (vec![Ok(Ok(3)), Ok(Ok(1)), Ok(Ok(2))], [1; 3]));
+    assert_eq!((bought, shop.closure_runs()), (vec![Ok(Ok(3)), Ok(Ok(1)), Ok(Ok(2))], [1; 3]));
 }
 
 #[simulated::test(virtual_only)]

@@ -22,7 +22,7 @@ async fn members_share_one_commit_and_an_error_undoes_only_its_own_turn() {
     let answers = [Ok(Ok(1)), Ok(Err(2)), Ok(Ok(2)), Ok(Ok(0))];
     assert_eq!(shop.round(&scripts).await, answers);
     assert_eq!(shop.round(&scripts).await, answers, "each has its receipt");
-    assert_eq!((shop.rounds().await, shop.runs()), ((1, 4), [1; 4]));
+    assert_eq!((shop.rounds().await, shop.closure_runs()), ((1, 4), [1; 4]));
     assert_eq!((shop.stored_coins(HOT).await, shop.stored_coins(2).await), (Some(2), None));
     assert_eq!(shop.purse(3).coins().await, Ok(1111));
 }
@@ -32,7 +32,7 @@ async fn all_birds_see_the_members_in_one_order() {
     let shop = shop(2).await;
     let bought =
         shop.round(&[&[SELL, Sleep(SOON), Add(2, 1)], &[Name(2)], &[Add(2, 1), SELL]]).await;
-    assert_eq!((bought, shop.runs()), (vec![Ok(Ok(1)), Ok(Ok(0)), Ok(Ok(2))], [1; 3]));
+    assert_eq!((bought, shop.closure_runs()), (vec![Ok(Ok(1)), Ok(Ok(0)), Ok(Ok(2))], [1; 3]));
 }
 
 #[simulated::test(virtual_only)]
@@ -107,7 +107,7 @@ async fn those_after_a_deletion_get_the_next_bird() {
     let bought =
         shop.round(&[&[SELL], &[Close(HOT), Decline], &[Close(HOT)], &[Add(HOT, 7)]]).await;
     assert_eq!(bought, [Ok(Ok(1)), Ok(Err(1)), Ok(Ok(1)), Ok(Ok(7))]);
-    assert_eq!((shop.stored_coins(HOT).await, shop.runs()), (Some(7), [1, 1, 1, 2]));
+    assert_eq!((shop.stored_coins(HOT).await, shop.closure_runs()), (Some(7), [1, 1, 1, 2]));
 }
 
 #[simulated::test]
@@ -116,7 +116,7 @@ async fn a_plain_field_skips_no_number_however_many_decline() {
     let bought = shop.round(&[&[Draw][..], &[Draw, Decline]].repeat(12)).await;
     assert!(bought.iter().all(Result::is_ok), "{bought:?}");
     assert_eq!(successes(&bought), Vec::from_iter(1..=12));
-    assert!(shop.runs::<24>().iter().all(|it| *it <= 4), "{:?}", shop.runs::<24>());
+    assert!(shop.closure_runs::<24>().iter().all(|it| *it <= 4), "{:?}", shop.closure_runs::<24>());
 }
 
 #[simulated::test(virtual_only)]
@@ -180,6 +180,35 @@ async fn a_member_gets_a_second_bird_that_is_never_free() {
             sleep(SECOND).await;
             shop.buy(FIRST, &[SELL, Add(2, 1)]).await
         } => assert_eq!(bought, Ok(Ok(1))),
+    }
+}
+
+#[simulated::test(virtual_only)]
+async fn a_transaction_with_many_busy_birds_soon_waits_for_all() {
+    let shop = shop(1).await;
+    let busy: [_; 100] = purses(shop.nest(0), std::array::from_fn(|it| it as u32));
+    let crowd = join_all(busy.iter().zip(0..).map(async |(purse, number)| {
+        for round in 0.. {
+            let held = purse.transaction("test", format!("{round}"), &()).run(async |tx| {
+                tx.call(purse.coins()).await;
+                sleep(SOON).await;
+                Outcome::Ok(())
+            });
+            held.await.unwrap().unwrap();
+            sleep(SOON * ((number * 7 + round * 13) % 97) / 10).await;
+        }
+    }));
+    let audit = async {
+        sleep(SECOND).await;
+        let audit = busy.iter().fold(busy[0].read_transaction(), |all, it| all.with(it));
+        let begun = tokio::time::Instant::now();
+        assert_eq!(audit.run(async |_| Outcome::Ok(())).await, Ok(Ok(())));
+        begun.elapsed()
+    };
+    tokio::select! {
+        biased;
+        _ = crowd => {}
+        took = audit => assert!(took < 2 * SECOND, "{took:?}"),
     }
 }
 

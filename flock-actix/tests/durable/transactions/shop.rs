@@ -126,7 +126,7 @@ impl Bench {
     }
 
     /// How often the closures of the first buyers have run.
-    pub(super) fn runs<const N: usize>(&self) -> [usize; N] {
+    pub(super) fn closure_runs<const N: usize>(&self) -> [usize; N] {
         std::array::from_fn(|n| self.diary.lines(&format!("runs {}.", FIRST as usize + n)).len())
     }
 

@@ -67,7 +67,9 @@ fn a_hot_bird_keeps_one_order_through_a_deploy_and_a_rollback() {
             rush(&mut meters, &["current"], -last..=7 - last, |_| {});
             if shared_rounds(&meters) > 0 { Ok(()) } else { Err("no round was shared") }
         });
+        let before = shared_rounds(&meters);
         rush(&mut meters, &["current"], 49..=72, |it| it.join("released"));
+        assert!(shared_rounds(&meters) > before);
         rush(&mut meters, &BOTH, 73..=96, |_| {});
 
         let mut hot = readings(&meters, "released", meters.ids[0]);
