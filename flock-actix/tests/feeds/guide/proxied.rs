@@ -16,7 +16,7 @@ use super::board::{Board, BoardCalls, Cards};
 use super::events;
 
 const SCRIPT: &str = include_str!("script.js");
-const LOCATION: &str = include_str!("../../sockets/guide/nginx.conf");
+const CONFIG: &str = include_str!("../../sockets/guide/nginx.conf");
 
 async fn socket(flock: web::Data<Flock>, upgrade: ActixUpgrade) -> HttpResult<HttpResponse> {
     let add = async |Command { bird, body, key, .. }: Command<Board, String>| {
@@ -63,7 +63,9 @@ impl Visit {
         // The workers of nginx may run as another user.
         let readable = std::os::unix::fs::PermissionsExt::from_mode(0o755);
         fs::set_permissions(folder.path(), readable).unwrap();
-        let location = LOCATION.replace("nests", &server.to_string());
+        let (_, block) = CONFIG.split_once("listen 80;").unwrap();
+        let location =
+            block.trim_end().strip_suffix('}').unwrap().replace("nests", &server.to_string());
         let down = folder.path().join("down");
         let config = format!("access_log log; if (-f {down:?}) {{ return 502; }} {location}");
         let _nginx = nginx.serve(folder.path(), &config);

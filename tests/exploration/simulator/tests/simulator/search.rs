@@ -21,7 +21,7 @@ fn search(arguments: &str) -> (Option<i32>, String) {
 fn even_the_shortest_search_runs_every_kind() {
     let (status, text) = search("--for 0s --first 1 --patience 1h");
     assert_eq!(status, Some(0), "{text}");
-    assert!(text.contains("0 of 14 scenarios"), "{text}");
+    assert!(text.contains("0 of 15 scenarios"), "{text}");
 }
 
 #[test]

@@ -68,9 +68,12 @@ fn a_hot_bird_keeps_one_order_through_a_deploy_and_a_rollback() {
             if shared_rounds(&meters) > 0 { Ok(()) } else { Err("no round was shared") }
         });
         let before = shared_rounds(&meters);
-        rush(&mut meters, &["current"], 49..=72, |it| it.join("released"));
-        assert!(shared_rounds(&meters) > before);
-        rush(&mut meters, &BOTH, 73..=96, |_| {});
+        rush(&mut meters, &["current"], 49..=72, |_| {});
+        eventually(SOON, || {
+            (shared_rounds(&meters) > before).then_some(()).ok_or("no round was shared")
+        });
+        rush(&mut meters, &["current"], 73..=84, |it| it.join("released"));
+        rush(&mut meters, &BOTH, 85..=96, |_| {});
 
         let mut hot = readings(&meters, "released", meters.ids[0]);
         for id in &meters.ids[1..] {
