@@ -164,7 +164,7 @@ impl Joining {
         for bird in plan.birds.iter().filter(|it| !(is_first && lobby.has_just_answered(it, now))) {
             let knock =
                 wake::knock(&plan.plane, bird.name(), bird.species, plan.made(), TAKE_WITHIN);
-            // A wanted bird is woken only because nests don't remember the erasure of one that sleeps.
+            // A wanted bird is woken only because nests don't remember the `delete` of one that sleeps.
             if !self.wanted.contains(bird) {
                 knocks.push(knock);
             }

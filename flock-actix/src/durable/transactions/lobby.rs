@@ -132,7 +132,8 @@ impl Lobby {
         }
     }
 
-    /// The bird that most other transactions name, too. Among equals, all choose the same.
+    /// The plan's bird that the most other transactions name. In a tie, a bird that is already wanted wins,
+    /// and then the first by name.
     pub(super) fn busiest(&self, plan: &Plan) -> Option<Named> {
         let demands = &lock(&self.0).demands;
         let shared = plan.birds.iter().rev().filter_map(|bird| {

@@ -62,7 +62,7 @@ pub(super) async fn take_all(
 /// Waits until all birds but the first answer. So no bird is held for one that sleeps, or is already stuck.
 pub(super) async fn greet_later_birds(plan: &Plan, birds: &[Named]) -> Result<(), CallError> {
     if let [first, _, ..] = birds {
-        // Nests remember an erasure only if its bird was awake. Nobody needs this answer.
+        // Nests remember a `delete` only if its bird was awake. Nobody needs this answer.
         drop(wake::chirp(&plan.plane, first.name(), first.species, plan.made(), TAKE_WITHIN));
     }
     greet(plan, &birds[1..]).await

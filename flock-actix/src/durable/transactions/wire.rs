@@ -159,7 +159,8 @@ pub(super) struct KeyedAnswer {
 pub(super) enum Checked {
     /// The bird is free, but holds messages back until [`Step::End`].
     AwaitsVerdict,
-    /// This member has changed the bird. Only [`Step::CheckAll`] gets this answer.
+    /// The member with this number has changed the bird in a round that may only read.
+    /// Only [`Step::CheckAll`] gets this answer.
     SpoiltBy(usize),
 }
 

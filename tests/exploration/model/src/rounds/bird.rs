@@ -82,7 +82,7 @@ impl Step<'_> {
         }
     }
 
-    /// A sealed turn can't be undone, so the bird goes on from its row. After a commit, that changes nothing.
+    /// Ends the bird's hold. A sealed turn can't be undone, so a bird that has one loads its row again.
     pub(super) fn free(&mut self, bird: usize) {
         let drops_seals = !self.planted(Trap::KeptSeals);
         let bird = &mut self.world.birds[bird];
