@@ -316,6 +316,14 @@ pub mod __private {
         pub use crate::documents::*;
     }
 
+    pub mod tables {
+        pub use crate::durable::views::table::registration::Registration;
+        pub use crate::durable::views::table::source::{
+            Container, Identity, Place, TableRow, refuse_hidden,
+        };
+        pub use crate::durable::views::table::values::{AnyValue, ValueOf};
+    }
+
     pub mod views {
         pub use crate::durable::views::cell::Cell;
         pub use crate::durable::views::continuation::Continuation;

@@ -63,6 +63,42 @@
 //! In SQLite, the columns always have the order of the fields. Your triggers on the view are kept, and your
 //! views keep working while the columns that they name exist.
 
+/// Makes a stored struct a table: a view whose columns are the bird's id and the struct's fields.
+///
+/// The struct is a bird's state, a map's value or a log's item. It may be inside an `Option`, whose `None`
+/// has no row, or inside any type with [`HasRow`]. [`Builder::species`](crate::Builder::species) registers
+/// the table.
+///
+/// | in `#[table(…)]` on the struct | meaning |
+/// |---|---|
+/// | `"name", of = Species` | begins a table; a further attribute without a name continues it |
+/// | `map`, `map = "name"`, `log = "name"` | one row for each entry or item |
+/// | `id = column`, `key = column`, `position = column` | renames that column |
+/// | `row = Name` | names the row type, which is otherwise `OrderStateRow` for `OrderState` |
+/// | `order_by(column, …)` | sorts the table's own rows, instead of the id and the key or position |
+/// | `list(Name = (column, …))` | a further row type with another order |
+/// | `only(column, …)` | leaves out all other fields; required if the species [hides its state](crate::Bird::SHOWS_STATE) |
+/// | `stored = Stored<Self>` | the type of the bird's field, if the bird doesn't derive `Hatch` |
+/// | `index(…)`, `version`, `continues` | as in [`#[view]`](view); a list's `continues` goes inside its `list(…)` |
+///
+/// | on a field | meaning |
+/// |---|---|
+/// | `#[table(skip)]`, `#[serde(skip)]` | no column |
+/// | `#[table(text)]`, `#[table(json)]` | chooses the [column's type](macro@ViewRow); `#[serde(flatten)]` needs one of them |
+/// | `#[table(name = column)]` | renames the column and the row's field |
+/// | `#[serde(rename)]`, and the struct's `rename_all` | applies to a serialized row, and not to SQL |
+/// | `#[serde(with)]` | applies to a serialized row, and to a column of text or JSON |
+///
+/// A row type is as visible as the struct, and has a public field for each column. It has serde's traits,
+/// and also `Clone`, `Debug` and `PartialEq` if its fields do.
+///
+/// If a species has no ids, `id` is the `BirdName`. An id or key without [`ViewKey`](trait@ViewKey) is text
+/// in SQL, and doesn't sort the rows.
+///
+/// Each list is a view of its own, and stores each row once more. `ByCustomer` of `orders` is the view
+/// `orders_by_customer`. So adding or removing a list leaves the table alone, and renaming it makes a new
+/// view. `order_by` stores nothing more, but changing it fills the table anew.
+pub use flock_actix_macros::Table;
 /// Derives [`ViewKey`](trait@ViewKey) for an enum or a struct. Keys sort as by `#[derive(Ord)]`.
 pub use flock_actix_macros::ViewKey;
 /// Derives [`ViewRow`](trait@ViewRow) for a struct with named fields. Those with `#[key]` sort the rows.
@@ -186,4 +222,5 @@ pub use crate::durable::views::definition::View;
 pub use crate::durable::views::key::ViewKey;
 pub use crate::durable::views::query::{AsKey, KeyRange, NextKey, Page, Query};
 pub use crate::durable::views::row::ViewRow;
+pub use crate::durable::views::table::source::HasRow;
 pub use crate::error::ViewError;

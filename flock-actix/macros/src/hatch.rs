@@ -50,6 +50,8 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
     }
     let (members, values) = (data.fields.members(), fields.iter().map(Field::value));
     let stored = fields.iter().filter_map(Field::stored);
+    let types = fields.iter().filter(|it| it.stored().is_some()).enumerate();
+    let types = types.map(|(number, field)| field.tell_type(&bird, number));
     let are_plain = fields.iter().filter_map(Field::is_plain);
     let may_have_cells = fields.iter().filter_map(Field::may_have_cells);
     let needs = fields.iter().filter_map(|it| match it.source {
@@ -83,6 +85,7 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
                 ::core::result::Result::Ok(Self { #(#members: #values),* })
             }
         }
+        #(#types)*
         #(#checks)*
     })
 }
@@ -181,6 +184,20 @@ impl Field {
         Some(quote_spanned! {span=>
             (::core::option::Option::#name, <::flock_actix::__private::Probe<#ty>>::#part)
         })
+    }
+
+    /// Lets a table find the field's type, which may be less visible than the bird.
+    fn tell_type(&self, bird: &Ident, number: usize) -> TokenStream {
+        let ty = &self.ty;
+        quote! {
+            #[doc(hidden)]
+            impl<__Field> ::flock_actix::__private::FieldAt<#number> for #bird
+            where
+                #ty: ::flock_actix::__private::Is<true, Type = __Field>,
+            {
+                type Type = __Field;
+            }
+        }
     }
 
     /// An expression for whether the field can change without being stored. `None` if it can't.

@@ -4,7 +4,7 @@
 
 // For contributors:
 //
-// - `species`, `hatch`, `versioned`: one macro each. `views`: the three for views.
+// - `species`, `hatch`, `versioned`: one macro each. `views`: those for views and tables.
 // - `mistakes`: collects errors. `syntax`: reads and rewrites the user's types.
 //
 // A macro sees only tokens. What depends on types is in flock-actix, in `bird/expansion.rs`. The
@@ -55,4 +55,10 @@ pub fn view_row(item: TokenStream) -> TokenStream {
 #[proc_macro_derive(ViewKey)]
 pub fn view_key(item: TokenStream) -> TokenStream {
     views::key::expand(item.into()).unwrap_or_else(syn::Error::into_compile_error).into()
+}
+
+/// The output refers to the crate `flock_actix` by that name.
+#[proc_macro_derive(Table, attributes(table))]
+pub fn table(item: TokenStream) -> TokenStream {
+    views::table::expand(item.into()).unwrap_or_else(syn::Error::into_compile_error).into()
 }

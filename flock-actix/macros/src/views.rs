@@ -1,11 +1,13 @@
 //! The macros for views.
 //!
 //! - `function`: `#[view]`, with `index` for that option. `row`: `#[derive(ViewRow)]`. `key`: `#[derive(ViewKey)]`.
+//! - `table`: `#[derive(Table)]`.
 
 pub(crate) mod function;
 mod index;
 pub(crate) mod key;
 pub(crate) mod row;
+pub(crate) mod table;
 
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 use quote::ToTokens;

@@ -18,6 +18,7 @@ mod settings;
 mod store;
 mod views;
 
+use std::any::TypeId;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -46,6 +47,7 @@ use crate::durable::storage::Storage;
 use crate::durable::storage::client::Client;
 use crate::durable::storage::clocks::Clocks;
 use crate::durable::views::definition::Definition;
+use crate::durable::views::table::registration::tables_of;
 use crate::durable::views::upkeep::OwnViews;
 use crate::error::StartError;
 use crate::feeds::Feeds;
@@ -207,6 +209,7 @@ impl Builder {
         self.launchers.add::<B>();
         if B::DURABLE {
             self.readers.push(Reader::of::<B>);
+            self.views.extend(tables_of(TypeId::of::<B>()));
         }
         if const { B::IMPLEMENTS_MIGRATE && B::MIGRATION.is_none() } {
             tracing::warn!(

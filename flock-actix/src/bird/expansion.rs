@@ -175,6 +175,12 @@ impl<T, const CHECKED: bool> Is<CHECKED> for T {
     type Type = T;
 }
 
+/// A bird's field, by its number in [`Hatch::FIELDS_STORE`].
+pub trait FieldAt<const NUMBER: usize> {
+    /// The field's type.
+    type Type;
+}
+
 /// The output of a method for an existing message whose result is `R`.
 #[diagnostic::on_unimplemented(
     message = "the message's result is `{R}`, but its method returns `{Self}`",

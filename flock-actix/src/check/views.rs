@@ -183,7 +183,7 @@ impl fmt::Display for ViewReport {
             writeln!(f, "    {}", Shown(why))?;
         }
         continues.iter().try_for_each(|text| {
-            writeln!(f, "    if its meaning is the same, keep it up: add `continues = \"{text}\"` to `#[view]`")
+            writeln!(f, "    if its meaning is the same, keep it up: add `continues = \"{text}\"` to its `#[view]`, `#[table]` or `list(…)`")
         })
     }
 }

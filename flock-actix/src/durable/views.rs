@@ -3,6 +3,7 @@
 //!
 //! - `key`: keys whose bytes sort as their values do. `field`, `cell`: a field as SQL sees it.
 //! - `row`: encodes rows, and checks their limits. `definition`: a view's function without its types.
+//! - `table`: what `#[derive(Table)]` needs to make views of a stored struct.
 //! - `kept`: the views of this nest. `participant`: runs them when a turn ends.
 //! - `query`, `cursor`: reading a view.
 //! - `upkeep`: declares this nest's views, and decides which it fills and which SQL shows.
@@ -32,5 +33,6 @@ pub(crate) mod query;
 mod recompute;
 pub(crate) mod row;
 mod sample;
+pub(crate) mod table;
 mod throttle;
 pub(crate) mod upkeep;

@@ -22,8 +22,8 @@ pub enum ViewError {
     },
     /// The store doesn't have this build's version of the view.
     #[error(
-        "the store doesn't have this version of the view {0}; call `Builder::view` on the nests that \
-         run its species, and give them the same code for it"
+        "the store doesn't have this version of the view {0}; give the nests that run its species \
+         the same code for it, and call `Builder::view` there unless it is a table"
     )]
     Unknown(&'static str),
     /// The text isn't a cursor of this view, or the view's key has changed since.
@@ -34,7 +34,7 @@ pub enum ViewError {
     TooManyRows(&'static str),
     /// A stored row isn't of the row's type.
     #[error(
-        "a row of {} in the view {view} can't be read: {}; raise `version` in `#[view]`",
+        "a row of {} in the view {view} can't be read: {}; raise `version` in `#[view]` or `#[table]`",
         Shown(bird.as_str()), Shown(why)
     )]
     #[non_exhaustive]

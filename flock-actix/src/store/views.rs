@@ -31,6 +31,7 @@ pub use crate::store::views::fill::{
     Basis, BirdFill, EntriesFill, EntryFill, Filled, Gap, ScanStep,
 };
 pub use crate::store::views::index::Index;
+pub(crate) use crate::store::views::index::is_same;
 
 /// How long a query may take.
 pub(crate) const QUERY_LIMIT: Duration = Duration::from_secs(30);

@@ -30,6 +30,7 @@ mod postgres;
 mod queries;
 mod shop;
 mod sql;
+mod tables;
 mod turns;
 mod values;
 #[path = "../common/waiting.rs"]

@@ -13,7 +13,7 @@ use crate::syntax::{at, last_segment};
 use crate::views::index::Indexes;
 use crate::views::spelled;
 
-const MAX_NAME_BYTES: usize = 40;
+pub(super) const MAX_NAME_BYTES: usize = 40;
 
 const USAGE: &str = "write `#[view(\"name\", of = Species)]` on a function outside any `impl`";
 const SIGNATURE: &str = "a view is `fn(id: Id, state: &State) -> Rows`, or `fn(id: Id, key: &K, value: &V) -> Rows` for a map";
@@ -163,7 +163,17 @@ fn argument(segment: &PathSegment) -> Option<&Type> {
     }
 }
 
-fn continuation(text: &LitStr) -> Result<TokenStream> {
+pub(super) fn check_name(name: &LitStr) -> Result<()> {
+    let text = name.value();
+    let is_plain = |c| matches!(c, 'a'..='z' | '0'..='9' | '_');
+    if (1..=MAX_NAME_BYTES).contains(&text.len()) && text.chars().all(is_plain) {
+        return Ok(());
+    }
+    let remedy = format!("write 1 to {MAX_NAME_BYTES} small letters, digits and `_`");
+    refuse(name, format!("SQL uses this name; {remedy}"))
+}
+
+pub(super) fn continuation(text: &LitStr) -> Result<TokenStream> {
     let read = |text: &str| {
         let (id, rest) =
             text.split_once('-').filter(|(id, rest)| (id.len(), rest.len()) == (16, 17))?;
@@ -207,15 +217,7 @@ impl Parse for Options {
             }
         });
         read.parse2(input.parse()?)?;
-        let (text, is_plain) = (name.value(), |c| matches!(c, 'a'..='z' | '0'..='9' | '_'));
-        if !(1..=MAX_NAME_BYTES).contains(&text.len()) || !text.chars().all(is_plain) {
-            return refuse(
-                name,
-                format!(
-                    "SQL uses this name; write 1 to {MAX_NAME_BYTES} small letters, digits and `_`"
-                ),
-            );
-        }
+        check_name(&name)?;
         Ok(Self {
             name,
             species: species.ok_or_else(usage)?,

@@ -9,7 +9,7 @@ use crate::mistakes::refuse;
 use crate::syntax::{at, named};
 use crate::views::spelled;
 
-const MAX_FIELDS: usize = 64;
+pub(super) const MAX_FIELDS: usize = 64;
 
 /// The type of a field's column, as `#[view_row(…)]` chooses it.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -19,8 +19,26 @@ enum Choice {
     Json,
 }
 
+/// How a row treats one field. A table changes this for some of its columns.
+pub(super) struct Access {
+    /// The field's `Field`, before its [`Choice`].
+    pub(super) column: TokenStream,
+    /// The function that writes the field as a key.
+    pub(super) write_key: TokenStream,
+    /// What serde writes into the column, unless that is the field itself.
+    pub(super) written: Option<TokenStream>,
+    pub(super) warns_of_json: bool,
+}
+
 pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
-    let DeriveInput { ident, attrs, generics, data, .. } = syn::parse2(item)?;
+    implement(syn::parse2(item)?, &Access::of)
+}
+
+pub(super) fn implement(
+    item: DeriveInput,
+    access: &dyn Fn(&Field) -> Access,
+) -> Result<TokenStream> {
+    let DeriveInput { ident, attrs, generics, data, .. } = item;
     let fields: Vec<_> = match data {
         Data::Struct(DataStruct { fields: Fields::Named(it), .. }) => {
             it.named.into_iter().collect()
@@ -43,23 +61,27 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
         let text = "`#[key]` has no options; to sort a field the other way, wrap it in `Reverse`";
         key.meta.require_path_only().or_else(|_| refuse(&key, text))?;
     }
-    let (private, view_key) =
-        (quote!(::flock_actix::__private::views), quote!(::flock_actix::views::ViewKey));
+    let private = quote!(::flock_actix::__private::views);
     let keys = || fields.iter().filter(|it| !named(&it.attrs, "key").is_empty());
     let key_list = keys().rev().fold(quote!(()), |rest, Field { ty, .. }| quote!((#ty, #rest)));
-    let of = |Field { ty, .. }: &Field| quote!(<#private::FieldOf<#ty>>::FIELD);
+    let of = |field: &Field| access(field).column;
     let (key_names, key_fields) = (keys().map(name).collect::<Vec<_>>().join(" "), keys().map(of));
     let bytes = quote!(_bytes);
-    let writes = keys().map(|Field { ident, ty, .. }| quote_spanned!(at(ty)=> <#ty as #view_key>::write_key(&row.#ident, #bytes);));
+    let writes = keys().map(|field @ Field { ident, ty, .. }| {
+        let write_key = access(field).write_key;
+        quote_spanned!(at(ty)=> #write_key(&row.#ident, #bytes);)
+    });
     let row = quote_spanned!(at(&ident)=> row);
-    let (names, members) = (fields.iter().map(name), fields.iter().map(|it| &it.ident));
+    let names = fields.iter().map(name);
     if let Some(misplaced) = named(&attrs, "view_row").first() {
         return refuse(misplaced, "put this on a field");
     }
     let choices = fields.iter().map(Choice::of).collect::<Result<Vec<_>>>()?;
     let chosen = || fields.iter().zip(&choices);
     let all: Vec<_> = chosen().map(|(field, choice)| choice.apply(of(field))).collect();
-    let unchosen = chosen().filter(|(_, it)| **it == Choice::ByType).map(|(field, _)| {
+    let cells = fields.iter().zip(&all).map(|(field, column)| access(field).cell(field, column));
+    let unchosen = chosen().filter(|(_, it)| **it == Choice::ByType);
+    let unchosen = unchosen.filter(|(field, _)| access(field).warns_of_json).map(|(field, _)| {
         let name = name(field);
         let ty = &field.ty;
         quote!(#private::FieldType {
@@ -92,7 +114,7 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
                 }
 
                 fn cells(&self) -> ::std::vec::Vec<#private::Json> {
-                    ::std::vec![#(#all.json(&self.#members)),*]
+                    ::std::vec![#(#cells),*]
                 }
 
                 fn field_types() -> ::std::vec::Vec<#private::FieldType> {
@@ -101,6 +123,25 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
             }
         };
     })
+}
+
+impl Access {
+    pub(super) fn of(Field { ty, .. }: &Field) -> Self {
+        let view_key = quote!(::flock_actix::views::ViewKey);
+        Self {
+            column: quote!(<::flock_actix::__private::views::FieldOf<#ty>>::FIELD),
+            write_key: quote_spanned!(at(ty)=> <#ty as #view_key>::write_key),
+            written: None,
+            warns_of_json: true,
+        }
+    }
+
+    fn cell(&self, Field { ident, .. }: &Field, column: &TokenStream) -> TokenStream {
+        match &self.written {
+            Some(written) => quote!(#column.json_as(&self.#ident, &#written)),
+            None => quote!(#column.json(&self.#ident)),
+        }
+    }
 }
 
 impl Choice {

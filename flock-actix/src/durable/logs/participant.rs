@@ -128,7 +128,7 @@ impl Logs {
     ) -> Result<(), String> {
         let log = self.0.iter().find(|it| it.sealed.space == *space && it.is_attached());
         let log =
-            log.ok_or_else(|| format!("the bird doesn't have {space}; check `log` in `#[view]`"))?;
+            log.ok_or_else(|| format!("the bird doesn't have {space}; check the option `log`"))?;
         let Some(open) = &log.open else { return Ok(()) };
         let pushed = (log.sealed.head.end..).zip(&open.pushed);
         pushed.filter(|(position, _)| *position >= open.first).try_for_each(

@@ -119,7 +119,7 @@ impl Maps {
     ) -> Result<bool, String> {
         let map = self.open.iter().find(|it| it.space == *space);
         let map =
-            map.ok_or_else(|| format!("the bird doesn't have {space}; check `map` in `#[view]`"))?;
+            map.ok_or_else(|| format!("the bird doesn't have {space}; check the option `map`"))?;
         let clears_all = self.is_changed && !self.has_map;
         let Some(changes) = &map.prepared else { return Ok(clears_all) };
         let mut removed = changes.entries.iter().filter(|(_, value)| value.is_none());

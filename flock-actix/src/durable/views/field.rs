@@ -43,11 +43,21 @@ impl<T> Field<T> {
     pub const fn as_json(&self) -> Self {
         Self { kind: ColumnType::Json, shape: self.shape, cell: |_| Cell::BySerde }
     }
-}
 
-impl<T: Serialize> Field<T> {
-    /// Returns the value for the row's JSON.
-    pub fn json(&self, field: &T) -> Json {
+    /// For a table's id or key, which can have no attribute. Text compares better than JSON.
+    #[must_use]
+    pub const fn of_identity(self) -> Self {
+        if matches!(self.kind, ColumnType::Json) { self.as_text() } else { self }
+    }
+
+    /// For a table's field with `#[serde(with)]`, which may mask a text.
+    #[must_use]
+    pub const fn with_serializer(self) -> Self {
+        if matches!(self.kind, ColumnType::Text) { self.as_text() } else { self }
+    }
+
+    /// Like [`Self::json`], if serde writes the field as `written`.
+    pub fn json_as(&self, field: &T, written: &impl Serialize) -> Json {
         Ok(without_nul(match (self.cell)(field) {
             Cell::Null => Value::Null,
             Cell::Bool(it) => it.into(),
@@ -57,12 +67,19 @@ impl<T: Serialize> Field<T> {
             Cell::Float(it) if it.is_nan() => "NaN".into(),
             Cell::Float(it) => it.into(),
             Cell::Text(it) => it.into(),
-            Cell::BySerde => match serde_json::to_value(Exact(field))? {
+            Cell::BySerde => match serde_json::to_value(Exact(written))? {
                 it @ (Value::Null | Value::String(_)) => it,
                 it if self.kind == ColumnType::Text => it.to_string().into(),
                 it => it,
             },
         }))
+    }
+}
+
+impl<T: Serialize> Field<T> {
+    /// Returns the value for the row's JSON.
+    pub fn json(&self, field: &T) -> Json {
+        self.json_as(field, field)
     }
 }
 
@@ -87,14 +104,17 @@ impl FieldType {
             return;
         }
         let advice = match (self.is_plain_enum)() {
-            true => Some("For a column of text, put `#[view_row(text)]` on the field".into()),
+            true => Some(
+                "For a column of text, put `#[table(text)]` or `#[view_row(text)]` on the field"
+                    .into(),
+            ),
             false => times::advice(type_name),
         };
         if let Some(advice) = advice {
             tracing::warn!(
                 "the field `{name}` of the view {view} is JSON in SQL, because Flock has no column \
                  for this `{type_name}`. {advice}. To keep the JSON without this warning, put \
-                 `#[view_row(json)]` on the field"
+                 `#[table(json)]` or `#[view_row(json)]` on the field"
             );
         }
     }

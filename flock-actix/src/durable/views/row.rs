@@ -101,7 +101,7 @@ impl<R: ViewRow> Rows<R> {
             row.write_key(&mut position);
             check_size("a key", position.len() - 1, MAX_KEY)?;
             let value = codec::encode_args("a row", Format::Extended, row)?;
-            check_size("a row", value.len(), MAX_ROW)?;
+            check_size("a row", value.len(), MAX_ROW).map_err(|why| with_remedy(&why, row))?;
             Ok((position, value, json(row, keys)?))
         };
         let mut rows = self.0.iter().map(encode).collect::<Result<Vec<_>, String>>()?;
@@ -115,6 +115,14 @@ impl<R: ViewRow> Rows<R> {
         });
         Ok(rows.collect())
     }
+}
+
+/// Adds the largest field to the error of a row that is too large.
+fn with_remedy<R: ViewRow>(why: &str, row: &R) -> String {
+    let sizes = row.cells().into_iter().map(|cell| cell.map_or(0, |it| it.to_string().len()));
+    let largest = R::COLUMNS.iter().zip(sizes).max_by_key(|(_, size)| *size);
+    let name = largest.map_or("", |(column, _)| column.name);
+    format!("{why}; leave out its largest field, `{name}`: in a table, with `#[table(skip)]`")
 }
 
 fn json(row: &impl ViewRow, keys: &[String]) -> Result<String, String> {

@@ -36,7 +36,7 @@ pub(super) async fn compare(
         if throttle.step(differs(source, &name, positions)).await? {
             return Ok(Some(Err(format!(
                 "the stored rows of {name} aren't those that its function returns now. Raise `version` \
-                 in `#[view]`, and let the function depend on nothing but its arguments"
+                 in `#[view]` or `#[table]`, and let the function depend on nothing but its arguments"
             ))));
         }
     }

@@ -35,7 +35,7 @@ impl Index {
             match column.kind {
                 ColumnType::Json => panic!(
                     "this field is JSON in SQL, and can't have an index; for an enum, put \
-                     `#[view_row(text)]` on the field"
+                     `#[table(text)]` or `#[view_row(text)]` on the field"
                 ),
                 // Versions of SQLite read some floats differently, which would damage the index.
                 ColumnType::Float => panic!("a float can't have an index; use an integer"),
@@ -50,7 +50,7 @@ impl Index {
     }
 }
 
-const fn is_same(mut one: &[u8], mut other: &[u8]) -> bool {
+pub(crate) const fn is_same(mut one: &[u8], mut other: &[u8]) -> bool {
     while let ([a, one_rest @ ..], [b, other_rest @ ..]) = (one, other) {
         if *a != *b {
             return false;

@@ -1,0 +1,141 @@
+//! The columns of a table: the id, an entry's key or an item's position, and the fields.
+
+use proc_macro2::TokenStream;
+use quote::quote;
+use syn::ext::IdentExt;
+use syn::{Field, FieldsNamed, Ident, LitStr, Result};
+
+use crate::mistakes::{refuse, set_once};
+use crate::syntax::{named, without_self};
+use crate::views::row::MAX_FIELDS;
+use crate::views::table::options::{Options, Place, value};
+use crate::views::table::serde_options::SerdeOptions;
+
+const OPTIONS: &str =
+    "write `#[table(skip)]`, `#[table(text)]`, `#[table(json)]` or `#[table(name = column_name)]`";
+const FLATTENED: &str = "a table can't see the fields inside this one; add `#[table(json)]` for one \
+                         column with all of them, or `#[table(skip)]`";
+
+pub(super) struct Columns(pub(super) Vec<Column>);
+
+pub(super) struct Column {
+    pub(super) name: Ident,
+    pub(super) origin: Origin,
+    pub(super) ty: TokenStream,
+    /// `text` or `json`.
+    pub(super) choice: Option<Ident>,
+    pub(super) serde: SerdeOptions,
+}
+
+pub(super) enum Origin {
+    Id,
+    /// Of an entry, or the position of an item.
+    Key,
+    Field(Ident),
+}
+
+impl Columns {
+    pub(super) fn read(item: &Ident, fields: &FieldsNamed, options: &Options) -> Result<Self> {
+        let row = &options.own.row;
+        let table = quote!(<#row as ::flock_actix::__private::tables::TableRow>);
+        let mut all = Self(vec![Column::added(&options.id, Origin::Id, quote!(#table::Id))]);
+        all.0.extend(
+            options.key.iter().map(|it| Column::added(it, Origin::Key, quote!(#table::Key))),
+        );
+        for field in &fields.named {
+            all.0.extend(Column::of_field(item, field)?);
+        }
+        if let Some(only) = &options.only {
+            only.iter().try_for_each(|name| all.find(name).map(drop))?;
+            all.0.retain(|it| it.field().is_none() || only.contains(&it.name));
+        }
+        for (at, column) in all.0.iter().enumerate() {
+            column.check(&all.0[..at], &options.place)?;
+        }
+        Ok(all)
+    }
+
+    pub(super) fn find(&self, name: &Ident) -> Result<&Column> {
+        if let Some(column) = self.0.iter().find(|it| it.name == *name) {
+            return Ok(column);
+        }
+        let names: Vec<_> = self.0.iter().map(|it| format!("`{}`", it.name)).collect();
+        refuse(name, format!("the table has no column `{name}`; use one of {}", names.join(", ")))
+    }
+}
+
+impl Column {
+    fn added(name: &Ident, origin: Origin, ty: TokenStream) -> Self {
+        Self { name: name.clone(), origin, ty, choice: None, serde: SerdeOptions::default() }
+    }
+
+    /// `None` if the field is left out.
+    fn of_field(item: &Ident, field: &Field) -> Result<Option<Self>> {
+        let Some(ident) = &field.ident else { return Ok(None) };
+        let mut name = None;
+        let mut choice = None;
+        for attribute in named(&field.attrs, "table") {
+            attribute.meta.require_list().or_else(|_| refuse(&attribute, OPTIONS))?;
+            attribute.parse_nested_meta(|option| {
+                let word = option.path.require_ident()?;
+                match word.to_string().as_str() {
+                    "skip" | "text" | "json" => set_once(&mut choice, word.clone(), word),
+                    "name" => set_once(&mut name, value(&option, "column_name")?, word),
+                    _ => refuse(word, format!("unknown option; {OPTIONS}")),
+                }
+            })?;
+        }
+        let mut serde = SerdeOptions::read(&field.attrs);
+        if choice.as_ref().is_some_and(|it| it == "skip") || !serde.is_stored() {
+            return Ok(None);
+        }
+        // So a field that is renamed only in Rust leaves the rows as they are.
+        if name.is_some() {
+            serde.remove("rename");
+        }
+        let name = name.unwrap_or_else(|| ident.clone());
+        let ty = without_self(&field.ty, item);
+        Ok(Some(Self { name, origin: Origin::Field(ident.clone()), ty, choice, serde }))
+    }
+
+    pub(super) const fn field(&self) -> Option<&Ident> {
+        if let Origin::Field(field) = &self.origin { Some(field) } else { None }
+    }
+
+    fn check(&self, earlier: &[Self], place: &Place) -> Result<()> {
+        let name = &self.name;
+        if let Some(flatten) = self.serde.find("flatten").filter(|_| self.choice.is_none()) {
+            return refuse(flatten, FLATTENED);
+        }
+        if earlier.len() == MAX_FIELDS {
+            let remedy = "leave some fields out with `#[table(skip)]`";
+            return refuse(name, format!("a table has at most {MAX_FIELDS} columns; {remedy}"));
+        }
+        if name == "bird" {
+            let remedy = self.how_to_rename(place);
+            return refuse(
+                name,
+                format!("in SQL, the column `bird` has the bird's name; {remedy}"),
+            );
+        }
+        let clashes = |it: &&Self| it.name == *name || it.serde_name() == self.serde_name();
+        let Some(other) = earlier.iter().find(clashes) else { return Ok(()) };
+        let remedy = other.how_to_rename(place);
+        refuse(name, format!("this has the same name as the column `{}`; {remedy}", other.name))
+    }
+
+    fn serde_name(&self) -> String {
+        self.serde.text("rename").map_or_else(|| self.name.unraw().to_string(), LitStr::value)
+    }
+
+    const fn how_to_rename(&self, place: &Place) -> &'static str {
+        match (&self.origin, place) {
+            (Origin::Id, _) => "add `id = another_name` to `#[table]`, for the bird's id",
+            (Origin::Key, Place::Log(_)) => {
+                "add `position = another_name` to `#[table]`, for the item's position"
+            }
+            (Origin::Key, _) => "add `key = another_name` to `#[table]`, for the entry's key",
+            (Origin::Field(_), _) => "put `#[table(name = another_name)]` on the field",
+        }
+    }
+}

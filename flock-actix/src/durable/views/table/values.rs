@@ -1,0 +1,54 @@
+//! Copies and sorts the value of a column by the traits that its type has.
+
+use std::marker::PhantomData;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::codec::{self, Format};
+use crate::durable::views::key::ViewKey;
+
+/// An inherent function takes precedence over that of [`AnyValue`], if its bound is met.
+#[derive(Debug)]
+pub struct ValueOf<T>(PhantomData<T>);
+
+impl<T: Clone> ValueOf<T> {
+    /// Clones the value.
+    pub fn copy(value: &T) -> Result<T, String> {
+        Ok(value.clone())
+    }
+}
+
+impl<T: ViewKey> ValueOf<T> {
+    /// Sorts by the value.
+    pub fn write_key(value: &T, bytes: &mut Vec<u8>) {
+        value.write_key(bytes);
+    }
+}
+
+/// The functions of a [`ValueOf`] whose type lacks the trait.
+pub trait AnyValue<T> {
+    /// Without `Clone`.
+    fn copy(value: &T) -> Result<T, String>
+    where
+        T: Copyable,
+    {
+        let encoded = codec::encode_for("a field", Format::Extended, value);
+        encoded.and_then(|it| codec::decode(&it.0)).map_err(|it| it.text().to_owned())
+    }
+
+    /// Without `ViewKey`. No query can have a condition on such a value.
+    fn write_key(_: &T, _: &mut Vec<u8>) {}
+}
+
+impl<T> AnyValue<T> for ValueOf<T> {}
+
+/// Exists for the text of its compiler error.
+#[diagnostic::on_unimplemented(
+    message = "a table can't copy a `{Self}` into its row",
+    label = "implement `Clone` for the type, or put `#[table(skip)]` on the field"
+)]
+pub trait Copyable: Serialize + DeserializeOwned {}
+
+#[diagnostic::do_not_recommend]
+impl<T: Serialize + DeserializeOwned> Copyable for T {}
