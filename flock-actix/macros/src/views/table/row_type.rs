@@ -137,11 +137,7 @@ impl<'a> RowType<'a> {
         let functions = columns.0.iter().filter_map(|column @ Column { ty, .. }| {
             let function = self.inherited_default(column)?;
             let field = column.field();
-            // A copy, because nothing can be moved out of a struct with `Drop`.
-            Some(quote!(fn #function() -> #ty {
-                <::flock_actix::__private::tables::ValueOf<#ty>>::copy(&#default().#field)
-                    .expect("the default of a stored field can be encoded")
-            }))
+            Some(quote!(fn #function() -> #ty { #default().#field }))
         });
         let row = &self.view.row;
         quote!(impl #row { #(#functions)* })
