@@ -1,27 +1,23 @@
-//! Views: queries across durable birds, in Rust and in plain SQL.
+//! Tables and views: queries across durable birds, in Rust and in plain SQL.
 //!
-//! [`#[view]`](view) marks a function from a bird's state, or from an entry of its map, to rows. The rows
+//! [`#[derive(Table)]`](Table) copies a bird's state into a row, and [`#[view]`](view) computes rows. They
 //! commit with the state, so a change that was answered is in every later [`Query`]. The manual has a [guide].
 //!
-#![doc = concat!("[guide]: ", env!("CARGO_PKG_REPOSITORY"), "/blob/HEAD/docs/build/views.md")]
+#![doc = concat!("[guide]: ", env!("CARGO_PKG_REPOSITORY"), "/blob/HEAD/docs/build/tables.md")]
 //!
 //! ```
 //! use flock_actix::prelude::*;
-//! use flock_actix::views::{ViewError, ViewRow, view};
+//! use flock_actix::views::{Table, ViewError};
+//!
+//! #[derive(Default, serde::Serialize, serde::Deserialize, Table)]
+//! #[table("rooms", of = Room, list(Popular = visits))]
+//! struct RoomState { visits: u32 }
 //!
 //! #[derive(Hatch)]
-//! struct Room { visits: Stored<u32> }
+//! struct Room { state: Stored<RoomState> }
 //!
 //! #[species("room", id = u64)]
 //! impl Room {}
-//!
-//! #[derive(ViewRow, serde::Serialize, serde::Deserialize)]
-//! struct Popular { #[key] visits: u32, room: u64 }
-//!
-//! #[view("popular", of = Room)] // and `.view::<Popular>()` on the builder
-//! fn popular(room: u64, visits: &u32) -> Popular {
-//!     Popular { visits: *visits, room }
-//! }
 //!
 //! async fn top_ten(flock: &Flock) -> Result<Vec<Popular>, ViewError> {
 //!     Ok(flock.view::<Popular>().rev().page(10).await?.rows)
