@@ -126,7 +126,7 @@ async fn entries_have_their_keys_and_items_their_positions(site: &Site) {
     bird.add("jam".into(), 3).await.unwrap();
     bird.remove("tea".into()).await.unwrap();
     assert_eq!(filled::<LineRow>(&nest).await, [LineRow { id: 7, key: "jam".into(), units: 3 }]);
-    assert_eq!(nest.view::<LineRow>().key(7).key("tea").count().await, Ok(0));
+    assert_eq!(nest.view::<LineRow>().key(7).key("jam").count().await, Ok(1));
     site.until_sql("SELECT id, step, units FROM shop_history ORDER BY step", "7|0|2\n7|1|3").await;
 }
 
