@@ -5,10 +5,11 @@
 // - `scan`: reads the store page by page.
 // - `examination`: judges what one bird has stored.
 // - `reader`: the types of one species.
-// - `views`: what becomes of each view.
+// - `views`: what becomes of each view. `new_views`: whether a new one fails for a bird.
 // - `report`: what was found.
 
 mod examination;
+mod new_views;
 pub(crate) mod reader;
 mod report;
 mod scan;

@@ -111,7 +111,7 @@ impl Report {
         } else if has(Verdict::Irreversible) {
             (2, "FAILED: an upgrade and its way back don't agree.")
         } else if has_view(ViewVerdict::Refused) {
-            (2, "FAILED: a view can't continue its stored version.")
+            (2, "FAILED: a view fails for a bird, or can't continue its stored version.")
         } else if has(Verdict::Unchecked)
             || has_view(ViewVerdict::Unchecked)
             || !self.gaps.is_empty()

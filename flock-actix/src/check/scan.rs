@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::check::Progress;
 use crate::check::examination::Examination;
+use crate::check::new_views::NewViews;
 use crate::check::reader::Build;
 use crate::check::report::{Report, SpeciesReport};
 use crate::check::views::ViewCheck;
@@ -36,6 +37,7 @@ pub(super) struct Scan<'a> {
     build: &'a Build,
     on_progress: OnProgress<'a>,
     views: Vec<ViewCheck<'a>>,
+    new_views: NewViews<'a>,
     birds: u64,
     entries: u64,
     logged_at: Instant,
@@ -54,6 +56,7 @@ impl<'a> Scan<'a> {
             build,
             on_progress,
             views: Vec::new(),
+            new_views: NewViews::default(),
             birds: 0,
             entries: 0,
             logged_at: Instant::now(),
@@ -75,6 +78,12 @@ impl<'a> Scan<'a> {
         if let Some(views) = store.views().filter(|_| !build.views.is_empty()) {
             self.views = ViewCheck::all(build, &patiently(|| views.list(flock)).await);
         }
+        // `self.views` reports a store that can't list them.
+        if let Some(views) = store.views().filter(|_| !self.views.is_empty())
+            && let Ok(listed) = patiently(|| views.list(flock)).await
+        {
+            self.new_views = NewViews::new(build, &listed);
+        }
         let mut reports = SortedMap::new();
         for name in &names {
             let shown = build.reader(name).map_or(name.as_str(), |it| it.shown_as);
@@ -91,6 +100,7 @@ impl<'a> Scan<'a> {
         for view in self.views {
             views.push(view.finish(store, flock).await);
         }
+        self.new_views.refuse_failed(&mut views);
         Ok(Report { species: reports.into_values().collect(), views, gaps })
     }
 
@@ -169,6 +179,7 @@ impl<'a> Scan<'a> {
         let mut examination = Examination::new(self.build, &row, report);
         self.birds += 1;
         self.views.iter_mut().for_each(|it| it.row(&row));
+        self.new_views.row(&row);
         for keys in examination.row(&row) {
             let mut after = just_before(&keys.start);
             loop {
@@ -183,6 +194,7 @@ impl<'a> Scan<'a> {
                 for (key, value) in page.into_iter().filter(|(key, _)| keys.contains(key)) {
                     examination.entry(&key, &value);
                     self.views.iter_mut().for_each(|it| it.entry(&row, &key, &value));
+                    self.new_views.entry(&row, &key, &value);
                     self.entries += 1;
                     after = key;
                 }

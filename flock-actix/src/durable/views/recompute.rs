@@ -119,14 +119,14 @@ impl Recompute {
 }
 
 impl OwnView {
-    pub(super) fn map(&self) -> Option<&KeySpace> {
+    pub(crate) fn map(&self) -> Option<&KeySpace> {
         match &self.kept.source {
             Source::Entries(space) => Some(space),
             Source::State { .. } => None,
         }
     }
 
-    pub(super) fn rows_of_state(
+    pub(crate) fn rows_of_state(
         &self,
         decoder: Decoder,
         name: &BirdName,
@@ -139,7 +139,7 @@ impl OwnView {
     }
 
     /// `None` if the entry belongs to another map.
-    pub(super) fn rows_of_entry(
+    pub(crate) fn rows_of_entry(
         &self,
         decoder: &Decoder,
         name: &BirdName,
