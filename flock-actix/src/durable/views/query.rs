@@ -79,7 +79,7 @@ impl<K: ViewKey, Rest> NextKey for (K, Rest) {
     type Rest = Rest;
 }
 
-/// A key of type `K`, owned or borrowed: `K`, `&K`, or `&str` if `K` is `String`.
+/// A key of type `K`, owned or borrowed: `K`, `&K`, or `&str` if `K` is `String` or `Option<String>`.
 #[diagnostic::on_unimplemented(
     message = "the next key field of this view has the type `{K}`, not `{Self}`",
     label = "conditions follow the order of the fields with `#[key]`"
@@ -104,6 +104,12 @@ impl<K: ViewKey> AsKey<K> for &K {
 impl AsKey<String> for &str {
     fn append_to(self, bytes: &mut Vec<u8>) {
         Text(self).write_key(bytes);
+    }
+}
+
+impl AsKey<Option<String>> for &str {
+    fn append_to(self, bytes: &mut Vec<u8>) {
+        Some(self.to_owned()).write_key(bytes);
     }
 }
 
