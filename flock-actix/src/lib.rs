@@ -321,7 +321,7 @@ pub mod __private {
         pub use crate::durable::views::table::source::{
             Container, Identity, Place, TableRow, refuse_hidden,
         };
-        pub use crate::durable::views::table::values::{AnyValue, ValueOf};
+        pub use crate::durable::views::table::values::{AnyValue, SortsTable, ValueOf};
     }
 
     pub mod views {

@@ -73,7 +73,7 @@
 /// | `row = Name` | names the row type, which is otherwise `OrderStateRow` for `OrderState` |
 /// | `order_by(column, …)` | sorts the table's own rows, instead of the id and the key or position |
 /// | `list(Name = (column, …))` | a further row type with another order |
-/// | `only(column, …)` | leaves out all other fields; required if the species [hides its state](crate::Bird::SHOWS_STATE) |
+/// | `only(column, …)` | leaves out all other fields, and a map's key unless it is named; required if the species [hides its state](crate::Bird::SHOWS_STATE), or with `#[serde(into)]` |
 /// | `stored = Stored<Self>` | the type of the bird's field, if the bird doesn't derive `Hatch` |
 /// | `index(…)`, `version`, `continues` | as in [`#[view]`](view); a list's `continues` goes inside its `list(…)` |
 ///
@@ -89,7 +89,10 @@
 /// and also `Clone`, `Debug` and `PartialEq` if its fields do.
 ///
 /// If a species has no ids, `id` is the `BirdName`. An id or key without [`ViewKey`](trait@ViewKey) is text
-/// in SQL, and doesn't sort the rows.
+/// in SQL, and needs an `order_by`. With that trait, they also sort the rows that are equal in a list.
+///
+/// A table ignores a hand-written `Serialize` of its struct. A column that sorts is in each [`Cursor`],
+/// even if `#[serde(with)]` masks it.
 ///
 /// Each list is a view of its own, and stores each row once more. `ByCustomer` of `orders` is the view
 /// `orders_by_customer`. So adding or removing a list leaves the table alone, and renaming it makes a new

@@ -55,6 +55,11 @@ fn named_fields(item: &DeriveInput) -> Result<&FieldsNamed> {
 
 impl Table<'_> {
     fn expand(&self) -> Result<TokenStream> {
+        if let Some(into) = self.serde.find("into").filter(|_| self.options.only.is_none()) {
+            let text = "a table copies the fields as they are, also those that this conversion hides or \
+                        drops; name its fields, as in `only(plan, created)`";
+            return refuse(into, text);
+        }
         let mut structs = TokenStream::new();
         let mut impls = definition::shared(self);
         for view in self.options.views() {

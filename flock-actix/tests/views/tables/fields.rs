@@ -30,6 +30,24 @@ impl From<String> for Pin {
     }
 }
 
+/// Relies on `skip_serializing_if`.
+mod present {
+    use serde::{Deserialize, Deserializer, Serializer};
+
+    pub(super) fn serialize<S: Serializer>(
+        text: &Option<String>,
+        to: S,
+    ) -> Result<S::Ok, S::Error> {
+        to.serialize_str(text.as_ref().unwrap())
+    }
+
+    pub(super) fn deserialize<'a, D: Deserializer<'a>>(
+        from: D,
+    ) -> Result<Option<String>, D::Error> {
+        String::deserialize(from).map(Some)
+    }
+}
+
 mod backwards {
     use serde::{Deserialize, Deserializer, Serializer};
 
@@ -62,6 +80,8 @@ struct Profile {
     #[serde(with = "backwards")]
     #[table(text)]
     pin: Pin,
+    #[serde(skip_serializing_if = "Option::is_none", with = "present")]
+    nickname: Option<String>,
     #[serde(flatten)]
     #[table(json)]
     address: Address,
@@ -81,6 +101,7 @@ impl Default for Profile {
             kids: Vec::new(),
             masked: "abc".into(),
             pin: Pin("123".into()),
+            nickname: None,
             address: Address::default(),
             _cache: None,
         }
@@ -107,8 +128,8 @@ async fn a_row_is_serialized_like_its_state_and_sql_has_the_names_of_the_fields(
     }]);
     assert_eq!(as_json::<ProfileRow>(&nest).await, row);
     assert_eq!(filled::<ByType>(&nest).await[0].masked, "abc");
-    let sql =
-        "SELECT daily_limit, type, children, masked, pin, address ->> 'town' FROM shop_profiles";
+    let sql = "SELECT daily_limit, type, children, masked, pin, address ->> 'town'
+               FROM shop_profiles WHERE nickname IS NULL";
     assert_eq!(site.sql(sql).unwrap(), "100|1|[]|cba|321|Ulm");
 }
 

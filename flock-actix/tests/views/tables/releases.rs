@@ -41,6 +41,10 @@ struct Second(Stored<Option<Renamed>>);
 
 #[species("till", id = u32)]
 impl Second {
+    fn note(&mut self, note: String) {
+        *self.0.write() = Some(Renamed { amount: 0, note: Some(note) });
+    }
+
     fn set(&mut self, cents: i64) {
         *self.0.write() = Some(Renamed { amount: cents, note: None });
     }
@@ -49,7 +53,7 @@ impl Second {
 /// The texts also pin the ids of a table and a list, which must stay the same in later builds of Flock.
 #[derive(Serialize, Deserialize, Table)]
 #[table("tills", of = Third, continues = "a616a9c6aced90ec-4d518cd9-0fc56adb")]
-#[table(list(TillsByCents = cents, continues = "3e9c94f4058ceb49-4d518cd9-10079830"))]
+#[table(list(TillsByCents = cents, continues = "45c17e1293af32b9-4d518cd9-5a652122"))]
 struct Cash {
     #[table(name = cents)]
     coins: i64,
@@ -129,4 +133,32 @@ async fn a_table_and_its_list_continue_through_a_new_version_of_the_state(site: 
     assert_eq!(new.view::<RenamedRow>().count().await, Ok(2));
     let rows = json!([{"id": 2, "cents": 200}, {"id": 1, "cents": 300}]);
     assert_eq!(as_json::<ByCents>(&new).await, rows);
+}
+
+#[derive(Serialize, Deserialize, Table)]
+#[table("noted", of = Fourth)]
+struct Noted {
+    cents: i64,
+    note: Option<String>,
+}
+
+#[derive(Hatch)]
+struct Fourth {
+    _state: Stored<Option<Noted>>,
+}
+
+#[species("till", id = u32)]
+impl Fourth {}
+
+on!(memory: the_check_refuses_a_new_table_that_fails_for_a_stored_bird);
+async fn the_check_refuses_a_new_table_that_fails_for_a_stored_bird(site: &Site) {
+    let old = nest::<Second>(site).await;
+    set(&old, 1, 300).await;
+    assert_eq!(check::<Fourth>(site).await, [("noted", ViewVerdict::Filled)]);
+
+    old.by_id::<Second>(2).unwrap().note("x".repeat(9000)).await.unwrap();
+    let report = site.builder().species::<Fourth>().check().await.unwrap();
+    assert_eq!(report.exit_code(), 2.into());
+    let text = report.to_string();
+    assert!(["till-2", "`note`", "`#[table(skip)]`"].iter().all(|it| text.contains(it)), "{text}");
 }

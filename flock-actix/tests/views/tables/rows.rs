@@ -160,3 +160,12 @@ async fn a_row_that_is_too_large_undoes_its_turn_and_names_the_field_to_skip(sit
     assert!(error.contains("`note`") && error.contains("`#[table(skip)]`"), "{error}");
     assert_eq!(filled::<OrderStateRow>(&nest).await[0].cents, 1);
 }
+
+on!(memory: equal_rows_of_a_list_are_sorted_by_id);
+async fn equal_rows_of_a_list_are_sorted_by_id(site: &Site) {
+    let nest = nest::<Order>(site).await;
+    for id in 0..12 {
+        place(&nest, id, "ada", 5).await;
+    }
+    assert!(filled::<ByCustomer>(&nest).await.iter().map(|it| it.id).eq(0..12));
+}

@@ -13,7 +13,7 @@ use crate::tables::{as_json, nest};
 
 /// More visible than its species.
 #[derive(Default, Serialize, Deserialize, Table)]
-#[table("hosts", of = Host, only(logins))]
+#[table("hosts", of = Host, only(logins), order_by())]
 #[table("gates", of = Gate, row = Gates, stored = Stored<Self>)]
 pub(crate) struct Account {
     logins: u32,
@@ -63,4 +63,33 @@ async fn a_bird_without_an_id_has_its_name_in_that_column(site: &Site) {
         as_json::<Gates>(&nest).await,
         json!([{"id": "north", "logins": 1, "password": ""}])
     );
+}
+
+#[derive(Serialize, Deserialize, Table)]
+#[table("sessions", of = Member, map, only(device), order_by(device))]
+struct Session {
+    device: Option<String>,
+}
+
+#[derive(Hatch)]
+struct Member(StoredMap<String, Session>);
+
+#[species("member", id = u32)]
+impl Member {
+    const SHOWS_STATE: bool = false;
+
+    fn open(&mut self, token: String, device: Option<String>) {
+        self.0.insert(token, Session { device });
+    }
+}
+
+on!(memory: a_hidden_map_does_not_show_its_keys);
+async fn a_hidden_map_does_not_show_its_keys(site: &Site) {
+    let nest = nest::<Member>(site).await;
+    let member = nest.by_id::<Member>(1).unwrap();
+    for (token, device) in [("a", Some("phone")), ("b", Some("phone")), ("c", None)] {
+        member.open(token.into(), device.map(String::from)).await.unwrap();
+    }
+    let phones = nest.view::<SessionRow>().key("phone").all().await.unwrap();
+    assert_eq!(json!(phones), json!([{"id": 1, "device": "phone"}, {"id": 1, "device": "phone"}]));
 }

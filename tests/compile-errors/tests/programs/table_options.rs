@@ -76,4 +76,9 @@ struct FieldOption { #[table(index)] cents: i64 }
 #[table("orders", of = Order)]
 struct Flattened { #[serde(flatten)] inner: OwnKey }
 
+#[derive(Clone, Table, serde::Serialize)]
+#[serde(into = "Option<Sealed>")]
+#[table("orders", of = Order)]
+struct Sealed { card: String }
+
 fn main() {}

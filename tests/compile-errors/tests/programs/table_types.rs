@@ -49,4 +49,8 @@ struct Unseen { cents: i64 }
 #[table("states", of = OrderState)]
 struct OfNoBird { cents: i64 }
 
+#[derive(Serialize, Deserialize, Table)]
+#[table("visits", of = ByHand, map, stored = StoredMap<std::net::IpAddr, Self>)]
+struct UnsortedKey { count: u32 }
+
 fn main() {}

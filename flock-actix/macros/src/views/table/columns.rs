@@ -47,7 +47,14 @@ impl Columns {
         }
         if let Some(only) = &options.only {
             only.iter().try_for_each(|name| all.find(name).map(drop))?;
-            all.0.retain(|it| it.field().is_none() || only.contains(&it.name));
+            // A map's key can be a secret, such as a token.
+            let always_stays = |it: &Column| {
+                matches!(
+                    (&it.origin, &options.place),
+                    (Origin::Id, _) | (Origin::Key, Place::Log(_))
+                )
+            };
+            all.0.retain(|it| always_stays(it) || only.contains(&it.name));
         }
         for (at, column) in all.0.iter().enumerate() {
             column.check(&all.0[..at], &options.place)?;

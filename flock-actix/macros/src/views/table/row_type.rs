@@ -21,10 +21,11 @@ pub(super) struct RowType<'a> {
 impl<'a> RowType<'a> {
     pub(super) fn new(table: &'a Table<'a>, view: &'a View) -> Result<Self> {
         let columns = &table.columns;
-        let keys = match &view.order {
-            Some(order) => order.iter().map(|it| columns.find(it)).collect::<Result<_>>()?,
-            None => columns.0.iter().filter(|it| it.field().is_none()).collect(),
-        };
+        let order = view.order.as_deref().unwrap_or_default();
+        let for_ties =
+            columns.0.iter().filter(|it| it.field().is_none() && !order.contains(&it.name));
+        let keys = order.iter().map(|it| columns.find(it)).chain(for_ties.map(Ok));
+        let keys = keys.collect::<Result<_>>()?;
         Ok(Self { table, view, keys })
     }
 
@@ -100,6 +101,10 @@ impl<'a> RowType<'a> {
                 let ty = located_at(key, ty);
                 quote_spanned!(at(key)=> <#ty as ::flock_actix::views::ViewKey>::write_key)
             }
+            None if self.view.order.is_none() => {
+                let ty = located_at(name, ty);
+                quote_spanned!(at(name)=> <#ty as ::flock_actix::__private::tables::SortsTable>::write_key)
+            }
             None => quote!(<::flock_actix::__private::tables::ValueOf<#ty>>::write_key),
         };
         if column.field().is_none() {
@@ -108,12 +113,14 @@ impl<'a> RowType<'a> {
         if let Some(serializer) = column.serde.serializer() {
             let serde = quote!(::flock_actix::__private::serde);
             access.column.extend(quote!(.with_serializer()));
+            let is_absent = column.serde.path("skip_serializing_if").into_iter();
             access.written = Some(quote!({
                 struct __FlockWritten<'a>(&'a #ty);
                 impl #serde::Serialize for __FlockWritten<'_> {
                     fn serialize<__S: #serde::Serializer>(&self, __out: __S)
                         -> ::core::result::Result<__S::Ok, __S::Error>
                     {
+                        #(if #is_absent(self.0) { return __out.serialize_none(); })*
                         #serializer(self.0, __out)
                     }
                 }

@@ -52,7 +52,11 @@ impl SerdeOptions {
 
     /// The options of a field that its copy in a row has, too.
     pub(super) fn of_copy(&self) -> impl Iterator<Item = &Meta> {
-        let words = ["default", "rename", "with", "serialize_with", "deserialize_with"];
-        words.into_iter().filter_map(|word| self.find(word))
+        let functions = ["with", "serialize_with", "deserialize_with"];
+        // Such a function may rely on the condition. Otherwise each row has all its fields.
+        let has_function = functions.iter().any(|it| self.find(it).is_some());
+        let condition = has_function.then_some("skip_serializing_if");
+        let words = ["default", "rename"].into_iter().chain(functions).chain(condition);
+        words.filter_map(|word| self.find(word))
     }
 }

@@ -22,7 +22,7 @@ impl<T: Clone> ValueOf<T> {
 impl<T: ViewKey> ValueOf<T> {
     /// Sorts by the value.
     pub fn write_key(value: &T, bytes: &mut Vec<u8>) {
-        value.write_key(bytes);
+        ViewKey::write_key(value, bytes);
     }
 }
 
@@ -52,3 +52,21 @@ pub trait Copyable: Serialize + DeserializeOwned {}
 
 #[diagnostic::do_not_recommend]
 impl<T: Serialize + DeserializeOwned> Copyable for T {}
+
+/// The same for the id and the key of a table without `order_by`.
+#[diagnostic::on_unimplemented(
+    message = "a table is sorted by its id and its key, and Flock doesn't know how `{Self}` sorts",
+    label = "derive `ViewKey` for that type, or add `order_by(column)`, or `order_by()` for any order",
+    note = "for the types of `uuid`, `chrono`, `jiff` and `time`, turn on that feature of flock-actix"
+)]
+pub trait SortsTable {
+    /// See [`ViewKey::write_key`].
+    fn write_key(&self, bytes: &mut Vec<u8>);
+}
+
+#[diagnostic::do_not_recommend]
+impl<T: ViewKey> SortsTable for T {
+    fn write_key(&self, bytes: &mut Vec<u8>) {
+        ViewKey::write_key(self, bytes);
+    }
+}
