@@ -33,8 +33,8 @@ mod weight;
 mod write;
 
 pub(crate) use crate::codec::digest::defaults::MessageType;
-pub(crate) use crate::codec::digest::digest;
 pub(crate) use crate::codec::digest::earlier::{digest_without, had_digest};
+pub(crate) use crate::codec::digest::{digest, field_digests};
 pub(crate) use crate::codec::floats::find_non_finite;
 pub(crate) use crate::codec::format::{Format, is_own_error, is_readable};
 pub(crate) use crate::codec::kept::{Kept, encode_args, keep};

@@ -36,6 +36,19 @@
 //! | `shop_orders_partial` | The same without that check. |
 //! | `flock_view_status` | `flock`, `name` and `missing` for each view. It is complete if `missing` is 0. |
 //!
+//! # New columns
+//!
+//! A table's new optional column, and that of a view with `extends`, is in SQL once the first new nest has
+//! started. It comes last, and stays after a rollback. Only in SQLite does a nest of 0.1.5 remove it again.
+//!
+//! A table's column is filled about 10 s after the last nest with other columns has gone. A removed optional
+//! column then becomes `NULL`. Raise `version` to drop it, or to change its type.
+//!
+//! A row that lacks a column has the field's default in Rust. So the check refuses such a column if birds
+//! have stored other values, as after removing a `skip`.
+//!
+//! With `extends`, the old build reads the wider rows, so its row must not have `deny_unknown_fields`.
+//!
 //! # Changed views in SQL
 //!
 //! SQL changes to a new version when that is complete, or when no nest has the old one. On PostgreSQL, the
@@ -75,7 +88,7 @@
 /// | `list(Name = (column, …))` | a further row type with another order |
 /// | `only(column, …)` | leaves out all other fields, and a map's key unless it is named; required if the species [hides its state](crate::Bird::SHOWS_STATE), or with `#[serde(into)]` |
 /// | `stored = Stored<Self>` | the type of the bird's field, if the bird doesn't derive `Hatch` |
-/// | `index(…)`, `version`, `continues` | as in [`#[view]`](view); a list's `continues` goes inside its `list(…)` |
+/// | `index(…)`, `version`, `continues`, `extends` | as in [`#[view]`](view); a list's `continues` or `extends` goes inside its `list(…)` |
 ///
 /// | on a field | meaning |
 /// |---|---|
@@ -148,6 +161,7 @@ pub use flock_actix_macros::ViewRow;
 /// | `index(field, …)` | an index for SQL on these fields of the row; repeat it for further indexes |
 /// | `version = 2` | raise it if the rows change although the function's own code doesn't |
 /// | `continues = "…"` | keeps the rows of an earlier version through a deploy; [`Builder::check`](crate::Builder::check) prints the text |
+/// | `extends = "…"` | the same for a row with [new columns](crate::views#new-columns); keep earlier texts to roll back further |
 ///
 /// Each view needs a row type of its own. The function must not use fields with `#[serde(skip)]`. If it
 /// panics or exceeds a limit, the turn is undone. Deleting a bird removes its rows, and a stopped bird

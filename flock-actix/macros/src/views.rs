@@ -1,11 +1,12 @@
 //! The macros for views.
 //!
 //! - `function`: `#[view]`, with `index` for that option. `row`: `#[derive(ViewRow)]`. `key`: `#[derive(ViewKey)]`.
-//! - `table`: `#[derive(Table)]`.
+//! - `table`: `#[derive(Table)]`. `optional`: the fields that a stored row may lack.
 
 pub(crate) mod function;
 mod index;
 pub(crate) mod key;
+mod optional;
 pub(crate) mod row;
 pub(crate) mod table;
 

@@ -76,7 +76,8 @@ impl<'a> Scan<'a> {
         }
         names.retain(|it| !build.skips(it));
         if let Some(views) = store.views().filter(|_| !build.views.is_empty()) {
-            self.views = ViewCheck::all(build, &patiently(|| views.list(flock)).await);
+            let listed = patiently(|| views.list(flock)).await;
+            self.views = ViewCheck::all(build, views, flock, &listed).await;
         }
         // `self.views` reports a store that can't list them.
         if let Some(views) = store.views().filter(|_| !self.views.is_empty())
@@ -98,7 +99,7 @@ impl<'a> Scan<'a> {
         }
         let mut views = Vec::new();
         for view in self.views {
-            views.push(view.finish(store, flock).await);
+            views.push(view.finish(store).await);
         }
         self.new_views.refuse_failed(&mut views);
         Ok(Report { species: reports.into_values().collect(), views, gaps })

@@ -6,11 +6,14 @@ use bytes::Bytes;
 use flock_proto::Shown;
 
 use crate::check::reader::Build;
+use crate::delivery::field_rules::Decoder;
+use crate::durable::views::backfill;
+use crate::durable::views::comparison::stored_rows::StoredRows;
 use crate::durable::views::comparison::{Comparison, Outcome};
-use crate::durable::views::continuation::{Continuation, Continues, OUTDATED};
+use crate::durable::views::continuation::{Continuation, Continues, OUTDATED, OUTDATED_EXTENDS};
 use crate::durable::views::definition::OwnView;
 use crate::error::amounts::Count;
-use crate::store::views::ListedView;
+use crate::store::views::{ListedView, ViewStore};
 use crate::store::{Row, Status, Store, StoreError};
 
 /// What a deploy of this build does to one view.
@@ -25,6 +28,8 @@ pub struct ViewReport {
     pub birds: u64,
     /// The text for `continues` in `#[view]`, if the view lacks it and has the rows of the stored version.
     pub continues: Option<String>,
+    /// The text for `extends`, if the view lacks it and only adds optional fields to the stored version.
+    pub extends: Option<String>,
     /// The reason or the remedy. May be empty.
     pub why: String,
 }
@@ -37,9 +42,9 @@ pub enum ViewVerdict {
     Kept,
     /// The view is filled from all birds, and its queries fail until that is done.
     Filled,
-    /// The view has a `continues` that is wrong.
+    /// The view has a wrong `continues` or `extends`, or a table needs a higher `version`.
     Refused,
-    /// The view has a `continues` that the check couldn't test.
+    /// The view has a `continues` or `extends` that the check couldn't test.
     Unchecked,
     /// The check couldn't read the store's views.
     Unknown,
@@ -56,30 +61,68 @@ pub(super) struct ViewCheck<'a> {
 enum Stored<'a> {
     Nothing,
     ThisVersion,
-    /// Another version, or one that the view says it continues.
-    Compared(Comparison<'a>),
+    /// Another version, or one that the view says it continues or extends.
+    Compared(Box<Comparison<'a>>),
+    /// Rows that a table can't share, and why.
+    Unfit(String),
     Unreadable(StoreError),
+}
+
+impl<'a> Stored<'a> {
+    async fn find(
+        view: &'a OwnView,
+        decoder: &Decoder,
+        views: &'a dyn ViewStore,
+        flock: &'a str,
+        listed: &[ListedView],
+    ) -> Result<Self, StoreError> {
+        if let Some(why) = backfill::obstacle(views, flock, view).await? {
+            return Ok(Self::Unfit(why));
+        }
+        let own = &view.kept.declaration;
+        let is_version =
+            |it: &&ListedView| it.is_active && it.name == own.name && it.species == own.species;
+        let is_continued = |it: &ListedView| view.continues == Continues::Version(it.id);
+        let rank = |it: &&ListedView| {
+            let is_extended = own.extends.first() == Some(&it.id);
+            (is_continued(it), it.is_shown && it.id == own.id, is_extended, it.is_shown)
+        };
+        let has_other_columns = backfill::is_new(view, listed);
+        let best = listed.iter().filter(is_version).max_by_key(rank);
+        Ok(match best {
+            None => Self::Nothing,
+            Some(it) if it.id == own.id && !is_continued(it) && !has_other_columns => {
+                Self::ThisVersion
+            }
+            Some(it) => {
+                let rows = StoredRows { views, flock, version: it.id };
+                Self::Compared(Comparison::begin(view, decoder.clone(), rows).await?.into())
+            }
+        })
+    }
 }
 
 impl<'a> ViewCheck<'a> {
     /// `listed` are the flock's views.
-    pub(super) fn all(build: &'a Build, listed: &Result<Vec<ListedView>, StoreError>) -> Vec<Self> {
-        let checks = build.views.iter().filter_map(|view| {
-            let own = &view.kept.declaration;
-            let decoder = &build.reader(own.species).filter(|_| !build.skips(own.species))?.decoder;
-            let is_version =
-                |it: &&ListedView| it.is_active && it.name == own.name && it.species == own.species;
-            let is_continued = |it: &ListedView| view.continues == Continues::Version(it.id);
-            let versions = listed.iter().flatten().filter(is_version);
-            let stored = match (listed, versions.max_by_key(|it| (is_continued(it), it.is_shown))) {
-                (Err(error), _) => Stored::Unreadable(error.clone()),
-                (_, None) => Stored::Nothing,
-                (_, Some(it)) if it.id == own.id && !is_continued(it) => Stored::ThisVersion,
-                (_, Some(it)) => Stored::Compared(Comparison::new(view, decoder.clone(), it.id)),
+    pub(super) async fn all(
+        build: &'a Build,
+        views: &'a dyn ViewStore,
+        flock: &'a str,
+        listed: &Result<Vec<ListedView>, StoreError>,
+    ) -> Vec<Self> {
+        let mut checks = Vec::new();
+        for view in &build.views {
+            let species = view.kept.declaration.species;
+            let Some(reader) = build.reader(species).filter(|_| !build.skips(species)) else {
+                continue;
             };
-            Some(Self { view, birds: 0, stored })
-        });
-        checks.collect()
+            let stored = match listed {
+                Ok(listed) => Stored::find(view, &reader.decoder, views, flock, listed).await,
+                Err(error) => Err(error.clone()),
+            };
+            checks.push(Self { view, birds: 0, stored: stored.unwrap_or_else(Stored::Unreadable) });
+        }
+        checks
     }
 
     pub(super) fn row(&mut self, row: &Row) {
@@ -99,56 +142,104 @@ impl<'a> ViewCheck<'a> {
         row.species == self.view.kept.declaration.species && row.status != Status::Deleted
     }
 
-    const fn comparison(&mut self) -> Option<&mut Comparison<'a>> {
+    fn comparison(&mut self) -> Option<&mut Comparison<'a>> {
         if let Stored::Compared(comparison) = &mut self.stored { Some(comparison) } else { None }
     }
 
-    pub(super) async fn finish(self, store: &dyn Store, flock: &str) -> ViewReport {
-        let Self { view, birds, stored } = self;
-        let name = view.kept.declaration.name;
-        let report = |verdict, why| ViewReport { name, verdict, birds, continues: None, why };
-        let unreadable = |error: StoreError| match view.continues {
-            Continues::Nothing => report(ViewVerdict::Unknown, error.to_string()),
-            _ => report(ViewVerdict::Unchecked, error.to_string()),
+    pub(super) async fn finish(mut self, store: &dyn Store) -> ViewReport {
+        let view = self.view;
+        let report = match std::mem::replace(&mut self.stored, Stored::Nothing) {
+            Stored::Nothing => Ok(self.report(ViewVerdict::Filled, "")),
+            Stored::ThisVersion => Ok(self.report(ViewVerdict::Kept, "")),
+            Stored::Unfit(why) => Ok(self.report(ViewVerdict::Refused, why)),
+            Stored::Unreadable(error) => Err(error),
+            Stored::Compared(comparison) => self.compare(*comparison, store).await,
         };
-        let report = match stored {
-            Stored::Nothing => report(ViewVerdict::Filled, String::new()),
-            Stored::ThisVersion => report(ViewVerdict::Kept, String::new()),
-            Stored::Unreadable(error) => unreadable(error),
-            Stored::Compared(comparison) => {
-                let is_continued = view.continues == Continues::Version(comparison.with);
-                let text = Continuation::new(comparison.with, flock, view.shape).to_string();
-                match (comparison.finish(store, flock).await, is_continued) {
-                    (Err(error), _) => unreadable(error),
-                    (Ok(Outcome::Same { busy }), true) => {
-                        report(ViewVerdict::Kept, same_rows(busy))
-                    }
-                    (Ok(Outcome::Same { busy }), false) => ViewReport {
-                        continues: Some(text),
-                        ..report(ViewVerdict::Filled, same_rows(busy))
-                    },
-                    (Ok(Outcome::Differs(why)), true) => {
-                        report(ViewVerdict::Refused, format!("{why}; remove `continues`"))
-                    }
-                    (Ok(Outcome::Unknown(why)), true) => report(ViewVerdict::Unchecked, why.into()),
-                    (Ok(Outcome::Differs(why)), false) => {
-                        report(ViewVerdict::Filled, cant_be_kept(&why))
-                    }
-                    (Ok(Outcome::Unknown(why)), false) => {
-                        report(ViewVerdict::Filled, cant_be_kept(why))
-                    }
-                }
-            }
-        };
+        let has_text =
+            view.continues != Continues::Nothing || !view.kept.declaration.extends.is_empty();
+        let if_unreadable = if has_text { ViewVerdict::Unchecked } else { ViewVerdict::Unknown };
+        let report = report.unwrap_or_else(|error| self.report(if_unreadable, error.to_string()));
         let why = match view.continues {
             Continues::Outdated if report.why.is_empty() => OUTDATED.into(),
             Continues::Outdated => {
                 format!("it has changed, so remove its `continues`; {}", report.why)
             }
-            _ => return report,
+            _ if !view.has_outdated_extends => return report,
+            _ if report.why.is_empty() => OUTDATED_EXTENDS.into(),
+            _ if report.extends.is_some() => {
+                "it has changed, so it needs a further `extends`".into()
+            }
+            _ => format!("it has changed, so remove its `extends`; {}", report.why),
         };
         ViewReport { verdict: ViewVerdict::Refused, why, ..report }
     }
+
+    async fn compare(
+        &self,
+        mut comparison: Comparison<'_>,
+        store: &dyn Store,
+    ) -> Result<ViewReport, StoreError> {
+        use ViewVerdict::{Filled, Kept, Refused, Unchecked};
+        let StoredRows { views, flock, version } = comparison.with;
+        let own = &self.view.kept.declaration;
+        let option = match self.view.continues == Continues::Version(version) {
+            true => Some("continues"),
+            false => own.extends.contains(&version).then_some("extends"),
+        };
+        let text = Some(Continuation::new(version, flock, self.view.shape).to_string());
+        if let Some(why) = comparison.misleading_default(store).await? {
+            let shares_rows = version == own.id || option.is_some();
+            return Ok(self.report(if shares_rows { Refused } else { Filled }, why));
+        }
+        if version == own.id && option.is_none() {
+            return Ok(comparison
+                .failure()
+                .map_or(self.report(Kept, ""), |why| self.report(Refused, why)));
+        }
+        let outcome = comparison.finish(store).await?;
+        // Before a rollback, the deployed build may be keeping this version up.
+        let is_kept_up = matches!(outcome, Outcome::Narrower(_) | Outcome::Unknown(_))
+            && views.progress(flock, own.id).await?.is_some_and(|it| it.missing == 0);
+        Ok(match (outcome, option) {
+            (Outcome::Same { busy }, Some(_)) => self.report(Kept, same_rows(busy)),
+            (Outcome::Wider { busy }, Some(_)) => self.report(Kept, wider_rows(busy)),
+            (Outcome::Narrower(_), Some(_)) => self.report(Kept, ""),
+            (Outcome::Differs(why), Some(option)) => {
+                self.report(Refused, format!("{why}; remove `{option}`"))
+            }
+            (Outcome::Unknown(why), Some(_)) => self.report(Unchecked, why),
+            (Outcome::Same { busy }, None) => {
+                ViewReport { continues: text, ..self.report(Filled, same_rows(busy)) }
+            }
+            (Outcome::Wider { busy }, None) => {
+                ViewReport { extends: text, ..self.report(Filled, wider_rows(busy)) }
+            }
+            _ if is_kept_up => self.report(
+                Kept,
+                "its own version is still complete, and stays so if the deployed build extends it",
+            ),
+            (Outcome::Differs(why) | Outcome::Narrower(why), None) => {
+                self.report(Filled, cant_be_kept(&why))
+            }
+            (Outcome::Unknown(why), None) => self.report(Filled, cant_be_kept(why)),
+        })
+    }
+
+    fn report(&self, verdict: ViewVerdict, why: impl Into<String>) -> ViewReport {
+        let name = self.view.kept.declaration.name;
+        ViewReport {
+            name,
+            verdict,
+            birds: self.birds,
+            continues: None,
+            extends: None,
+            why: why.into(),
+        }
+    }
+}
+
+fn wider_rows(busy: usize) -> String {
+    format!("apart from new optional fields, {}", same_rows(busy))
 }
 
 fn same_rows(busy: usize) -> String {
@@ -167,7 +258,7 @@ fn cant_be_kept(why: &str) -> String {
 
 impl fmt::Display for ViewReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { name, verdict, birds, continues, why } = self;
+        let Self { name, verdict, birds, continues, extends, why } = self;
         let birds = Count(*birds, "bird");
         write!(f, "view {name}: ")?;
         match verdict {
@@ -181,6 +272,12 @@ impl fmt::Display for ViewReport {
         }?;
         if !why.is_empty() {
             writeln!(f, "    {}", Shown(why))?;
+        }
+        if let Some(text) = extends {
+            writeln!(
+                f,
+                "    if its other columns mean the same, keep it up: add `extends = \"{text}\"` to its `#[view]`, `#[table]` or `list(…)`"
+            )?;
         }
         continues.iter().try_for_each(|text| {
             writeln!(f, "    if its meaning is the same, keep it up: add `continues = \"{text}\"` to its `#[view]`, `#[table]` or `list(…)`")

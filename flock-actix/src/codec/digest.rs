@@ -9,6 +9,7 @@
 pub(super) mod defaults;
 pub(super) mod earlier;
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
@@ -18,6 +19,12 @@ use crate::codec::read::decode;
 
 pub(crate) fn digest(payload: &[u8]) -> u64 {
     decode::<Digest>(payload).unwrap_or_else(|_| Digest::of(b'?', payload)).0
+}
+
+/// The digest of each field of a struct, or `None` for a field that is `None`. Empty for other values.
+pub(crate) fn field_digests(payload: &[u8]) -> BTreeMap<String, Option<u64>> {
+    let fields = decode::<BTreeMap<String, Digest>>(payload).unwrap_or_default();
+    fields.into_iter().map(|(name, it)| (name, (it != Digest::NIL).then_some(it.0))).collect()
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

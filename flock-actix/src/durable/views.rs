@@ -11,12 +11,15 @@
 //! - `indexes`: builds the indexes that a view asks for.
 //! - `sample`: finds a function that has changed without its version.
 //! - `continuation`: a view that keeps the rows of an earlier version. `comparison`: whether it may.
+//! - `backfill`: gives a table's stored rows their new columns. `column_change`: how the columns differ.
 //! - `left_out`: the birds that only a withdrawn build can read.
 //! - `operators`: what operators read.
 //!
 //! The tests are in `tests/views`.
 
+pub(crate) mod backfill;
 pub(crate) mod cell;
+mod column_change;
 pub(crate) mod comparison;
 pub(crate) mod continuation;
 pub(crate) mod cursor;

@@ -12,6 +12,12 @@ pub enum Bug {
     EarlyAttempts,
     /// A view keeps the rows of an entry that was removed.
     StaleRows,
+    /// A table skips a write if its own columns are unchanged, although another build has more.
+    StaleColumns,
+    /// A commit doesn't keep up the versions that a view extends.
+    ForsakenVersions,
+    /// A backfill goes on beside that of another build.
+    RivalBackfills,
     /// Undoing a turn leaves its changes in the bird's maps.
     KeptEntries,
     /// A build takes a state of a later version for one of its own.

@@ -106,6 +106,7 @@ const CHECKS: &[(&str, Check)] = checks![
     views::a_scan_leaves_gaps_for_the_birds_that_it_cannot_fill,
     views::a_claim_survives_only_writes_that_keep_the_view,
     views::a_map_is_filled_in_parts_while_it_changes,
+    views::a_backfill_writes_the_rows_of_another_view,
     views::gaps_come_in_pages,
     views::views_are_listed_shown_and_removed,
 ];

@@ -36,7 +36,6 @@ pub(crate) use crate::store::views::index::is_same;
 /// How long a query may take.
 pub(crate) const QUERY_LIMIT: Duration = Duration::from_secs(30);
 
-#[cfg(any(feature = "sqlite-system", feature = "testing"))]
 pub(crate) const AFTER_ALL_SOURCES: &[u8] = &[0xff, 0xff];
 
 /// What [`Store::views`](super::Store::views) returns. Each operation is atomic, and those that write
@@ -120,6 +119,13 @@ pub trait ViewStore: Send + Sync {
         birds: &'a [BirdFill],
         scan: Option<&'a ScanStep>,
     ) -> StoreFuture<'a, Filled>;
+
+    /// Returns whether fills obey [`BirdFill::rows_in`] and [`EntriesFill::rows_in`]. If not, a table that
+    /// gains a column is a new version, as any changed view is. The default is false. A table's id depends
+    /// on the answer, so a wrapper must pass this on.
+    fn backfills(&self) -> bool {
+        false
+    }
 
     /// Puts `claim` on the bird's gap, and returns whether there is one. If the name has no row,
     /// removes the gap instead, and returns false.

@@ -26,6 +26,7 @@ mod keys;
 mod log;
 mod logs;
 mod migrations;
+mod new_columns;
 mod postgres;
 mod queries;
 mod shop;

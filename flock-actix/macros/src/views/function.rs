@@ -28,12 +28,14 @@ struct Options {
     log: Option<LitStr>,
     version: u64,
     continues: Vec<TokenStream>,
+    extends: Vec<TokenStream>,
     indexes: Indexes,
 }
 
 pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStream> {
     let function: ItemFn = syn::parse2(item).map_err(|_| Error::new(Span::call_site(), USAGE))?;
-    let Options { name, species, map, log, version, continues, indexes } = syn::parse2(options)?;
+    let Options { name, species, map, log, version, continues, extends, indexes } =
+        syn::parse2(options)?;
     let ItemFn { sig: signature @ Signature { ident, inputs, .. }, block, .. } = &function;
     let private = quote!(::flock_actix::__private::views);
     let (id, stored) = match &log {
@@ -85,6 +87,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
                     ::core::result::Result::Ok(#private::Rows::of(#rows))
                 })
                 .continuing(&[#(#continues),*])
+                .extending(&[#(#extends),*])
                 .indexed(#indexes)
             }
         }
@@ -198,6 +201,7 @@ impl Parse for Options {
         let (mut species, mut map, mut version) = (None, None, None);
         let mut log = None;
         let mut continues = Vec::new();
+        let mut extends = Vec::new();
         let mut indexes = Indexes::default();
         let read = syn::meta::parser(|option| {
             let word = option.path.require_ident()?;
@@ -210,9 +214,10 @@ impl Parse for Options {
                     set_once(&mut version, option.value()?.parse::<LitInt>()?.base10_parse()?, word)
                 }
                 "continues" => continuation(&option.value()?.parse()?).map(|it| continues.push(it)),
+                "extends" => continuation(&option.value()?.parse()?).map(|it| extends.push(it)),
                 _ => refuse(
                     word,
-                    "unknown option; use `of = Species`, `map = \"…\"`, `log = \"…\"`, `index(field)`, `version = 2` or `continues = \"…\"`",
+                    "unknown option; use `of = Species`, `map = \"…\"`, `log = \"…\"`, `index(field)`, `version = 2`, `continues = \"…\"` or `extends = \"…\"`",
                 ),
             }
         });
@@ -225,6 +230,7 @@ impl Parse for Options {
             log,
             version: version.unwrap_or(1),
             continues,
+            extends,
             indexes,
         })
     }

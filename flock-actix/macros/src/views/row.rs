@@ -7,7 +7,7 @@ use syn::{Data, DataStruct, DeriveInput, Field, Fields, Ident, Result};
 
 use crate::mistakes::refuse;
 use crate::syntax::{at, named};
-use crate::views::spelled;
+use crate::views::{optional, spelled};
 
 pub(super) const MAX_FIELDS: usize = 64;
 
@@ -97,6 +97,7 @@ pub(super) fn implement(
     });
     let serde = named(&attrs, "serde");
     let code = spelled(&quote!(#(#serde)* #(#code)*));
+    let optional = optional::constants(&attrs, &fields, &all);
     Ok(quote! {
         const _: () = {
             use #private::AsJson as _;
@@ -107,6 +108,7 @@ pub(super) fn implement(
                 const COLUMNS: &'static [#private::Column] = &[#(#private::Column { name: #names, kind: #all.kind }),*];
                 const KEY_SHAPE: u64 = #private::shape(#key_names, &[#(#key_fields.shape),*]);
                 const SHAPE: u64 = #private::shape(#code, &[Self::KEY_SHAPE, #(#all.shape, #all.kind as u64),*]);
+                #optional
 
                 fn write_key(&self, #bytes: &mut ::std::vec::Vec<u8>) {
                     let #row = self;

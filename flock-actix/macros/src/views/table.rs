@@ -8,7 +8,7 @@ mod columns;
 mod definition;
 mod options;
 mod row_type;
-mod serde_options;
+pub(super) mod serde_options;
 
 use proc_macro2::TokenStream;
 use quote::quote;

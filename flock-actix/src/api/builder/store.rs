@@ -84,7 +84,8 @@ impl Builder {
         self.apply_settings();
         let readers = self.readers();
         let max_state_bytes = self.settings.snapshot_bytes;
-        let views = self.check_schedules().and_then(|()| self.check_views());
+        let backfills = self.chosen.store.as_ref().is_none_or(StoreSource::backfills);
+        let views = self.check_schedules().and_then(|()| self.check_views(backfills));
         let build =
             views.map(|views| Build { readers, views, max_state_bytes, ..Build::default() });
         Check::new(self.flock, self.chosen.store, build.map_err(|why| why.to_string()))
@@ -119,7 +120,7 @@ impl Builder {
     /// The store is no URL of PostgreSQL, it can't be reached, or a view is invalid.
     pub async fn pending_ddl(mut self) -> Result<String, StartError> {
         self.apply_settings();
-        let views = self.check_views()?.iter().map(|it| it.kept.declaration.clone()).collect();
+        let views = self.check_views(true)?.iter().map(|it| it.kept.declaration.clone()).collect();
         let has_inbox = self.species.values().any(|it| it.has_inbox);
         let wanted = Wanted::Program { flock: self.flock.to_string(), views, has_inbox };
         let none = "the program has no store. Set `FLOCK_STORE`, or call `Builder::store`";
@@ -219,13 +220,16 @@ pub(super) async fn open(store: Arc<dyn Store>) -> Result<(), StartError> {
 }
 
 /// Repeats an operation while the store is away, for up to [`OPEN_WITHIN`].
-pub(super) async fn with_patience<F>(operation: impl Fn() -> F) -> Result<(), StartError>
+pub(super) async fn with_patience<T, F>(operation: impl Fn() -> F) -> Result<T, StartError>
 where
-    F: Future<Output = Result<(), StoreError>>,
+    F: Future<Output = Result<T, StoreError>>,
 {
     let (begun, mut logged) = (tokio::time::Instant::now(), None);
     loop {
-        let Err(error) = operation().await else { return Ok(()) };
+        let error = match operation().await {
+            Ok(value) => return Ok(value),
+            Err(error) => error,
+        };
         if !error.may_pass() || begun.elapsed() >= OPEN_WITHIN {
             return Err(StartError::Store(error));
         }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use flock_proto::NestName;
 
 use crate::api::builder::store::with_patience;
-use crate::durable::views::continuation::{Continues, OUTDATED};
-use crate::durable::views::definition::{OwnView, View};
+use crate::durable::views::continuation::{Continues, OUTDATED, OUTDATED_EXTENDS};
+use crate::durable::views::definition::{Home, OwnView, View};
 use crate::durable::views::upkeep::OwnViews;
 use crate::runtime::threads::Executors;
 use crate::store::Store;
@@ -30,29 +30,39 @@ impl Builder {
         executors: &Executors,
         nest: &NestName,
     ) -> Result<OwnViews, StartError> {
-        let own = self.check_views()?;
-        if let Some(it) = own.iter().find(|it| it.continues == Continues::Outdated) {
-            return Err(StartError::BadView {
-                view: it.kept.declaration.name,
-                why: OUTDATED.into(),
-            });
+        let backfills = store.as_ref().is_none_or(|it| Home::new(&self.flock, &**it).backfills);
+        let own = self.check_views(backfills)?;
+        for view in &own {
+            let why = match view.continues {
+                Continues::Outdated => OUTDATED,
+                _ if view.has_outdated_extends => OUTDATED_EXTENDS,
+                _ => continue,
+            };
+            return Err(StartError::BadView { view: view.kept.declaration.name, why: why.into() });
         }
         let own = OwnViews::new(own, nest);
         if let Some(first) = self.views.first() {
             let store = store.ok_or_else(|| StartError::NoStore(first().species))?;
             let (views, flock) = (own.clone(), self.flock.clone());
-            let declared = async move { with_patience(|| views.declare(&*store, &flock)).await };
+            let declared = async move {
+                if let Some((view, why)) =
+                    with_patience(|| views.unfit_table(&*store, &flock)).await?
+                {
+                    return Err(StartError::BadView { view, why });
+                }
+                with_patience(|| views.declare(&*store, &flock)).await
+            };
             executors.at(None).spawn(declared).await.unwrap_or(Err(StartError::Closed))?;
         }
         Ok(own)
     }
 
-    pub(super) fn check_views(&self) -> Result<Vec<OwnView>, StartError> {
+    pub(super) fn check_views(&self, backfills: bool) -> Result<Vec<OwnView>, StartError> {
         let mut all = Vec::<OwnView>::new();
         for definition in self.views.iter().map(|define| define()) {
             let (view, species) = (definition.name, definition.species);
             let bad = |why| StartError::BadView { view, why };
-            let new = definition.in_flock(&self.flock).map_err(bad)?;
+            let new = definition.at(Home { flock: &self.flock, backfills }).map_err(bad)?;
             let earlier = || all.iter().map(|it| &it.kept.declaration);
             match earlier().find(|it| it.name == view) {
                 Some(same) if *same == new.kept.declaration => {}

@@ -2,46 +2,68 @@
 //!
 //! The flock may keep running. So a bird's rows differ only if its stamp is still the same after both sides
 //! have been read.
+//!
+//! - `stored_rows`: reads the version in the store.
+
+pub(crate) mod stored_rows;
 
 use std::collections::BTreeSet;
+use std::num::Wrapping;
 
 use bytes::Bytes;
 use flock_proto::BirdName;
-use serde::de::IgnoredAny;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::codec;
 use crate::collections::{SortedMap, SortedSet};
 use crate::delivery::field_rules::Decoder;
 use crate::durable::format::record::Record;
+use crate::durable::views::backfill::FILL_ANEW;
+use crate::durable::views::column_change::ColumnChange;
+use crate::durable::views::comparison::stored_rows::{StoredFields, StoredRows, reread};
 use crate::durable::views::definition::OwnView;
-use crate::durable::views::query::beginning_with;
-use crate::durable::views::recompute::views_of;
-use crate::durable::views::row::FIRST_BYTE;
-use crate::store::views::{Column, Read, StoredRow, Take, ViewId};
+use crate::store::views::{FoundRow, StoredRow};
 use crate::store::{Bounds, Row, Store, StoreError};
 
-const ROWS_AT_ONCE: usize = 1000;
 const STAMPS_AT_ONCE: usize = 128;
 
 pub(crate) struct Comparison<'a> {
     view: &'a OwnView,
     decoder: Decoder,
-    pub(crate) with: ViewId,
+    pub(crate) with: StoredRows<'a>,
+    stored_fields: Option<StoredFields>,
+    made_fields: BTreeSet<String>,
     birds: SortedMap<BirdName, Balance>,
     /// The first bird for which the view fails, and why.
     failure: Option<(BirdName, String)>,
 }
 
+#[derive(Default)]
 struct Balance {
     stamp: i64,
     /// The hashes of the rows that were made, less those of the stored rows.
-    sum: u64,
+    whole: Wrapping<u64>,
+    /// The same for only the fields that both sides have.
+    shared: Wrapping<u64>,
+    /// The same for only the [defaulted](StoredFields::defaulted) fields.
+    defaulted: Wrapping<u64>,
+    has_other_fields: bool,
+}
+
+impl Balance {
+    /// A withdrawn build may have left its values of a new field, which queries would return.
+    const fn of_stored_fields(&self) -> Wrapping<u64> {
+        if self.has_other_fields { self.shared } else { self.whole }
+    }
 }
 
 pub(crate) enum Outcome {
     /// The rows are the same, except perhaps for this many birds, which have changed meanwhile.
     Same { busy: usize },
+    /// The same, but the view has further fields, which are optional.
+    Wider { busy: usize },
+    /// The fields that both have are the same, but the store has others. The text says what differs.
+    Narrower(String),
     /// The text says what differs.
     Differs(String),
     /// The text says why nothing could be compared.
@@ -49,13 +71,25 @@ pub(crate) enum Outcome {
 }
 
 impl<'a> Comparison<'a> {
-    pub(crate) fn new(view: &'a OwnView, decoder: Decoder, with: ViewId) -> Self {
-        Self { view, decoder, with, birds: SortedMap::new(), failure: None }
+    pub(crate) async fn begin(
+        view: &'a OwnView,
+        decoder: Decoder,
+        with: StoredRows<'a>,
+    ) -> Result<Self, StoreError> {
+        Ok(Self {
+            view,
+            decoder,
+            with,
+            stored_fields: with.fields(view).await?,
+            made_fields: BTreeSet::new(),
+            birds: SortedMap::new(),
+            failure: None,
+        })
     }
 
     /// Call this for each bird of the view's species, before its entries.
     pub(crate) fn add_bird(&mut self, row: &Row) {
-        self.birds.insert(row.name.clone(), Balance { stamp: row.stamp, sum: 0 });
+        self.birds.insert(row.name.clone(), Balance { stamp: row.stamp, ..Balance::default() });
         // The check reports a damaged record by itself.
         let state = Record::decode(&row.record).ok().and_then(|it| it.state);
         if let Some(state) = state.filter(|_| self.view.map().is_none()) {
@@ -71,36 +105,100 @@ impl<'a> Comparison<'a> {
 
     fn add(&mut self, bird: &BirdName, rows: Result<Vec<StoredRow>, String>) {
         match (rows, self.birds.get_mut(bird)) {
-            (Ok(rows), Some(Balance { sum, .. })) => {
-                *sum = rows
-                    .iter()
-                    .map(|it| hash(&it.position, &it.value))
-                    .fold(*sum, u64::wrapping_add);
+            (Ok(rows), Some(balance)) => {
+                for StoredRow { position, value, .. } in rows {
+                    self.made_fields.extend(codec::field_digests(&value).into_keys());
+                    balance.whole += hash(&position, &value);
+                    if let Some(stored) = &self.stored_fields {
+                        balance.shared += hash_of_fields(&position, &value, &stored.in_all_rows);
+                        balance.defaulted += hash_of_fields(&position, &value, &stored.defaulted);
+                    }
+                }
             }
             (Ok(_), None) => {}
             (Err(why), _) => _ = self.failure.get_or_insert_with(|| (bird.clone(), why)),
         }
     }
 
-    pub(crate) async fn finish(
-        mut self,
+    pub(crate) fn failure(&self) -> Option<String> {
+        self.failure.as_ref().map(|(bird, why)| format!("it fails for {bird}: {why}"))
+    }
+
+    /// Says so if a table's new column has a default, and a bird has already stored another value.
+    pub(crate) async fn misleading_default(
+        &mut self,
         store: &dyn Store,
-        flock: &str,
-    ) -> Result<Outcome, StoreError> {
-        if let Some((bird, why)) = self.failure.take() {
-            return Ok(Outcome::Differs(format!("it fails for {bird}: {why}")));
+    ) -> Result<Option<String>, StoreError> {
+        let stored = self
+            .stored_fields
+            .as_ref()
+            .filter(|it| it.obstacle.is_none() && self.failure.is_none());
+        let Some(names) = stored.map(|it| &it.defaulted).filter(|it| !it.is_empty()) else {
+            return Ok(None);
+        };
+        let subtract = |FoundRow { name, position, value }| {
+            if let (Some(bird), Ok(read)) = (self.birds.get_mut(&name), reread(self.view, &value)) {
+                bird.defaulted -= hash_of_fields(&position, &read, names);
+            }
+        };
+        if !self.with.each(subtract).await? {
+            return Ok(None);
         }
-        if let Some(difference) = self.other_columns(store, flock).await? {
-            return Ok(Outcome::Differs(difference));
+        let Outcome::Differs(why) = self.judge(store, &SortedSet::new(), |it| it.defaulted).await?
+        else {
+            return Ok(None);
+        };
+        let names = Vec::from_iter(names.iter().cloned()).join("`, `");
+        Ok(Some(format!("queries would return the default of `{names}`, but {why}. {FILL_ANEW}")))
+    }
+
+    pub(crate) async fn finish(mut self, store: &dyn Store) -> Result<Outcome, StoreError> {
+        if let Some(why) = self.failure() {
+            return Ok(Outcome::Differs(why));
         }
-        let Some(with_rows) = self.subtract_stored_rows(store, flock).await? else {
+        let StoredRows { views, flock, version } = self.with;
+        let own = self.view.kept.declaration.columns;
+        let columns = ColumnChange::new(views.columns(flock, version).await?, own);
+        let Some(with_rows) = self.subtract_stored_rows().await? else {
             return Ok(Outcome::Unknown("the stored version is incomplete"));
         };
-        let unequal = self.birds.iter().filter(|(_, it)| it.sum != 0);
+        let whole = match columns.describe() {
+            Some(difference) => Outcome::Differs(difference),
+            None => self.judge(store, &with_rows, |it| it.whole).await?,
+        };
+        let (Outcome::Differs(difference), Some(stored), None) =
+            (&whole, &self.stored_fields, columns.retyped())
+        else {
+            return Ok(whole);
+        };
+        let busy = match self.judge(store, &with_rows, Balance::of_stored_fields).await? {
+            Outcome::Same { busy } => busy,
+            other => return Ok(other),
+        };
+        let gained = self.made_fields.difference(&stored.in_all_rows).count();
+        // A field that keeps its name for serde can still be another column.
+        let is_renamed = !columns.lost.is_empty() && columns.gained.len() > gained;
+        let keeps_all = stored.in_all_rows.is_subset(&self.made_fields);
+        Ok(match &stored.obstacle {
+            Some(why) if keeps_all => Outcome::Differs(format!("{difference}; {why}")),
+            Some(_) => whole,
+            None if is_renamed => whole,
+            None if keeps_all && gained + columns.gained.len() > 0 => Outcome::Wider { busy },
+            None => Outcome::Narrower(difference.clone()),
+        })
+    }
+
+    async fn judge(
+        &self,
+        store: &dyn Store,
+        with_rows: &SortedSet<BirdName>,
+        sum: fn(&Balance) -> Wrapping<u64>,
+    ) -> Result<Outcome, StoreError> {
+        let unequal = self.birds.iter().filter(|(_, it)| sum(it).0 != 0);
         let unequal: Vec<_> = unequal.map(|(name, _)| name.clone()).collect();
         for names in unequal.chunks(STAMPS_AT_ONCE) {
-            let rows =
-                store.preview(flock, names, Bounds::new(0, 0)).await?.into_iter().map(|it| it.row);
+            let rows = store.preview(self.with.flock, names, Bounds::new(0, 0)).await?;
+            let rows = rows.into_iter().map(|it| it.row);
             let is_unchanged =
                 |row: &Row| self.birds.get(&row.name).is_some_and(|it| it.stamp == row.stamp);
             if let Some(bird) = rows.filter(is_unchanged).map(|it| it.name).min() {
@@ -117,46 +215,36 @@ impl<'a> Comparison<'a> {
         })
     }
 
-    /// Describes the difference, if the stored rows have other columns in SQL.
-    async fn other_columns(
-        &self,
-        store: &dyn Store,
-        flock: &str,
-    ) -> Result<Option<String>, StoreError> {
-        let Some(json) = views_of(store)?.columns(flock, self.with).await? else { return Ok(None) };
-        let stored: SortedMap<String, IgnoredAny> = serde_json::from_str(&json).unwrap_or_default();
-        let stored: BTreeSet<_> = stored.into_keys().collect();
-        let own = self.view.kept.declaration.columns.iter().map(Column::key).collect();
-        let different: Vec<_> = stored.symmetric_difference(&own).map(String::as_str).collect();
-        Ok((!different.is_empty())
-            .then(|| format!("these columns differ: {}", different.join(", "))))
-    }
-
     /// Returns the known birds that have stored rows. `None` if the version lacks birds.
-    async fn subtract_stored_rows(
-        &mut self,
-        store: &dyn Store,
-        flock: &str,
-    ) -> Result<Option<SortedSet<BirdName>>, StoreError> {
-        let all = beginning_with(vec![FIRST_BYTE]);
-        let positions = all.start.into()..all.end.into();
-        let mut read = Read { view: self.with, positions, take: Take::First(ROWS_AT_ONCE) };
+    async fn subtract_stored_rows(&mut self) -> Result<Option<SortedSet<BirdName>>, StoreError> {
+        let shared = self.stored_fields.as_ref().map(|it| &it.in_all_rows & &self.made_fields);
+        let shared = shared.unwrap_or_default();
         let mut with_rows = SortedSet::new();
-        loop {
-            let found = views_of(store)?.read(flock, &read).await?;
-            let Some(found) = found.filter(|it| it.missing == 0) else { return Ok(None) };
-            let Some(last) = found.rows.last() else { return Ok(Some(with_rows)) };
-            read.positions.start = [&last.position[..], &[0]].concat().into();
-            for row in found.rows {
-                if let Some(bird) = self.birds.get_mut(&row.name) {
-                    bird.sum = bird.sum.wrapping_sub(hash(&row.position, &row.value));
-                    with_rows.insert(row.name);
-                }
+        let subtract = |FoundRow { name, position, value }| {
+            if let Some(bird) = self.birds.get_mut(&name) {
+                bird.whole -= hash(&position, &value);
+                bird.shared -= hash_of_fields(&position, &value, &shared);
+                bird.has_other_fields |= codec::field_digests(&value).keys().ne(&self.made_fields);
+                with_rows.insert(name);
             }
-        }
+        };
+        Ok(self.with.each(subtract).await?.then_some(with_rows))
     }
 }
 
 fn hash(position: &[u8], value: &[u8]) -> u64 {
     xxh3_64_with_seed(position, codec::digest(value))
+}
+
+/// Leaves out the row's number, which can depend on the other fields.
+fn hash_of_fields(position: &[u8], value: &[u8], names: &BTreeSet<String>) -> u64 {
+    let place = &position[..position.len().saturating_sub(size_of::<u16>())];
+    let fields = codec::field_digests(value);
+    if fields.is_empty() {
+        return hash(place, value);
+    }
+    let wanted = fields.iter().filter(|(name, _)| names.contains(*name));
+    wanted.fold(xxh3_64_with_seed(place, 0), |hash, (name, digest)| {
+        xxh3_64_with_seed(name.as_bytes(), hash ^ digest.unwrap_or(0))
+    })
 }

@@ -1,5 +1,9 @@
 //! `continues` in `#[view]`: a view writes the rows of an earlier version, in place of rows of its own.
 //!
+//! With `extends`, it has rows of its own, and its commits write the earlier version as well. That one stays
+//! complete, and answers queries while the new one isn't. The fill adds no columns there: an old instance
+//! skips a write that leaves its own columns unchanged, so they would go stale.
+//!
 //! Only the check can tell that the rows are the same, so it makes the text. That text is bound to the
 //! view's code, so that it can't outlast a change that makes other rows.
 
@@ -28,6 +32,10 @@ pub(crate) enum Continues {
     Outdated,
 }
 
+pub(crate) const OUTDATED_EXTENDS: &str = "it has changed since its `extends` was written. Run the check of \
+                                           this build, and add the text that it gives. If it gives none, \
+                                           remove `extends`";
+
 pub(crate) const OUTDATED: &str = "it has changed since its `continues` was written. Run the check of this \
                                    build: it gives a new text if the rows are still the same. Otherwise \
                                    remove `continues`";
@@ -47,6 +55,17 @@ impl Continues {
         let own = all.iter().find(|it| it.flock == shape(flock, &[]) as u32);
         own.map_or(Self::Nothing, |it| Self::Version(ViewId(it.id.cast_signed())))
     }
+}
+
+/// The versions that these texts of `extends` name, the latest first. `None` if the view has changed since the
+/// last text. That text vouches for the earlier ones, because its version has extended theirs.
+pub(super) fn extended(all: &[Continuation], flock: &str, code: u64) -> Option<Vec<ViewId>> {
+    let is_current = |it: &Continuation| it.code == code as u32;
+    let is_vouched_for =
+        |it: &Continuation| all.iter().any(|by| by.flock == it.flock && is_current(by));
+    let own = || all.iter().rev().filter(|it| it.flock == shape(flock, &[]) as u32);
+    let ordered = own().filter(|it| is_current(it)).chain(own().filter(|it| !is_current(it)));
+    all.iter().all(is_vouched_for).then(|| ordered.map(|it| ViewId(it.id.cast_signed())).collect())
 }
 
 impl fmt::Display for Continuation {

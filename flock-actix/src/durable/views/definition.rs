@@ -4,21 +4,24 @@ use std::any::{Any, type_name};
 use std::fmt;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use flock_proto::BirdName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::bird::by_id::ById;
 use crate::bird::{Durable, OnDemand, field_rules};
-use crate::codec;
+use crate::codec::{self, Format};
 use crate::delivery::field_rules::{Decoder, FieldRules};
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::logs::stored::position_of;
-use crate::durable::views::continuation::{Continuation, Continues};
+use crate::durable::views::backfill::Backfill;
+use crate::durable::views::continuation::{self, Continuation, Continues};
 use crate::durable::views::field::FieldType;
 use crate::durable::views::kept::{Function, KeptView, Source};
 use crate::durable::views::key::shape;
 use crate::durable::views::row::{Rows, ViewRow};
+use crate::store::Store;
 use crate::store::views::{Column, Declaration, Index, ViewId};
 use crate::versions::{OldState, versioned};
 
@@ -59,6 +62,8 @@ pub(super) struct Decoders {
     pub(super) state: fn(OldState) -> Decoded,
     pub(super) key: fn(&Decoder, &[u8]) -> Decoded,
     pub(super) value: fn(&Decoder, &[u8]) -> Decoded,
+    /// Reads a row of an earlier version, and encodes it again.
+    pub(super) row: fn(&[u8]) -> Result<Bytes, String>,
 }
 
 /// A view that belongs to no flock yet.
@@ -70,10 +75,29 @@ pub struct Definition {
     field_types: fn() -> Vec<FieldType>,
     /// A hash of all that decides the rows, as far as Flock can see it.
     shape: u64,
+    /// The same without the optional columns.
+    required_shape: u64,
+    has_optional_columns: bool,
+    is_table: bool,
     continues: &'static [Continuation],
+    extends: &'static [Continuation],
     source: Result<Source, String>,
     function: Box<dyn FnOnce() -> Box<Function> + Send + Sync>,
     pub(super) decoders: Decoders,
+}
+
+/// Where a view is kept.
+#[derive(Clone, Copy)]
+pub(crate) struct Home<'a> {
+    pub(crate) flock: &'a str,
+    /// Whether the store [backfills](crate::store::views::ViewStore::backfills).
+    pub(crate) backfills: bool,
+}
+
+impl<'a> Home<'a> {
+    pub(crate) fn new(flock: &'a str, store: &dyn Store) -> Self {
+        Self { flock, backfills: store.views().is_some_and(|it| it.backfills()) }
+    }
 }
 
 /// A view of this nest.
@@ -84,6 +108,10 @@ pub(crate) struct OwnView {
     /// See [`Definition::shape`].
     pub(crate) shape: u64,
     pub(crate) continues: Continues,
+    pub(crate) has_outdated_extends: bool,
+    pub(crate) is_table: bool,
+    /// If this is a backfill, its table.
+    pub(super) backfilled: Option<Declaration>,
 }
 
 impl Definition {
@@ -147,10 +175,21 @@ impl Definition {
             indexes: &[],
             field_types: R::field_types,
             shape: shape(R::NAME, &[shape(B::SPECIES, &[]), code, R::SHAPE]),
+            required_shape: shape(R::NAME, &[shape(B::SPECIES, &[]), code, R::REQUIRED_SHAPE]),
+            has_optional_columns: R::HAS_OPTIONAL_FIELDS,
+            is_table: false,
             continues: &[],
+            extends: &[],
             source,
             function: Box::new(move || erase(rows)),
-            decoders: Decoders { rules, version, state, key: decode::<K>, value: decode::<V> },
+            decoders: Decoders {
+                rules,
+                version,
+                state,
+                key: decode::<K>,
+                value: decode::<V>,
+                row: reread::<R>,
+            },
         }
     }
 
@@ -161,6 +200,20 @@ impl Definition {
         self
     }
 
+    /// Adds the texts of `extends`.
+    #[must_use]
+    pub const fn extending(mut self, extends: &'static [Continuation]) -> Self {
+        self.extends = extends;
+        self
+    }
+
+    /// Promises that each column is a copy of a field, so that a new one changes no other.
+    #[must_use]
+    pub const fn of_table(mut self) -> Self {
+        self.is_table = true;
+        self
+    }
+
     /// Adds the indexes. They are no part of the view's id, because they change no row.
     #[must_use]
     pub const fn indexed(mut self, indexes: &'static [Index]) -> Self {
@@ -168,22 +221,73 @@ impl Definition {
         self
     }
 
-    pub(super) fn id(&self, flock: &str) -> ViewId {
-        match Continues::of(self.continues, flock, self.shape) {
+    const fn shares_rows(&self, home: Home<'_>) -> bool {
+        self.is_table && home.backfills
+    }
+
+    const fn shape(&self, home: Home<'_>) -> u64 {
+        if self.shares_rows(home) { self.required_shape } else { self.shape }
+    }
+
+    pub(super) fn id(&self, home: Home<'_>) -> ViewId {
+        match Continues::of(self.continues, home.flock, self.shape(home)) {
             Continues::Version(id) => id,
-            _ => ViewId(shape(flock, &[self.shape]).cast_signed()),
+            _ => ViewId(shape(home.flock, &[self.shape(home)]).cast_signed()),
         }
     }
 
-    pub(crate) fn in_flock(self, flock: &str) -> Result<OwnView, String> {
-        let Self { name, species, columns, indexes, decoders, shape, .. } = self;
+    /// `None` if `extends` is outdated.
+    pub(super) fn extended(&self, home: Home<'_>) -> Option<Vec<ViewId>> {
+        continuation::extended(self.extends, home.flock, self.shape(home))
+    }
+
+    pub(super) fn backfill(&self, home: Home<'_>) -> Option<Backfill> {
+        self.shares_rows(home).then(|| Backfill {
+            id: ViewId(
+                shape("backfill", &[self.id(home).0.cast_unsigned(), self.shape]).cast_signed(),
+            ),
+            has_optional_columns: self.has_optional_columns,
+        })
+    }
+
+    pub(crate) fn at(self, home: Home<'_>) -> Result<OwnView, String> {
+        let Self { name, species, columns, indexes, decoders, is_table, .. } = self;
         (self.field_types)().iter().for_each(|it| it.warn_if_json(name));
-        let continues = Continues::of(self.continues, flock, shape);
+        if is_table && !home.backfills {
+            tracing::warn!(
+                "a new column will make the queries of the table {name} fail during its deploy. Implement \
+                 `ViewStore::backfills`, or pass it on to the store that you wrap"
+            );
+        }
+        let shape = self.shape(home);
+        let continues = Continues::of(self.continues, home.flock, shape);
+        let extends = self.extended(home);
+        let has_outdated_extends = extends.is_none();
+        let extends = extends.unwrap_or_default();
         let is_of_log = matches!(&self.source, Ok(Source::Entries(space)) if space.is_log());
-        let declaration =
-            Declaration { id: self.id(flock), name, species, columns, indexes, is_of_log };
-        let kept = KeptView { declaration, source: self.source?, function: (self.function)() };
-        Ok(OwnView { kept: Arc::new(kept), decoders, shape, continues })
+        let kept = Arc::new(KeptView {
+            declaration: Declaration {
+                id: self.id(home),
+                name,
+                species,
+                columns,
+                indexes,
+                is_of_log,
+                extends,
+            },
+            backfill: self.backfill(home),
+            source: self.source?,
+            function: (self.function)().into(),
+        });
+        Ok(OwnView {
+            kept,
+            decoders,
+            shape,
+            continues,
+            has_outdated_extends,
+            is_table,
+            backfilled: None,
+        })
     }
 }
 
@@ -210,6 +314,15 @@ fn erase<K: 'static, V: 'static, R: ViewRow>(function: Typed<K, V, R>) -> Box<Fu
         }
         rows.encode(input, &keys).map(Some)
     })
+}
+
+fn reread<R: ViewRow>(stored: &[u8]) -> Result<Bytes, String> {
+    if R::DENIES_UNKNOWN_FIELDS {
+        return Err("remove `deny_unknown_fields` from the row, one release earlier".into());
+    }
+    let row: R = codec::decode(stored)
+        .map_err(|it| format!("make each new field an `Option`: {}", it.text()))?;
+    codec::encode_args("a row", Format::Extended, &row)
 }
 
 fn typed<T: 'static>(value: &dyn Any) -> Result<&T, String> {

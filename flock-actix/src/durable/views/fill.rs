@@ -24,7 +24,7 @@ use crate::durable::logs::stored::just_before;
 use crate::durable::views::kept::Trouble;
 use crate::durable::views::recompute::Recompute;
 use crate::durable::views::throttle::Throttle;
-use crate::durable::views::{left_out, sample};
+use crate::durable::views::{backfill, left_out, sample};
 use crate::error::advice::Advice;
 use crate::error::amounts::Count;
 use crate::runtime::backoff::Backoff;
@@ -58,6 +58,8 @@ pub(super) struct Situation {
     pub(super) has_rival: bool,
     /// Whether a version was added after this one.
     pub(super) has_later_version: bool,
+    /// See [`backfill::must_wait`].
+    pub(super) must_wait: bool,
 }
 
 pub(super) struct Fill {
@@ -110,6 +112,9 @@ impl Fill {
     }
 
     async fn pass(&mut self) -> Result<(), StoreError> {
+        if self.situation.borrow().must_wait {
+            return Ok(());
+        }
         if let Some(from) = self.scanned_to().await? {
             if !self.scan(from).await? {
                 return Ok(());
@@ -123,7 +128,7 @@ impl Fill {
         if has_gaps || self.has_failing_birds {
             self.report_failing_birds().await?;
         }
-        if !has_gaps && !self.is_sampled {
+        if !has_gaps && !self.is_sampled && self.source.rows_in().is_none() {
             let verdict = sample::compare(&self.source, &self.throttle).await?;
             self.is_sampled = verdict.is_some();
             self.report(Trouble::RowsDiffer, verdict.and_then(Result::err).map(Advice::new));
@@ -265,7 +270,7 @@ impl Fill {
                     .and_then(|it| Some((Basis::Stamp(it.row.stamp), source.bird(it)?)));
                 let (basis, rows) = made.unwrap_or((Basis::None, Ok(Sources::new())));
                 weight += rows.iter().flatten().map(|(_, it)| StoredRow::weigh(it)).sum::<usize>();
-                birds.push(BirdFill { name, basis, rows });
+                birds.push(BirdFill { name, basis, rows, rows_in: source.rows_in() });
             }
             birds
         };
@@ -278,6 +283,9 @@ impl Fill {
         birds: &[BirdFill],
         scan: Option<&ScanStep>,
     ) -> Result<Filled, StoreError> {
+        if !backfill::may_write(&self.source).await? {
+            return Ok(Filled::refusing(birds));
+        }
         let views = self.source.views()?;
         let mut filled = match views.fill(self.flock(), self.id(), birds, scan).await {
             Err(error) if error.culprits().is_some() => {
@@ -295,12 +303,17 @@ impl Fill {
         let storage = &self.source.storage;
         let claim = self.source.storage.random().cast_signed();
         let keys_to_read = self.throttle.step(async {
-            if !self.source.views()?.claim(self.flock(), self.id(), name, claim).await? {
+            if !self.source.views()?.claim(self.flock(), self.id(), name, claim).await?
+                || !backfill::may_write(&self.source).await?
+            {
                 return Ok(None);
             }
             let Some(row) = storage.reads.load(name).await? else { return Ok(None) };
             let keys = Record::decode(&row.record).map(|it| self.source.keys(&it)).ok();
             match self.source.apart(|it| it.bird(&Preview::new(row, 0, None))).await? {
+                Some(Ok(_)) if self.source.map().is_some() => {
+                    self.source.fill_empty(name, claim).await.map(|_| None)
+                }
                 Some(rows) => {
                     self.source.fill_one(name, Basis::Claim(claim), rows).await.map(|_| None)
                 }
@@ -331,9 +344,15 @@ impl Fill {
             .store
             .entries_within(self.flock(), name, &after, ENTRIES_AT_ONCE)
             .await?;
-        let entries = Vec::new();
-        let mut part =
-            EntriesFill { name: name.clone(), claim, next_claim: None, after, last, entries };
+        let mut part = EntriesFill {
+            name: name.clone(),
+            claim,
+            next_claim: None,
+            after,
+            last,
+            entries: Vec::new(),
+            rows_in: self.source.rows_in(),
+        };
         let make = move |source: &Recompute| {
             let end = part.last.clone();
             let mut page = page.into_iter().take_while(|(key, _)| *key < end);

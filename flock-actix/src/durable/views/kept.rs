@@ -7,7 +7,9 @@ use flock_proto::BirdName;
 
 use crate::collections::SortedMap;
 use crate::durable::format::key_space::KeySpace;
+use crate::durable::views::backfill::Backfill;
 use crate::error::advice::Advice;
+use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::cached::Cached;
 use crate::runtime::lock;
 use crate::runtime::panics::{caught, explained};
@@ -24,13 +26,17 @@ pub(crate) type Function = dyn Fn(Input<'_>, Option<&mut Option<Digest>>) -> Res
     + Send
     + Sync;
 
+#[derive(Clone)]
 pub(crate) struct KeptView {
     pub(crate) declaration: Declaration,
     pub(crate) source: Source,
-    pub(crate) function: Box<Function>,
+    pub(crate) function: Arc<Function>,
+    /// For a table that shares its rows with builds that have other optional columns.
+    pub(crate) backfill: Option<Backfill>,
 }
 
 /// What a view's function takes.
+#[derive(Clone)]
 pub(crate) enum Source {
     State {
         version: u32,
@@ -76,6 +82,12 @@ pub(crate) enum Trouble {
 }
 
 impl KeptView {
+    /// All that a commit keeps up for this view.
+    fn ids(&self) -> impl Iterator<Item = ViewId> {
+        let is_kept = |it: &ViewId| *it == self.declaration.id || !planted(Bug::ForsakenVersions);
+        self.declaration.versions().filter(is_kept).chain(self.backfill.map(|it| it.id))
+    }
+
     pub(crate) fn rows(&self, input: Input<'_>) -> Result<Vec<StoredRow>, String> {
         self.changed_rows(input, None).map(Option::unwrap_or_default)
     }
@@ -113,7 +125,7 @@ impl NestViews {
         let mut lists = SortedMap::<_, Vec<_>>::new();
         views.for_each(|view| lists.entry(view.declaration.species).or_default().push(view));
         let of_species = |(species, views): (_, Vec<Arc<KeptView>>)| {
-            let kept = Kept::Only(views.iter().map(|it| it.declaration.id).collect());
+            let kept = Kept::Only(views.iter().flat_map(|it| it.ids()).collect());
             (species, Arc::new(SpeciesViews { views, kept }))
         };
         self.species.get_or_init(|| lists.into_iter().map(of_species).collect());

@@ -16,7 +16,7 @@ use crate::durable::logs::items;
 use crate::durable::logs::stored::position_of;
 use crate::durable::views::recompute::Recompute;
 use crate::runtime::panics::caught;
-use crate::store::views::{Basis, Sources};
+use crate::store::views::{Basis, BirdFill, Sources};
 use crate::store::{Preview, Status, StoreError};
 use crate::versions::OldState;
 
@@ -39,11 +39,24 @@ pub(super) async fn leave_out(
     name: &BirdName,
     was_rolled_back: bool,
 ) -> Result<bool, StoreError> {
-    let least = if was_rolled_back { Reading::Unreadable } else { Reading::Newer };
+    let is_backfill = source.rows_in().is_some();
+    let least = if was_rolled_back || is_backfill { Reading::Unreadable } else { Reading::Newer };
     let Some((bird, _)) = read(source, name).await?.filter(|(_, it)| *it >= least) else {
         return Ok(false);
     };
     let view = source.declaration();
+    if is_backfill {
+        // Only the gap goes. The table keeps the rows of the build that could read the bird.
+        let basis = Basis::Stamp(bird.row.stamp);
+        let fill =
+            [BirdFill { name: name.clone(), basis, rows: Ok(Sources::new()), rows_in: None }];
+        return Ok(source
+            .views()?
+            .fill(&source.storage.flock, view.id, &fill, None)
+            .await?
+            .accepted
+            == [true]);
+    }
     // First, so that no crash leaves a view that lacks a bird in silence.
     let flagged = Flagged::new(Flag::LeftOutOfView, name, Subject::of_view(view));
     flags::stored::raise(&source.storage, flagged, view.species).await?;

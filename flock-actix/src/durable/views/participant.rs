@@ -1,7 +1,8 @@
 //! The bird's view rows as a participant of turns. They follow from what the state, the maps and the logs have prepared.
 //!
 //! An instance never knows its stored rows. It replaces all rows of each source that a turn has written,
-//! and skips that only for a state whose rows it has written itself.
+//! and skips that only for a state whose rows it has written itself. A table never skips, because a
+//! backfill may since have added columns that this build lacks.
 
 use std::sync::Arc;
 
@@ -91,11 +92,20 @@ impl Views {
             {
                 erased += maps.sealed_len(space);
             }
-            open.prepared.rows.extend(rows.map(|rows| (view.declaration.id, rows)));
+            rows.into_iter().for_each(|rows| add_rows(&mut open.prepared, view, rows));
         }
         open.prepared.erased = erased;
         Ok(())
     }
+}
+
+fn add_rows(changes: &mut ViewChanges, view: &KeptView, rows: RowChanges) {
+    // This removes the bird's gap, and with it the claim of a fill that has read an earlier state.
+    if let Some(backfill) = view.backfill.filter(|_| rows.is_whole) {
+        changes.rows.insert(backfill.id, RowChanges { is_whole: true, ..RowChanges::default() });
+    }
+    changes.rows.extend(view.declaration.extends.iter().map(|it| (*it, rows.clone())));
+    changes.rows.insert(view.declaration.id, rows);
 }
 
 impl Run<'_> {
@@ -107,7 +117,10 @@ impl Run<'_> {
     ) -> Result<Option<RowChanges>, String> {
         let Some((value, version)) = state.prepared()? else { return Ok(None) };
         let input = Input::of_state(self.turn.gate.name(), &*value);
-        let Some(rows) = self.view.changed_rows(input, Some(digest))? else { return Ok(None) };
+        let may_skip = self.view.backfill.is_none() || planted(Bug::StaleColumns);
+        let Some(rows) = self.view.changed_rows(input, may_skip.then_some(digest))? else {
+            return Ok(None);
+        };
         if version != own {
             return Err(
                 "it can't upgrade sleeping birds; move the state's version to `Versioned`".into()

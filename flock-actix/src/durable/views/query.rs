@@ -9,8 +9,9 @@ use serde::Serialize;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
+use crate::delivery::field_rules::FieldRules;
 use crate::durable::views::cursor::Cursor;
-use crate::durable::views::definition::View;
+use crate::durable::views::definition::{Home, View};
 use crate::durable::views::key::{Text, ViewKey};
 use crate::durable::views::row::{FIRST_BYTE, ViewRow};
 use crate::error::ViewError;
@@ -201,7 +202,9 @@ impl<V: View, Keys> Query<V, Keys> {
         let take = if self.selection.descends { Take::Last } else { Take::First };
         let Found { rows, missing, .. } = self.read(take(limit + 1)).await?;
         let next = (rows.len() > limit).then(|| Cursor::at::<V>(&rows[limit - 1].position));
-        let decoder = self.selection.nest.plane().decoder(V::definition().decoders.rules);
+        // A row may have the column of a withdrawn build, and lack a new one. That is no rename.
+        let rules = FieldRules { refuses_renames: false, ..V::definition().decoders.rules };
+        let decoder = self.selection.nest.plane().decoder(rules);
         let decode = |FoundRow { name, value, .. }| {
             let row = decoder.read::<V>(&value).map(|(row, _)| row);
             row.map_err(|it| ViewError::UnreadableRow {
@@ -234,14 +237,22 @@ impl<V: View, Keys> Query<V, Keys> {
         Ok(self.read(Take::Count).await?.count)
     }
 
-    /// Waits until the view is complete.
+    /// Waits until the view is complete. That includes its new columns, unless a build with other columns runs.
     ///
     /// # Errors
     /// [`Incomplete`](ViewError::Incomplete) once the number of missing birds has stayed the same for
     /// about 30 s, for example because the function fails for a bird, or no nest fills the view.
     pub async fn filled(self) -> Result<(), ViewError> {
+        let home = self.home()?;
+        self.until_complete(V::definition().id(home)).await?;
+        match V::definition().backfill(home).filter(|it| it.has_optional_columns) {
+            Some(backfill) => self.until_complete(backfill.id).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn until_complete(&self, view: ViewId) -> Result<(), ViewError> {
         let nest = &self.selection.nest;
-        let view = self.id()?;
         // A `Read` may stop counting gaps, and so wouldn't show that a large backlog shrinks.
         let look = |pause| async move {
             let progress =
@@ -250,16 +261,33 @@ impl<V: View, Keys> Query<V, Keys> {
         };
         let mut last = look(Duration::ZERO).await?;
         let mut unchanged = Duration::ZERO;
-        while last > 0 {
+        let mut waited = Duration::ZERO;
+        while last > 0 && !self.answers_beside_rival(view, waited).await? {
             let pause = if last < MANY { LOOK_EVERY } else { LOOK_AT_MANY_EVERY };
             let missing = look(pause).await?;
             unchanged = if missing == last { unchanged + pause } else { Duration::ZERO };
             last = missing;
+            waited += pause;
             if unchanged >= GIVE_UP_AFTER {
                 return Err(ViewError::Incomplete { view: V::NAME, missing });
             }
         }
         Ok(())
+    }
+
+    /// Whether queries work, while a nest has declared another version of `view` within this time.
+    async fn answers_beside_rival(
+        &self,
+        view: ViewId,
+        within: Duration,
+    ) -> Result<bool, ViewError> {
+        let all =
+            ask(&self.selection.nest, Duration::ZERO, (), |views, flock, ()| views.list(flock))
+                .await?;
+        let name = all.iter().find(|it| it.id == view).map(|it| &it.name);
+        let has_rival =
+            all.iter().any(|it| Some(&it.name) == name && it.id != view && it.age < within);
+        Ok(has_rival && self.read(Take::First(1)).await.is_ok_and(|it| it.missing == 0))
     }
 
     fn followed_by(&self, write: impl FnOnce(&mut Vec<u8>)) -> Range<Vec<u8>> {
@@ -272,8 +300,9 @@ impl<V: View, Keys> Query<V, Keys> {
         Query { selection: Selection { positions, ..self.selection }, types: PhantomData }
     }
 
-    fn id(&self) -> Result<ViewId, ViewError> {
-        Ok(V::definition().id(&self.selection.nest.storage().ok_or(ViewError::NoStore)?.flock))
+    fn home(&self) -> Result<Home<'_>, ViewError> {
+        let storage = self.selection.nest.storage().ok_or(ViewError::NoStore)?;
+        Ok(Home::new(&storage.flock, &*storage.store))
     }
 
     async fn read(&self, take: Take) -> Result<Found, ViewError> {
@@ -285,8 +314,14 @@ impl<V: View, Keys> Query<V, Keys> {
             Some(last) => start = start.max([last, &[0]].concat()),
             None => {}
         }
-        let read = Read { view: self.id()?, positions: start.into()..end.into(), take };
-        match ask(nest, Duration::ZERO, read, |views, flock, read| views.read(flock, read)).await? {
+        let home = self.home()?;
+        let definition = V::definition();
+        let read = Read { view: definition.id(home), positions: start.into()..end.into(), take };
+        let question = (read, definition.extended(home).unwrap_or_default());
+        let found = ask(nest, Duration::ZERO, question, |views, flock, (read, extended)| {
+            Box::pin(read_best(views, flock, read, extended))
+        });
+        match found.await? {
             None => Err(ViewError::Unknown(V::NAME)),
             Some(Found { missing: missing @ 1.., .. }) if !is_partial => {
                 Err(ViewError::Incomplete { view: V::NAME, missing })
@@ -294,6 +329,26 @@ impl<V: View, Keys> Query<V, Keys> {
             Some(found) => Ok(found),
         }
     }
+}
+
+/// Reads the view's own version, unless only one that it extends is complete.
+async fn read_best(
+    views: &dyn ViewStore,
+    flock: &str,
+    read: &Read,
+    extended: &[ViewId],
+) -> Result<Option<Found>, StoreError> {
+    let is_complete = |found: &Option<Found>| found.as_ref().is_some_and(|it| it.missing == 0);
+    let own = views.read(flock, read).await?;
+    if !is_complete(&own) {
+        for &view in extended {
+            let earlier = views.read(flock, &Read { view, ..read.clone() }).await?;
+            if is_complete(&earlier) {
+                return Ok(earlier);
+            }
+        }
+    }
+    Ok(own)
 }
 
 /// Pauses and asks the store on a thread of the nest, because the caller's runtime may have no timers.

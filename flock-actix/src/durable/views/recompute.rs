@@ -17,7 +17,10 @@ use crate::durable::views::definition::OwnView;
 use crate::durable::views::kept::{Input, Source};
 use crate::runtime::job_threads;
 use crate::runtime::panics::caught;
-use crate::store::views::{Basis, BirdFill, Declaration, Sources, StoredRow, ViewStore};
+use crate::store::views::{
+    AFTER_ALL_SOURCES, Basis, BirdFill, Declaration, EntriesFill, Sources, StoredRow, ViewId,
+    ViewStore,
+};
 use crate::store::{Bounds, LOG_KEYS, Preview, Row, Status, Store, StoreError, StoreErrorKind};
 use crate::versions::OldState;
 
@@ -34,6 +37,11 @@ pub(super) struct Recompute {
 impl Recompute {
     pub(super) fn declaration(&self) -> &Declaration {
         &self.view.kept.declaration
+    }
+
+    /// The table that gets the rows, if this is a backfill.
+    pub(super) fn rows_in(&self) -> Option<ViewId> {
+        self.view.backfilled.as_ref().map(|it| it.id)
     }
 
     pub(super) fn views(&self) -> Result<&dyn ViewStore, StoreError> {
@@ -105,6 +113,20 @@ impl Recompute {
         keys.unwrap_or_default()
     }
 
+    /// Fills a bird that had no entries. The claim survives a commit that adds the first, whose rows must stay.
+    pub(super) async fn fill_empty(&self, name: &BirdName, claim: i64) -> Result<bool, StoreError> {
+        let part = EntriesFill {
+            name: name.clone(),
+            claim,
+            next_claim: None,
+            after: Bytes::new(),
+            last: AFTER_ALL_SOURCES.into(),
+            entries: Vec::new(),
+            rows_in: self.rows_in(),
+        };
+        self.views()?.fill_entries(&self.storage.flock, self.declaration().id, &part).await
+    }
+
     /// Writes the rows of one bird. Returns whether the store has accepted them.
     pub(super) async fn fill_one(
         &self,
@@ -112,7 +134,7 @@ impl Recompute {
         basis: Basis,
         rows: Result<Sources, String>,
     ) -> Result<bool, StoreError> {
-        let bird = [BirdFill { name: name.clone(), basis, rows }];
+        let bird = [BirdFill { name: name.clone(), basis, rows, rows_in: self.rows_in() }];
         let filled = self.views()?.fill(&self.storage.flock, self.declaration().id, &bird, None);
         Ok(filled.await?.accepted == [true])
     }

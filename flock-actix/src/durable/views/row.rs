@@ -47,6 +47,16 @@ pub trait ViewRow: Serialize + DeserializeOwned + 'static {
     #[doc(hidden)]
     const SHAPE: u64;
 
+    /// Changes with each field that a stored row can't lack.
+    #[doc(hidden)]
+    const REQUIRED_SHAPE: u64 = Self::SHAPE;
+
+    #[doc(hidden)]
+    const HAS_OPTIONAL_FIELDS: bool = false;
+
+    #[doc(hidden)]
+    const DENIES_UNKNOWN_FIELDS: bool = false;
+
     #[doc(hidden)]
     fn write_key(&self, bytes: &mut Vec<u8>);
 

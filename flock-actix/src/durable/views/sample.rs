@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use flock_proto::BirdName;
 
+use crate::codec::field_digests;
 use crate::collections::SortedMap;
 use crate::durable::views::query::beginning_with;
 use crate::durable::views::recompute::Recompute;
@@ -55,13 +56,19 @@ async fn differs(
     let stamp = before.row.stamp;
     let Some(Ok(rows)) = source.apart(move |it| it.bird(&before)).await? else { return Ok(false) };
     let rows: SortedMap<_, _> =
-        rows.into_values().flatten().map(|it| (it.position, digest(&it.value))).collect();
+        rows.into_values().flatten().map(|it| (it.position, it.value)).collect();
     positions.extend(
         rows.keys().take(4).filter(|it| !positions.contains(it)).cloned().collect::<Vec<_>>(),
     );
     for position in positions {
         let Some(found) = read(source, &position, Take::First(1)).await? else { break };
-        if found.rows.first().map(|it| digest(&it.value)).as_ref() != rows.get(&position) {
+        let fits = match (found.rows.first(), rows.get(&position)) {
+            (Some(stored), Some(made)) => {
+                digest(&stored.value) == digest(made) || have_other_fields(&stored.value, made)
+            }
+            (stored, made) => stored.is_none() && made.is_none(),
+        };
+        if !fits {
             return Ok(preview().await?.is_some_and(|it| it.row.stamp == stamp));
         }
     }
@@ -77,6 +84,11 @@ async fn read(source: &Recompute, prefix: &[u8], take: Take) -> Result<Option<Fo
         take,
     };
     Ok(source.views()?.read(&source.storage.flock, &read).await?.filter(|it| it.missing == 0))
+}
+
+/// Builds with more or fewer columns can share the rows.
+fn have_other_fields(stored: &[u8], made: &[u8]) -> bool {
+    field_digests(stored).keys().ne(field_digests(made).keys())
 }
 
 /// A row's bytes in any order, because that of a `HashSet` or a `HashMap` differs each time.

@@ -14,6 +14,7 @@ use crate::collections::SortedMap;
 use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
 use crate::durable::tasks::Tasks;
+use crate::durable::views::backfill;
 use crate::durable::views::definition::OwnView;
 use crate::durable::views::fill::{Fill, Situation};
 use crate::durable::views::indexes::{BuildTurn, Indexer};
@@ -29,7 +30,7 @@ use crate::store::{Store, StoreError};
 const TRIES_AGAIN: &str = "Remove the error's cause, and the nest tries again.";
 
 const HAS_RIVAL: &str = "nests run two versions of it, so its queries fail while birds change. Finish the deploy, \
-                         or take it back. With `continues`, both builds could share the rows";
+                         or take it back. With `continues` or `extends`, both builds could share the rows";
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 const RENEW_AFTER: Duration = Duration::from_millis(1500);
@@ -75,20 +76,42 @@ struct Duty {
 }
 
 impl OwnViews {
-    pub(crate) fn new(views: Vec<OwnView>, nest: &NestName) -> Self {
+    pub(crate) fn new(mut views: Vec<OwnView>, nest: &NestName) -> Self {
+        let backfills: Vec<_> = views.iter().filter_map(backfill::of).collect();
+        views.extend(backfills);
         Self { views, nest: xxh3_64(nest.as_str().as_bytes()).cast_signed() }
+    }
+
+    /// The first table that can't share its stored rows, and why.
+    pub(crate) async fn unfit_table(
+        &self,
+        store: &dyn Store,
+        flock: &str,
+    ) -> Result<Option<(&'static str, String)>, StoreError> {
+        for view in self.with_rows() {
+            if let Some(why) = backfill::obstacle(views_of(store)?, flock, view).await? {
+                return Ok(Some((view.kept.declaration.name, why)));
+            }
+        }
+        Ok(None)
     }
 
     /// Makes the views known to the store and to SQL, so that queries work as soon as the nest has started.
     pub(crate) async fn declare(&self, store: &dyn Store, flock: &str) -> Result<(), StoreError> {
-        for view in self.views.iter().map(|it| &it.kept.declaration) {
+        let mut all = Vec::new();
+        for own in &self.views {
+            if backfill::is_needless(own, &all) {
+                continue;
+            }
+            let view = &own.kept.declaration;
             let views = views_of(store)?;
             let declared = views.declare(flock, view, self.nest).await;
             if declared.as_ref().is_err_and(StoreError::may_pass) {
                 sleep(DECLARE_AGAIN_AFTER).await;
             }
             declared?;
-            if should_show(views, flock, view, &views.list(flock).await?).await? {
+            all = views.list(flock).await?;
+            if own.backfilled.is_none() && should_show(views, flock, view, &all).await? {
                 // The view's filler tries again, and reports the error.
                 let _ = views.show(flock, view).await;
             }
@@ -96,10 +119,14 @@ impl OwnViews {
         Ok(())
     }
 
+    fn with_rows(&self) -> impl Iterator<Item = &OwnView> {
+        self.views.iter().filter(|it| it.backfilled.is_none())
+    }
+
     /// Hands the views to the nest's birds, and starts the task that looks after them.
     pub(in crate::durable) fn start(self, tasks: Tasks<'_>) {
         let Tasks { plane, storage, .. } = tasks;
-        storage.views.set(self.views.iter().map(|it| it.kept.clone()));
+        storage.views.set(self.with_rows().map(|it| it.kept.clone()));
         if self.views.is_empty() {
             return;
         }
@@ -137,7 +164,7 @@ impl Upkeep {
         let flock = &storage.flock;
         let all = views.list(flock).await?;
         let mut pause = LEASE;
-        for view in own {
+        for view in own.iter().filter(|it| !backfill::is_needless(it, &all)) {
             let declaration @ Declaration { id, name, .. } = &view.kept.declaration;
             let listed = all.iter().find(|it| it.id == *id);
             let is_filler = listed.is_some_and(|it| it.filler == self.nest);
@@ -152,10 +179,8 @@ impl Upkeep {
                 self.serve(view, &all).await?;
             }
             if is_filler {
-                let is_spent =
-                    |it: &ListedView| it.id != *id && !it.is_shown && it.age > KEEP_OLD_VERSIONS;
                 let spent =
-                    all.iter().find(|it| it.name == *name && (!it.is_active || is_spent(it)));
+                    all.iter().find(|it| it.name == *name && (!it.is_active || is_spent(it, view)));
                 spent.into_iter().for_each(|it| self.remove(it));
             }
         }
@@ -199,12 +224,13 @@ impl Upkeep {
             show_at: Instant::now(),
         };
         let duty = self.duties.entry(declaration.id).or_insert_with(new);
-        let situation = situation_of(declaration, all);
+        let situation = situation_of(view, all);
+        let has_waited = duty.situation.borrow().must_wait && !situation.must_wait;
         duty.situation.set(situation);
         storage.views.report(
             declaration.name,
             Trouble::HasRival,
-            situation.has_rival.then(|| Advice::new(HAS_RIVAL)),
+            breaks_earlier_version(view, all).then(|| Advice::new(HAS_RIVAL)),
         );
         if duty.indexer.is_empty() && !declaration.indexes.is_empty() {
             let turn = self.build_turn.clone();
@@ -220,12 +246,15 @@ impl Upkeep {
         }
         let views = views_of(&*storage.store)?;
         let flock = &storage.flock;
-        let is_done = duty.has_shown && all.iter().any(|it| it.id == declaration.id && it.is_shown);
+        // The table's own filler may be of a build with other columns, and such a build may change SQL.
+        let shown = view.backfilled.as_ref().unwrap_or(declaration);
+        duty.has_shown &= !has_waited;
+        let is_done = duty.has_shown && all.iter().any(|it| it.id == shown.id && it.is_shown);
         if !is_done
             && Instant::now() >= duty.show_at
-            && should_show(views, flock, declaration, all).await?
+            && should_show(views, flock, shown, all).await?
         {
-            let error = views.show(flock, declaration).await.err();
+            let error = views.show(flock, shown).await.err();
             duty.has_shown = error.is_none();
             duty.show_at = Instant::now() + SHOW_AGAIN_AFTER;
             let why = error.map(|it| {
@@ -257,12 +286,30 @@ impl Upkeep {
     }
 }
 
-fn situation_of(own: &Declaration, all: &[ListedView]) -> Situation {
+fn is_spent(version: &ListedView, view: &OwnView) -> bool {
+    match view.backfilled {
+        _ if view.kept.declaration.versions().any(|it| it == version.id) => false,
+        Some(_) => !version.is_in_use(),
+        None => !version.is_shown && version.age > KEEP_OLD_VERSIONS,
+    }
+}
+
+/// Only the later of two versions knows whether it keeps the other up.
+fn breaks_earlier_version(view: &OwnView, all: &[ListedView]) -> bool {
+    let own = &view.kept.declaration;
+    let mut earlier = all.iter().take_while(|it| it.id != own.id);
+    view.backfilled.is_none()
+        && earlier.any(|it| it.name == own.name && it.is_in_use() && !own.extends.contains(&it.id))
+}
+
+fn situation_of(view: &OwnView, all: &[ListedView]) -> Situation {
+    let own = &view.kept.declaration;
     let versions = || all.iter().filter(|it| it.name == own.name);
     Situation {
         has_scan: versions().any(|it| it.id == own.id && it.scanned_to.is_some()),
         has_rival: versions().any(|it| it.id != own.id && it.is_in_use()),
         has_later_version: versions().next_back().is_some_and(|it| it.id != own.id),
+        must_wait: backfill::must_wait(view, all),
     }
 }
 
@@ -273,8 +320,9 @@ async fn should_show(
     own: &Declaration,
     all: &[ListedView],
 ) -> Result<bool, StoreError> {
-    let is_rival =
-        |it: &ListedView| it.name == own.name && it.id != own.id && it.is_shown && it.is_in_use();
+    let is_rival = |it: &ListedView| {
+        it.name == own.name && own.versions().all(|id| id != it.id) && it.is_shown && it.is_in_use()
+    };
     let Some(rival) = all.iter().position(is_rival) else { return Ok(true) };
     let is_newer = all[rival..].iter().any(|it| it.id == own.id && it.scanned_to.is_none());
     Ok(is_newer && views.gaps(flock, own.id, "", 1).await?.is_empty())

@@ -190,8 +190,15 @@ pub(super) async fn a_map_is_filled_in_parts_while_it_changes(trial: Trial) -> V
         rows: rows(it),
     });
     let (name, after, last) = (row("a", 0).name, Bytes::new(), "3".into());
-    let first =
-        EntriesFill { name, claim: 7, next_claim: Some(8), after, last, entries: entries.into() };
+    let first = EntriesFill {
+        name,
+        claim: 7,
+        next_claim: Some(8),
+        after,
+        last,
+        entries: entries.into(),
+        rows_in: None,
+    };
     let (after, last) = ("3".into(), AFTER_ALL_SOURCES.into());
     let rest = EntriesFill {
         claim: 8,
@@ -212,6 +219,18 @@ pub(super) async fn a_map_is_filled_in_parts_while_it_changes(trial: Trial) -> V
         view.expect("a part of a map", letters, missing).await?;
     }
     Ok(())
+}
+
+pub(super) async fn a_backfill_writes_the_rows_of_another_view(trial: Trial) -> Verdict {
+    let table = View::complete(&trial, 1).await?.filter(|it| it.writer.backfills());
+    let Some((table, backfill)) = table.zip(View::complete(&trial, 2).await?) else {
+        return Ok(());
+    };
+    trial.commit(&["a", "b"].map(|name| table.write(name, 1, true, &[("", name)]))).await?;
+    let birds = [bird("a", Basis::Stamp(1), "c"), bird("b", Basis::Stamp(7), "x")];
+    backfill.fill(&birds.map(|it| BirdFill { rows_in: Some(table.id), ..it }), None).await?;
+    table.expect("a backfill by another view", "bc", 0).await?;
+    backfill.expect("a backfill of another view", "", 1).await
 }
 
 pub(super) async fn gaps_come_in_pages(trial: Trial) -> Verdict {
@@ -268,6 +287,7 @@ impl<'a> View<'a> {
             columns,
             indexes: &[],
             is_of_log: false,
+            extends: Vec::new(),
         };
         match writer.declare(&trial.flock, &declaration, NEST).await {
             Err(error) if error.forbids_views => return Ok(None),
@@ -325,7 +345,7 @@ fn plain(name: &str, stamp: i64) -> Write {
 }
 
 fn bird(name: &str, basis: Basis, rows: &'static str) -> BirdFill {
-    BirdFill { name: row(name, 0).name, basis, rows: Ok(sources(&[("", rows)])) }
+    BirdFill { name: row(name, 0).name, basis, rows: Ok(sources(&[("", rows)])), rows_in: None }
 }
 
 fn step(from: &str, to: Option<&str>, left: u64) -> ScanStep {

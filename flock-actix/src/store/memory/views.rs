@@ -221,7 +221,7 @@ impl ViewStore for MemoryStore {
             if let Some(step) = scan {
                 (*scanned_to, view.unscanned) = (step.to.clone(), step.left);
             }
-            let fill = |BirdFill { name, basis, rows }: &BirdFill| {
+            let fill = |BirdFill { name, basis, rows, rows_in }: &BirdFill| {
                 let holds = match *basis {
                     Basis::Stamp(stamp) => {
                         tables.birds.get(name).is_some_and(|(row, _)| row.stamp == stamp)
@@ -230,6 +230,7 @@ impl ViewStore for MemoryStore {
                     Basis::None => false,
                 };
                 match rows {
+                    Ok(_) if holds && rows_in.is_some() => _ = view.gaps.remove(name),
                     Ok(rows) if holds => view.replace(name, rows),
                     Err(error) if holds => view.put_gap(name, Some(error.clone())),
                     _ if scan.is_none() => {}
@@ -237,8 +238,20 @@ impl ViewStore for MemoryStore {
                 }
                 holds
             };
-            Filled { accepted: birds.iter().map(fill).collect(), has_stepped: scan.is_some() }
+            let accepted: Vec<_> = birds.iter().map(fill).collect();
+            for (bird, _) in birds.iter().zip(&accepted).filter(|(_, it)| **it) {
+                if let Ok(rows) = &bird.rows
+                    && let Some(table) = bird.rows_in.and_then(|it| tables.views.get(it))
+                {
+                    table.replace(&bird.name, rows);
+                }
+            }
+            Filled { accepted, has_stepped: scan.is_some() }
         })
+    }
+
+    fn backfills(&self) -> bool {
+        true
     }
 
     fn claim<'a>(
@@ -261,11 +274,13 @@ impl ViewStore for MemoryStore {
         part: &'a EntriesFill,
     ) -> StoreFuture<'a, bool> {
         self.with_tables(flock, move |tables| {
-            let EntriesFill { name, claim, next_claim, after, last, entries } = part;
+            let EntriesFill { name, claim, next_claim, after, last, entries, rows_in } = part;
             let Some(view) = tables.views.get(view).filter(|it| it.has_claim(name, *claim)) else {
                 return false;
             };
             view.set_claim(name, *next_claim);
+            let target = rows_in.unwrap_or(view.listed.id);
+            let Some(view) = tables.views.get(target) else { return true };
             let stored = tables.entries.entry(name.clone()).or_default();
             let rows = view.rows.entry(name.clone()).or_default();
             rows.retain(|source, _| {

@@ -34,7 +34,7 @@ use crate::store::sql::{integer, parse_name};
 use crate::store::views::sql::REMOVED_AT_ONCE;
 use crate::store::views::{
     Basis, BirdFill, Declaration, EntriesFill, Filled, Found, FoundRow, Gap, Index, LEASE,
-    ListedView, Progress, QUERY_LIMIT, Read, ScanStep, Take, ViewId, ViewStore,
+    ListedView, Progress, QUERY_LIMIT, Read, ScanStep, Sources, Take, ViewId, ViewStore,
 };
 
 impl PostgresStore {
@@ -173,6 +173,10 @@ impl ViewStore for PostgresStore {
         self.pool.run(Lane::Upkeep, move |db| fill(db, flock, view, birds, scan))
     }
 
+    fn backfills(&self) -> bool {
+        true
+    }
+
     fn claim<'a>(
         &'a self,
         flock: &'a str,
@@ -203,7 +207,8 @@ impl ViewStore for PostgresStore {
         self.on_views(Lane::Upkeep, move |db| async move {
             let mut put = Put::default();
             for (place, entry) in (1..).zip(&part.entries) {
-                put.source((place, view, part.name.as_str()), &entry.key, &entry.rows);
+                let owner = (place, part.rows_in.unwrap_or(view), part.name.as_str());
+                put.source(owner, &entry.key, &entry.rows);
             }
             let values: &Values<'_> = &[
                 (&flock, Type::TEXT),
@@ -218,7 +223,8 @@ impl ViewStore for PostgresStore {
             ];
             let call = "flock_view_fill_entries($1, $2, $3, $4, $5, $6, $7, $8, $9)";
             let mut values = values.to_vec();
-            let sql = format!("SELECT {} IS NOT NULL", put.call("ARRAY[$2]", call, &mut values));
+            let views = filled_views(part.rows_in);
+            let sql = format!("SELECT {} IS NOT NULL", put.call(&views, call, &mut values));
             Ok(db.query_typed_one(&sql, &values).await?.try_get(0)?)
         })
     }
@@ -250,6 +256,16 @@ async fn read(db: Db, function: &str, flock: &str, read: &Read) -> Result<Option
     Ok(missing.map(|it| Found { rows, count: 0, missing: it.cast_unsigned() }))
 }
 
+/// The views that a fill of the view `$2` may change.
+fn filled_views(rows_in: Option<ViewId>) -> String {
+    match rows_in {
+        Some(ViewId(id)) => {
+            format!("$2 || ARRAY(SELECT id FROM flock_views WHERE id = {id} AND is_active)")
+        }
+        None => "ARRAY[$2]".into(),
+    }
+}
+
 async fn fill(
     db: Db,
     flock: &str,
@@ -257,9 +273,15 @@ async fn fill(
     birds: &[BirdFill],
     scan: Option<&ScanStep>,
 ) -> Result<Filled, Failure> {
+    let rows_in = birds.first().and_then(|it| it.rows_in);
+    let no_rows = Sources::new();
     let mut put = Put::default();
     for (place, bird) in (1..).zip(birds) {
-        bird.rows.iter().for_each(|rows| put.whole((place, view, bird.name.as_str()), rows));
+        let Ok(rows) = &bird.rows else { continue };
+        put.whole((place, rows_in.unwrap_or(view), bird.name.as_str()), rows);
+        if rows_in.is_some() {
+            put.whole((place, view, bird.name.as_str()), &no_rows);
+        }
     }
     let basis = |bird: &BirdFill| match bird.basis {
         Basis::Stamp(stamp) => (Some(stamp), None),
@@ -283,7 +305,7 @@ async fn fill(
     // The subquery sees the scan as it was before the statement.
     let steps = "EXISTS (SELECT FROM flock_views WHERE id = $2 AND is_active AND filler = $7 AND scanned_to = $8)";
     let mut values = values.to_vec();
-    let sql = format!("SELECT {}, {steps}", put.call("ARRAY[$2]", call, &mut values));
+    let sql = format!("SELECT {}, {steps}", put.call(&filled_views(rows_in), call, &mut values));
     let row = db.query_typed_one(&sql, &values).await?;
     let places: Vec<i64> = row.try_get(0)?;
     let accepted = (1..).take(birds.len()).map(|place| places.contains(&place)).collect();

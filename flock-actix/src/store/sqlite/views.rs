@@ -188,6 +188,10 @@ impl ViewStore for SqliteStore {
         self.write_fill(flock, move |db, flock| rows::fill(db, flock, view, &birds, scan))
     }
 
+    fn backfills(&self) -> bool {
+        true
+    }
+
     fn claim<'a>(
         &'a self,
         flock: &'a str,

@@ -29,6 +29,16 @@ pub struct Declaration {
     pub indexes: &'static [Index],
     /// Whether its sources are the items of a log, which can be [trash](crate::store::Changes::trashed_ranges).
     pub is_of_log: bool,
+    /// Earlier versions that this build keeps up, too. While `id` is incomplete, SQL should read the first
+    /// of these that is complete.
+    pub extends: Vec<ViewId>,
+}
+
+impl Declaration {
+    /// The versions that can answer a query, the best first.
+    pub(crate) fn versions(&self) -> impl Iterator<Item = ViewId> {
+        std::iter::once(self.id).chain(self.extends.iter().copied())
+    }
 }
 
 /// A column of a view in SQL.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use flock_proto::BirdName;
 
-use crate::store::views::{Sources, StoredRow};
+use crate::store::views::{Sources, StoredRow, ViewId};
 
 /// A bird whose rows in a view may be wrong.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,6 +25,9 @@ pub struct BirdFill {
     /// Rows replace all of the bird's, and its gap is removed. An error leaves the rows alone, and the
     /// bird gets a gap with that text, which has no NUL.
     pub rows: Result<Sources, String>,
+    /// Another view that gets the rows instead, if it is active, and loses the bird's gap as well. All birds
+    /// of a fill have the same. Only for a store that [backfills](super::ViewStore::backfills).
+    pub rows_in: Option<ViewId>,
 }
 
 /// What shows that a [`BirdFill`] isn't out of date.
@@ -80,6 +83,8 @@ pub struct EntriesFill {
     pub last: Bytes,
     /// Entries in the range.
     pub entries: Vec<EntryFill>,
+    /// Another view that gets the rows of `entries` instead, if it is active.
+    pub rows_in: Option<ViewId>,
 }
 
 /// Replaces the rows of one entry, if that still has this value.
@@ -96,7 +101,6 @@ pub struct EntryFill {
 
 impl Filled {
     /// The result for a view that isn't active.
-    #[cfg(any(feature = "testing", feature = "sqlite-system"))]
     pub(crate) fn refusing(birds: &[BirdFill]) -> Self {
         Self { accepted: vec![false; birds.len()], has_stepped: false }
     }

@@ -4,7 +4,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::store::StoreError;
 use crate::store::sql::{is_no_trash, name_in_sql};
-use crate::store::views::{Column, ColumnType, Declaration, Index};
+use crate::store::views::{Column, ColumnType, Declaration, Index, ViewId};
 
 /// The number in the table `flock_view_format`.
 pub(in crate::store) const FORMAT: i32 = 1;
@@ -34,10 +34,6 @@ pub(in crate::store) struct DatabaseView {
     pub(in crate::store) mark: String,
     pub(in crate::store) query: String,
     /// The part of the query that follows its columns.
-    #[cfg_attr(
-        not(feature = "postgres"),
-        expect(dead_code, reason = "SQLite replaces a view whole")
-    )]
     pub(in crate::store) source: String,
 }
 
@@ -58,15 +54,20 @@ impl Dialect {
         view: &Declaration,
     ) -> Result<[DatabaseView; 2], StoreError> {
         let whole = name_in_sql(&format!("{flock}_{}", view.name));
-        let (partial, id) = (format!("{whole}_partial"), view.id.0);
+        let partial = format!("{whole}_partial");
+        let id = version_to_read(view);
         if partial.len() > MAX_NAME {
             let text = format!("{partial} has more than {MAX_NAME} bytes. Shorten the view's name");
             return Err(StoreError::misconfigured(text));
         }
         let columns: String =
             view.columns.iter().flat_map(|it| [", ".into(), self.select_item(it)]).collect();
+        // Versions up to 0.1.5 take the first id for the one that is shown, and so leave the view alone.
+        let earlier = view.extends.last().map(|it| format!("(r.view_id = {} OR 1 = 1) AND ", it.0));
+        let earlier = earlier.unwrap_or_default();
         // The subquery keeps PostgreSQL from writing through the view. `show.sql` knows a view by this form.
-        let rows = format!("FROM (SELECT * FROM flock_view_rows) AS r WHERE r.view_id = {id}");
+        let rows =
+            format!("FROM (SELECT * FROM flock_view_rows) AS r WHERE {earlier}r.view_id = {id}");
         let check = (self.check)(&format!(
             "(SELECT CASE WHEN count(*) = 0 THEN 'the view {whole} was removed' WHEN max(m.missing) > 0 THEN \
              'the view {whole} is incomplete; missing birds: ' || max(m.missing) || '; wait, or read {partial}' END \
@@ -111,6 +112,21 @@ impl Dialect {
             condition: format!("WHERE {} IS NOT NULL", values.first().map_or("NULL", |it| it)),
         }
     }
+}
+
+/// An expression for the id of the best version that is complete. A query evaluates it in its own snapshot.
+fn version_to_read(view: &Declaration) -> String {
+    let own = view.id.0;
+    if view.extends.is_empty() {
+        return own.to_string();
+    }
+    let mut choices = Vec::new();
+    for condition in [" AND c.at_least = 0", ""] {
+        choices.extend(view.versions().map(|ViewId(id)| {
+            format!("(SELECT c.id FROM flock_view_missing AS c WHERE c.id = {id}{condition})")
+        }));
+    }
+    format!("(SELECT coalesce({}, {own}))", choices.join(", "))
 }
 
 pub(in crate::store) fn unknown_format() -> StoreError {

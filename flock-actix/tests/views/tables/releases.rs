@@ -52,8 +52,8 @@ impl Second {
 
 /// The texts also pin the ids of a table and a list, which must stay the same in later builds of Flock.
 #[derive(Serialize, Deserialize, Table)]
-#[table("tills", of = Third, continues = "a616a9c6aced90ec-4d518cd9-0fc56adb")]
-#[table(list(TillsByCents = cents, continues = "45c17e1293af32b9-4d518cd9-5a652122"))]
+#[table("tills", of = Third, continues = "031c9783feab4fe1-4d518cd9-b8963302")]
+#[table(list(TillsByCents = cents, continues = "5b96e7c629ccead3-4d518cd9-2f0f3bca"))]
 struct Cash {
     #[table(name = cents)]
     coins: i64,

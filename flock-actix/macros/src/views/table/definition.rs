@@ -87,7 +87,7 @@ fn field_bound(table: &Table<'_>) -> TokenStream {
 
 pub(super) fn implement(table: &Table<'_>, view: &View) -> TokenStream {
     let Options { species, place, version, .. } = &table.options;
-    let View { name, row, continues, indexes, .. } = view;
+    let View { name, row, continues, extends, indexes, .. } = view;
     let span = at(species);
     let private = quote_spanned!(span=> ::flock_actix::__private);
     let (constructor, source) = match place {
@@ -117,6 +117,8 @@ pub(super) fn implement(table: &Table<'_>, view: &View) -> TokenStream {
                     ::core::result::Result::Ok(#private::views::Rows::of(row))
                 })
                 .continuing(&[#(#continues),*])
+                .extending(&[#(#extends),*])
+                .of_table()
                 .indexed(#indexes)
             }
         }

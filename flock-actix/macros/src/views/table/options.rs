@@ -15,7 +15,7 @@ use crate::views::index::Indexes;
 const USAGE: &str = "write `#[table(\"name\", of = Species)]` below the derive";
 const LIST: &str = "write `list(ByCustomer = (customer, placed))`, once for each list";
 const UNKNOWN: &str = "unknown option; use `of`, `map`, `log`, `list`, `index`, `order_by`, `only`, `id`, \
-                       `key`, `position`, `row`, `stored`, `version` or `continues`";
+                       `key`, `position`, `row`, `stored`, `version`, `continues` or `extends`";
 
 pub(super) struct Options {
     pub(super) species: Type,
@@ -48,6 +48,7 @@ pub(super) struct View {
     /// `None` sorts by the id and the key.
     pub(super) order: Option<Vec<Ident>>,
     pub(super) continues: Vec<TokenStream>,
+    pub(super) extends: Vec<TokenStream>,
     pub(super) indexes: Indexes,
 }
 
@@ -65,6 +66,7 @@ struct Given {
     row: Option<Ident>,
     order: Option<Vec<Ident>>,
     continues: Vec<TokenStream>,
+    extends: Vec<TokenStream>,
     indexes: Indexes,
     lists: Vec<View>,
 }
@@ -133,12 +135,13 @@ impl Given {
                 set_once(&mut self.version, value::<LitInt>(option, "2")?.base10_parse()?, word)
             }
             "continues" => continuation(&value(option, "\"…\"")?).map(|it| self.continues.push(it)),
+            "extends" => continuation(&value(option, "\"…\"")?).map(|it| self.extends.push(it)),
             _ => refuse(word, UNKNOWN),
         }
     }
 
     fn finish(self, name: &LitStr, item: &Ident) -> Result<Options> {
-        let Self { stored, only, order, continues, indexes, lists, .. } = self;
+        let Self { stored, only, order, continues, extends, indexes, lists, .. } = self;
         let Some(species) = self.species else { return refuse(name, USAGE) };
         let or = |given: Option<Ident>, usual: &str| {
             given.unwrap_or_else(|| Ident::new(usual, item.span().located_at(name.span())))
@@ -162,7 +165,7 @@ impl Given {
             (Place::Log(_), _, position) => Some(or(position, "position")),
         };
         let row = or(self.row, &format_ident!("{item}Row").to_string());
-        let own = View { name: name.value(), row, order, continues, indexes };
+        let own = View { name: name.value(), row, order, continues, extends, indexes };
         let id = or(self.id, "id");
         let version = self.version.unwrap_or(1);
         Ok(Options { species, place, stored, id, key, only, version, own, lists })
@@ -173,6 +176,7 @@ impl View {
     fn read_list(table: &LitStr, list: &ParseNestedMeta<'_>) -> Result<Self> {
         let mut sorted = None;
         let mut continues = Vec::new();
+        let mut extends = Vec::new();
         if !list.input.peek(syn::token::Paren) {
             return refuse(&list.path, LIST);
         }
@@ -180,6 +184,7 @@ impl View {
             let word = option.path.require_ident()?;
             match option.value() {
                 Ok(text) if word == "continues" => continues.push(continuation(&text.parse()?)?),
+                Ok(text) if word == "extends" => extends.push(continuation(&text.parse()?)?),
                 Ok(order) if sorted.is_none() => {
                     sorted = Some((word.clone(), columns(order, word, LIST)?));
                 }
@@ -195,7 +200,7 @@ impl View {
             let remedy = format!("shorten it to {MAX_NAME_BYTES} ASCII characters");
             return refuse(row, format!("this list would be stored as `{name}`; {remedy}"));
         }
-        Ok(Self { name, row, order: Some(order), continues, indexes: Indexes::default() })
+        Ok(Self { name, row, order: Some(order), continues, extends, indexes: Indexes::default() })
     }
 }
 

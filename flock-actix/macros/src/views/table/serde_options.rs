@@ -6,16 +6,16 @@ use syn::{Attribute, Expr, ExprLit, ExprPath, Lit, LitStr, Meta, Token};
 use crate::syntax::named;
 
 #[derive(Default)]
-pub(super) struct SerdeOptions(Vec<Meta>);
+pub(in crate::views) struct SerdeOptions(Vec<Meta>);
 
 impl SerdeOptions {
-    pub(super) fn read(attributes: &[Attribute]) -> Self {
+    pub(in crate::views) fn read(attributes: &[Attribute]) -> Self {
         let read =
             |it: &Attribute| it.parse_args_with(Punctuated::<Meta, Token![,]>::parse_terminated);
         Self(named(attributes, "serde").iter().flat_map(read).flatten().collect())
     }
 
-    pub(super) fn find(&self, word: &str) -> Option<&Meta> {
+    pub(in crate::views) fn find(&self, word: &str) -> Option<&Meta> {
         self.0.iter().find(|it| it.path().is_ident(word))
     }
 

@@ -75,7 +75,7 @@ pub(in crate::store::postgres) async fn pending(
     if !step.is_done(db).await? {
         for (it, is_checked) in database_views.iter().zip([true, false]) {
             let digest = db.query_typed_one("SELECT md5($1)", &[(&it.query, Type::TEXT)]).await?;
-            let signature = literal(&format!("{}{}", it.mark, digest.try_get::<_, &str>(0)?));
+            let signature = literal(&[it.mark.as_str(), digest.try_get(0)?, suffix(view)].concat());
             let (_, query) = source_and_query(it, is_checked);
             let name = &it.name;
             let _ = writeln!(step.sql, "CREATE VIEW \"{name}\" AS\n    {query};");
@@ -94,8 +94,8 @@ pub(in crate::store::postgres) async fn pending(
     // It may run twice, and its readers wait behind it.
     step.is_done = "false".into();
     step.sql.insert_str(0, "SET LOCAL lock_timeout = 500;\n");
-    let sql = "SELECT FROM flock_views WHERE id = $1 AND is_active";
-    let is_declared = db.execute_typed(sql, &[(&view.id.0, Type::INT8)]).await? > 0;
+    let sql = "SELECT FROM flock_views WHERE id = ANY ($1) AND is_active";
+    let is_declared = db.execute_typed(sql, &[(&versions(view), Type::INT8_ARRAY)]).await? > 0;
     Ok(is_declared.then(|| vec![step]))
 }
 
@@ -111,13 +111,23 @@ fn create_or_change(flock: &str, view: &Declaration, database_views: &[DatabaseV
         let wanted = json!({
             "flock": flock, "view": view.name, "id": view.id.0, "columns": columns,
             "name": it.name, "mark": it.mark, "signed": it.query, "query": query, "source": source,
-            "is_checked": is_checked,
+            "is_checked": is_checked, "versions": versions(view), "suffix": suffix(view),
         });
         let wanted = literal(&wanted.to_string());
         let _ = writeln!(sql, "SELECT FROM set_config('flock.database_view', {wanted}, true);");
         sql += include_str!("show.sql");
     }
     sql
+}
+
+fn versions(view: &Declaration) -> Vec<i64> {
+    view.versions().map(|it| it.0).collect()
+}
+
+/// Ends the view's comment. Versions 0.1.4 and 0.1.5 then take it for an administrator's, and keep the
+/// columns that they don't know.
+const fn suffix(view: &Declaration) -> &'static str {
+    if view.extends.is_empty() { "" } else { "+" }
 }
 
 /// From version 16 on, PostgreSQL makes the check for missing birds a condition of an outer join, where it runs

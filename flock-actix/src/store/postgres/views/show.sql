@@ -10,8 +10,8 @@ DECLARE
     source text := wanted ->> 'source';
     query text := wanted ->> 'query';
     -- Version 0.1.3 knows a view only by this comment, so it is kept up until somebody replaces it.
-    signature text := (wanted ->> 'mark') || md5(wanted ->> 'signed');
-    any_signature text := '^' || (wanted ->> 'mark') || '[0-9a-f]{32}$';
+    signature text := (wanted ->> 'mark') || md5(wanted ->> 'signed') || (wanted ->> 'suffix');
+    any_signature text := '^' || (wanted ->> 'mark') || '[0-9a-f]{32}[+]?$';
     remark text := obj_description(to_regclass(target), 'pg_class');
     own_role text := current_setting('role');
     -- Lists the statements that grant the rights on the view $1 and its columns $2, each as its grantor. A superuser
@@ -32,6 +32,9 @@ DECLARE
     definition text := (SELECT pg_get_viewdef(oid) FROM pg_class WHERE oid = to_regclass(target) AND relkind = 'v');
     may_skip_check boolean := is_checked AND current_setting('server_version_num')::integer >= 160000
         AND strpos(definition, 'OFFSET 0) once') = 0;
+    -- For each version that this build keeps up, whether the view reads it.
+    reads boolean[] := ARRAY(SELECT strpos(definition, id) > 0 FROM jsonb_array_elements_text(wanted -> 'versions') AS id);
+    is_wider boolean := (SELECT relnatts FROM pg_class WHERE oid = to_regclass(target)) > cardinality(names);
     shown_id bigint;
     shown flock_views;
     previous pg_class;
@@ -60,7 +63,7 @@ BEGIN
         shown_id IS NULL OR remark ~ '^Made by Flock: ' OR shown.flock <> wanted ->> 'flock' OR shown.name <> wanted ->> 'view'
     ) THEN
         RAISE '% is the name of another table or view. Rename one of the two', target;
-    ELSIF (remark ~ any_signature) IS NOT TRUE AND shown_id = (wanted ->> 'id')::bigint AND NOT may_skip_check AND NOT EXISTS (
+    ELSIF (is_wider OR (remark ~ any_signature) IS NOT TRUE) AND true = ALL (reads) AND NOT may_skip_check AND NOT EXISTS (
         SELECT FROM jsonb_array_elements(wanted -> 'columns') AS it WHERE strpos(definition, quote_literal(it ->> 'key')) = 0
     ) THEN
         RETURN;
@@ -80,10 +83,11 @@ BEGIN
     is_rollback := shown.number > (SELECT number FROM flock_views WHERE id = (wanted ->> 'id')::bigint);
 
     -- PostgreSQL changes a view in place if its columns stay where they are. So new ones go last. A column that a
-    -- rollback takes away stays as NULL, if that saves an object which depends only on other columns.
+    -- rollback takes away stays as NULL, if that saves an object which depends only on other columns. So does each
+    -- column of a build that shares its rows with this one.
     SELECT string_agg(coalesce(it ->> 'sql', format('NULL::%s AS %I', format_type(atttypid, atttypmod), attname)), ', '
             ORDER BY attnum, place),
-        bool_and(it IS NOT NULL OR is_needed AND (
+        bool_and(it IS NOT NULL OR true = ANY (reads) OR is_needed AND (
             strpos(definition, '''' || attname || ':') = 0 -- It is NULL already.
             OR is_rollback IS TRUE AND NOT EXISTS (
                 SELECT FROM pg_depend WHERE refclassid = 'pg_class'::regclass AND refobjid = previous.oid AND refobjsubid = attnum)))

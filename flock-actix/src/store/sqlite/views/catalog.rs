@@ -155,8 +155,9 @@ pub(super) fn progress(
 }
 
 pub(super) fn show(db: &Connection, flock: &str, view: &Declaration) -> Result<(), Failure> {
-    for DatabaseView { name, mark, query, .. } in DIALECT.views(flock, view)? {
-        let wanted = format!("CREATE VIEW \"{name}\" /* {mark}*/ AS {query}");
+    for DatabaseView { name, mark, query, source } in DIALECT.views(flock, view)? {
+        let create = |query| format!("CREATE VIEW \"{name}\" /* {mark}*/ AS {query}");
+        let wanted = create(query);
         let sql = "SELECT sql FROM sqlite_schema WHERE lower(name) = ?1";
         match db.query_row(sql, [&name], |row| row.get::<_, String>(0)).optional()? {
             Some(found) if found == wanted => {}
@@ -165,6 +166,17 @@ pub(super) fn show(db: &Connection, flock: &str, view: &Declaration) -> Result<(
                     format!("{name} is the name of another table or view. Rename one of the two");
                 return Err(StoreError::misconfigured(text).into());
             }
+            Some(found) if view.versions().any(|it| reads(&found, it)) => {
+                let sql = "SELECT name FROM pragma_table_info(?1) WHERE cid > 0 ORDER BY cid";
+                let present = select(db, sql, [&name], |row| Ok(row.get::<_, String>(0)?))?;
+                let is_wider = present.len() > view.columns.len()
+                    && view.versions().all(|it| reads(&found, it))
+                    && view.columns.iter().all(|it| found.contains(&DIALECT.select_item(it)));
+                let wanted = create(format!("SELECT {} {source}", widened(&present, view)));
+                if !is_wider && found != wanted {
+                    replace(db, &name, &wanted)?;
+                }
+            }
             _ => replace(db, &name, &wanted)?,
         }
     }
@@ -172,6 +184,24 @@ pub(super) fn show(db: &Connection, flock: &str, view: &Declaration) -> Result<(
         "UPDATE flock_views SET is_shown = id = ?2 AND is_active WHERE flock = ?1 AND name = ?3";
     db.execute(sql, (flock, view.id.0, view.name))?;
     Ok(())
+}
+
+fn reads(definition: &str, ViewId(id): ViewId) -> bool {
+    definition.contains(&format!("id = {id}"))
+}
+
+/// The select list that keeps all present columns in their places, because another build may name them.
+fn widened(present: &[String], view: &Declaration) -> String {
+    let mut items = vec!["r.name AS bird".to_owned()];
+    for name in present {
+        items.push(match view.columns.iter().find(|it| it.name == name) {
+            Some(column) => DIALECT.select_item(column),
+            None => format!("NULL AS \"{}\"", name.replace('"', "\"\"")),
+        });
+    }
+    let new = view.columns.iter().filter(|it| !present.iter().any(|name| name == it.name));
+    items.extend(new.map(|it| DIALECT.select_item(it)));
+    items.join(", ")
 }
 
 /// The application's triggers on the view would go with it.

@@ -44,6 +44,11 @@ impl<'a> Writer<'a> {
         })
     }
 
+    fn if_active(db: &'a Connection, flock: &str, view: ViewId) -> Result<Option<Self>, Failure> {
+        let is_active = catalog::activity(db, flock, view)? == Some(true);
+        is_active.then(|| Self::new(db, view)).transpose()
+    }
+
     /// Replaces all rows of a bird, and removes its gap.
     pub(super) fn whole(&mut self, name: &BirdName, sources: &Sources) -> Result<(), Failure> {
         let state: &[u8] = &[];
@@ -156,14 +161,21 @@ pub(super) fn fill(
             db.prepare_cached(sql)?.execute((view.0, filler, from, to, integer(left)))? == 1;
     }
     let mut writer = Writer::new(db, view)?;
-    let fill = |BirdFill { name, basis, rows }: &BirdFill| {
+    let rows_in = birds.first().and_then(|it| it.rows_in);
+    let mut target = Writer::if_active(db, flock, rows_in.unwrap_or(view))?;
+    let fill = |BirdFill { name, basis, rows, .. }: &BirdFill| {
         let holds = match *basis {
             Basis::Stamp(stamp) => stamp_of(db, flock, name)? == Some(stamp),
             Basis::Claim(claim) => gap_of(db, view, name)? == Some(Some(claim)),
             Basis::None => false,
         };
         match rows {
-            Ok(rows) if holds => writer.whole(name, rows)?,
+            Ok(rows) if holds => {
+                target.iter_mut().try_for_each(|it| it.whole(name, rows))?;
+                if rows_in.is_some() {
+                    set_claim(db, view, name, None)?;
+                }
+            }
             Err(error) if holds => writer.gap(name, Some(error))?,
             _ if !has_stepped || gap_of(db, view, name)?.is_some() => {}
             _ => writer.gap(name, None)?,
@@ -192,7 +204,7 @@ pub(super) fn fill_entries(
     view: ViewId,
     part: &EntriesFill,
 ) -> Result<bool, Failure> {
-    let EntriesFill { name, claim, next_claim, after, last, entries } = part;
+    let EntriesFill { name, claim, next_claim, after, last, entries, rows_in } = part;
     if catalog::activity(db, flock, view)? != Some(true)
         || gap_of(db, view, name)? != Some(Some(*claim))
     {
@@ -204,10 +216,11 @@ pub(super) fn fill_entries(
     db.prepare_cached(orphans)?.execute((flock, view.0, name.as_str(), &after[..], &last[..]))?;
     let sql =
         "SELECT 1 FROM flock_entries WHERE flock = ?1 AND name = ?2 AND key = ?3 AND value = ?4";
-    let (mut unchanged, mut writer) = (db.prepare_cached(sql)?, Writer::new(db, view)?);
+    let mut unchanged = db.prepare_cached(sql)?;
+    let mut target = Writer::if_active(db, flock, rows_in.unwrap_or(view))?;
     for entry in entries {
         if unchanged.exists((flock, name.as_str(), &entry.key[..], &entry.value[..]))? {
-            writer.source(name, &entry.key, &entry.rows)?;
+            target.iter_mut().try_for_each(|it| it.source(name, &entry.key, &entry.rows))?;
         }
     }
     set_claim(db, view, name, *next_claim)

@@ -1,0 +1,80 @@
+//! Reads all rows of a stored version, and finds the fields that they have.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use crate::codec::field_digests;
+use crate::durable::views::definition::OwnView;
+use crate::durable::views::query::beginning_with;
+use crate::durable::views::row::FIRST_BYTE;
+use crate::runtime::panics::caught;
+use crate::store::StoreError;
+use crate::store::views::{FoundRow, Read, Take, ViewId, ViewStore};
+
+const ROWS_AT_ONCE: usize = 1000;
+
+#[derive(Clone, Copy)]
+pub(crate) struct StoredRows<'a> {
+    pub(crate) views: &'a dyn ViewStore,
+    pub(crate) flock: &'a str,
+    pub(crate) version: ViewId,
+}
+
+pub(super) struct StoredFields {
+    /// Builds with further columns may have written some of the rows.
+    pub(super) in_all_rows: BTreeSet<String>,
+    /// The fields that a row lacks, and whose default isn't `None`.
+    pub(super) defaulted: BTreeSet<String>,
+    /// Why the view can't answer its queries from these rows.
+    pub(super) obstacle: Option<String>,
+}
+
+impl StoredRows<'_> {
+    /// Returns false if the version lacks birds.
+    pub(super) async fn each(self, mut visit: impl FnMut(FoundRow)) -> Result<bool, StoreError> {
+        let all = beginning_with(vec![FIRST_BYTE]);
+        let positions = all.start.into()..all.end.into();
+        let mut read = Read { view: self.version, positions, take: Take::First(ROWS_AT_ONCE) };
+        loop {
+            let found = self.views.read(self.flock, &read).await?;
+            let Some(found) = found.filter(|it| it.missing == 0) else { return Ok(false) };
+            let Some(last) = found.rows.last() else { return Ok(true) };
+            read.positions.start = [&last.position[..], &[0]].concat().into();
+            found.rows.into_iter().for_each(&mut visit);
+        }
+    }
+
+    /// `None` if the version lacks birds, or has no rows.
+    pub(super) async fn fields(self, view: &OwnView) -> Result<Option<StoredFields>, StoreError> {
+        let mut found = None;
+        let visit = |row: FoundRow| {
+            let fields = field_digests(&row.value);
+            let found = found.get_or_insert_with(|| StoredFields {
+                in_all_rows: fields.keys().cloned().collect(),
+                defaulted: BTreeSet::new(),
+                obstacle: None,
+            });
+            found.in_all_rows.retain(|it| fields.contains_key(it));
+            let read = reread(view, &row.value).map_err(|why| found.obstacle = Some(why));
+            for (name, value) in field_digests(&read.unwrap_or_default()) {
+                match value.is_some() && !fields.contains_key(&name) {
+                    true if view.is_table => _ = found.defaulted.insert(name),
+                    // It would pass for a result of the function.
+                    true => {
+                        found.obstacle =
+                            Some(format!("make `{name}` an `Option` without a default"))
+                    }
+                    false => {}
+                }
+            }
+        };
+        let is_complete = self.each(visit).await?;
+        Ok(found.filter(|_| is_complete))
+    }
+}
+
+/// A stored row as a query of this view returns it.
+pub(super) fn reread(view: &OwnView, stored: &[u8]) -> Result<Bytes, String> {
+    caught(|| (view.decoders.row)(stored)).map_err(|it| format!("reading a row {it}"))?
+}
