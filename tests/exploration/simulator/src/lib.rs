@@ -28,7 +28,7 @@
 //! - `panics`: distinguishes intended panics from all others.
 //! - `tally`: counts what has happened. `questions`: waits for what a nest answers.
 //! - `work`: the second kind of scenario. `deploys`: the third. `tenants`: the fourth. `ledgers`: the fifth.
-//!   `rush`: the sixth. `transactions`: the seventh. `absences`: the eighth.
+//!   `rush`: the sixth. `transactions`: the seventh. `absences`: the eighth. `columns`: the ninth.
 #![cfg(feature = "turmoil")]
 
 // First, because other modules use its macro.
@@ -37,6 +37,7 @@ mod tally;
 
 mod absences;
 mod birds;
+mod columns;
 mod deploys;
 mod expected_state;
 mod faults;
@@ -66,6 +67,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use serde::Serialize;
 
 pub use absences::{AbsenceTally, run_absence_scenario};
+pub use columns::{ColumnTally, run_column_scenario};
 pub use deploys::{DeployTally, run_deploy_scenario};
 pub use flock_workloads::deploys::Mistake;
 pub use ledgers::{LedgerTally, run_ledger_scenario};

@@ -81,6 +81,10 @@ impl ViewStore for Client {
         )
     }
 
+    fn backfills(&self) -> bool {
+        true
+    }
+
     fn claim<'a>(
         &'a self,
         flock: &'a str,

@@ -2,6 +2,7 @@
 //! `.ci/long` the bulk.
 
 mod absences;
+mod columns;
 mod deploys;
 mod invariants;
 mod ledgers;

@@ -27,6 +27,7 @@ pub(crate) const KINDS: &[Kind] = &[
     Kind { name: "awake", group: "nests", options: &["--awake"] },
     Kind { name: "work", group: "nests", options: &["--work"] },
     Kind { name: "deploys", group: "nests", options: &["--deploys"] },
+    Kind { name: "columns", group: "nests", options: &["--columns"] },
     Kind { name: "tenants", group: "nests", options: &["--tenants"] },
     Kind { name: "ledgers", group: "nests", options: &["--ledgers"] },
     Kind { name: "absences", group: "nests", options: &["--absences"] },

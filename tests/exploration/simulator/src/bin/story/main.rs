@@ -7,19 +7,20 @@ use std::io::Write as _;
 use std::process::ExitCode;
 
 use flock_simulator::{
-    BUGS, Counts, ScenarioResult, run_absence_scenario, run_deploy_scenario, run_ledger_scenario,
-    run_rush_scenario, run_scenario, run_tenant_scenario, run_transaction_scenario, run_with_key,
-    run_with_lingering_birds, run_work_scenario,
+    BUGS, Counts, ScenarioResult, run_absence_scenario, run_column_scenario, run_deploy_scenario,
+    run_ledger_scenario, run_rush_scenario, run_scenario, run_tenant_scenario,
+    run_transaction_scenario, run_with_key, run_with_lingering_birds, run_work_scenario,
 };
 use serde_json::json;
 
 const USAGE: &str = "\
-usage: story SEED [--keyed | --awake | --work [BUG] | --deploys | --tenants | --ledgers | --absences | --rush | --transactions] [--json]
+usage: story SEED [--keyed | --awake | --work [BUG] | --deploys | --columns | --tenants | --ledgers | --absences | --rush | --transactions] [--json]
        story SEED --core KIND [--shrink]
   --keyed    the nests have a key, so their links are encrypted
   --awake    durable birds stay awake, through a restore, lost commits and rivals
   --work     a scenario with methods, jobs, views and deploys; the nests have the planted bug BUG
   --deploys  a scenario in which no call and no query may fail in a deploy or a rollback
+  --columns  a scenario in which a table and a view gain columns
   --tenants  a scenario with limits, reports and waiters
   --ledgers  a scenario with logs and an inbox
   --absences a scenario with tables that expect players
@@ -41,6 +42,7 @@ fn main() -> ExitCode {
         (Some(seed), ["--keyed"]) => tell(&run_with_key(seed), in_json),
         (Some(seed), ["--awake"]) => tell(&run_with_lingering_birds(seed), in_json),
         (Some(seed), ["--deploys"]) => tell(&run_deploy_scenario(seed, None), in_json),
+        (Some(seed), ["--columns"]) => tell(&run_column_scenario(seed, None), in_json),
         (Some(seed), ["--tenants"]) => tell(&run_tenant_scenario(seed, None), in_json),
         (Some(seed), ["--ledgers"]) => tell(&run_ledger_scenario(seed, None), in_json),
         (Some(seed), ["--absences"]) => tell(&run_absence_scenario(seed, None), in_json),
