@@ -155,7 +155,7 @@ pub(crate) struct JournalBird {
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct State {
     pub(crate) count: u64,
-    reminded: BTreeSet<String>,
+    pub(crate) reminded: BTreeSet<String>,
 }
 
 #[cfg(not(feature = "since-0-1-3"))]

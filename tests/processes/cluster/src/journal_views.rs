@@ -16,7 +16,7 @@ struct Count {
 }
 
 #[derive(ViewRow, Serialize, Deserialize)]
-struct Line {
+pub(crate) struct Line {
     #[key]
     journal: String,
     #[key]

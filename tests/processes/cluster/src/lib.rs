@@ -5,7 +5,7 @@
 //! - `checkpointing_bird`: a bird whose acknowledged state survives the death of its nest.
 //! - `room_bird`: a bird that starts on demand, ends when it is idle, and has reminders.
 //! - `journal_bird`: a durable bird with a map, an outbox, a reminder and a feed.
-//!   `journal_jobs`, `journal_views`: its jobs and its views.
+//!   `journal_jobs`, `journal_views`: its jobs and its views. `journal_columns`: a view with a new column.
 //! - `meter_bird`: a durable bird with logs, a method for the inbox, and jobs with limits.
 //!   `meter_sockets`: its WebSockets.
 //! - `protocol`: the messages between a test and its nests, which are child processes.
@@ -34,6 +34,8 @@ mod deployment;
 pub mod heap;
 #[cfg(feature = "since-0-1-2")]
 pub mod journal_bird;
+#[cfg(all(feature = "since-0-1-3", feature = "unreleased"))]
+mod journal_columns;
 #[cfg(feature = "since-0-1-3")]
 mod journal_jobs;
 #[cfg(feature = "since-0-1-3")]

@@ -38,6 +38,8 @@ pub struct Orders {
     pub store: Option<String>,
     /// Whether the nest keeps the views of `JournalBird`s up. Needs version 0.1.3 or later.
     pub has_views: bool,
+    /// The same with a new column, instead of `has_views`. Needs the current version.
+    pub has_new_column: bool,
     /// Whether the nest runs `MeterBird`s. Needs a store, and version 0.1.4 or later.
     pub has_meters: bool,
     /// Whether the nest serves HTTP on a free port of the loopback. Needs the feature `http`.
@@ -76,6 +78,7 @@ impl Orders {
             rooms: None,
             store: None,
             has_views: false,
+            has_new_column: false,
             has_meters: false,
             serves_http: false,
             shed_after: None,
@@ -225,6 +228,9 @@ pub enum Command {
     /// Query the views of all `JournalBird`s: their numbers of lines, and their lines. Needs version
     /// 0.1.3 or later. Answer: `Result<[Viewed; 2], String>`.
     JournalViews,
+    /// Query each journal's number of lines, and its new column. Needs the current version.
+    /// Answer: `Result<Vec<(u64, Option<usize>)>, String>`.
+    JournalColumns,
     /// A command for the `MeterBird` with this id. Needs version 0.1.4 or later.
     Meter(u32, MeterCommand),
     /// Where the nest serves HTTP. Needs the feature `http`. Answer: `String`.

@@ -2,6 +2,7 @@
 //! outboxes, maps, reminders, feeds, and names that are used again. Needs version 0.1.2 or later.
 //!
 //! - `pair`: the two nests. `meters`: the same with birds that have logs.
+//! - `new_column`: a view gains a column beside version 0.1.5.
 //! - `since_0_1_3`: methods, named maps, `deliver`, jobs, cron and views, on both nests.
 //! - `since_0_1_4`: limits, logs and the inbox, on both nests; transactions, which that version lacks.
 //! - `since_0_1_5`: transactions and sockets, on both nests.
@@ -17,6 +18,7 @@ mod jobs;
 mod ledgers;
 mod lost_store;
 mod meters;
+mod new_column;
 mod pair;
 mod rush;
 mod since_0_1_3;
