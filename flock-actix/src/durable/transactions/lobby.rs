@@ -2,7 +2,7 @@
 //!
 //! A transaction in a queue holds nothing and has done nothing, so this is where a rush is shed.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -32,11 +32,18 @@ pub(super) struct Lobby(Mutex<State>);
 struct State {
     /// By the hashes of the birds' names. A collision only costs time.
     demands: HashMap<u64, Demand>,
-    /// Each has an usher, who removes it. Its keys are tickets.
-    queues: HashMap<Wants, BTreeMap<u64, Waiter>>,
+    /// Each has an usher, who removes it.
+    queues: HashMap<Wants, Queue>,
     last_ticket: u64,
     /// The bird for which a transaction was last shed.
     refusal: Option<(BirdName, Time)>,
+}
+
+#[derive(Default)]
+struct Queue {
+    /// By their tickets.
+    waiters: BTreeMap<u64, Waiter>,
+    shed_times: BTreeSet<(Time, u64)>,
 }
 
 #[derive(Default)]
@@ -157,8 +164,8 @@ impl Lobby {
     /// Refuses a newcomer before it wakes any bird, if a whole round waits and is already late.
     pub(super) fn admit(&self, wants: &Wants, aim: Duration, now: Time) -> Result<(), CallError> {
         let mut state = lock(&self.0);
-        let full = state.queues.get(wants).filter(|it| it.len() >= MAX_MEMBERS);
-        if full.and_then(|it| it.values().next()).is_some_and(|it| now.since(it.since) > aim) {
+        let full = state.queues.get(wants).filter(|it| it.waiters.len() >= MAX_MEMBERS);
+        if full.and_then(Queue::oldest).is_some_and(|it| now.since(it.since) > aim) {
             state.note_refusal(wants, now);
             return Err(CallError::Busy);
         }
@@ -175,7 +182,7 @@ impl Lobby {
     }
 
     pub(super) fn withdraw(&self, wants: &Wants, ticket: u64) -> Option<Waiter> {
-        lock(&self.0).queues.get_mut(wants)?.remove(&ticket)
+        lock(&self.0).queues.get_mut(wants)?.remove(ticket)
     }
 
     /// Refuses a transaction, unless a round has taken it.
@@ -196,7 +203,7 @@ impl Lobby {
     /// The newest transaction in a queue. Removes the queue if it is empty.
     pub(super) fn newest_or_close(&self, wants: &Wants) -> Option<Arc<Plan>> {
         let queues = &mut lock(&self.0).queues;
-        let newest = queues.get(wants)?.values().next_back().map(|it| it.plan.clone());
+        let newest = queues.get(wants)?.waiters.values().next_back().map(|it| it.plan.clone());
         if newest.is_none() {
             queues.remove(wants);
         }
@@ -205,7 +212,10 @@ impl Lobby {
 
     /// Removes the transactions that were made until then.
     pub(super) fn take_until(&self, wants: &Wants, made: Hlc) -> Vec<Waiter> {
-        lock(&self.0).take_if(wants, |it| it.plan.made() <= made)
+        let queues = &mut lock(&self.0).queues;
+        let Some(queue) = queues.get_mut(wants) else { return Vec::new() };
+        let early = queue.waiters.iter().filter(|(_, it)| it.plan.made() <= made);
+        queue.remove_all(early.map(|(ticket, _)| *ticket).collect())
     }
 
     /// Removes the members of the next round. If that is full, sheds the others that are late.
@@ -213,9 +223,9 @@ impl Lobby {
         let mut state = lock(&self.0);
         let size = state.demands.get(&wants.first().hash64()).map(|it| it.size);
         let mut room = Room { seats: size.unwrap_or_default().members, ..Room::default() };
-        let members = state.take_if(wants, |it| room.admits(it));
-        let is_late = |it: &Waiter| room.seats == 0 && it.shed_at.is_some_and(|at| at < now);
-        let late = state.take_if(wants, is_late);
+        let Some(queue) = state.queues.get_mut(wants) else { return Vec::new() };
+        let members = room.fill_from(queue);
+        let late = if room.seats == 0 { queue.take_late(now) } else { Vec::new() };
         if !late.is_empty() {
             state.note_refusal(wants, now);
         }
@@ -235,14 +245,12 @@ impl Lobby {
         let shed = refusal.as_ref().filter(|(_, at)| now.since(*at) < SHOWN_FOR);
         let oldest = queues
             .iter()
-            .filter_map(|(wants, queue)| {
-                Some((queue.values().next()?.since, state.busiest_of(wants)))
-            })
+            .filter_map(|(wants, queue)| Some((queue.oldest()?.since, state.busiest_of(wants))))
             .filter(|(since, _)| now.since(*since) >= LONG_WAIT)
             .min();
         let bird = shed.map(|(bird, _)| bird).or(oldest.map(|(_, bird)| bird))?;
         let own = queues.iter().filter(|(wants, _)| state.busiest_of(wants) == bird);
-        let waiting = own.map(|(_, queue)| queue.len()).sum();
+        let waiting = own.map(|(_, queue)| queue.waiters.len()).sum();
         Some(Crowded { bird: bird.clone(), waiting, is_shedding: shed.is_some() })
     }
 }
@@ -256,10 +264,32 @@ impl State {
     fn note_refusal(&mut self, wants: &Wants, now: Time) {
         self.refusal = Some((self.busiest_of(wants).clone(), now));
     }
+}
 
-    fn take_if(&mut self, wants: &Wants, mut goes: impl FnMut(&Waiter) -> bool) -> Vec<Waiter> {
-        let Some(queue) = self.queues.get_mut(wants) else { return Vec::new() };
-        queue.extract_if(.., |_, it| goes(it)).map(|(_, it)| it).collect()
+impl Queue {
+    fn insert(&mut self, ticket: u64, waiter: Waiter) {
+        self.shed_times.extend(waiter.shed_at.map(|at| (at, ticket)));
+        self.waiters.insert(ticket, waiter);
+    }
+
+    fn remove(&mut self, ticket: u64) -> Option<Waiter> {
+        let waiter = self.waiters.remove(&ticket)?;
+        if let Some(at) = waiter.shed_at {
+            self.shed_times.remove(&(at, ticket));
+        }
+        Some(waiter)
+    }
+
+    fn remove_all(&mut self, tickets: Vec<u64>) -> Vec<Waiter> {
+        tickets.into_iter().filter_map(|it| self.remove(it)).collect()
+    }
+
+    fn take_late(&mut self, now: Time) -> Vec<Waiter> {
+        self.remove_all(self.shed_times.range(..(now, 0)).map(|(_, ticket)| *ticket).collect())
+    }
+
+    fn oldest(&self) -> Option<&Waiter> {
+        self.waiters.values().next()
     }
 }
 
@@ -272,8 +302,19 @@ struct Room {
 }
 
 impl Room {
+    fn fill_from(&mut self, queue: &mut Queue) -> Vec<Waiter> {
+        let mut tickets = Vec::new();
+        for (ticket, waiter) in &queue.waiters {
+            if self.seats == 0 {
+                break;
+            }
+            tickets.extend(self.admits(waiter).then_some(*ticket));
+        }
+        queue.remove_all(tickets)
+    }
+
     fn admits(&mut self, Waiter { plan, is_alone, .. }: &Waiter) -> bool {
-        if self.seats == 0 || (*is_alone && !self.birds.is_empty()) {
+        if *is_alone && !self.birds.is_empty() {
             return false;
         }
         // A client's retry stays for the next round, where it finds the receipt.
