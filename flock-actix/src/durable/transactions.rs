@@ -7,6 +7,7 @@
 //!
 //! - `builder`, `body`: what a program uses. `plan`: the birds and the key.
 //! - `coordinator`: repeats attempts. `joining`: finds a round for each. `attempt`: runs the user's code.
+//! - `finding`: gets the birds that weren't named.
 //! - `stopwatch`: the time of that code. `scope`: what the current task is within.
 //! - `parts`: tells a repeat that a restore has discarded one bird's changes.
 //!
@@ -15,7 +16,7 @@
 //! - `lobby`: where transactions queue for busy birds. `usher`: the task that serves one queue.
 //! - `taking`: waits for birds. `queues`: tells a bird that is in demand from one that is stuck.
 //! - `seating`: tries the members' other birds, and looks up their keys. `round_size`: how many it admits.
-//! - `roster`: which member may call which bird.
+//! - `roster`: the members and their fates. `places`: which member may call which bird.
 //! - `round`: commits the birds' writes. `group`: these writes in the committer's queue.
 //! - `hold`: reaches a held bird. `pacer`: bounds each wait, and renews the birds' leases.
 //!
@@ -35,6 +36,7 @@ pub(crate) mod body;
 pub(crate) mod builder;
 mod coordinator;
 mod desk;
+mod finding;
 mod group;
 pub(crate) mod held_back;
 pub(super) mod held_bird;
@@ -50,6 +52,7 @@ pub(crate) mod operators;
 pub(crate) mod orphans;
 mod pacer;
 mod parts;
+mod places;
 mod plan;
 mod proposal;
 mod queues;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum TransactionRefusal {
-    /// The transaction has called this bird without having named it.
+    /// Only version 0.1.5 refuses a call to a bird that wasn't named.
     #[error("the bird {} isn't part of the transaction; name it with `.with(&bird)` before `run`", Shown(.0))]
     NotNamed(Box<str>),
     /// The transaction has called this durable bird, or cast to it, without `tx.call`.
@@ -20,7 +20,7 @@ pub enum TransactionRefusal {
     #[error("the bird {} is in another flock; call it from a job instead", Shown(.0))]
     OtherFlock(Box<str>),
     /// A transaction was begun within another.
-    #[error("transactions can't be nested; name all birds in the outer one, and pass `tx` on")]
+    #[error("transactions can't be nested; pass the outer `tx` on")]
     Nested,
     /// This message has a hand-written handler, which may take several turns and can't be undone.
     #[error("a transaction can't run the hand-written handler of {}; make it a method of `#[species]`", Shown(.0))]
@@ -42,7 +42,7 @@ pub enum TransactionRefusal {
     /// A method has changed this bird in a [`read_transaction`](crate::transactions::Transact::read_transaction).
     #[error("a `read_transaction` can't change the bird {}; use `transaction` with a key", Shown(.0))]
     ReadOnly(Box<str>),
-    /// The transaction names more than 128 birds.
+    /// The transaction names or calls more than 128 birds.
     #[error("a transaction has at most 128 birds; split it, or use the outbox")]
     TooManyBirds,
     /// The transaction makes more than 1,024 calls.
@@ -73,7 +73,7 @@ pub enum TransactionRefusal {
     /// The transaction has made a request that changes this durable bird, such as `Flock::delete`.
     #[error("a request that changes the bird {} can't be undone with the transaction; make it before or after `run`, or use `tx.call` and a method, which may call `Stored::delete`", Shown(.0))]
     Request(Box<str>),
-    /// This bird has awaited a transaction that names it, in `hatch` or in a future of its actor.
+    /// This bird has awaited a transaction that names or calls it, in `hatch` or in a future of its actor.
     #[error("the bird {} can't await a transaction that holds it; run the transaction in a job", Shown(.0))]
     OwnBird(Box<str>),
 }

@@ -86,6 +86,10 @@ pub enum Bug {
     UnorderedMembers,
     /// A round admits several members with one key.
     TwinMembers,
+    /// A member calls a bird that it has found before the earlier members have ended.
+    HastyFinders,
+    /// A repeat doesn't learn which birds its transaction has found.
+    UnlistedFinds,
 }
 
 #[cfg(feature = "turmoil")]

@@ -7,11 +7,14 @@
 //! - `neighbours`: one bird's trouble spares the others. `blame`: whose time counts.
 //! - `shop`: scripts that share a round. `rounds`: what each member keeps. `culprits`: members in trouble.
 //!   `crowds`: many callers on one bird.
+//! - `found`: birds that weren't named. `misses`: such birds when they aren't free.
 
 mod blame;
 mod crowds;
 mod culprits;
 mod escapes;
+mod found;
+mod misses;
 mod mistakes;
 mod neighbours;
 mod purse;

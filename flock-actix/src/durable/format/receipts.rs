@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::BirdName;
+use flock_proto::{BirdName, SpeciesId};
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::collections::btree_map;
@@ -69,6 +69,11 @@ pub(crate) struct ShortForms {
 ///
 /// It has the form of a [`CallReceipt`], so the restores of all versions discard it with the bird's changes.
 pub(crate) struct PartReceipt;
+
+/// The birds that a transaction has changed without naming them. The key's bird has this in place of a [`PartReceipt`].
+///
+/// Like [`ShortForms`], it looks like the receipt of an erased call.
+pub(crate) struct FoundBirds(pub(crate) Vec<(BirdName, SpeciesId)>);
 
 /// The receipt for the messages from one outbox. All earlier messages have met their fate, too.
 #[derive(Clone, Copy, Debug, Default)]
@@ -204,6 +209,34 @@ impl PartReceipt {
 
     pub(crate) fn is_discarded(value: &Bytes) -> bool {
         CallReceipt::decode(value).is_ok_and(|it| it.outcome == Some(Err(CallError::Discarded)))
+    }
+}
+
+impl FoundBirds {
+    /// The digest, the code of the outcome, and the format.
+    const HEAD: &[u8] = b"\0\0\0\0\0\0\0\0\x15\x01";
+
+    pub(crate) fn encode(&self, life: Duration) -> Receipt {
+        let mut value = Self::HEAD.to_vec();
+        for (name, species) in &self.0 {
+            value.extend(species.0.to_le_bytes());
+            value.push(name.as_str().len() as u8);
+            value.extend(name.as_str().as_bytes());
+        }
+        Receipt { value: value.into(), life }
+    }
+
+    /// `None` if it was erased, or has another format.
+    pub(crate) fn decode(value: &[u8]) -> Option<Self> {
+        let mut rest = value.strip_prefix(Self::HEAD)?;
+        let mut birds = Vec::new();
+        while let Some((species, [length, tail @ ..])) = rest.split_first_chunk() {
+            let (name, tail) = tail.split_at_checked(usize::from(*length))?;
+            let name = BirdName::new(str::from_utf8(name).ok()?).ok()?;
+            birds.push((name, SpeciesId(u64::from_le_bytes(*species))));
+            rest = tail;
+        }
+        Some(Self(birds))
     }
 }
 

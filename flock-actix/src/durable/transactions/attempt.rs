@@ -1,8 +1,10 @@
 //! One attempt at a transaction: runs the user's code, and limits its time.
 
 use std::pin::pin;
+use std::sync::Arc;
 
 use crate::durable::transactions::body::{Calls, Transaction};
+use crate::durable::transactions::finding::Finder;
 use crate::durable::transactions::limits::RUN_WITHIN;
 use crate::durable::transactions::pacer::Pacer;
 use crate::durable::transactions::roster::Returned;
@@ -14,10 +16,14 @@ use crate::overload::origin::Origin;
 pub(super) async fn run<F: Future<Output = Result<Returned, CallError>>>(
     seat: &mut Seat,
     pacer: &mut Pacer,
+    finder: Arc<Finder>,
     is_repeat: bool,
     body: impl FnOnce(Transaction) -> F,
 ) -> Result<Returned, CallError> {
-    let (calls, mut interrupted) = Calls::new(seat.roster.clone(), seat.member, is_repeat);
+    let (calls, mut interrupted) = Calls::new(seat.roster.clone(), seat.member, finder, is_repeat);
+    if let Some(leases) = seat.leases() {
+        pacer.leases = leases;
+    }
     let body = Origin::Inside.of_task(body(Transaction(calls.clone())));
     let body = async {
         tokio::select! {

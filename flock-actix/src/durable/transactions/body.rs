@@ -14,8 +14,9 @@ use crate::bird::field_rules;
 use crate::bird::{Durable, Hears, Wire};
 use crate::calls::request::{Deferred, Outgoing, Unsent};
 use crate::codec::{self, Format};
+use crate::durable::transactions::finding::Finder;
 use crate::durable::transactions::limits::{BODY_WITHIN, MAX_BYTES, MAX_CALLS, SHARE_OF_ROUND};
-use crate::durable::transactions::plan::Plan;
+use crate::durable::transactions::plan::{Named, Plan};
 use crate::durable::transactions::roster::Roster;
 use crate::durable::transactions::stopwatch::Stopwatch;
 use crate::durable::transactions::wire::{MethodAnswer, MethodCall};
@@ -24,7 +25,7 @@ use crate::runtime::lock;
 use crate::runtime::tasks::BoxFuture;
 use crate::spans;
 
-/// Calls the birds that a transaction holds. [`run`](crate::transactions::TransactionBuilder::run) passes
+/// Calls birds within a transaction. [`run`](crate::transactions::TransactionBuilder::run) passes
 /// it to your closure.
 pub struct Transaction(pub(super) Arc<Calls>);
 
@@ -33,6 +34,7 @@ pub(super) struct Calls {
     pub(super) plan: Arc<Plan>,
     roster: Arc<Roster>,
     member: usize,
+    finder: Arc<Finder>,
     is_repeat: bool,
     state: Mutex<State>,
     stopwatch: Mutex<Stopwatch>,
@@ -50,8 +52,11 @@ struct State {
 }
 
 impl Transaction {
-    /// Runs a method of one of the transaction's birds, and returns what the method returns. Pass the call as
+    /// Runs a method of any durable bird of the flock, and returns what the method returns. Pass the call as
     /// you would await it: `tx.call(wallet.debit(total)).await?`. Its options don't apply.
+    ///
+    /// The transaction holds the bird from then on. If the bird is busy and wasn't
+    /// [named](crate::transactions::TransactionBuilder::with), all calls are undone, and your closure runs again.
     ///
     /// If the method returns `Err`, the transaction must end with an `Err`, too.
     ///
@@ -74,8 +79,8 @@ impl Transaction {
         pending().await
     }
 
-    /// Undoes all calls, and leaves the key unused. Use this if the transaction finds that it has named the wrong
-    /// birds. It never returns, and `run` fails with [`TransactionRefusal::Abandoned`].
+    /// Undoes all calls, and leaves the key unused. Use this instead of an `Err` if the client's retry may
+    /// succeed. It never returns, and `run` fails with [`TransactionRefusal::Abandoned`].
     pub async fn abandon(&self) {
         self.0.interrupt(TransactionRefusal::Abandoned.into());
         pending().await
@@ -96,7 +101,8 @@ impl Transaction {
         let span = spans::are_on().then(|| spans::call(to.name(), B::SHOWN_AS, B::NAME));
         let trace = span.as_ref().and_then(|it| it.in_scope(spans::current));
         let call = MethodCall { message: B::ID.0, payload, trace, is_repeat: self.0.is_repeat };
-        let answer = self.0.send(to.name(), const { SpeciesId::of(B::SPECIES) }, call).await;
+        let bird = Named { target: to.to, species: const { SpeciesId::of(B::SPECIES) } };
+        let answer = self.0.send(&bird, call).await;
         span.inspect(|it| spans::finish(it, answer.as_ref().err().map(CallError::label)));
         let refusal = "the transaction is undone, because an answer is refused";
         self.0.plan.plane.decode_by(&const { field_rules::of::<B>() }, refusal, &answer?)
@@ -108,36 +114,33 @@ impl Calls {
     pub(super) fn new(
         roster: Arc<Roster>,
         member: usize,
+        finder: Arc<Finder>,
         is_repeat: bool,
     ) -> (Arc<Self>, oneshot::Receiver<CallError>) {
         let plan = roster.plan(member).clone();
         let (interrupt, interrupted) = oneshot::channel();
         let state = Mutex::new(State { interrupt: Some(interrupt), ..State::default() });
         let stopwatch = Mutex::new(Stopwatch::start(plan.plane.now()));
-        (Arc::new(Self { plan, roster, member, is_repeat, state, stopwatch }), interrupted)
+        (Arc::new(Self { plan, roster, member, finder, is_repeat, state, stopwatch }), interrupted)
     }
 
     fn send<'a>(
         &'a self,
-        bird: &'a BirdName,
-        species: SpeciesId,
+        bird: &'a Named,
         call: MethodCall,
     ) -> BoxFuture<'a, Result<Bytes, CallError>> {
         Box::pin(async move {
-            let not_named = || TransactionRefusal::NotNamed(bird.as_str().into());
-            let at = self.plan.names.iter().position(|it| it == bird).ok_or_else(not_named)?;
-            if self.plan.birds[at].species != species {
-                return Err(CallError::WrongSpecies { actual: None });
-            }
+            self.finder.admit(bird)?;
             let plane = &self.plan.plane;
             self.check_time()?;
             self.check_share()?;
             lock(&self.state).begin(call.payload.len())?;
             lock(&self.stopwatch).on_call(plane.now());
-            let answered = self.roster.call(self.member, at, call);
+            let take = || self.finder.clone().take(bird.clone(), self.roster.is_shared());
+            let answered = self.roster.call(self.member, bird, call, take);
             let MethodAnswer { answer, is_err, micros } = answered.await?;
             if is_err {
-                lock(&self.state).failed.get_or_insert_with(|| bird.clone());
+                lock(&self.state).failed.get_or_insert_with(|| bird.name().clone());
             }
             lock(&self.stopwatch)
                 .on_answer(Duration::from_micros(micros.unwrap_or(0)), plane.now());

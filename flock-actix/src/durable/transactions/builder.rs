@@ -60,7 +60,7 @@ pub trait Transact {
     /// }
     ///
     /// async fn pay(key: &str, from: &BirdRef<Account>, to: &BirdRef<Account>) -> anyhow::Result<()> {
-    ///     let paid = from.transaction("pay", key, to).with(to).run(async |tx| {
+    ///     let paid = from.transaction("pay", key, to).run(async |tx| {
     ///         tx.call(from.add(-500)).await?;
     ///         tx.call(to.add(500)).await
     ///     });
@@ -101,12 +101,13 @@ fn named<B: Durable>(bird: &BirdRef<B>) -> Named {
 }
 
 impl TransactionBuilder {
-    /// Adds a bird that the transaction may call. Naming a bird twice does no harm.
+    /// Names a bird, which the transaction then takes before its closure runs. That saves a busy bird's callers a
+    /// second run. Naming a bird twice does no harm.
     pub fn with<B: Durable>(self, bird: &BirdRef<B>) -> Self {
         self.with_all([bird])
     }
 
-    /// Adds several birds of one species. A transaction has at most 128 birds.
+    /// Names several birds of one species. A transaction has at most 128 birds.
     pub fn with_all<'a, B: Durable>(
         mut self,
         birds: impl IntoIterator<Item = &'a BirdRef<B>>,
@@ -127,11 +128,11 @@ impl TransactionBuilder {
         self
     }
 
-    /// Holds the birds, runs `body`, and returns its result.
+    /// Runs `body`, and returns its result.
     ///
     /// After `Ok`, all changes are committed. After `Err`, all are undone. Either result is stored with the key.
     ///
-    /// `body` may run several times, for example if a nest dies. It and its methods have 2 s. It should only
+    /// `body` may run several times, for example if a bird is busy. It and its methods have 2 s. It should only
     /// compute and [call](Transaction::call) the birds. Dropping this future frees them,
     /// but once `body` has returned, the commit may go on.
     ///

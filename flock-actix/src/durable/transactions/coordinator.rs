@@ -10,6 +10,7 @@ use crate::durable::format::receipts::CallReceipt;
 use crate::durable::format::record::WITH_TRANSACTIONS;
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
 use crate::durable::transactions::body::Transaction;
+use crate::durable::transactions::finding::Finder;
 use crate::durable::transactions::joining::Joining;
 use crate::durable::transactions::limits::MAX_BIRDS;
 use crate::durable::transactions::pacer::Pacer;
@@ -78,24 +79,31 @@ impl Coordinator {
             let attempt = self.attempt(body.clone());
             let finished = attempt.await;
             self.pacer.leases.clear();
-            match finished {
-                Err(error) if self.pause_after(&error).await => {}
-                finished => return self.conclude(finished).await,
+            match finished.transpose() {
+                None => self.plan.storage.transactions.stats.note_abort(),
+                Some(Err(error)) if self.pause_after(&error).await => {}
+                Some(finished) => return self.conclude(finished).await,
             }
         }
     }
 
+    /// `None` if the next attempt follows at once, with other birds.
     async fn attempt<F: Future<Output = Result<Returned, CallError>>>(
         &mut self,
         body: impl FnOnce(Transaction) -> F,
-    ) -> Result<Finished, CallError> {
-        let mut seat = match self.begin().await? {
-            Begun::Holds(seat) => seat,
-            Begun::Receipt(receipt) => return Ok(Finished::Before(receipt)),
+    ) -> Result<Option<Finished>, CallError> {
+        let mut seat = match self.begin().await {
+            Ok(Begun::Holds(seat)) => seat,
+            Ok(Begun::Receipt(receipt)) => return Ok(Some(Finished::Before(receipt))),
+            Err(error) => return self.on_not_begun(error).map(|()| None),
         };
-        let returned = attempt::run(&mut seat, &mut self.pacer, self.is_repeat, body).await;
-        let finished = self.finish(&mut seat, returned).await;
-        finished.inspect_err(|error| self.on_failed(&seat, error))
+        let finder = Arc::new(Finder::new(self.plan.clone(), self.joining.misses));
+        let returned =
+            attempt::run(&mut seat, &mut self.pacer, finder.clone(), self.is_repeat, body).await;
+        match self.finish(&mut seat, returned).await {
+            Ok(finished) => Ok(Some(finished)),
+            Err(error) => self.on_failed(&seat, &finder, error).map(|()| None),
+        }
     }
 
     /// This, `finish` and `conclude` have a box, or each user's program would compile them.
@@ -111,9 +119,7 @@ impl Coordinator {
         if self.plan.birds.len() > MAX_BIRDS {
             return Err(TransactionRefusal::TooManyBirds.into());
         }
-        if let Some(bird) = self.plan.running_bird() {
-            return Err(TransactionRefusal::OwnBird(bird.as_str().into()).into());
-        }
+        self.plan.refuse_own_bird(&self.plan.names)?;
         if let Some(nest) = storage.nest_before_format(WITH_TRANSACTIONS) {
             return Err(TransactionRefusal::OldNest(nest.as_str().into()).into());
         }
@@ -152,11 +158,48 @@ impl Coordinator {
         })
     }
 
-    fn on_failed(&mut self, seat: &Seat, error: &CallError) {
+    /// A bird that an earlier attempt has found may be gone or stuck. That counts only if the closure calls it again.
+    fn on_not_begun(&mut self, error: CallError) -> Result<(), CallError> {
+        let is_stuck = error == CallError::TimedOut && self.has_time_left();
+        if (error.is_transient() && !is_stuck) || error == CallError::Busy {
+            return Err(error);
+        }
+        self.change_plan(self.plan.forget().ok_or(error)?);
+        Ok(())
+    }
+
+    /// Passes the error on, unless the attempt has only missed a bird.
+    fn on_failed(
+        &mut self,
+        seat: &Seat,
+        finder: &Finder,
+        error: CallError,
+    ) -> Result<(), CallError> {
         self.is_in_doubt |= seat.may_have_landed();
         if !error.is_transient() || seat.roster.is_to_blame(seat.member) {
             self.joining.go_alone();
         }
+        if error.is_transient()
+            && let Some(plan) = self.plan.learn(finder.found())
+        {
+            self.change_plan(plan);
+        }
+        if error != CallError::Interrupted || !seat.roster.has_missed(seat.member) {
+            self.joining.on_failed(seat);
+            return Err(error);
+        }
+        self.joining.misses.0 += 1;
+        self.plan.storage.transactions.stats.note_miss();
+        if self.has_time_left() { Ok(()) } else { Err(CallError::TimedOut) }
+    }
+
+    fn has_time_left(&self) -> bool {
+        self.plan.plane.now() < self.pacer.deadline
+    }
+
+    fn change_plan(&mut self, plan: Plan) {
+        self.plan = Arc::new(plan);
+        self.joining.change_plan(self.plan.clone());
     }
 
     /// Returns whether another attempt follows.
@@ -210,10 +253,10 @@ impl Coordinator {
                 Finished::Before(receipt) => {
                     let answer =
                         plan.key.as_ref().ok_or(CallError::KeyReused)?.outcome(&receipt)?;
-                    self.pacer.wait(parts::check(plan)).await?;
+                    let birds = self.pacer.wait(parts::check(plan)).await?;
                     // The first coordinator may have died before the birds had confirmed.
                     self.pacer
-                        .wait_until(self.pacer.deadline, make_check_rows(plan, &plan.birds))
+                        .wait_until(self.pacer.deadline, make_check_rows(plan, &birds))
                         .await?;
                     Ok(answer)
                 }

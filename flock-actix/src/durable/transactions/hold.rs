@@ -11,7 +11,10 @@ use serde::de::DeserializeOwned;
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::{CallInfo, HOLD, TRY};
 use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
-use crate::durable::transactions::limits::{ANSWER_MARGIN, LEASE, TAKE_WITHIN};
+use crate::durable::storage::Storage;
+use crate::durable::transactions::limits::{
+    ANSWER_MARGIN, LEASE, ROUND_WITHIN, STUCK_AFTER, TAKE_WITHIN,
+};
 use crate::durable::transactions::plan::{Named, Plan};
 use crate::durable::transactions::wire::{
     self, Address, Dialect, RoundRequest, Sharing, Step, Taken, Verdict,
@@ -52,6 +55,12 @@ pub(super) fn take(plan: &Plan, bird: &Named, purpose: Purpose) -> Request {
 /// Fails if the bird sleeps, or is held by a transaction that may still wait for others. It keeps these keys.
 pub(super) fn try_take(plan: &Plan, bird: &Named, keys: Vec<Bytes>) -> Request {
     ask(plan, bird, Purpose::Tried, keys)
+}
+
+/// How long a try may take. A healthy bird may first have to read its row, or to finish two commits.
+pub(super) fn patience(plane: &DataPlane, storage: &Storage) -> Duration {
+    let read = storage.reads.wait(plane.now()).time;
+    STUCK_AFTER + (2 * storage.committer.gauge.last().max(read)).min(ROUND_WITHIN)
 }
 
 type Request = ToTheEnd<Result<Granted, CallError>>;
@@ -118,6 +127,11 @@ impl Hold {
     /// Whether the members' keys need no look-up. A wanted bird was asked before the members were known.
     pub(super) fn has_new_keys(&self) -> bool {
         self.purpose == Purpose::Tried && self.sharing.is_some_and(|it| it.has_new_keys)
+    }
+
+    /// Whether a bird of this name was stopped since the transaction began.
+    pub(super) fn is_too_new_for(&self, plan: &Plan) -> bool {
+        self.sharing.and_then(|it| it.last_stop).is_some_and(|at| plan.made() <= at)
     }
 
     /// Call this before the bird's write may reach the store.

@@ -8,6 +8,7 @@ use tokio::sync::oneshot;
 
 use crate::durable::format::record::WITH_ROUNDS;
 use crate::durable::signals::wake;
+use crate::durable::transactions::finding::Misses;
 use crate::durable::transactions::hold::Purpose;
 use crate::durable::transactions::limits::TAKE_WITHIN;
 use crate::durable::transactions::lobby::{LONG_WAIT, Lobby, Reply, Waiter, Wants};
@@ -35,9 +36,10 @@ pub(super) struct Joining {
     plan: Arc<Plan>,
     ticket: u64,
     pass: Option<Pass>,
-    /// Set while the transaction may be shed. Once it has had a seat, it may have taken effect.
+    /// Set while the transaction may be shed. After a failed attempt, it may have taken effect.
     shed_after: Option<Duration>,
     shared_attempts: u32,
+    pub(super) misses: Misses,
     /// Set if it must take its birds itself.
     avoids_queues: bool,
     /// The birds that have refused a try.
@@ -62,6 +64,7 @@ impl Joining {
             pass,
             // Another member might hold the bird whose actor polls this transaction.
             shared_attempts: if Turns::current().is_some() { SHARED_ATTEMPTS } else { 0 },
+            misses: Misses::default(),
             avoids_queues: planted(Bug::UnorderedTakes),
             refusers: Vec::new(),
             wanted: Vec::new(),
@@ -75,17 +78,11 @@ impl Joining {
                 pacer.wait(greet_later_birds(&plan, &plan.birds)).await?;
                 // The first of a crowd gets company meanwhile.
                 if !self.may_queue() {
-                    self.shed_after = None;
                     return take_alone(&plan, pacer).await;
                 }
             }
             match Box::pin(self.queue(pacer)).await? {
-                Reply::Seat(seat) => {
-                    self.shed_after = None;
-                    self.shared_attempts += u32::from(seat.roster.is_shared());
-                    pacer.leases = seat.leases();
-                    return Ok(Begun::Holds(seat));
-                }
+                Reply::Seat(seat) => return Ok(Begun::Holds(seat)),
                 Reply::Receipt(receipt) => return Ok(Begun::Receipt(receipt)),
                 Reply::Lacks(birds) => {
                     self.on_refused(&birds);
@@ -101,13 +98,29 @@ impl Joining {
         }
     }
 
+    /// Goes on with other birds, of which another may be the busiest. The ticket stays.
+    pub(super) fn change_plan(&mut self, plan: Arc<Plan>) {
+        let lobby = Lobby::of(&plan.storage);
+        lobby.enter(&plan);
+        lobby.leave(&self.plan);
+        self.plan = plan;
+        self.wanted.clear();
+        self.refusers.clear();
+    }
+
+    /// An attempt has failed, and not by missing a bird.
+    pub(super) fn on_failed(&mut self, seat: &Seat) {
+        self.shed_after = None;
+        self.shared_attempts += u32::from(seat.roster.is_shared());
+    }
+
     /// In a round of its own, a transaction spoils no other's attempt, and each error is its own.
     pub(super) const fn go_alone(&mut self) {
         self.shared_attempts = SHARED_ATTEMPTS;
     }
 
     const fn is_alone(&self) -> bool {
-        self.shared_attempts >= SHARED_ATTEMPTS
+        self.shared_attempts >= SHARED_ATTEMPTS || self.misses.call_for_waiting()
     }
 
     fn may_queue(&mut self) -> bool {

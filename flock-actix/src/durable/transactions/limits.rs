@@ -44,6 +44,12 @@ pub(super) const ORPHANS_LIVE_FOR: Duration = Duration::from_secs(120);
 pub(super) const MAX_MEMBERS: usize = 64;
 pub(super) const MAX_BIRDS_IN_ROUND: usize = 256;
 
+/// The most birds of a round, with those that its closures find.
+pub(super) const MAX_BIRDS_WITH_FOUND: usize = 1024;
+
+/// The longest wait for a found bird. It is less than [`ANSWER_WITHIN`].
+pub(super) const FIND_WITHIN: Duration = Duration::from_millis(1600);
+
 /// How long a round with several members waits for their closures.
 pub(super) const ROUND_WITHIN: Duration = Duration::from_millis(500);
 

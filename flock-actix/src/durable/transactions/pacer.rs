@@ -4,7 +4,7 @@
 
 use std::future::poll_fn;
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 
 use flock_proto::{CallId, SpeciesId, Time, Timeout};
@@ -12,24 +12,43 @@ use flock_proto::{CallId, SpeciesId, Time, Timeout};
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::{CallInfo, HOLD};
 use crate::delivery::pending_calls::Completion;
-use crate::durable::transactions::hold;
+use crate::durable::transactions::hold::{self, Hold};
 use crate::durable::transactions::limits::{LEASE, RENEW_EVERY};
 use crate::durable::transactions::wire::{Address, Step};
 use crate::error::CallError;
+use crate::runtime::lock;
 
 pub(super) struct Pacer {
     plane: Arc<DataPlane>,
     /// That of the whole transaction.
     pub(super) deadline: Time,
-    pub(super) leases: Vec<Address>,
+    pub(super) leases: Leases,
     renew_at: Time,
     timer: Option<Timer>,
 }
+
+/// The birds to renew. Clones share them, because a round gains birds while its leader waits.
+#[derive(Clone, Default)]
+pub(super) struct Leases(Arc<Mutex<Vec<Address>>>);
 
 struct Timer {
     at: Time,
     call: CallId,
     elapsed: Arc<Completion<()>>,
+}
+
+impl Leases {
+    pub(super) fn of(holds: &[Hold]) -> Self {
+        Self(Arc::new(Mutex::new(holds.iter().map(|it| it.address).collect())))
+    }
+
+    pub(super) fn push(&self, bird: Address) {
+        lock(&self.0).push(bird);
+    }
+
+    pub(super) fn clear(&self) {
+        lock(&self.0).clear();
+    }
 }
 
 impl Pacer {
@@ -38,7 +57,7 @@ impl Pacer {
             renew_at: plane.now() + RENEW_EVERY,
             plane,
             deadline,
-            leases: Vec::new(),
+            leases: Leases::default(),
             timer: None,
         }
     }
@@ -89,7 +108,7 @@ impl Pacer {
                 return Poll::Ready(Ok(()));
             } else if now >= self.renew_at {
                 self.renew_at = now + RENEW_EVERY;
-                for lease in &self.leases {
+                for lease in &*lock(&self.leases.0) {
                     drop(hold::send::<()>(&self.plane, *lease, &Step::Renew, LEASE));
                 }
             }

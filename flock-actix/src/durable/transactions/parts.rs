@@ -1,12 +1,18 @@
 //! Tells the repeat of a transaction that a restore has discarded one bird's part of it.
 //!
-//! A restore changes only the receipts of its own bird. So each bird that a transaction changes gets one.
+//! A restore changes only the receipts of its own bird. So each bird that a transaction changes gets one. A repeat
+//! runs no closure, so the key's bird gets a list of those that were found.
 
-use crate::durable::format::receipts::{CallReceipt, PartReceipt};
+use bytes::Bytes;
+use flock_proto::{BirdName, SpeciesId};
+
+use crate::delivery::send::Target;
+use crate::durable::format::receipts::{CallReceipt, FoundBirds, PartReceipt};
 use crate::durable::transactions::members::Members;
-use crate::durable::transactions::plan::Plan;
+use crate::durable::transactions::plan::{Named, Plan};
 use crate::error::CallError;
 use crate::runtime::backoff::Backoff;
+use crate::runtime::bugs::{Bug, planted};
 use crate::store::Write;
 
 /// Each write comes with the members that have changed its bird.
@@ -16,25 +22,54 @@ pub(super) fn add_receipts(plan: &Plan, member: usize, writes: &mut [(Write, Mem
     let own = CallReceipt::key(&key.bytes);
     let life = writes.iter().find_map(|(it, _)| Some(it.changes.receipts.get(&own)?.life));
     let key = PartReceipt::key(plan.home.name(), &key.bytes);
-    let receipt = PartReceipt::encode(life.unwrap_or(plan.plane.settings.keep_keys_for));
+    let life = life.unwrap_or(plan.plane.settings.keep_keys_for);
+    let receipt = PartReceipt::encode(life);
+    let mut found = Vec::new();
+    let mut at_home = None;
     for (Write { row, changes, .. }, changed_by) in writes {
-        if changed_by.has(member) && row.name != *plan.home.name() {
+        if row.name == *plan.home.name() {
+            at_home = Some(changes);
+        } else if changed_by.has(member) {
             changes.receipts.insert(key.clone(), receipt.clone());
+            if !plan.was_named(&row.name) && !planted(Bug::UnlistedFinds) {
+                found.push((row.name.clone(), SpeciesId::of(&row.species)));
+            }
         }
+    }
+    if let Some(changes) = at_home.filter(|_| !found.is_empty()) {
+        changes.receipts.insert(key, FoundBirds(found).encode(life));
     }
 }
 
-/// Fails with `Discarded` unless all parts still stand. Waits for a store that fails.
-pub(super) async fn check(plan: &Plan) -> Result<(), CallError> {
-    let Some(key) = plan.key.as_ref().filter(|_| plan.names.len() > 1) else { return Ok(()) };
+/// Returns the birds that may have a part. Fails with `Discarded` unless all parts still stand.
+pub(super) async fn check(plan: &Plan) -> Result<Vec<Named>, CallError> {
+    let mut birds = plan.birds.clone();
+    let Some(key) = &plan.key else { return Ok(birds) };
     let key = PartReceipt::key(plan.home.name(), &key.bytes);
+    let parts = read_standing(plan, &plan.names, &key).await?;
+    if let Some(FoundBirds(found)) = parts.iter().find_map(|it| FoundBirds::decode(it)) {
+        let names = Vec::from_iter(found.iter().map(|(name, _)| name.clone()));
+        read_standing(plan, &names, &key).await?;
+        for (name, species) in found {
+            birds.push(Named { target: Target::new(name, Some(plan.plane.clone())), species });
+        }
+    }
+    Ok(birds)
+}
+
+/// Waits for a store that fails.
+async fn read_standing(
+    plan: &Plan,
+    birds: &[BirdName],
+    key: &Bytes,
+) -> Result<Vec<Bytes>, CallError> {
     let mut backoff = Backoff::CALLS;
     while !plan.plane.is_closed() {
-        match plan.storage.reads.receipts_among(&plan.names, &key).await {
+        match plan.storage.reads.receipts_among(birds, key).await {
             Ok(parts) if parts.iter().any(PartReceipt::is_discarded) => {
                 return Err(CallError::Discarded);
             }
-            Ok(_) => return Ok(()),
+            Ok(parts) => return Ok(parts),
             Err(_) => plan.plane.side.pause(backoff.advance()).await,
         }
     }

@@ -1,4 +1,4 @@
-//! What stays the same in all attempts at a transaction: its birds and its key.
+//! What an attempt at a transaction begins with: its birds and its key.
 
 use std::sync::Arc;
 
@@ -14,11 +14,13 @@ use crate::delivery::send::Target;
 use crate::durable::calls::terms::MAX_KEY;
 use crate::durable::format::receipts::CallReceipt;
 use crate::durable::storage::Storage;
+use crate::durable::transactions::limits::MAX_BIRDS;
 use crate::durable::transactions::scope;
 use crate::durable::turns::Turns;
 use crate::error::{CallError, TransactionRefusal};
 use crate::runtime::bugs::{Bug, planted};
 
+#[derive(Clone)]
 pub(super) struct Plan {
     pub(super) plane: Arc<DataPlane>,
     pub(super) storage: Arc<Storage>,
@@ -27,6 +29,8 @@ pub(super) struct Plan {
     /// All birds, and their names, in the order of these.
     pub(super) birds: Vec<Named>,
     pub(super) names: Arc<[BirdName]>,
+    /// Those among them that earlier attempts have found, the latest first.
+    learned: Vec<Named>,
     /// `None` if the transaction only reads.
     pub(super) key: Option<Key>,
     made: Hlc,
@@ -38,6 +42,7 @@ pub(super) struct Named {
     pub(super) species: SpeciesId,
 }
 
+#[derive(Clone)]
 pub(super) struct Key {
     /// What the transaction does.
     pub(super) name: &'static str,
@@ -60,12 +65,7 @@ impl Plan {
             )
         };
         let storage = Storage::behind(&home.target).ok_or_else(no_store)?.clone();
-        for bird in &birds {
-            bird.target.home().ok_or(CallError::Unbound)?;
-            if Storage::behind(&bird.target).is_none_or(|it| it.flock != storage.flock) {
-                return Err(TransactionRefusal::OtherFlock(bird.name().as_str().into()).into());
-            }
-        }
+        birds.iter().try_for_each(|it| it.check_flock(&storage))?;
         // Of two references with one name, this one must stay.
         birds.retain(|it| it.name() != home.name());
         birds.push(home.clone());
@@ -76,7 +76,43 @@ impl Plan {
         }
 
         let names = birds.iter().map(|it| it.name().clone()).collect();
-        Ok(Self { made: plane.hlc(), plane, storage, home, birds, names, key })
+        Ok(Self { made: plane.hlc(), plane, storage, home, birds, names, learned: Vec::new(), key })
+    }
+
+    /// Adds the birds that an attempt has found. Beyond the limit, those of earlier attempts give way.
+    pub(super) fn learn(&self, mut found: Vec<Named>) -> Option<Self> {
+        if found.iter().all(|it| self.learned.contains(it)) {
+            return None;
+        }
+        for bird in &self.learned {
+            if found.iter().all(|it| it.name() != bird.name()) {
+                found.push(bird.clone());
+            }
+        }
+        found.truncate(self.room_for_found());
+        Some(self.with_learned(found))
+    }
+
+    /// Leaves only the named birds. `None` if there are no others.
+    pub(super) fn forget(&self) -> Option<Self> {
+        (!self.learned.is_empty()).then(|| self.with_learned(Vec::new()))
+    }
+
+    fn with_learned(&self, learned: Vec<Named>) -> Self {
+        let named = self.birds.iter().filter(|it| !self.learned.contains(it));
+        let mut birds = Vec::from_iter(named.chain(&learned).cloned());
+        sort_by(&mut birds, |a, b| a.name().cmp(b.name()));
+        let names = birds.iter().map(|it| it.name().clone()).collect();
+        Self { birds, names, learned, ..self.clone() }
+    }
+
+    /// Whether the program has named this bird.
+    pub(super) fn was_named(&self, bird: &BirdName) -> bool {
+        self.names.contains(bird) && self.learned.iter().all(|it| it.name() != bird)
+    }
+
+    pub(super) const fn room_for_found(&self) -> usize {
+        MAX_BIRDS.saturating_sub(self.birds.len() - self.learned.len())
     }
 
     /// All attempts count as made when the transaction began, so that none gets a bird that is stopped meanwhile.
@@ -84,11 +120,11 @@ impl Plan {
         if planted(Bug::RenewedTime) { self.plane.hlc() } else { self.made }
     }
 
-    /// The one of these birds whose actor polls the transaction, if any. Once held, it would stop doing so.
-    pub(super) fn running_bird(&self) -> Option<&BirdName> {
-        let turns =
-            Turns::current().filter(|it| Arc::ptr_eq(it.gate().storage(), &self.storage))?;
-        self.names.iter().find(|it| *it == turns.gate().name())
+    /// Fails if the actor of one of these birds polls the transaction. Once held, it would stop doing so.
+    pub(super) fn refuse_own_bird(&self, birds: &[BirdName]) -> Result<(), TransactionRefusal> {
+        let turns = Turns::current().filter(|it| Arc::ptr_eq(it.gate().storage(), &self.storage));
+        let own = turns.and_then(|turns| birds.iter().find(|it| *it == turns.gate().name()));
+        own.map_or(Ok(()), |it| Err(TransactionRefusal::OwnBird(it.as_str().into())))
     }
 
     /// The key, if this bird keeps it.
@@ -98,6 +134,14 @@ impl Plan {
 }
 
 impl Named {
+    pub(super) fn check_flock(&self, storage: &Storage) -> Result<(), CallError> {
+        self.target.home().ok_or(CallError::Unbound)?;
+        if Storage::behind(&self.target).is_none_or(|it| it.flock != storage.flock) {
+            return Err(TransactionRefusal::OtherFlock(self.name().as_str().into()).into());
+        }
+        Ok(())
+    }
+
     pub(super) fn name(&self) -> &BirdName {
         self.target.name()
     }

@@ -1,24 +1,24 @@
-//! The members of one round, and their order at each bird.
-//!
-//! A member may call a bird only after each earlier member that names it has ended. So all birds see the members in
-//! one order, and a member waits only for earlier ones.
+//! The members of one round: their calls, and how each has ended.
 
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Notify;
 
-use crate::durable::transactions::hold::{self, Hold};
+use crate::durable::transactions::hold::{self, Hold, ToTheEnd};
 use crate::durable::transactions::limits::RUN_WITHIN;
 use crate::durable::transactions::members::{Fates, Members};
-use crate::durable::transactions::plan::Plan;
-use crate::durable::transactions::wire::{Address, KeyedAnswer, MethodAnswer, MethodCall, Step};
+use crate::durable::transactions::pacer::Leases;
+use crate::durable::transactions::places::{Access, Next, Places, Use};
+use crate::durable::transactions::plan::{Named, Plan};
+use crate::durable::transactions::wire::{KeyedAnswer, MethodAnswer, MethodCall, Step};
 use crate::error::CallError;
-use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::lock;
 
 pub(super) struct Roster {
-    members: Vec<Member>,
+    /// One for each member.
+    plans: Vec<Arc<Plan>>,
+    pub(super) leases: Leases,
     state: Mutex<State>,
     all_ended: Notify,
 }
@@ -29,24 +29,10 @@ pub(super) struct Returned {
     pub(super) is_err: bool,
 }
 
-struct Member {
-    plan: Arc<Plan>,
-    /// One for each of the plan's birds.
-    accesses: Vec<Access>,
-}
-
-struct Access {
-    /// The bird's place among the holds of the round.
-    bird: usize,
-    address: Address,
-    /// Gets one permit when it is the member's turn. That keeps the order of calls which wait side by side.
-    turn: Semaphore,
-}
-
 #[derive(Default)]
 struct State {
-    /// One for each hold.
-    uses: Vec<Use>,
+    /// Empty once the round is closed. No member runs then.
+    places: Places,
     /// One for each member.
     answers: Vec<Bytes>,
     running: Members,
@@ -55,65 +41,82 @@ struct State {
     culprits: Members,
     /// Those that have lost their seats before their closures could return.
     unseated: Members,
+    /// Those that have found a bird, and couldn't get it.
+    missers: Members,
     bytes_in_store: Option<usize>,
 }
 
-/// What the members have to do with one bird.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Use {
-    named_by: Members,
-    called_by: Members,
-    keeps_key_of: Members,
-}
-
-impl Use {
-    /// Whether an answer rests on this bird, or is stored with it.
-    pub(super) const fn is_needed(self, Fates { returned, .. }: Fates) -> bool {
-        !self.called_by.among(returned).is_empty() || !self.keeps_key_of.among(returned).is_empty()
-    }
-}
-
 impl Roster {
-    pub(super) fn new(plans: Vec<Arc<Plan>>, holds: &[Hold]) -> Self {
+    pub(super) fn new(plans: Vec<Arc<Plan>>, holds: Vec<Hold>) -> Self {
+        let leases = Leases::of(&holds);
         let mut state = State {
-            uses: vec![Use::default(); holds.len()],
+            places: Places::new(&plans, holds),
             answers: vec![Bytes::new(); plans.len()],
             ..State::default()
         };
-        let numbered = plans.into_iter().enumerate();
-        let members = numbered.map(|(number, plan)| state.enrol(number, plan, holds)).collect();
-        Self { members, state: Mutex::new(state), all_ended: Notify::new() }
+        (0..plans.len()).for_each(|member| state.running.add(member));
+        Self { plans, leases, state: Mutex::new(state), all_ended: Notify::new() }
     }
 
     pub(super) const fn is_shared(&self) -> bool {
-        self.members.len() > 1
+        self.plans.len() > 1
     }
 
     pub(super) fn plan(&self, member: usize) -> &Arc<Plan> {
-        &self.members[member].plan
+        &self.plans[member]
     }
 
-    /// Calls the bird at this place in the member's plan, once it is the member's turn there.
-    pub(super) async fn call(
-        &self,
+    /// Calls the bird once it is the member's turn there. If the round lacks it, `take` gets it or misses it.
+    pub(super) async fn call<F>(
+        self: &Arc<Self>,
         member: usize,
-        place: usize,
+        bird: &Named,
         call: MethodCall,
-    ) -> Result<MethodAnswer, CallError> {
-        let Member { plan, accesses } = &self.members[member];
-        let Access { bird, address, turn } = &accesses[place];
-        let permit = match turn.try_acquire() {
+        take: impl Fn() -> F,
+    ) -> Result<MethodAnswer, CallError>
+    where
+        F: Future<Output = Result<Option<Hold>, CallError>> + Send + 'static,
+    {
+        let plan = self.plan(member);
+        let access = lock(&self.state).access(member, bird)?;
+        let permit = match access.door.try_acquire() {
             Ok(permit) => permit,
-            Err(_) => turn.acquire().await.or(Err(CallError::Interrupted))?,
+            Err(_) => access.door.acquire().await.or(Err(CallError::Interrupted))?,
         };
-        let fates = lock(&self.state).begin_call(member, *bird)?;
+        let address = loop {
+            let next = lock(&self.state).next(&access, plan, bird)?;
+            match next {
+                Next::Send(address) => break address,
+                Next::Wait => access.changed.notified().await,
+                Next::Take => self.add_bird(access.clone(), take()).await?,
+                Next::Miss => return Err(lock(&self.state).miss(member)),
+            }
+        };
+        let fates = self.fates();
         let step = match self.is_shared() {
             true => Step::MemberCall { member, fates, call },
             false => Step::Call(call),
         };
-        let answer = hold::send(&plan.plane, *address, &step, RUN_WITHIN);
+        let answer = hold::send(&plan.plane, address, &step, RUN_WITHIN);
         drop(permit);
         answer.await.inspect_err(|_| lock(&self.state).unseated.add(member))
+    }
+
+    /// Other members may wait for the bird, so this goes on if its finder leaves.
+    fn add_bird(
+        self: &Arc<Self>,
+        access: Arc<Access>,
+        taking: impl Future<Output = Result<Option<Hold>, CallError>> + Send + 'static,
+    ) -> ToTheEnd<Result<(), CallError>> {
+        let roster = self.clone();
+        ToTheEnd::new(self.plan(access.member).plane.clone(), async move {
+            let mut taken = taking.await;
+            let hold = taken.as_mut().ok().and_then(Option::take);
+            hold.iter().for_each(|it| roster.leases.push(it.address));
+            let waiting = lock(&roster.state).places.on_taken(&access, hold);
+            waiting.iter().for_each(|it| it.changed.notify_one());
+            taken.map(drop)
+        })
     }
 
     /// Passes the member's birds on. Without a result, its calls are undone. Does nothing if it has ended before.
@@ -127,14 +130,10 @@ impl Roster {
             state.fates.note(member, *is_err);
             state.answers[member] = answer.clone();
         }
-        let next_turns = Vec::from_iter(self.members[member].accesses.iter().filter_map(|own| {
-            let first = state.uses[own.bird].named_by.among(state.running).first();
-            let next = &self.members[first.filter(|it| *it > member)?];
-            next.accesses.iter().find(|it| it.bird == own.bird)
-        }));
+        let successors = state.places.successors(member, state.running);
         let is_last = state.running.is_empty();
         drop(state);
-        next_turns.into_iter().for_each(|it| it.turn.add_permits(1));
+        successors.iter().for_each(|it| it.changed.notify_one());
         if is_last {
             self.all_ended.notify_one();
         }
@@ -171,7 +170,7 @@ impl Roster {
 
     /// The trouble of a bird that several members share is no single member's fault.
     pub(super) fn blame_sole_user(&self, bird: Use) {
-        if let Some(member) = bird.named_by.first().filter(|_| bird.named_by.len() == 1) {
+        if let Some(member) = bird.users.first().filter(|_| bird.users.len() == 1) {
             self.blame(member);
         }
     }
@@ -184,9 +183,20 @@ impl Roster {
         lock(&self.state).fates
     }
 
-    /// One for each hold. Call this once, when all members have ended.
-    pub(super) fn take_uses(&self) -> Vec<Use> {
-        std::mem::take(&mut lock(&self.state).uses)
+    pub(super) fn has_missed(&self, member: usize) -> bool {
+        let state = lock(&self.state);
+        state.missers.has(member) && !state.fates.returned.has(member)
+    }
+
+    pub(super) fn bird_count(&self) -> usize {
+        lock(&self.state).places.len()
+    }
+
+    /// Ends all calls, and gives the birds away.
+    pub(super) fn close(&self) -> Places {
+        let mut state = lock(&self.state);
+        state.running = Members::default();
+        std::mem::take(&mut state.places)
     }
 
     pub(super) fn receipts(&self, bird: Use) -> Vec<KeyedAnswer> {
@@ -210,28 +220,22 @@ impl Roster {
 }
 
 impl State {
-    fn enrol(&mut self, member: usize, plan: Arc<Plan>, holds: &[Hold]) -> Member {
-        self.running.add(member);
-        let accesses = Vec::from_iter(plan.birds.iter().map(|named| {
-            let bird = holds.iter().position(|it| it.bird == *named);
-            let bird = bird.expect("a round holds all birds of its members");
-            let Use { named_by, keeps_key_of, .. } = &mut self.uses[bird];
-            let is_first = named_by.is_empty() || planted(Bug::UnorderedMembers);
-            let turn = Semaphore::new(is_first.into());
-            named_by.add(member);
-            if plan.key_at(named.name()).is_some() {
-                keeps_key_of.add(member);
-            }
-            Access { bird, address: holds[bird].address, turn }
-        }));
-        Member { plan, accesses }
+    fn access(&mut self, member: usize, bird: &Named) -> Result<Arc<Access>, CallError> {
+        self.check_running(member)?;
+        self.places.access(member, bird).ok_or_else(|| self.miss(member))
     }
 
-    fn begin_call(&mut self, member: usize, bird: usize) -> Result<Fates, CallError> {
-        if !self.running.has(member) {
-            return Err(CallError::Interrupted);
-        }
-        self.uses[bird].called_by.add(member);
-        Ok(self.fates)
+    fn next(&mut self, access: &Access, plan: &Plan, bird: &Named) -> Result<Next, CallError> {
+        self.check_running(access.member)?;
+        self.places.next(access, plan, bird, self.running)
+    }
+
+    const fn miss(&mut self, member: usize) -> CallError {
+        self.missers.add(member);
+        CallError::Interrupted
+    }
+
+    const fn check_running(&self, member: usize) -> Result<(), CallError> {
+        if self.running.has(member) { Ok(()) } else { Err(CallError::Interrupted) }
     }
 }

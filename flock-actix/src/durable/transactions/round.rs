@@ -12,12 +12,11 @@ use crate::durable::signals::wake;
 use crate::durable::transactions::hold::{Hold, Purpose, ToTheEnd, all};
 use crate::durable::transactions::limits::{LEASE, MAX_BYTES, TAKE_WITHIN};
 use crate::durable::transactions::members::{Fates, Members};
-use crate::durable::transactions::pacer::Pacer;
+use crate::durable::transactions::pacer::{Leases, Pacer};
+use crate::durable::transactions::places::Use;
 use crate::durable::transactions::plan::{Named, Plan};
-use crate::durable::transactions::roster::{Returned, Roster, Use};
-use crate::durable::transactions::wire::{
-    Address, Checked, HandOver, Handed, SentWrite, Step, Verdict,
-};
+use crate::durable::transactions::roster::{Returned, Roster};
+use crate::durable::transactions::wire::{Checked, HandOver, Handed, SentWrite, Step, Verdict};
 use crate::durable::transactions::{group, parts};
 use crate::error::{CallError, TransactionRefusal};
 use crate::runtime::bugs::{Bug, planted};
@@ -26,7 +25,6 @@ use crate::store::Write;
 /// Dropping this undoes all calls.
 pub(super) struct Round {
     pub(super) roster: Arc<Roster>,
-    holds: Vec<Hold>,
 }
 
 /// One member's part in a round. Dropping it undoes that member's calls, unless its closure has returned.
@@ -69,9 +67,8 @@ impl Seat {
     }
 
     /// The birds whose leases this member must renew.
-    pub(super) fn leases(&self) -> Vec<Address> {
-        let Role::Alone(round) = &self.role else { return Vec::new() };
-        round.holds.iter().map(|it| it.address).collect()
+    pub(super) fn leases(&self) -> Option<Leases> {
+        matches!(self.role, Role::Alone(_)).then(|| self.roster.leases.clone())
     }
 
     /// Resolves if the round goes on without this member.
@@ -123,7 +120,7 @@ impl Drop for Seat {
 
 impl Round {
     pub(super) fn new(plans: Vec<Arc<Plan>>, holds: Vec<Hold>) -> Self {
-        Self { roster: Arc::new(Roster::new(plans, &holds)), holds }
+        Self { roster: Arc::new(Roster::new(plans, holds)) }
     }
 
     /// Call this when all members have ended. They may be answered once the returned future has resolved.
@@ -148,16 +145,22 @@ impl Round {
 
     fn free_unused_birds(self) -> Closing {
         let fates = self.roster.fates();
-        let mut needed = Vec::with_capacity(self.holds.len());
+        let mut needed = Vec::new();
         let mut idle = Vec::new();
-        for (hold, used) in self.holds.into_iter().zip(self.roster.take_uses()) {
+        for (hold, used) in self.roster.close().into_holds() {
             if used.is_needed(fates) {
                 needed.push((hold, used));
             } else if hold.purpose == Purpose::Wanted {
                 idle.push(hold);
             }
         }
-        Closing { roster: self.roster, fates, needed, idle }
+        Closing { roster: self.roster.clone(), fates, needed, idle }
+    }
+}
+
+impl Drop for Round {
+    fn drop(&mut self) {
+        drop(self.roster.close());
     }
 }
 

@@ -5,7 +5,9 @@
 
 use std::time::Duration;
 
-use crate::durable::transactions::limits::{MAX_BYTES, MAX_MEMBERS, ROUND_WITHIN};
+use crate::durable::transactions::limits::{
+    MAX_BIRDS_WITH_FOUND, MAX_BYTES, MAX_MEMBERS, ROUND_WITHIN,
+};
 
 /// If even the smallest shared round fails, this many transactions run one by one.
 const REST: u32 = 16;
@@ -25,6 +27,7 @@ pub(super) struct Course {
     /// The time of the closures, and the size of the writes.
     pub(super) time: Duration,
     pub(super) bytes: usize,
+    pub(super) birds_per_member: usize,
 }
 
 impl Default for RoundSize {
@@ -44,5 +47,8 @@ impl RoundSize {
         } else {
             self.members = (2 * self.members).min(MAX_MEMBERS);
         }
+        // Leaves room for the birds that the next members will find.
+        let fitting = (MAX_BIRDS_WITH_FOUND / 2).div_ceil(course.birds_per_member.max(1));
+        self.members = self.members.min(fitting);
     }
 }

@@ -9,7 +9,7 @@ use crate::delivery::DataPlane;
 use crate::durable::transactions::hold::{self, Granted, Hold};
 use crate::durable::transactions::limits::{LOOK_UP_WITHIN, ROUND_WITHIN, STUCK_AFTER};
 use crate::durable::transactions::lobby::{Reply, Waiter};
-use crate::durable::transactions::pacer::Pacer;
+use crate::durable::transactions::pacer::{Leases, Pacer};
 use crate::durable::transactions::plan::{Named, Plan};
 use crate::durable::transactions::wire::{KeyState, Step};
 use crate::error::CallError;
@@ -29,7 +29,7 @@ pub(super) async fn seat(
     patience: Duration,
     pacer: &mut Pacer,
 ) -> (Vec<Waiter>, Vec<Hold>) {
-    pacer.leases = holds.iter().map(|it| it.address).collect();
+    pacer.leases = Leases::of(&holds);
     let mut seating = Seating { plane, pacer, members: candidates, holds };
     seating.try_other_birds(patience).await;
     seating.dismiss(obstacle);
@@ -109,14 +109,14 @@ impl Seating<'_> {
 fn obstacle(plan: &Plan, holds: &[Hold]) -> Option<Reply> {
     let mut lacking = Vec::new();
     for bird in &plan.birds {
-        match holds.iter().find(|it| it.bird == *bird).map(|it| it.sharing) {
+        match holds.iter().find(|it| it.bird == *bird) {
             None => lacking.push(bird.clone()),
             // A nest of version 0.1.5 has just joined.
-            Some(None) => return Some(Reply::OldBird),
-            Some(Some(sharing)) if sharing.last_stop.is_some_and(|at| plan.made() <= at) => {
+            Some(hold) if hold.sharing.is_none() => return Some(Reply::OldBird),
+            Some(hold) if hold.is_too_new_for(plan) => {
                 return Some(Reply::Failed(CallError::NoSuchBird));
             }
-            Some(Some(_)) => {}
+            Some(_) => {}
         }
     }
     (!lacking.is_empty()).then_some(Reply::Lacks(lacking))

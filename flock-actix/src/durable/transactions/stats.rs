@@ -36,6 +36,7 @@ pub(crate) enum Ending {
 pub(crate) struct Stats {
     endings: [AtomicU64; Ending::ALL.len()],
     aborts: AtomicU64,
+    misses: AtomicU64,
     rounds: AtomicU64,
     round_members: AtomicU64,
     expired_holds: AtomicU64,
@@ -86,6 +87,10 @@ impl Stats {
         self.aborts.fetch_add(1, Relaxed);
     }
 
+    pub(super) fn note_miss(&self) {
+        self.misses.fetch_add(1, Relaxed);
+    }
+
     /// One commit has stored the results of this many transactions.
     pub(super) fn note_round(&self, members: usize) {
         if members > 1 {
@@ -118,6 +123,10 @@ impl Stats {
 
     pub(crate) fn aborts(&self) -> u64 {
         self.aborts.load(Relaxed)
+    }
+
+    pub(crate) fn misses(&self) -> u64 {
+        self.misses.load(Relaxed)
     }
 
     pub(crate) fn rounds(&self) -> u64 {

@@ -12,8 +12,8 @@ use tokio::time::timeout;
 use crate::calls::durable_call::KEYED_DEADLINE;
 use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
-use crate::durable::transactions::hold::{Hold, Purpose};
-use crate::durable::transactions::limits::{ROUND_WITHIN, STUCK_AFTER};
+use crate::durable::transactions::hold::{self, Hold, Purpose};
+use crate::durable::transactions::limits::ROUND_WITHIN;
 use crate::durable::transactions::lobby::{Lobby, Reply, Waiter, Wants};
 use crate::durable::transactions::pacer::Pacer;
 use crate::durable::transactions::plan::{Named, Plan};
@@ -89,8 +89,9 @@ impl Usher {
         let lobby = Lobby::of(&self.storage);
         let mut pacer = self.pacer();
         let candidates = lobby.take_members(&self.wants, self.plane.now());
+        let patience = hold::patience(&self.plane, &self.storage);
         let (members, holds) =
-            seating::seat(&self.plane, candidates, holds, self.patience(), &mut pacer).await;
+            seating::seat(&self.plane, candidates, holds, patience, &mut pacer).await;
         if members.is_empty() {
             return;
         }
@@ -108,9 +109,12 @@ impl Usher {
 
     async fn lead(&self, round: Round, members: Vec<Waiter>, pacer: &mut Pacer) -> Course {
         let roster = round.roster.clone();
+        pacer.leases = roster.leases.clone();
+        let seated = members.len();
         let began = self.plane.now();
         let outcomes = run_closures(&round, members, pacer).await;
         let ended = self.plane.now();
+        let birds_per_member = roster.bird_count().div_ceil(seated);
         let finished = round.finish(pacer).await;
         let answered = if finished.is_ok() { outcomes.len() } else { 0 };
         let course = Course {
@@ -118,6 +122,7 @@ impl Usher {
             in_vain: roster.unseated().len() + outcomes.len() - answered,
             time: ended.since(began),
             bytes: roster.bytes_in_store().unwrap_or(0),
+            birds_per_member,
         };
         match finished {
             Ok(confirmed) => {
@@ -132,12 +137,6 @@ impl Usher {
             Err(_) => tell_all(outcomes, &Err(CallError::Interrupted)),
         }
         course
-    }
-
-    /// How long a try may take. A healthy bird may first have to read its row, or to finish two commits.
-    fn patience(&self) -> Duration {
-        let read = self.storage.reads.wait(self.plane.now()).time;
-        STUCK_AFTER + (2 * self.storage.committer.gauge.last().max(read)).min(ROUND_WITHIN)
     }
 
     fn pacer(&self) -> Pacer {

@@ -81,6 +81,8 @@ pub(super) fn write_transactions(out: &mut Writer<'_>, storage: &Storage) -> fmt
     out.counters("transactions", "Transactions made on this nest.", ["outcome"], rows)?;
     let help = "Attempts at transactions that were given up and made again.";
     out.counter("transaction_aborts", help, stats.aborts())?;
+    let help = "Attempts that were given up for a bird that their transaction had not named.";
+    out.counter("transaction_misses", help, stats.misses())?;
     let help = "Commits that several transactions on a busy bird have shared.";
     out.counter("transaction_rounds", help, stats.rounds())?;
     let help = "Transactions that have shared such a commit.";

@@ -55,9 +55,9 @@ async fn methods_that_block_are_refused() {
 #[simulated::test]
 async fn a_transaction_in_a_future_of_its_own_bird_is_refused() {
     let (flock, diary) = town(1).await;
-    for (id, is_atomic) in [(1, false), (2, true)] {
+    for (id, from, is_atomic) in [(1, 1, false), (2, 2, true), (3, 1, false), (4, 1, true)] {
         let [purse] = purses(flock.nest(0), [id]);
-        purse.pay_itself(is_atomic).await.unwrap();
+        purse.pay_itself(from, is_atomic).await.unwrap();
         diary.has("paid", id as usize).await;
         let refused = format!("paid: Err(Transaction(OwnBird(\"purse-{id}\")))");
         assert_eq!(diary.lines("paid").pop(), Some(refused));

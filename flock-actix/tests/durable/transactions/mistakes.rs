@@ -18,7 +18,6 @@ async fn a_mistake_in_the_body_undoes_all_and_leaves_the_key_unused() {
     let all = purses(flock.nest(0), [1, 2, 3]);
     let [a, b, _] = &all;
     let mistakes: [(_, Mistake); _] = [
-        (NotNamed("purse-3".into()), |tx, [.., c]| tx.call(c.coins()).map(drop).boxed_local()),
         (NotAMethod("flock.chirp".into()), |tx, [a, ..]| tx.call(a.send(Chirp)).boxed_local()),
         (PlainCall("purse-1".into()), |_, [a, ..]| a.coins().map(drop).boxed_local()),
         (PlainCall("purse-3".into()), |_, [.., c]| c.add(1).once("key").map(drop).boxed_local()),

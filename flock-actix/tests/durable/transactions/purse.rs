@@ -142,11 +142,14 @@ impl Purse {
         block(time);
     }
 
-    pub(super) fn pay_itself(&mut self, is_atomic: bool, ctx: &mut Context<Self>) {
-        let [own] = purses(&self.flock, [self.id]);
+    pub(super) fn pay_itself(&mut self, from: u32, is_atomic: bool, ctx: &mut Context<Self>) {
+        let [from, own] = purses(&self.flock, [from, self.id]);
         let diary = self.diary.clone();
-        let paid =
-            async move { diary.note(format!("paid: {:?}", pay("own", &own, &own, 1).await)) };
+        let paid = async move {
+            let paid =
+                from.transaction("pay", "own", &()).run(async |tx| tx.call(own.add(1)).await);
+            diary.note(format!("paid: {:?}", paid.await));
+        };
         match is_atomic {
             true => ctx.wait(paid.into_actor(self)),
             false => _ = ctx.spawn(paid.into_actor(self)),
@@ -202,7 +205,11 @@ impl Job for Payment {
 
     async fn run(self, attempt: Attempt) -> Result<Self::Output, AttemptError> {
         let [from, to] = purses(attempt.flock(), [self.from, self.to]);
-        let paid = pay(attempt.key(), &from, &to, 5).await?;
+        let paid = from.transaction("pay", attempt.key(), &()).run(async |tx| {
+            tx.call(to.add(5)).await?;
+            tx.call(from.add(-5)).await
+        });
+        let paid = paid.await?;
         if attempt.number() == 1 {
             Err(AttemptError::retry_after(2 * HOUR, "later"))
         } else {

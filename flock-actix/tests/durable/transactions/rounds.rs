@@ -2,7 +2,6 @@
 
 use flock_actix::feeds::Follow;
 use flock_actix::prelude::*;
-use flock_actix::store::{NestRow, Store as _};
 use flock_actix::transactions::{Transact as _, TransactionRefusal};
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
@@ -215,12 +214,7 @@ async fn a_transaction_with_many_busy_birds_soon_waits_for_all() {
 #[simulated::test(virtual_only)]
 async fn there_are_no_rounds_beside_a_nest_of_version_0_1_5() {
     let shop = shop(1).await;
-    let old = NestRow { id: 0xf10c_4b70_0000_0007, name: "old".into(), address: None };
-    // A nest reads the table every 2 s.
-    for _ in 0..3 {
-        shop.store.announce("test", &old).await.unwrap();
-        sleep(SECOND).await;
-    }
+    shop.announce_version_0_1_5().await;
     assert_eq!(successes(&shop.round(&[&[SELL][..]; 3]).await), [1, 2, 3]);
     assert_eq!(shop.rounds().await, (0, 0));
 }

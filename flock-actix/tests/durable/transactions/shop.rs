@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use flock_actix::prelude::*;
+use flock_actix::store::{NestRow, Store as _};
 use flock_actix::transactions::{Transact as _, Transaction};
 use futures_util::future::join_all;
 use tokio::time::sleep;
@@ -25,6 +26,8 @@ pub(super) type Bought = Result<Result<i64, i64>, CallError>;
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Act {
     Add(u32, i64),
+    /// Adds a coin to a purse that isn't named.
+    Find(u32),
     Read(u32),
     Name(u32),
     Close(u32),
@@ -102,6 +105,7 @@ impl Bench {
                 Act::Add(id, coins) => {
                     last = tx.call(self.purse(id).add(coins)).await.or(Err(0))?
                 }
+                Act::Find(id) => last = tx.call(self.purse(id).add(1)).await.or(Err(0))?,
                 Act::Read(id) => last = tx.call(self.purse(id).coins()).await,
                 Act::Name(_) => {}
                 Act::Close(id) => last = tx.call(self.purse(id).close()).await,
@@ -119,6 +123,15 @@ impl Bench {
             }
         }
         Ok(last)
+    }
+
+    pub(super) async fn announce_version_0_1_5(&self) {
+        let old = NestRow { id: 0xf10c_4b70_0000_0007, name: "old".into(), address: None };
+        // A nest reads the table every 2 s.
+        for _ in 0..3 {
+            self.store.announce("test", &old).await.unwrap();
+            sleep(SECOND).await;
+        }
     }
 
     fn numbers(&self) -> BirdRef<Numbers> {

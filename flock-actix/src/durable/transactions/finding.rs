@@ -1,0 +1,113 @@
+//! Gets the birds that a closure calls without having named them.
+//!
+//! Its round holds other birds by then, so a wait could close a cycle. It *tries* the bird instead. If that fails,
+//! the attempt has *missed* the bird, and the next one takes it beforehand, like a named bird.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use crate::durable::format::record::WITH_ROUNDS;
+use crate::durable::signals::wake;
+use crate::durable::transactions::hold::{self, Granted, Hold, Purpose};
+use crate::durable::transactions::limits::{FIND_WITHIN, PATIENCE_GROWS_BY, TAKE_WITHIN};
+use crate::durable::transactions::lobby::Lobby;
+use crate::durable::transactions::pacer::Pacer;
+use crate::durable::transactions::plan::{Named, Plan};
+use crate::error::{CallError, TransactionRefusal};
+use crate::runtime::lock;
+
+/// Tries alone could starve a closure that finds another bird in each attempt. So an attempt waits after this many misses.
+const MISSES_BEFORE_WAIT: u32 = 4;
+
+/// How many attempts at a transaction have missed a bird.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Misses(pub(super) u32);
+
+/// Finds the birds of one attempt.
+pub(super) struct Finder {
+    plan: Arc<Plan>,
+    misses: Misses,
+    found: Mutex<Vec<Named>>,
+}
+
+impl Misses {
+    /// Whether the next attempt waits in the mailboxes of the birds that it finds. It needs a round to itself.
+    pub(super) const fn call_for_waiting(self) -> bool {
+        self.0 > 0 && self.0.is_multiple_of(MISSES_BEFORE_WAIT)
+    }
+
+    /// Of two waiting attempts that block each other, the one with more misses gives up later.
+    fn stretch(self, patience: Duration) -> Duration {
+        if !self.call_for_waiting() {
+            return patience;
+        }
+        let earlier_waits = self.0 / MISSES_BEFORE_WAIT - 1;
+        patience.saturating_mul(PATIENCE_GROWS_BY.saturating_pow(earlier_waits)).min(FIND_WITHIN)
+    }
+}
+
+impl Finder {
+    pub(super) fn new(plan: Arc<Plan>, misses: Misses) -> Self {
+        Self { plan, misses, found: Mutex::default() }
+    }
+
+    /// Call this before each call. It checks a found bird as the named ones were checked.
+    pub(super) fn admit(&self, bird: &Named) -> Result<(), CallError> {
+        let plan = &*self.plan;
+        let was_named = plan.was_named(bird.name());
+        // An unbound reference can stand for a named bird.
+        if !was_named || bird.target.home().is_some() {
+            bird.check_flock(&plan.storage)?;
+        }
+        let mut found = lock(&self.found);
+        if was_named || found.iter().any(|it| it.name() == bird.name()) {
+            return Ok(());
+        }
+        plan.refuse_own_bird(std::slice::from_ref(bird.name()))?;
+        if found.len() >= plan.room_for_found() {
+            return Err(TransactionRefusal::TooManyBirds.into());
+        }
+        found.push(bird.clone());
+        Ok(())
+    }
+
+    pub(super) fn found(&self) -> Vec<Named> {
+        lock(&self.found).clone()
+    }
+
+    /// `None` is a miss.
+    pub(super) async fn take(
+        self: Arc<Self>,
+        bird: Named,
+        is_shared: bool,
+    ) -> Result<Option<Hold>, CallError> {
+        let plan = &*self.plan;
+        let patience = self.misses.stretch(hold::patience(&plan.plane, &plan.storage));
+        let mut pacer = Pacer::new(plan.plane.clone(), plan.plane.now() + patience);
+        // A lone attempt that takes a hot bird between two rounds would cost as much as a round.
+        let should_queue =
+            || self.misses.0 == 0 && !is_shared && Lobby::of(&plan.storage).is_wanted(&bird);
+        let granted = if self.misses.call_for_waiting() {
+            pacer.wait(hold::take(plan, &bird, Purpose::Alone)).await
+        } else if should_queue() || plan.storage.nest_before_format(WITH_ROUNDS).is_some() {
+            return Ok(None);
+        } else {
+            pacer.wait(try_or_wake(plan, &bird)).await
+        };
+        match granted {
+            Ok(Granted::Hold(hold)) => Ok(Some(hold)),
+            // A nest of version 0.1.5 knows no tries, and may have just joined.
+            Err(error) if !error.is_transient() && error != CallError::NotHeard => Err(error),
+            _ => Ok(None),
+        }
+    }
+}
+
+/// A refusal doesn't say whether the bird sleeps or is held. A held bird answers the knock at once.
+async fn try_or_wake(plan: &Plan, bird: &Named) -> Result<Granted, CallError> {
+    if let Ok(granted) = hold::try_take(plan, bird, Vec::new()).await {
+        return Ok(granted);
+    }
+    wake::knock(&plan.plane, bird.name(), bird.species, plan.made(), TAKE_WITHIN).await?;
+    hold::try_take(plan, bird, Vec::new()).await
+}
