@@ -66,6 +66,17 @@ async fn a_closure_ends_that_finds_another_busy_bird_in_each_run() {
 }
 
 #[simulated::test(virtual_only)]
+async fn sleeping_birds_are_found_on_a_slow_store() {
+    let shop = shop(2).await;
+    shop.store.memory.set_delay(SECOND / 5);
+    fill(shop.nest(0), 2, |_| 200..220).await.unwrap();
+    // By now the nest knows how slow its store is.
+    assert_eq!(fill(shop.nest(0), 0, |_| 100..120).await, Ok(1), "it outlasts a lease");
+    shop.store.memory.set_delay(SECOND * 3 / 4);
+    assert_eq!(fill(shop.nest(0), 1, |run| [run]).await, Ok(9));
+}
+
+#[simulated::test(virtual_only)]
 async fn carts_that_find_the_same_birds_in_different_orders_all_commit() {
     let shop = shop(3).await;
     shop.store.memory.set_delay(SOON / 8);
