@@ -16,6 +16,8 @@ pub(super) enum Fault {
     RivalWrites(usize),
     /// The bird sleeps, or answers too late.
     TryFails(Queue, usize),
+    /// The same for a bird that this member has found.
+    Miss(usize, usize),
     /// The group may land, but its members don't learn that.
     OutcomeIsLost(Queue),
     /// The member is slow, and goes alone next time.
@@ -47,6 +49,9 @@ impl Step<'_> {
             }
         }
         for who in self.scene.all().each().filter(|&who| self.running_in(who).is_some()) {
+            if let Some(member::Act::Find(_, bird)) = self.next_act(who) {
+                offer(Fault::Miss(who, bird));
+            }
             offer(Fault::Eviction(who));
             offer(Fault::Cancellation(who));
         }
@@ -63,6 +68,7 @@ impl Step<'_> {
                 self.world.birds[bird].is_stale = true;
             }
             Fault::TryFails(queue, bird) => self.world.round(queue).pending.remove(bird),
+            Fault::Miss(who, bird) => self.miss(who, bird),
             Fault::OutcomeIsLost(queue) => {
                 self.commit(queue);
                 self.end_round(queue);

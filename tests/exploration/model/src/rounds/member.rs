@@ -10,6 +10,7 @@ const SHARED_ATTEMPTS: u8 = 3;
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Act {
     Queue,
+    Find(Queue, usize),
     Call(Queue, usize),
     Return(Queue),
 }
@@ -28,6 +29,9 @@ impl Step<'_> {
         let uncalled =
             self.scene.plans[who].calls.iter().find(|it| !transaction.called().has(**it));
         match uncalled.filter(|_| !self.declines(who)) {
+            Some(&bird) if transaction.unknown.has(bird) => {
+                (!self.finder_waits(queue, bird)).then_some(Act::Find(queue, bird))
+            }
             Some(&bird) => self.has_turn(queue, who, bird).then_some(Act::Call(queue, bird)),
             None => Some(Act::Return(queue)),
         }
@@ -36,6 +40,7 @@ impl Step<'_> {
     pub(super) fn member_acts(&mut self, who: usize, act: Act) {
         match act {
             Act::Queue => self.queue(who),
+            Act::Find(queue, bird) => self.find(queue, who, bird),
             Act::Call(queue, bird) => {
                 let call = Call { member: who, kept: self.world.round(queue).kept };
                 match self.world.holds(queue, bird).then(|| self.run_method(bird, call)).flatten() {
@@ -71,10 +76,43 @@ impl Step<'_> {
         self.ensure_round(queue);
     }
 
+    /// A bird counts as named once it is found.
+    pub(super) fn named_by(&self, transactions: Set) -> Set {
+        let named =
+            |who: usize| self.scene.plans[who].birds() - self.world.transactions[who].unknown;
+        transactions.each().fold(Set::NONE, |birds, who| birds | named(who))
+    }
+
+    fn finder_waits(&self, queue: Queue, bird: usize) -> bool {
+        let is_taken =
+            self.world.birds[bird].hold.is_some() && !self.world.rounds[&queue].held.has(bird);
+        is_taken && (self.try_waits(bird) || self.planted(Trap::WaitingFinders))
+    }
+
+    fn find(&mut self, queue: Queue, who: usize, bird: usize) {
+        if !self.world.round(queue).held.has(bird) {
+            self.ask_for(queue, bird);
+        }
+        let round = self.world.rounds[&queue];
+        let mut later = round.members.each().filter(|&it| it > who);
+        if round.held.has(bird) && !later.any(|it| self.world.transactions[it].called().has(bird)) {
+            self.world.transactions[who].unknown.remove(bird);
+        } else {
+            self.miss(who, bird);
+        }
+    }
+
+    pub(super) fn miss(&mut self, who: usize, bird: usize) {
+        self.leave(who);
+        if !self.planted(Trap::ForgottenMisses) {
+            self.world.transactions[who].unknown.remove(bird);
+        }
+    }
+
     fn has_turn(&self, queue: Queue, who: usize, bird: usize) -> bool {
         let round = self.world.rounds[&queue];
         let earlier = (round.members - round.returned).each().filter(|&it| it < who).collect();
-        !self.scene.named_by(earlier).has(bird) || self.planted(Trap::OverlappingMembers)
+        !self.named_by(earlier).has(bird) || self.planted(Trap::OverlappingMembers)
     }
 
     fn declines(&self, who: usize) -> bool {
@@ -105,7 +143,8 @@ impl Step<'_> {
 
     pub(super) fn go_alone(&mut self, who: usize) {
         self.leave(who);
-        self.world.transactions[who] = Transaction::default();
+        let unknown = self.world.transactions[who].unknown;
+        self.world.transactions[who] = Transaction { unknown, ..Transaction::default() };
     }
 
     pub(super) fn answer(&mut self, who: usize) {

@@ -24,6 +24,8 @@ pub(super) struct Plan {
     pub(super) home: usize,
     /// Each call reads its bird and changes it.
     pub(super) calls: &'static [usize],
+    /// Those of them that it doesn't name.
+    pub(super) finds: &'static [usize],
     /// The birds for which it queues at first. With none it goes alone, as on a nest of version 0.1.5.
     pub(super) wanted: &'static [usize],
     /// A bird at which its turn exceeds a limit.
@@ -35,17 +37,6 @@ impl Scene {
         (0..self.plans.len()).collect()
     }
 
-    pub(super) fn named_by(&self, transactions: Set) -> Set {
-        transactions.each().fold(Set::NONE, |birds, who| birds | self.plans[who].named())
-    }
-
-    pub(super) fn wanted_by(&self, queue: Queue) -> Set {
-        match queue {
-            Queue::Shared { wanted, .. } => wanted,
-            Queue::Alone(who) => self.plans[usize::from(who)].named(),
-        }
-    }
-
     pub(super) fn nest_of(&self, queue: Queue) -> u8 {
         match queue {
             Queue::Shared { nest, .. } => nest,
@@ -55,7 +46,7 @@ impl Scene {
 }
 
 impl Plan {
-    pub(super) fn named(&self) -> Set {
+    pub(super) fn birds(&self) -> Set {
         Set::of(self.calls) | Set::of(&[self.home])
     }
 }
@@ -65,8 +56,15 @@ const LEFT: usize = 0;
 const HOT: usize = 1;
 const RIGHT: usize = 2;
 
-const FIRST: Plan =
-    Plan { nest: 0, key: 0, home: LEFT, calls: &[LEFT, HOT], wanted: &[HOT], unsealable_at: None };
+const FIRST: Plan = Plan {
+    nest: 0,
+    key: 0,
+    home: LEFT,
+    calls: &[LEFT, HOT],
+    finds: &[],
+    wanted: &[HOT],
+    unsealable_at: None,
+};
 /// If it declines, it hasn't called the bird with its key.
 const SECOND: Plan = Plan { key: 1, home: RIGHT, calls: &[HOT, RIGHT], ..FIRST };
 const THIRD: Plan = Plan { key: 2, ..FIRST };
@@ -124,9 +122,42 @@ pub(super) const FAILING_SEAL: Scene = Scene {
     ..SALE
 };
 
+/// Each member finds the other's bird, and a loner finds the hot one.
+const FINDERS: Scene = Scene {
+    called: "finders",
+    plans: &[
+        Plan { calls: &[RIGHT, HOT], finds: &[RIGHT], ..FIRST },
+        Plan { calls: &[RIGHT, LEFT, HOT], finds: &[LEFT], ..SECOND },
+        Plan { finds: &[HOT], wanted: &[], ..REMOTE },
+    ],
+    faults: 1,
+    ..BOOKINGS
+};
+
+/// Each nest holds the bird that the other finds.
+pub(super) const CROSSING_FINDERS: Scene = Scene {
+    called: "crossing-finders",
+    plans: &[
+        Plan { home: HOT, finds: &[LEFT], ..FIRST },
+        Plan { home: HOT, finds: &[LEFT], ..THIRD },
+        Plan { finds: &[HOT], wanted: &[], ..REMOTE },
+    ],
+    ..BOOKINGS
+};
+
 /// The scenes that every test run checks.
 pub fn small() -> Vec<Scene> {
-    vec![BOOKINGS, SALE, CROSSING, BESIDE_A_LONER, SAME_KEY, PLAIN_FIELD, FAILING_SEAL]
+    vec![
+        BOOKINGS,
+        SALE,
+        CROSSING,
+        BESIDE_A_LONER,
+        SAME_KEY,
+        PLAIN_FIELD,
+        FAILING_SEAL,
+        FINDERS,
+        CROSSING_FINDERS,
+    ]
 }
 
 /// The scenes of the long checks, which have one more fault.

@@ -34,6 +34,10 @@ pub enum Trap {
     UnorderedWants,
     /// A transaction never wants the birds that have refused its tries.
     EndlessTries,
+    /// A closure waits without a limit for a bird that it finds.
+    WaitingFinders,
+    /// The next attempt doesn't name the bird that was missed.
+    ForgottenMisses,
 }
 
 impl Trap {
@@ -53,5 +57,7 @@ impl Trap {
         (Self::QueuingTries, scenes::CROSSING, Property::NoDeadlock),
         (Self::UnorderedWants, scenes::CROSSING, Property::NoDeadlock),
         (Self::EndlessTries, scenes::CROSSING, Property::NoLivelock),
+        (Self::WaitingFinders, scenes::CROSSING_FINDERS, Property::NoDeadlock),
+        (Self::ForgottenMisses, scenes::CROSSING_FINDERS, Property::NoLivelock),
     ];
 }

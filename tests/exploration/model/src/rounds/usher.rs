@@ -58,17 +58,24 @@ impl Step<'_> {
     }
 
     pub(super) fn ensure_round(&mut self, queue: Queue) {
-        let pending = self.scene.wanted_by(queue);
+        let pending = self.wanted_by(queue);
         self.world.rounds.entry(queue).or_insert(Round { pending, ..Round::default() });
     }
 
+    fn wanted_by(&self, queue: Queue) -> Set {
+        match queue {
+            Queue::Shared { wanted, .. } => wanted,
+            Queue::Alone(who) => self.named_by(Set::of(&[who.into()])),
+        }
+    }
+
     /// A try may wait for a round that needs no further bird.
-    fn try_waits(&self, bird: usize) -> bool {
+    pub(super) fn try_waits(&self, bird: usize) -> bool {
         let hold = self.world.birds[bird].hold;
         hold.is_some_and(|it| it.has_handed_over || self.planted(Trap::QueuingTries))
     }
 
-    fn ask_for(&mut self, queue: Queue, bird: usize) {
+    pub(super) fn ask_for(&mut self, queue: Queue, bird: usize) {
         self.world.round(queue).pending.remove(bird);
         if self.world.birds[bird].hold.is_none() {
             self.world.birds[bird].hold = Some(Hold { round: Some(queue), ..Hold::default() });
@@ -86,16 +93,17 @@ impl Step<'_> {
                 self.world.round(queue).members.add(who);
             }
         }
+        let named = self.named_by(self.world.rounds[&queue].members);
         let round = self.world.round(queue);
         round.phase = Phase::Trying;
-        round.pending = self.scene.named_by(round.members) - round.held;
+        round.pending = named - round.held;
     }
 
     fn look_up_keys(&mut self, queue: Queue) {
         let round = self.world.rounds[&queue];
         for who in round.members.each() {
             let plan = self.scene.plans[who];
-            let lacking = plan.named() - round.held;
+            let lacking = self.named_by(Set::of(&[who])) - round.held;
             if lacking != Set::NONE {
                 self.on_refused(who, lacking);
             } else if !self.world.holds(queue, plan.home) {
@@ -108,7 +116,7 @@ impl Step<'_> {
         if members.each().count() > 1 {
             members.each().for_each(|who| self.world.transactions[who].shared_attempts += 1);
         }
-        self.keep_only(queue, self.scene.named_by(members));
+        self.keep_only(queue, self.named_by(members));
         self.world.round(queue).phase = Phase::Running;
     }
 
@@ -117,7 +125,7 @@ impl Step<'_> {
         if needed == Set::NONE {
             return self.end_round(queue);
         }
-        self.keep_only(queue, needed | self.scene.wanted_by(queue));
+        self.keep_only(queue, needed | self.wanted_by(queue));
         let round = self.world.round(queue);
         round.phase = Phase::Collecting;
         round.pending = needed;

@@ -28,6 +28,8 @@ pub(crate) struct World {
 pub(super) struct Transaction {
     pub(super) stage: Stage,
     pub(super) wanted: Set,
+    /// The birds that it has neither named nor found yet.
+    pub(super) unknown: Set,
     /// The birds that have refused a try.
     pub(super) refusers: Set,
     pub(super) shared_attempts: u8,
@@ -116,11 +118,13 @@ pub(super) struct Call {
 
 impl World {
     pub(super) fn first(scene: &Scene) -> Self {
-        let wanted = scene.plans.iter().map(|it| Set::of(it.wanted));
+        let transactions = scene.plans.iter().map(|it| Transaction {
+            wanted: Set::of(it.wanted),
+            unknown: Set::of(it.finds),
+            ..Default::default()
+        });
         Self {
-            transactions: wanted
-                .map(|wanted| Transaction { wanted, ..Default::default() })
-                .collect(),
+            transactions: transactions.collect(),
             rounds: BTreeMap::new(),
             birds: Default::default(),
             receipts: Set::NONE,
