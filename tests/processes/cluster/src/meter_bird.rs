@@ -136,8 +136,9 @@ async fn execute(flock: &Flock, id: u32, command: MeterCommand) -> anyhow::Resul
 
 #[cfg(feature = "since-0-1-5")]
 async fn share([home, other]: [BirdRef<MeterBird>; 2], reading: i64) -> anyhow::Result<Shared> {
-    let transaction =
-        home.transaction("read meters", reading.to_string(), &()).with(&other).deadline(PATIENCE);
+    let transaction = home.transaction("read meters", reading.to_string(), &()).deadline(PATIENCE);
+    let finds_other = cfg!(feature = "unreleased") && reading % 5 != 0;
+    let transaction = if finds_other { transaction } else { transaction.with(&other) };
     let outcome = transaction.run(async |tx| {
         tx.call(home.note(reading.abs())).await?;
         tx.call(other.note(reading)).await

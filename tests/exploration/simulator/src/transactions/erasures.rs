@@ -31,6 +31,7 @@ impl Visitor {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Erasure {
     pub(super) visitor: u64,
+    pub(super) is_named: bool,
     /// The transaction's other bird, and how long that is held.
     pub(super) purse: usize,
     pub(super) held_for: u64,
@@ -63,7 +64,8 @@ impl Erased {
         });
         let is_committed = Cell::new(false);
         let write = async {
-            let moved = purse.transaction("move", visitor.name().as_str(), &()).with(&visitor);
+            let moved = purse.transaction("move", visitor.name().as_str(), &());
+            let moved = moved.with_all(erasure.is_named.then_some(&visitor));
             let moved = moved.deadline(millis(DEADLINE)).run(async |tx| {
                 tx.call(visitor.move_to("a new address".into())).await;
                 Ok::<(), ()>(())

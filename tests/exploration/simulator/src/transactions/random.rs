@@ -144,6 +144,7 @@ impl Market<'_> {
             purse: rng.below(PURSES as u64) as usize,
             held_for: rng.below(400),
             after: rng.below(500),
+            is_named: rng.one_in(2),
             is_read: rng.one_in(2),
             is_known_to_all: !self.may_be_stale,
         };

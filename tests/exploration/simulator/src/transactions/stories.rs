@@ -44,6 +44,8 @@ pub enum TransactionStory {
     AuditAfterStranger,
     /// The same, but the transfer is repeated with its key, and a plain read follows.
     RepeatAfterStranger,
+    /// The same, for a transfer that finds its payee.
+    RepeatOfFinder,
     /// A transaction takes a number, and is then declined.
     DeclinedNumber,
     /// Transactions name the same birds in opposite orders.
@@ -52,6 +54,8 @@ pub enum TransactionStory {
     Erasure,
     /// Crowds on several nests want one bird.
     HotBird,
+    /// The members of a round find the same birds.
+    Finders,
 }
 
 impl TransactionStory {
@@ -70,10 +74,14 @@ impl TransactionStory {
                 Self::StrandedCoordinator => market.stranded_coordinator(),
                 Self::LostCommit => market.lost_commit(),
                 Self::AuditAfterStranger => market.audit_after_stranger(),
-                Self::RepeatAfterStranger => market.repeat_after_stranger(),
+                Self::RepeatAfterStranger => market.repeat_after_stranger(between(0, 1)),
+                Self::RepeatOfFinder => {
+                    market.repeat_after_stranger(Transfer { finds: true, ..between(0, 1) })
+                }
                 Self::DeclinedNumber => market.declined_number(),
                 Self::Erasure => market.erasure(),
                 Self::HotBird => market.hot_bird(),
+                Self::Finders => market.finders(),
                 Self::Crossing => (0..4).try_for_each(|_| market.cross_transfers()),
             }
         })
@@ -137,12 +145,12 @@ impl Market<'_> {
     }
 
     fn audit_after_stranger(&mut self) -> Option<()> {
-        self.transfer_as_stranger()?;
+        self.transfer_as_stranger(between(0, 1))?;
         self.call(Action::Audit(vec![0, 1]))
     }
 
-    fn repeat_after_stranger(&mut self) -> Option<()> {
-        let operation = self.transfer_as_stranger()?;
+    fn repeat_after_stranger(&mut self, transfer: Transfer) -> Option<()> {
+        let operation = self.transfer_as_stranger(transfer)?;
         // Now the payer knows the key, and the payee knows nothing.
         self.call(Action::FreshRead(0))?;
         let place = self.send(COORDINATOR, operation, Manner::Waits);
@@ -150,10 +158,10 @@ impl Market<'_> {
         self.call(Action::Read(1))
     }
 
-    fn transfer_as_stranger(&mut self) -> Option<Operation> {
+    fn transfer_as_stranger(&mut self, transfer: Transfer) -> Option<Operation> {
         self.homes()?;
         let callers = self.callers.clone();
-        let operation = Operation { id: self.next_id(), action: Action::Transfer(between(0, 1)) };
+        let operation = Operation { id: self.next_id(), action: Action::Transfer(transfer) };
         let place = callers.begin(operation.clone(), false);
         let post = self.world.posts[COORDINATOR].clone();
         self.world.posts[COORDINATOR].with_handle(async move |_| {
@@ -176,18 +184,21 @@ impl Market<'_> {
     }
 
     fn erasure(&mut self) -> Option<()> {
-        [false, true].into_iter().try_for_each(|is_read| {
-            let erasure = Erasure {
-                visitor: self.next_id(),
-                purse: 0,
-                held_for: 1_500,
-                after: 300,
-                is_read,
-                is_known_to_all: true,
-            };
-            self.erase(COORDINATOR, erasure);
-            self.wait_for_callers()
-        })
+        [(false, true), (true, true), (false, false), (true, false)].into_iter().try_for_each(
+            |(is_read, is_named)| {
+                let erasure = Erasure {
+                    visitor: self.next_id(),
+                    purse: 0,
+                    held_for: 1_500,
+                    after: 300,
+                    is_named,
+                    is_read,
+                    is_known_to_all: true,
+                };
+                self.erase(COORDINATOR, erasure);
+                self.wait_for_callers()
+            },
+        )
     }
 
     fn hot_bird(&mut self) -> Option<()> {
@@ -195,6 +206,19 @@ impl Market<'_> {
         (0..4).try_for_each(|_| {
             self.send_crowd();
             self.send_crowd();
+            self.wait_for_callers()
+        })
+    }
+
+    fn finders(&mut self) -> Option<()> {
+        (0..4).try_for_each(|_| {
+            for number in 0..12 {
+                let action = match number % 3 {
+                    0 => Action::Transfer(Transfer { finds: true, ..between(0, 1) }),
+                    _ => Action::Fund { purse: 0, voucher: PURSES },
+                };
+                self.begin(COORDINATOR, action, Manner::Waits);
+            }
             self.wait_for_callers()
         })
     }

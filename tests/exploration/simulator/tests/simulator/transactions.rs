@@ -73,6 +73,7 @@ fn a_read_transaction_sees_what_a_second_instance_has_written() {
 #[test]
 fn all_birds_have_a_transaction_when_its_repeat_is_answered() {
     assert_finds(Story::RepeatAfterStranger, "I37", &[Bug::NoConfirmation]);
+    assert_finds(Story::RepeatOfFinder, "I37", &[Bug::UnlistedFinds]);
 }
 
 #[test]
@@ -93,4 +94,9 @@ fn a_waiting_transaction_brings_no_erased_bird_back() {
 #[test]
 fn the_members_of_a_round_are_serializable_and_take_effect_once() {
     assert_finds(Story::HotBird, "I37", &[Bug::UnorderedMembers, Bug::TwinMembers]);
+}
+
+#[test]
+fn members_keep_their_order_at_the_birds_that_they_find() {
+    assert_finds(Story::Finders, "I37", &[Bug::HastyFinders]);
 }

@@ -30,6 +30,12 @@ fn purse(flock: &Flock, id: usize) -> BirdRef<Purse> {
     flock.by_id::<Purse>(id).expect("the name is valid")
 }
 
+/// The number may differ in each attempt.
+fn third_purse(Transfer { from, to, .. }: Transfer, number: usize) -> usize {
+    let others = Vec::from_iter((0..PURSES).filter(|it| ![from, to].contains(it)));
+    others[number % others.len()]
+}
+
 struct Client<'a> {
     flock: &'a Flock,
     id: u64,
@@ -66,6 +72,10 @@ impl Client<'_> {
         1 + (self.id % 997) as i64
     }
 
+    const fn names_birds(&self) -> bool {
+        !self.id.is_multiple_of(2)
+    }
+
     async fn transfer(&self, transfer: Transfer) -> Answer {
         let payer = purse(self.flock, transfer.from);
         let payee = purse(self.flock, transfer.to);
@@ -73,16 +83,17 @@ impl Client<'_> {
         let till = self.flock.by_id::<Till>(0usize).ok().filter(|_| transfer.is_numbered);
         payer
             .transaction("transfer", self.id.to_string(), &transfer)
-            .with(&payee)
-            .with_all(consulted.as_slice())
-            .with_all(till.as_slice())
+            .with_all(consulted.iter().chain([&payee]).filter(|_| !transfer.finds))
+            .with_all(till.iter().filter(|_| !transfer.finds))
             .deadline(self.deadline)
             .run(async |tx| {
                 let debited = tx.call(payer.book(self.id, -self.amount())).await;
                 let credited = tx.call(payee.book(self.id, self.amount())).await;
                 let mut seen = vec![(transfer.from, debited), (transfer.to, credited)];
-                if let Some((id, bird)) = transfer.consults.zip(consulted.as_ref()) {
-                    seen.push((id, tx.call(bird.look()).await));
+                if let Some(named) = transfer.consults {
+                    let id =
+                        if transfer.finds { third_purse(transfer, debited.length) } else { named };
+                    seen.push((id, tx.call(purse(self.flock, id).look()).await));
                 }
                 if let Some(till) = &till {
                     seen.push((TILL, tx.call(till.number(self.id)).await));
@@ -103,7 +114,7 @@ impl Client<'_> {
         let voucher = purse(self.flock, voucher);
         payer
             .transaction("issue", self.id.to_string(), &from)
-            .with(&voucher)
+            .with_all(self.names_birds().then_some(&voucher))
             .deadline(self.deadline)
             .run(async |tx| {
                 tx.call(voucher.book(self.id, self.amount())).await;
@@ -118,7 +129,7 @@ impl Client<'_> {
         let voucher = purse(self.flock, voucher);
         voucher
             .transaction("redeem", self.id.to_string(), &to)
-            .with(&payee)
+            .with_all(self.names_birds().then_some(&payee))
             .deadline(self.deadline)
             .run(async |tx| {
                 let contents = tx.call(voucher.dissolve()).await;
@@ -131,7 +142,7 @@ impl Client<'_> {
         let birds: Vec<_> = ids.iter().map(|it| purse(self.flock, *it)).collect();
         birds[0]
             .read_transaction()
-            .with_all(&birds[1..])
+            .with_all(birds.iter().filter(|_| self.names_birds()))
             .deadline(self.deadline)
             .run(async |tx| {
                 let mut seen = Vec::new();

@@ -16,7 +16,7 @@ pub(super) const TILL: usize = 1 << 30;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operation {
-    /// Unique in a history. It is also the key.
+    /// Unique in a history. It is also the key. If it is even, transactions other than transfers find their birds.
     pub id: u64,
     pub action: Action,
 }
@@ -49,6 +49,8 @@ pub struct Transfer {
     pub to: usize,
     /// A purse that is only read, which makes write skew possible.
     pub consults: Option<usize>,
+    /// It names only the payer, whose list also decides which purse is consulted.
+    pub finds: bool,
     /// It takes a number from the till.
     pub is_numbered: bool,
     /// The payee starts a job and sends a message.
@@ -75,6 +77,7 @@ impl Operation {
                 is_numbered: random.random_ratio(1, 3),
                 has_effects: random.random_ratio(1, 3),
                 is_declined: random.random_ratio(1, 5),
+                finds: random.random_ratio(1, 2),
                 panics: false,
             }),
             8..=9 => Action::Fund { purse, voucher },
