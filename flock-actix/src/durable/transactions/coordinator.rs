@@ -147,6 +147,12 @@ impl Coordinator {
         returned: Result<Returned, CallError>,
     ) -> BoxFuture<'a, Result<Finished, CallError>> {
         Box::pin(async move {
+            if self.plan.key.is_none() && seat.roster.has_missed(seat.member) {
+                // A reader ends as after an `Err`, because undoing its calls could restart their birds.
+                let declined = Returned { answer: Bytes::new(), is_err: true };
+                seat.finish(&declined, &mut self.pacer).await?;
+                return returned.and(Err(CallError::Interrupted));
+            }
             let returned = returned?;
             if self.plan.key.is_some() {
                 let what = "the transaction is undone, because its answer";
@@ -160,12 +166,16 @@ impl Coordinator {
 
     /// A bird that an earlier attempt has found may be gone or stuck. That counts only if the closure calls it again.
     fn on_not_begun(&mut self, error: CallError) -> Result<(), CallError> {
-        let is_stuck = error == CallError::TimedOut && self.has_time_left();
-        if (error.is_transient() && !is_stuck) || error == CallError::Busy {
-            return Err(error);
+        use CallError::{Busy, Interrupted, Overloaded};
+        if !matches!(error, Busy | Interrupted | Overloaded)
+            && let Some(plan) = self.plan.forget()
+        {
+            self.change_plan(plan);
+            if !error.is_transient() {
+                return Ok(());
+            }
         }
-        self.change_plan(self.plan.forget().ok_or(error)?);
-        Ok(())
+        Err(error)
     }
 
     /// Passes the error on, unless the attempt has only missed a bird.
@@ -190,11 +200,7 @@ impl Coordinator {
         }
         self.joining.misses.0 += 1;
         self.plan.storage.transactions.stats.note_miss();
-        if self.has_time_left() { Ok(()) } else { Err(CallError::TimedOut) }
-    }
-
-    fn has_time_left(&self) -> bool {
-        self.plan.plane.now() < self.pacer.deadline
+        if self.plan.plane.now() < self.pacer.deadline { Ok(()) } else { Err(CallError::TimedOut) }
     }
 
     fn change_plan(&mut self, plan: Plan) {

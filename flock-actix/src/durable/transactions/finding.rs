@@ -9,7 +9,9 @@ use std::time::Duration;
 use crate::durable::format::record::WITH_ROUNDS;
 use crate::durable::signals::wake;
 use crate::durable::transactions::hold::{self, Granted, Hold, Purpose};
-use crate::durable::transactions::limits::{FIND_WITHIN, PATIENCE_GROWS_BY, TAKE_WITHIN};
+use crate::durable::transactions::limits::{
+    FIND_WITHIN, PATIENCE_GROWS_BY, STUCK_AFTER, TAKE_WITHIN,
+};
 use crate::durable::transactions::lobby::Lobby;
 use crate::durable::transactions::pacer::Pacer;
 use crate::durable::transactions::plan::{Named, Plan};
@@ -28,6 +30,12 @@ pub(super) struct Finder {
     plan: Arc<Plan>,
     misses: Misses,
     found: Mutex<Vec<Named>>,
+}
+
+enum Approach {
+    Try,
+    Wait,
+    Miss,
 }
 
 impl Misses {
@@ -84,23 +92,55 @@ impl Finder {
         let plan = &*self.plan;
         let patience = self.misses.stretch(hold::patience(&plan.plane, &plan.storage));
         let mut pacer = Pacer::new(plan.plane.clone(), plan.plane.now() + patience);
-        // A lone attempt that takes a hot bird between two rounds would cost as much as a round.
-        let should_queue =
-            || self.misses.0 == 0 && !is_shared && Lobby::of(&plan.storage).is_wanted(&bird);
-        let granted = if self.misses.call_for_waiting() {
-            pacer.wait(hold::take(plan, &bird, Purpose::Alone)).await
-        } else if should_queue() || plan.storage.nest_before_format(WITH_ROUNDS).is_some() {
-            return Ok(None);
-        } else {
-            pacer.wait(try_or_wake(plan, &bird)).await
+        let granted = match self.approach(&bird, is_shared) {
+            Approach::Try => pacer.wait(try_or_wake(plan, &bird)).await,
+            Approach::Wait => pacer.wait(hold::take(plan, &bird, Purpose::Alone)).await,
+            Approach::Miss => return Ok(None),
         };
         match granted {
             Ok(Granted::Hold(hold)) => Ok(Some(hold)),
             // A nest of version 0.1.5 knows no tries, and may have just joined.
             Err(error) if !error.is_transient() && error != CallError::NotHeard => Err(error),
+            Err(CallError::TimedOut | CallError::NotStored { .. }) => {
+                plan.plane.spawn(avoid_while_stuck(self.plan.clone(), bird));
+                Ok(None)
+            }
             _ => Ok(None),
         }
     }
+
+    fn approach(&self, bird: &Named, is_shared: bool) -> Approach {
+        let storage = &self.plan.storage;
+        if lock(&storage.transactions.stuck).contains(&bird.hash()) {
+            Approach::Miss
+        } else if self.misses.call_for_waiting() {
+            Approach::Wait
+        } else if is_shared || storage.nest_before_format(WITH_ROUNDS).is_none() {
+            Approach::Try
+        } else if self.misses.0 == 0 && !Lobby::of(storage).is_named(bird) {
+            // An old nest knows no tries, and without contention a cycle is unlikely.
+            Approach::Wait
+        } else {
+            Approach::Miss
+        }
+    }
+}
+
+/// Otherwise each further finder would hold its other birds in vain.
+async fn avoid_while_stuck(plan: Arc<Plan>, bird: Named) {
+    let Plan { plane, storage, .. } = &*plan;
+    if !lock(&storage.transactions.stuck).insert(bird.hash()) {
+        return;
+    }
+    let end = plane.now() + TAKE_WITHIN;
+    let knock = || wake::knock(plane, bird.name(), bird.species, plan.made(), TAKE_WITHIN);
+    while knock().await.is_err_and(|it| it.is_transient())
+        && plane.now() < end
+        && !plane.is_closed()
+    {
+        plane.side.pause(STUCK_AFTER).await;
+    }
+    lock(&storage.transactions.stuck).remove(&bird.hash());
 }
 
 /// A refusal doesn't say whether the bird sleeps or is held. A held bird answers the knock at once.

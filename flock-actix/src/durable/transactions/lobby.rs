@@ -149,9 +149,8 @@ impl Lobby {
         shared.max_by_key(|(_, it)| (it.transactions, it.is_wanted)).map(|(bird, _)| bird.clone())
     }
 
-    /// Whether transactions of this nest have lately queued for the bird.
-    pub(super) fn is_wanted(&self, bird: &Named) -> bool {
-        lock(&self.0).demands.get(&bird.hash()).is_some_and(|it| it.is_wanted)
+    pub(super) fn is_named(&self, bird: &Named) -> bool {
+        lock(&self.0).demands.contains_key(&bird.hash())
     }
 
     pub(super) fn note_held<'a>(&self, birds: impl Iterator<Item = &'a Named>, now: Time) {

@@ -1,6 +1,7 @@
 //! What one nest keeps for all its transactions.
 
 use std::any::Any;
+use std::collections::HashSet;
 use std::sync::{Mutex, OnceLock};
 
 use flock_proto::Time;
@@ -15,6 +16,8 @@ pub(crate) struct NestTransactions {
     /// For `Lobby::of`. The storage can't name that type, whose transactions build on the storage.
     pub(super) lobby: OnceLock<Box<dyn Any + Send + Sync>>,
     pub(super) queues: Queues,
+    /// The hashes of found birds that don't answer.
+    pub(super) stuck: Mutex<HashSet<u64>>,
     pub(super) stats: Stats,
     pub(super) note: Mutex<KnownNote>,
     /// Locked while this nest writes that note.

@@ -89,7 +89,7 @@ impl Roster {
                 Next::Send(address) => break address,
                 Next::Wait => access.changed.notified().await,
                 Next::Take => self.add_bird(access.clone(), take()).await?,
-                Next::Miss => return Err(lock(&self.state).miss(member)),
+                Next::Miss => return Err(lock(&self.state).miss(member, bird)),
             }
         };
         let fates = self.fates();
@@ -185,7 +185,8 @@ impl Roster {
 
     pub(super) fn has_missed(&self, member: usize) -> bool {
         let state = lock(&self.state);
-        state.missers.has(member) && !state.fates.returned.has(member)
+        let may_commit = self.plan(member).key.is_some() && state.fates.returned.has(member);
+        state.missers.has(member) && !may_commit
     }
 
     pub(super) fn bird_count(&self) -> usize {
@@ -222,7 +223,7 @@ impl Roster {
 impl State {
     fn access(&mut self, member: usize, bird: &Named) -> Result<Arc<Access>, CallError> {
         self.check_running(member)?;
-        self.places.access(member, bird).ok_or_else(|| self.miss(member))
+        self.places.access(member, bird).ok_or_else(|| self.miss(member, bird))
     }
 
     fn next(&mut self, access: &Access, plan: &Plan, bird: &Named) -> Result<Next, CallError> {
@@ -230,7 +231,8 @@ impl State {
         self.places.next(access, plan, bird, self.running)
     }
 
-    const fn miss(&mut self, member: usize) -> CallError {
+    fn miss(&mut self, member: usize, bird: &Named) -> CallError {
+        tracing::debug!(bird = %bird.name(), "a transaction runs again, to wait for a bird that it hasn't named");
         self.missers.add(member);
         CallError::Interrupted
     }

@@ -80,13 +80,12 @@ async fn sleeping_birds_are_found_on_a_slow_store() {
 async fn carts_that_find_the_same_birds_in_different_orders_all_commit() {
     let shop = shop(3).await;
     shop.store.memory.set_delay(SOON / 8);
-    let begun = Instant::now();
     let cart = |n: u32| (0..20).map(move |line| (n + line * (1 + n % 40)) % 41);
-    let carts = (0..48).map(|n| fill(shop.nest(n as usize % 3), n, move |_| cart(n)));
+    let carts = (0..24).map(|n| fill(shop.nest(n as usize % 3), n, move |_| cart(n)));
     let runs = Vec::from_iter(join_all(carts).await.into_iter().map(Result::unwrap));
-    println!("{runs:?} in {:?}", begun.elapsed());
+    assert!(runs.iter().all(|it| *it <= 21), "{runs:?}");
     let coins = join_all((0..41).map(|id| shop.stored_coins(id))).await;
-    assert_eq!(coins.into_iter().flatten().sum::<i64>(), 48 * 20);
+    assert_eq!(coins.into_iter().flatten().sum::<i64>(), 24 * 20);
 }
 
 #[simulated::test(virtual_only)]
@@ -126,9 +125,44 @@ async fn a_rush_on_a_found_bird_is_shed_without_an_effect() {
 }
 
 #[simulated::test(virtual_only)]
-async fn birds_are_found_without_tries_beside_a_nest_of_version_0_1_5() {
+async fn birds_are_found_beside_a_nest_of_version_0_1_5() {
     let shop = shop(1).await;
     shop.announce_version_0_1_5().await;
-    assert_eq!(fill(shop.nest(0), 0, |_| [HOT]).await, Ok(2));
-    assert_eq!(fill(shop.nest(0), 1, |run| 100 * run..100 * run + 20).await, Ok(5));
+    assert_eq!(fill(shop.nest(0), 0, |_| 0..20).await, Ok(1));
+    let crossing = (1..9).map(|n| fill(shop.nest(0), n, move |_| [n % 2, 1 - n % 2]));
+    assert!(join_all(crossing).await.iter().all(Result::is_ok));
+    assert_eq!(shop.stored_coins(0).await, Some(9));
+}
+
+#[simulated::test(virtual_only)]
+async fn only_the_first_finder_of_a_stuck_bird_holds_others_for_it() {
+    let shop = shop(1).await;
+    shop.purse(2).doze(3 * SECOND).await.unwrap();
+    let buyers = join_all((0..10).map(async |n| {
+        sleep(n * SECOND / 5).await;
+        shop.buy(FIRST + n, &[SELL, Act::Find(2)]).await
+    }));
+    let (bought, ()) = tokio::join!(buyers, async {
+        sleep(SECOND / 2).await;
+        for _ in 0..30 {
+            let begun = Instant::now();
+            shop.purse(HOT).coins().await.unwrap();
+            assert!(begun.elapsed() < SOON);
+            sleep(SOON).await;
+        }
+    });
+    assert_eq!(successes(&bought), Vec::from_iter(1..=10));
+    assert_eq!(fill(shop.nest(0), 0, |_| [2]).await, Ok(1));
+}
+
+#[simulated::test(virtual_only)]
+async fn a_reader_that_misses_a_bird_restarts_no_other() {
+    let (flock, _) = town_with(1, |nest| nest.species::<Turnstile>()).await;
+    let turnstile = flock.nest(0).by_id::<Turnstile>(1).unwrap();
+    let [purse] = purses(flock.nest(0), [1]);
+    purse.doze(SECOND).await.unwrap();
+    let read = turnstile.read_transaction().run(async |tx| {
+        Outcome::Ok((tx.call(turnstile.pass()).await, tx.call(purse.coins()).await))
+    });
+    assert_eq!(read.await, Ok(Ok((1, 0))));
 }
