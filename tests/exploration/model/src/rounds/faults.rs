@@ -1,6 +1,6 @@
 //! What may go wrong, at any moment.
 
-use super::world::{Call, Phase, Queue, Stage};
+use super::world::{Phase, Queue, Stage};
 use super::{Action, Party, Step, member};
 use crate::space::Next;
 
@@ -88,8 +88,7 @@ impl Step<'_> {
         if let Some(member::Act::Call(queue, bird)) = self.next_act(member)
             && self.world.holds(queue, bird)
         {
-            let kept = self.world.round(queue).kept;
-            self.world.hold(bird).late_call = Some(Call { member, kept });
+            self.world.hold(bird).late_call = Some(self.send_call(queue, member, bird));
         }
     }
 

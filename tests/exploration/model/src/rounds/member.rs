@@ -42,7 +42,7 @@ impl Step<'_> {
             Act::Queue => self.queue(who),
             Act::Find(queue, bird) => self.find(queue, who, bird),
             Act::Call(queue, bird) => {
-                let call = Call { member: who, kept: self.world.round(queue).kept };
+                let call = self.send_call(queue, who, bird);
                 match self.world.holds(queue, bird).then(|| self.run_method(bird, call)).flatten() {
                     None => self.leave(who),
                     seen => self.world.transactions[who].seen[bird] = seen,
@@ -83,6 +83,14 @@ impl Step<'_> {
         transactions.each().fold(Set::NONE, |birds, who| birds | named(who))
     }
 
+    pub(super) fn send_call(&mut self, queue: Queue, member: usize, bird: usize) -> Call {
+        let round = self.world.round(queue);
+        if self.scene.plans.iter().any(|it| it.finds.contains(&bird)) {
+            round.last_caller[bird] = member as u8;
+        }
+        Call { member, kept: round.kept }
+    }
+
     fn finder_waits(&self, queue: Queue, bird: usize) -> bool {
         let is_taken =
             self.world.birds[bird].hold.is_some() && !self.world.rounds[&queue].held.has(bird);
@@ -94,8 +102,9 @@ impl Step<'_> {
             self.ask_for(queue, bird);
         }
         let round = self.world.rounds[&queue];
-        let mut later = round.members.each().filter(|&it| it > who);
-        if round.held.has(bird) && !later.any(|it| self.world.transactions[it].called().has(bird)) {
+        let is_late =
+            usize::from(round.last_caller[bird]) > who && !self.planted(Trap::LateFinders);
+        if round.held.has(bird) && !is_late {
             self.world.transactions[who].unknown.remove(bird);
         } else {
             self.miss(who, bird);

@@ -122,13 +122,12 @@ pub(super) const FAILING_SEAL: Scene = Scene {
     ..SALE
 };
 
-/// Each member finds the other's bird, and a loner finds the hot one.
-const FINDERS: Scene = Scene {
+/// Each member finds the other's bird.
+pub(super) const FINDERS: Scene = Scene {
     called: "finders",
     plans: &[
         Plan { calls: &[RIGHT, HOT], finds: &[RIGHT], ..FIRST },
         Plan { calls: &[RIGHT, LEFT, HOT], finds: &[LEFT], ..SECOND },
-        Plan { finds: &[HOT], wanted: &[], ..REMOTE },
     ],
     faults: 1,
     ..BOOKINGS

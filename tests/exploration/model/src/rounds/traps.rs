@@ -38,6 +38,8 @@ pub enum Trap {
     WaitingFinders,
     /// The next attempt doesn't name the bird that was missed.
     ForgottenMisses,
+    /// A member calls a found bird to which a later one has sent a call.
+    LateFinders,
 }
 
 impl Trap {
@@ -59,5 +61,6 @@ impl Trap {
         (Self::EndlessTries, scenes::CROSSING, Property::NoLivelock),
         (Self::WaitingFinders, scenes::CROSSING_FINDERS, Property::NoDeadlock),
         (Self::ForgottenMisses, scenes::CROSSING_FINDERS, Property::NoLivelock),
+        (Self::LateFinders, scenes::FINDERS, Property::Atomicity),
     ];
 }

@@ -62,6 +62,8 @@ pub(super) struct Round {
     pub(super) held: Set,
     /// Without those that have left. They take effect in the order of their numbers.
     pub(super) members: Set,
+    /// For each bird that can be found, the latest member that has sent a call, even if it has left.
+    pub(super) last_caller: [u8; BIRDS],
     pub(super) returned: Set,
     /// Those that have returned `Ok`.
     pub(super) kept: Set,
