@@ -103,6 +103,8 @@ fn named<B: Durable>(bird: &BirdRef<B>) -> Named {
 impl TransactionBuilder {
     /// Names a bird, which the transaction then takes before its closure runs. That saves a busy bird's callers a
     /// second run. Naming a bird twice does no harm.
+    ///
+    /// Name it in each repeat of the key, too. Otherwise the repeat doesn't notice a restore of this bird.
     pub fn with<B: Durable>(self, bird: &BirdRef<B>) -> Self {
         self.with_all([bird])
     }
