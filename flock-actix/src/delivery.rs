@@ -260,7 +260,19 @@ impl DataPlane {
         self.species.get(&id)
     }
 
+    /// The program's own species.
     pub(crate) fn all_species(&self) -> impl Iterator<Item = &Species> {
+        self.hosted_species().filter(|it| !it.is_built_in)
+    }
+
+    /// Operators see a built-in species only once it is used.
+    #[cfg(feature = "metrics")]
+    pub(crate) fn shown_species(&self) -> impl Iterator<Item = &Species> {
+        self.hosted_species().filter(|it| !it.is_built_in || it.handled.all().next().is_some())
+    }
+
+    /// The program's species and the built-in ones.
+    pub(crate) fn hosted_species(&self) -> impl Iterator<Item = &Species> {
         self.species.values()
     }
 

@@ -15,7 +15,7 @@
 //! Each feature has a folder with its API, its stored form, its participant and its runner:
 //!
 //! - `state`: the handles `Stored` and `StoredMap`. Their participants are in `turns`.
-//! - `jobs`, `reminders`, `outbox`, `views`, `logs`, `inbox`, `transactions`.
+//! - `jobs`, `reminders`, `outbox`, `views`, `logs`, `inbox`, `transactions`, `unique_values`.
 //! - `absence`: the users whom a bird expects. It keeps them as reminders.
 //!
 //! `repair`, `inspector` and `monitor` use a feature only through its module `operators`.
@@ -58,6 +58,7 @@ pub(crate) mod strays;
 mod tasks;
 pub(crate) mod transactions;
 mod turns;
+pub(crate) mod unique_values;
 pub(crate) mod views;
 mod warnings;
 

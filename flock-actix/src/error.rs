@@ -42,7 +42,7 @@ pub use crate::error::http::{HttpError, HttpResult};
 pub use crate::error::jobs::JobError;
 pub use crate::error::logs::LogError;
 pub use crate::error::method::MethodError;
-pub use crate::error::transactions::TransactionRefusal;
+pub use crate::error::transactions::{Taken, TransactionRefusal};
 pub use crate::error::views::ViewError;
 use crate::store::StoreError;
 

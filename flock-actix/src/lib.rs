@@ -172,6 +172,9 @@
 // - `older`: what exists only for older releases.
 // - `testing`: several nests in one process. `turmoil`: nests in a network simulation.
 
+// The macros write this path, also for the built-in species.
+extern crate self as flock_actix;
+
 mod api;
 mod bird;
 mod codec;

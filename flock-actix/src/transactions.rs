@@ -4,4 +4,4 @@
 
 pub use crate::durable::transactions::body::Transaction;
 pub use crate::durable::transactions::builder::{Transact, TransactionBuilder};
-pub use crate::error::TransactionRefusal;
+pub use crate::error::{Taken, TransactionRefusal};

@@ -618,6 +618,7 @@ impl Builder {
     ) -> Flock {
         let Opened { name, advertised, threads, listener, address, store, .. } = opened;
         let executors = &threads.executors;
+        self.host_claims();
         let loopback_only = self.is_loopback_only();
         let seeds = self.chosen.seeds.unwrap_or_default();
         if !self.clock_ahead.is_zero() {

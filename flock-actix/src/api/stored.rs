@@ -142,7 +142,7 @@ impl Flock {
 
     /// Runs a request on a thread of the nest, because the caller's runtime may have no timers. The
     /// request goes on after the deadline, to see the end of the operation that it has begun.
-    fn run_detached<
+    pub(crate) fn run_detached<
         T: Send + 'static,
         F: Future<Output = Result<T, RequestError>> + Send + 'static,
     >(

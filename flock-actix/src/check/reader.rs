@@ -39,6 +39,8 @@ pub(crate) struct Reader {
     pub(super) shown_as: &'static str,
     /// The wire name, and then the other names that its rows may have.
     pub(super) stored_as: Vec<&'static str>,
+    /// Reports name such a species only if the store lists it.
+    pub(super) is_built_in: bool,
     pub(super) decoder: Decoder,
     pub(super) state: Option<ReadState>,
     /// With the logs.
@@ -67,6 +69,7 @@ impl Reader {
             shown_as: B::SHOWN_AS,
             stored_as: [&[B::SPECIES][..], B::ALSO_STORED_AS].concat(),
             decoder: Decoder::unbound(field_rules::of::<B>().allowing(allow_renames)),
+            is_built_in: false,
             state: None,
             maps: SortedMap::new(),
             accepts_name: |name| {
@@ -85,6 +88,10 @@ impl Reader {
             let _ = part.map(|part| reader.add(*name, part));
         }
         reader
+    }
+
+    pub(crate) fn of_built_in<B: Bird>() -> Self {
+        Self { is_built_in: true, ..Self::of::<B>(&[]) }
     }
 
     pub(crate) fn is_for(&self, stored_as: &str) -> bool {

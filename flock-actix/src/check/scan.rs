@@ -71,7 +71,7 @@ impl<'a> Scan<'a> {
             gaps.push("species that this build lacks, as the store has no `Store::species`".into());
         }
         let mut names: BTreeSet<String> = listed.into_iter().flatten().collect();
-        for reader in &build.readers {
+        for reader in build.readers.iter().filter(|it| !it.is_built_in) {
             names.extend(reader.stored_as.iter().map(ToString::to_string));
         }
         names.retain(|it| !build.skips(it));

@@ -76,7 +76,7 @@ pub(crate) async fn watch(plane: Arc<DataPlane>, storage: Arc<Storage>, core: Ar
 
 /// For each durable species of this nest, the other members that could take its birds.
 fn other_hosts(view: &View, plane: &DataPlane) -> SortedMap<SpeciesId, Vec<NestId>> {
-    let durable = plane.all_species().filter(|it| it.rules.durable);
+    let durable = plane.hosted_species().filter(|it| it.rules.durable);
     let hosts_of = |species| {
         let can_take = |it: &&Member| {
             it.id != view.me()

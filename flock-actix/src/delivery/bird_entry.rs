@@ -83,7 +83,7 @@ pub(crate) struct State {
     pub(super) deaf: bool,
     /// Whether the instance has taken a message from the mailbox.
     pub(crate) has_taken: bool,
-    /// The instance's species, as its position in `DataPlane::all_species`. An id would make the entry
+    /// The instance's species, as its position in `DataPlane::hosted_species`. An id would make the entry
     /// larger.
     pub(crate) species: u16,
     /// How many messages the bird has taken from its mailbox. The inspector resets this count when it
@@ -313,14 +313,14 @@ impl BirdEntry {
         let mut state = lock(&self.state);
         let restarts = &mut state.rare().restarts;
         *restarts = (restarts.0.saturating_add(1), flock_proto::Shown(reason).to_string());
-        if let Some(species) = self.home.all_species().nth(state.species.into()) {
+        if let Some(species) = self.home.hosted_species().nth(state.species.into()) {
             species.count_restart(cause);
         }
     }
 
     /// The species of the entry's last instance.
     pub(crate) fn species(&self) -> Option<&Species> {
-        self.home.all_species().nth(lock(&self.state).species.into())
+        self.home.hosted_species().nth(lock(&self.state).species.into())
     }
 
     /// Returns a weak handle. Upgrading it gives a guard that suspends the bird's idle timeout.

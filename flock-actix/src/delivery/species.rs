@@ -38,6 +38,7 @@ pub(crate) struct Species {
     pub(crate) also_stored_as: &'static [&'static str],
     /// What precedes the id in a bird's name.
     pub(crate) prefix: Option<&'static str>,
+    pub(crate) is_built_in: bool,
     pub(crate) fenced: bool,
     /// Whether a bird hatches again whenever another instance of it may have run.
     pub(crate) rehatches: bool,

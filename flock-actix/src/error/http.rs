@@ -8,7 +8,8 @@ use flock_proto::{NameError, Shown};
 use tracing::subscriber::NoSubscriber;
 
 use crate::error::{
-    CallError, FollowError, LogError, MethodError, RequestError, TransactionRefusal, ViewError,
+    CallError, FollowError, LogError, MethodError, RequestError, Taken, TransactionRefusal,
+    ViewError,
 };
 
 /// The result of an HTTP handler that uses `?` on Flock's errors.
@@ -25,7 +26,7 @@ pub type HttpResult<T> = Result<T, HttpError>;
 /// |---|---|
 /// | 400 | an invalid name, id, key, cursor or presence |
 /// | 404 | No such bird exists. |
-/// | 409 | The bird exists already. |
+/// | 409 | The bird exists already, or a unique value is taken. |
 /// | 410 | The answer for this key was erased with its bird. |
 /// | 413 | A transaction has too many birds or calls. |
 /// | 422 | The key was used for another request. |
@@ -135,9 +136,11 @@ impl ForClient for CallError {
                 HttpError::fixed(410, "the request was handled, but a restore may have undone it")
             }
             Self::KeyReused => HttpError::fixed(422, "the key was used for another request"),
-            Self::Transaction(TransactionRefusal::OldNest(_) | TransactionRefusal::Abandoned) => {
-                HttpError::UNAVAILABLE
-            }
+            Self::Transaction(
+                TransactionRefusal::OldNest(_)
+                | TransactionRefusal::NoNestForClaims
+                | TransactionRefusal::Abandoned,
+            ) => HttpError::UNAVAILABLE,
             Self::Transaction(
                 TransactionRefusal::TooManyBirds | TransactionRefusal::TooManyCalls,
             ) => HttpError::fixed(413, "the request has too many parts"),
@@ -224,6 +227,12 @@ impl ForClient for LogError {
     }
 }
 
+impl ForClient for Taken {
+    fn for_client(&self) -> HttpError {
+        HttpError::new(409, self.to_string())
+    }
+}
+
 impl ForClient for NameError {
     fn for_client(&self) -> HttpError {
         HttpError::BAD_NAME
@@ -253,7 +262,7 @@ macro_rules! convert {
     };
 }
 
-convert!(CallError, FollowError, LogError, MethodError, NameError, RequestError, ViewError);
+convert!(CallError, FollowError, LogError, MethodError, NameError, RequestError, Taken, ViewError);
 
 impl From<anyhow::Error> for HttpError {
     fn from(error: anyhow::Error) -> Self {

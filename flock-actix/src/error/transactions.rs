@@ -26,7 +26,7 @@ pub enum TransactionRefusal {
     #[error("a transaction can't run the hand-written handler of {}; make it a method of `#[species]`", Shown(.0))]
     NotAMethod(Box<str>),
     /// A method of this bird has returned `Err`, and the transaction has made another call or returned `Ok`.
-    #[error("a method of {} has returned `Err`, which undoes the whole transaction; pass it on with `?`, or let the method return something like `Ok(false)`", Shown(.0))]
+    #[error("a method of {} has returned `Err`, which undoes the whole transaction; pass it on with `?`, or let the method return something like `Ok(false)`. To see whether a unique value is free, use `tx.owner_of`", Shown(.0))]
     IgnoredError(Box<str>),
     /// The transaction has returned `Ok` while a call was under way, or has passed on a call that was sent already.
     #[error(
@@ -76,4 +76,43 @@ pub enum TransactionRefusal {
     /// This bird has awaited a transaction that names or calls it, in `hatch` or in a future of its actor.
     #[error("the bird {} can't await a transaction that holds it; run the transaction in a job", Shown(.0))]
     OwnBird(Box<str>),
+    /// The kind of a claim is invalid.
+    #[error("the kind of a claim has 1 to 64 bytes, and no control characters")]
+    BadClaimKind,
+    /// The value of a claim has an unsupported type.
+    #[error(
+        "a unique value is text, an integer, or a tuple or `Option` of these; claim each item of a list by itself, and pass a struct's fields as a tuple"
+    )]
+    BadClaimValue,
+    /// The owner of a claim is empty or too long.
+    #[error("the owner of a claim has 1 to 255 bytes; pass its id")]
+    BadClaimOwner,
+    /// All nests with durable species run a version without claims.
+    #[error("no nest can keep claims; upgrade Flock on a nest that has a durable species")]
+    NoNestForClaims,
+    /// The transaction has used `Flock::owner_of`.
+    #[error("`flock.owner_of` can't be part of the transaction; write `tx.owner_of`")]
+    PlainLookUp,
+}
+
+/// Another owner has [claimed](crate::transactions::Transaction::claim) the value.
+///
+/// `?` makes it an [`HttpError`](crate::web::HttpError) with the status 409. In your own enum, give it a variant
+/// such as `Taken(#[from] Taken)`.
+// It doesn't convert into `MethodError`, whose status is 500.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
+#[error("this {} is taken", Shown(.kind))]
+pub struct Taken {
+    kind: Box<str>,
+}
+
+impl Taken {
+    pub(crate) fn new(kind: &str) -> Self {
+        Self { kind: kind.into() }
+    }
+
+    /// The kind of the value, such as `e-mail`.
+    pub fn kind(&self) -> &str {
+        &self.kind
+    }
 }

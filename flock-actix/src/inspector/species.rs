@@ -56,7 +56,7 @@ impl Windows {
         let handled = |(name, handled): (&str, _)| {
             (name.into(), CallFigures { handled, ..Default::default() })
         };
-        for species in flock.plane().all_species() {
+        for species in flock.plane().shown_species() {
             let id = SpeciesId::of(species.name);
             let birds = census.birds.iter().filter(|((its, _), _)| *its == id);
             let figures = Species {

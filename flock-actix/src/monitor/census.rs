@@ -38,7 +38,7 @@ impl Census {
         mut visit: impl FnMut(&BirdEntry, &mut State),
     ) -> Option<Self> {
         let (mut census, view) = (Self::default(), flock.plane().view());
-        let ids: Vec<_> = flock.plane().all_species().map(|it| SpeciesId::of(it.name)).collect();
+        let ids: Vec<_> = flock.plane().hosted_species().map(|it| SpeciesId::of(it.name)).collect();
         for entry in flock.plane().table.entries() {
             entry.with(|state| {
                 census.queued += state.inbox.len();

@@ -375,7 +375,7 @@ impl Flock {
         let refusals = directory.map(|it| lock(&it.standing).refusals()).unwrap_or_default();
         let is_refused = !refusals.is_empty();
         let withheld = status.withheld.iter().filter_map(|id| plane.species(*id));
-        let species: Vec<_> = withheld.map(|it| it.shown_as).collect();
+        let species: Vec<_> = withheld.filter(|it| !it.is_built_in).map(|it| it.shown_as).collect();
         let has_lost_store = !species.is_empty();
         let problems = [
             (!alive).then_some(Problem::Stuck),
@@ -403,7 +403,7 @@ impl Flock {
                 reason,
             });
         }
-        for (species, birds) in plane.all_species().map(|it| (it.shown_as, it.outage.birds())) {
+        for (species, birds) in plane.hosted_species().map(|it| (it.shown_as, it.outage.birds())) {
             problems.extend((birds > 0).then_some(Problem::HatchesFail { species, birds }));
         }
         for (species, field, last) in plane.dropped_fields.all() {

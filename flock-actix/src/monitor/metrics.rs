@@ -157,7 +157,7 @@ fn calls(out: &mut Writer<'_>, plane: &DataPlane) -> fmt::Result {
     let rows = kinds.iter().map(|(kind, calls)| (*kind, calls.all_times()));
     let help = "Durations of calls for each message, sampled.";
     out.coarse_histograms("message_seconds", help, ["species", "message"], rows)?;
-    let rows = plane.all_species().flat_map(|species| {
+    let rows = plane.shown_species().flat_map(|species| {
         species.handled.all().map(|(message, count)| ([species.shown_as, message], count))
     });
     let help = "Messages of all kinds that this nest's birds have taken.";
@@ -234,7 +234,7 @@ fn store(out: &mut Writer<'_>, storage: &Storage) -> fmt::Result {
 
 fn birds(out: &mut Writer<'_>, plane: &DataPlane, census: &Census) -> fmt::Result {
     let (mut birds, mut restarts) = (SortedMap::new(), Vec::new());
-    for species in plane.all_species() {
+    for species in plane.shown_species() {
         for state in ["hatching", "retrying", "running", "ending", "grounded", "asleep"] {
             let count = census.birds.get(&(SpeciesId::of(species.name), state));
             birds.insert([species.shown_as, state], count.copied().unwrap_or(0));
@@ -253,7 +253,7 @@ fn birds(out: &mut Writer<'_>, plane: &DataPlane, census: &Census) -> fmt::Resul
     out.gauge("owned_names", "Birds that belong on this nest.", census.owned)?;
     out.gauge("unplaced_birds", "Birds for which no nest is eligible.", census.unplaced)?;
     out.counters("restarts", "Restarts of birds.", ["species", "cause"], restarts)?;
-    let rows = plane.all_species().map(|it| ([it.shown_as], plane.failed_hatches_of(it.name)));
+    let rows = plane.shown_species().map(|it| ([it.shown_as], plane.failed_hatches_of(it.name)));
     out.counters("failed_hatches", "Failed hatches that aren't retried.", ["species"], rows)?;
     let rows = [(["inbox"], census.queued), (["routing"], plane.parked_messages())];
     out.gauges("queued_messages", "Messages that wait on this nest.", ["queue"], rows)

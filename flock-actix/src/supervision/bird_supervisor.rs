@@ -75,6 +75,7 @@ pub(crate) fn species<B: Bird>() -> Species {
         shown_as: B::SHOWN_AS,
         also_stored_as: B::ALSO_STORED_AS,
         prefix: B::ID_PREFIX,
+        is_built_in: false,
         fenced: B::FENCED,
         rehatches: B::REHATCHES,
         fields: handlers.fields,

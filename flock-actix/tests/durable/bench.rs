@@ -1,6 +1,6 @@
 //! The flock and the store that the tests run on.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -71,6 +71,8 @@ pub(crate) struct Valve {
     pub(crate) locked: Arc<Mutex<Option<&'static str>>>,
     /// How many commits that lock has refused.
     locked_out: Arc<AtomicUsize>,
+    /// Whether nests can't renew their rows, and so take the store for lost.
+    pub(crate) refuses_nests: Arc<AtomicBool>,
     /// The name of each row that was asked for.
     pub(crate) loaded: Arc<Mutex<Vec<BirdName>>>,
     /// How often nests have asked for due rows.
@@ -262,6 +264,9 @@ impl Store for Valve {
     }
 
     fn announce<'a>(&'a self, flock: &'a str, nest: &'a NestRow) -> StoreFuture<'a, ()> {
+        if self.refuses_nests.load(Ordering::SeqCst) {
+            return Box::pin(std::future::pending());
+        }
         self.memory.announce(flock, nest)
     }
 

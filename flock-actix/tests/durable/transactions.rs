@@ -2,6 +2,7 @@
 //!
 //! - `purse`: the birds of these tests.
 //! - `together`: what commits, what is undone, and keys.
+//! - `claims`: unique values.
 //! - `waits`: nothing hangs. `mistakes`: what is refused.
 //! - `escapes`: nothing gets past an undoing, an erasure or a restore.
 //! - `neighbours`: one bird's trouble spares the others. `blame`: whose time counts.
@@ -10,6 +11,7 @@
 //! - `found`: birds that weren't named. `misses`: such birds when they aren't free.
 
 mod blame;
+mod claims;
 mod crowds;
 mod culprits;
 mod escapes;

@@ -1,6 +1,7 @@
 //! The stores, through the trait `Store`: what all of them promise, and what is particular to SQLite.
 
 mod bounds;
+mod claims;
 mod conformance;
 mod format_2;
 mod format_3;

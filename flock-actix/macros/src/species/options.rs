@@ -196,9 +196,14 @@ fn read_list<T: Parse>(input: ParseStream<'_>) -> Result<Vec<T>> {
 fn read_name(input: ParseStream<'_>) -> Result<LitStr> {
     let name: LitStr = input.parse()?;
     let text = name.value();
+    // Not for users: Flock's own species are written as `"flock.name" in crate`.
+    let is_built_in = input.parse::<Option<Token![in]>>()?.is_some();
+    if is_built_in {
+        input.parse::<Token![crate]>()?;
+    }
     if !(1..=MAX_NAME_BYTES).contains(&text.len()) || text.contains(char::is_control) {
         refuse(name, format!("use 1 to {MAX_NAME_BYTES} bytes and no control characters"))
-    } else if text.starts_with("flock.") {
+    } else if text.starts_with("flock.") && !is_built_in {
         refuse(name, "wire names that begin with `flock.` are Flock's own; choose another")
     } else {
         Ok(name)

@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use flock_proto::{NestName, SpeciesId};
 
-use crate::delivery::species::Sleep;
+use crate::delivery::species::{Sleep, Species};
 use crate::durable::reminders::declared;
+use crate::durable::unique_values::bird::{self as claim, Claim};
 use crate::memory::{self, DURABLE_IDLE_TIME};
+use crate::supervision::bird_supervisor::species;
 use crate::{Bird, Builder, StartError};
 
 impl Builder {
@@ -125,6 +127,21 @@ impl Builder {
         }
         self.hosting.species = self.species.iter().map(|(id, it)| (*id, it.rules)).collect();
         Ok(())
+    }
+
+    /// Adds the species of claims, if this nest runs durable birds anyway. Any other nest would get new duties.
+    pub(super) fn host_claims(&mut self) {
+        let has_labels =
+            |it: &Species| it.rules.labels.iter().all(|it| self.hosting.labels.contains(*it));
+        let runs_durable_birds = self.species.values().any(|it| it.rules.durable && has_labels(it));
+        let mut claims = Species { is_built_in: true, ..species::<Claim>() };
+        claims.rules.idle_after = Some(claim::IDLE_TIME);
+        let id = SpeciesId::of(claims.name);
+        if runs_durable_birds && !self.species.contains_key(&id) {
+            self.hosting.species.insert(id, claims.rules);
+            self.species.insert(id, claims);
+            self.launchers.add::<Claim>();
+        }
     }
 
     pub(super) fn check_schedules(&self) -> Result<(), StartError> {

@@ -12,6 +12,7 @@ use crate::delivery::species::Species;
 use crate::directory::{Directory, row_id};
 use crate::durable::format::record;
 use crate::durable::jobs::pauses;
+use crate::durable::unique_values::bird::Claim;
 use crate::runtime::threads::Executors;
 use crate::store::ddl::Wanted;
 use crate::store::{NestRow, Store, StoreError, StoreErrorKind, StoreSource};
@@ -130,7 +131,8 @@ impl Builder {
     }
 
     pub(super) fn readers(&self) -> Vec<Reader> {
-        self.readers.iter().map(|of| of(&self.settings.allow_renames)).collect()
+        let own = self.readers.iter().map(|of| of(&self.settings.allow_renames));
+        own.chain([Reader::of_built_in::<Claim>()]).collect()
     }
 
     /// Sets the store if the nest needs one and has none.

@@ -16,6 +16,9 @@ pub(crate) enum Pattern {
     /// A map or a log.
     Unused(KeySpace),
     NoCopies,
+    UnclaimedValue {
+        kind: &'static str,
+    },
     UnlistedFollowers,
     /// With the wire name of the reminder's message, if it has a value.
     HandlerAtRisk(Option<String>),

@@ -14,6 +14,8 @@ use crate::bird::field_rules;
 use crate::bird::{Durable, Hears, Wire};
 use crate::calls::request::{Deferred, Outgoing, Unsent};
 use crate::codec::{self, Format};
+use crate::delivery::DataPlane;
+use crate::durable::storage::Storage;
 use crate::durable::transactions::finding::Finder;
 use crate::durable::transactions::limits::{BODY_WITHIN, MAX_BYTES, MAX_CALLS, SHARE_OF_ROUND};
 use crate::durable::transactions::plan::{Named, Plan};
@@ -71,12 +73,7 @@ impl Transaction {
         M: Wire,
     {
         assert!(!lock(&self.0.state).has_returned, "`tx` was used after its transaction had ended");
-        let error = match self.try_call(call).await {
-            Ok(answer) => return answer,
-            Err(error) => error,
-        };
-        self.0.interrupt(error);
-        pending().await
+        self.or_fail(self.try_call(call).await).await
     }
 
     /// Undoes all calls, and leaves the key unused. Use this instead of an `Err` if the client's retry may
@@ -84,6 +81,23 @@ impl Transaction {
     pub async fn abandon(&self) {
         self.0.interrupt(TransactionRefusal::Abandoned.into());
         pending().await
+    }
+
+    /// An error ends the attempt, and this never returns.
+    pub(in crate::durable) async fn or_fail<T>(&self, result: Result<T, CallError>) -> T {
+        match result {
+            Ok(value) => return value,
+            Err(error) => self.0.interrupt(error),
+        }
+        pending().await
+    }
+
+    pub(in crate::durable) fn plane(&self) -> &Arc<DataPlane> {
+        &self.0.plan.plane
+    }
+
+    pub(in crate::durable) fn storage(&self) -> &Storage {
+        &self.0.plan.storage
     }
 
     async fn try_call<B: Hears<M>, M: Wire>(

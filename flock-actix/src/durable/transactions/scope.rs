@@ -24,7 +24,7 @@ pub(super) async fn as_body<T>(
 }
 
 #[inline]
-pub(super) fn refuse_in_body(
+pub(in crate::durable) fn refuse_in_body(
     mistake: impl FnOnce() -> TransactionRefusal,
 ) -> Result<(), TransactionRefusal> {
     MISTAKE.try_with(|first| Err(first.get_or_init(mistake).clone())).unwrap_or(Ok(()))

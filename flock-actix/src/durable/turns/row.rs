@@ -15,10 +15,12 @@ pub(crate) struct RowPart {
     /// Set until a turn creates the row.
     unborn: Option<Box<Unborn>>,
     deletes: bool,
+    vacates: bool,
 }
 
+#[derive(Default)]
 struct Unborn {
-    birth: Birth,
+    birth: Option<Birth>,
     remains: Option<Row>,
     /// Set if `hatch` has learnt that the name has never had a bird: when it asked.
     took_over_at: Option<Time>,
@@ -63,6 +65,12 @@ impl RowPart {
         self.deletes = true;
     }
 
+    /// A turn that ends vacant leaves a deletion marker, and the instance goes on as a bird without a row.
+    /// Only for a bird on demand that has nothing but a state, which this turn resets.
+    pub(crate) const fn set_vacant(&mut self, is_vacant: bool) {
+        self.vacates = is_vacant;
+    }
+
     pub(crate) const fn deletes(&self) -> bool {
         self.deletes
     }
@@ -70,10 +78,10 @@ impl RowPart {
 
 impl Participant for RowPart {
     fn load(bird: &mut Committed) -> Self {
-        let birth = bird.record.birth;
+        let birth = Some(bird.record.birth);
         let unborn = || Unborn { birth, remains: bird.remains.take(), took_over_at: None }.into();
         let unborn = (!bird.has_row).then(unborn);
-        Self { status: Status::Live, unborn, deletes: false }
+        Self { status: Status::Live, unborn, deletes: false, vacates: false }
     }
 
     fn has_changes(&self) -> bool {
@@ -82,7 +90,7 @@ impl Participant for RowPart {
 
     fn seal(&mut self, turn: Turn<'_>, changes: &mut Changes) {
         if let Some(unborn) = self.unborn.take_if(|_| turn.has_changes) {
-            if let Birth::Start(key) = unborn.birth {
+            if let Some(Birth::Start(key)) = unborn.birth {
                 changes.absorb(RequestReceipt::Start(key).changes());
             }
             if let Some(asked_at) = unborn.took_over_at {
@@ -93,6 +101,9 @@ impl Participant for RowPart {
                 changes.absorb(RequestReceipt::TakeOver.changes());
             }
         }
+        if std::mem::take(&mut self.vacates) {
+            self.unborn = Some(Box::default());
+        }
         if std::mem::take(&mut self.deletes) {
             self.status = Status::Deleted;
         }
@@ -100,6 +111,7 @@ impl Participant for RowPart {
 
     fn discard(&mut self) -> Result<(), String> {
         self.deletes = false;
+        self.vacates = false;
         Ok(())
     }
 }
