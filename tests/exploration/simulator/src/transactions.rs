@@ -4,6 +4,7 @@
 //! - `callers`: run operations, and record them.
 //! - `crowds`: many operations on one hot bird.
 //! - `erasures`: birds that are erased while a transaction names them.
+//! - `nicknames`: unique values.
 //! - `random`: the scenario of a seed.
 //! - `stories`: scripts for the windows that random faults rarely hit.
 
@@ -11,6 +12,7 @@ mod callers;
 mod crowds;
 mod erasures;
 mod market;
+mod nicknames;
 mod random;
 mod stories;
 

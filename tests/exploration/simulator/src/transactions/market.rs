@@ -12,6 +12,7 @@ use tokio::sync::oneshot::{Receiver, error::TryRecvError};
 use super::TransactionTally;
 use super::callers::{Callers, DEADLINE, Manner};
 use super::erasures::{Erased, Erasure, Visitor};
+use super::nicknames::{self, Player};
 use crate::panics::Watch;
 use crate::post::{Program, Setup};
 use crate::scenario_runner::ScenarioRunner;
@@ -25,7 +26,10 @@ pub(super) const FRONT: &str = "anna";
 
 pub(super) fn with_species(nest: Builder) -> Builder {
     // No number of intended panics may ground a bird.
-    transactions::add_to(nest).species::<Visitor>().restarts(1000, Duration::from_secs(1))
+    transactions::add_to(nest)
+        .species::<Visitor>()
+        .species::<Player>()
+        .restarts(1000, Duration::from_secs(1))
 }
 
 pub(super) struct Market<'a> {
@@ -112,6 +116,13 @@ impl Market<'_> {
     pub(super) fn erase(&mut self, host: usize, erasure: Erasure) {
         let erased = self.erased.clone();
         let run = async move |nest| erased.run(&nest, erasure).await;
+        self.running.push(self.world.posts[host].ask(run));
+    }
+
+    pub(super) fn change_nickname(&mut self) {
+        let Some(host) = self.world.some_up() else { return };
+        let random = self.world.rng.next_u64();
+        let run = async move |nest| nicknames::change(nest, random).await;
         self.running.push(self.world.posts[host].ask(run));
     }
 

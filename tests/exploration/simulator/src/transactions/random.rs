@@ -9,6 +9,7 @@ use super::TransactionTally;
 use super::callers::Manner;
 use super::erasures::Erasure;
 use super::market::{FRONT, Market, with_species};
+use super::nicknames;
 use crate::post::{Post, Stage};
 use crate::rest::PATIENCE;
 use crate::{ScenarioResult, ledger};
@@ -45,6 +46,7 @@ impl Market<'_> {
         }
         for _ in 0..steps {
             self.operate();
+            self.change_nickname();
             // A short pause, so that the fault meets the operation.
             self.pause(60);
             match self.world.rng.below(100) {
@@ -86,6 +88,7 @@ impl Market<'_> {
         self.world.wait_for_members()?;
         self.wait_for_callers()?;
         self.world.run(FROZEN);
+        self.world.insist("L20", nicknames::check)?;
         self.cross_transfers()
     }
 
