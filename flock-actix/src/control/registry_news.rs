@@ -1,11 +1,9 @@
 //! Tells other threads that a bird may have fallen asleep or ended, on any nest.
 
+use flock_proto::wire::Frame;
 use flock_proto::{Event, Input};
 
 use crate::runtime::watched::Watched;
-
-/// The second byte of a `Frame::Ops`, in which a nest sends its changes to the registry.
-const OPS: u8 = 21;
 
 /// Counts the news.
 #[derive(Debug, Default)]
@@ -14,8 +12,7 @@ pub(crate) struct RegistryNews(Watched<u64>);
 impl RegistryNews {
     /// Events aren't enough: the core has none for a bird that wakes and sleeps within one frame.
     pub(super) fn on_inputs(&self, inputs: &[Input]) {
-        let has_ops =
-            |it: &Input| matches!(it, Input::Frame { frame, .. } if frame.get(1) == Some(&OPS));
+        let has_ops = |it: &Input| matches!(it, Input::Frame { frame, .. } if Frame::is_ops(frame));
         if inputs.iter().any(has_ops) {
             self.0.change(|count| *count += 1);
         }

@@ -209,6 +209,11 @@ frames! {
 }
 
 impl Frame {
+    /// Whether an encoded frame is a [`Frame::Ops`]. Its body isn't checked.
+    pub const fn is_ops(frame: &[u8]) -> bool {
+        matches!(frame, [_, 21, ..])
+    }
+
     /// Whether a user's request waits for this frame, and a duplicate of the frame does no harm.
     /// The first attempt of a request doesn't count, because a quiet link is usually just idle.
     pub(crate) fn holds_up_a_request(&self) -> bool {
