@@ -166,7 +166,8 @@ pub enum StartError {
     MissingSpecies(&'static str),
     /// A species is durable, but the nest has no store.
     #[error(
-        "the species {0:?} is durable, but the nest has no store; set one with `.store(\"sqlite:flock.db\")`"
+        "the species {0:?} is durable, but the nest has no store; set one with `.store(\"sqlite:flock.db\")`, \
+         or let `.settings(Settings::from_env()?)` read FLOCK_STORE"
     )]
     NoStore(&'static str),
     /// A species needs a [capability](crate::store::Capabilities) that the store hasn't declared.
