@@ -74,7 +74,6 @@ pub(crate) struct Directory {
     is_withdrawn: tokio::sync::Mutex<bool>,
     /// The last reading that succeeded.
     listing: Mutex<Arc<Listing>>,
-    /// The names of the other members of the flock.
     members: Mutex<Vec<NestName>>,
     /// When members have lately gone, and the ids of their rows if these were known.
     departures: Mutex<Vec<(Instant, Option<u64>)>>,

@@ -124,7 +124,6 @@ impl Feeds {
         Self { storage, ..Self::default() }
     }
 
-    /// Returns the feeds of the nest that has this data plane.
     #[inline]
     pub(crate) fn of(plane: &DataPlane) -> &Self {
         let service: &dyn Any = &*plane.service;

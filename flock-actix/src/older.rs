@@ -57,7 +57,6 @@ pub(crate) fn may_include_0_1_0(view: &View) -> bool {
     !view.has_profiles()
 }
 
-/// Whether every member can read payloads in the extended format.
 pub(crate) fn all_read_extended(view: &View) -> bool {
     view.features().has(Features::PAYLOADS_2)
 }

@@ -78,8 +78,6 @@ pub(crate) fn call(bird: &BirdName, species: &str, message_type: &str) -> Span {
     )
 }
 
-/// Creates the span for a cast (a one-way message). Returns it as the parent for the handler's
-/// span.
 #[cold]
 pub(crate) fn cast(bird: &BirdName, species: &str, message_type: &str) -> Option<Parent> {
     let bird = bird.as_str();

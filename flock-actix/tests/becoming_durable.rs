@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 use crate::common::{PATIENCE, seed, up, wait_until};
 use crate::directory::refusal;
 
-/// Asks a bird whether it is of the durable build.
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "bool")]
 struct IsDurable;
@@ -82,7 +81,6 @@ async fn is_durable(nest: &Flock, room: usize) -> Result<bool, CallError> {
     }
 }
 
-/// Calls all rooms, and returns those that answered from the durable build.
 async fn durable_rooms(nest: &Flock) -> BTreeSet<usize> {
     let mut rooms = BTreeSet::new();
     for room in 0..ROOMS {

@@ -9,7 +9,6 @@ use flock_actix::testing::TestFlock;
 use flock_actix::{Bird, BirdRef, CallError, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
-/// Starts a bird on nest 0, and returns one `BirdRef` to it from each nest.
 async fn seen_from_both(flock: &TestFlock) -> [BirdRef<Counter>; 2] {
     let (name, here) = start_on::<Counter>(flock, 0, || 0).await;
     [here, counter(flock.nest(1), &name)]

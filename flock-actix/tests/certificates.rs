@@ -327,7 +327,6 @@ fn certificates_and_keys_are_read_in_all_pem_variants_and_errors_name_other_form
     assert!(read().expect_err("no passphrase").to_string().contains("encrypted"));
 }
 
-/// Runs the commands from the documentation without changes.
 #[tokio::test]
 #[ignore = "needs openssl"]
 async fn the_openssl_commands_in_the_documentation_make_working_certificates() {

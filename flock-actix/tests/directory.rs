@@ -18,7 +18,6 @@ pub(crate) fn nest(name: &str, store: &MemoryStore) -> Builder {
     lone(FLOCK).name(name).store(store.clone())
 }
 
-/// Returns the text of the error with which this nest fails to join.
 pub(crate) async fn refusal(nest: Builder) -> String {
     match in_time(nest.join()).await {
         Err(error @ StartError::NotJoined { .. }) => error.to_string(),

@@ -50,7 +50,6 @@ fn note(name: &str, nest: &str, event: BirdEvent) {
     LOG.lock().unwrap_or_else(PoisonError::into_inner).push((name.into(), nest.into(), event));
 }
 
-/// The events of this bird in `LOG`, each with its position there.
 fn history(name: &str) -> Vec<(usize, String, BirdEvent)> {
     let log = LOG.lock().unwrap_or_else(PoisonError::into_inner);
     let of = |(at, (bird, nest, event)): (usize, &(String, String, BirdEvent))| {
@@ -59,7 +58,6 @@ fn history(name: &str) -> Vec<(usize, String, BirdEvent)> {
     log.iter().enumerate().filter_map(of).collect()
 }
 
-/// The index in `LOG` of the first event that matches the bird's `name`, `nest` and `what`.
 fn position(name: &str, nest: &str, what: impl Fn(BirdEvent) -> bool) -> Option<usize> {
     history(name).into_iter().find(|(_, on, event)| on == nest && what(*event)).map(|(at, ..)| at)
 }
@@ -145,7 +143,6 @@ const LONG: Duration = Duration::from_secs(5);
 /// A duration that is longer than any test.
 const FOR_EVER: Duration = Duration::from_secs(3600);
 
-/// Starts two nests. `finish` sets their `drain_timeout`, and `leave` sets their `leave_timeout`.
 async fn two(finish: Duration, leave: Duration) -> TestFlock {
     let nest = move |nest: flock_actix::Builder| {
         nest.species::<Slow>().species::<Counter>().drain_timeout(finish).leave_timeout(leave)

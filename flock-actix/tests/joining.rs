@@ -19,7 +19,6 @@ fn closed_port() -> String {
     free_address().to_string()
 }
 
-/// Expects [`StartError::NotJoined`], and returns its failed seeds and its error message.
 #[track_caller]
 fn not_joined(joined: Result<Flock, StartError>) -> (Vec<String>, String) {
     let error = joined.expect_err("it must not be up");

@@ -21,7 +21,6 @@ impl Journal {
         self.lines.lock().expect("no panic under the lock").push(line.into());
     }
 
-    /// The lines that begin with `prefix`, in order.
     pub(crate) fn lines(&self, prefix: &str) -> Vec<String> {
         let lines = self.lines.lock().expect("no panic under the lock");
         lines.iter().filter(|line| line.starts_with(prefix)).cloned().collect()

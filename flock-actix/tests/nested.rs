@@ -60,7 +60,6 @@ fn childless() -> Plan {
     Plan { children: Vec::new(), patience: PATIENCE }
 }
 
-/// A plan for three generations: parent, child and grandchild.
 fn three_deep(name: &str) -> Plan {
     let child = Plan { children: vec![(format!("{name}-c-c"), childless())], ..childless() };
     Plan { children: vec![(format!("{name}-c"), child)], ..childless() }

@@ -5,7 +5,6 @@ use crate::gated::*;
 use flock_actix::BirdRef;
 use flock_actix::testing::TestFlock;
 
-/// A reference from nest 1 to a bird on nest 0.
 async fn afar(flock: &TestFlock) -> BirdRef<Gated> {
     let (name, _) = start_on::<Gated>(flock, 0, || ()).await;
     flock.nest(1).bird(&name).expect("a name")

@@ -18,7 +18,6 @@ use crate::common::{Add, Retire, wait_until};
 
 pub(crate) const SOON: Duration = Duration::from_millis(40);
 pub(crate) const NEVER: Duration = Duration::MAX;
-/// The ID of the room that sets a reminder in `hatch`.
 pub(crate) const SETS_A_REMINDER: u32 = 9000;
 
 /// What the rooms of one test share.

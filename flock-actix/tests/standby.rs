@@ -276,7 +276,6 @@ async fn look(nest: &Flock, name: &str) -> (u64, String, String) {
     answered(|| ledger(nest, name).send(Look)).await
 }
 
-/// The total number of standby copies on all nests.
 async fn copies(flock: &TestFlock) -> u64 {
     let mut copies = 0;
     for nest in flock.nests() {

@@ -16,7 +16,6 @@ async fn mad_birds(nests: usize) -> TestFlock {
     TestFlock::with(nests, describe).await
 }
 
-/// Starts a bird with this fault on nest 0. Returns its name, and references to it from both nests.
 async fn mad(flock: &TestFlock, fault: Fault) -> (String, [BirdRef<Mad>; 2]) {
     let (name, here) = start_on::<Mad>(flock, 0, || fault).await;
     let there = flock.nest(1).bird(&name).expect("a name");

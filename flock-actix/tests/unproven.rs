@@ -67,7 +67,6 @@ async fn write(nest: &Flock, store: &MemoryStore) -> usize {
     answered.len()
 }
 
-/// Starts a nest while `store` is away for 1.5 s.
 async fn start_during_a_stall(nest: Builder, store: &MemoryStore) -> Flock {
     store.set_away(true);
     let back = async {

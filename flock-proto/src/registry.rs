@@ -189,7 +189,6 @@ impl Registry {
         self.winner_at(name.hash64(), name)
     }
 
-    /// Like [`Registry::winner`], for a caller that already has the name's hash.
     pub(crate) fn winner_at(&self, hash: u64, name: &BirdName) -> Option<Record> {
         self.winning(hash, name).map(Record::from)
     }
@@ -212,7 +211,6 @@ impl Registry {
         self.winning(hash, name).map(|entry| Needs::new(entry.species, entry.args))
     }
 
-    /// Whether the bird of this name is marked as being stopped.
     pub(crate) fn is_stopping(&self, hash: u64, name: &BirdName) -> bool {
         self.winning(hash, name).is_some_and(|entry| entry.is_stopping())
     }
@@ -253,7 +251,6 @@ impl Registry {
         self.first_records_in(hashes).map(|entry| BirdName::trusted(entry.name))
     }
 
-    /// Iterates over the birds in this hash range: the hash of the name, and what the bird needs.
     pub(crate) fn needs_in(
         &self,
         hashes: RangeInclusive<u64>,

@@ -12,7 +12,6 @@ fn bird(nests: &mut Direct) -> (BirdName, Fence) {
     (name, hatch(nests))
 }
 
-/// Lets the waiting bird hatch and returns its fencing token.
 fn hatch(nests: &mut Direct) -> Fence {
     let fence = nests.hatching.first().expect("a bird is to hatch").2;
     nests.hatch();

@@ -13,7 +13,6 @@ use crate::seeds::seeded;
 
 const SEEDS: u64 = 20;
 
-/// The answer to each request, by the bird's name.
 fn ends(world: &World, reqs: &[ReqId], names: &[BirdName]) -> BTreeMap<BirdName, Option<Answer>> {
     let end = |(req, name): (&ReqId, &BirdName)| (name.clone(), world.answers.get(req).cloned());
     reqs.iter().zip(names).map(end).collect()
@@ -58,7 +57,6 @@ fn check_lives(world: &World, ends: &BTreeMap<BirdName, Option<Answer>>, seed: u
     assert_eq!(world.broken(), None, "seed {seed}");
 }
 
-/// Checks that each of these start requests was executed, and that its bird runs accordingly.
 fn check_all_executed(world: &World, reqs: &[ReqId], birds: &[BirdName], seed: u64) {
     let ends = ends(world, reqs, birds);
     assert!(ends.values().all(|end| started_or_unhatched(end.as_ref())), "seed {seed}: {ends:?}");

@@ -24,7 +24,6 @@ fn joiner(seeds: &[&str], config: Config) -> Nest {
     Nest::new(me, config, 1, START)
 }
 
-/// Runs a nest from this time on, and returns how long it takes to form a flock.
 fn forms_after(mut nest: Nest, from: Time) -> Duration {
     let mut now = from;
     while nest.state() == NestState::Joining {

@@ -19,8 +19,6 @@ fn paced(seed: u64, config: Config) -> World {
     World::with(seed, Config { moves_at_once: 2, ..config })
 }
 
-/// Returns what the nest on `seen_by` knows about the nest on `host`: that member's entry in its
-/// view.
 fn member(world: &World, seen_by: usize, host: usize) -> Member {
     let view = world.nest(seen_by).expect("the host runs a nest").view();
     let id = world.nest(host).expect("the host runs a nest").id();

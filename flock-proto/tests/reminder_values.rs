@@ -37,7 +37,6 @@ fn join(world: &mut World, lacks_values: bool) -> usize {
     host
 }
 
-/// The value of each of the bird's reminders, as this host has them.
 fn values(world: &World, host: usize, bird: &BirdName) -> Vec<Option<Bytes>> {
     let all = world.nest(host).expect("a nest").reminders_of(bird);
     all.into_iter().map(|it| it.value.map(|it| it.bytes)).collect()

@@ -9,7 +9,6 @@ use flock_proto::{Answer, BirdName, Input, ReqId, Why};
 
 use crate::direct::{Direct, SPECIES};
 
-/// Sends start requests for these birds, as a user on nest `by`.
 fn start(flock: &mut Direct, by: usize, birds: &[BirdName], or_get: bool) -> Vec<(usize, ReqId)> {
     let deadline = flock.now + Duration::from_secs(9);
     let ask = |name: &BirdName| {
@@ -25,7 +24,6 @@ fn start(flock: &mut Direct, by: usize, birds: &[BirdName], or_get: bool) -> Vec
     asked
 }
 
-/// Sends stop requests for these birds, as a user on nest `by`.
 fn stop(flock: &mut Direct, by: usize, birds: &[BirdName]) -> Vec<(usize, ReqId)> {
     let deadline = flock.now + Duration::from_secs(9);
     let ask = |name: &BirdName| {

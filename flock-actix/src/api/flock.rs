@@ -220,7 +220,6 @@ impl Flock {
         }
     }
 
-    /// Converts an answer that isn't a success into an error.
     pub(crate) fn refusal(&self, answer: Answer) -> RequestError {
         match answer {
             Answer::AlreadyExists { species, nest } => {

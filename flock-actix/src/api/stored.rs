@@ -250,7 +250,6 @@ impl Flock {
         outcomes
     }
 
-    /// Stops the bird that has this name in the registry.
     pub(crate) async fn stop_registered(
         &self,
         name: BirdName,

@@ -39,7 +39,6 @@ pub(crate) trait AnyActor {
     fn run_alone(&mut self, script: Script);
 }
 
-/// What one poll of an actor has come to.
 pub(crate) enum Polled {
     Runs,
     /// The actor has stopped itself. A panic in its `stopped()` is no crash.
@@ -57,7 +56,6 @@ pub(crate) enum Fired {
     Method(Option<String>),
 }
 
-/// Polls for the result of a reminder's handler.
 pub(crate) type PollResult = Box<dyn FnMut(&mut Context<'_>) -> Poll<Result<(), NotHandled>>>;
 
 /// Why a reminder wasn't handled.

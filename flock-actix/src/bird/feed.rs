@@ -243,7 +243,6 @@ impl<B: Publishes> Feed<B> {
         self.publisher.take(Step::Restart, || self.end_of_turn());
     }
 
-    /// Encodes an event, and counts it as published or refused.
     fn encode(&self, event: &B::Event) -> Result<Bytes, PublishError> {
         let counts = &Feeds::of(self.publisher.plane()).counts;
         let event = match encode_value(B::SPECIES, event) {

@@ -155,7 +155,6 @@ impl<B: Actor<Context = Context<B>>> fmt::Debug for MessageHandler<B> {
     }
 }
 
-/// The messages that the species `B` accepts.
 pub(crate) const fn of<B: Bird>() -> &'static Handlers {
     &const {
         Handlers {
@@ -317,7 +316,6 @@ fn call_handler<B: Hears<M>, M: Wire>(
     activity::handling(B::ID, || B::handle(bird, message, ctx))
 }
 
-/// Excuses a crash in the handler of a reminder.
 #[inline]
 fn excuse_if(is_reminder: bool, shared: &Shared) -> Option<Excuse> {
     is_reminder.then(|| shared.in_flight().excuses.begin())

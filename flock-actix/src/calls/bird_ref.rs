@@ -26,7 +26,6 @@ pub struct BirdRef<B> {
 }
 
 impl<B> BirdRef<B> {
-    /// Makes a reference to the bird of this name.
     pub(crate) fn find(name: &str, home: &Arc<DataPlane>) -> Result<Self, NameError> {
         // Names in the bird table have already been validated.
         Ok(match home.table.find(name, hash64(name)) {

@@ -46,7 +46,6 @@ pub(super) fn route_of(plane: &DataPlane, to: &Target) -> CallRoute {
     if is_remote { CallRoute::Remote } else { CallRoute::Local }
 }
 
-/// Records a failed call.
 #[cold]
 pub(super) fn failed(
     to: &Target,

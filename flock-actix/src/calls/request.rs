@@ -195,7 +195,6 @@ pub(crate) enum Deferred<T, R> {
 }
 
 impl<T, R> Deferred<T, R> {
-    /// Sends the call, unless it was already sent. Returns the future for its answer.
     pub(super) fn at_once(self, send: impl FnOnce(T) -> Reply<R>) -> Reply<R> {
         match self {
             Self::Unsent(call) => call.map_or_else(|| Reply::failed(CallError::Interrupted), send),

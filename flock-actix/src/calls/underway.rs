@@ -78,7 +78,6 @@ impl Underway {
         Self { to: None, callee, id: CallId::default(), route: CallRoute::Remote, extras: None }
     }
 
-    /// Registers the call as pending and sends it.
     #[inline]
     pub(super) fn send(&mut self, call: NewCall, letter: &mut dyn Letter) -> Result<(), CallError> {
         if spans::are_on() {

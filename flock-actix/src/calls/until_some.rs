@@ -177,7 +177,6 @@ impl<T> fmt::Debug for UntilSome<T> {
     }
 }
 
-/// A wait that has begun.
 struct Waiting<'a> {
     wait: &'a Wait,
     plane: &'a Arc<DataPlane>,

@@ -6,7 +6,6 @@ use std::fmt::{self, Display, Write};
 /// Starts an escape sequence. MessagePack never uses this byte. The next byte is one of the
 /// constants below.
 pub(super) const ESCAPE: u8 = 0xc1;
-/// Starts a payload in the extended format.
 pub(super) const EXTENDED: u8 = 2;
 /// Wraps the next value in `Some`. Needed for values such as `Some(None)`, which would otherwise be
 /// decoded as `None`.
@@ -54,7 +53,6 @@ pub(crate) fn is_readable(format: Format, payload: &[u8]) -> bool {
     format == Format::Extended || Format::of(payload) == Format::Plain
 }
 
-/// The nesting depth of a value.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Depth {
     /// The number of lists and maps around the value.
@@ -69,7 +67,6 @@ impl Depth {
     const MAX_LEVELS: u8 = 128;
     const MAX_SOMES: u16 = 256;
 
-    /// Returns the nesting depth after entering a list or map.
     #[inline]
     pub(super) fn in_list(self) -> Result<Self, Error> {
         match self.levels {
@@ -82,7 +79,6 @@ impl Depth {
         self.levels
     }
 
-    /// Returns the nesting depth after entering a `Some`.
     #[inline]
     pub(super) fn in_some(self) -> Result<Self, Error> {
         match self.somes {

@@ -77,7 +77,6 @@ fn are_alike(one: &dyn Value, other: &dyn Value) -> Result<bool, String> {
     Ok(sorted(one)? == sorted(other)?)
 }
 
-/// Encodes the arguments of a bird of this species.
 pub(crate) fn encode_args(
     species: &str,
     latest: Format,

@@ -261,7 +261,6 @@ struct Reader<'r, 'de> {
 }
 
 impl<'de> Reader<'_, 'de> {
-    /// Decodes any value.
     #[inline]
     fn any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.input.head() {
@@ -287,7 +286,6 @@ impl<'de> Reader<'_, 'de> {
         self.any(visitor)
     }
 
-    /// Decodes the value that starts with `head`.
     #[inline]
     fn visit<V: Visitor<'de>>(self, head: Head<'de>, visitor: V) -> Result<V::Value, Error> {
         match head {

@@ -42,7 +42,6 @@ impl TypeVersion {
     }
 }
 
-/// The version of exactly this type, if it has one.
 pub(crate) fn own_version<T: 'static>() -> Option<u32> {
     version_by_id(TypeId::of::<T>())
 }
@@ -77,7 +76,6 @@ pub(crate) const fn split_version(bytes: &[u8]) -> (u32, &[u8]) {
     }
 }
 
-/// Fails if the value or a part of it has a version.
 pub(crate) fn refuse_versions<T: Serialize>(value: &T) -> Result<(), String> {
     search(value, None)
 }
@@ -89,7 +87,6 @@ pub(crate) fn refuse_version_of<T>() -> Result<(), String> {
     refuse(search.found)
 }
 
-/// Fails if a part of the value has a version.
 pub(crate) fn refuse_inner_versions<T: Serialize + 'static>(value: &T) -> Result<(), String> {
     search(value, own_version::<T>().and(Some(type_name::<T>())))
 }

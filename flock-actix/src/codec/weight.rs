@@ -22,7 +22,6 @@ fn weigh_parts(value: &dyn Walkable<Sum>) -> usize {
     bytes + bytes / 4
 }
 
-/// What an allocator takes for this many bytes.
 fn allocation(bytes: usize) -> usize {
     if bytes == 0 { 0 } else { (bytes + 8).next_multiple_of(16).max(32) }
 }

@@ -207,7 +207,6 @@ fn is_unordered(type_name: &str) -> bool {
 pub(crate) struct Writer<'w> {
     output: &'w mut Output,
     depth: Depth,
-    /// Whether the value is an element of a byte list.
     in_byte_list: bool,
 }
 
@@ -480,7 +479,6 @@ impl<'w> Serializer for Writer<'w> {
 }
 
 impl Output {
-    /// Returns the depth within a list or map that begins at `depth`.
     #[inline]
     fn enter(&mut self, depth: Depth) -> Result<Depth, Error> {
         depth.in_list().inspect(|it| self.notes.levels = self.notes.levels.max(it.levels()))

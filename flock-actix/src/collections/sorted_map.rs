@@ -206,7 +206,6 @@ impl<K: Ord, V> SortedMap<K, V> {
         Entry { map: self, key }
     }
 
-    /// The last entry whose key is at most `key`.
     pub(crate) fn last_up_to(&self, key: &K) -> Option<(&K, &V)> {
         let (key, value) = match self.find(key) {
             Ok(Place { chunk, index }) => &self.chunks[chunk][index],

@@ -54,7 +54,6 @@ pub(crate) struct Core {
 /// in batches is cheaper.
 #[derive(Default)]
 struct Inbox {
-    /// The messages, each with the time at which it was sent.
     messages: VecDeque<(Time, CoreMessage)>,
     bytes: usize,
     closed: bool,
@@ -71,7 +70,6 @@ pub(crate) enum CoreMessage {
 
 type MakeInputs = Box<dyn FnOnce(ReqId, &mut Vec<Input>) + Send>;
 
-/// Requests to the nest's core that are sent together.
 pub(crate) struct RequestBatch {
     pub(crate) count: usize,
     /// Builds the core's input for each request. It receives the id of the first request, and

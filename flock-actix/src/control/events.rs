@@ -168,7 +168,6 @@ impl Hub {
 #[derive(Debug)]
 pub struct Events {
     hub: Arc<Hub>,
-    /// The number of the next event to read.
     next: u64,
     lost: u64,
 }

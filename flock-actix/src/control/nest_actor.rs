@@ -65,7 +65,6 @@ pub(crate) struct NestActor {
     lost: ([u64; 2], Time),
     /// A copy of `Status::has_settled`, which can be read without the lock.
     has_settled: bool,
-    /// The tracing span of each bird that is moving to another nest.
     moves: SortedMap<BirdName, tracing::Span>,
 }
 
@@ -113,7 +112,6 @@ impl NestActor {
         Some(watch)
     }
 
-    /// Processes the next part of the core's queue.
     fn process_queue(&mut self, ctx: &mut Context<Self>) {
         let (messages, more) = self.core.take_messages();
         let mut inputs = Vec::with_capacity(messages.len());
@@ -399,7 +397,6 @@ impl NestActor {
         self.timer = Some((deadline, timer));
     }
 
-    /// Informs the core if the system's clock has been changed.
     fn check_system_clock(&mut self, ctx: &mut Context<Self>) {
         let ahead = self.plane.settings.system_clock.read().ahead_of(self.plane.now());
         if ahead.abs_diff(self.system_ahead) >= MIN_CLOCK_CHANGE {

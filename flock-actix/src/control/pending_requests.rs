@@ -56,7 +56,6 @@ impl PendingRequests {
         batch.unsent.push((batch.first_index + (req.0 - first.0) as usize, req, answer));
     }
 
-    /// Sends all stored answers to the requesters.
     pub(crate) fn send_answers(&mut self) {
         for first in self.answered.drain(..) {
             let Some(batch) = self.batches.get_mut(&first) else { continue };

@@ -15,7 +15,6 @@ impl Ageing {
         Self(Mutex::new(Some(Vec::new())))
     }
 
-    /// Adds entries, unless the list is closed.
     pub(super) fn add(&self, entries: impl IntoIterator<Item = Arc<BirdEntry>>) {
         if let Some(list) = &mut *lock(&self.0) {
             list.extend(entries);

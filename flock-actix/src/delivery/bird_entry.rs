@@ -81,7 +81,6 @@ pub(crate) struct BirdEntry {
 pub(crate) struct State {
     /// Set when the instance's task has ended. Further commands are then refused.
     pub(super) deaf: bool,
-    /// Whether the instance has taken a message from the mailbox.
     pub(crate) has_taken: bool,
     /// The instance's species, as its position in `DataPlane::hosted_species`. An id would make the entry
     /// larger.
@@ -173,7 +172,6 @@ impl State {
         })
     }
 
-    /// The pending request to hatch the bird again once the current instance has ended.
     pub(crate) fn next(&mut self) -> &mut Option<HatchOrder> {
         &mut self.rare().next
     }
@@ -308,7 +306,6 @@ impl BirdEntry {
         result
     }
 
-    /// Counts a restart for this bird and for its species.
     pub(crate) fn count_restart(&self, cause: Restart, reason: &str) {
         let mut state = lock(&self.state);
         let restarts = &mut state.rare().restarts;

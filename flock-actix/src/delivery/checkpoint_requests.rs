@@ -40,7 +40,6 @@ impl CheckpointRequests {
         told
     }
 
-    /// Requests a checkpoint, and wakes the task that takes checkpoints.
     pub(crate) fn want(&self) {
         let mut asked = lock(&self.0);
         asked.wanted = true;

@@ -8,7 +8,6 @@ use flock_proto::{BirdName, Shown};
 use crate::collections::SortedMap;
 use crate::runtime::lock;
 
-/// The most fields of one species that are remembered.
 const MAX_FIELDS: usize = 32;
 
 /// By the wire name of the species, and by field: the bird that has last hatched without the field.

@@ -31,7 +31,6 @@ struct Failures {
     recent: SortedMap<BirdName, (Time, String)>,
 }
 
-/// The birds of one species whose hatch has failed lately.
 pub(crate) struct RecentFailures {
     pub(crate) species: &'static str,
     pub(crate) birds: usize,
@@ -40,7 +39,6 @@ pub(crate) struct RecentFailures {
 }
 
 impl DataPlane {
-    /// Counts a failed hatch, and reports it unless the bird has failed lately.
     #[cold]
     pub(super) fn report_failed_hatch(&self, species: &'static str, bird: &BirdName, reason: &str) {
         let reason = &reason[..reason.floor_char_boundary(MAX_REASON)];
@@ -51,7 +49,6 @@ impl DataPlane {
         }
     }
 
-    /// How many hatches of a species have failed since the nest started.
     #[cfg(feature = "metrics")]
     pub(crate) fn failed_hatches_of(&self, species: &str) -> u64 {
         lock(&self.failed_hatches.0).get(species).map_or(0, |failures| failures.total)

@@ -42,7 +42,6 @@ pub(crate) enum Unfit {
 }
 
 impl FieldRules {
-    /// The rules on a nest that allows renames for these species.
     pub(crate) fn allowing(self, species: &[String]) -> Self {
         let is_allowed = species.iter().any(|it| it == self.species);
         Self { refuses_renames: self.refuses_renames && !is_allowed, ..self }
@@ -83,7 +82,6 @@ impl Decoder {
         }
     }
 
-    /// A decoder that leaves bird references unbound.
     pub(crate) const fn unbound(rules: FieldRules) -> Self {
         Self { rules, plane: None }
     }

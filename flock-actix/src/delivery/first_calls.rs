@@ -63,7 +63,6 @@ impl DataPlane {
         self.store_for(info).is_some() && !entry.with(|state| state.is_unstored())
     }
 
-    /// Like [`Self::want`], for a bird that isn't in the store.
     pub(super) fn want_unstored(&self, name: BirdName, info: &CallInfo) {
         self.nest
             .submit(self.first_call(&name, info).map_or(Input::Wanted { name }, Input::FirstCall));

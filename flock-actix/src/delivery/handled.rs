@@ -32,7 +32,6 @@ impl Handled {
         }
     }
 
-    /// Counts a message, if it is one of the species.
     #[inline]
     pub(crate) fn count(&self, message: MessageId) {
         let Some(position) = self.ids.iter().position(|id| *id == message) else { return };

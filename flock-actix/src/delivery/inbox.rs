@@ -102,7 +102,6 @@ impl Inbox {
         }
     }
 
-    /// The position of the first message to take.
     pub(super) fn position(&self, pick: impl Fn(&Envelope) -> Pick) -> Option<usize> {
         let (at, pick) = self.iter().map(pick).enumerate().find(|(_, pick)| *pick != Pick::Skip)?;
         (pick == Pick::Take).then_some(at)
@@ -118,7 +117,6 @@ impl Inbox {
         self.first.iter().chain(self.rest.iter().flat_map(|rest| &rest.envelopes))
     }
 
-    /// Removes and returns the call with this id, if it is in this mailbox.
     pub(crate) fn take_call(&mut self, origin: NestId, id: CallId) -> Option<Envelope> {
         let is_it = |envelope: &Envelope| {
             let info = envelope.info();

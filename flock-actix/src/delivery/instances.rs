@@ -32,7 +32,6 @@ pub(crate) struct InstanceOrder {
 #[rtype(result = "()")]
 pub(crate) struct StartInstances(pub(crate) Vec<InstanceOrder>);
 
-/// The instances of the birds on one nest.
 #[derive(Clone, Copy)]
 pub(crate) struct Instances<'a>(pub(crate) &'a Arc<DataPlane>);
 
@@ -177,7 +176,6 @@ impl Instances<'_> {
         }
     }
 
-    /// Applies `Effect::Rivalled`: the bird hatches again if its species wants that.
     pub(crate) fn rivalled(self, name: &BirdName, fence: Fence) {
         let entry = self.0.table.find(name.as_str(), name.hash64());
         if let Some(entry) = entry.filter(|it| it.species().is_some_and(|it| it.rehatches)) {

@@ -76,7 +76,6 @@ impl Members {
         self.view.load_full()
     }
 
-    /// Applies `Effect::Renamed`: this nest has a new id.
     pub(crate) fn renamed(&self, id: NestId) {
         let before = self.me.swap(id.0, Ordering::AcqRel);
         lock(&self.former).push(NestId(before));

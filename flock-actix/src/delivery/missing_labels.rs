@@ -75,7 +75,6 @@ impl DataPlane {
         needs.filter(is_misspelt).for_each(|need| self.check_labels(need));
     }
 
-    /// The labels that were needed lately, and are still missing.
     pub(crate) fn missing_labels(&self) -> Vec<MissingLabel> {
         let needs = self.unmet_needs.recent(self.now());
         let mut missing: Vec<_> = needs.iter().flat_map(|need| self.missing_from(need)).collect();

@@ -27,7 +27,6 @@ const TIMED_FIRST: u8 = 4;
 /// expensive. The number is prime, so that a periodic pattern of calls doesn't distort the sample.
 const TIMED_ONE_IN: u8 = 251;
 
-/// Maximum number of pending calls in one table.
 const MAX_PENDING: usize = 1 << 18;
 
 pub(crate) struct PendingCalls(Vec<Mutex<Table>>);
@@ -139,7 +138,6 @@ impl PendingCalls {
         self.0.iter().map(|table| lock(table).calls.len()).sum()
     }
 
-    /// The time until a call times out.
     pub(super) fn remaining(&self, id: CallId, now: Time) -> Duration {
         self.with_table(id, |table, id| table.remaining(id, now)).flatten().unwrap_or_default()
     }
@@ -216,7 +214,6 @@ impl PendingCalls {
 }
 
 impl DataPlane {
-    /// Completes one of this nest's pending calls with the received answer or error.
     pub(super) fn settle(self: &Arc<Self>, id: CallId, outcome: Result<&[u8], CallError>) {
         if let Some(call) = self.pending.take(id) {
             // If the caller has just stopped waiting, the answer is dropped here. Its `drop` is
@@ -233,7 +230,6 @@ pub(crate) trait PendingCaller: Send + Sync {
     fn end(&self, outcome: Result<(&Arc<DataPlane>, &[u8]), CallError>);
 }
 
-/// Decodes an answer that arrives encoded.
 pub(crate) type DecodeAnswer<R> = fn(&Arc<DataPlane>, &[u8]) -> Result<R, CallError>;
 
 /// The outcome of one call, shared by the caller and the code that ends the call.

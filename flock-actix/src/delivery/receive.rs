@@ -272,7 +272,6 @@ impl DataPlane {
     }
 }
 
-/// Splits the first frame off a buffer of frames with length prefixes.
 fn split_frame(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (length, rest) = bytes.split_first_chunk()?;
     rest.split_at_checked(u32::from_le_bytes(*length) as usize)

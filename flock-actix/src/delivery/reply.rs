@@ -94,12 +94,10 @@ pub(crate) struct ReplyTo {
     pub(crate) alone: bool,
     /// Whether a reply must still be sent. Never set for a cast.
     pub(crate) armed: bool,
-    /// Whether [`Self::fail`] counts a lost cast.
     pub(crate) counts_if_lost: bool,
 }
 
 impl ReplyTo {
-    /// Sends an answer that is already encoded, or an error.
     pub(crate) fn send(mut self, outcome: Result<Bytes, CallError>) {
         self.put(outcome.as_deref().map_err(Clone::clone));
     }
@@ -122,7 +120,6 @@ impl ReplyTo {
         self.armed = false;
     }
 
-    /// Encodes and sends the answer, or sends the error.
     fn encode<R: Serialize + DeserializeOwned>(
         mut self,
         species: &str,

@@ -76,7 +76,6 @@ pub(crate) enum Full {
 pub(crate) struct RemoteRoute {
     dest: NestId,
     link: Arc<dyn DataLink>,
-    /// Fingerprint of the membership view that this route was derived from.
     fingerprint: Fingerprint,
 }
 
@@ -428,7 +427,6 @@ impl DataPlane {
         }
     }
 
-    /// How much time is left until the deadline of a call or cast.
     fn remaining(&self, info: &CallInfo) -> Duration {
         let now = self.now();
         if info.is_call && info.deadline == Time::NEVER {

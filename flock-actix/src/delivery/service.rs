@@ -44,7 +44,6 @@ const PING: MessageId = MessageId::of("flock.ping");
 
 /// A layer above the data plane that lives as long as it does. The module `feeds` implements this.
 pub(crate) trait Service: Any + Send + Sync {
-    /// Answers a call from the service of another nest.
     fn on_call(&self, plane: &Arc<DataPlane>, message: MessageId, body: &[u8], reply: ReplyTo);
 
     /// Does the periodic work.

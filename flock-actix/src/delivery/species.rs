@@ -53,7 +53,6 @@ pub(crate) struct Species {
     pub(crate) args_of_name: Option<ArgsOfName>,
     /// The message id of `Reminder`, if the species handles reminders.
     pub(crate) reminder: Option<MessageId>,
-    /// Returns the wire name of the message with this type, if the species accepts it.
     pub(crate) message_of_type: fn(TypeId) -> Option<&'static str>,
     pub(crate) rules: flock_proto::SpeciesRules,
     pub(crate) sleep: Sleep,
@@ -74,7 +73,6 @@ pub(crate) struct Species {
     pub(crate) restarts: [AtomicU64; 4],
 }
 
-/// When the idle birds of a species sleep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Sleep {
     /// After the idle time that was set, or never if there is none.
@@ -93,12 +91,10 @@ pub(crate) enum Restart {
     Revived,
 }
 
-/// The present name of the species with this wire name, as far as this nest knows.
 pub(crate) fn shown(plane: &DataPlane, wire_name: &'static str) -> &'static str {
     plane.species(SpeciesId::of(wire_name)).map_or(wire_name, |it| it.shown_as)
 }
 
-/// The wire name of the species that is shown under this name, as far as this nest knows.
 #[cfg(feature = "http")]
 pub(crate) fn wire_name<'a>(plane: &DataPlane, name: &'a str) -> &'a str {
     plane.all_species().find(|it| it.shown_as == name).map_or(name, |it| it.name)

@@ -78,7 +78,6 @@ impl Default for CallTable {
 }
 
 impl CallTable {
-    /// The counters for one call.
     #[inline]
     pub(crate) fn of(&self, kind: &CallKind, id: CallId) -> &CallStats {
         let stats = match self.slots[kind.hash as usize % KINDS].get() {

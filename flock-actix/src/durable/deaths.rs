@@ -35,7 +35,6 @@ use crate::durable::storage::clocks::Clocks;
 pub(crate) const PAUSE_REASON: &str = "nests have started or died several times while it was unfinished; \
     if its nest has died each time, it may end its process, for example by running out of memory";
 
-/// What one nest knows about the deaths of nests.
 pub(crate) struct Deaths {
     clocks: Arc<Clocks>,
     /// When it last learnt of one, by its own clock. Its start counts, because it may follow a death.
@@ -92,7 +91,6 @@ impl Deaths {
         self.clocks.earliest_time().saturating_add(self.pause(deaths))
     }
 
-    /// Judges work that has been due since this time, and may have a mark.
     pub(crate) fn judge(&self, due: i64, mark: Option<Suspicion>) -> Verdict {
         let now = self.clocks.system_time();
         // A mark beyond the longest pause comes from a clock that was wrong.

@@ -411,7 +411,6 @@ impl Engine {
         &self.in_flight
     }
 
-    /// Whether the message that is being run comes from another bird's outbox.
     pub(crate) fn runs_outbox_message(&self) -> bool {
         self.answers.is_for_outbox()
     }
@@ -430,7 +429,6 @@ impl Engine {
             && self.own_work.borrow().as_ref().is_some_and(waits)
     }
 
-    /// Whether the end of the instance has interrupted the handler of a reminder.
     pub(crate) fn was_reminded(&self) -> bool {
         self.turns.parts().reminders.interrupted().is_some()
     }

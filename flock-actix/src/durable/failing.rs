@@ -223,7 +223,6 @@ impl Findings {
         lock(&self.0).insert(species, found);
     }
 
-    /// Calls `read` for each species.
     pub(crate) fn each<T>(&self, read: impl Fn(&'static str, &Found) -> T) -> Vec<T> {
         lock(&self.0).iter().map(|(species, found)| read(species, found)).collect()
     }

@@ -48,7 +48,6 @@ pub enum Flag {
     LeftoverSchedule,
 }
 
-/// One flag on one bird.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Flagged {
     pub(crate) flag: Flag,

@@ -64,7 +64,6 @@ pub(super) mod waits;
 use crate::durable::jobs::limits::{recorder, reporter, service};
 use crate::durable::tasks::Tasks;
 
-/// Starts the tasks for limits and pauses.
 pub(super) fn start(tasks: Tasks<'_>) {
     let Tasks { plane, storage, .. } = tasks;
     tasks.spawn(service::grant(plane.clone(), storage.clone()));

@@ -105,7 +105,6 @@ impl Turns {
         RefMut::map(self.machine.borrow_mut(), |it| &mut it.parts)
     }
 
-    /// The number of the newest sealed version.
     #[inline]
     pub(crate) fn version(&self) -> u64 {
         self.machine().version()
@@ -121,7 +120,6 @@ impl Turns {
         self.machine().is_halted()
     }
 
-    /// Makes a change in the open turn.
     pub(crate) fn change<R>(&self, change: impl FnOnce(&mut Participants, Turn<'_>) -> R) -> R {
         if !self.is_polled.get() && self.machine().is_held() {
             self.on_intrusion();
@@ -271,7 +269,6 @@ impl Turns {
         }
     }
 
-    /// Ends the last turn of an actor that has stopped.
     pub(crate) fn on_stopped(&self, has_panicked: bool) {
         if self.stop.get() == Stop::IsUndone {
             self.end(End::Halt(Halt::StopUndone));

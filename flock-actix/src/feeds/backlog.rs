@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use crate::memory::{Budget, Charge, Usage};
 
-/// The limit for one queue.
 const MAX_QUEUE: usize = 8 << 20;
 
 /// Once all queues of a nest weigh this much, or a quarter of its budget, the limit for each is

@@ -99,7 +99,6 @@ impl Queue {
 }
 
 impl FollowCalls {
-    /// Queues the first call of a follower.
     pub(super) fn begin(&self, plane: &Arc<DataPlane>, follower: &Arc<Follower>) {
         let until = Some(plane.now() + plane.settings.call_deadline);
         let waiting = Waiting { follower: Arc::downgrade(follower), until, crashes: 0 };

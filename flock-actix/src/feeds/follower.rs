@@ -201,7 +201,6 @@ pub(crate) enum Read<E> {
 }
 
 impl Reader {
-    /// Begins to follow a bird.
     pub(crate) fn new(plane: &Arc<DataPlane>, request: Request) -> Self {
         let state = Mutex::new(State { made: plane.hlc(), is_awaited: true, ..State::default() });
         let follower = Arc::new(Follower { plane: plane.clone(), request, state });

@@ -186,7 +186,6 @@ impl PresenceList {
         Record::list(self.shown.iter().map(|(name, it)| (name.to_string(), it.clone())).collect())
     }
 
-    /// The value of the newest connection with this name.
     fn newest(&self, name: &Arc<str>) -> Option<&Bytes> {
         let last =
             Connection { name: name.clone(), since: u64::MAX, follower: (u64::MAX, u64::MAX) };

@@ -130,7 +130,6 @@ impl PullClient {
     }
 }
 
-/// The pull clients of this nest.
 #[derive(Default)]
 pub(super) struct PullClients {
     by_session: Mutex<SortedMap<Session, Arc<PullClient>>>,
@@ -139,7 +138,6 @@ pub(super) struct PullClients {
 }
 
 impl PullClients {
-    /// Returns the pull client for this session, which begins to pull if it is new.
     pub(super) fn open(&self, plane: &Arc<DataPlane>, session: Session) -> Arc<PullClient> {
         let mut clients = lock(&self.by_session);
         if let Some(client) = clients.get(&session) {

@@ -191,7 +191,6 @@ fn end_session(pull: ReplyTo) {
 pub(super) struct PullServers(Mutex<SortedMap<(NestId, u64), Arc<PullServer>>>);
 
 impl PullServers {
-    /// Adds a subscription to the pull server for this nest, which is opened if necessary.
     pub(super) fn open_subscription(
         &self,
         plane: &DataPlane,

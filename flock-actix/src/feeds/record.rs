@@ -66,7 +66,6 @@ pub(crate) struct Change {
     pub(crate) left: BTreeSet<String>,
 }
 
-/// What an entry in a presence list weighs.
 pub(super) const fn entry_weight(name: &str, value: &[u8]) -> usize {
     name.len() + value.len() + 16
 }
@@ -101,7 +100,6 @@ impl Record {
         &self.0.content
     }
 
-    /// Everybody who joins in this record.
     pub(crate) fn joined(&self) -> impl Iterator<Item = (&String, &Bytes)> {
         let change =
             if let Content::Presence(change) = self.content() { Some(change) } else { None };

@@ -169,7 +169,6 @@ impl Replica {
         wakers.into_iter().for_each(Waker::wake);
     }
 
-    /// Gives the follower with this join id a cursor at the end of the ring.
     fn add_cursor(self: &Arc<Self>, plane: &DataPlane, join_id: u64) {
         let Some((follower, to)) = Feeds::of(plane).joins.take(join_id) else {
             return self.ended_followers.add(self.subscription, join_id);

@@ -184,7 +184,6 @@ pub(super) struct Locate {
 #[derive(Serialize, Deserialize)]
 pub(super) struct SendSignal(pub(super) Session, pub(super) Signal);
 
-/// Encodes one of the messages above.
 pub(super) fn encode<T: Serialize + DeserializeOwned>(message: &T) -> Result<Bytes, CallError> {
     Ok(Bytes::copy_from_slice(&codec::encode_for("a feed", Format::Plain, message)?.0))
 }
@@ -202,7 +201,6 @@ pub(super) fn is_err(value: &[u8]) -> bool {
     without_format(value).starts_with(b"\x81\xa3Err")
 }
 
-/// Whether a user's value is the `Ok` of a `Result`.
 #[cfg(feature = "ws")]
 pub(crate) fn is_ok(value: &[u8]) -> bool {
     without_format(value).starts_with(b"\x81\xa2Ok")

@@ -54,13 +54,11 @@ impl OpenCalls {
         self.groups.borrow().iter().map(|it| it.count).sum()
     }
 
-    /// Begins the next round, and returns its number.
     pub(crate) fn next_round(&self) -> u8 {
         self.round.set(self.round.get() + 1);
         self.round.get()
     }
 
-    /// Whether a call from one of these rounds is still open.
     pub(crate) fn any_from(&self, rounds: &Range<u8>) -> bool {
         self.groups.borrow().iter().any(|it| it.count > 0 && rounds.contains(&it.round))
     }

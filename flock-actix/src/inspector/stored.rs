@@ -63,7 +63,6 @@ impl Inspector {
     }
 }
 
-/// Reads from this nest's store.
 pub(super) async fn read(flock: &Flock, name: BirdName, with_state: bool) -> Option<Lookup> {
     let (plane, (done, result)) = (flock.plane().clone(), oneshot::channel());
     let storage = flock.storage()?.clone();

@@ -38,7 +38,6 @@ impl Inspector {
         self.ask_store(Query::StoredCounts(self.durable_species().await)).await
     }
 
-    /// Counts in this nest's store.
     pub(super) async fn count_stored(
         &self,
         species: Vec<String>,

@@ -19,7 +19,6 @@ const BIRDS_PER_STEP: usize = 1024;
 /// The birds of this nest.
 #[derive(Debug, Default)]
 pub(crate) struct Census {
-    /// The number of birds by species and state.
     pub(crate) birds: SortedMap<(SpeciesId, &'static str), usize>,
     /// How many names the hash ring assigns to this nest.
     pub(crate) owned: usize,
@@ -110,7 +109,6 @@ pub(crate) struct Calls {
 pub(crate) type Kind = [&'static str; 2];
 
 impl Calls {
-    /// The calls of each kind that has occurred.
     pub(crate) fn by_kind(plane: &DataPlane) -> SortedMap<Kind, Self> {
         let kinds = plane.stats.calls.all().map(|stats| {
             let mut calls = Self::default();
@@ -168,7 +166,6 @@ impl Calls {
 }
 
 impl Flock {
-    /// Runs blocking work on a separate thread. Returns `None` if the nest is shut down.
     pub(crate) async fn unblock<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Self) -> Option<T> + Send + 'static,

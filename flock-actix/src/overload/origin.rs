@@ -20,12 +20,10 @@ impl Origin {
         ORIGIN.try_with(|it| *it).unwrap_or(if is_bird { Self::Inside } else { Self::Outside })
     }
 
-    /// Gives this origin to the calls of a task.
     pub(crate) fn of_task<F: Future>(self, task: F) -> impl Future<Output = F::Output> {
         ORIGIN.scope(self, task)
     }
 
-    /// Gives this origin to the calls of a function.
     pub(crate) fn of_calls_in<R>(self, run: impl FnOnce() -> R) -> R {
         ORIGIN.sync_scope(self, run)
     }

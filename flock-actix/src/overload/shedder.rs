@@ -27,7 +27,6 @@ pub(crate) struct Shedder {
 #[derive(Default)]
 struct State {
     windows: SortedMap<NestId, Window>,
-    /// The reason for the last refusal, and its time.
     refusal: Option<(Bottleneck, Time)>,
 }
 

@@ -46,7 +46,6 @@ const WITHIN: Duration = Duration::from_secs(15);
 const KEYS_STAY: &str =
     "This store can't list keys, so the repeat of a discarded call still gets its answer.";
 
-/// The restore of one bird.
 struct Restore {
     plane: Arc<DataPlane>,
     storage: Arc<Storage>,

@@ -25,7 +25,6 @@ pub(crate) struct Activity {
     pub(crate) answered: AtomicU64,
 }
 
-/// A copy of a thread's [`Activity`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Snapshot {
     steps: u64,
@@ -89,8 +88,6 @@ impl RunningBird {
     }
 }
 
-/// Runs the current bird's handler for this message, and records the message in the thread's
-/// activity.
 #[inline]
 pub(crate) fn handling<R>(message: MessageId, run: impl FnOnce() -> R) -> R {
     // `ACTIVITY.with` around `run` would be compiled again for each message.
@@ -131,7 +128,6 @@ pub(crate) fn message() -> Option<MessageId> {
     message.filter(|id| *id != 0).map(MessageId)
 }
 
-/// Whether a bird's code runs on this thread now.
 pub(crate) fn runs_bird() -> bool {
     ACTIVITY.with(|activity| activity.get().is_some_and(|it| it.bird.load(Relaxed) != 0))
 }

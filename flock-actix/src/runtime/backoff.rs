@@ -16,7 +16,6 @@ impl Backoff {
         Self { next: first, longest }
     }
 
-    /// Returns the next pause, and doubles the one after it.
     pub(crate) fn advance(&mut self) -> Duration {
         let pause = self.next;
         self.next = (pause * 2).min(self.longest);

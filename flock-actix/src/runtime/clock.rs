@@ -29,7 +29,6 @@ enum Start {
 }
 
 impl Clock {
-    /// Starts a clock with the current time of the default host.
     pub(crate) fn new() -> Self {
         Self::start(&SystemClock::default())
     }

@@ -31,7 +31,6 @@ impl Default for Host {
 }
 
 impl Host {
-    /// Whether a nest on this host has several threads.
     pub(crate) const fn has_threads(&self) -> bool {
         match self {
             Self::Machine(_) => true,

@@ -76,7 +76,6 @@ pub(crate) struct Executor {
     tasks: Option<turmoil::Tasks>,
 }
 
-/// Selects one of a thread's two task queues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TaskQueue {
     /// The queue of the thread's actors (its `LocalSet`). It runs tasks and actors in the order in
@@ -242,7 +241,6 @@ impl Worker {
 }
 
 impl Threads {
-    /// Starts the control thread, the data thread and this many workers.
     pub(crate) async fn start(host: &Host, name: &str, workers: usize) -> io::Result<Self> {
         match host {
             Host::Machine(_) => os::start(host.clone(), name, workers).await,

@@ -162,7 +162,6 @@ impl Tls {
         self.ready.load().names.clone()
     }
 
-    /// The TLS state for a connection that this nest dials.
     pub(crate) fn dialler(&self) -> Result<ClientConnection, rustls::Error> {
         // A placeholder for the peer's name. It is neither sent nor checked: the dialler learns the
         // peer's name from the peer's certificate.
@@ -170,7 +169,6 @@ impl Tls {
         ClientConnection::new(self.ready.load().client.clone(), nobody)
     }
 
-    /// The TLS state for a connection that a peer dialled.
     pub(crate) fn dialled(&self) -> Result<ServerConnection, rustls::Error> {
         ServerConnection::new(self.ready.load().server.clone())
     }

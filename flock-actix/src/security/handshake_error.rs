@@ -57,7 +57,6 @@ impl HandshakeError {
         }
     }
 
-    /// Whether the peer violated the protocol.
     pub(crate) const fn is_violation(&self) -> bool {
         matches!(self, Self::Foreign | Self::Http | Self::TooLong(_) | Self::Malformed(_))
     }

@@ -22,7 +22,6 @@ const TAG: usize = 16;
 /// The longest record that Noise allows, without the length field.
 const MAX_RECORD: usize = 65_535;
 
-/// Maximum number of plaintext bytes in one record.
 const MAX_PLAIN: usize = MAX_RECORD - TAG;
 
 /// Creates the initial encryption state of a link. Call this only once for each end of the link. A
@@ -36,7 +35,6 @@ struct Records {
     ciphers: Ciphers,
     /// How many records were sent. This is the nonce of the next one.
     sent: u64,
-    /// How many records were received.
     received: u64,
     /// The maximum length of a received record, without the length field.
     limit: usize,

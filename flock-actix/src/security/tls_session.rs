@@ -100,7 +100,6 @@ async fn send(tls: &mut Connection, outgoing: &Outgoing) -> io::Result<()> {
     outgoing.write_all(&bytes).await
 }
 
-/// Passes received bytes to rustls, which processes the complete records.
 fn feed(tls: &mut Connection, received: &mut BytesMut) -> Result<(), Error> {
     let read = tls.read_tls(&mut &received[..]).map_err(|e| Error::General(e.to_string()))?;
     received.advance(read);

@@ -65,7 +65,6 @@ impl Kind<String> for Listen {
     }
 }
 
-/// The address of the HTTP server.
 #[cfg(feature = "http")]
 pub(super) struct HttpAddress;
 
@@ -119,7 +118,6 @@ impl Kind<bool> for Switch {
     }
 }
 
-/// A whole number from `MIN` to `MAX`.
 pub(super) struct Count<const MIN: u32, const MAX: u32>;
 
 impl<T, const MIN: u32, const MAX: u32> Kind<T> for Count<MIN, MAX>

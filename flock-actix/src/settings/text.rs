@@ -15,7 +15,6 @@ pub(super) fn trimmed(text: &str) -> &str {
     text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}')
 }
 
-/// Trims the text, and removes a pair of quotes around it.
 pub(super) fn bare(text: &str) -> &str {
     let text = trimmed(text);
     let inside = |quote| text.strip_prefix(quote)?.strip_suffix(quote);

@@ -65,7 +65,6 @@ impl StoreError {
         Self { text: format!("{store}: {self}"), ..self }
     }
 
-    /// Adds a sentence to the text.
     #[cfg(feature = "postgres")]
     pub(super) fn and(self, sentence: impl std::fmt::Display) -> Self {
         Self { text: format!("{}. {sentence}", self.text), ..self }

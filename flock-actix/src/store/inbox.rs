@@ -130,7 +130,6 @@ pub struct Failing {
 }
 
 impl InboxRow {
-    /// The setback, if the row fails.
     pub(crate) fn failure(&self) -> Option<&Setback> {
         self.setback.as_ref().filter(|it| !it.error.is_empty())
     }

@@ -115,7 +115,6 @@ pub(super) fn damaged(how: impl std::fmt::Display) -> StoreError {
     StoreError::new(StoreErrorKind::Corrupt, text)
 }
 
-/// For a store whose table `flock_format` is empty, although it has birds.
 pub(super) fn partly_emptied() -> StoreError {
     let text = "the data is damaged (the table flock_format is empty, but others aren't). Restore it from a \
                 backup. In a test database, stop all nests, and then empty all of Flock's tables";

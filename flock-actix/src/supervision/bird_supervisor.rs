@@ -34,7 +34,6 @@ const BYTES_PER_BIRD: usize = 1000;
 /// it after crashes until the bird ends.
 pub(crate) type Launch = fn(InstanceOrder, Arc<Flock>);
 
-/// How the birds of each species are started.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Launchers(pub(crate) BTreeMap<SpeciesId, Launch>);
 

@@ -30,7 +30,6 @@ pub(super) struct Blueprint {
     pub(super) restore: fn(Arguments<'_>, Bytes, &Hatching) -> Result<NewActor, String>,
 }
 
-/// The encoded arguments of a bird.
 #[derive(Clone, Copy)]
 pub(super) struct Arguments<'a> {
     pub(super) plane: &'a Arc<DataPlane>,

@@ -23,7 +23,6 @@ pub(crate) struct Checkpointer {
     checkpoints: Arc<CheckpointRequests>,
     fence: Arc<AtomicU64>,
     standby: Standby,
-    /// When the last checkpoint was taken.
     last: Option<Instant>,
     /// A timer that fires when the next periodic checkpoint may be taken.
     pause: Option<Pin<Box<Sleep>>>,
@@ -84,7 +83,6 @@ impl Checkpointer {
         plane.nest.submit(Input::Checkpoint { name, fence, number, snapshot });
     }
 
-    /// Whether a periodic checkpoint is due.
     fn is_due(&mut self, in_flight: &InFlight, task: &mut TaskContext<'_>) -> bool {
         let Some(period) = self.standby.period() else { return false };
         if !in_flight.touched.get() {

@@ -42,7 +42,6 @@ pub(super) fn add(plane: &Arc<DataPlane>, hatched: Input) {
     }
 }
 
-/// Sends the reports that were gathered on this thread.
 pub(super) fn flush() {
     // Don't keep the thread-local borrowed while sending, because the code that receives the
     // reports may borrow it too. `take` releases the borrow first.

@@ -20,7 +20,6 @@ pub(super) type Ended = Result<(), Fault>;
 
 /// Why an instance ended although its actor didn't stop.
 pub(super) enum Fault {
-    /// Holds the message of the panic.
     Panic(String),
     /// The instance of a durable bird no longer matches its row.
     Outdated,

@@ -217,7 +217,6 @@ impl Pump {
     }
 }
 
-/// Merges the states of other instances into the bird.
 pub(super) fn merge_states(actor: &mut dyn AnyActor, entry: &BirdEntry, in_flight: &InFlight) {
     for state in in_flight.merges.take() {
         if let Err(why) = actor.merge(&entry.home, state) {

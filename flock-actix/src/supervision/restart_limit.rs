@@ -69,7 +69,6 @@ impl CrashLog {
         (crashes <= self.limit).then(|| self.backoff(crashes as u32, first))
     }
 
-    /// Returns the age of each crash in the window.
     pub(super) fn ages(&self, now: Time) -> Vec<Duration> {
         self.times.iter().map(|&at| now.since(at)).filter(|age| *age < self.window).collect()
     }

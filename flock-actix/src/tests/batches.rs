@@ -6,7 +6,6 @@ use crate::tests::birds::*;
 use crate::tests::fake::*;
 
 impl Plane {
-    /// Adds birds to the table, runs `before`, and then starts the birds.
     fn start_together(&self, birds: &[String], whim: Whim, before: impl FnOnce()) {
         let order = |name: &String| self.order::<Prompt>(name, &whim, 1);
         let orders =

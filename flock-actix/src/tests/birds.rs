@@ -31,7 +31,6 @@ pub(super) fn all_species() -> (SpeciesTable, Launchers) {
     all
 }
 
-/// What goes wrong in an instance of a bird.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Fault {
     #[default]
@@ -181,7 +180,6 @@ pub(super) struct AtomicBoom;
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
 pub(super) struct Stop;
-/// Asks the bird for its fencing token.
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "Option<u64>")]
 pub(super) struct ReadFence;

@@ -50,7 +50,6 @@ pub(super) type Answers = Box<dyn Fn(&BirdName) -> Option<Route> + Send>;
 /// (`Input::Wanted`) immediately.
 pub(super) struct FakeCore {
     inputs: Mutex<Vec<Input>>,
-    /// The sizes of the batches in which the inputs arrived.
     batch_sizes: Mutex<Vec<usize>>,
     events: Mutex<Vec<Event>>,
     changed: Notify,
@@ -214,7 +213,6 @@ impl crate::flock::parts::HttpSite for NoSite {
     }
 }
 
-/// Finds a bird name that hashes to the nest `owner`.
 pub(super) fn name_of(plane: &Plane, owner: u64, stem: &str) -> BirdName {
     let view = plane.plane.view();
     (0..)
@@ -253,18 +251,15 @@ impl Plane {
         self.plane.instances().hatch(HatchOrder { why, ..self.order::<Probe>(bird, plan, fence) });
     }
 
-    /// Tells the instance with the fencing token 1 to end.
     pub(super) fn stop(&self, bird: &str) {
         self.plane.instances().end(&name(bird), Fence(1), EndWhy::Stopped);
     }
 
-    /// Tells the instance with the fencing token 1 to leave the nest.
     pub(super) fn depart(&self, bird: &str) {
         let command = Command::Depart(Suspension::Heal);
         self.plane.instances().send_command(&name(bird), Fence(1), command);
     }
 
-    /// Runs a future on the worker thread of the birds.
     pub(super) async fn on_bird_thread<R: Send + 'static>(
         &self,
         task: impl Future<Output = R> + Send + 'static,
@@ -314,12 +309,10 @@ impl Plane {
         .await;
     }
 
-    /// Waits until the core gets an input for which `pick` returns `Some`.
     pub(super) async fn wait_for_input<R>(&self, pick: impl FnMut(&Input) -> Option<R>) -> R {
         self.wait(|core| &core.inputs, pick).await
     }
 
-    /// Waits for an event for which `pick` returns `Some`.
     pub(super) async fn event<R>(&self, pick: impl FnMut(&Event) -> Option<R>) -> R {
         self.wait(|core| &core.events, pick).await
     }
@@ -369,7 +362,6 @@ impl Plane {
     }
 }
 
-/// Waits until a condition holds.
 pub(super) async fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let found = async {
         while !holds() {
@@ -432,7 +424,6 @@ pub(super) enum Mode {
     Closed,
 }
 
-/// One end of a link.
 #[derive(Debug)]
 pub(super) struct MemLink {
     id: LinkId,

@@ -27,7 +27,6 @@ pub(super) fn block_on<F: IntoFuture>(future: F) -> F::Output {
     }
 }
 
-/// Polls a future once and drops it.
 pub(super) async fn poll_once<F: Future>(future: F) -> Poll<F::Output> {
     let mut future = std::pin::pin!(future);
     std::future::poll_fn(|cx| Poll::Ready(future.as_mut().poll(cx))).await

@@ -110,7 +110,6 @@ impl Handler<Pass> for Runner {
     }
 }
 
-/// Passes a message around a circle of birds until it has been passed on `times` times.
 async fn passed(birds: u64, times: u64) -> Result<u64, CallError> {
     let nest = alone();
     // The birds start in reverse order, so that each bird's successor in the circle is already

@@ -23,7 +23,6 @@ use crate::transport::log_limiter::LogLimiter;
 const REFUSAL_TIMEOUT: Duration = Duration::from_millis(250);
 
 impl Links {
-    /// Accepts connections until the links are closed.
     pub(crate) fn accept(self: &Arc<Self>, listener: Listener) {
         let links = self.clone();
         self.spawn(async move {

@@ -77,7 +77,6 @@ impl Connection {
         })
     }
 
-    /// Whether the peer dialled this link for its own calls.
     pub(crate) fn serves_calls(&self) -> bool {
         self.kind == LinkKind::Data && !self.dialled
     }

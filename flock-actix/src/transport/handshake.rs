@@ -61,7 +61,6 @@ impl Links {
 }
 
 impl NewConnection {
-    /// Moves the connection to the current runtime.
     pub(super) fn move_here(&self) {
         self.incoming.socket().inspect(|socket| socket.move_here());
     }

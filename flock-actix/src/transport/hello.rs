@@ -17,7 +17,6 @@ use crate::transport::frame::{MAX_HELLO, WIRE};
 
 const MAGIC: &str = "flock";
 
-/// What a link carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum LinkKind {
     /// Frames about membership, the registry and the ownership of birds.
@@ -168,7 +167,6 @@ pub(crate) enum HandshakeFrame {
     Hello(Hello),
     /// The hello was accepted, and the link is open.
     Welcome(Hello),
-    /// The hello was refused.
     Refusal(Refusal),
 }
 

@@ -113,7 +113,6 @@ impl LinkTable {
         row[ends.column()] = Some(link.clone());
     }
 
-    /// Removes and returns the matching links.
     pub(super) fn remove(
         &mut self,
         which: impl Fn(&Arc<Connection>) -> bool,

@@ -376,7 +376,6 @@ impl Links {
         removed.iter().for_each(|link| self.close_link(link));
     }
 
-    /// Removes the matching links from all tables, and returns them.
     fn remove(
         &self,
         open: &mut OpenLinks,

@@ -7,7 +7,6 @@ use flock_proto::Time;
 
 use crate::runtime::lock;
 
-/// How many reports [`LogLimiter::new`] lets through in a burst.
 const BURST: u32 = 16;
 
 /// The refill interval of [`LogLimiter::new`]: after a burst, one report passes per interval.

@@ -42,8 +42,6 @@ impl Partition {
             && self.cut.borrow().contains(nest)
     }
 
-    /// Waits for the partition between this nest and `nest` to heal. Returns at once if there is no
-    /// partition.
     pub(crate) async fn healed(&self, nest: &str) {
         if self.is_cut(nest) {
             self.cut.wait_for(|cut| !cut.contains(nest)).await;

@@ -102,7 +102,6 @@ impl DataLink for Connection {
     }
 }
 
-/// Counts the writes to a group of links.
 #[derive(Debug, Default)]
 pub(crate) struct WriteCounts {
     writes: AtomicU64,
@@ -148,7 +147,6 @@ enum BufferPhase {
 }
 
 impl SendBuffer {
-    /// Creates an empty buffer for at most `limit` bytes. `written` counts the writes to this link.
     pub(crate) fn new(limit: usize, written: Arc<WriteCounts>) -> Self {
         Self {
             state: Mutex::default(),
@@ -234,7 +232,6 @@ impl SendBuffer {
         lock(&self.state).phase == BufferPhase::Finishing
     }
 
-    /// Resolves when the buffer is below its high-water mark, or the link is closed.
     pub(crate) async fn drained(&self) {
         loop {
             let drained = self.drained.notified();

@@ -54,7 +54,6 @@ impl Links {
         self.config.directory.as_ref()
     }
 
-    /// Like [`admit`](Self::admit), but also checks the peer's store.
     pub(super) async fn admit_with_store(&self, hello: &Hello) -> Result<(), Refusal> {
         let admitted = self.admit(hello);
         // A peer that loses a tie-break must learn of a wrong store, too. It would take the

@@ -164,7 +164,6 @@ impl StateType {
     }
 }
 
-/// The version of states of the type `T`.
 pub(crate) fn version_of<T: 'static>() -> anyhow::Result<u32> {
     if let Some(own) = StateType::find::<T>() {
         return Ok(own.version);
@@ -185,7 +184,6 @@ pub(crate) fn code_of<T: 'static>() -> Option<u64> {
     StateType::find::<T>().filter(|it| it.version > 1).map(|it| it.code)
 }
 
-/// Refuses a version that contradicts the type's own.
 pub(crate) fn check_version<T: 'static>(version: u32) -> anyhow::Result<()> {
     let own = StateType::find::<T>().map_or(version, |it| it.version);
     let name = type_name::<T>();
@@ -193,7 +191,6 @@ pub(crate) fn check_version<T: 'static>(version: u32) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Upgrades a state by its type's [`Versioned`], or else by `otherwise`.
 pub(crate) fn upgrade<T: 'static>(
     old: OldState,
     otherwise: impl FnOnce(OldState) -> anyhow::Result<T>,

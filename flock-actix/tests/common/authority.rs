@@ -54,12 +54,10 @@ impl Authority {
         self.dir.join("ca.pem")
     }
 
-    /// The path of a file in the directory.
     pub(crate) fn at(&self, name: &str) -> PathBuf {
         self.dir.join(name)
     }
 
-    /// Creates a certificate for these names.
     pub(crate) fn papers(&self, names: &[&str]) -> Papers {
         self.unusual(names, |_| {})
     }

@@ -159,7 +159,6 @@ impl Handler<Say> for Parrot {
     }
 }
 
-/// Starts this many nests, each with the species `Counter` and `Parrot`.
 pub(crate) async fn counters(nests: usize) -> TestFlock {
     TestFlock::with(nests, |nest| nest.species::<Counter>().species::<Parrot>()).await
 }
@@ -237,7 +236,6 @@ pub(crate) async fn until<T>(
     }
 }
 
-/// Polls a future once, and returns its result if it is ready.
 pub(crate) fn at_once<T>(future: impl Future<Output = T>) -> Option<T> {
     match pin!(future).poll(&mut TaskContext::from_waker(Waker::noop())) {
         Poll::Ready(value) => Some(value),
@@ -262,7 +260,6 @@ pub(crate) fn lone(flock: &str) -> Builder {
     Flock::builder(flock).form_after(Duration::ZERO).species::<Counter>()
 }
 
-/// The address that other nests use as a seed.
 pub(crate) fn seed(nest: &Flock) -> String {
     nest.address().expect("an address").to_string()
 }
@@ -289,7 +286,6 @@ pub(crate) async fn in_time<T>(future: impl IntoFuture<Output = T>) -> T {
     tokio::time::timeout(PATIENCE, future).await.expect("it ends before the timeout")
 }
 
-/// Awaits a task [`in_time`], and passes on its panic.
 pub(crate) async fn outcome<T>(task: tokio::task::JoinHandle<T>) -> T {
     in_time(task).await.expect("no panic")
 }

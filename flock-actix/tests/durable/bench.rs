@@ -43,7 +43,6 @@ impl Diary {
     }
 }
 
-/// What a [`Valve`] does with commits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Commits {
     #[default]
@@ -81,7 +80,6 @@ pub(crate) struct Valve {
     pub(crate) receipt_reads: Arc<AtomicUsize>,
     /// The writes of the last commit.
     pub(crate) last: Arc<Mutex<Vec<Write>>>,
-    /// The key of the receipt that was written last.
     pub(crate) last_receipt: Arc<Mutex<Bytes>>,
 }
 
@@ -329,7 +327,6 @@ impl Bench {
         (bench, valve)
     }
 
-    /// The id of a list that runs on this nest.
     pub(crate) async fn id_on(&self, nest: &str) -> u64 {
         let home = |id| self.nest(0).nest_for::<List>(&format!("list-{id}"), &[]);
         let find = |nest| (0..100).find(|id| home(*id).is_ok_and(|it| it.as_str() == nest));

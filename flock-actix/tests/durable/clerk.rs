@@ -205,7 +205,6 @@ pub(crate) async fn desk(clerk: &BirdRef<Clerk>) -> Desk {
     desk.unwrap()
 }
 
-/// Waits until the clerk's outbox is empty, and returns its book.
 pub(crate) async fn settled(clerk: &BirdRef<Clerk>) -> Book {
     eventually(async || desk(clerk).await.outbox == 0).await;
     desk(clerk).await.book

@@ -28,7 +28,6 @@ async fn apply(bench: &Bench, write: Write) {
     assert_eq!(bench.store.memory.commit("test", &[write]).await, Ok(vec![true]));
 }
 
-/// Lets clerk 1 send a number to clerk 2.
 async fn transfer(bench: &Bench, number: u64) {
     let (clerk, run) = (bench.clerk(0, 1), Run(vec![Op::Send(2, vec![Op::Push(number)])]));
     assert_eq!(clerk.send(run).once(number.to_string()).deadline(PATIENCE).await, Ok(Ok(())));

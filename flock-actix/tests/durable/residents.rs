@@ -10,7 +10,6 @@ use flock_actix::{Hatch, Hatching, Reminder, Stored, species};
 
 use crate::timers::DAY;
 
-/// Whether the nests run the build that has a schedule.
 #[derive(Clone, Default)]
 struct HasSchedule(Arc<AtomicBool>);
 

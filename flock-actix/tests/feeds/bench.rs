@@ -17,7 +17,6 @@ pub(crate) async fn flock(nests: usize) -> TestFlock {
     TestFlock::with(nests, |nest| nest.species::<Board>().species::<Ledger>()).await
 }
 
-/// Returns the id of a bird that runs on this nest.
 pub(crate) fn id_on<B: ById<Args = u64>>(nest: &Flock) -> u64 {
     let runs_here = |id: &u64| {
         let home = nest.nest_for::<B>(&format!("{}{id}", B::PREFIX), &[]);
@@ -26,7 +25,6 @@ pub(crate) fn id_on<B: ById<Args = u64>>(nest: &Flock) -> u64 {
     (0..10_000).find(runs_here).expect("the nest owns no names")
 }
 
-/// Returns a reference from each nest to one bird that runs on the nest `home`.
 pub(crate) fn bird_on<B: ById<Args = u64>>(flock: &TestFlock, home: usize) -> Vec<BirdRef<B>> {
     let id = id_on::<B>(flock.nest(home));
     flock.nests().map(|nest| nest.by_id(id).unwrap()).collect()

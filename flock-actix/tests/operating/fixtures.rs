@@ -9,13 +9,11 @@ use serde_json::Value;
 
 pub(crate) const TOKEN: &str = "0123456789abcdef";
 
-/// Reads a file of the repository.
 pub(crate) fn repository_file(path: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path);
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// Writes a file with these permissions, and returns its path.
 pub(crate) fn file(folder: &TempDir, name: &str, mode: u32, content: impl AsRef<[u8]>) -> String {
     let path = folder.path().join(name);
     std::fs::write(&path, content).unwrap();

@@ -57,7 +57,6 @@ pub(crate) fn new_key() -> String {
     NEXT.replace(NEXT.get() + 1).to_string()
 }
 
-/// Waits until one of the nest's problems has all these words.
 pub(crate) async fn has_problem(nest: &Flock, words: &[&str]) {
     let problems = || nest.health().problems.iter().map(ToString::to_string).collect::<Vec<_>>();
     let wait = async {

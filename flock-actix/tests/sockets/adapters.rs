@@ -34,7 +34,6 @@ impl Target {
         client
     }
 
-    /// Sends the head of a request, which ends with these headers.
     async fn request(&self, line: &str, headers: &str) -> UnixStream {
         let mut connection = self.connect().await;
         let head = format!("{line} HTTP/1.1\r\nhost: flock.test\r\n{headers}\r\n");

@@ -156,7 +156,6 @@ pub(crate) fn flockctl(arguments: &[&str]) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Returns the URL of a SQLite file with this content.
 pub(crate) fn sqlite(folder: &TempDir, content: &[u8]) -> String {
     let path = folder.path().join("hotel.db");
     std::fs::write(&path, content).unwrap();

@@ -103,7 +103,6 @@ pub(crate) async fn in_time<T>(operation: impl Future<Output = T>) -> T {
     tokio::time::timeout(Duration::from_secs(10), operation).await.expect("it ends in time")
 }
 
-/// Waits for a line that has all these words.
 pub(crate) async fn until_logged(words: &[&str]) {
     let is_logged = async || LOG.lines().iter().any(|line| has_all(line, words));
     until(&format!("{words:?} is logged"), is_logged).await;
@@ -121,7 +120,6 @@ fn has_all(text: &str, words: &[&str]) -> bool {
     words.iter().all(|word| text.contains(word))
 }
 
-/// Says that a test is skipped, or fails if `FLOCK_TESTS_REQUIRE` names what is missing.
 pub(crate) fn skip(missing: &str) {
     let required = std::env::var("FLOCK_TESTS_REQUIRE").unwrap_or_default();
     assert!(!required.contains(missing), "{missing} is required, but isn't available");

@@ -12,7 +12,6 @@ use crate::client::{api, fetch, poll, url};
 use crate::common::{Add, Counter, lone, seed, start_on, until};
 use crate::fixtures::{flock_with, ground, watched};
 
-/// Waits until an event and a problem of the nest contain all `words`.
 async fn is_reported(nest: &Flock, events: &mut Events, words: &[&str]) {
     let has_all = |text: String| words.iter().all(|word| text.contains(word));
     until(events, |event| has_all(event.to_string()).then_some(())).await;
@@ -97,7 +96,6 @@ async fn a_bird_that_loses_its_nest_names_the_missing_label_awake_or_asleep() {
     is_reported(&nest, &mut events, &["room", r#"label "ssd""#]).await;
 }
 
-/// Returns a store with the bird `room-1`.
 async fn store_with_a_room() -> MemoryStore {
     let store = MemoryStore::new();
     let nest = lone("test").store(store.clone()).species::<Room>().local().await.unwrap();

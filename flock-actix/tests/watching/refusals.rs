@@ -20,7 +20,6 @@ async fn lone_nest(store: &MemoryStore, clock: &TestClock) -> Flock {
     nest.species::<Reader>().local().await.unwrap()
 }
 
-/// Waits until this many jobs are put off, retrying and given up.
 #[track_caller]
 fn await_counts(nest: &Flock, counts: [u32; 3]) {
     let read = || api(nest, "jobs")["types"][0].clone();

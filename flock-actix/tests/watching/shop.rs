@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 use crate::common::Boom;
 use crate::fixtures::watched;
 
-/// Puts an item into a cart.
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
 pub(crate) struct Put(pub(crate) String);
@@ -35,7 +34,6 @@ pub(crate) struct Vault(Stored<String>);
 bird!(Cart as "cart", durable { Put, Ship, Boom, Undelivered<Put> });
 bird!(Vault as "vault", durable { Put });
 
-/// Like [`watched`], with carts, and a version of the application.
 pub(crate) fn shop(nest: Builder) -> Builder {
     watched(nest).species::<Cart>().app_version("2.7.1")
 }

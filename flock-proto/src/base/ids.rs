@@ -40,7 +40,6 @@ pub(crate) fn is_plain(name: &[u8]) -> bool {
     plain && (1..=255).contains(&name.len())
 }
 
-/// Checks whether a text is a valid name, without creating the name.
 pub(crate) fn check(text: &str) -> Result<(), NameError> {
     if is_plain(text.as_bytes()) {
         return Ok(());
@@ -158,7 +157,6 @@ impl std::borrow::Borrow<str> for BirdName {
 }
 
 impl BirdName {
-    /// Creates a name from a text that is known to be valid.
     pub(crate) fn trusted(text: &str) -> Self {
         debug_assert_eq!(check(text), Ok(()));
         Self(text.into())

@@ -17,7 +17,6 @@ impl NameList {
         self.insert_at(name.hash64(), name);
     }
 
-    /// Like [`insert`](Self::insert), for a name whose hash is known.
     pub(crate) fn insert_at(&mut self, hash: u64, name: BirdName) {
         self.0.push((hash, name));
     }

@@ -90,7 +90,6 @@ impl Swim {
         std::mem::take(&mut self.out)
     }
 
-    /// When to call [`Swim::on_time`] next.
     pub(crate) fn deadline(&self) -> Time {
         self.timers.keys().next().copied().unwrap_or(Time::NEVER)
     }
@@ -147,7 +146,6 @@ impl Swim {
         }
     }
 
-    /// Announces this nest to a new neighbour.
     pub(crate) fn announce(&mut self, now: Time, id: NestId, name: NestName) {
         self.with(now, |foca, run| drop(foca.announce(SwimId { id, name, bump: 0 }, run)));
     }
@@ -227,7 +225,6 @@ impl fmt::Debug for Swim {
     }
 }
 
-/// If this timer is a suspicion timeout, returns the suspected nest.
 const fn suspect_of(timer: &foca::Timer<SwimId>) -> Option<NestId> {
     match timer {
         foca::Timer::ChangeSuspectToDown { member_id, .. } => Some(member_id.id),
@@ -235,7 +232,6 @@ const fn suspect_of(timer: &foca::Timer<SwimId>) -> Option<NestId> {
     }
 }
 
-/// foca's configuration for a flock of this size.
 fn for_foca(ours: &SwimConfig, size: u32) -> foca::Config {
     let size = NonZeroU32::new(size.max(8)).unwrap_or(NonZeroU32::MIN);
     let mut config = foca::Config::new_lan(size);

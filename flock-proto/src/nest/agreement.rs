@@ -57,13 +57,11 @@ pub(crate) struct Agreement {
     /// `Ready` messages. A `Ready` echoes the sequence number of the `Seal` that it answers. It is
     /// ignored unless that number is greater than this value.
     entered: u64,
-    /// The nests that have sent a `Ready` message in this view, and so can take over birds.
     ready: BTreeSet<NestId>,
     late_ops: late_ops::LateOps,
 }
 
 impl Agreement {
-    /// Whether nest `id` has confirmed the current view with a `Seal` message.
     pub(super) fn has_sealed(&self, id: NestId) -> bool {
         self.seals.get(&id).is_some_and(|seal| seal.is_current)
     }
@@ -105,7 +103,6 @@ impl Agreement {
         self.outdated.insert(to);
     }
 
-    /// Records the digest of a nest's version vector.
     pub(super) fn note_knowledge(&mut self, id: NestId, digest: u64) {
         self.knowledge.insert(id, digest);
     }

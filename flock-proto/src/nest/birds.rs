@@ -201,7 +201,6 @@ impl Birds {
         (requests, Context { io, registry, replication, dirty })
     }
 
-    /// Answers a request. If the result relies on a registry operation, `op` is that operation.
     fn answer(
         &mut self,
         io: &mut Io,

@@ -85,7 +85,6 @@ impl Instances {
         self.away.get(&owner).into_iter().flat_map(NameSet::iter)
     }
 
-    /// Whether a bird that must move to another nest is still here.
     pub(super) fn has_birds_to_move(&self) -> bool {
         self.away.values().flat_map(NameSet::iter).any(|name| self.is_here(name))
     }
@@ -198,7 +197,6 @@ impl Instances {
         Some(bird.fence)
     }
 
-    /// Why this bird was told to depart. `None` unless it has an instance here that is departing.
     pub(super) fn suspension_of(&self, name: &BirdName) -> Option<Suspension> {
         match self.bird(name)?.phase {
             InstancePhase::Departing(why) => Some(why),

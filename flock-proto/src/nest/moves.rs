@@ -83,19 +83,16 @@ pub(crate) struct Departures {
 }
 
 impl Departures {
-    /// The birds that are moving away from this nest.
     pub(super) fn moves(&self, io: &Io, registry: &Registry) -> impl Iterator<Item = Move> {
         self.moving.keys().filter_map(move |name| self.move_of(io, registry, name))
     }
 
-    /// The move of this bird, if the bird is moving away from this nest.
     pub(super) fn move_of(&self, io: &Io, registry: &Registry, name: &BirdName) -> Option<Move> {
         let &(since, reason) = self.moving.get(name)?;
         let (to, elapsed) = (owner_of(io.view(), registry, name), io.now().since(since));
         Some(Move { bird: name.clone(), to, reason, elapsed })
     }
 
-    /// How many birds are moving away from this nest, and how many more wait for the rate limit.
     pub(super) fn move_counts(&self) -> (usize, usize) {
         (self.moving.len(), self.queue.values().map(NameSet::len).sum())
     }
@@ -145,8 +142,6 @@ impl Departures {
         self.queue.clear();
     }
 
-    /// Frees a bird's slot in the limit on concurrent moves, after its move has finished or was
-    /// cancelled.
     pub(super) fn finish(&mut self, name: &BirdName) {
         self.free_slot(name);
         self.moving.remove(name);

@@ -54,7 +54,6 @@ impl Replication {
         self.acked.get(&id).copied().unwrap_or(0)
     }
 
-    /// Whether the last reported version vector of nest `id` covers `vector`.
     pub(super) fn has_all(&self, id: NestId, vector: &Vector) -> bool {
         self.known.get(&id).is_some_and(|known| known.covers_all(vector))
     }

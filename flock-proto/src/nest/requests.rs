@@ -94,7 +94,6 @@ impl Requests {
         self.served.contains_key(name)
     }
 
-    /// Counts pending requests: `(made by local users, executed here as the name's owner)`.
     pub(super) fn open(&self) -> (usize, usize) {
         (self.asks.len(), self.serving)
     }

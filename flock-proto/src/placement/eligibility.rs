@@ -40,7 +40,6 @@ pub(super) fn agreed_rule(members: &[Member]) -> Option<Rule> {
 }
 
 impl Placement {
-    /// `weight` returns a member's weight in the ring.
     pub(super) fn new(members: &[Member], weight: impl Fn(&Member) -> u32) -> Self {
         let agreed = agreed_rule(members);
         let up = || members.iter().filter(|it| it.state == NestState::Up);

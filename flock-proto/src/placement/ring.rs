@@ -176,7 +176,6 @@ impl Ring {
         self.rule == other.rule && self.weights == other.weights
     }
 
-    /// Whether `nest` may own names in this ring that it didn't own in `before`.
     pub(crate) fn may_gain(&self, before: &Self, nest: NestId) -> bool {
         let shrank = |(id, weight): (&NestId, &u32)| *id != nest && self.weight(*id) < *weight;
         let grew = self.weight(nest) > before.weight(nest);

@@ -132,7 +132,6 @@ struct Past {
     won: Option<(Dot, Dot)>,
 }
 
-/// What happened to a record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum RecordEvent {
     Added,

@@ -168,7 +168,6 @@ impl Removal {
         Self { cause, fence: 0 }
     }
 
-    /// The removal of a bird that ended by itself, with its last fencing token.
     pub(super) const fn ended(fence: Fence) -> Self {
         Self { fence: fence.0, ..Self::new(&Cause::Ended) }
     }

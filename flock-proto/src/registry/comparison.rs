@@ -112,14 +112,12 @@ impl Comparison {
         self.open.range(hash..).next().is_some_and(|(_, open)| open.first <= hash)
     }
 
-    /// Returns the parts of `range` that remain to be compared.
     fn open_in(&self, range: &RangeInclusive<u64>) -> Vec<(RangeInclusive<u64>, Wants)> {
         let (first, last) = (*range.start(), *range.end());
         let parts = self.open.range(first..).take_while(|(_, open)| open.first <= last);
         parts.map(|(&end, open)| (open.first.max(first)..=end.min(last), open.wants)).collect()
     }
 
-    /// Marks a range as compared.
     fn close(&mut self, range: &RangeInclusive<u64>) {
         let (first, last) = (*range.start(), *range.end());
         while let Some((&end, &open)) = self.open.range(first..).next()
@@ -222,7 +220,6 @@ impl Registry {
         Some((peer, wanted))
     }
 
-    /// Creates a request for the ranges that remain to be compared, starting at hash `from`.
     fn next_request(&self, comparison: &mut Comparison, from: u64) -> RangesWanted {
         comparison.number += 1;
         let mut blob = Writer::default();

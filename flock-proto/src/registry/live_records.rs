@@ -82,7 +82,6 @@ impl LiveRecords {
         self.tree.nodes.first().map_or(Sum::default(), |root| root.sum)
     }
 
-    /// Returns how many records were written by nest `origin`.
     pub(super) fn written_by(&self, origin: NestId) -> usize {
         self.tables.written_by(origin)
     }

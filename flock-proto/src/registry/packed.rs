@@ -90,7 +90,6 @@ impl Tables {
         dot.map_or(Sum::default(), |dot| Sum { digest: digest(packed.hash, dot), records: 1 })
     }
 
-    /// The species of which at least one bird exists.
     pub(super) fn species(&self) -> impl Iterator<Item = SpeciesId> {
         self.species.numbers.keys().copied().map(SpeciesId)
     }

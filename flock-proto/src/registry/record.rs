@@ -165,7 +165,6 @@ impl StartedBy {
 }
 
 impl Halt {
-    /// Why the bird was grounded. `None` if it is being stopped.
     pub(crate) fn into_grounding(self) -> Option<Grounding> {
         match self {
             Self::Grounded(it) | Self::Undecodable(it) => Some(it),
@@ -173,7 +172,6 @@ impl Halt {
         }
     }
 
-    /// The reason, as a text for users.
     pub(crate) fn reason(&self) -> &str {
         self.encoded().0
     }

@@ -19,7 +19,6 @@ fn registry(id: u64) -> Registry {
     logging(id, 1000)
 }
 
-/// Creates a registry whose log keeps the last `log_len` operations.
 fn logging(id: u64, log_len: usize) -> Registry {
     Registry::new(NestId(id), RegistryConfig { log_len, ..RegistryConfig::default() })
 }
@@ -48,7 +47,6 @@ fn applied(joined: Joined) -> Vec<Change> {
     }
 }
 
-/// Applies the operations that `from` has and `into` lacks. Returns the changes to `into`.
 fn sync(from: &Registry, into: &mut Registry) -> Vec<Change> {
     applied(into.join(&from.delta_since(into.vector()).unwrap()))
 }
@@ -83,7 +81,6 @@ fn go_on(from: &Registry, into: &mut Registry, mut told: Vec<Ranges>) -> Vec<Cha
     }
 }
 
-/// Returns the status message of a registry; `short` omits the version vector.
 fn status(of: &Registry, short: bool) -> Status {
     let vector = (!short).then(|| of.vector().clone());
     let (known, digest) = (of.vector_digest(), of.digest());

@@ -29,7 +29,6 @@ pub struct Vector {
     finals: Vec<Dot>,
 }
 
-/// How many entries [`Vector::finals`] keeps.
 pub(super) const FINALS: usize = 16;
 
 // Replicas with the same operations may remember different finals.

@@ -14,7 +14,6 @@ use crate::{
     MessageId, NestId, ReplyHead, Step, View, pass_on, route,
 };
 
-/// The timeout of a call.
 pub(super) const DEADLINE: Duration = Duration::from_secs(5);
 
 /// How long a message without a route waits before it is routed again.
@@ -298,7 +297,6 @@ impl World {
         Some(link)
     }
 
-    /// Handles a frame that arrived on a data link.
     pub(super) fn on_data(&mut self, host: usize, link: LinkId, frame: &Bytes) {
         match DataFrame::read(frame) {
             Ok(DataFrame::Call(head, body)) => self.on_call(host, link, &head, body, frame),

@@ -184,7 +184,6 @@ impl Checks {
         self.disturbed = self.now;
     }
 
-    /// Records that a host's process is frozen until this time.
     pub(super) fn on_freeze(&mut self, host: usize, until: Time) {
         self.thawed.insert(host, until);
     }

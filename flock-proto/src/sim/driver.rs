@@ -155,14 +155,12 @@ impl World {
         }
     }
 
-    /// Prints a value if its debug text matches the trace patterns.
     pub(super) fn note(&self, host: usize, arrow: &str, what: &dyn std::fmt::Debug) {
         if let Some(wanted) = &self.trace {
             self.print(host, arrow, wanted, &format!("{what:?}"));
         }
     }
 
-    /// Prints a control frame if its debug text matches the trace patterns.
     pub(super) fn note_frame(&self, host: usize, arrow: std::fmt::Arguments<'_>, frame: &[u8]) {
         if let Some(wanted) = &self.trace
             && let Ok(frame) = Frame::decode(frame)

@@ -214,7 +214,6 @@ impl State {
     }
 }
 
-/// An entry in a host's bird table.
 #[derive(Debug, Default)]
 pub(super) struct HostedBird {
     pub(super) state: State,
@@ -230,7 +229,6 @@ pub(super) struct HostedBird {
     pub(super) ran: bool,
     /// Whether the instance is shutting down because it was idle. It has already saved its state.
     pub(super) is_idle: bool,
-    /// The number of checkpoints that this instance has taken.
     pub(super) checkpoints: u64,
     /// Maps the number of each recent checkpoint to the calls that the checkpoint contains.
     pub(super) taken: BTreeMap<u64, BTreeSet<u64>>,

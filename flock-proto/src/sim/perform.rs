@@ -121,7 +121,6 @@ const fn is_seed(host: usize) -> bool {
     host < 2
 }
 
-/// Chooses one of these hosts by a number from a script.
 fn pick(hosts: &[usize], number: u32) -> Option<usize> {
     hosts.get(number as usize % hosts.len().max(1)).copied()
 }
@@ -222,7 +221,6 @@ impl<'a> ScriptRunner<'a> {
         BirdName::new(&format!("bird-{number}")).unwrap_or_else(|e| unreachable!("{e}"))
     }
 
-    /// Returns the hosts whose nests are up and aren't leaving.
     fn staying(&self) -> Vec<usize> {
         self.world.up().into_iter().filter(|host| !self.leaving.contains(host)).collect()
     }

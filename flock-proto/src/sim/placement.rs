@@ -127,7 +127,6 @@ impl World {
         }
     }
 
-    /// Whether any running nest could run a bird with these labels.
     pub(super) fn has_eligible_nest(&self, labels: &[String]) -> bool {
         let mut builds = self.running().into_iter().map(|host| self.build(host));
         builds.any(|it| !it.lacks_species && (it.gpu || labels.is_empty()))

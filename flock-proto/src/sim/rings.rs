@@ -25,7 +25,6 @@ pub(super) fn share() {
     RINGS.set(Some(VecDeque::new()));
 }
 
-/// Returns the ring of this view. Builds the ring unless it is cached.
 pub(crate) fn shared_ring(view: Fingerprint, make: impl FnOnce() -> Placement) -> Arc<Placement> {
     let of_view = |rings: &Option<Rings>| {
         let known = rings.iter().flatten().find(|(of, _)| *of == view);

@@ -17,14 +17,12 @@ const SYN_AGAIN: Duration = Duration::from_secs(1);
 const TRIES: u8 = 3;
 
 impl World {
-    /// Sends a frame over the control link to a nest. Drops the frame if there is no link.
     pub(super) fn send_frame(&mut self, host: usize, to: NestId, frame: Bytes) {
         if let Some(&link) = self.hosts[host].control.get(&to) {
             self.send_on(host, link, frame);
         }
     }
 
-    /// Sends a frame over a link.
     pub(super) fn send_on(&mut self, host: usize, id: LinkId, frame: Bytes) {
         let delay = self.latency() + self.some_stall();
         let at = self.now + delay;

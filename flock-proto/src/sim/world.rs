@@ -14,7 +14,6 @@ use crate::{
     Rebalancing, ReqId, Rng, SpeciesId, Time,
 };
 
-/// The species of all simulated birds.
 pub(super) const SPECIES: SpeciesId = SpeciesId::of("sparrow");
 
 /// The start of simulated time, in the range of real timestamps.
@@ -44,7 +43,6 @@ pub struct World {
     pub(super) slow_hatches: u64,
     /// When the simulated database outage ends. Birds can't hatch until then.
     pub(super) store_back: Time,
-    /// On average, a bird takes one checkpoint per this many calls. 0 disables checkpoints.
     pub(super) standby: u64,
     /// A separate random generator for optional features, such as slow hatches and checkpoints.
     /// Enabling them therefore doesn't consume numbers from the main generator.
@@ -140,7 +138,6 @@ impl World {
         format!("10.0.0.{host}:7000")
     }
 
-    /// Returns the host with this address.
     pub(super) fn host_at(&self, address: &str) -> Option<usize> {
         let host = address.strip_prefix("10.0.0.")?.strip_suffix(":7000")?.parse().ok()?;
         (host < self.hosts.len()).then_some(host)
@@ -465,7 +462,6 @@ impl World {
         all
     }
 
-    /// Schedules a delayed action of a host.
     pub(super) fn later(&mut self, delay: Duration, host: usize, what: crate::sim::host::Later) {
         let boot = self.hosts[host].boots;
         self.queue.plan(self.now + delay, QueuedEvent::Later { host, boot, what });

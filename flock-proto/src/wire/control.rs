@@ -224,7 +224,6 @@ impl Frame {
     }
 }
 
-/// Whether an encoded frame belongs to the replication of the registry.
 pub(crate) const fn is_replication(frame: &[u8]) -> bool {
     matches!(frame, [_, 20..=25, ..])
 }

@@ -255,7 +255,6 @@ impl<'de> MapAccess<'de> for &mut Elements<'_, 'de> {
     }
 }
 
-/// A variant of an enum that is being decoded.
 struct Variant<'a, 'de> {
     from: &'a mut Decoder<'de>,
     has_values: bool,

@@ -14,12 +14,10 @@ pub(crate) fn name(text: &str) -> BirdName {
     BirdName::new(text).expect("a valid name")
 }
 
-/// Creates the names `bird-0`, `bird-1` and so on.
 pub(crate) fn names(n: usize) -> Vec<BirdName> {
     (0..n).map(|i| name(&format!("bird-{i}"))).collect()
 }
 
-/// A flock with this many nests, all up, and these birds.
 pub(crate) fn flock(seed: u64, nests: usize, birds: &[BirdName]) -> World {
     flock_on(World::new(seed), nests, birds)
 }
@@ -51,7 +49,6 @@ pub(crate) fn await_records(world: &mut World, count: usize) {
     assert!(world.run_until(SECOND, |world| nests(world).all(|nest| nest.count() == count)));
 }
 
-/// The nests that are running.
 pub(crate) fn nests(world: &World) -> impl Iterator<Item = &Nest> {
     world.running().into_iter().filter_map(|host| world.nest(host))
 }
@@ -71,7 +68,6 @@ pub(crate) fn frames(world: &World, kind: u8) -> (u64, u64) {
     world.kinds.get(&kind).copied().unwrap_or_default()
 }
 
-/// Waits for the answer to a request.
 pub(crate) fn answer(world: &mut World, req: ReqId) -> Option<Answer> {
     world.run_until(7 * SECOND, |world| world.answers.contains_key(&req));
     world.answers.get(&req).cloned()

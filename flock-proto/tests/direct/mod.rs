@@ -173,13 +173,11 @@ impl Direct {
         self.feed(by, start);
     }
 
-    /// Like [`Direct::start_from`], for several birds in one batch.
     pub(crate) fn start_all_from(&mut self, by: usize, names: &[BirdName], args: usize) {
         let starts = names.iter().map(|name| self.start(name, args)).collect();
         self.feed(by, Input::Many(starts));
     }
 
-    /// Generates `count` bird names that are owned by the nest `at`.
     pub(crate) fn names_of(&self, at: usize, prefix: &str, count: usize) -> Vec<BirdName> {
         let view = self.nests[at].view();
         let all = (0..).map(|n| name(&format!("{prefix}-{n}")));

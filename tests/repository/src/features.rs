@@ -5,7 +5,6 @@ use std::path::Path;
 
 use crate::docs::{files_below, root};
 
-/// The feature in the last `#[cfg(feature = "…")]` of these lines.
 fn feature<'a>(lines: &[&'a str]) -> Option<&'a str> {
     lines
         .iter()

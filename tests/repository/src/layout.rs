@@ -114,7 +114,6 @@ impl Crate {
     }
 }
 
-/// All nodes of a graph that can be reached from this one.
 fn reached(edges: &BTreeMap<Module, BTreeSet<Module>>, from: &Module) -> BTreeSet<Module> {
     let (mut open, mut reached) = (vec![from], BTreeSet::new());
     while let Some(node) = open.pop() {
@@ -215,7 +214,6 @@ fn no_files_of_different_folders_import_each_other_in_a_circle() {
     assert!(circles.is_empty(), "circles of imports:\n{}", circles.join("\n"));
 }
 
-/// The files in `durable` from which those in `folder` import.
 fn engine_files_used_by(folder: &str) -> BTreeSet<String> {
     let files = source_of("flock-actix");
     let own = files.modules.keys().filter(|module| module.first().is_some_and(|it| it == folder));
@@ -318,7 +316,6 @@ fn source_of(name: &str) -> Crate {
     Crate::read(&root.join(name).join("src"))
 }
 
-/// The nodes of a graph that lie on a circle.
 fn on_circles(edges: &BTreeMap<Module, BTreeSet<Module>>) -> Vec<String> {
     let on_circle = edges.keys().filter(|node| reached(edges, node).contains(*node));
     on_circle.map(|node| node.join("/")).collect()

@@ -22,7 +22,6 @@ const MAX_LOAD: usize = 2048 * OVERHEAD;
 /// The size of the batches in which requests are sent to the nest's core, in bytes.
 const BATCH_LOAD: usize = 512 * OVERHEAD;
 
-/// How a request ended.
 #[derive(Clone)]
 pub(super) struct End {
     /// The id of the request, or 0 if it wasn't answered.

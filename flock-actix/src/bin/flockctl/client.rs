@@ -86,7 +86,6 @@ impl Client {
         Ok(BufReader::new(body.into_reader()))
     }
 
-    /// Reads an answer, or a part of one.
     pub(crate) fn read<T: DeserializeOwned>(&self, answer: &Value) -> Result<T> {
         T::deserialize(answer).map_err(|why| self.foreign(why))
     }

@@ -26,7 +26,6 @@ pub(crate) struct Output {
     width: Option<u16>,
 }
 
-/// The text in one cell of a table.
 pub(crate) struct Field(Cell);
 
 impl Field {
@@ -43,7 +42,6 @@ impl Field {
         Self(Self::text(number).0.set_alignment(CellAlignment::Right))
     }
 
-    /// The state of a bird or a nest, in its colour.
     pub(crate) fn state(state: &str) -> Self {
         let cell = Self::text(state).0;
         Self(match state {
@@ -61,7 +59,6 @@ impl Output {
         Self { is_json, width: width.filter(|_| io::stdout().is_terminal()) }
     }
 
-    /// Prints the document with `--json`, and otherwise the sentence.
     pub(crate) fn result(&self, document: &Value, sentence: impl Display) -> Result {
         if self.is_json { self.json(document) } else { self.line(sentence) }
     }
@@ -74,7 +71,6 @@ impl Output {
         write(&(shown(text) + "\n"))
     }
 
-    /// Prints a table after an empty line and a title, unless it has no rows.
     pub(crate) fn section(&self, title: &str, heads: &[&str], rows: Vec<Vec<Field>>) -> Result {
         if rows.is_empty() {
             return Ok(());
@@ -119,7 +115,6 @@ impl Output {
         write(&(table.trim_fmt() + "\n"))
     }
 
-    /// Prints a line of a log, in the colour of its level.
     pub(crate) fn log(&self, level: &str, text: impl Display) -> Result {
         let line = style(self.wrapped(&shown(text), 0));
         let line = match level {

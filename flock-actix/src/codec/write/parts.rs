@@ -86,7 +86,6 @@ pub(super) fn write_len(
 /// A list, map or struct that is being encoded.
 pub(crate) struct Parts<'w> {
     output: &'w mut Output,
-    /// The depth of the elements.
     depth: Depth,
     kind: Kind,
     /// Offsets in the output: the start of the header (marker and length), and of the contents.
@@ -114,7 +113,6 @@ impl<'w> Parts<'w> {
         Ok(Self { output, depth, kind, start, body, said, count: 0 })
     }
 
-    /// Writes an element of a list.
     #[inline]
     fn element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
         self.count += 1;

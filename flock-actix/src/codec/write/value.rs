@@ -12,7 +12,6 @@ use crate::codec::format::Error;
 use crate::codec::read::slot::{Slot, filled};
 use crate::codec::write::Writer;
 
-/// A value that can be encoded.
 pub(crate) trait Writable {
     fn write_to(&self, writer: Writer<'_>) -> Result<(), Error>;
     fn type_name(&self) -> &'static str;

@@ -30,7 +30,6 @@ pub(super) struct Verdict {
     is_in_doubt: bool,
     /// Since when the store has worked without an interruption.
     works_since: Option<Instant>,
-    /// The last answer of each nest that was asked.
     answers: SortedMap<NestId, Answer>,
     trial: Duration,
     is_withholding: bool,

@@ -24,7 +24,6 @@ pub struct Returned {
     pub user: String,
 }
 
-/// Whether the species has a method for this notice.
 pub(crate) fn hears<Notice: 'static>(species: &Species) -> bool {
     (species.message_of_type)(TypeId::of::<Due<Notice>>()).is_some()
 }

@@ -24,7 +24,6 @@ use crate::error::CallError;
 use crate::in_flight::InFlight;
 use crate::runtime::tasks::spawn_local;
 
-/// What a handler can answer.
 pub(crate) trait Answer: Serialize + DeserializeOwned + Send + 'static {}
 
 impl<R: Serialize + DeserializeOwned + Send + 'static> Answer for R {}

@@ -31,7 +31,6 @@ pub(crate) struct Probations(Mutex<State>);
 struct State {
     /// The times at which jobs will ask for a probation, in units of [`SPACING`].
     reserved: SortedSet<i64>,
-    /// When the current probation ends.
     ends_at: i64,
     /// No probation begins until then, because other marked work runs.
     held_until: i64,

@@ -74,7 +74,6 @@ pub(crate) async fn raise_loss(
     stored::raise(storage, Flagged::new(Flag::LostChanges, bird, Subject::Bird), species).await
 }
 
-/// Lowers the bird's [`Flag::Stranded`], except for the versions that it still `has`.
 pub(crate) fn unstrand(storage: &Storage, bird: &BirdName, has: impl Fn(&NamedVersion) -> bool) {
     storage.flags.retain(Flag::Stranded, bird, |it| matches!(it, Subject::Version(it) if has(it)));
 }

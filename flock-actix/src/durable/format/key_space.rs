@@ -58,7 +58,6 @@ impl KeySpace {
         str::from_utf8(self.0.get(NAMED.len()..)?.strip_suffix(&[0])?).ok()
     }
 
-    /// Turns a key of this map into that of the store.
     pub(crate) fn stored_key(&self, key: &[u8]) -> Bytes {
         [&self.0[..], key].concat().into()
     }
@@ -82,7 +81,6 @@ impl KeySpace {
     }
 }
 
-/// Whether this key of the store is that of an item of a log.
 pub(crate) fn is_item(key: &[u8]) -> bool {
     key.starts_with(LOG_KEYS)
 }

@@ -40,14 +40,11 @@ pub(crate) fn is_from_bird(receipt_key: &[u8]) -> bool {
 /// The keys of all pieces of kept copies lie between these two.
 pub(crate) const OF_COPIES: (&[u8], &[u8]) = (b"c", b"d");
 
-/// Whether this receipt holds a piece of a kept copy.
 pub(crate) fn is_part_of_copy(receipt_key: &[u8]) -> bool {
     receipt_key.starts_with(OF_COPIES.0)
 }
 
-/// The receipt of a keyed call.
 pub(crate) struct CallReceipt {
-    /// The digest of the message.
     pub(crate) digest: u64,
     /// The encoded answer, or the error that all repeats get. `None` until the handler has finished.
     pub(crate) outcome: Option<Result<Bytes, CallError>>,

@@ -102,7 +102,6 @@ impl State {
 }
 
 impl Record {
-    /// The record of a new bird.
     pub(crate) fn new(birth: Birth, args: Bytes, labels: Vec<String>) -> Self {
         let reminders = ReminderList::default();
         Self {
@@ -184,7 +183,6 @@ impl Record {
         }
     }
 
-    /// Whether an encoded record has a map.
     pub(crate) fn has_map(bytes: &[u8]) -> bool {
         bytes.first() >= Some(&WITH_MAPS) && Self::decode(bytes).is_ok_and(|record| record.has_map)
     }

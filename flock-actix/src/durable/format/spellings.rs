@@ -59,7 +59,6 @@ impl From<Cause> for String {
     }
 }
 
-/// Writes a job's `error`.
 pub(crate) fn write_job_error<S: Serializer>(
     cause: &Option<Cause>,
     serializer: S,
@@ -70,7 +69,6 @@ pub(crate) fn write_job_error<S: Serializer>(
     }
 }
 
-/// Reads a job's `error`.
 pub(crate) fn read_job_error<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<Cause>, D::Error> {

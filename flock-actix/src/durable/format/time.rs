@@ -19,7 +19,6 @@ pub(crate) fn span(micros: i64) -> Duration {
     Duration::from_micros(micros.try_into().unwrap_or(0))
 }
 
-/// The time that is this many microseconds after 1970.
 pub(crate) fn system_time(micros: i64) -> SystemTime {
     SystemTime::UNIX_EPOCH + span(micros)
 }

@@ -129,7 +129,6 @@ impl Queue {
         Some(WakeUp { at: Self(self.0 + 1).column(0), name: BirdName::new("-").ok()? })
     }
 
-    /// The queues of all types but these.
     pub(crate) fn of_other_types(known: &[Self]) -> Vec<RangeInclusive<Self>> {
         let blocks = known.iter().map(|it| it.with_those_of_keys().into_inner());
         let mut taken: Vec<_> =

@@ -11,7 +11,6 @@ use crate::store::StoreError;
 
 #[derive(Debug, Default)]
 pub(crate) struct NestInbox {
-    /// How many rows this nest has delivered.
     pub(super) delivered: AtomicU64,
     pub(super) survey: Mutex<Survey>,
     /// Since when the reader's operations have been failing, and the last error.

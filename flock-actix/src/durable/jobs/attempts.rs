@@ -109,7 +109,6 @@ impl Attempts {
         self.entries.borrow_mut().insert(at, entry);
     }
 
-    /// Collects the outcomes of the attempts that have finished.
     pub(super) fn poll(&self, task: &mut Context<'_>) {
         for entry in self.entries.borrow_mut().iter_mut().filter(|it| it.outcome.is_none()) {
             if let Poll::Ready(outcome) = Pin::new(&mut entry.task).poll(task) {
@@ -205,7 +204,6 @@ impl Attempts {
         self.delayed_move.borrow().is_some()
     }
 
-    /// Whether a delayed move lets a job of this type begin.
     pub(super) fn may_begin(&self, type_name: &str) -> bool {
         let entries = self.entries.borrow();
         let running = entries.iter().filter(|it| it.outcome.is_none()).map(|it| it.begun);
@@ -242,7 +240,6 @@ impl Drop for Entry {
     }
 }
 
-/// Where the attempts at the job with this key are.
 fn range_of(entries: &[Entry], key: &str) -> Range<usize> {
     entries.partition_point(|it| *it.key < *key)..entries.partition_point(|it| *it.key <= *key)
 }

@@ -37,7 +37,6 @@ pub(crate) struct Backlog {
 }
 
 impl Backlog {
-    /// Adds a job that stands for `weight` jobs.
     pub(crate) fn add(&mut self, bird: &BirdName, key: &str, since: i64, weight: usize) {
         self.jobs = self.jobs.saturating_add(weight);
         self.oldest = self.oldest.take().into_iter().chain([(since, bird.clone())]).min();
@@ -65,7 +64,6 @@ impl Pending {
     }
 }
 
-/// Adds the pending jobs of a bird that stands for `weight` birds.
 pub(crate) fn add_bird(all: &mut Backlogs, bird: &BirdName, jobs: &JobList, weight: usize) {
     for job in &jobs.list {
         let pending = all.entry(type_name(&job.message).into()).or_default();

@@ -39,7 +39,6 @@ impl NestJobs {
         self.kinds.get().and_then(|(all, _)| all.get(species)).map_or(&[], Vec::as_slice)
     }
 
-    /// The slots of each type.
     pub(crate) fn types(&self) -> &[Arc<Slots>] {
         self.kinds.get().map_or(&[], |(_, types)| types)
     }
@@ -53,7 +52,6 @@ impl NestJobs {
         self.types().iter().any(|it| it.has_enough_of(queue))
     }
 
-    /// Pauses the types with these names, and no others.
     pub(crate) fn set_paused(&self, names: &BTreeSet<String>) {
         self.types().iter().for_each(|it| it.set_paused(names.contains(it.name)));
     }

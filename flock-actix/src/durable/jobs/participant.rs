@@ -64,7 +64,6 @@ impl Jobs {
         has_any
     }
 
-    /// Replaces the job with the same key.
     pub(crate) fn replace(&mut self, job: StoredJob) {
         if let Some(old) = self.edit().list.iter_mut().find(|it| it.key == job.key) {
             *old = job;

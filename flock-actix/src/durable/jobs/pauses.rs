@@ -20,7 +20,6 @@ const END: &[u8] = b"q";
 /// The first byte of each value. A second one says that the type is paused.
 const FORMAT: u8 = 1;
 
-/// Returns the names of the paused types.
 pub(crate) async fn read(store: &dyn Store, flock: &str) -> Result<BTreeSet<String>, StoreError> {
     let page = notes::page(store, flock, (FIRST, END)).await?;
     let paused = page.iter().filter(|(_, receipt)| *receipt.value == [FORMAT, 1]);

@@ -194,7 +194,6 @@ impl JobPolicy {
         self.attempts(u32::MAX).put_off_for(Duration::MAX)
     }
 
-    /// The pause after this many failed attempts.
     pub(crate) fn pause(&self, attempts: u32, random: u64) -> Duration {
         let factor = 2_u32.saturating_pow(attempts.saturating_sub(1));
         let full = self.first_pause.saturating_mul(factor).min(self.longest_pause);

@@ -15,7 +15,6 @@ use crate::durable::format::wake_at::Queue;
 use crate::durable::jobs::nest_jobs::NestJobs;
 use crate::durable::sleepers::search::{Search, Wanted};
 
-/// The searches for the jobs of one species.
 pub(crate) fn all_of(species: &'static str, jobs: &NestJobs) -> Vec<Search> {
     let search = |wanted, is_rare| Search { species, wanted, is_rare };
     let kinds = jobs.kinds_of(species);

@@ -147,7 +147,6 @@ impl Moment<'_> {
         Step::Update(failed(&job, why, Stage::Pausing { until }, self.now).into())
     }
 
-    /// When the pause ends that the policy makes after the job's last attempt.
     fn end_of_pause(&self, job: &StoredJob) -> i64 {
         let policy = self.policy.unwrap_or_default();
         let pause = policy.pause(job.attempts_in_vain(&policy), self.storage.random());

@@ -24,7 +24,6 @@ pub(crate) struct LongWait {
 }
 
 impl LongWait {
-    /// The longest wait among a bird's jobs, if that is long.
     pub(crate) fn of(bird: &BirdName, jobs: &JobList, now: i64) -> Option<Self> {
         let waiting = jobs.ready().filter(|(job, _)| job.ends_as.is_none());
         let (job, since) = waiting.min_by_key(|(_, since)| *since)?;

@@ -271,7 +271,6 @@ impl StoredBird {
         Ok(Engine::new(loaded, self.entry.clone(), self.handlers))
     }
 
-    /// The arguments in the bird's row.
     pub(crate) fn args(&self) -> Option<&Bytes> {
         Some(&self.instance.as_ref()?.args)
     }

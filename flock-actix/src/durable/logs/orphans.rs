@@ -32,7 +32,6 @@ pub(crate) async fn find(
     Ok(found)
 }
 
-/// The changes that make these logs trash.
 pub(crate) fn trashing(logs: &[Log]) -> Changes {
     let mut changes = Changes::default();
     logs.iter().for_each(|log| changes.trash(log.keys(log.head.positions())));

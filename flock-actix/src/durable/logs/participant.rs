@@ -95,7 +95,6 @@ impl Logs {
         &mut self.0[place]
     }
 
-    /// The id and the positions of the log with this name, if `hatch` has asked for it.
     pub(crate) fn extent(&self, name: &str) -> Option<(u64, Range<u64>)> {
         let log = self.0.iter().find(|it| it.is_attached() && it.sealed.name() == name)?;
         Some((log.sealed.head.id, log.positions()))

@@ -128,7 +128,6 @@ impl<T: Serialize + DeserializeOwned + 'static> LogReader<T> {
         self.page(Anchor::From(positions.start), count, Some(id)).await
     }
 
-    /// Decodes an item as it is stored.
     pub(crate) fn decode(&self, position: u64, item: &[u8]) -> Result<T, LogError> {
         let space = self.space.as_ref().map_err(|why| LogError::UnknownLog(why.clone()))?;
         let decoder = self.bird.home().ok_or(LogError::Closed)?.decoder(self.rules);

@@ -42,7 +42,6 @@ impl LogHead {
         self.first..self.end
     }
 
-    /// The positions of the last `count` items.
     pub(crate) fn last(&self, count: u64) -> Range<u64> {
         self.end.saturating_sub(count).max(self.first)..self.end
     }
@@ -62,7 +61,6 @@ impl Log {
     }
 }
 
-/// The position of the item with this key, with or without its prefix.
 pub(crate) fn position_of(key: &[u8]) -> u64 {
     key.last_chunk().copied().map_or(0, u64::from_be_bytes)
 }

@@ -22,7 +22,6 @@ use crate::durable::storage::version::Version;
 use crate::runtime::lock;
 use crate::store::{Row, Status};
 
-/// The birds whose outboxes this nest is delivering.
 #[derive(Default)]
 pub(crate) struct Outboxes(Mutex<SortedSet<BirdName>>);
 

@@ -149,7 +149,6 @@ impl Reminders {
         self.open.get_or_insert_with(|| self.sealed.clone()).put(name, new);
     }
 
-    /// Adds the reminder that brings an undelivered message back.
     pub(crate) fn add_return(&mut self, turn: Turn<'_>, mut back: StoredReminder) {
         back.setting.version = turn.version;
         self.set(&back.name.clone(), [back]);
@@ -286,7 +285,6 @@ impl Reminders {
         }
     }
 
-    /// Records the result of the firing's handler in the open turn.
     fn finish(&mut self, gate: &Gate, firing: Firing, outcome: Result<(), NotHandled>) {
         let storage = gate.storage();
         let name = firing.reminder.name.clone();

@@ -181,7 +181,6 @@ impl StoredReminder {
         self.retry.map_or(self.due, |retry| retry.at)
     }
 
-    /// The reminder as its bird sees it.
     pub(crate) fn message(&self) -> Reminder {
         Reminder { name: self.name.to_string(), due: self.due_time(), every: self.every.map(span) }
     }
@@ -301,7 +300,6 @@ impl ReminderList {
         true
     }
 
-    /// Fails if there is no room for a reminder with this name.
     pub(crate) fn check_room(&self, name: &BirdName) -> Result<(), RequestError> {
         let has_room = self.named(name).next().is_some() || self.count() < MAX_REMINDERS;
         has_room.then_some(()).ok_or(RequestError::TooManyReminders)
@@ -321,7 +319,6 @@ impl ReminderList {
         self.named(&old.name).find(|it| it.due > old.due).cloned()
     }
 
-    /// Replaces the reminders with this name.
     pub(crate) fn put(&mut self, name: &BirdName, new: impl IntoIterator<Item = StoredReminder>) {
         self.0.retain(|it| it.name != *name);
         for reminder in new {

@@ -22,7 +22,6 @@ pub(crate) const DELETING: MessageId = MessageId::of("flock.deleting");
 /// stalled link extends, and as microseconds since 1970, which a wrong clock extends. The earlier counts.
 type Body = (u64, u32, i64);
 
-/// A request to delete a bird.
 pub(crate) struct Deletion<'a> {
     pub(crate) name: &'a BirdName,
     pub(crate) species: SpeciesId,
@@ -46,7 +45,6 @@ pub(crate) async fn announce(
     plane.call_encoded(name.as_str(), info, &body, within).await
 }
 
-/// Handles the message for the instance with this gate.
 #[cold]
 pub(crate) fn note(call: BoxedCall, gate: &Gate) {
     let storage = gate.storage();

@@ -29,7 +29,6 @@ pub(crate) struct Search {
     pub(crate) is_rare: bool,
 }
 
-/// The rows that a search wakes.
 pub(crate) enum Wanted {
     /// Those in no queue that are due: for a reminder, an outbox, or an attempt whose nest may have died.
     Due,
@@ -43,7 +42,6 @@ pub(crate) enum Wanted {
 }
 
 impl Search {
-    /// Whether the poll with this number asks for these rows.
     pub(super) const fn is_in_poll(&self, number: u64) -> bool {
         !self.is_rare || number.is_multiple_of(RARELY)
     }

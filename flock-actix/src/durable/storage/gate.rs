@@ -144,7 +144,6 @@ struct Flight {
     failed_alone: Option<u32>,
 }
 
-/// An answer that waits for a commit.
 pub(crate) struct HeldAnswer {
     /// The newest version before the call began.
     pub(crate) since: u64,

@@ -87,7 +87,6 @@ impl<I: Id> Loader<I> {
         lock(&self.queue).is_none()
     }
 
-    /// Starts the task of the loader that `of` finds in its owner.
     pub(super) fn start<O>(owner: &Arc<O>, of: fn(&O) -> &Self, on: &Executor)
     where
         I: Id<Owner = O>,

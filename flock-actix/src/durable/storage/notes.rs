@@ -41,7 +41,6 @@ impl Note {
     }
 }
 
-/// Whether this store can have notes.
 pub(crate) fn are_kept(store: &dyn Store) -> bool {
     store.capabilities().contains(Capabilities::COPIES)
 }

@@ -66,7 +66,6 @@ struct Small(BirdName);
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Waking(BirdName);
 
-/// The first read of an instance.
 pub(crate) struct FirstRead {
     pub(crate) row: Option<Row>,
     /// Set if the bird's maps have come with the row.

@@ -70,7 +70,6 @@ pub(crate) enum Halt {
     Restarted,
 }
 
-/// How a turn ends.
 #[derive(Debug)]
 pub(crate) enum End {
     /// Seals the changes. If they can't be stored, the instance halts.

@@ -152,7 +152,6 @@ impl Receipts {
         }
     }
 
-    /// Forgets the receipts that the store has.
     #[inline]
     pub(crate) fn on_committed(&mut self, committed: u64) {
         while let Some((_, key)) = self.by_version.pop_front_if(|(it, _)| *it <= committed) {

@@ -40,7 +40,6 @@ pub(crate) struct StatePart {
     weighed: (usize, usize),
 }
 
-/// The state with its type.
 pub(crate) struct Typed<T> {
     pub(crate) value: Rc<RefCell<T>>,
     pub(crate) version: u32,

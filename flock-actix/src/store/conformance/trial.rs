@@ -107,14 +107,12 @@ impl Trial {
         Ok(self.commit(&[Write::new(seen, row.clone())]).await? == [true])
     }
 
-    /// Writes new rows, which must all be accepted.
     pub(super) async fn insert(&self, rows: &[Row]) -> Verdict {
         let writes: Vec<_> = rows.iter().map(|row| Write::new(None, row.clone())).collect();
         let refused = rows.iter().zip(self.commit(&writes).await?).filter(|(_, is_in)| !is_in);
         same_list("new rows that were refused", refused.map(|(row, _)| &row.name).collect(), &[])
     }
 
-    /// Returns the stored rows with the names of these rows, sorted by name.
     pub(super) async fn load(&self, like: &[Row]) -> Verdict<Vec<Row>> {
         let names: Vec<_> = like.iter().map(|row| row.name.clone()).collect();
         Ok(sorted(self.reader().load(&self.flock, &names).await?))

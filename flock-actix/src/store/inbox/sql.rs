@@ -40,7 +40,6 @@ impl Names {
     }
 }
 
-/// Checks the result of [`OWNER`].
 pub(in crate::store) fn check_owner(
     flock: &str,
     owner: &str,
@@ -56,7 +55,6 @@ pub(in crate::store) fn check_owner(
     Err(StoreError::misconfigured(text))
 }
 
-/// For an object that has the name of this flock's view, but isn't that.
 pub(in crate::store) fn not_listed(view: &str) -> StoreError {
     StoreError::misconfigured(format!(
         "{view} exists, but isn't this flock's inbox. Rename or drop it, and start again"

@@ -85,7 +85,6 @@ impl Reach {
 }
 
 impl Functions {
-    /// Returns the functions that reads can use.
     pub(super) async fn for_reading(db: &Client) -> Result<Self, Failure> {
         let sql = "SELECT has_table_privilege(to_regclass('flock_trash'), 'SELECT') IS TRUE,
                           has_function_privilege(to_regproc('flock_preview'), 'EXECUTE') IS TRUE";

@@ -47,7 +47,6 @@ pub(super) struct Settings {
     pub(super) warnings: Vec<String>,
 }
 
-/// When statements are prepared.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Prepare {
     IfDirect,

@@ -51,7 +51,6 @@ pub(in crate::store) struct Transaction {
     connection: Connection,
     dialer: Dialer,
     warnings: Vec<String>,
-    /// Whether the transfer includes the tables of views.
     has_views: bool,
     /// Whether the snapshot has trash, which an export leaves out.
     has_trash: bool,

@@ -29,7 +29,6 @@ impl<'a> Nests<'a> {
         Self(flock.nests().filter(|nest| !nest.plane().is_closed()).collect())
     }
 
-    /// Each durable species once.
     pub(super) fn durable_species(&self) -> impl Iterator<Item = SpeciesHost<'a>> + use<'a> {
         let mut hosts = BTreeMap::new();
         for nest in &self.0 {

@@ -15,7 +15,6 @@ async fn still_links(a: &Body) {
     body("b", 2).await.reaches(a).await;
 }
 
-/// Sends these bytes and waits until the connection is closed.
 async fn send_until_closed(address: &str, bytes: &[u8]) {
     let mut stream = TcpStream::connect(address).await.unwrap();
     // The nest may close the connection before all bytes are sent.

@@ -158,7 +158,6 @@ impl Body {
         lock(&self.heard.events).clone()
     }
 
-    /// The reasons of all refusals that this nest has reported.
     #[cfg(any(feature = "noise", feature = "tls"))]
     pub(super) fn refusals(&self) -> Vec<String> {
         let why = |event| match event {
@@ -184,7 +183,6 @@ impl Body {
         self.links.publish(Arc::new(view));
     }
 
-    /// Publishes a view of both nests, and returns a data link to `other`.
     pub(super) fn data_link(&self, other: &Body) -> Arc<dyn DataLink> {
         self.knows(&[self, other]);
         self.links.data(other.id, None).unwrap()
@@ -195,7 +193,6 @@ impl Body {
         until(|| self.opened() > 0 && other.opened() > 0).await;
     }
 
-    /// Links to `other`, and checks that a frame arrives there.
     pub(super) async fn reaches(&self, other: &Body) {
         self.is_linked_to(other).await;
         self.links.send(other.id, &control("hello"));

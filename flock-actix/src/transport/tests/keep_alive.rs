@@ -12,7 +12,6 @@ async fn body(name: &str, id: u64, keep_alive: Duration) -> Body {
     body_with("canaries", name, id, LinkConfig { keep_alive, ..LinkConfig::default() }).await
 }
 
-/// Tests each end of the link as the sender of the keep-alive frames.
 #[tokio::test]
 async fn either_end_sends_keep_alive_frames_over_an_idle_data_link() {
     let (soon, never) = (Duration::from_millis(100), Duration::from_secs(1000));

@@ -97,7 +97,6 @@ impl Pulse {
         self.sent - self.confirmed >= WINDOW
     }
 
-    /// Returns the payload of a ping, if one is due.
     pub(super) fn take_ping(&mut self) -> Option<Bytes> {
         take(&mut self.is_ping_due).then(|| {
             // The ping counts as a byte, so that no two are equal.

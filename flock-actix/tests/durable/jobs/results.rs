@@ -14,7 +14,6 @@ async fn bench() -> Bench {
     Bench::with_buyers(1, |nest| nest).await
 }
 
-/// The kind of a job's failure, whether it may have run, and its attempts.
 pub(crate) fn failure(taken: &Taken) -> (FailureKind, bool, u32) {
     let JobFailure { kind, may_have_run, .. } = taken.result.clone().unwrap_err();
     (kind, may_have_run, taken.attempts)

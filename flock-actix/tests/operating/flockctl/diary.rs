@@ -83,7 +83,6 @@ pub(super) fn operated(nest: Builder) -> Builder {
     nest.http("127.0.0.1:0").http_token(TOKEN).app_version("4.2")
 }
 
-/// Three nests with the counters `user-0`, `user-1`, …
 pub(super) async fn three_nests(birds: usize) -> TestFlock {
     let flock = TestFlock::with(3, operated).await;
     start_all(flock.nest(0), &names("user", birds)).await;

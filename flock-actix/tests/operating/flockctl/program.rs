@@ -65,7 +65,6 @@ impl Ctl {
         run.err
     }
 
-    /// Repeats a command until its result is `wanted`.
     #[track_caller]
     pub(super) fn until(&self, arguments: &str, wanted: impl Fn(&Run) -> bool) -> Run {
         flock_browser::poll(|| self.run(arguments), wanted)

@@ -149,7 +149,6 @@ fn coin_rows(_: u32, state: &First) -> Vec<Coin> {
     state.coins.keys().map(|name| Coin { name: name.clone() }).collect()
 }
 
-/// A nest with its API, and the release with this name.
 pub(super) fn builder(store: &str, release: &str) -> Builder {
     let nest = Flock::builder("purses").store(store).http("127.0.0.1:0").http_token(TOKEN);
     match release {

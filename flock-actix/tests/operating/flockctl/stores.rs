@@ -73,7 +73,6 @@ async fn fill(store: &str) {
     other.leave().await.unwrap();
 }
 
-/// Moves a store from SQLite to `target`, and checks that it arrives whole.
 async fn move_to(target: &str, folder: &TempDir) {
     let (source, export) = (sqlite(folder, "source.db"), path(folder, "export.jsonl"));
     fill(&source).await;

@@ -63,7 +63,6 @@ impl Elsewhere {
         self.early_ends.extract_if(.., is_ready).map(|it| (it.from, it.ended)).collect()
     }
 
-    /// Drops the buffered `Ended` messages of a nest that is gone.
     pub(crate) fn drop_ends_from(&mut self, id: NestId) {
         self.early_ends.retain(|it| it.from != id);
     }

@@ -168,12 +168,10 @@ impl Quorum {
         self.lost
     }
 
-    /// True if this nest has no quorum, so that it must not start any birds.
     pub(crate) fn lacks_quorum(&self) -> bool {
         self.lost.is_some()
     }
 
-    /// True if this nest has suspended its birds because it has no quorum.
     pub(crate) const fn is_stopped(&self) -> bool {
         self.stopped
     }

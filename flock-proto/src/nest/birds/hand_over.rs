@@ -163,7 +163,6 @@ impl Birds {
         self.dirty.insert(name.clone());
     }
 
-    /// Completes a hand-over that nest `from` has accepted.
     pub(super) fn on_taken_over(&mut self, io: &mut Io, from: NestId, instance: InstanceKey) {
         if !self.instances.is_my_handover(&instance) {
             return;
@@ -360,7 +359,6 @@ impl Birds {
         names
     }
 
-    /// Refuses all hand-over offers.
     pub(super) fn refuse_all_offers(&mut self, io: &mut Io) {
         for name in self.instances.offers.keys().cloned().collect::<Vec<_>>() {
             for (from, offer) in self.instances.offers.remove(&name).into_iter().flatten() {
@@ -369,7 +367,6 @@ impl Birds {
         }
     }
 
-    /// Refuses the hand-over offers for names that this nest doesn't own.
     pub(super) fn refuse_foreign_offers(&mut self, io: &mut Io) {
         let names = self.instances.offers.keys().filter(|name| !self.owns_name(io, name));
         for name in names.cloned().collect::<Vec<_>>() {

@@ -65,7 +65,6 @@ impl Birds {
         self.elsewhere.listed(name).all(known)
     }
 
-    /// The owner of a name, as far as this nest knows. `None` if the ring is empty.
     pub(crate) fn owner(&self, io: &Io, name: &BirdName) -> Option<NestId> {
         self.owner_at(io, name, name.hash64())
     }

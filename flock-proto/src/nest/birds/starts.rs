@@ -9,7 +9,6 @@ use crate::wire::{Action, Outcome};
 use crate::{BirdName, Dot, Needs, NestId};
 
 impl Birds {
-    /// Executes a start request: starts the bird, or answers that the name is taken.
     pub(super) fn decide_start(&mut self, io: &mut Io, name: &BirdName, key: Key) {
         let is_gone = |birth| self.registry.covers(birth) && !self.registry.is_alive(name, birth);
         if let Some(start) = self.requests.executed.get(name, key)

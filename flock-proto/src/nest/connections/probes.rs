@@ -111,7 +111,6 @@ impl Probes {
         death.is_some_and(|death| death.witnesses.remove(&from) && death.witnesses.is_empty())
     }
 
-    /// Answers the peers that asked this nest to dial nest `target`.
     pub(crate) fn answer_probers(&mut self, io: &mut Io, target: NestId, refused: bool) {
         let probers = self.probing.remove(&target).unwrap_or_default();
         io.send_to_all(probers, &Frame::Probed(Probed { target, refused }));

@@ -63,7 +63,6 @@ impl Seeds {
         }
     }
 
-    /// Whether this nest has a link to the nest that the seed leads to.
     fn is_seed_linked(&self, io: &Io, seed: &str) -> bool {
         let found = self.found_at.get(seed);
         let mut peers = io.peers().links.values().map(|link| &link.peer);
@@ -122,7 +121,6 @@ impl Seeds {
         Some((address, peers.failed.get(address)?))
     }
 
-    /// The seeds and hints whose last dial failed.
     fn failed_seeds_and_hints<'a>(
         &'a self,
         io: &'a Io,
@@ -132,7 +130,6 @@ impl Seeds {
             .chain(hints.filter_map(|hint| Self::failure_at(io.peers(), hint)))
     }
 
-    /// The seeds whose last dial failed.
     fn failed_seeds<'a>(
         peers: &'a Peers,
         me: &'a Me,
@@ -140,7 +137,6 @@ impl Seeds {
         me.seeds.iter().filter_map(|seed| Self::failure_at(peers, seed))
     }
 
-    /// Lists the seeds that lead to other nests, each with the result of its last dial.
     pub(crate) fn other_seeds(&self, io: &Io) -> Vec<(String, String)> {
         let others = self.reported_seeds(io.now(), &io.me).filter(|&seed| *seed != io.me.address);
         let others = others.filter_map(|seed| match io.peers().failed.get(seed) {
@@ -343,7 +339,6 @@ impl Seeds {
         self.dial_hints(io);
     }
 
-    /// Records which nest answered at an address.
     pub(crate) fn on_reached(&mut self, io: &mut Io, address: String, nest: NestName) {
         io.peers_mut().dialing.remove(&address);
         io.peers_mut().failed.remove(&address);

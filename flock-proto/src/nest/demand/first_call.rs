@@ -133,7 +133,6 @@ mod tests {
         FirstCall { name: bird(name), species: SpeciesId(1), args, made: Hlc(made) }
     }
 
-    /// A nest that is alone in its flock.
     fn alone(config: Config) -> (Io, Demand) {
         let mut io = Io::with_peers(0, config);
         io.see_alive([]);

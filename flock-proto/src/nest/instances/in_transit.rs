@@ -105,7 +105,6 @@ impl Handovers {
         }
     }
 
-    /// Records that the bird is offered to nest `to`, and counts its state as bytes in transit.
     pub(crate) fn offer(&mut self, name: &BirdName, to: NestId) {
         self.take_back(name);
         if let Some(handover) = self.all.get_mut(name) {

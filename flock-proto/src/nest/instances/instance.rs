@@ -7,7 +7,6 @@ use crate::registry::{Record, StartedBy};
 use crate::wire::{InstanceKey, Snapshot};
 use crate::{Arguments, BirdName, Dot, Fence, Hlc, SpeciesId};
 
-/// An instance of a bird on this nest.
 #[derive(Debug)]
 pub(crate) struct Instance {
     // The first four fields are copied from the bird's record, because the record may be removed
@@ -49,8 +48,6 @@ impl Instance {
         self.lineage.own.1
     }
 
-    /// Identifies this instance by the bird's name, the operation that started the bird, and the
-    /// current fencing token.
     pub(crate) fn key(&self, name: &BirdName) -> InstanceKey {
         InstanceKey { name: name.clone(), birth: self.birth, fence: self.fence }
     }
@@ -80,7 +77,6 @@ impl Instance {
     }
 }
 
-/// The lifecycle phase of an instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum InstancePhase {
     /// The bird was told to hatch, and hasn't reported yet that it did.

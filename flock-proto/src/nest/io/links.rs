@@ -82,8 +82,6 @@ impl Io {
         }
     }
 
-    /// How many microseconds each peer's clock is ahead of this nest's clock. Nests of version
-    /// 0.1.0 aren't listed, because they don't send their time.
     pub(crate) fn clock_offsets(&self) -> Vec<(NestName, i64)> {
         let links = self.peers.links.iter();
         links.filter_map(|(_, it)| Some((it.peer.name.clone(), it.pings.clock_offset?))).collect()

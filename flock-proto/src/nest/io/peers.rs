@@ -171,7 +171,6 @@ impl Peers {
         members
     }
 
-    /// The former members that were declared dead and haven't been forgotten yet.
     pub(crate) fn lost(&self, vector: &Vector) -> Vec<LostNest> {
         let lost = self.roster.cards().filter(|card| {
             let is_alive = card.id == self.id || self.alive().contains(&card.id);
@@ -191,18 +190,14 @@ impl Peers {
         self.failed.get(address).is_some_and(|it| it.how == DialFailure::Closed)
     }
 
-    /// True if this nest is leaving and no other nest can own its birds. The birds then stop
-    /// without a hand-over.
     pub(crate) fn leaves_nobody(&self) -> bool {
         self.is_leaving && self.view.ring().is_empty()
     }
 
-    /// The features that another nest has announced.
     pub(crate) fn features_of(&self, nest: NestId) -> Features {
         self.features.get(&nest).copied().unwrap_or_default()
     }
 
-    /// The features that this nest and all of these members support.
     pub(crate) fn common_features(&self, own: Features, members: &[Member]) -> Features {
         let others = members.iter().filter(|member| member.id != self.id);
         let known = others.map(|m| self.features_of(m.id));

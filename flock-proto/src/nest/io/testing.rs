@@ -18,7 +18,6 @@ pub(crate) fn bird(name: &str) -> BirdName {
     BirdName::new(name).expect("a name")
 }
 
-/// The name of the peer with this ID.
 pub(crate) fn nest(id: u64) -> NestName {
     NestName::new(&format!("nest-{id}")).expect("a name")
 }
@@ -112,7 +111,6 @@ impl Io {
         self.advance_to(self.now + span);
     }
 
-    /// An empty registry for this nest.
     pub(crate) fn registry(&self) -> Registry {
         Registry::new(self.id(), self.config.registry)
     }

@@ -100,7 +100,6 @@ timers! {
 pub(crate) struct Timers([Time; Timer::ALL.len()]);
 
 impl Timers {
-    /// Starts the periodic timers.
     pub(super) fn new(now: Time, config: &Config) -> Self {
         let mut timers = Self([Time::NEVER; Timer::ALL.len()]);
         timers.set(Timer::Redial, now + config.redial_every);

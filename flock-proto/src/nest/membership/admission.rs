@@ -25,7 +25,6 @@ pub(crate) enum Verdict {
     Excluded(Exclusion),
 }
 
-/// Judges the nest that published `card`.
 pub(crate) fn judge(io: &mut Io, registry: &Registry, card: &Card) -> Verdict {
     let (peer, now) = (card.id, io.now());
     // A nest that has been up in this flock is a member, or returns after a partition.

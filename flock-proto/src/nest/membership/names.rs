@@ -122,7 +122,6 @@ impl Names {
             && *card.address != *io.me.address
     }
 
-    /// The links to the nests with this name.
     pub(crate) fn links_of<'a>(io: &'a Io, name: &NestName) -> impl Iterator<Item = &'a Link> {
         io.peers().links.values().filter(move |link| link.peer.name == *name)
     }

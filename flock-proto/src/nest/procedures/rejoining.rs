@@ -70,7 +70,6 @@ impl Nest {
         self.seeds.dial_seeds(&mut self.io);
     }
 
-    /// Generates a nest ID greater than `above`.
     fn draw_above(&mut self, above: NestId) -> NestId {
         let now = self.io.wall_time();
         NestId::draw_above(&mut self.io.rng, now, above)

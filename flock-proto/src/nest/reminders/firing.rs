@@ -50,7 +50,6 @@ struct Unconfirmed {
 }
 
 impl Reminders {
-    /// The number of reminders in the flock.
     pub(crate) fn reminder_count(&self) -> usize {
         self.map.count()
     }
@@ -260,7 +259,6 @@ impl Reminders {
         retry.min(io.now() + wait).min(self.wake_ups.deadline(io.now()))
     }
 
-    /// Fires the due reminders of a bird that runs here.
     #[inline]
     pub(crate) fn fire(&mut self, io: &mut Io, instances: &Instances, name: &BirdName) {
         if self.map.count() == 0 || !self.has_due_reminder(io, name) {
@@ -283,7 +281,6 @@ impl Reminders {
         }
     }
 
-    /// Handles the result of a fired reminder.
     pub(crate) fn on_reminded(
         &mut self,
         io: &mut Io,

@@ -115,7 +115,6 @@ impl ReminderMap {
         if with_values { &self.with_values } else { &self.with_placeholders }
     }
 
-    /// Whether any reminder has a value.
     pub(super) const fn has_values(&self) -> bool {
         self.with_values.total != self.with_placeholders.total
     }
@@ -138,7 +137,6 @@ impl ReminderMap {
         })
     }
 
-    /// Sets this nest's local timer for a reminder to `until`.
     pub(super) fn postpone(&mut self, entry: &ReminderEntry, until: Time) {
         let id = id_of(&entry.bird, &entry.key);
         if let Some(stored) = self.entries.get_mut(&id) {

@@ -52,7 +52,6 @@ struct Pull {
 }
 
 impl Reminders {
-    /// The other members that replicate reminders.
     pub(super) fn reminder_peers(peers: &Peers) -> impl Iterator<Item = &crate::Member> {
         peers.view.members().iter().filter(|it| it.id != peers.id && it.profile.is_some())
     }

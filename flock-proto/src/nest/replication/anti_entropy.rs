@@ -290,8 +290,6 @@ impl Replication {
         }
     }
 
-    /// If this nest is comparing its registry with that of nest `with`, requests the remaining
-    /// parts again.
     pub(crate) fn go_on_comparing(io: &mut Io, registry: &mut Registry, with: NestId) {
         if registry.comparing_with() == Some(with)
             && let Some((_, wanted)) = registry.ranges_wanted()

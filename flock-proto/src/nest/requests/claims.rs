@@ -141,7 +141,6 @@ impl Requests {
         self.claimed.remove(&key)
     }
 
-    /// Drops the claimed requests that nest `from` no longer waits for.
     pub(crate) fn drop_closed(&mut self, from: NestId, ids: &[u64]) {
         for &id in ids {
             if let Some(name) = self.claimed.remove(&(from, id)) {

@@ -323,7 +323,6 @@ impl Requests {
         self.open_starts(name, birth).next().is_some()
     }
 
-    /// Whether a start or revive request is waiting for this bird to hatch.
     pub(crate) fn is_hatch_awaited(&self, name: &BirdName) -> bool {
         self.stages(name)
             .any(|(_, stage)| matches!(stage, Stage::Hatching(..) | Stage::Reviving(..)))
@@ -384,7 +383,6 @@ impl Requests {
         (keys.next(), if all.len() > 1 { keys.collect() } else { Vec::new() })
     }
 
-    /// Drops a request because its name has a new owner, and passes it on to that nest.
     pub(crate) fn pass_to_owner(&mut self, cx: &mut Context<'_>, name: &BirdName, key: Key) {
         if let Some(served) = self.remove(name, key) {
             self.forward_request(cx, key.0, served.hops, served.request);

@@ -13,7 +13,6 @@ use crate::older::Newer;
 use crate::wire::{Action, Outcome, Request, Response};
 use crate::{Answer, BirdName, Hlc, NestId, NestState, ReqId, Rng, Time};
 
-/// A request as a user of this nest has made it.
 #[derive(Debug)]
 pub(crate) struct UserRequest {
     pub(crate) req: ReqId,
@@ -27,7 +26,6 @@ pub(crate) struct UserRequest {
 pub(crate) struct Ask {
     pub(super) name: BirdName,
     action: Action,
-    /// When the user made the request.
     pub(crate) made: Hlc,
     deadline: Time,
     /// When the request is retried or times out.
@@ -65,7 +63,6 @@ impl Ask {
 }
 
 impl Requests {
-    /// Handles a request that a user of this nest has made.
     #[inline]
     pub(crate) fn submit(&mut self, cx: &mut Context<'_>, request: UserRequest) {
         let UserRequest { req, name, action, deadline } = request;
@@ -104,7 +101,6 @@ impl Requests {
         Rng::new(self.token_key.wrapping_add(req.0)).next_u64()
     }
 
-    /// Sends a request, and schedules when to send it again.
     fn send_ask_until_answered(&mut self, cx: &mut Context<'_>, req: ReqId) {
         let Some(ask) = self.asks.get_mut(req.0) else { return };
         // A large request gets more time, one second for each megabyte, so that it isn't sent again

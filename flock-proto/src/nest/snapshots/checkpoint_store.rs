@@ -187,7 +187,6 @@ impl Copies {
         }
     }
 
-    /// Drops the stored checkpoints of this name that belong to stopped birds.
     pub(crate) fn forget_stopped(&mut self, registry: &Registry, name: &BirdName) {
         if self.held.contains_key(name) {
             self.take(name, |held| !registry.is_alive(name, held.birth));
@@ -213,14 +212,10 @@ impl Copies {
         handover
     }
 
-    /// The number of birds whose checkpoints this nest stores for other nests, and the total size
-    /// of these checkpoints in bytes.
     pub(crate) fn copies(&self) -> (usize, usize) {
         (self.held.len(), self.bytes)
     }
 
-    /// The stored checkpoints of birds that ran on a nest outside `alive`, except those that one of `forgets` will
-    /// remove. Each is paired with the registry operation that started its bird.
     #[cfg(feature = "sim")]
     pub(crate) fn copies_of_lost(
         &self,

@@ -165,9 +165,6 @@ impl Merges {
         self.leftovers.retain(|_, leftovers| !leftovers.is_empty());
     }
 
-    /// The states on this nest that are waiting for an instance to hatch. Each is paired with the
-    /// registry operation that started its bird. States offered to nest `dead` are omitted: that
-    /// nest may have accepted them before it died, so they count as lost.
     #[cfg(feature = "sim")]
     pub(crate) fn states_on_the_way(
         &self,

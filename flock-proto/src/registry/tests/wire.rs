@@ -162,7 +162,6 @@ fn compared(nest: &mut Registry, told: &Ranges) -> DecodeError {
     }
 }
 
-/// Returns a request for all records.
 fn all_records() -> RangesWanted {
     let mut blob = codec::Writer::default();
     blob.range(&(0..=u64::MAX), false);

@@ -106,12 +106,10 @@ impl Checks {
         }
     }
 
-    /// Returns the hosts on which a bird has an instance.
     pub(in crate::sim) fn hosts_of(&self, name: &BirdName) -> Vec<usize> {
         self.lives.get(name).map(|lives| hosts(lives)).unwrap_or_default()
     }
 
-    /// Returns how many instances a bird has.
     pub(in crate::sim) fn lives_of(&self, name: &BirdName) -> usize {
         self.lives.get(name).map_or(0, Vec::len)
     }
@@ -228,7 +226,6 @@ impl Checks {
         self.left_behind.insert(name);
     }
 
-    /// Records which other hosts are in a host's view.
     pub(in crate::sim) fn on_seen(&mut self, host: usize, others: &BTreeSet<usize>) {
         let (now, sees) = (self.now, self.sees.entry(host).or_default());
         sees.retain(|other, _| others.contains(other));

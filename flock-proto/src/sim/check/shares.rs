@@ -18,7 +18,6 @@ pub(super) struct Due {
     /// Whether the nest must take over its share of the birds. Set when a user asks for a
     /// rebalance, or when another nest leaves the ring while this nest is up.
     must: bool,
-    /// When the nest's ring last changed.
     changed: Option<Time>,
 }
 

@@ -408,7 +408,6 @@ fn pairs(nests: usize) -> impl Iterator<Item = (Id, Id)> {
     (0..nests).flat_map(move |one| (one + 1..nests).map(move |other| (one, other)))
 }
 
-/// Shows a bird's name as a letter.
 pub(crate) const fn letter(name: Name) -> char {
     (b'a' + name as u8) as char
 }

@@ -28,8 +28,6 @@ impl Step<'_> {
         }
     }
 
-    /// Called when a request needs a retry. That is a violation if the configuration forbids
-    /// retries (`Config::prompt`).
     pub(crate) fn check_retry(&mut self, request: usize) {
         if self.config.prompt {
             self.fail("no delay", format!("request {request} needs a retry"));

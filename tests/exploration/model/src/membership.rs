@@ -22,7 +22,6 @@ impl Step<'_> {
         self.round(me);
     }
 
-    /// Records on the nest `me` that the nest `other` is alive and in the membership state `card`.
     pub(crate) fn learn_card(&mut self, me: Id, other: Id, card: Card) {
         let nest = self.nest_mut(me);
         nest.cards[other] = card;
@@ -206,7 +205,6 @@ impl Step<'_> {
         self.round(me);
     }
 
-    /// Breaks a link, and drops all frames in transit over it.
     pub(crate) fn break_link(&mut self, one: Id, other: Id) {
         self.world.broken[one].insert(other);
         self.world.broken[other].insert(one);

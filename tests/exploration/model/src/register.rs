@@ -13,7 +13,6 @@ pub(crate) type Ops = u16;
 /// Maximum number of registry operations in a run.
 pub(crate) const MOST: usize = 15;
 
-/// What a registry operation does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum OpKind {
     /// Writes the record of a new bird.
@@ -65,7 +64,6 @@ impl Register {
         self.ops.len()
     }
 
-    /// The registry operation with this number.
     pub(crate) fn op(&self, op: u8) -> &Op {
         &self.ops[usize::from(op)]
     }

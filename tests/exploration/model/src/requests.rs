@@ -9,7 +9,6 @@ use crate::state::{
 };
 use crate::step::Step;
 
-/// Maximum number of times that a request is forwarded.
 const MAX_HOPS: u8 = 3;
 
 impl Step<'_> {
@@ -75,7 +74,6 @@ impl Step<'_> {
         }
     }
 
-    /// Resends each unanswered request whose bird has a new owner.
     pub(crate) fn resend_asks_to_new_owners(&mut self, me: Id) {
         for request in 0..self.config.requests.len() {
             let owner = self.owner(me, self.name_of(request)).map(|owner| owner as u8);

@@ -47,7 +47,6 @@ enum Party {
     Fault(faults::Fault),
 }
 
-/// A step in progress.
 struct Step<'m> {
     scene: &'m Scene,
     trap: Option<Trap>,

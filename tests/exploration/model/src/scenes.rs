@@ -45,7 +45,6 @@ fn two_nests() -> Vec<Config> {
     ]
 }
 
-/// Two nests that are separated by a network partition.
 fn two_nests_and_a_cut() -> Vec<Config> {
     let none = |name| called(name, 2, 0b11, 0).cut(0b1);
     let two = |name| called(name, 2, 0b11, 0b1).cut(0b1);

@@ -184,7 +184,6 @@ impl Carried {
     }
 }
 
-/// What an instance is doing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum InstancePhase {
     Running,
@@ -321,7 +320,6 @@ pub(crate) enum Outcome {
     HatchFailed,
 }
 
-/// The answer to a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Answer {
     pub(crate) outcome: Outcome,
@@ -386,7 +384,6 @@ pub(crate) struct JoinConfirmation {
     pub(crate) known: Ops,
 }
 
-/// The state of a nest.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Nest {
     pub(crate) dead: bool,
@@ -597,7 +594,6 @@ pub(crate) struct World {
     pub(crate) rule: u8,
     /// The last fencing token that was used on each side of the network partition.
     pub(crate) fences: [u8; 2],
-    /// All users' requests.
     pub(crate) asks: [Ask; REQUESTS],
     pub(crate) budget: Budget,
     /// For each nest: the peers that were ready to take over its birds at some point during its

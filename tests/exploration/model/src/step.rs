@@ -224,7 +224,6 @@ impl<'m> Step<'m> {
 }
 
 impl World {
-    /// Whether a nest is running: it has started, hasn't left, and hasn't crashed.
     pub(crate) fn is_running(&self, id: Id) -> bool {
         let nest = &self.nests[id];
         !nest.dead && !matches!(nest.cards[id], Card::Unknown | Card::Left)

@@ -13,7 +13,6 @@ fn stays_whole(config: Config) {
     assert!(found.at_rest > 0, "{} never comes to rest", model.config.called);
 }
 
-/// Checks all small configurations with this many nests.
 fn all_stay_whole(nests: usize) {
     small().into_iter().filter(|config| config.nests == nests).for_each(stays_whole);
 }

@@ -250,7 +250,6 @@ pub(super) fn is_listener(bird: &str) -> bool {
     bird.starts_with("steady") || bird.starts_with("fussy")
 }
 
-/// A message to a bird.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Message {
     /// A `Note` message with this many bytes of padding.
@@ -294,7 +293,6 @@ pub(super) fn send<B: Listener>(
     }
 }
 
-/// Sends a cast.
 pub(super) fn cast<B: Listener>(bird: &BirdRef<B>, call: u64, message: Message) {
     match message {
         Message::Note(bytes) => bird.do_send(note(call, bytes)),

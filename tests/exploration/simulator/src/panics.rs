@@ -6,7 +6,6 @@ use std::sync::Once;
 
 use super::ledger;
 
-/// The message of an intended panic.
 pub(super) const WANTED: &str = "this panic is intended";
 
 thread_local! {

@@ -19,10 +19,8 @@ use super::birds::tenant::Tenant;
 use super::birds::{Fussy, Steady};
 use super::{ledger, store};
 
-/// The name of the flock.
 pub(super) const FLOCK: &str = "canaries";
 
-/// The port of every nest.
 const PORT: u16 = 7400;
 
 /// How long a nest waits before retrying a failed join.
@@ -71,7 +69,6 @@ struct Inner {
 #[derive(Default)]
 struct State {
     stage: Stage,
-    /// Number of times that the host has booted.
     boots: u64,
     orders: Option<UnboundedSender<Order>>,
     looked: Option<Look>,
@@ -96,8 +93,6 @@ pub(super) enum Stage {
 pub(super) struct Look {
     /// All nests, each with its state, as text.
     pub(super) nests: Vec<String>,
-    /// Maps each bird to (owner nest, reason why the bird is grounded). A grounded bird is
-    /// suspended after too many crashes.
     pub(super) birds: BTreeMap<String, (Option<String>, Option<String>)>,
     pub(super) pending_calls: u64,
     pub(super) repairs: u64,
@@ -200,7 +195,6 @@ impl Post {
         self.order(Order::Kill);
     }
 
-    /// Records that the host has crashed.
     pub(super) fn crashed(&self) {
         let mut state = self.0.state.borrow_mut();
         (state.stage, state.orders, state.host) = (Stage::Out, None, None);
@@ -441,7 +435,6 @@ fn is_expected(error: &StartError) -> bool {
     }
 }
 
-/// Writes all events of the nest to the trace.
 fn listen(nest: &Builder, post: &Post) {
     let (mut events, post) = (nest.events(), post.clone());
     spawn_local(async move {

@@ -26,7 +26,6 @@ type Birds = BTreeMap<String, (Option<String>, Option<String>)>;
 type Violation = (&'static str, String);
 
 impl ScenarioRunner<'_> {
-    /// Ends the faults of the network, the store and the clocks.
     pub(super) fn clear_faults(&mut self) {
         self.faults.clear_up(&mut self.sim);
         self.store.iter().for_each(store::Server::clear_up);

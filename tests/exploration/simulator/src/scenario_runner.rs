@@ -200,7 +200,6 @@ impl ScenarioRunner<'_> {
         }
     }
 
-    /// Runs the simulation until `is_done`, but at most for this long. Returns whether it is done.
     pub(super) fn run_until(&mut self, millis: u64, is_done: impl Fn(&Self) -> bool) -> bool {
         let end = ledger::now() + millis;
         while !is_done(self) && ledger::now() < end && !ledger::is_broken() {

@@ -9,7 +9,6 @@ use super::scenario_runner::ScenarioRunner;
 use super::store::Fault;
 
 impl ScenarioRunner<'_> {
-    /// Plays the scenes with which a phase begins.
     pub(super) fn play_scenes(&mut self) {
         let is_hard_on_durable_birds = !self.gentle && self.store.is_some();
         if is_hard_on_durable_birds {

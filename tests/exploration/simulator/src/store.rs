@@ -91,7 +91,6 @@ impl Server {
         Self { client: Client::default(), tables: Tables::new() }
     }
 
-    /// The store for the nests of this host.
     pub(super) fn client(&self, host: &str) -> Client {
         Client { host: host.into(), ..self.client.clone() }
     }
@@ -124,7 +123,6 @@ impl Server {
         self.tables.go_back(since);
     }
 
-    /// Starts a fault for one of these hosts, or for all.
     pub(super) fn fail(&self, rng: &mut Rng, mut hosts: Vec<&str>) {
         let fault = match rng.below(5) {
             0 => Fault::Slow(20 + rng.below(900)),
@@ -221,7 +219,6 @@ impl Client {
         Self { host: "unknown".into(), is_stranger: true, way: self.way.clone() }
     }
 
-    /// Starts a fault for this host.
     pub(super) fn suffer(&self, fault: Fault, millis: u64) {
         ledger::note("store", format_args!("{fault:?} for {} for {millis} ms", self.host));
         self.way().faults.insert(self.host.clone(), (fault, ledger::now() + millis));

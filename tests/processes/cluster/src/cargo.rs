@@ -28,7 +28,6 @@ pub fn build(
     executable(&stdout).context("cargo didn't report the program's path")
 }
 
-/// The program `cargo`, without arguments.
 fn program() -> Command {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     // Remove the variables that `cargo run` has set. The build script of `ring` watches them. If
@@ -70,7 +69,6 @@ pub fn run(
     Ok(stdout.into_owned())
 }
 
-/// Parses cargo's messages: one JSON object per line.
 fn messages(stdout: &str) -> impl Iterator<Item = Value> {
     stdout.lines().filter_map(|line| serde_json::from_str(line).ok())
 }

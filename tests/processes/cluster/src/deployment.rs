@@ -192,7 +192,6 @@ impl Deployment {
     }
 }
 
-/// Starts a nest with the addresses of all `others` as seeds.
 #[track_caller]
 fn start(current: &[String], build: Build, name: &str, others: &Nests, weight: u32) -> Nest {
     let seeds = others.all().map(|nest| nest.address().into()).collect();

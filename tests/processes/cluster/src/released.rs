@@ -90,7 +90,6 @@ impl Release {
         }
     }
 
-    /// The folder of the program's package.
     fn package(self) -> PathBuf {
         kept().join(format!("nest-{}", self.version()))
     }

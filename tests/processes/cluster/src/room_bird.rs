@@ -60,12 +60,10 @@ pub async fn answer(flock: &Flock, command: RoomCommand) -> Value {
     }
 }
 
-/// Adds one to the count of visits.
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "Visited")]
 struct Visit;
 
-/// Sets a periodic reminder.
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<(), String>")]
 struct RemindEvery(Duration);

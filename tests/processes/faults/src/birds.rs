@@ -11,7 +11,6 @@ use tokio::time::sleep;
 
 use crate::protocol::{Action, Work};
 
-/// The text of the panics that [`Action::AppendAndPanic`] asks for.
 pub(crate) const ORDERED_PANIC: &str = "the call asked for a panic";
 
 /// How many instances in this process were superseded.

@@ -62,7 +62,6 @@ impl<'a> Clients<'a> {
         Self { cluster, begun: Instant::now(), history, next_number, is_over, is_split }
     }
 
-    /// Runs the clients until `work` returns.
     pub(crate) fn run_during<T>(&self, seed: u64, work: impl FnOnce() -> T) -> T {
         let mut seeds = Xoshiro256PlusPlus::seed_from_u64(!seed);
         self.is_over.store(false, Ordering::Relaxed);
@@ -227,7 +226,6 @@ impl<'a> Clients<'a> {
         Some(Open { call, via: nest.name.clone(), begun, pending })
     }
 
-    /// Waits for the outcomes of these calls, and adds them to the history.
     pub(crate) fn finish(&self, calls: impl IntoIterator<Item = Open>) {
         for entry in calls.into_iter().map(|call| self.wait(call)) {
             lock(&self.history).entries.push(entry);

@@ -158,7 +158,6 @@ impl Coverage {
         self
     }
 
-    /// Adds the queries, and the rows that the `views` have at the end.
     pub(crate) fn with_views(mut self, history: &History, views: &[Vec<Row>]) -> Self {
         let count = |is_it: &dyn Fn(&Query) -> bool| {
             history.queries.iter().filter(|it| is_it(it)).count() as u64

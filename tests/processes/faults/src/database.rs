@@ -25,7 +25,6 @@ impl Database {
         }
     }
 
-    /// Runs a query whose result is one number.
     pub(crate) fn number(&self, sql: &str) -> Result<i64> {
         match self {
             Self::Postgres(server) => Ok(server.query(sql)?.trim().parse()?),

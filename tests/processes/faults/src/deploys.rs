@@ -197,7 +197,6 @@ impl Load {
     }
 }
 
-/// The sum of all balances, by the view in SQL.
 fn sum(database: &Database) -> Result<i64> {
     database.number(&format!("SELECT coalesce(sum(euros), 0) FROM {SQL_VIEW}"))
 }

@@ -259,7 +259,6 @@ impl<'a> Faults<'a> {
         self.wait_for_appends(&PLACES, appends)
     }
 
-    /// Waits until each of these nests has acknowledged this many further appends.
     fn wait_for_appends(&self, places: &[usize], count: usize) -> Result<()> {
         let since = self.clients.now();
         self.cluster.names(places).iter().try_for_each(|name| {

@@ -82,7 +82,6 @@ fn steps_by_filing(own: &[u64], next: &[u64]) -> BTreeMap<u64, Vec<Step>> {
     steps
 }
 
-/// Returns the rule that the replies break.
 fn judge_replies(
     filing: &Filing,
     replies: &[Reply],
@@ -108,7 +107,6 @@ fn judge_replies(
     })
 }
 
-/// Returns the rule that the stored steps of a filing break.
 fn judge_steps(filing: &Filing, replies: &[Reply], steps: &[Step]) -> Option<Rule> {
     let is_undone =
         filing.ending != Ending::Ok || replies.iter().any(|it| matches!(it, Reply::Err(_)));

@@ -26,7 +26,6 @@ pub(crate) struct Listed {
     pub(crate) expires_in: Duration,
 }
 
-/// The copies of one bird.
 #[derive(Clone, Copy)]
 pub(crate) struct Copies<'a> {
     pub(crate) storage: &'a Storage,

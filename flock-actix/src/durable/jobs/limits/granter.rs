@@ -40,7 +40,6 @@ struct Kept {
     nudged: SortedSet<NestId>,
 }
 
-/// What the granter has to do.
 #[derive(Default)]
 pub(crate) struct Duties {
     /// The type and the nest of each nudge to send.

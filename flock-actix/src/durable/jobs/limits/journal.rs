@@ -141,7 +141,6 @@ mod tests {
     const FORMAT_2: &[u8] =
         b"\x02\xe8\x8a\x93\x03\0\0\0\0\x02\x01\0\0\0\0\0\0\xc2\x94\xd3\x38\x05\x80\x06\x2d";
 
-    /// Reads a part that has 50 s left, at the time 70 s.
     fn read(value: &'static [u8]) -> Option<Vec<Start>> {
         let part = Receipt { value: value.into(), life: Duration::from_secs(50) };
         decode(&part, 70_000_000).map(Iterator::collect)

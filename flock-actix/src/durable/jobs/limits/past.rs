@@ -68,7 +68,6 @@ impl Past {
         is_current
     }
 
-    /// Keeps the starts that were read, if the keys have a rate.
     pub(super) fn keep_for_keys(&mut self, starts: &[Start], rate: Option<Rate>, now: i64) {
         self.by_key = HashMap::new();
         let Some(rate) = rate else { return };

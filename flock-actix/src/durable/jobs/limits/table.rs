@@ -24,7 +24,6 @@ pub(crate) struct Members {
 pub(super) struct Table {
     members: Members,
     accounts: SortedMap<NestId, Account>,
-    /// The order in which the nests are served.
     nest_turns: VecDeque<NestId>,
     limits: Limits,
     flock: Tally,

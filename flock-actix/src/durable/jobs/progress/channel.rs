@@ -130,7 +130,6 @@ impl Channel {
         lock(&self.state).has_failed_commit = true;
     }
 
-    /// Whether the commit of one of the attempt's checkpoints has failed.
     pub(crate) fn has_failed_commit(&self) -> bool {
         lock(&self.state).has_failed_commit
     }

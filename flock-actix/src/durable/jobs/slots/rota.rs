@@ -237,7 +237,6 @@ impl Rota {
             }
     }
 
-    /// Whether enough birds of this queue wait here.
     pub(super) fn has_enough_of(&self, queue: Queue, has_many_keys: bool) -> bool {
         // The search of another type may cover this queue, too.
         let is_enough = !(has_many_keys && self.limits.key.has_any() && self.wants_more());

@@ -49,7 +49,6 @@ pub(crate) fn host_freezes(host: &str, millis: u64) {
     });
 }
 
-/// The number that the next call gets.
 pub(crate) fn next_call() -> u64 {
     with(|ledger| ledger.last_call + 1)
 }
@@ -178,7 +177,6 @@ pub(crate) fn open_calls() -> Vec<(String, String)> {
     })
 }
 
-/// The log entry of one call.
 pub(crate) fn call(number: u64) -> Option<Call> {
     with(|ledger| ledger.calls.get(&number).cloned())
 }

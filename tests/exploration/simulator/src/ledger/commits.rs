@@ -75,7 +75,6 @@ pub(crate) fn committed(write: &Write) {
     }
 }
 
-/// Checks that the turn which has set this reminder is committed.
 pub(crate) fn stored_reminder_fires(nest: &str, diary: u64, number: u64) {
     with(|ledger| {
         ledger.note(nest, format_args!("reminder {number} of diary-{diary} fires"));

@@ -63,7 +63,6 @@ pub(crate) fn follower_ends(number: u64, why: impl Display) {
     });
 }
 
-/// Drops the followers of a host whose process has died.
 pub(crate) fn followers_gone(host: &str) {
     with(|ledger| ledger.feeds.followers.retain(|_, follower| follower.host != host));
     with(|ledger| ledger.readers.drop_those_on(host));

@@ -13,7 +13,6 @@ use crate::tenants::model::{IN_FLOCK, Model, PER_KEY, PERIOD, RATE};
 const TOKEN_TAKES: Duration = Duration::from_millis(20);
 const CHECKPOINT_EVERY: u64 = 10;
 
-/// The name of a nest's host.
 pub(super) struct Host(pub(super) String);
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -80,7 +79,6 @@ impl Chat {
         Ok(())
     }
 
-    /// Cancels a job that runs.
     pub(super) fn cancel(&mut self) {
         if let Some(job) = self.state.jobs().into_iter().find(|it| it.is_running) {
             self.state.cancel_job(&job.name);

@@ -71,8 +71,6 @@ fn no_scenario_with_birds_that_stay_awake_violates_an_invariant() {
     check_all(seeds(8), &["--awake"], run_with_lingering_birds);
 }
 
-/// Encrypted links must cope with the same network faults as plain ones, and the same seed must
-/// give the same trace.
 #[test]
 #[ignore = "long: the bulk of the seeds"]
 fn no_scenario_with_a_key_violates_an_invariant_and_traces_are_reproducible() {
@@ -98,7 +96,6 @@ fn no_scenario_with_a_key_violates_an_invariant_and_traces_are_reproducible() {
     assert_ne!(sent(&one), sent(&plain), "the links aren't encrypted");
 }
 
-/// A planted bug makes nests keep using dead connections. At least one scenario must detect that.
 #[test]
 #[ignore = "long: the bulk of the seeds"]
 fn a_scenario_finds_nests_that_keep_using_dead_connections() {

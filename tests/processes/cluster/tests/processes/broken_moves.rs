@@ -21,7 +21,6 @@ fn bird_names(count: usize) -> Vec<String> {
     (0..count).map(|n| format!("tally-{n:03}")).collect()
 }
 
-/// Starts two nests with these birds, and calls each bird once.
 fn two(birds: &[String], bytes: usize) -> (Nests, CallLedger) {
     let nests = Nests::of(NEST, 2);
     nests.start_tallies("nest-0", birds, bytes);
@@ -53,7 +52,6 @@ fn without(all: &BTreeSet<String>, some: &BTreeSet<String>) -> BTreeSet<String> 
     all.difference(some).cloned().collect()
 }
 
-/// The birds that run on this nest.
 fn at<'a>(homes: &'a BTreeMap<String, String>, nest: &str) -> BTreeSet<String> {
     let there = homes.iter().filter(|(_, home)| *home == nest);
     there.map(|(bird, _): (&'a String, _)| bird.clone()).collect()

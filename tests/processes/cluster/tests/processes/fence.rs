@@ -107,7 +107,6 @@ fn open(path: &Path) -> rusqlite::Result<Connection> {
     Ok(store)
 }
 
-/// Reads each account's total and fencing token from the store.
 fn rows(store: &Connection) -> BTreeMap<String, (i64, i64)> {
     let mut rows =
         store.prepare("SELECT name, total, fence FROM ledger").expect("the query is valid");

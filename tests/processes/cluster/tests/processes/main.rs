@@ -21,5 +21,4 @@ mod standby;
 mod strangers;
 mod time;
 
-/// The program of the nests.
 const NEST: &str = env!("CARGO_BIN_EXE_nest-under-test");

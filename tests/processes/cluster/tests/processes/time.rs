@@ -22,7 +22,6 @@ pub(crate) fn once_in_time(mut attempt: impl FnMut() -> Result<(), String>) {
     panic!("each of {ATTEMPTS} attempts was too slow");
 }
 
-/// Returns an error for [`once_in_time`] unless `took` is below `limit`.
 pub(crate) fn within(limit: Duration, took: Duration, what: &str) -> Result<(), String> {
     println!("{what} took {took:?}");
     if took < limit { Ok(()) } else { Err(format!("{what} may take only {limit:?}")) }

@@ -67,7 +67,6 @@ impl Scenario {
     }
 }
 
-/// Reads to the end, and returns the first [`MOST_OUTPUT`] bytes.
 fn beginning_of(mut pipe: impl io::Read) -> io::Result<String> {
     let mut bytes = Vec::new();
     pipe.by_ref().take(MOST_OUTPUT).read_to_end(&mut bytes)?;

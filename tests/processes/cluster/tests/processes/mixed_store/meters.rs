@@ -81,7 +81,6 @@ impl Meters {
         self.ids.iter().map(|id| self.ask(nest, *id, Read).unwrap()).collect()
     }
 
-    /// Inserts these readings into the inbox, for each meter.
     pub(super) fn insert(&self, readings: impl IntoIterator<Item = i64>) {
         let rows = readings.into_iter().flat_map(|it| {
             self.ids

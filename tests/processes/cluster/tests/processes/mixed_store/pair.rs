@@ -31,7 +31,6 @@ pub(super) fn both_ways_on_each_store(test: impl Fn(Pair, &str, &str)) {
     in_orders(Release::tested(), &[BOTH, [BOTH[1], BOTH[0]]], test);
 }
 
-/// Runs a test once on each kind of store.
 pub(super) fn on_each_store(test: impl Fn(Pair)) {
     on_each_store_with(Release::tested(), test);
 }
@@ -62,7 +61,6 @@ fn in_orders(release: Release, orders: &[[&str; 2]], test: impl Fn(Pair, &str, &
     }
 }
 
-/// Runs SQL in the store of this URL.
 pub(super) fn execute(store: &str, sql: &str) {
     match store.strip_prefix("sqlite:") {
         Some(path) => rusqlite::Connection::open(path).unwrap().execute_batch(sql).unwrap(),
@@ -153,13 +151,11 @@ impl Pair {
         self.tell(nest, from, JournalCommand::Post { to: to.into(), line: line.into() });
     }
 
-    /// Queries the views of the journals.
     #[track_caller]
     pub(super) fn query(&self, nest: &str) -> [Viewed; 2] {
         self.nests.nest(nest).ask::<Result<_, String>>(Command::JournalViews).unwrap()
     }
 
-    /// Reads a bird's row and entries from the store.
     pub(super) fn stored(&self, bird: &str) -> (Row, Vec<(Bytes, Bytes)>) {
         actix::System::new().block_on(async {
             let store = StoreSource::from(&self.store).into_store().unwrap();
