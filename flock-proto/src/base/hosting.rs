@@ -20,6 +20,18 @@ pub struct Hosting {
 }
 
 /// Where and when the birds of one species run.
+///
+/// A new placement rule about a species and a nest's own settings changes no message or record.
+/// Add it here, and leave the species out in `own_profile`
+/// (`nest/io/peers.rs`), as `Bird::NEST_LABELS` does. `supervision/bird_supervisor.rs` of
+/// `flock-actix` builds `SpeciesRules`, and so does `sim/placement.rs`. Placement ignores labels
+/// and species while a member runs version 0.1.0, so a rule that must hold even then also belongs
+/// in `Birds::can_run`. In `flock-actix`, `delivery/missing_labels.rs`, `error.rs`,
+/// `monitor/health.rs` and `inspector/birds.rs` tell users why a bird has no nest.
+///
+/// Such a rule has two side effects. `View::is_uniform` becomes false if nests then differ in their
+/// species (see its callers). And if all members leave a durable species out,
+/// `placement/plain_hosts.rs` no longer refuses a nest that runs this species without a store.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SpeciesRules {
     /// The labels that a nest needs to run these birds.

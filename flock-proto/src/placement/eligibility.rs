@@ -1,4 +1,16 @@
 //! Finds the nest that runs a bird: the first eligible nest on the ring.
+//!
+//! Two functions decide placement:
+//!
+//! - `is_eligible` says whether a nest may run a bird. It is also true for a nest that waits for
+//!   a rebalance. `Birds::can_run` and the choice of a standby nest
+//!   (`nest/snapshots/checkpoint_sender.rs`) use only this function.
+//! - `runner` chooses the nest that should run a bird. Owners, hand-overs and forecasts use it.
+//!
+//! The two must agree: `runner` must return the first eligible nest on the ring. So put a rule that
+//! depends on other nests, such as "only if no other nest can", into `is_eligible`, and make
+//! `runner` skip its shortcut for such birds. Under such a rule, the standby nest may not be the
+//! bird's next runner, because it is chosen while the bird's current nest is still a member.
 
 use std::sync::Arc;
 

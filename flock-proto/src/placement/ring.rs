@@ -26,6 +26,12 @@ pub const POINTS_PER_WEIGHT: u32 = 256;
 pub const MAX_WEIGHT: u32 = 64;
 
 /// The algorithm that maps a name's hash to a nest on the ring.
+///
+/// To add a way to spread names over nests, add a variant here, and choose it in
+/// `agreed_rule` in `eligibility.rs`. The compiler doesn't flag `Ring::owner`, `Ring::arcs` and
+/// `Ring::gained`, which tell the rules apart only by their slots. Switching to a new rule moves
+/// most birds at once. To delay the switch, follow `nest/membership/plain_ring.rs`, and also update
+/// `nest/membership/rebalance.rs` and `nest/forecast.rs`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
     /// Classic consistent hashing: a name belongs to the first point at or after its hash. Version

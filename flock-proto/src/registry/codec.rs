@@ -21,24 +21,7 @@
 //! An item starts with a byte for its kind and flags. Next comes the ID of an operation: the nest's
 //! index in the table, and a sequence number. The ID is omitted if it directly follows the previous
 //! item's ID. The first item omits its ID if it is the first operation of the first span. The rest
-//! depends on the kind:
-//!
-//! - void: an operation that added no record, or whose record has been removed or replaced since.
-//!   Contains the hash of the name, and the IDs of the records that it replaced.
-//! - add: an operation that added a record. Contains the IDs of the records that it
-//!   replaced, and the new record.
-//! - remove: an operation that removed records. Contains the hash of the name, the cause, the
-//!   fencing token if there is one (8 bytes), and the IDs of the records that it
-//!   removed.
-//! - slot: a record that is sent without the operation that wrote it.
-//! - seen: a tombstone. The sender received a record's removal or replacement, but not yet the
-//!   record. Contains only the record's ID.
-//! - have: stands in for a record of the preceding range. Contains only the record's ID, because
-//!   the requesting nest already has the record.
-//! - range: a range of hashes, to which the following items belong. Contains the first and the last
-//!   hash, and no operation's ID.
-//! - sum: the digest and the number of the records in the next subrange of the preceding range.
-//!   Contains no operation's ID.
+//! depends on the kind, and is described at its constant, such as `ADD`.
 //!
 //! This file contains the writer; `read` contains the reader.
 
@@ -60,13 +43,29 @@ const VERSION: u8 = 1;
 pub(super) const MORE: u8 = 1;
 
 const KIND: u8 = 0b0111;
+/// An operation that added no record, or whose record has been removed or replaced since.
+/// Contains the hash of the name, and the IDs of the records that it replaced.
 const VOID: u8 = 0;
+/// An operation that added a record. Contains the IDs of the records that it
+/// replaced, and the new record.
 const ADD: u8 = 1;
+/// An operation that removed records. Contains the hash of the name, the cause, the
+/// fencing token if there is one (8 bytes), and the IDs of the records that it
+/// removed.
 const REMOVE: u8 = 2;
+/// A record that is sent without the operation that wrote it.
 const SLOT: u8 = 3;
+/// A tombstone. The sender received a record's removal or replacement, but not yet the
+/// record. Contains only the record's ID.
 const SEEN: u8 = 4;
+/// Stands in for a record of the preceding range. Contains only the record's ID, because
+/// the requesting nest already has the record.
 const HAVE: u8 = 5;
+/// A range of hashes, to which the following items belong. Contains the first and the last
+/// hash, and no operation's ID.
 const RANGE: u8 = 6;
+/// The digest and the number of the records in the next subrange of the preceding range.
+/// Contains no operation's ID.
 const SUM: u8 = 7;
 
 const HAS_COVERS: u8 = 0b0000_1000;
