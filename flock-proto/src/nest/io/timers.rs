@@ -17,7 +17,7 @@
 //! joins, or joins again.
 //!
 //! A timer can tell users something with `Io::report`. A new `Event` needs a text in
-//! `interface/event.rs` and a row in `docs/operate/logging.md`. `flock-actix` logs it at the level `INFO`,
+//! `interface/event.rs`. `flock-actix` logs it at the level `INFO`,
 //! unless `control/events/log.rs` says otherwise. An event about one bird appears in that bird's
 //! history only if `control/events/journal.rs` lists it.
 //!
