@@ -74,7 +74,7 @@ pub struct World {
     pub downs: Vec<(usize, NestName)>,
     /// The number and the total bytes of frames that arrived over control links.
     pub frames: (u64, u64),
-    /// Like `frames`, for each frame kind. `docs/internals/wire.md` lists the kinds.
+    /// Like `frames`, for each frame kind. `wire/control.rs` lists the kinds.
     pub kinds: BTreeMap<u8, (u64, u64)>,
     /// Patterns separated by `|`, from `FLOCK_SIM_TRACE`. Inputs, effects, frames and calls are
     /// printed if their debug text contains a pattern.

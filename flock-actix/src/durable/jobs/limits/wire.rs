@@ -1,4 +1,4 @@
-//! The message `flock.jobs` between the services of two nests. `docs/internals/wire.md` specifies it.
+//! The message `flock.jobs` between the services of two nests.
 
 use serde::{Deserialize, Serialize};
 
