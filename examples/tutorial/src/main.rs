@@ -7,7 +7,7 @@ use flock_actix::nests::Settings;
 use flock_actix::prelude::*;
 use flock_actix::web::{HttpError, HttpResult};
 
-use crate::order::{Order, OrderCalls, Orders};
+use crate::order::{ByCustomer, Order, OrderCalls};
 
 #[post("/orders/{id}/{customer}")]
 async fn place(flock: web::Data<Flock>, path: web::Path<(u64, String)>) -> HttpResult<String> {
@@ -19,7 +19,7 @@ async fn place(flock: web::Data<Flock>, path: web::Path<(u64, String)>) -> HttpR
 
 #[get("/customers/{customer}")]
 async fn list(flock: web::Data<Flock>, customer: web::Path<String>) -> HttpResult<impl Responder> {
-    Ok(web::Json(flock.view::<Orders>().key(customer.as_str()).page(50).await?.rows))
+    Ok(web::Json(flock.view::<ByCustomer>().key(customer.as_str()).page(50).await?.rows))
 }
 
 #[actix_web::main]
@@ -27,7 +27,6 @@ async fn main() -> anyhow::Result<()> {
     let flock = Flock::builder("cafe")
         .store("sqlite:cafe.db")
         .species::<Order>()
-        .view::<Orders>()
         .stay_awake() // idle orders sleep only when memory is short
         .settings(Settings::from_env()?) // the variables FLOCK_*
         .join()

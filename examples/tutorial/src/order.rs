@@ -1,11 +1,12 @@
-//! One durable bird for each order, with a job, a view and a test.
+//! One durable bird for each order, with a job, a table and a test.
 
 use flock_actix::jobs::{Attempt, AttemptError, Done, Job};
 use flock_actix::prelude::*;
-use flock_actix::views::{ViewRow, view};
+use flock_actix::views::Table;
 use serde::{Deserialize, Serialize};
 
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize, Table)]
+#[table("orders", of = Order, list(ByCustomer = (customer, id)))]
 pub struct OrderState {
     customer: Option<String>,
     is_confirmed: bool,
@@ -49,20 +50,6 @@ impl Job for Confirm {
     }
 }
 
-#[derive(ViewRow, Serialize, Deserialize)]
-pub struct Orders {
-    #[key]
-    customer: String,
-    #[key]
-    id: u64,
-    is_confirmed: bool,
-}
-
-#[view("orders", of = Order)]
-fn orders(id: u64, order: &OrderState) -> Option<Orders> {
-    Some(Orders { customer: order.customer.clone()?, id, is_confirmed: order.is_confirmed })
-}
-
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
@@ -73,14 +60,14 @@ mod tests {
 
     #[actix_web::test]
     async fn an_order_is_confirmed_although_all_nests_die() -> anyhow::Result<()> {
-        let mut flock = TestFlock::with(3, |nest| nest.species::<Order>().view::<Orders>()).await;
+        let mut flock = TestFlock::with(3, |nest| nest.species::<Order>()).await;
         flock.nest(0).by_id::<Order>(7)?.place("ada".into()).await??;
 
         flock.restart_all().await;
         flock.advance(Duration::from_secs(600)).await; // skips the pauses between attempts
 
-        flock.nest(1).view::<Orders>().filled().await?;
-        let orders = flock.nest(1).view::<Orders>().key("ada").all().await?;
+        flock.nest(1).view::<ByCustomer>().filled().await?;
+        let orders = flock.nest(1).view::<ByCustomer>().key("ada").all().await?;
         assert_eq!((orders.len(), orders[0].is_confirmed), (1, true));
         Ok(())
     }

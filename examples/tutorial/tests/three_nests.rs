@@ -45,7 +45,7 @@ impl Nest {
 
     /// Waits until the customer has exactly these orders, and all are confirmed.
     fn confirms(&self, customer: &str, ids: impl Iterator<Item = u64>) -> Result<()> {
-        let row = |id| format!(r#"{{"customer":"{customer}","id":{id},"is_confirmed":true}}"#);
+        let row = |id| format!(r#"{{"id":{id},"customer":"{customer}","is_confirmed":true}}"#);
         let expected = format!("[{}]", ids.map(row).collect::<Vec<_>>().join(","));
         let url = format!("{}/customers/{customer}", self.url);
         retry(|| {
