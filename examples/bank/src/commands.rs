@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, bail};
 use flock_actix::Builder;
 
 use crate::account::Account;
-use crate::ledger::{BalanceRow, LedgerRow};
+use crate::ledger::BalanceRow;
 use crate::sale::Concert;
 use crate::{api, demo};
 
@@ -18,8 +18,7 @@ const USAGE: &str = "usage: bank [bench TRANSFERS CUTS KILLS | check | schema | 
 pub(crate) fn run(nest: Builder) -> Result<ExitCode> {
     let store = env::var("DATABASE_URL").unwrap_or_else(|_| "sqlite:bank.db".into());
     let nest = nest.store(store).shed_after(Duration::from_millis(200));
-    let nest = nest.species::<Account>().view::<BalanceRow>().view::<LedgerRow>();
-    let nest = nest.species::<Concert>();
+    let nest = nest.species::<Account>().species::<Concert>().view::<BalanceRow>();
 
     let args: Vec<_> = env::args().skip(1).collect();
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {

@@ -1,5 +1,7 @@
 //! The HTTP handlers. Each calls a bird or queries a view, and `?` turns an error into its status.
 
+use std::time::UNIX_EPOCH;
+
 use actix_web::web::{self, Data, Json, Path, Query};
 use actix_web::{HttpRequest, Responder, Scope, delete, get, post, put};
 use flock_actix::Flock;
@@ -10,8 +12,8 @@ use subtle::ConstantTimeEq as _;
 use uuid::Uuid;
 
 use crate::customer::{Customer, CustomerCalls, Profile};
-use crate::lists::{Database, OrderByTime, OrderOfCustomer, Revenue};
-use crate::order::{Order, OrderCalls, Seats, Step};
+use crate::lists::{Database, Revenue};
+use crate::order::{ByCustomer, Order, OrderCalls, OrderRow, Seats, Step};
 use crate::provider::Webhook;
 use crate::random_id;
 use crate::show::{PROGRAMME, SeatMap, Show};
@@ -67,7 +69,7 @@ async fn my_orders(
     Query(Paging { after }): Query<Paging>,
 ) -> HttpResult<impl Responder> {
     let (id, _) = customer(&flock, &request).await?;
-    Ok(Json(flock.view::<OrderOfCustomer>().key(id).rev().after(after).page(20).await?))
+    Ok(Json(flock.view::<ByCustomer>().key(id).rev().after(after).page(20).await?))
 }
 
 /// The browser chooses the order's id, so it can repeat the request.
@@ -132,7 +134,9 @@ async fn all_orders(
     Query(Paging { after }): Query<Paging>,
 ) -> HttpResult<impl Responder> {
     require_key(&request, &keys.admin)?;
-    Ok(Json(flock.view::<OrderByTime>().rev().after(after).page(20).await?))
+    // An order that only refunds a stray payment was never placed.
+    let placed = flock.view::<OrderRow>().range(Some(UNIX_EPOCH)..);
+    Ok(Json(placed.rev().after(after).page(20).await?))
 }
 
 #[get("/admin/revenue")]

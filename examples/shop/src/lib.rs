@@ -1,7 +1,7 @@
 //! A ticket shop.
 //!
 //! - `show`, `order`, `customer`, `office`: the birds.
-//! - `lists`: the views of orders, and the revenue in SQL.
+//! - `lists`: the view of tickets, and the revenue in SQL.
 //! - `provider`: the jobs that charge, refund and mail.
 //! - `refusal`: why a bird says no.
 //! - `api`: the HTTP handlers. `pages`: the files for the browser.
@@ -27,8 +27,6 @@ pub fn describe(nest: Builder, provider: provider::Provider) -> Builder {
         .species::<order::Order>()
         .species::<customer::Customer>()
         .species::<office::Office>()
-        .view::<lists::OrderOfCustomer>()
-        .view::<lists::OrderByTime>()
         .view::<lists::Ticket>()
         .data(provider)
 }

@@ -1,4 +1,4 @@
-//! Questions across orders. The rows of these views commit with each order's state.
+//! A view with one row for each sold seat, and its revenue in SQL.
 
 use std::time::SystemTime;
 
@@ -9,35 +9,6 @@ use uuid::Uuid;
 
 use crate::order::{Order, OrderState};
 use crate::show::PROGRAMME;
-
-#[derive(ViewRow, Serialize, Deserialize)]
-pub struct OrderOfCustomer {
-    #[key]
-    pub customer: Uuid,
-    #[key]
-    pub placed: SystemTime,
-    pub id: Uuid,
-    pub state: OrderState,
-}
-
-#[view("customer_orders", of = Order)]
-fn customer_orders(id: Uuid, order: &OrderState) -> Option<OrderOfCustomer> {
-    let (customer, placed) = (order.customer, order.placed?);
-    Some(OrderOfCustomer { customer, placed, id, state: order.clone() })
-}
-
-#[derive(ViewRow, Serialize, Deserialize)]
-pub struct OrderByTime {
-    #[key]
-    pub placed: SystemTime,
-    pub id: Uuid,
-    pub state: OrderState,
-}
-
-#[view("orders", of = Order)]
-fn orders(id: Uuid, order: &OrderState) -> Option<OrderByTime> {
-    Some(OrderByTime { placed: order.placed?, id, state: order.clone() })
-}
 
 #[derive(ViewRow, Serialize, Deserialize)]
 pub struct Ticket {

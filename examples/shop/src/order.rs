@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use flock_actix::jobs::{Ask, Done};
 use flock_actix::prelude::*;
+use flock_actix::views::Table;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -41,7 +42,9 @@ pub enum Money {
     Owed,
 }
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, Table)]
+#[table("orders", of = Order, row = OrderRow, order_by(placed))]
+#[table(list(ByCustomer = (customer, placed)))]
 pub struct OrderState {
     pub step: Step,
     pub customer: Uuid,

@@ -44,18 +44,18 @@ export function seatLines(seats) {
 const STEPS = { Unpaid: "Held", Charging: "Paying…", Declined: "Card declined", SeatsTaken: "Seats were taken" };
 const MONEY = { Refunding: "Refund under way", Refunded: "Refunded", Owed: "Refund owed" };
 
-function orderItem({ id, state }, actions) {
-  const step = typeof state.step === "string" ? state.step : "Holding";
-  const placed = new Date(1000 * state.placed.secs_since_epoch).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "short" });
-  const refunds = Object.values(state.payments).flatMap((it) => MONEY[it] ?? []);
+function orderItem(order, actions) {
+  const step = typeof order.step === "string" ? order.step : "Holding";
+  const placed = new Date(1000 * order.placed.secs_since_epoch).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "short" });
+  const refunds = Object.values(order.payments).flatMap((it) => MONEY[it] ?? []);
   return html("li", {},
-    html("p", { className: "row" }, html("span", { className: `badge ${step}` }, [STEPS[step] ?? step, ...refunds].join(" · ")), html("b", {}, euros(state.cents))),
-    seatLines(state.seats),
-    html("small", {}, `${placed} · ${id.slice(0, 8)}`),
-    actions(id, step, state.placed));
+    html("p", { className: "row" }, html("span", { className: `badge ${step}` }, [STEPS[step] ?? step, ...refunds].join(" · ")), html("b", {}, euros(order.cents))),
+    seatLines(order.seats),
+    html("small", {}, `${placed} · ${order.id.slice(0, 8)}`),
+    actions(order.id, step, order.placed));
 }
 
-/** Shows the pages of a view of orders. Returns the function that reads the current page again. */
+/** Shows the pages of a list of orders. Returns the function that reads the current page again. */
 export function orderList(read, actions = () => []) {
   let [cursors, shown, latest] = [[], "", 0];
   function pageButton(text, to) {

@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 use harness::{Core, Http, Postgres};
 use serde_json::{Value, json};
 use shop::lists::Revenue;
-use shop::order::{Money, OrderState, Step};
+use shop::order::{Money, OrderRow, Step};
 use shop::random_id;
 use shop::sandbox::Ledger;
 use shop::show::{PROGRAMME, SEATS, Seat};
@@ -101,11 +101,7 @@ fn buy(nests: &Nests, client: &Client, buyer: usize, turn: usize) -> (Uuid, &'st
 }
 
 /// Fails while work is under way, and for ever if something was lost or done twice.
-fn audit(
-    nests: &Nests,
-    promises: &Promises,
-    ledger: &Ledger,
-) -> Result<BTreeMap<Uuid, OrderState>> {
+fn audit(nests: &Nests, promises: &Promises, ledger: &Ledger) -> Result<BTreeMap<Uuid, OrderRow>> {
     ensure!(ledger.unannounced.is_empty(), "webhooks are under way");
     let admin = Client::with_token(nests, ADMIN_KEY);
     let orders = all_orders(&admin);
@@ -131,7 +127,7 @@ fn audit(
 }
 
 /// Returns the cents that the provider has taken for this order, less its refunds.
-fn audit_money(id: Uuid, order: &OrderState, ledger: &Ledger) -> Result<i64> {
+fn audit_money(id: Uuid, order: &OrderRow, ledger: &Ledger) -> Result<i64> {
     let (mut payments, mut net) = (BTreeMap::new(), 0);
     for (name, charge) in ledger.charges.iter().filter(|(_, it)| it.order == id) {
         let refunds = ledger.refunds.iter().filter(|it| *it == name).count();
@@ -148,11 +144,11 @@ fn audit_money(id: Uuid, order: &OrderState, ledger: &Ledger) -> Result<i64> {
     Ok(net.into())
 }
 
-fn all_orders(admin: &Client) -> BTreeMap<Uuid, OrderState> {
+fn all_orders(admin: &Client) -> BTreeMap<Uuid, OrderRow> {
     let (mut orders, mut query) = (BTreeMap::new(), Some(String::new()));
     while let Some(this) = query {
         let (rows, next) = admin.page(&format!("admin/orders{this}"));
-        orders.extend(rows.into_iter().map(|row| (row.id, row.state)));
+        orders.extend(rows.into_iter().map(|row| (row.id, row)));
         query = next.map(|cursor| format!("?after={cursor}"));
     }
     orders

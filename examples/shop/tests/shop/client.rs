@@ -4,8 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
-use shop::lists::OrderByTime;
-use shop::order::Step;
+use shop::order::{OrderRow, Step};
 use shop::random_id;
 use ureq::Agent;
 use ureq::http::Request;
@@ -87,7 +86,7 @@ impl<'a> Client<'a> {
     }
 
     /// One page of a list of orders, and the cursor of the next.
-    pub fn page(&self, path: &str) -> (Vec<OrderByTime>, Option<String>) {
+    pub fn page(&self, path: &str) -> (Vec<OrderRow>, Option<String>) {
         let mut page = self.expect("GET", path, &Value::Null);
         let next = page["next"].as_str().map(str::to_owned);
         (serde_json::from_value(page["rows"].take()).unwrap(), next)

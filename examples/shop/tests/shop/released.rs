@@ -6,8 +6,8 @@ use flock_actix::testing::TestFlock;
 use flock_actix::{Builder, Flock};
 use harness::{PATIENCE, TempDir};
 use shop::customer::{Customer, CustomerCalls};
-use shop::lists::{Database, OrderOfCustomer};
-use shop::order::{Money, Step};
+use shop::lists::Database;
+use shop::order::{ByCustomer, Money, Step};
 use shop::provider::Provider;
 use shop::show::{Seat, Show, ShowCalls};
 use sqlx::SqlitePool;
@@ -53,7 +53,7 @@ async fn the_work_in_a_store_of_version_0_1_3_is_finished() -> Result<()> {
     let flock = shop::describe(Flock::builder("shop").store(&store), provider).local().await?;
     let show = flock.by_id::<Show>(0)?;
     let finished = async {
-        flock.view::<OrderOfCustomer>().filled().await?;
+        flock.view::<ByCustomer>().filled().await?;
         while sandbox.ledger().mails.len() < 2 || show.seat_map().await?.len() > 1 {
             tokio::time::sleep(std::time::Duration::from_millis(20)).await;
         }
@@ -71,10 +71,10 @@ async fn the_work_in_a_store_of_version_0_1_3_is_finished() -> Result<()> {
         "{mails:?}"
     );
     assert_eq!(flock.by_id::<Customer>(ADA)?.email().await?.as_ref(), Some(to_ada));
-    let orders = flock.view::<OrderOfCustomer>().key(ADA).all().await?;
-    let steps: Vec<_> = orders.iter().map(|it| it.state.step).collect();
+    let orders = flock.view::<ByCustomer>().key(ADA).all().await?;
+    let steps: Vec<_> = orders.iter().map(|it| it.step).collect();
     assert_eq!(steps, [Step::Paid, Step::Expired, Step::Expired, Step::Cancelled]);
-    assert_eq!(orders[3].state.payments, [("ch_late".into(), Money::Refunding)].into());
+    assert_eq!(orders[3].payments, [("ch_late".into(), Money::Refunding)].into());
     let revenue = Database::open(&store)?.revenue().await?;
     assert!(matches!(&revenue[..], [(_, title, 1, 2800)] if title == "The Seagull"), "{revenue:?}");
     Ok(())

@@ -20,7 +20,7 @@ fn a_payment_is_answered_at_once_and_its_outcome_after_the_webhook() {
 
     provider.send_webhooks_to(Vec::new());
     ada.pay(order, "good");
-    assert_eq!(ada.page("orders").0[1].state.step, Step::Charging);
+    assert_eq!(ada.page("orders").0[1].step, Step::Charging);
     provider.send_webhooks_to(vec![format!("{}/api/webhook", nests.url().unwrap())]);
     assert_eq!(ada.outcome(order), Step::Paid);
 }

@@ -16,7 +16,7 @@ use self::transfer::Transfer;
 use super::jar::{JarCalls as _, host, jar, pour};
 use crate::v0_1_2::examples::bank::{Account, AccountCalls as _};
 use crate::v0_1_2::examples::chat::{Room, RoomCalls as _};
-use crate::v0_1_2::examples::ledger::{BalanceRow, LedgerRow, Line};
+use crate::v0_1_2::examples::ledger::{BalanceRow, Line};
 
 #[tokio::test]
 async fn the_bank_has_both_halves_of_its_transfer_and_its_key() {
@@ -56,7 +56,7 @@ async fn jars_have_the_outcomes_of_their_transactions_and_take_their_waiting_cal
 }
 
 fn bank(nest: Builder) -> Builder {
-    nest.species::<Account>().view::<BalanceRow>().view::<LedgerRow>()
+    nest.species::<Account>().view::<BalanceRow>()
 }
 
 fn rent(nest: &Flock, cents: i64) -> Transfer {
