@@ -167,6 +167,7 @@ impl Coordinator {
     /// A bird that an earlier attempt has found may be gone or stuck. That counts only if the closure calls it again.
     fn on_not_begun(&mut self, error: CallError) -> Result<(), CallError> {
         use CallError::{Busy, Interrupted, Overloaded};
+        let error = self.plan.refine(error, &[]);
         if !matches!(error, Busy | Interrupted | Overloaded)
             && let Some(plan) = self.plan.forget()
         {
@@ -185,12 +186,14 @@ impl Coordinator {
         finder: &Finder,
         error: CallError,
     ) -> Result<(), CallError> {
+        let found = finder.found();
+        let error = self.plan.refine(error, &found);
         self.is_in_doubt |= seat.may_have_landed();
         if !error.is_transient() || seat.roster.is_to_blame(seat.member) {
             self.joining.go_alone();
         }
         if error.is_transient()
-            && let Some(plan) = self.plan.learn(finder.found())
+            && let Some(plan) = self.plan.learn(found)
         {
             self.change_plan(plan);
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flock_proto::{BirdName, Hlc, MessageId, SpeciesId};
+use flock_proto::{BirdName, Hlc, MessageId, Needs, SpeciesId};
 use serde::Serialize;
 
 use crate::codec::{self, Format};
@@ -125,6 +125,18 @@ impl Plan {
         let turns = Turns::current().filter(|it| Arc::ptr_eq(it.gate().storage(), &self.storage));
         let own = turns.and_then(|turns| birds.iter().find(|it| *it == turns.gate().name()));
         own.map_or(Ok(()), |it| Err(TransactionRefusal::OwnBird(it.as_str().into())))
+    }
+
+    /// A nest without a bird's species denies the bird. If no member has that species, the bird may well exist.
+    pub(super) fn refine(&self, error: CallError, found: &[Named]) -> CallError {
+        let view = self.plane.view();
+        let lacks_nest = |it: &Named| view.runner(it.hash(), Needs::new(it.species, &[])).is_none();
+        match error {
+            CallError::NoSuchBird if self.birds.iter().chain(found).any(lacks_nest) => {
+                CallError::NoEligibleNest
+            }
+            error => error,
+        }
     }
 
     /// The key, if this bird keeps it.

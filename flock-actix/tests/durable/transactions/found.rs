@@ -152,3 +152,14 @@ async fn a_reader_is_refused_a_change_and_a_bird_of_another_species_or_flock() {
         assert!(matches!(error, CallError::WrongSpecies { .. }), "{error:?}");
     }
 }
+
+#[simulated::test(virtual_only)]
+async fn a_bird_is_not_denied_while_no_nest_has_its_species() {
+    let shop = shop(1).await;
+    let turnstile = shop.nest(0).by_id::<Turnstile>(1).unwrap();
+    for named in [Some(&turnstile), None] {
+        let read = shop.purse(1).read_transaction().with_all(named).deadline(SECOND);
+        let read = read.run(async |tx| Outcome::Ok(tx.call(turnstile.pass()).await));
+        assert_eq!(read.await, Err(CallError::NoEligibleNest));
+    }
+}
