@@ -1,6 +1,9 @@
 //! Views, logs and the inbox as a program uses them: in memory, on a real file, and on a real PostgreSQL server.
 
 #[macro_use]
+#[path = "../common/pass_on.rs"]
+mod pass_on;
+#[macro_use]
 mod site;
 
 mod continuing;
@@ -9,6 +12,7 @@ mod deploys;
 mod dumps;
 mod emptied;
 mod existing_database;
+mod first_item;
 mod format_1;
 mod format_6;
 mod gone_rows;

@@ -1,9 +1,5 @@
 //! A user's store that keeps views, but doesn't backfill.
 
-#[macro_use]
-#[path = "../../common/pass_on.rs"]
-mod pass_on;
-
 use std::time::Duration;
 
 use flock_actix::store::views::*;
