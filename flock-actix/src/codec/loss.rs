@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 
 use crate::codec::format::Format;
 pub(crate) use crate::codec::loss::trial::decode_embedded;
-use crate::codec::loss::trial::{Run, Trials};
+use crate::codec::loss::trial::{Payload, Run, Trials};
 use crate::codec::read::notes::Doubts;
 use crate::codec::read::raw::Raw;
 use crate::codec::read::slot::Slot;
@@ -63,12 +63,15 @@ pub(crate) struct Doubted<'a> {
     pub(crate) doubts: Doubts,
     /// The fields that the program drops on purpose.
     pub(crate) declared: &'a [&'a str],
+    /// Whether this is a view's row, whose own fields may differ without a rename.
+    pub(crate) is_row: bool,
 }
 
 /// The work on one payload.
 struct Search<'a> {
     trials: Trials<'a>,
     declared: &'a [&'a str],
+    is_row: bool,
     loss: Loss,
 }
 
@@ -110,7 +113,8 @@ impl Doubted<'_> {
     fn search(&self, run: Run<'_>) -> Loss {
         let Ok(first) = run(self.bytes, None) else { return Loss::default() };
         let trials = Trials::new(self.bytes, run);
-        let mut search = Search { trials, declared: self.declared, loss: Loss::default() };
+        let mut search =
+            Search { trials, declared: self.declared, is_row: self.is_row, loss: Loss::default() };
         for payload in &first.payloads {
             ignored::search(&mut search, payload);
         }
@@ -120,6 +124,12 @@ impl Doubted<'_> {
 }
 
 impl Search<'_> {
+    /// Whether this map is a row with only its own fields. With `flatten`, serde names no fields.
+    fn has_columns(&self, payload: &Payload, map: Raw<'_>) -> bool {
+        let is_root = payload.index == 0 && map.place() == Raw::root(&payload.bytes).place();
+        self.is_row && is_root && payload.notes.fields(map.place()).is_some()
+    }
+
     /// Notes that the field with this key is dropped. Unless it is declared, adds it to `siblings`.
     fn note_drop(&mut self, key: Raw<'_>, siblings: &mut BTreeSet<String>) {
         if key.text().is_some_and(|it| self.declared.contains(&it)) {

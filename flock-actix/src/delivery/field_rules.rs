@@ -102,6 +102,19 @@ impl Decoder {
         self.rules.judge(doubted.map(|it| it.loss(filled(slot.value()))).unwrap_or_default())
     }
 
+    /// Decodes a view's row. It may have the column of a withdrawn build and lack a new one, so only a
+    /// rename within a column is refused.
+    pub(crate) fn read_row<T: Serialize + DeserializeOwned>(
+        &self,
+        bytes: &[u8],
+    ) -> Result<T, Unfit> {
+        let mut slot = None::<T>;
+        if let Some(doubted) = self.decode(bytes, &mut slot)? {
+            self.rules.judge(Doubted { is_row: true, ..doubted }.loss(filled(slot.value())))?;
+        }
+        Ok(filled(slot))
+    }
+
     /// Like [`Self::read`], for a part of a reminder, a job or an outbox message. Nothing upgrades these,
     /// so a type with a version is refused.
     pub(crate) fn read_work<T: Serialize + DeserializeOwned>(
@@ -136,7 +149,12 @@ impl Decoder {
         };
         let doubts = watch.end();
         decoded.map_err(|error| Unfit::Unreadable(error.text().to_owned()))?;
-        Ok(doubts.map(|doubts| Doubted { bytes, doubts, declared: self.rules.dropped }))
+        Ok(doubts.map(|doubts| Doubted {
+            bytes,
+            doubts,
+            declared: self.rules.dropped,
+            is_row: false,
+        }))
     }
 }
 
@@ -200,7 +218,9 @@ impl DataPlane {
     ) -> Result<(), Unfit> {
         let rules = rules.allowing(&self.settings.allow_renames);
         if rules.refuses_renames {
-            rules.judge(Doubted { bytes, doubts, declared: rules.dropped }.loss(value))?;
+            rules.judge(
+                Doubted { bytes, doubts, declared: rules.dropped, is_row: false }.loss(value),
+            )?;
         }
         Ok(())
     }

@@ -12,7 +12,7 @@
 //! - `sample`: finds a function that has changed without its version.
 //! - `continuation`: a view that keeps the rows of an earlier version. `comparison`: whether it may.
 //! - `backfill`: gives a table's stored rows their new columns. `column_change`: how the columns differ.
-//! - `left_out`: the birds that only a withdrawn build can read.
+//! - `left_out`: the birds that only a withdrawn build can read. `withdrawn`: the fields that it has left.
 //! - `operators`: what operators read.
 //!
 //! The tests are in `tests/views`.
@@ -39,3 +39,4 @@ mod sample;
 pub(crate) mod table;
 mod throttle;
 pub(crate) mod upkeep;
+mod withdrawn;

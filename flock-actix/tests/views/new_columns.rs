@@ -3,6 +3,7 @@
 mod builds;
 mod checks;
 mod own_store;
+mod rollbacks;
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -42,6 +42,7 @@ pub(super) fn search(search: &mut Search<'_>, first: &Trial) {
 
 impl Comparison<'_, '_> {
     fn visit(&mut self, old: &[Raw<'_>], new: &[Raw<'_>]) {
+        let has_columns = matches!(old, [map] if self.search.has_columns(self.payload, *map));
         let (old, new) = (fields_of(old), fields_of(new));
         let count =
             |fields: &Fields<'_>, key: &[u8]| fields.get(key).map_or(0, |it| it.values.len());
@@ -65,7 +66,7 @@ impl Comparison<'_, '_> {
             }
             self.visit(&field.values, kept);
         }
-        if added.len() > aliases {
+        if added.len() > aliases && !has_columns {
             let mut defaulted = BTreeSet::new();
             added.iter().for_each(|it| add_name(&mut defaulted, it.keys[0].text()));
             self.search.note_rename(dropped, defaulted);

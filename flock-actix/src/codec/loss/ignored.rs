@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 
+use crate::codec::format::NIL;
 use crate::codec::loss::trial::{Payload, Swap};
 use crate::codec::loss::{MAX_NAMES, Search, add_name};
 use crate::codec::read::raw::Raw;
@@ -32,7 +33,10 @@ impl Walk<'_, '_> {
                 self.search.note_drop(key, &mut dropped);
             }
         }
-        if !dropped.is_empty() && self.search.loss.rename.is_none() {
+        if !dropped.is_empty()
+            && self.search.loss.rename.is_none()
+            && !self.search.has_columns(self.payload, value)
+        {
             let defaulted = self.defaulted(value, fields);
             self.search.note_rename(dropped, defaulted);
         }
@@ -53,7 +57,7 @@ impl Walk<'_, '_> {
     /// refuses a field that comes twice.
     fn is_alias(&mut self, map: Raw<'_>, name: &str) -> bool {
         let Payload { index, bytes, .. } = self.payload;
-        let trial = self.search.trials.run(|| Swap(*index, map.with_key(bytes, name)));
+        let trial = self.search.trials.run(|| Swap(*index, map.with_entry(bytes, name, &[NIL])));
         matches!(trial, Some(Err(why)) if why.contains("duplicate field"))
     }
 }

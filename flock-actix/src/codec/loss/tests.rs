@@ -11,7 +11,7 @@ fn loss_of<T: Serialize + DeserializeOwned>(stored: &Value, declared: &[&str]) -
     let [plain, extended] = [Format::Plain, Format::Extended].map(|format| {
         let (bytes, watch) = (&encode(format, stored).unwrap(), Watch::begin());
         let value = decode::<T>(bytes).unwrap();
-        let doubted = watch.end().map(|doubts| Doubted { bytes, doubts, declared });
+        let doubted = watch.end().map(|doubts| Doubted { bytes, doubts, declared, is_row: false });
         doubted.map(|it| it.loss(&value)).unwrap_or_default()
     });
     assert_eq!(plain, extended);

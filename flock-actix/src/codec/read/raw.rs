@@ -69,8 +69,8 @@ impl<'a> Raw<'a> {
         xxh3_64_with_seed(&self.0[..self.place() - first.place()], parts.fold(0, u64::wrapping_add))
     }
 
-    /// Returns `payload` with one more entry at the end of this map. The entry's value is nil.
-    pub(in crate::codec) fn with_key(self, payload: &[u8], key: &str) -> Vec<u8> {
+    /// Returns `payload` with one more entry at the end of this map.
+    pub(in crate::codec) fn with_entry(self, payload: &[u8], key: &str, value: &[u8]) -> Vec<u8> {
         let (head, first) = self.open();
         let at = |value: Self| payload.len() - value.place();
         let (start, end) = (at(self), at(self.following()));
@@ -80,7 +80,7 @@ impl<'a> Raw<'a> {
         longer.extend(&payload[at(first)..end]);
         longer.push(0xdb);
         longer.extend((key.len() as u32).to_be_bytes());
-        longer.extend(key.bytes().chain([0xc0]));
+        longer.extend(key.as_bytes().iter().chain(value));
         longer.extend(&payload[end..]);
         longer
     }

@@ -1,6 +1,7 @@
 //! [`View`], and a view's function without its types.
 
 use std::any::{Any, type_name};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
@@ -62,6 +63,8 @@ pub(super) struct Decoders {
     pub(super) state: fn(OldState) -> Decoded,
     pub(super) key: fn(&Decoder, &[u8]) -> Decoded,
     pub(super) value: fn(&Decoder, &[u8]) -> Decoded,
+    /// The fields of a stored state or entry that this build neither has nor has declared as dropped.
+    pub(super) unknown_fields: fn(&Decoder, &[u8]) -> BTreeSet<String>,
     /// Reads a row of an earlier version, and encodes it again.
     pub(super) row: fn(&[u8]) -> Result<Bytes, String>,
 }
@@ -188,6 +191,7 @@ impl Definition {
                 state,
                 key: decode::<K>,
                 value: decode::<V>,
+                unknown_fields: unknown_fields::<V>,
                 row: reread::<R>,
             },
         }
@@ -323,6 +327,16 @@ fn reread<R: ViewRow>(stored: &[u8]) -> Result<Bytes, String> {
     let row: R = codec::decode(stored)
         .map_err(|it| format!("make each new field an `Option`: {}", it.text()))?;
     codec::encode_args("a row", Format::Extended, &row)
+}
+
+fn unknown_fields<T: Serialize + DeserializeOwned>(
+    decoder: &Decoder,
+    bytes: &[u8],
+) -> BTreeSet<String> {
+    decoder
+        .read::<T>(codec::split_version(bytes).1)
+        .map(|(_, loss)| loss.fields)
+        .unwrap_or_default()
 }
 
 fn typed<T: 'static>(value: &dyn Any) -> Result<&T, String> {

@@ -24,6 +24,7 @@ use crate::durable::logs::stored::just_before;
 use crate::durable::views::kept::Trouble;
 use crate::durable::views::recompute::Recompute;
 use crate::durable::views::throttle::Throttle;
+use crate::durable::views::withdrawn::{self, Made};
 use crate::durable::views::{backfill, left_out, sample};
 use crate::error::advice::Advice;
 use crate::error::amounts::Count;
@@ -258,7 +259,8 @@ impl Fill {
         };
         let most_weight = WEIGHT_AT_ONCE * self.throttle.scale();
         let make = move |source: &Recompute| {
-            let found: SortedMap<_, _> = found.iter().map(|it| (&it.row.name, it)).collect();
+            let found: SortedMap<_, _> =
+                found.into_iter().map(|it| (it.row.name.clone(), it)).collect();
             let mut names = names.into_iter();
             let mut birds = Vec::new();
             let mut weight = 0;
@@ -272,9 +274,17 @@ impl Fill {
                 weight += rows.iter().flatten().map(|(_, it)| StoredRow::weigh(it)).sum::<usize>();
                 birds.push(BirdFill { name, basis, rows, rows_in: source.rows_in() });
             }
-            birds
+            (birds, found)
         };
-        self.source.apart(make).await
+        let (mut birds, found) = self.source.apart(make).await?;
+        let mut made = Vec::new();
+        for bird in birds.iter_mut().filter(|it| it.rows_in.is_some()) {
+            if let Some(preview) = found.get(&bird.name) {
+                made.extend(Made::of_bird(preview, &mut bird.rows));
+            }
+        }
+        withdrawn::keep_fields(&self.source, made).await?;
+        Ok(birds)
     }
 
     /// If the store refuses a row, all birds of the batch get gaps, and so are filled alone later.
@@ -310,11 +320,14 @@ impl Fill {
             }
             let Some(row) = storage.reads.load(name).await? else { return Ok(None) };
             let keys = Record::decode(&row.record).map(|it| self.source.keys(&it)).ok();
-            match self.source.apart(|it| it.bird(&Preview::new(row, 0, None))).await? {
+            let bird = Preview::new(row, 0, None);
+            let (rows, bird) = self.source.apart(|it| (it.bird(&bird), bird)).await?;
+            match rows {
                 Some(Ok(_)) if self.source.map().is_some() => {
                     self.source.fill_empty(name, claim).await.map(|_| None)
                 }
-                Some(rows) => {
+                Some(mut rows) => {
+                    withdrawn::keep_fields(&self.source, Made::of_bird(&bird, &mut rows)).await?;
                     self.source.fill_one(name, Basis::Claim(claim), rows).await.map(|_| None)
                 }
                 None => Ok(keys),
@@ -371,7 +384,13 @@ impl Fill {
             Ok(part)
         };
         match self.source.apart(make).await? {
-            Ok(part) => {
+            Ok(mut part) => {
+                let made = part
+                    .entries
+                    .iter_mut()
+                    .map(|it| Made { value: it.value.clone(), rows: &mut it.rows })
+                    .collect();
+                withdrawn::keep_fields(&self.source, made).await?;
                 let has_claim =
                     self.source.views()?.fill_entries(self.flock(), self.id(), &part).await?;
                 Ok(part.next_claim.filter(|_| has_claim).map(|claim| (claim, part.last)))

@@ -9,7 +9,6 @@ use serde::Serialize;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
-use crate::delivery::field_rules::FieldRules;
 use crate::durable::views::cursor::Cursor;
 use crate::durable::views::definition::{Home, View};
 use crate::durable::views::key::{Text, ViewKey};
@@ -202,12 +201,9 @@ impl<V: View, Keys> Query<V, Keys> {
         let take = if self.selection.descends { Take::Last } else { Take::First };
         let Found { rows, missing, .. } = self.read(take(limit + 1)).await?;
         let next = (rows.len() > limit).then(|| Cursor::at::<V>(&rows[limit - 1].position));
-        // A row may have the column of a withdrawn build, and lack a new one. That is no rename.
-        let rules = FieldRules { refuses_renames: false, ..V::definition().decoders.rules };
-        let decoder = self.selection.nest.plane().decoder(rules);
+        let decoder = self.selection.nest.plane().decoder(V::definition().decoders.rules);
         let decode = |FoundRow { name, value, .. }| {
-            let row = decoder.read::<V>(&value).map(|(row, _)| row);
-            row.map_err(|it| ViewError::UnreadableRow {
+            decoder.read_row::<V>(&value).map_err(|it| ViewError::UnreadableRow {
                 view: V::NAME,
                 bird: name,
                 why: it.to_string(),

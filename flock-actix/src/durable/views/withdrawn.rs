@@ -1,0 +1,59 @@
+//! Keeps the fields of a withdrawn build in a table's rows, for as long as the bird stores them.
+//!
+//! After a rollback, a backfill rewrites the rows that the withdrawn build has written. Without these fields,
+//! that build would read their defaults when it returns. Only the row for Rust keeps them, not that for SQL.
+//! A field that this build skips, or has in `DROPPED_FIELDS`, isn't kept.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::codec;
+use crate::durable::format::record::Record;
+use crate::durable::views::recompute::Recompute;
+use crate::runtime::panics::caught;
+use crate::store::views::{Read, Sources, StoredRow, Take};
+use crate::store::{Preview, StoreError};
+
+/// New rows, and the state or entry from which they were made.
+pub(super) struct Made<'a> {
+    pub(super) value: Bytes,
+    pub(super) rows: &'a mut [StoredRow],
+}
+
+impl<'a> Made<'a> {
+    pub(super) fn of_bird(bird: &Preview, rows: &'a mut Result<Sources, String>) -> Vec<Self> {
+        let value_of = |source: &Bytes| match source.is_empty() {
+            true => Some(Record::decode(&bird.row.record).ok()?.state?.value),
+            false => Some(bird.entries.as_ref()?.iter().find(|(key, _)| key == source)?.1.clone()),
+        };
+        let sources = rows.iter_mut().flatten();
+        sources.filter_map(|(source, rows)| Some(Self { value: value_of(source)?, rows })).collect()
+    }
+}
+
+/// Call this after taking the fill's basis, which then fails if the stored rows change.
+pub(super) async fn keep_fields(
+    source: &Arc<Recompute>,
+    made: Vec<Made<'_>>,
+) -> Result<(), StoreError> {
+    let Some(table) = source.rows_in() else { return Ok(()) };
+    let values: Vec<_> = made.iter().map(|it| it.value.clone()).collect();
+    let unknown = source.apart(move |source| {
+        let decoder = source.decoder();
+        let find = source.view.decoders.unknown_fields;
+        Vec::from_iter(values.iter().map(|it| caught(|| find(&decoder, it)).unwrap_or_default()))
+    });
+    for (names, Made { rows, .. }) in unknown.await?.into_iter().zip(made) {
+        let Some(row) = rows.first_mut().filter(|_| !names.is_empty()) else { continue };
+        let positions = row.position.clone()..[&row.position[..], &[0]].concat().into();
+        let read = Read { view: table, positions, take: Take::First(1) };
+        let found = source.views()?.read(&source.storage.flock, &read).await?;
+        if let Some(stored) = found.filter(|it| it.missing == 0).and_then(|mut it| it.rows.pop())
+            && let Some(value) = codec::with_fields_of(&row.value, &stored.value, &names)
+        {
+            row.value = value;
+        }
+    }
+    Ok(())
+}
