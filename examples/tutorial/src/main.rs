@@ -2,6 +2,8 @@
 
 mod order;
 
+use std::process::ExitCode;
+
 use actix_web::{App, HttpServer, Responder, get, post, web};
 use flock_actix::nests::Settings;
 use flock_actix::prelude::*;
@@ -23,15 +25,20 @@ async fn list(flock: web::Data<Flock>, customer: web::Path<String>) -> HttpResul
 }
 
 #[actix_web::main]
-async fn main() -> anyhow::Result<()> {
-    let flock = Flock::builder("cafe")
+async fn main() -> anyhow::Result<ExitCode> {
+    tracing_subscriber::fmt().with_writer(std::io::stderr).init();
+    let nest = Flock::builder("cafe")
         .store("sqlite:cafe.db")
         .species::<Order>()
         .stay_awake() // idle orders sleep only when memory is short
-        .settings(Settings::from_env()?) // the variables FLOCK_*
-        .join()
-        .await?;
+        .settings(Settings::from_env()?); // the variables FLOCK_*
+    if std::env::args().any(|it| it == "--check") {
+        let report = nest.check().await?; // can this build read the store?
+        println!("{report}");
+        return Ok(report.exit_code());
+    }
 
+    let flock = nest.join().await?;
     let data = web::Data::new(flock.clone());
     let app = move || App::new().app_data(data.clone()).service(place).service(list);
     let address = std::env::var("WEB").unwrap_or("127.0.0.1:8081".into());
@@ -39,5 +46,5 @@ async fn main() -> anyhow::Result<()> {
     println!("listening on {}", server.addrs()[0]);
     server.run().await?; // until Ctrl-C or SIGTERM
     flock.leave().await?; // hands the birds over to the other nests
-    Ok(())
+    Ok(ExitCode::SUCCESS)
 }

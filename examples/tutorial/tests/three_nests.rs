@@ -69,5 +69,11 @@ fn all_orders_are_confirmed_although_a_nest_is_killed() -> Result<()> {
         first.place_new(id, "bob")?;
     }
     drop(second);
-    third.confirms("bob", 11..=19)
+    third.confirms("bob", 11..=19)?;
+
+    let mut check = Command::new(env!("CARGO_BIN_EXE_tutorial"));
+    let checked = check.arg("--check").current_dir(folder.path()).output()?;
+    ensure!(checked.status.success(), "{checked:?}");
+    ensure!(String::from_utf8_lossy(&checked.stdout).contains("view orders"), "{checked:?}");
+    Ok(())
 }

@@ -208,7 +208,8 @@ impl<'a> Examination<'a> {
         };
         for field in &loss.fields {
             self.note(Verdict::Dropped, &format!("the field `{field}` of {what}"), || {
-                format!("keep the field, or add {field:?} to the species' `DROPPED_FIELDS`")
+                format!("keep the field, or add {field:?} to the species' `DROPPED_FIELDS`. In a rollback, \
+                     go on if you can do without the field's values")
             });
         }
         if loss.has_declared {

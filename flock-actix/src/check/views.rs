@@ -42,7 +42,7 @@ pub enum ViewVerdict {
     Kept,
     /// The view is filled from all birds, and its queries fail until that is done.
     Filled,
-    /// The view has a wrong `continues` or `extends`, or a table needs a higher `version`.
+    /// The view fails for a bird, has a wrong `continues` or `extends`, or is a table that needs a higher `version`.
     Refused,
     /// The view has a `continues` or `extends` that the check couldn't test.
     Unchecked,
