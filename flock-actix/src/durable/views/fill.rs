@@ -1,26 +1,20 @@
 //! Fills one view from stored birds: first by its scan, and then gap by gap, for as long as the nest is its filler.
 //!
 //! Most birds are filled in batches, on condition of their stamps. A bird that is large, or too busy for
-//! that, is filled alone under a claim.
-//!
-//! A fill changes no stamp, so it supersedes no instance. A *claim* is a random number on the
-//! bird's gap. A write without the view clears it, and one that changes the state's rows removes
-//! the gap.
+//! that, is filled `alone` under a claim. A fill changes no stamp, so it supersedes no instance.
 //!
 //! On PostgreSQL, a filler looks every 5 s whether a dump has left out the rows or the gaps. If so,
 //! it begins all scans again.
 
-use std::ops::Range;
+mod alone;
+
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use flock_proto::BirdName;
 use tokio::time::{Instant, sleep};
 
 use crate::collections::SortedMap;
-use crate::durable::format::record::Record;
-use crate::durable::logs::stored::just_before;
 use crate::durable::views::kept::Trouble;
 use crate::durable::views::recompute::Recompute;
 use crate::durable::views::throttle::Throttle;
@@ -30,14 +24,11 @@ use crate::error::advice::Advice;
 use crate::error::amounts::Count;
 use crate::runtime::backoff::Backoff;
 use crate::runtime::watched::Watched;
-use crate::store::views::{
-    Basis, BirdFill, EntriesFill, EntryFill, Filled, ScanStep, Sources, StoredRow, ViewId,
-};
-use crate::store::{Bounds, Preview, StoreError};
+use crate::store::StoreError;
+use crate::store::views::{Basis, BirdFill, Filled, ScanStep, Sources, StoredRow, ViewId};
 
 /// A commit may have to wait for one write of a fill, so these are small. See also [`Throttle::scale`].
 const BIRDS_AT_ONCE: usize = 32;
-const ENTRIES_AT_ONCE: Bounds = Bounds::new(32, WEIGHT_AT_ONCE);
 const WEIGHT_AT_ONCE: usize = 32 << 10;
 
 const COUNTED_AT_ONCE: usize = 4096;
@@ -307,98 +298,6 @@ impl Fill {
         };
         filled.accepted.resize(birds.len(), false);
         Ok(filled)
-    }
-
-    async fn fill_alone(&self, name: &BirdName) -> Result<(), StoreError> {
-        let storage = &self.source.storage;
-        let claim = self.source.storage.random().cast_signed();
-        let keys_to_read = self.throttle.step(async {
-            if !self.source.views()?.claim(self.flock(), self.id(), name, claim).await?
-                || !backfill::may_write(&self.source).await?
-            {
-                return Ok(None);
-            }
-            let Some(row) = storage.reads.load(name).await? else { return Ok(None) };
-            let keys = Record::decode(&row.record).map(|it| self.source.keys(&it)).ok();
-            let bird = Preview::new(row, 0, None);
-            let (rows, bird) = self.source.apart(|it| (it.bird(&bird), bird)).await?;
-            match rows {
-                Some(Ok(_)) if self.source.map().is_some() => {
-                    self.source.fill_empty(name, claim).await.map(|_| None)
-                }
-                Some(mut rows) => {
-                    withdrawn::keep_fields(&self.source, Made::of_bird(&bird, &mut rows)).await?;
-                    self.source.fill_one(name, Basis::Claim(claim), rows).await.map(|_| None)
-                }
-                None => Ok(keys),
-            }
-        });
-        let Some(keys) = keys_to_read.await? else { return Ok(()) };
-        let is_of_log = self.source.declaration().is_of_log;
-        let mut next = Some((claim, if is_of_log { just_before(&keys.start) } else { keys.start }));
-        while let Some((claim, after)) = next {
-            next =
-                self.throttle.step(self.fill_entries(name, claim, after..keys.end.clone())).await?;
-        }
-        Ok(())
-    }
-
-    /// Fills the first entries between two keys, and returns the claim and the key from which to go on. Each
-    /// part changes the claim, so that a store that loses one part refuses the rest.
-    async fn fill_entries(
-        &self,
-        name: &BirdName,
-        claim: i64,
-        Range { start: after, end: last }: Range<Bytes>,
-    ) -> Result<Option<(i64, Bytes)>, StoreError> {
-        let page = self
-            .source
-            .storage
-            .store
-            .entries_within(self.flock(), name, &after, ENTRIES_AT_ONCE)
-            .await?;
-        let mut part = EntriesFill {
-            name: name.clone(),
-            claim,
-            next_claim: None,
-            after,
-            last,
-            entries: Vec::new(),
-            rows_in: self.source.rows_in(),
-        };
-        let make = move |source: &Recompute| {
-            let end = part.last.clone();
-            let mut page = page.into_iter().take_while(|(key, _)| *key < end);
-            let mut weight = 0;
-            while weight < WEIGHT_AT_ONCE
-                && let Some((key, value)) = page.next()
-            {
-                part.last = key.clone();
-                part.next_claim = Some(claim.wrapping_add(1));
-                let rows = source.view.rows_of_entry(&source.decoder(), &part.name, &key, &value);
-                if let Some(rows) = rows.transpose()? {
-                    weight += StoredRow::weigh(&rows);
-                    part.entries.push(EntryFill { key, value, rows });
-                }
-            }
-            Ok(part)
-        };
-        match self.source.apart(make).await? {
-            Ok(mut part) => {
-                let made = part
-                    .entries
-                    .iter_mut()
-                    .map(|it| Made { value: it.value.clone(), rows: &mut it.rows })
-                    .collect();
-                withdrawn::keep_fields(&self.source, made).await?;
-                let has_claim =
-                    self.source.views()?.fill_entries(self.flock(), self.id(), &part).await?;
-                Ok(part.next_claim.filter(|_| has_claim).map(|claim| (claim, part.last)))
-            }
-            Err(why) => {
-                self.source.fill_one(name, Basis::Claim(claim), Err(why)).await.map(|_| None)
-            }
-        }
     }
 
     async fn report_failing_birds(&mut self) -> Result<(), StoreError> {
