@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::within;
-use crate::durable::views::backfill;
+use crate::durable::views::operators::backfill_name;
 use crate::inspector::{Inspector, STORE_DEADLINE, State};
 use crate::store::views::{ListedView, QUERY_LIMIT, ViewId};
 
@@ -62,7 +62,7 @@ impl Inspector {
         let storage = self.flock.storage().ok_or(RemovalError::NoStore)?;
         let list = storage.store.views().ok_or(RemovalError::NoStore)?.list(&storage.flock);
         let mut versions = within(STORE_DEADLINE, list).await.map_err(RemovalError::Unreadable)?;
-        versions.retain(|it| it.name == name || it.name == backfill::name_for(&name));
+        versions.retain(|it| it.name == name || it.name == backfill_name(&name));
         if versions.is_empty() {
             return Err(RemovalError::NoSuchView);
         }

@@ -16,16 +16,9 @@ use crate::durable::views::recompute::Recompute;
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::lock;
 use crate::store::StoreError;
-use crate::store::views::{Declaration, ListedView, ViewId, ViewStore};
+use crate::store::views::{Declaration, ListedView, ViewStore};
 
 pub(super) const FILL_ANEW: &str = "To fill the table anew, raise `version` in `#[table]`";
-
-/// What a table knows of its backfill.
-#[derive(Clone, Copy)]
-pub(crate) struct Backfill {
-    pub(super) id: ViewId,
-    pub(super) has_optional_columns: bool,
-}
 
 /// No view can have this name.
 pub(crate) fn name_for(table: &str) -> String {

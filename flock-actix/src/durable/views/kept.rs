@@ -7,7 +7,6 @@ use flock_proto::BirdName;
 
 use crate::collections::SortedMap;
 use crate::durable::format::key_space::KeySpace;
-use crate::durable::views::backfill::Backfill;
 use crate::error::advice::Advice;
 use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::cached::Cached;
@@ -33,6 +32,13 @@ pub(crate) struct KeptView {
     pub(crate) function: Arc<Function>,
     /// For a table that shares its rows with builds that have other optional columns.
     pub(crate) backfill: Option<Backfill>,
+}
+
+/// What a table knows of its backfill.
+#[derive(Clone, Copy)]
+pub(crate) struct Backfill {
+    pub(super) id: ViewId,
+    pub(super) has_optional_columns: bool,
 }
 
 /// What a view's function takes.

@@ -8,6 +8,8 @@ use crate::collections::SortedMap;
 use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::within;
+#[cfg(feature = "http")]
+pub(crate) use crate::durable::views::backfill::name_for as backfill_name;
 use crate::error::advice::Advice;
 use crate::runtime::lock;
 use crate::store::views::{Progress, QUERY_LIMIT, ViewId};
