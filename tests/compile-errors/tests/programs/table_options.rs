@@ -1,3 +1,4 @@
+use flock_actix::__private::serde;
 use flock_actix::views::Table;
 
 #[derive(Table)]
@@ -61,6 +62,7 @@ struct TwoTables { cents: i64 }
 struct OwnId { id: u32 }
 
 #[derive(Table, serde::Serialize)]
+#[serde(crate = "self::serde")]
 #[table("orders", of = Order, map)]
 struct OwnKey { #[serde(rename = "key")] code: u32 }
 
@@ -73,10 +75,12 @@ struct OwnBird { bird: String }
 struct FieldOption { #[table(index)] cents: i64 }
 
 #[derive(Table, serde::Serialize)]
+#[serde(crate = "self::serde")]
 #[table("orders", of = Order)]
 struct Flattened { #[serde(flatten)] inner: OwnKey }
 
 #[derive(Clone, Table, serde::Serialize)]
+#[serde(crate = "self::serde")]
 #[serde(into = "Option<Sealed>")]
 #[table("orders", of = Order)]
 struct Sealed { card: String }
