@@ -36,11 +36,8 @@ async fn transactions_are_counted_by_their_outcome() {
     }
     book(nest, "overdraft", -9).await.unwrap().unwrap_err();
     hold(nest, Duration::ZERO).await;
-    let [own, unnamed] = [1, 2].map(|id| wallet(nest, id));
-    own.transaction("book", "unnamed", &())
-        .run(async |tx| tx.call(unnamed.book(1)).await)
-        .await
-        .unwrap_err();
+    let own = wallet(nest, 1);
+    own.read_transaction().run(async |tx| tx.call(own.book(1)).await).await.unwrap_err();
 
     let outcomes = ["committed", "repeated", "undone", "read", "refused", "shed", "failed"];
     let counts = outcomes.map(|it| value(nest, &format!("flock_transactions_total {it}")));
