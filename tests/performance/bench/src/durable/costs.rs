@@ -29,7 +29,7 @@ fn round_trips(database: &Database, figures: &mut Figures) -> Result<()> {
     let load = Load { species: Species::List, birds: CALLS, callers: 1, span: Duration::ZERO };
     // Leaves out what a nest does whether or not it is called.
     let statements = "SELECT coalesce(sum(calls), 0) FROM pg_stat_statements
-                      WHERE query ~ 'flock_(try_)?(load|preview|wake|commit)' AND query !~ 'pg_stat'";
+                      WHERE query ~ 'flock_(try_)?(load|preview|wake|commit|write)' AND query !~ 'pg_stat'";
     let per_call = |nest: &mut Nest| {
         let trips = growth(database, statements, || nest.run(load).map(drop))?;
         // The nest also looks for its newest commits every two seconds.
