@@ -1,6 +1,6 @@
 //! Gets the birds that a closure calls without having named them.
 //!
-//! Its round holds other birds by then, so a wait could close a cycle. It *tries* the bird instead. If that fails,
+//! Its round holds other birds by then, so waiting could deadlock. It *tries* the bird instead. If that fails,
 //! the attempt has *missed* the bird, and the next one takes it beforehand, like a named bird.
 
 use std::sync::{Arc, Mutex};
@@ -126,7 +126,7 @@ impl Finder {
     }
 }
 
-/// Otherwise each further finder would hold its other birds in vain.
+/// Marks a bird as stuck until it answers, so that other transactions don't hold their birds while they try it.
 async fn avoid_while_stuck(plan: Arc<Plan>, bird: Named) {
     let Plan { plane, storage, .. } = &*plan;
     if !lock(&storage.transactions.stuck).insert(bird.hash()) {

@@ -1,7 +1,7 @@
 //! Tells the repeat of a transaction that a restore has discarded one bird's part of it.
 //!
 //! A restore changes only the receipts of its own bird. So each bird that a transaction changes gets one. A repeat
-//! runs no closure, so the key's bird gets a list of those that were found.
+//! doesn't run the closure, and so can't find the unnamed birds again. They are listed in a receipt beside the key.
 
 use bytes::Bytes;
 use flock_proto::{BirdName, SpeciesId};

@@ -143,7 +143,7 @@ impl Places {
         place.accesses.clone()
     }
 
-    /// Those whose turn it is at the birds of a member that has ended.
+    /// The next member in line at each bird that this ended member has used.
     pub(super) fn successors(&self, member: usize, running: Members) -> Vec<Arc<Access>> {
         let successor = |place: &Place| {
             let first = place.used.users.among(running).first()?;

@@ -127,7 +127,7 @@ impl Plan {
         own.map_or(Ok(()), |it| Err(TransactionRefusal::OwnBird(it.as_str().into())))
     }
 
-    /// A nest without a bird's species denies the bird. If no member has that species, the bird may well exist.
+    /// Replaces `NoSuchBird` with `NoEligibleNest` if no nest has a bird's species, because that bird may exist.
     pub(super) fn refine(&self, error: CallError, found: &[Named]) -> CallError {
         let view = self.plane.view();
         let lacks_nest = |it: &Named| view.runner(it.hash(), Needs::new(it.species, &[])).is_none();

@@ -152,7 +152,7 @@ fn has_only_older_hosts(view: &View) -> bool {
     !view.is_durable(SpeciesId::of(Claim::SPECIES)) && profiles.any(|it| !it.durable.is_empty())
 }
 
-// No error, because values from before the first claims are unclaimed, too.
+// This only warns, because the old value may have been stored before the program began to use claims.
 fn warn_of_unclaimed(tx: &Transaction, kind: &'static str) {
     if tx.storage().warned.insert(Claim::SPECIES.into(), Pattern::UnclaimedValue { kind }) {
         tracing::warn!(

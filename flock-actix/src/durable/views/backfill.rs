@@ -20,7 +20,7 @@ use crate::store::views::{Declaration, ListedView, ViewStore};
 
 pub(super) const FILL_ANEW: &str = "To fill the table anew, raise `version` in `#[table]`";
 
-/// No view can have this name.
+/// The name of a table's backfill. The dot keeps it apart from the names of users' views.
 pub(crate) fn name_for(table: &str) -> String {
     format!("{table}.columns")
 }

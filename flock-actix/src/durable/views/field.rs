@@ -50,7 +50,7 @@ impl<T> Field<T> {
         if matches!(self.kind, ColumnType::Json) { self.as_text() } else { self }
     }
 
-    /// For a table's field with `#[serde(with)]`, which may mask a text.
+    /// Makes a column of text show what the field's `#[serde(with)]` writes, such as a masked card number.
     #[must_use]
     pub const fn with_serializer(self) -> Self {
         if matches!(self.kind, ColumnType::Text) { self.as_text() } else { self }

@@ -47,7 +47,7 @@ pub trait ViewRow: Serialize + DeserializeOwned + 'static {
     #[doc(hidden)]
     const SHAPE: u64;
 
-    /// Changes with each field that a stored row can't lack.
+    /// A hash of the required fields. Adding an optional field leaves it unchanged.
     #[doc(hidden)]
     const REQUIRED_SHAPE: u64 = Self::SHAPE;
 

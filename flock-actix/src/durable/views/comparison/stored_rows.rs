@@ -60,7 +60,7 @@ impl StoredRows<'_> {
             for (name, value) in field_digests(&read.unwrap_or_default()) {
                 match value.is_some() && !fields.contains_key(&name) {
                     true if view.is_table => _ = found.defaulted.insert(name),
-                    // It would pass for a result of the function.
+                    // A caller couldn't tell this default from a value that the view has computed.
                     true => {
                         found.obstacle =
                             Some(format!("make `{name}` an `Option` without a default"))
