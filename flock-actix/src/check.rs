@@ -5,11 +5,10 @@
 // - `scan`: reads the store page by page.
 // - `examination`: judges what one bird has stored.
 // - `reader`: the types of one species.
-// - `views`: what becomes of each view. `new_views`: whether a new one fails for a bird.
+// - `views`: what becomes of each view.
 // - `report`: what was found.
 
 mod examination;
-mod new_views;
 pub(crate) mod reader;
 mod report;
 mod scan;

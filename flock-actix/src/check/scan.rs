@@ -8,7 +8,6 @@ use tokio::time::{Instant, sleep};
 
 use crate::check::Progress;
 use crate::check::examination::Examination;
-use crate::check::new_views::NewViews;
 use crate::check::reader::Build;
 use crate::check::report::{Report, SpeciesReport};
 use crate::check::views::ViewCheck;
@@ -37,7 +36,6 @@ pub(super) struct Scan<'a> {
     build: &'a Build,
     on_progress: OnProgress<'a>,
     views: Vec<ViewCheck<'a>>,
-    new_views: NewViews<'a>,
     birds: u64,
     entries: u64,
     logged_at: Instant,
@@ -56,7 +54,6 @@ impl<'a> Scan<'a> {
             build,
             on_progress,
             views: Vec::new(),
-            new_views: NewViews::default(),
             birds: 0,
             entries: 0,
             logged_at: Instant::now(),
@@ -79,12 +76,6 @@ impl<'a> Scan<'a> {
             let listed = patiently(|| views.list(flock)).await;
             self.views = ViewCheck::all(build, views, flock, &listed).await;
         }
-        // `self.views` reports a store that can't list them.
-        if let Some(views) = store.views().filter(|_| !self.views.is_empty())
-            && let Ok(listed) = patiently(|| views.list(flock)).await
-        {
-            self.new_views = NewViews::new(build, &listed);
-        }
         let mut reports = SortedMap::new();
         for name in &names {
             let shown = build.reader(name).map_or(name.as_str(), |it| it.shown_as);
@@ -101,7 +92,6 @@ impl<'a> Scan<'a> {
         for view in self.views {
             views.push(view.finish(store).await);
         }
-        self.new_views.refuse_failed(&mut views);
         Ok(Report { species: reports.into_values().collect(), views, gaps })
     }
 
@@ -180,7 +170,6 @@ impl<'a> Scan<'a> {
         let mut examination = Examination::new(self.build, &row, report);
         self.birds += 1;
         self.views.iter_mut().for_each(|it| it.row(&row));
-        self.new_views.row(&row);
         for keys in examination.row(&row) {
             let mut after = just_before(&keys.start);
             loop {
@@ -195,7 +184,6 @@ impl<'a> Scan<'a> {
                 for (key, value) in page.into_iter().filter(|(key, _)| keys.contains(key)) {
                     examination.entry(&key, &value);
                     self.views.iter_mut().for_each(|it| it.entry(&row, &key, &value));
-                    self.new_views.entry(&row, &key, &value);
                     self.entries += 1;
                     after = key;
                 }

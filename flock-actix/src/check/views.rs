@@ -3,17 +3,18 @@
 use std::fmt;
 
 use bytes::Bytes;
-use flock_proto::Shown;
+use flock_proto::{BirdName, Shown};
 
 use crate::check::reader::Build;
 use crate::delivery::field_rules::Decoder;
+use crate::durable::format::record::Record;
 use crate::durable::views::backfill;
 use crate::durable::views::comparison::stored_rows::StoredRows;
 use crate::durable::views::comparison::{Comparison, Outcome};
 use crate::durable::views::continuation::{Continuation, Continues, OUTDATED, OUTDATED_EXTENDS};
 use crate::durable::views::definition::OwnView;
 use crate::error::amounts::Count;
-use crate::store::views::{ListedView, ViewStore};
+use crate::store::views::{ListedView, StoredRow, ViewStore};
 use crate::store::{Row, Status, Store, StoreError};
 
 /// What a deploy of this build does to one view.
@@ -53,8 +54,13 @@ pub enum ViewVerdict {
 /// One view during the scan.
 pub(super) struct ViewCheck<'a> {
     view: &'a OwnView,
+    decoder: &'a Decoder,
     birds: u64,
     stored: Stored<'a>,
+    /// The store lacks this version. After the deploy, one bird for which it fails would fail all its queries.
+    is_new: bool,
+    /// Names the first bird for which the view fails, and says why.
+    failure: Option<String>,
 }
 
 /// What the store has of the view.
@@ -71,7 +77,6 @@ enum Stored<'a> {
 impl<'a> Stored<'a> {
     async fn find(
         view: &'a OwnView,
-        decoder: &Decoder,
         views: &'a dyn ViewStore,
         flock: &'a str,
         listed: &[ListedView],
@@ -96,7 +101,7 @@ impl<'a> Stored<'a> {
             }
             Some(it) => {
                 let rows = StoredRows { views, flock, version: it.id };
-                Self::Compared(Comparison::begin(view, decoder.clone(), rows).await?.into())
+                Self::Compared(Comparison::begin(view, rows).await?.into())
             }
         })
     }
@@ -117,24 +122,45 @@ impl<'a> ViewCheck<'a> {
                 continue;
             };
             let stored = match listed {
-                Ok(listed) => Stored::find(view, &reader.decoder, views, flock, listed).await,
+                Ok(listed) => Stored::find(view, views, flock, listed).await,
                 Err(error) => Err(error.clone()),
             };
-            checks.push(Self { view, birds: 0, stored: stored.unwrap_or_else(Stored::Unreadable) });
+            let is_own = |it: &ListedView| it.is_active && it.id == view.kept.declaration.id;
+            checks.push(Self {
+                view,
+                decoder: &reader.decoder,
+                birds: 0,
+                stored: stored.unwrap_or_else(Stored::Unreadable),
+                is_new: listed.as_ref().is_ok_and(|it| !it.iter().any(is_own)),
+                failure: None,
+            });
         }
         checks
     }
 
     pub(super) fn row(&mut self, row: &Row) {
-        if self.takes(row) {
-            self.birds += 1;
-            self.comparison().into_iter().for_each(|it| it.add_bird(row));
+        if !self.takes(row) {
+            return;
+        }
+        self.birds += 1;
+        if let Stored::Compared(comparison) = &mut self.stored {
+            comparison.add_bird(row);
+        }
+        // The check reports a damaged record by itself.
+        if self.needs_rows()
+            && self.view.map().is_none()
+            && let Some(state) = Record::decode(&row.record).ok().and_then(|it| it.state)
+        {
+            self.add(&row.name, self.view.rows_of_state(self.decoder.clone(), &row.name, state));
         }
     }
 
     pub(super) fn entry(&mut self, row: &Row, key: &Bytes, value: &[u8]) {
-        if self.takes(row) {
-            self.comparison().into_iter().for_each(|it| it.add_entry(&row.name, key, value));
+        if self.takes(row)
+            && self.needs_rows()
+            && let Some(rows) = self.view.rows_of_entry(self.decoder, &row.name, key, value)
+        {
+            self.add(&row.name, rows);
         }
     }
 
@@ -142,11 +168,22 @@ impl<'a> ViewCheck<'a> {
         row.species == self.view.kept.declaration.species && row.status != Status::Deleted
     }
 
-    fn comparison(&mut self) -> Option<&mut Comparison<'a>> {
-        if let Stored::Compared(comparison) = &mut self.stored { Some(comparison) } else { None }
+    const fn needs_rows(&self) -> bool {
+        self.failure.is_none() && (self.is_new || matches!(self.stored, Stored::Compared(_)))
+    }
+
+    fn add(&mut self, bird: &BirdName, rows: Result<Vec<StoredRow>, String>) {
+        match (rows, &mut self.stored) {
+            (Ok(rows), Stored::Compared(comparison)) => comparison.add_rows(bird, rows),
+            (Ok(_), _) => {}
+            (Err(why), _) => self.failure = Some(format!("it fails for {bird}: {why}")),
+        }
     }
 
     pub(super) async fn finish(mut self, store: &dyn Store) -> ViewReport {
+        if let Some(why) = self.failure.as_ref().filter(|_| self.is_new) {
+            return self.report(ViewVerdict::Refused, why);
+        }
         let view = self.view;
         let report = match std::mem::replace(&mut self.stored, Stored::Nothing) {
             Stored::Nothing => Ok(self.report(ViewVerdict::Filled, "")),
@@ -187,14 +224,19 @@ impl<'a> ViewCheck<'a> {
             false => own.extends.contains(&version).then_some("extends"),
         };
         let text = Some(Continuation::new(version, flock, self.view.shape).to_string());
+        if let Some(why) = &self.failure {
+            return Ok(match option {
+                Some(option) => self.report(Refused, format!("{why}; remove `{option}`")),
+                None if version == own.id => self.report(Refused, why),
+                None => self.report(Filled, cant_be_kept(why)),
+            });
+        }
         if let Some(why) = comparison.misleading_default(store).await? {
             let shares_rows = version == own.id || option.is_some();
             return Ok(self.report(if shares_rows { Refused } else { Filled }, why));
         }
         if version == own.id && option.is_none() {
-            return Ok(comparison
-                .failure()
-                .map_or(self.report(Kept, ""), |why| self.report(Refused, why)));
+            return Ok(self.report(Kept, ""));
         }
         let outcome = comparison.finish(store).await?;
         // Before a rollback, the deployed build may be keeping this version up.

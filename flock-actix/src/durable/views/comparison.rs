@@ -10,14 +10,11 @@ pub(crate) mod stored_rows;
 use std::collections::BTreeSet;
 use std::num::Wrapping;
 
-use bytes::Bytes;
 use flock_proto::BirdName;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::codec;
 use crate::collections::{SortedMap, SortedSet};
-use crate::delivery::field_rules::Decoder;
-use crate::durable::format::record::Record;
 use crate::durable::views::backfill::FILL_ANEW;
 use crate::durable::views::column_change::ColumnChange;
 use crate::durable::views::comparison::stored_rows::{StoredFields, StoredRows, reread};
@@ -29,13 +26,10 @@ const STAMPS_AT_ONCE: usize = 128;
 
 pub(crate) struct Comparison<'a> {
     view: &'a OwnView,
-    decoder: Decoder,
     pub(crate) with: StoredRows<'a>,
     stored_fields: Option<StoredFields>,
     made_fields: BTreeSet<String>,
     birds: SortedMap<BirdName, Balance>,
-    /// The first bird for which the view fails, and why.
-    failure: Option<(BirdName, String)>,
 }
 
 #[derive(Default)]
@@ -71,57 +65,31 @@ pub(crate) enum Outcome {
 }
 
 impl<'a> Comparison<'a> {
-    pub(crate) async fn begin(
-        view: &'a OwnView,
-        decoder: Decoder,
-        with: StoredRows<'a>,
-    ) -> Result<Self, StoreError> {
+    pub(crate) async fn begin(view: &'a OwnView, with: StoredRows<'a>) -> Result<Self, StoreError> {
         Ok(Self {
             view,
-            decoder,
             with,
             stored_fields: with.fields(view).await?,
             made_fields: BTreeSet::new(),
             birds: SortedMap::new(),
-            failure: None,
         })
     }
 
-    /// Call this for each bird of the view's species, before its entries.
+    /// Call this for each bird of the view's species, before its rows.
     pub(crate) fn add_bird(&mut self, row: &Row) {
         self.birds.insert(row.name.clone(), Balance { stamp: row.stamp, ..Balance::default() });
-        // The check reports a damaged record by itself.
-        let state = Record::decode(&row.record).ok().and_then(|it| it.state);
-        if let Some(state) = state.filter(|_| self.view.map().is_none()) {
-            self.add(&row.name, self.view.rows_of_state(self.decoder.clone(), &row.name, state));
-        }
     }
 
-    pub(crate) fn add_entry(&mut self, bird: &BirdName, key: &Bytes, value: &[u8]) {
-        if let Some(rows) = self.view.rows_of_entry(&self.decoder, bird, key, value) {
-            self.add(bird, rows);
-        }
-    }
-
-    fn add(&mut self, bird: &BirdName, rows: Result<Vec<StoredRow>, String>) {
-        match (rows, self.birds.get_mut(bird)) {
-            (Ok(rows), Some(balance)) => {
-                for StoredRow { position, value, .. } in rows {
-                    self.made_fields.extend(codec::field_digests(&value).into_keys());
-                    balance.whole += hash(&position, &value);
-                    if let Some(stored) = &self.stored_fields {
-                        balance.shared += hash_of_fields(&position, &value, &stored.in_all_rows);
-                        balance.defaulted += hash_of_fields(&position, &value, &stored.defaulted);
-                    }
-                }
+    pub(crate) fn add_rows(&mut self, bird: &BirdName, rows: Vec<StoredRow>) {
+        let Some(balance) = self.birds.get_mut(bird) else { return };
+        for StoredRow { position, value, .. } in rows {
+            self.made_fields.extend(codec::field_digests(&value).into_keys());
+            balance.whole += hash(&position, &value);
+            if let Some(stored) = &self.stored_fields {
+                balance.shared += hash_of_fields(&position, &value, &stored.in_all_rows);
+                balance.defaulted += hash_of_fields(&position, &value, &stored.defaulted);
             }
-            (Ok(_), None) => {}
-            (Err(why), _) => _ = self.failure.get_or_insert_with(|| (bird.clone(), why)),
         }
-    }
-
-    pub(crate) fn failure(&self) -> Option<String> {
-        self.failure.as_ref().map(|(bird, why)| format!("it fails for {bird}: {why}"))
     }
 
     /// Says so if a table's new column has a default, and a bird has already stored another value.
@@ -129,10 +97,7 @@ impl<'a> Comparison<'a> {
         &mut self,
         store: &dyn Store,
     ) -> Result<Option<String>, StoreError> {
-        let stored = self
-            .stored_fields
-            .as_ref()
-            .filter(|it| it.obstacle.is_none() && self.failure.is_none());
+        let stored = self.stored_fields.as_ref().filter(|it| it.obstacle.is_none());
         let Some(names) = stored.map(|it| &it.defaulted).filter(|it| !it.is_empty()) else {
             return Ok(None);
         };
@@ -153,9 +118,6 @@ impl<'a> Comparison<'a> {
     }
 
     pub(crate) async fn finish(mut self, store: &dyn Store) -> Result<Outcome, StoreError> {
-        if let Some(why) = self.failure() {
-            return Ok(Outcome::Differs(why));
-        }
         let StoredRows { views, flock, version } = self.with;
         let own = self.view.kept.declaration.columns;
         let columns = ColumnChange::new(views.columns(flock, version).await?, own);
