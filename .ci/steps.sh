@@ -9,6 +9,7 @@ compgen -G "$target/debug/incremental/*" >/dev/null || export CARGO_INCREMENTAL=
 reports=$(mktemp -d)
 touch "$reports/times"
 background=""
+stops_at_failure=true
 trap 'end_background; rm -rf "$reports"' EXIT
 trap 'exit 130' INT TERM HUP
 
@@ -30,6 +31,18 @@ has_failed() {
     [[ -e $reports/failed ]]
 }
 
+# Whether a step has failed, here or in the background, and that ends the run.
+must_stop() {
+    $stops_at_failure && has_failed
+}
+
+in_order() {
+    local name
+    for name; do
+        must_stop || step "$name" || true
+    done
+}
+
 # Starts these steps at the lowest priority, so that they get the processor time that the others leave. Each prints its
 # output when it ends.
 in_background() {
@@ -41,11 +54,16 @@ in_background() {
         for name; do
             step "$name" >"$reports/output" 2>&1 || true
             cat "$reports/output"
-            ! has_failed || break
+            ! must_stop || break
         done
     ) </dev/null &
     background=$!
     set +m
+}
+
+await_background() {
+    wait
+    background=""
 }
 
 end_background() {
@@ -83,7 +101,7 @@ without_skips() {
 
 # Waits for the steps in the background, and prints each step's times. Fails if a step has failed.
 summary() {
-    if has_failed; then end_background; else wait; fi
+    if must_stop; then end_background; else await_background; fi
     if has_failed; then printf '\n== red\n'; else printf '\n== green\n'; fi
     printf '%7s %7s\n' time CPU
     cat "$reports/times"
