@@ -31,7 +31,7 @@ has_failed() {
     [[ -e $reports/failed ]]
 }
 
-# Whether a step has failed, here or in the background, and that ends the run.
+# Succeeds if the script stops at its first failure, and a step has failed in the foreground or the background.
 must_stop() {
     $stops_at_failure && has_failed
 }

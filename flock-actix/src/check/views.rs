@@ -57,9 +57,10 @@ pub(super) struct ViewCheck<'a> {
     decoder: &'a Decoder,
     birds: u64,
     stored: Stored<'a>,
-    /// The store lacks this version. After the deploy, one bird for which it fails would fail all its queries.
+    /// Whether the store lacks this version of the view. The check refuses a new version that fails for any bird,
+    /// because all queries of the view would fail after the deploy.
     is_new: bool,
-    /// Names the first bird for which the view fails, and says why.
+    /// The first error in computing the view's rows, with the name of its bird.
     failure: Option<String>,
 }
 
@@ -146,7 +147,7 @@ impl<'a> ViewCheck<'a> {
         if let Stored::Compared(comparison) = &mut self.stored {
             comparison.add_bird(row);
         }
-        // The check reports a damaged record by itself.
+        // A damaged record is skipped here, because `Examination` reports it.
         if self.needs_rows()
             && self.view.map().is_none()
             && let Some(state) = Record::decode(&row.record).ok().and_then(|it| it.state)

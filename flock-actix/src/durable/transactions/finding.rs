@@ -126,7 +126,8 @@ impl Finder {
     }
 }
 
-/// Marks a bird as stuck until it answers, so that other transactions don't hold their birds while they try it.
+/// Marks a bird as stuck until it answers. Otherwise each transaction that needs this bird would try it in vain,
+/// and would keep its other birds locked meanwhile.
 async fn avoid_while_stuck(plan: Arc<Plan>, bird: Named) {
     let Plan { plane, storage, .. } = &*plan;
     if !lock(&storage.transactions.stuck).insert(bird.hash()) {
