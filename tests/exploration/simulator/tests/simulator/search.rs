@@ -5,7 +5,7 @@ use std::process::Command;
 /// Takes the place of `story`, and fails in a different way for each of the seeds 2, 3 and 4.
 const FAILING: &str = "--story tests/simulator/failing-story";
 
-/// Returns the exit status, and the output with single spaces between its words.
+/// Returns the exit status, and the output with single spaces between the words of each line.
 fn search(arguments: &str) -> (Option<i32>, String) {
     let output = Command::new(env!("CARGO_BIN_EXE_search"))
         .current_dir(env!("CARGO_MANIFEST_DIR"))
@@ -13,7 +13,15 @@ fn search(arguments: &str) -> (Option<i32>, String) {
         .output()
         .expect("`search` runs");
     let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("it prints text");
-    (output.status.code(), text.split_whitespace().collect::<Vec<_>>().join(" "))
+    let lines = text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
+    (output.status.code(), lines.collect::<Vec<_>>().join("\n"))
+}
+
+/// The kinds that the usage text lists.
+fn offered_kinds() -> Vec<String> {
+    let (_, usage) = search("--help");
+    let groups = usage.lines().filter_map(|line| line.split_once(" stands for: "));
+    groups.flat_map(|(_, kinds)| kinds.split(' ')).map(str::to_owned).collect()
 }
 
 #[test]
@@ -21,7 +29,13 @@ fn search(arguments: &str) -> (Option<i32>, String) {
 fn even_the_shortest_search_runs_every_kind() {
     let (status, text) = search("--for 0s --first 1 --patience 1h");
     assert_eq!(status, Some(0), "{text}");
-    assert!(text.contains("0 of 15 scenarios"), "{text}");
+    // A slow search also prints totals on its way, so only the last line counts.
+    let totals = text.lines().last().unwrap_or_default();
+    let kinds = offered_kinds();
+    assert!(totals.starts_with(&format!("0 of {} scenarios", kinds.len())), "{text}");
+    for kind in kinds {
+        assert!(text.contains(&format!("\n{kind} 1 0 ")), "{kind} must run once: {text}");
+    }
 }
 
 #[test]
