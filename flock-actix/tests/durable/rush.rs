@@ -140,7 +140,7 @@ async fn a_rush_is_refused_without_an_effect_and_health_names_the_store() {
     assert_eq!(stall(nest, refused[0]).sell().await, Ok(1));
 }
 
-#[simulated::test]
+#[simulated::test(virtual_only)]
 async fn an_outage_and_slow_hatches_refuse_no_ordinary_traffic() {
     let bench = market(1).await;
     bench.store.set(Commits::Fail);
@@ -197,7 +197,7 @@ async fn health_names_the_threads_if_the_birds_keep_them_busy() {
     .await;
 }
 
-#[simulated::test]
+#[simulated::test(virtual_only)]
 async fn deliveries_share_the_commits_of_callers_who_never_wait_for_them() {
     let bench = market(1).await;
     let nest = bench.nest(0);

@@ -41,7 +41,7 @@ async fn assert_on_time(idle_after: Duration, due_after: Duration) {
     }
 }
 
-#[simulated::test]
+#[simulated::test(virtual_only)]
 async fn an_idle_nest_asks_for_due_rows_less_than_once_a_second() {
     let bench = Bench::sleepy(3).await;
     run(&bench.list(0, 1), [Remind(1, 24 * HOUR)]).await.unwrap();
@@ -50,17 +50,17 @@ async fn an_idle_nest_asks_for_due_rows_less_than_once_a_second() {
     assert!(polls < 3 * 20, "{polls}");
 }
 
-#[simulated::test]
+#[simulated::test(virtual_only)]
 async fn a_reminder_that_becomes_due_in_a_lull_is_on_time() {
     assert_on_time(SOON, 8 * SECOND).await;
 }
 
-#[simulated::test]
+#[simulated::test(virtual_only)]
 async fn a_bird_that_wakes_and_sleeps_in_an_instant_ends_the_lull_of_all_nests() {
     assert_on_time(Duration::from_millis(2), SECOND / 2).await;
 }
 
-#[simulated::test]
+#[simulated::test(virtual_only)]
 async fn the_reminder_of_a_bird_that_loses_its_nest_in_a_lull_is_on_time() {
     let mut bench = Bench::with(2, |nest| nest.idle_after::<List>(HOUR)).await;
     let list = bench.list(0, bench.id_on("nest-1").await);
@@ -71,7 +71,7 @@ async fn the_reminder_of_a_bird_that_loses_its_nest_in_a_lull_is_on_time() {
     assert_next_fires_within(&bench, SECOND / 2 + ON_TIME).await;
 }
 
-#[simulated::test]
+#[simulated::test(virtual_only)]
 async fn a_clock_that_is_set_ahead_ends_a_lull() {
     let clock = TestClock::default();
     let shared = clock.clone();
@@ -82,7 +82,7 @@ async fn a_clock_that_is_set_ahead_ends_a_lull() {
     assert_next_fires_within(&bench, ON_TIME).await;
 }
 
-#[simulated::test]
+#[simulated::test(virtual_only)]
 async fn a_due_row_that_no_nest_has_written_is_found_within_two_seconds() {
     let bench = Bench::sleepy(1).await;
     run(&bench.list(0, 1), [Remind(1, SECOND)]).await.unwrap();
