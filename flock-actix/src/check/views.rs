@@ -57,10 +57,10 @@ pub(super) struct ViewCheck<'a> {
     decoder: &'a Decoder,
     birds: u64,
     stored: Stored<'a>,
-    /// Whether the store lacks this version of the view. The check refuses a new version that fails for any bird,
-    /// because all queries of the view would fail after the deploy.
+    /// Whether the store lacks this version of the view.
     is_new: bool,
-    /// The first error in computing the view's rows, with the name of its bird.
+    /// The first error in computing the view's rows, with the name of its bird. The check refuses such a view,
+    /// because its queries would fail after the deploy.
     failure: Option<String>,
 }
 
@@ -182,7 +182,7 @@ impl<'a> ViewCheck<'a> {
     }
 
     pub(super) async fn finish(mut self, store: &dyn Store) -> ViewReport {
-        if let Some(why) = self.failure.as_ref().filter(|_| self.is_new) {
+        if let Some(why) = &self.failure {
             return self.report(ViewVerdict::Refused, why);
         }
         let view = self.view;
@@ -225,13 +225,6 @@ impl<'a> ViewCheck<'a> {
             false => own.extends.contains(&version).then_some("extends"),
         };
         let text = Some(Continuation::new(version, flock, self.view.shape).to_string());
-        if let Some(why) = &self.failure {
-            return Ok(match option {
-                Some(option) => self.report(Refused, format!("{why}; remove `{option}`")),
-                None if version == own.id => self.report(Refused, why),
-                None => self.report(Filled, cant_be_kept(why)),
-            });
-        }
         if let Some(why) = comparison.misleading_default(store).await? {
             let shares_rows = version == own.id || option.is_some();
             return Ok(self.report(if shares_rows { Refused } else { Filled }, why));

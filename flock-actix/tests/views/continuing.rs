@@ -86,6 +86,7 @@ version!(
     of = New,
     continues = "4cdaf150fbd0a124-4d518cd9-50d3b571"
 );
+version!(fragile, cents, |it: Cents| Some(it.0.isqrt()), of = New);
 version!(renamed, amount, |it: Cents| Some(it.0), of = New);
 version!(
     filtered,
@@ -154,6 +155,21 @@ async fn a_check_refuses_other_rows_and_other_columns(site: &Site) {
     let (report, code) = check::<filtered::Row>(site).await;
     assert_eq!((report.verdict, code), (ViewVerdict::Refused, ExitCode::from(2)));
     assert!(report.why.contains("till-2 has other rows"), "{report}");
+}
+
+on!(memory, sqlite: a_check_refuses_a_failing_view_also_after_a_canary_has_run_it);
+async fn a_check_refuses_a_failing_view_also_after_a_canary_has_run_it(site: &Site) {
+    run_old_build(site).await;
+    let old = nest::<Old, first::Row>(site).await;
+    // The new view panics for a negative amount.
+    set(&old, 2, -200).await;
+    old.leave().await.unwrap();
+    let canary = nest::<New, fragile::Row>(site).await;
+    canary.leave().await.unwrap();
+
+    let (report, code) = check::<fragile::Row>(site).await;
+    assert_eq!((report.verdict, code), (ViewVerdict::Refused, ExitCode::from(2)));
+    assert!(report.why.starts_with("it fails for till-2"), "{report}");
 }
 
 on!(memory: a_view_that_has_changed_since_the_check_does_not_start);

@@ -162,3 +162,31 @@ async fn the_check_refuses_a_new_table_that_fails_for_a_stored_bird(site: &Site)
     let text = report.to_string();
     assert!(["till-2", "`note`", "`#[table(skip)]`"].iter().all(|it| text.contains(it)), "{text}");
 }
+
+/// The table `noted` before it gains the column `note`.
+#[derive(Serialize, Deserialize, Table)]
+#[table("noted", of = BeforeFourth)]
+struct Unnoted {
+    cents: i64,
+    #[table(skip)]
+    note: Option<String>,
+}
+
+#[derive(Hatch)]
+struct BeforeFourth {
+    _state: Stored<Option<Unnoted>>,
+}
+
+#[species("till", id = u32)]
+impl BeforeFourth {}
+
+on!(memory: the_check_refuses_a_new_column_that_fails_for_a_stored_bird);
+async fn the_check_refuses_a_new_column_that_fails_for_a_stored_bird(site: &Site) {
+    nest::<BeforeFourth>(site).await.leave().await.unwrap();
+    assert_eq!(check::<Fourth>(site).await, [("noted", ViewVerdict::Kept)]);
+
+    let writer = nest::<Second>(site).await;
+    writer.by_id::<Second>(2).unwrap().note("x".repeat(9000)).await.unwrap();
+    assert_eq!(check::<BeforeFourth>(site).await, [("noted", ViewVerdict::Kept)]);
+    assert_eq!(check::<Fourth>(site).await, [("noted", ViewVerdict::Refused)]);
+}
