@@ -18,9 +18,7 @@ async fn until_only_awake_birds_have_records(bench: &Bench) {
     }
 }
 
-// The counts hold only if the nest leaves within `UNUSED_AFTER` of the last calls. On real threads, it can also begin to
-// leave before its core learns that a bird sleeps. The next owner then keeps that bird's record for the idle time.
-#[simulated::test(virtual_only)]
+#[simulated::test]
 async fn in_a_deploy_unused_birds_sleep_and_the_others_move() {
     let mut bench = Bench::with(1, owls).await;
     hoot(bench.nest(0), 0..220, Hoot::Visit).await;
