@@ -5,7 +5,7 @@ use std::process::Command;
 /// Takes the place of `story`, and fails in a different way for each of the seeds 2, 3 and 4.
 const FAILING: &str = "--story tests/simulator/failing-story";
 
-/// Returns the exit status, and the output with single spaces between the words of each line.
+/// Runs `search`, and returns its exit status and its output. Repeated spaces in the output are collapsed.
 fn search(arguments: &str) -> (Option<i32>, String) {
     let output = Command::new(env!("CARGO_BIN_EXE_search"))
         .current_dir(env!("CARGO_MANIFEST_DIR"))
@@ -29,7 +29,7 @@ fn offered_kinds() -> Vec<String> {
 fn even_the_shortest_search_runs_every_kind() {
     let (status, text) = search("--for 0s --first 1 --patience 1h");
     assert_eq!(status, Some(0), "{text}");
-    // A slow search also prints totals on its way, so only the last line counts.
+    // The last line has the final totals. Earlier progress lines have the same format.
     let totals = text.lines().last().unwrap_or_default();
     let kinds = offered_kinds();
     assert!(totals.starts_with(&format!("0 of {} scenarios", kinds.len())), "{text}");
