@@ -4,10 +4,12 @@
 //! doesn't shrink when birds sleep, because the allocator keeps what is freed.
 //!
 //! - `idle_birds`: chooses the birds that sleep early. `uses`: tells the busy ones from those of a scan.
+//! - `idle_ends`: lets a leaving nest wait for the birds that are going to sleep.
 //! - `lingering`: further limits for birds that stay awake.
 //! - `machine`: how much memory the process may use.
 
 mod idle_birds;
+mod idle_ends;
 mod lingering;
 mod machine;
 mod uses;
@@ -23,6 +25,7 @@ use tokio::time::{Instant, sleep};
 use crate::error::amounts::Size;
 pub(crate) use crate::memory::idle_birds::Candidacy;
 use crate::memory::idle_birds::{Candidates, Requests};
+use crate::memory::idle_ends::IdleEnds;
 pub(crate) use crate::memory::uses::{NOT_WORTH_A_MOVE, Uses};
 use crate::runtime::clock::Clock;
 use crate::runtime::lock;
@@ -69,6 +72,7 @@ pub(crate) struct Budget {
     used: [AtomicUsize; 4],
     is_exceeded: Notify,
     candidates: Arc<Candidates>,
+    pub(crate) idle_ends: IdleEnds,
     /// While the budget is exceeded: since when, or when a bird last made room.
     progress: Mutex<Option<Instant>>,
     pub(crate) early_sleeps: AtomicU64,

@@ -136,7 +136,12 @@ impl NestParts {
     async fn dismiss_unused_birds(&self) {
         let plane = &self.plane;
         if plane.settings.stays_awake {
-            let dismissed = plane.memory.dismiss(NOT_WORTH_A_MOVE, 0, plane.wall);
+            let dismissed = async {
+                plane.memory.dismiss(NOT_WORTH_A_MOVE, 0, plane.wall).await;
+                // The core removes an idle bird's record only while this nest owns the name. The next owner
+                // would take the bird for a lost one.
+                plane.memory.idle_ends.reported().await;
+            };
             // The rest sleep when they are told to move.
             let _ = tokio::time::timeout(plane.settings.time_to_dismiss(), dismissed).await;
         }

@@ -104,6 +104,8 @@ impl Running {
         {
             restarter.rare().skips_move = true;
         }
+        let _until_reported =
+            matches!(end, InstanceEnd::Idle).then(|| restarter.plane().memory.idle_ends.begin());
         let end = match end {
             InstanceEnd::Stopped(..) | InstanceEnd::Departed(..) | InstanceEnd::Idle => {
                 restarter.wind_down(instance, end).await

@@ -39,6 +39,7 @@ struct Owl {
     awake: Awake,
     guard: Option<KeepAwake>,
     saves_in: Duration,
+    visits_at_end: bool,
 }
 
 /// Is answered with the number of visits.
@@ -50,6 +51,7 @@ enum Hoot {
     Remind,
     KeepAwake,
     SaveSlowly,
+    VisitAtEnd,
 }
 
 bird!(Owl as "owl", durable { Hoot, Reminder });
@@ -85,6 +87,7 @@ impl Bird for Owl {
             awake: bird.awake(),
             guard: None,
             saves_in: Duration::ZERO,
+            visits_at_end: false,
         })
     }
 
@@ -99,6 +102,9 @@ impl Bird for Owl {
 
     fn before_end(&mut self, why: Ending) -> ResponseFuture<anyhow::Result<()>> {
         self.diary.note(format!("end {why:?} {}", self.id));
+        if self.visits_at_end {
+            *self.visits.write() += 1;
+        }
         Box::pin(async { Ok(()) })
     }
 }
@@ -112,6 +118,7 @@ impl Handler<Hoot> for Owl {
             Hoot::Visit => *self.visits.write() += 1,
             Hoot::Remind => self.visits.remind("later", HOUR).unwrap(),
             Hoot::KeepAwake => _ = self.guard.replace(self.awake.keep()),
+            Hoot::VisitAtEnd => self.visits_at_end = true,
             Hoot::SaveSlowly => self.saves_in = Duration::from_secs(2),
         }
         *self.visits.read()

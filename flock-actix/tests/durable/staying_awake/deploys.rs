@@ -41,6 +41,24 @@ async fn in_a_deploy_unused_birds_sleep_and_the_others_move() {
 }
 
 #[simulated::test]
+async fn an_unused_bird_whose_last_commit_is_slow_is_not_taken_for_lost_after_a_leave() {
+    let mut bench = Bench::with(2, owls).await;
+    bench.id_on("nest-1").await;
+    hoot(bench.nest(0), 0..20, Hoot::VisitAtEnd).await;
+    let unused = bench.nest(0).local_birds().await.len();
+    assert!(unused > 0);
+    sleep(UNUSED_AFTER).await;
+
+    bench.store.memory.set_delay(Duration::from_millis(50));
+    assert_eq!(bench.nest(0).leave().await.unwrap().left_behind, []);
+    bench.flock.kill(0).await;
+
+    assert_eq!(hoot(bench.nest(1), 0..20, Hoot::Look).await, unused as u64);
+    let count = |what| bench.diary.lines(what).len();
+    assert_eq!(["hatch Wake", "hatch NestLost"].map(count), [unused, 0]);
+}
+
+#[simulated::test]
 async fn the_last_nest_leaves_no_unused_bird_behind() {
     let bench = Bench::with(1, owls).await;
     hoot(bench.nest(0), 0..200, Hoot::Visit).await;
