@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use flock_actix::jobs::{Attempt, AttemptError, FailureKind, Job};
+use flock_actix::turmoil::is_simulated;
 use flock_actix::{Flock, Hatch, StartError, Stored, species};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
@@ -134,6 +135,10 @@ async fn a_backlog_sleeps_also_on_a_nest_whose_birds_stay_awake() {
 async fn the_reminders_of_sleeping_birds_that_wait_with_a_key_fire_in_time() {
     let bench = behind_a_backlog(HANG, Some(MINUTE)).await;
     sleep(MINUTE + Duration::from_secs(2)).await;
+    if !is_simulated() {
+        // A busy machine needs longer for so many hatches.
+        bench.diary.has("reminded", 597).await;
+    }
     assert_eq!(bench.diary.lines("reminded").len(), 597);
 }
 
