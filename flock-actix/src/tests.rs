@@ -7,6 +7,7 @@
 //! - `batches`: birds that start together.
 //! - `commands`: orders to end an instance or to merge a state into it.
 //! - `dropping`: a nest that is dropped without leaving.
+//! - `slow_shutdown`: birds that still run while their nest shuts down.
 //! - `retries`: hatches that fail for a while.
 //! - `rehatching`: birds that hatch again after another instance may have run.
 //! - `moves`: birds that leave the nest, their fencing tokens, and routes.
@@ -33,6 +34,8 @@ mod remote;
 mod responses;
 mod retries;
 mod same_thread;
+#[cfg(feature = "testing")]
+mod slow_shutdown;
 mod within;
 
 /// A folder that is removed on drop. The crate `harness` has one too, but isn't published with these tests.
