@@ -8,12 +8,11 @@ use serde::{Deserialize, Serialize};
 use crate::delivery::bird_entry::BirdEntry;
 use crate::jobs::{Attempt, AttemptError, Done, Job, JobPolicy};
 use crate::testing::TestFlock;
+use crate::tests::fake::PATIENCE;
 use crate::{BirdRef, Flock, Hatch, Stored, species};
 
-/// Enough time for the other threads to pass a slot on, and to commit an attempt.
+/// How long the test holds the shutdown. No attempt may begin in this time, so there is no event to wait for.
 const PAUSE: Duration = Duration::from_millis(300);
-
-const PATIENCE: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum Mail {

@@ -160,7 +160,8 @@ impl JobRunner {
             match step {
                 Step::Offer(result) => self.offer(actor, in_flight, job, result),
                 Step::Update(changed) => self.update(*changed),
-                // A shutdown frees the slots of the birds that it ends first, and would cut this attempt off.
+                // No attempt begins during a shutdown, which would cut it off. Slots still become free
+                // then, because the birds end one after another.
                 Step::Begin if self.entry.home.is_closed() => return,
                 Step::Begin => self.begin(job, slot),
                 Step::Interrupt => self.interrupt(&job.key),
