@@ -7,7 +7,7 @@
 //!
 //! - A reminder or a job's result is marked as failed. `marked` keeps the original until it has run.
 //!   An instance that ends in order before that withdraws the mark.
-//! - An outbox message or a wake-up gets a [`Suspicion`].
+//! - An outbox message or a wake-up gets a [`Suspicion`]. `pause_ends` knows when to repeat the wake-up.
 //! - An attempt at a job is committed in any case. `jobs/cuts` counts its deaths, with the help of
 //!   `probations`.
 //!
@@ -19,6 +19,7 @@
 //! woken for its work.
 
 pub(crate) mod marked;
+mod pause_ends;
 pub(crate) mod probations;
 
 use std::sync::Arc;
@@ -27,6 +28,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use flock_proto::{Time, reminder_backoff};
 use serde::{Deserialize, Serialize};
 
+use crate::durable::deaths::pause_ends::PauseEnds;
 use crate::durable::deaths::probations::Probations;
 use crate::durable::format::time::micros;
 use crate::durable::storage::clocks::Clocks;
@@ -40,6 +42,7 @@ pub(crate) struct Deaths {
     /// When it last learnt of one, by its own clock. Its start counts, because it may follow a death.
     last: AtomicU64,
     pub(crate) probations: Probations,
+    pub(crate) pause_ends: PauseEnds,
 }
 
 /// The stored mark of a message or a wake-up. An older build drops it, which only restarts the count.
@@ -62,7 +65,7 @@ pub(crate) enum Verdict {
 impl Deaths {
     pub(crate) fn new(clocks: Arc<Clocks>) -> Self {
         let last = AtomicU64::new(clocks.opened.as_micros());
-        Self { clocks, last, probations: Probations::default() }
+        Self { clocks, last, probations: Probations::default(), pause_ends: PauseEnds::default() }
     }
 
     /// Call this when another nest is declared dead.

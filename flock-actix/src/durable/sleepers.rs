@@ -5,6 +5,7 @@
 //! - `failing`: finds the work that fails, for operators. `sample`: the rows that it reads.
 //! - `backlog`: counts the jobs that wait for a slot.
 //! - `paused`: wakes the birds that a paused type of job would hide.
+//! - `suspects`: wakes the birds whose pauses after a death have ended.
 //! - `unwoken`: the birds whose wake-ups fail.
 //! - `residents`: starts the birds without an idle time again after all nests were down.
 //! - `scheduled`: starts the birds that follow declared schedules.
@@ -26,6 +27,7 @@ mod scheduled;
 pub(super) mod search;
 mod share;
 mod strays;
+mod suspects;
 mod unwoken;
 
 use std::sync::Arc;
@@ -39,6 +41,7 @@ use crate::durable::tasks::Tasks;
 pub(super) fn start(Tasks { plane, core, storage, thread }: Tasks<'_>) {
     let pace = Arc::new(Pace::new(plane.clone(), storage.clone()));
     thread.spawn(due::wake_when_due(pace.clone(), Lull::new(pace.clone(), core.clone())));
+    thread.spawn(core.clone().until_closed(suspects::wake_after_pauses(pace.clone())));
     thread.spawn(failing::keep_searching(pace.clone()));
     thread.spawn(strays::keep_looking(plane.clone(), core.clone(), storage.clone()));
     if plane.settings.stays_awake {

@@ -77,6 +77,9 @@ struct Mine {
 impl Mine {
     async fn hatch(id: u64, bird: &Hatching) -> anyhow::Result<Self> {
         let fuse = bird.data::<Fuse>()?;
+        if !fuse.diary.lines("hatches are slow").is_empty() {
+            sleep(Duration::from_millis(if id == 0 { 100 } else { 200 })).await;
+        }
         fuse.die_if(id == 0 && !fuse.diary.lines("hatch is deadly").is_empty());
         if id == 0 {
             fuse.set_clock_wrong_in(Place::Hatch);
@@ -110,6 +113,10 @@ impl Mine {
     }
 
     fn tidy(&mut self, due: Due<Place>) {
+        if due.value == Place::Hatch && self.fuse.diary.lines("mended").is_empty() {
+            // On a slow machine, it fires before the restart. It must still be due afterwards.
+            return self.lay(Place::Hatch).unwrap();
+        }
         self.take(Ok(()), due.value == Place::Reminder);
     }
 
@@ -274,6 +281,20 @@ async fn a_deadly_message_pauses_until_it_is_mended() {
 #[simulated::test]
 async fn a_bird_with_a_deadly_hatch_is_woken_ever_less_often_until_it_is_mended() {
     pauses_until_mended(Place::Hatch, "mine-0", 0, 1).await;
+}
+
+/// A healthy bird that is woken together with the deadly one is still hatching when the nest dies.
+/// The pauses are random, so this needs a fixed seed.
+#[simulated::test(virtual_only)]
+async fn healthy_birds_do_not_stay_paused_with_a_bird_whose_hatch_is_deadly() {
+    let mut site = Site::new(Place::Hatch).await;
+    site.bench.diary.note("hatches are slow");
+    site.bench.flock.kill(0).await;
+    // All birds are due when the nest starts.
+    sleep(Duration::from_secs(3)).await;
+    site.nest = site.bench.flock.start_nest("nest-0").await;
+    site.supervise(240).await;
+    site.assert_healthy_jobs_have_finished().await;
 }
 
 /// After a death, the work in `place` gets a mark. Its nest leaves before that is committed.

@@ -1,0 +1,55 @@
+//! Remembers when the pauses of wake-ups end, so that each bird is woken at its own time.
+//!
+//! The search for due rows repeats all its wake-ups in the same rounds. If only it woke these birds, a
+//! healthy one would often hatch together with the deadly one, and be suspected again.
+//!
+//! Times are in microseconds since 1970.
+
+use std::sync::Mutex;
+
+use flock_proto::BirdName;
+use tokio::sync::Notify;
+use tokio::time::timeout;
+
+use crate::collections::SortedSet;
+use crate::durable::format::time::span;
+use crate::durable::storage::clocks::Clocks;
+use crate::runtime::lock;
+
+/// Further birds are left to the search for due rows.
+const MAX_BIRDS: usize = 16_384;
+
+#[derive(Default)]
+pub(crate) struct PauseEnds {
+    birds: Mutex<SortedSet<(i64, BirdName)>>,
+    has_grown: Notify,
+}
+
+impl PauseEnds {
+    pub(crate) fn note(&self, bird: &BirdName, ends_at: i64) {
+        let mut birds = lock(&self.birds);
+        if birds.len() < MAX_BIRDS && birds.insert((ends_at, bird.clone())) {
+            self.has_grown.notify_one();
+        }
+    }
+
+    /// Waits until a pause has ended, and returns its bird. Only one task may call this.
+    pub(crate) async fn next(&self, clocks: &Clocks) -> BirdName {
+        loop {
+            let now = clocks.system_time();
+            let first_end = lock(&self.birds).first().map(|(ends_at, _)| *ends_at);
+            match first_end {
+                None => self.has_grown.notified().await,
+                Some(ends_at) if now < ends_at => {
+                    let _ = timeout(span(ends_at - now), self.has_grown.notified()).await;
+                }
+                Some(_) => {
+                    let first = lock(&self.birds).pop_first();
+                    if let Some((_, bird)) = first {
+                        return bird;
+                    }
+                }
+            }
+        }
+    }
+}
