@@ -59,7 +59,10 @@ pub(crate) enum Verdict {
     Run,
     /// Commit this mark, and ask again.
     Mark(Suspicion),
-    Pause,
+    /// Ask again at this time, in microseconds since 1970.
+    Pause {
+        until: i64,
+    },
 }
 
 impl Deaths {
@@ -106,10 +109,13 @@ impl Deaths {
                 Verdict::Mark(Suspicion { deaths: deaths.saturating_add(1), runs_at })
             }
             _ if self.clocks.is_time_simulated() => Verdict::Run,
-            Some(mark) if now < mark.runs_at && mark.runs_at < latest => Verdict::Pause,
-            Some(mark) if mark.deaths > 1 && self.probations.admit_other(now).is_err() => {
-                Verdict::Pause
+            Some(mark) if now < mark.runs_at && mark.runs_at < latest => {
+                Verdict::Pause { until: mark.runs_at }
             }
+            Some(mark) if mark.deaths > 1 => match self.probations.admit_other(now) {
+                Ok(()) => Verdict::Run,
+                Err(until) => Verdict::Pause { until },
+            },
             _ => Verdict::Run,
         }
     }

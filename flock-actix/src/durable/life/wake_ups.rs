@@ -30,15 +30,11 @@ pub(super) async fn may_hatch(storage: &Arc<Storage>, entry: &BirdEntry, row: &R
     let ready = record.jobs.iter().flat_map(|it| it.ready()).map(|(_, since)| since);
     let due = ready.fold(WakeAt::decode(wake_at).time, i64::min);
     loop {
-        let now = storage.clocks.system_time();
         match storage.deaths.judge(due, record.suspicion) {
             Verdict::Run => return true,
-            Verdict::Pause if !is_only_woken() => return true,
-            Verdict::Pause => {
-                // If the mark's time has passed, the bird only waits for a job's probation.
-                if let Some(mark) = record.suspicion.filter(|it| now < it.runs_at) {
-                    storage.deaths.pause_ends.note(&row.name, mark.runs_at);
-                }
+            Verdict::Pause { .. } if !is_only_woken() => return true,
+            Verdict::Pause { until } => {
+                storage.deaths.pause_ends.note(&row.name, until);
                 return false;
             }
             Verdict::Mark(mark) => record.suspicion = Some(mark),

@@ -90,7 +90,7 @@ impl Route<'_> {
                 let last = others.last().filter(|_| suspicion.deaths == 1).unwrap_or(first);
                 return Round::Suspected(Mark { through: last.number, suspicion });
             }
-            Verdict::Pause => Some(Round::Failed(Obstacle::Error(PAUSE_REASON.into()))),
+            Verdict::Pause { .. } => Some(Round::Failed(Obstacle::Error(PAUSE_REASON.into()))),
             Verdict::Run => self.check_age(batch).await,
         };
         let round = match early {
