@@ -5,21 +5,22 @@
 # and the schemas, the book and the other lints Python.
 programs() {
     local missing=()
-    command -v chromedriver >/dev/null || missing+=(chromium chromium-driver fonts-liberation)
-    [[ -x /usr/sbin/nginx ]] || command -v nginx >/dev/null || missing+=(nginx)
-    command -v prometheus >/dev/null || missing+=(prometheus)
+    # `command -v` would take a step, such as `pgbouncer`, for the program of the same name.
+    type -P chromedriver >/dev/null || missing+=(chromium chromium-driver fonts-liberation)
+    [[ -x /usr/sbin/nginx ]] || type -P nginx >/dev/null || missing+=(nginx)
+    type -P prometheus >/dev/null || missing+=(prometheus)
     /usr/bin/python3 -c 'import prometheus_client' 2>/dev/null || missing+=(python3-prometheus-client)
     /usr/bin/python3 -c 'import django, psycopg2' 2>/dev/null || missing+=(python3-django python3-psycopg2)
-    compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || command -v initdb >/dev/null || missing+=(postgresql)
-    command -v npm >/dev/null || missing+=(nodejs npm)
-    [[ -x /usr/sbin/pgbouncer ]] || command -v pgbouncer >/dev/null || missing+=(pgbouncer)
+    compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || type -P initdb >/dev/null || missing+=(postgresql)
+    type -P npm >/dev/null || missing+=(nodejs npm)
+    [[ -x /usr/sbin/pgbouncer ]] || type -P pgbouncer >/dev/null || missing+=(pgbouncer)
     /usr/bin/python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
-    command -v ip >/dev/null || missing+=(iproute2)
-    command -v iptables >/dev/null || missing+=(iptables)
-    command -v pgrep >/dev/null || missing+=(procps)
-    command -v sqlite3 >/dev/null || missing+=(sqlite3)
-    command -v curl >/dev/null || missing+=(curl)
-    command -v openssl >/dev/null || missing+=(openssl)
+    type -P ip >/dev/null || missing+=(iproute2)
+    type -P iptables >/dev/null || missing+=(iptables)
+    type -P pgrep >/dev/null || missing+=(procps)
+    type -P sqlite3 >/dev/null || missing+=(sqlite3)
+    type -P curl >/dev/null || missing+=(curl)
+    type -P openssl >/dev/null || missing+=(openssl)
     if ((${#missing[@]})); then
         echo "installing ${missing[*]}"
         { apt-get update -qq && apt-get install -qq -y --no-install-recommends "${missing[@]}"; } >/dev/null || return 1
@@ -34,7 +35,7 @@ network_namespaces() {
         echo "not root: the tests with network namespaces will be skipped" >&2
         return 0
     fi
-    if ! command -v ip >/dev/null || ! command -v iptables >/dev/null; then
+    if ! type -P ip >/dev/null || ! type -P iptables >/dev/null; then
         echo "there is no iproute2 or no iptables: their tests will be skipped" >&2
         return 0
     fi
