@@ -74,6 +74,27 @@ async fn many_nests_can_create_the_tables_together() {
 }
 
 #[tokio::test]
+async fn a_nest_starts_if_another_creates_the_tables_while_it_looks_for_them() {
+    let Some(server) = postgres("") else { return };
+    // This holds a statement up after it has taken its snapshot, until the tables exist.
+    let slow_lookup = "
+        CREATE SCHEMA slow;
+        CREATE FUNCTION slow.to_regclass(name text) RETURNS regclass LANGUAGE plpgsql AS $$ BEGIN
+            WHILE NOT EXISTS (SELECT FROM pg_class WHERE relname = 'flock_format') LOOP
+                PERFORM pg_sleep(0.05);
+            END LOOP;
+            RETURN pg_catalog.to_regclass(name);
+        END $$";
+    server.query(slow_lookup).unwrap();
+    let slow = store(&format!("{}?options[search_path]=public,slow,pg_catalog", server.url()));
+    let fast = async {
+        until("the lookup waits", async || sessions(&server, "wait_event = 'PgSleep'") > 0).await;
+        store(&server.url()).open().await
+    };
+    assert_eq!(tokio::join!(slow.open(), fast), (Ok(()), Ok(())));
+}
+
+#[tokio::test]
 async fn a_commit_is_synchronous_and_keeps_a_stronger_setting() {
     let Some(server) = postgres("") else { return };
     open(&server.url()).await;
