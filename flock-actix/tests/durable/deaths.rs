@@ -114,7 +114,7 @@ impl Mine {
 
     fn tidy(&mut self, due: Due<Place>) {
         if due.value == Place::Hatch && self.fuse.diary.lines("mended").is_empty() {
-            // On a slow machine, it fires before the restart. It must still be due afterwards.
+            // The reminder must wake the bird after the restart, so set it again if it fires earlier.
             return self.lay(Place::Hatch).unwrap();
         }
         self.take(Ok(()), due.value == Place::Reminder);

@@ -76,7 +76,7 @@ async fn many_nests_can_create_the_tables_together() {
 #[tokio::test]
 async fn a_nest_starts_if_another_creates_the_tables_while_it_looks_for_them() {
     let Some(server) = postgres("") else { return };
-    // This holds a statement up after it has taken its snapshot, until the tables exist.
+    // This `to_regclass` blocks until the tables exist, so its caller's snapshot is older than they are.
     let slow_lookup = "
         CREATE SCHEMA slow;
         CREATE FUNCTION slow.to_regclass(name text) RETURNS regclass LANGUAGE plpgsql AS $$ BEGIN

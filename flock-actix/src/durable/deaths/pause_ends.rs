@@ -1,7 +1,7 @@
-//! Remembers when the pauses of wake-ups end, so that each bird is woken at its own time.
+//! A timer queue for the birds that are paused because their `hatch` may have killed the process.
 //!
-//! The search for due rows repeats all its wake-ups in the same rounds. If only it woke these birds, a
-//! healthy one would often hatch together with the deadly one, and be suspected again.
+//! Each pause has a random length, so that healthy birds don't hatch together with the deadly one.
+//! The search for due rows can't keep them apart, because it retries all birds at the same times.
 //!
 //! Times are in microseconds since 1970.
 
@@ -16,7 +16,7 @@ use crate::durable::format::time::span;
 use crate::durable::storage::clocks::Clocks;
 use crate::runtime::lock;
 
-/// Further birds are left to the search for due rows.
+/// The capacity of the queue. The search for due rows wakes the birds that don't fit.
 const MAX_BIRDS: usize = 16_384;
 
 #[derive(Default)]

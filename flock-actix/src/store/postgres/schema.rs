@@ -139,7 +139,7 @@ pub(super) async fn is_named(db: &Client, settings: &Settings) -> Result<bool, F
 
 /// Fails if a tool has copied the tables, but not their functions.
 pub(super) async fn check_is_whole(db: &Client) -> Result<(), Failure> {
-    // Both halves must read the statement's snapshot. `to_regclass` alone would also find a table that
+    // Both checks must read the statement's snapshot. `to_regclass` alone would also find a table that
     // another nest has created since then.
     let sql = "SELECT EXISTS (SELECT FROM pg_class WHERE oid = to_regclass('flock_format')) AND NOT EXISTS (
                    SELECT FROM pg_proc WHERE proname = 'flock_commit' AND pg_function_is_visible(oid))";
