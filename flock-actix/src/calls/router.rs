@@ -8,13 +8,14 @@
 //! routers.
 
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 use actix::prelude::*;
 use tracing::Span;
 
 use crate::bird::{Hears, Wire};
 use crate::calls::bird_ref::BirdRef;
-use crate::calls::request::Reply;
+use crate::calls::request::{Reply, Unsent};
 use crate::delivery::stats::CallKind;
 use crate::durable::transactions::held_back::Tray;
 use crate::durable::transactions::scope;
@@ -29,11 +30,14 @@ impl<B: Hears<M>, M: Wire> Handler<Call<B, M>> for Router {
 
     fn handle(
         &mut self,
-        Call { to, message, span, tray, origin }: Call<B, M>,
+        Call { to, message, span, tray, origin, deadline }: Call<B, M>,
         _: &mut Context<Self>,
     ) -> Self::Result {
         let _entered = span.map(|span| span.entered());
-        let send = |message| origin.of_calls_in(|| to.send(message).at_once());
+        let send = |message| {
+            origin
+                .of_calls_in(|| Unsent { deadline, ..Unsent::new(to.clone(), message) }.send(None))
+        };
         let reply = match message.take() {
             // The call is sent here and not when the future is polled, so that calls keep their
             // order.
@@ -76,13 +80,21 @@ pub struct Call<B, M> {
     span: Option<Span>,
     tray: Option<Tray>,
     origin: Origin,
+    deadline: Option<Duration>,
 }
 
 impl<B: Hears<M>, M: Wire> Call<B, M> {
     /// Creates a call to this bird.
     pub fn new(to: &BirdRef<B>, message: M) -> Self {
         let Cast { to, message, span, tray } = Cast::new(to, message);
-        Self { to, message, span, tray, origin: Origin::current() }
+        Self { to, message, span, tray, origin: Origin::current(), deadline: None }
+    }
+
+    /// Sets how long the router waits for the answer, as [`Outgoing::deadline`](crate::calls::Outgoing::deadline)
+    /// does. actix's own `timeout` can only shorten that wait.
+    #[must_use]
+    pub fn deadline(self, within: Duration) -> Self {
+        Self { deadline: Some(within), ..self }
     }
 }
 
