@@ -9,7 +9,7 @@
 // - `any_answer`: hides the answer's type from the next two.
 // - `durable_call`: a call with a key, or one that reads fresh state.
 // - `until_some`: a call that waits for an outcome.
-// - `recipient`: a reference to a bird of any species that accepts a certain message.
+// - `recipient`: a reference to a bird of any species that accepts a certain message. `untyped_bird`: a decoded one.
 // - `follow`: begins to follow a bird. `following`: the stream of a follower.
 // - `measurement`: records calls for metrics and traces.
 // - `router`: the `Router`, an actor that calls birds for other actors, and its messages.
@@ -26,6 +26,7 @@ pub(crate) mod request;
 pub(crate) mod router;
 mod underway;
 pub(crate) mod until_some;
+mod untyped_bird;
 
 pub use crate::bird::Chirp;
 pub use crate::calls::durable_call::DurableCall;

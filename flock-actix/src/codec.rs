@@ -51,4 +51,4 @@ pub(crate) use crate::codec::versions::{
 };
 pub(crate) use crate::codec::weight::weigh;
 pub(crate) use crate::codec::write::value::{Value, ValueSlot};
-pub(crate) use crate::codec::write::{encode, encode_for, fingerprint};
+pub(crate) use crate::codec::write::{Encoded, encode, encode_for, fingerprint};

@@ -13,12 +13,13 @@
 //! - `bird_table`: the bird names that this nest knows.
 //! - `bird_entry`: the state for one name. `inbox`: the messages that wait for its bird.
 //! - `envelope`: a message on its way. `call_info`: its metadata. `boxed_call`: reuses its memory.
-//! - `decode`: decodes messages and answers, and binds the `BirdRef`s in them to this nest.
+//! - `decode`: binds the references in messages and answers to this nest.
 //! - `field_rules`: refuses values in which a field seems renamed, and tells which fields are dropped.
 //! - `reply`: sends answers to their callers.
 //! - `encoded_calls`: calls from this nest whose message is already encoded.
 //! - `tries`: the messages of transactions that don't wait for a held bird.
 //! - `service`: calls to a nest itself, and the interface of the layer that answers them.
+//! - `recipients`: messages to plain actors on other nests, and to groups.
 //!
 //! When something goes wrong:
 //!
@@ -82,6 +83,7 @@ pub(crate) mod orders;
 pub(crate) mod pending_calls;
 pub(crate) mod pulse;
 pub(crate) mod receive;
+pub(crate) mod recipients;
 mod relay;
 pub(crate) mod reply;
 pub(crate) mod save_limit;
@@ -143,6 +145,7 @@ pub(crate) struct DataPlane {
     pub(crate) shutdown: Shutdown,
     pub(crate) side: SideThread,
     pub(crate) losses: Losses,
+    pub(crate) recipients: recipients::Recipients,
     forwarded: Forwarded,
     pub(crate) pulse: Pulse,
     pub(crate) memory: Arc<Budget>,
@@ -202,6 +205,7 @@ impl DataPlane {
             shutdown: Shutdown::default(),
             side: SideThread::default(),
             losses: Losses::default(),
+            recipients: Default::default(),
             forwarded: Forwarded::default(),
             pulse: Pulse::default(),
             table: BirdTable::new(),

@@ -7,6 +7,7 @@
 //! - `amounts`: sizes and counts as the texts show them.
 //! - `cron`: why a schedule is refused.
 //! - `feeds`: the errors of followers and of publishing.
+//! - `groups`: the errors of groups.
 //! - `http`: the status and the text that a web client gets for an error.
 //! - `jobs`: why a bird couldn't start a job.
 //! - `logs`: why a page of a log can't be read.
@@ -19,6 +20,7 @@ pub(crate) mod amounts;
 #[cfg(feature = "cron")]
 mod cron;
 mod feeds;
+mod groups;
 mod http;
 mod jobs;
 mod logs;
@@ -37,6 +39,7 @@ use crate::error::amounts::Size;
 #[cfg(feature = "cron")]
 pub use crate::error::cron::CronError;
 pub use crate::error::feeds::{FollowError, PublishError};
+pub use crate::error::groups::GroupError;
 pub(crate) use crate::error::http::ForClient;
 pub use crate::error::http::{HttpError, HttpResult};
 pub use crate::error::jobs::JobError;

@@ -105,6 +105,7 @@
 //! | write a bird | [`#[species]`](macro@species), [`Hatch`](macro@Hatch), [`Stored`], [`state`], [`logs`] |
 //! | write one as a plain actix actor | [`Bird`], [`bird!`], [`in_memory`] |
 //! | call a bird | [`Flock::by_id`], [`BirdRef`]; as actix messages, [`Router`], [`Call`] and [`Cast`] |
+//! | put an actix `Recipient` into a message; broadcast to actors, or pool them | [`recipient`], [`groups`] |
 //! | do something later, or in the outside world | [`reminders`], [`jobs`] |
 //! | change several birds together | [`transactions`] |
 //! | query across birds | [`views`] |
@@ -149,6 +150,7 @@
 // - `repair`: what operators change in the store.
 // - `settings`: what can be set from outside a program.
 // - `monitor`: health and metrics.
+// - `groups`, `recipient`: groups of actors, and actix's recipients across nests.
 // - `calls`: calls to birds, from `BirdRef::send` to the answer.
 // - `supervision`: starts, restarts and ends birds.
 // - `bird`: what the author of a bird implements.
@@ -211,12 +213,14 @@ pub mod birds;
 pub mod calls;
 pub mod check;
 pub mod feeds;
+pub mod groups;
 pub mod in_memory;
 pub mod inbox;
 pub mod jobs;
 pub mod logs;
 pub mod nests;
 pub mod prelude;
+pub mod recipient;
 pub mod reminders;
 pub mod requests;
 pub mod state;

@@ -43,6 +43,7 @@ mod payloads;
 mod placement;
 mod quorum;
 mod rebalancing;
+mod recipients;
 mod reminder_clocks;
 mod reminder_outages;
 mod reminders;

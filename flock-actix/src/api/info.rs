@@ -76,8 +76,8 @@ pub struct NestInfo {
     pub zone: Option<String>,
 }
 
-/// Counters of a nest. Returned by [`Flock::counters`]. `pending_calls`, `copies` and `copy_bytes`
-/// are current values. The rest are totals since the nest started.
+/// Counters of a nest. Returned by [`Flock::counters`]. `pending_calls`, `recipients`, `group_members`,
+/// `copies` and `copy_bytes` are current values. The rest are totals since the nest started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Counters {
@@ -101,6 +101,11 @@ pub struct Counters {
     /// Calls made on this nest that are still waiting for an answer. While this nest
     /// [follows](crate::BirdRef::follow) birds of another nest, one call waits for their events.
     pub pending_calls: u64,
+    /// The [recipients](crate::recipient) that this nest has sent or received. One counts until its actor has ended, and
+    /// this process has dropped it.
+    pub recipients: u64,
+    /// The memberships of this nest's actors and birds in [groups](crate::groups).
+    pub group_members: u64,
     /// Birds that hatched on this nest. Restarts after a crash don't count.
     pub hatches: u64,
     /// Birds that ended on this nest because they were [idle](crate::Builder::idle_after).
@@ -223,7 +228,10 @@ impl Flock {
             crowded,
             lost_casts: plane.losses.lost_casts(),
             lost_answers: plane.losses.lost_answers(),
-            pending_calls: plane.pending_calls().len() as u64,
+            pending_calls: (plane.pending_calls().len() + plane.recipients.peers.open_calls())
+                as u64,
+            recipients: plane.recipients.registry.len() as u64,
+            group_members: plane.recipients.memberships.len() as u64,
             hatches: core.hatches,
             idle_ends: core.idle_ends,
             moves: core.moves,

@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 use crate::bird::{Bird, Hatching, Standby};
 use crate::codec::{self, Format, Kept};
 use crate::delivery::DataPlane;
+use crate::delivery::decode::Task;
 use crate::runtime::panics::caught;
 
 /// A bird whose state moves with it to another nest.
@@ -196,7 +197,9 @@ fn restore<B: Migrate>(
     let snapshot = read::<B>(plane, state);
     // The error's `Display` is user code and may panic, so it runs within `caught`, too.
     let restored = || B::restore(args, snapshot, hatching).map_err(|error| format!("{error:#}"));
-    caught(restored).unwrap_or_else(|panic| Err(format!("restoring it {panic}")))
+    plane
+        .bound(Task::Restoring, || caught(restored))
+        .unwrap_or_else(|panic| Err(format!("restoring it {panic}")))
 }
 
 fn merge<B: Migrate>(plane: &Arc<DataPlane>, bird: &mut B, state: Bytes) -> Result<(), String> {

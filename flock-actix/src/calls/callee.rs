@@ -34,6 +34,8 @@ impl Callee {
         is_durable: false,
     };
 
+    pub(super) const ANY_DURABLE: Self = Self { is_durable: true, ..Self::NONE };
+
     pub(super) const fn of<B: Hears<M>, M: Wire>() -> Self {
         Self {
             id: SpeciesId::of(B::SPECIES),

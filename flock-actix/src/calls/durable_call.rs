@@ -17,7 +17,7 @@ use crate::calls::any_answer::{self, AnyAnswer};
 use crate::calls::callee::Callee;
 use crate::calls::request::{Deferred, Outgoing, Reply, Unsent};
 use crate::calls::underway::Attempt;
-use crate::codec::{self, Format, Value};
+use crate::codec::Value;
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::pending_calls::DecodeAnswer;
@@ -206,7 +206,7 @@ impl<R> fmt::Debug for DurableCall<R> {
 
 impl Call {
     fn with_message(self, message: &dyn Value) -> Result<Box<Self>, CallError> {
-        let payload = codec::encode_for(self.callee.kind.species, Format::Extended, message)?;
+        let payload = self.to.encode(self.callee.kind.species, message)?;
         Ok(Box::new(Self { payload: payload.0.clone(), ..self }))
     }
 

@@ -11,9 +11,9 @@ use tokio::time::timeout;
 
 use crate::calls::callee::{Callee, why_not_started};
 use crate::calls::measurement::{self, Measurement};
-use crate::codec::{self, ValueSlot, filled};
+use crate::codec::{ValueSlot, filled};
 use crate::delivery::DataPlane;
-use crate::delivery::call_info::CallInfo;
+use crate::delivery::call_info::{CallInfo, TERMS};
 use crate::delivery::envelope::Envelope;
 use crate::delivery::missing_labels::Need;
 use crate::delivery::pending_calls::PendingCaller;
@@ -154,7 +154,9 @@ impl Underway {
         caller: Arc<dyn PendingCaller>,
     ) -> Result<Self, CallError> {
         let Attempt { to, callee, mut info, body, within, wait } = attempt;
-        scope::refuse_plain_call(to.name())?;
+        if callee.is_durable || info.message == TERMS {
+            scope::refuse_plain_call(to.name())?;
+        }
         // Start the timeout now. Deadlines are checked every 20 ms, and a timeout that started at
         // the next check could end 40 ms late.
         let timeout = Timeout::At(plane.now() + within);
@@ -169,7 +171,13 @@ impl Underway {
         let envelope = plane.own_envelope(to.name().as_str(), &info, body, within);
         let envelope =
             envelope.map(|it| span.map(Parent::Local).into_iter().fold(it, Envelope::traced));
-        let no_room = envelope.and_then(|it| to.dispatch(plane, &Way::Unknown, it).err());
+        let no_room = envelope.and_then(|envelope| {
+            if callee.is_durable && held_back::applies() {
+                held_back::keep(to, envelope);
+                return None;
+            }
+            to.dispatch(plane, &Way::Unknown, envelope).err()
+        });
         let room = no_room.and_then(|it| wait_or_lose(plane, to, it, wait));
         let extras = (room.is_some() || measurement.is_some())
             .then(|| Box::new(Extras { room, _pass: None, measurement }));
@@ -313,7 +321,7 @@ impl Post<'_> {
     ) -> Option<Sent> {
         let Self { plane, to, way: Way::Link(route), callee } = *self else { return None };
         let message = filled(letter.slot().value());
-        match codec::encode_for(callee.kind.species, plane.members.format(), message) {
+        match plane.encode(callee.kind.species, plane.members.format(), message) {
             Ok(body) if plane.append_call(route, to.name(), info, within, &body.0) => {
                 Some(Sent::Accepted)
             }
@@ -361,7 +369,7 @@ fn recode(
         return Ok(());
     }
     let encoded =
-        codec::encode_for(callee.kind.species, plane.members.format(), filled(slot.value()))?;
+        plane.encode(callee.kind.species, plane.members.format(), filled(slot.value()))?;
     plane.decode_into(&encoded.0, slot)
 }
 

@@ -16,7 +16,6 @@ use crate::calls::callee::Callee;
 use crate::calls::durable_call::KEYED_DEADLINE;
 use crate::calls::measurement;
 use crate::calls::request::{Deferred, Outgoing, Unsent};
-use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::pending_calls::DecodeAnswer;
@@ -100,7 +99,7 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
         let Deferred::Unsent(Some(Unsent { to, message, deadline, .. })) = self.0 else {
             return UntilSome(State::Ready(Err(CallError::Interrupted)), PhantomData);
         };
-        let wait = codec::encode_for(B::SPECIES, Format::Extended, &message).map(|payload| Wait {
+        let wait = to.to.encode(B::SPECIES, &message).map(|payload| Wait {
             to: to.to,
             callee: &const { Callee::of::<B, M>() },
             pending: if <M::Result as sealed::Sealed>::IS_RESULT {

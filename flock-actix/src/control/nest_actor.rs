@@ -141,6 +141,7 @@ impl NestActor {
     fn on_inputs(&mut self, inputs: Vec<Input>, ctx: &mut Context<Self>) {
         if !inputs.is_empty() {
             self.core.registry_news.on_inputs(&inputs);
+            self.plane.recipients.departures.on_inputs(&inputs);
             self.on_input(Input::Many(inputs), ctx);
         }
     }
@@ -194,6 +195,7 @@ impl NestActor {
         self.plane.instances().start_instances(self.starting.drain(..));
         self.requests.send_answers();
         self.core.registry_news.on_events(&events);
+        self.plane.recipients.departures.on_events(&events);
         // Report the events as one batch: joining a flock with a million birds produces a million
         // events.
         self.core.events.report_all(self.plane.now(), events);

@@ -57,6 +57,7 @@ impl DataPlane {
         self.try_parked(now);
         self.notify_of_lost_replies(now);
         self.age(now);
+        self.recipients.sweep(self, now);
         self.service.sweep(self, now);
     }
 

@@ -1,28 +1,36 @@
-//! Decodes received values. Each `BirdRef` in a value is bound to this nest, so that it sends its
-//! calls from here.
+//! Binds the references in a value to this nest while the value is decoded or encoded. A decoded `BirdRef` then sends
+//! its calls from here, and a `Recipient` is registered here.
 
 use std::cell::RefCell;
 use std::sync::{Arc, Weak};
 
 use serde::de::DeserializeOwned;
 
-use crate::codec::{self, Slot};
+use crate::codec::{self, Encoded, Format, Slot, Value};
 use crate::delivery::DataPlane;
 use crate::error::CallError;
 
 thread_local! {
-    static BINDING: RefCell<Binding> = const { RefCell::new(Binding { to: Weak::new(), on: false }) };
+    static BINDING: RefCell<Binding> = const { RefCell::new(Binding { to: Weak::new(), task: None }) };
 }
 
-/// The nest (`to`) that decoded `BirdRef`s are bound to on this thread. The binding only applies
-/// while `on` is `true`.
+/// The nest (`to`) that references are bound to on this thread. The binding only applies while it has a `task`.
 ///
 /// `to` stays set after a payload is decoded, because the next payload is usually for the same
 /// nest. Cloning the `Weak` for each payload would make all threads contend for its reference
 /// count.
 struct Binding {
     to: Weak<DataPlane>,
-    on: bool,
+    task: Option<Task>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Task {
+    Decoding,
+    /// Encoding a value that isn't stored, and perhaps reading it back.
+    Encoding,
+    /// Running `Migrate::restore`, which may read its snapshot as another type.
+    Restoring,
 }
 
 impl DataPlane {
@@ -42,24 +50,39 @@ impl DataPlane {
         bytes: &[u8],
         slot: &mut dyn Slot,
     ) -> Result<(), CallError> {
+        self.bound(Task::Decoding, || codec::decode_into(bytes, slot))
+    }
+
+    /// Like [`codec::encode_for`], for a value that isn't stored, and so may have recipients.
+    pub(crate) fn encode(
+        self: &Arc<Self>,
+        species: &str,
+        format: Format,
+        value: &dyn Value,
+    ) -> Result<Encoded, CallError> {
+        self.bound(Task::Encoding, || codec::encode_for(species, format, value))
+    }
+
+    /// `run` must not panic.
+    #[inline(always)]
+    pub(crate) fn bound<R>(self: &Arc<Self>, task: Task, run: impl FnOnce() -> R) -> R {
         let outer = with_binding(|binding| {
             let is_same = std::ptr::eq(binding.to.as_ptr(), Arc::as_ptr(self));
             let other =
                 (!is_same).then(|| std::mem::replace(&mut binding.to, Arc::downgrade(self)));
-            (other, std::mem::replace(&mut binding.on, true))
+            (other, binding.task.replace(task))
         });
-        let decoded = codec::decode_into(bytes, slot);
-        if let Some((other, was_on)) = outer {
+        let result = run();
+        if let Some((other, outer_task)) = outer {
             with_binding(|binding| {
-                // Restores the binding of the outer `decode`: a user's `Deserialize` may call
-                // `decode` recursively.
-                if let Some(other) = other.filter(|_| was_on) {
+                // Restores the outer binding: a user's `Serialize` or `Deserialize` may send a message.
+                if let Some(other) = other.filter(|_| outer_task.is_some()) {
                     binding.to = other;
                 }
-                binding.on = was_on;
+                binding.task = outer_task;
             });
         }
-        decoded
+        result
     }
 }
 
@@ -69,8 +92,22 @@ fn with_binding<R>(change: impl FnOnce(&mut Binding) -> R) -> Option<R> {
     BINDING.try_with(|binding| change(&mut binding.borrow_mut())).ok()
 }
 
+fn bound_nest(applies: impl FnOnce(Task) -> bool) -> Option<Arc<DataPlane>> {
+    with_binding(|binding| if applies(binding.task?) { binding.to.upgrade() } else { None })?
+}
+
 /// The nest to which decoded bird references are bound. `None` if this thread isn't decoding a
 /// value for a nest.
 pub(crate) fn binding() -> Option<Arc<DataPlane>> {
-    with_binding(|binding| if binding.on { binding.to.upgrade() } else { None })?
+    bound_nest(|task| task == Task::Decoding)
+}
+
+/// The nest that registers an encoded recipient. `None` if the value may not have one.
+pub(crate) fn exporting_nest() -> Option<Arc<DataPlane>> {
+    bound_nest(|task| task == Task::Encoding)
+}
+
+/// The nest that makes the proxy for a decoded recipient.
+pub(crate) fn importing_nest() -> Option<Arc<DataPlane>> {
+    bound_nest(|_| true)
 }

@@ -57,6 +57,7 @@ impl DataPlane {
     /// Applies `Effect::Publish`: from now on, calls are routed by this membership view.
     pub(crate) fn publish(&self, view: Arc<View>) {
         let before = self.members.replace(view.clone());
+        self.recipients.departures.on_view(&before, &view, self.now());
         if self.settings.stays_awake {
             let hosts =
                 view.members().iter().filter(|it| it.state == NestState::Up && it.weight > 0);
@@ -94,6 +95,7 @@ impl DataPlane {
         let parked = std::mem::take(&mut *lock(&self.parked));
         waiting.extend(parked.into_iter().map(|parked| parked.envelope));
         self.ageing.close();
+        self.recipients.close();
         self.service.close(self);
         // Fail the calls first. Their messages are then dropped on another thread, because dropping
         // a message runs user code.

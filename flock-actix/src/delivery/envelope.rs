@@ -12,6 +12,7 @@ use flock_proto::Time;
 use smallvec::SmallVec;
 
 use crate::codec::{self, Format, Value};
+use crate::delivery::DataPlane;
 use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::reply::ReplyTo;
@@ -173,13 +174,14 @@ impl Envelope {
     /// Passes the encoded message to `append`, and returns the result of `append`.
     pub(crate) fn with_body(
         &self,
+        plane: &Arc<DataPlane>,
         format: Format,
         append: Append<'_>,
     ) -> Result<Appended, CallError> {
         match self {
             Self::Typed(message) => {
                 let (species, message) = message.message();
-                Ok(append(&codec::encode_for(species, format, message)?.0))
+                Ok(append(&plane.encode(species, format, message)?.0))
             }
             // This call is already encoded in the extended format, but a nest running version 0.1.0
             // has since joined and can't read that format. Fail with `Overloaded`, which tells the

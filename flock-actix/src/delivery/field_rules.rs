@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 
 use crate::codec::{self, Doubted, Doubts, Loss, Rename, Slot, Value, ValueSlot, Watch, filled};
 use crate::delivery::DataPlane;
+use crate::delivery::decode::Task;
 use crate::error::CallError;
 
 /// What a species has declared: see the constants of `Bird`.
@@ -210,7 +211,7 @@ impl DataPlane {
     #[cold]
     #[inline(never)]
     fn refuse_rename(
-        &self,
+        self: &Arc<Self>,
         rules: &FieldRules,
         bytes: &[u8],
         doubts: Doubts,
@@ -218,9 +219,8 @@ impl DataPlane {
     ) -> Result<(), Unfit> {
         let rules = rules.allowing(&self.settings.allow_renames);
         if rules.refuses_renames {
-            rules.judge(
-                Doubted { bytes, doubts, declared: rules.dropped, is_row: false }.loss(value),
-            )?;
+            let doubted = Doubted { bytes, doubts, declared: rules.dropped, is_row: false };
+            rules.judge(self.bound(Task::Encoding, || doubted.loss(value)))?;
         }
         Ok(())
     }

@@ -39,7 +39,11 @@ impl Losses {
     }
 
     pub(crate) fn count_lost_cast(&self) {
-        self.lost_casts.fetch_add(1, Ordering::Relaxed);
+        self.count_lost_casts(1);
+    }
+
+    pub(crate) fn count_lost_casts(&self, count: usize) {
+        self.lost_casts.fetch_add(count as u64, Ordering::Relaxed);
     }
 
     /// Drops a message because a queue is full. A call fails with `Overloaded`; a cast is counted

@@ -12,7 +12,6 @@ use flock_proto::{CallId, DataFrame, NestId, ReplyHead, Step, Time, Via, pass_on
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::codec;
 use crate::delivery::DataPlane;
 use crate::delivery::pending_calls::Completion;
 use crate::error::CallError;
@@ -133,7 +132,7 @@ impl ReplyTo {
             Ok(answer) => answer,
             Err(error) => return self.put(Err(error)),
         };
-        match codec::encode_for(species, self.plane.members.format(), &answer) {
+        match self.plane.encode(species, self.plane.members.format(), &answer) {
             Ok(bytes) => self.put(Ok(&bytes.0)),
             Err(error) => self.put(Err(error)),
         }

@@ -24,7 +24,7 @@ use flock_proto::{
     NestState, SpeciesId, Step, Time, hash64, route,
 };
 
-use crate::codec::Format;
+use crate::codec::{Encoded, Format, Value};
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::call_info::{CallInfo, TRY};
 use crate::delivery::envelope::Envelope;
@@ -145,6 +145,11 @@ impl Target {
             Self::Here(entry) => Some(&entry.home),
             Self::Named(bird) => bird.home.as_ref(),
         }
+    }
+
+    /// Encodes a message that a call to a durable bird wraps.
+    pub(crate) fn encode(&self, species: &str, message: &dyn Value) -> Result<Encoded, CallError> {
+        self.home().ok_or(CallError::Unbound)?.encode(species, Format::Extended, message)
     }
 
     #[inline(always)]
@@ -386,7 +391,7 @@ impl DataPlane {
             head.hop = head.hop.saturating_add(1);
         }
         let context = envelope.parent().and_then(Parent::context);
-        let sent = envelope.with_body(self.format_for(&envelope, dest), &mut |body| {
+        let sent = envelope.with_body(self, self.format_for(&envelope, dest), &mut |body| {
             let append = |head: &[u8], body: &[u8]| {
                 link.append_traced(context.as_ref(), info.among, head, body)
             };
@@ -460,7 +465,11 @@ impl DataPlane {
 
     /// Returns a message to its origin nest, because it has exceeded the hop limit or this nest has
     /// left. If this nest is the origin, queues the message for a retry.
-    fn return_to_sender(&self, name: &str, mut envelope: Envelope) -> Result<(), NoRoom> {
+    fn return_to_sender(
+        self: &Arc<Self>,
+        name: &str,
+        mut envelope: Envelope,
+    ) -> Result<(), NoRoom> {
         if let Envelope::Encoded(call) = &mut envelope
             && self.members.is_me(call.info.origin)
         {
@@ -470,7 +479,7 @@ impl DataPlane {
         let info = envelope.info();
         let fingerprint = self.members.load().fingerprint();
         let head = self.head(info, name, info.origin, fingerprint, self.remaining(info));
-        let sent = envelope.with_body(self.format_for(&envelope, info.origin), &mut |body| {
+        let sent = envelope.with_body(self, self.format_for(&envelope, info.origin), &mut |body| {
             self.send_back(envelope.came_over(), &head, body)
         });
         if sent != Ok(Ok(())) {

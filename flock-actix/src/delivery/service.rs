@@ -15,6 +15,8 @@ use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::envelope::Envelope;
 use crate::delivery::pending_calls::{Completion, DecodeAnswer};
+use crate::delivery::recipients::receiver;
+use crate::delivery::recipients::wire::BATCH;
 use crate::delivery::reply::ReplyTo;
 use crate::error::CallError;
 use crate::transport::interface::DataLink;
@@ -143,6 +145,9 @@ impl DataPlane {
         #[cfg(feature = "testing")]
         if head.message == PING {
             return reply.fail(CallError::NotHeard);
+        }
+        if head.message == BATCH {
+            return reply.send(receiver::on_batch(self, body));
         }
         if head.message == HAS_STORE {
             let unwritten_for = self.store.get().and_then(|it| it.unwritten_for());

@@ -8,8 +8,8 @@ use flock_proto::{NameError, Shown};
 use tracing::subscriber::NoSubscriber;
 
 use crate::error::{
-    CallError, FollowError, LogError, MethodError, RequestError, Taken, TransactionRefusal,
-    ViewError,
+    CallError, FollowError, GroupError, LogError, MethodError, RequestError, Taken,
+    TransactionRefusal, ViewError,
 };
 
 /// The result of an HTTP handler that uses `?` on Flock's errors.
@@ -165,6 +165,16 @@ impl ForClient for CallError {
     }
 }
 
+impl ForClient for GroupError {
+    fn for_client(&self) -> HttpError {
+        match self {
+            Self::BadName(error) => error.for_client(),
+            Self::Full | Self::NoMember => HttpError::UNAVAILABLE,
+            Self::Call(error) => error.for_client(),
+        }
+    }
+}
+
 impl ForClient for FollowError {
     fn for_client(&self) -> HttpError {
         match self {
@@ -262,7 +272,17 @@ macro_rules! convert {
     };
 }
 
-convert!(CallError, FollowError, LogError, MethodError, NameError, RequestError, Taken, ViewError);
+convert!(
+    CallError,
+    FollowError,
+    GroupError,
+    LogError,
+    MethodError,
+    NameError,
+    RequestError,
+    Taken,
+    ViewError
+);
 
 impl From<anyhow::Error> for HttpError {
     fn from(error: anyhow::Error) -> Self {

@@ -162,7 +162,15 @@ fn calls(out: &mut Writer<'_>, plane: &DataPlane) -> fmt::Result {
     });
     let help = "Messages of all kinds that this nest's birds have taken.";
     out.counters("handled_messages", help, ["species", "message"], rows)?;
-    out.gauge("pending_calls", "Calls that wait for an answer.", plane.pending_calls().len())?;
+    let recipients = &plane.recipients;
+    let pending = plane.pending_calls().len() + recipients.peers.open_calls();
+    out.gauge("pending_calls", "Calls that wait for an answer.", pending)?;
+    out.gauge(
+        "recipients",
+        "Recipients that have left or reached this nest.",
+        recipients.registry.len(),
+    )?;
+    out.gauge("group_members", "Members of groups on this nest.", recipients.memberships.len())?;
     let overloaded = plane.losses.overloaded.load(Relaxed);
     out.counter("overloaded", "Messages rejected by a full queue.", overloaded)?;
     let rows = [(["cast"], plane.losses.lost_casts()), (["answer"], plane.losses.lost_answers())];

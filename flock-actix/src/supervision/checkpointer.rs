@@ -16,6 +16,7 @@ use crate::bird::any_actor::AnyActor;
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::checkpoint_requests::CheckpointRequests;
+use crate::delivery::decode::Task;
 use crate::error::CheckpointError;
 use crate::in_flight::InFlight;
 
@@ -96,8 +97,10 @@ impl Checkpointer {
     }
 }
 
-fn take(actor: &mut dyn AnyActor, plane: &DataPlane) -> Result<Bytes, CheckpointError> {
-    let state = actor.snapshot(plane.members.format()).ok_or(CheckpointError::Off)?;
+fn take(actor: &mut dyn AnyActor, plane: &Arc<DataPlane>) -> Result<Bytes, CheckpointError> {
+    let state = plane
+        .bound(Task::Encoding, || actor.snapshot(plane.members.format()))
+        .ok_or(CheckpointError::Off)?;
     let state = state.map_err(CheckpointError::NotTaken)?;
     if let Some(why) = state.flaw {
         return Err(CheckpointError::NotTaken(format!(

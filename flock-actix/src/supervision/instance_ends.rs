@@ -223,6 +223,9 @@ impl Restarter {
         if let Some(Fault::Panic(reason)) = fault {
             self.record_crash(reason);
         }
+        if matches!(end, InstanceEnd::Departed(..)) {
+            self.plane().recipients.peers.flush(self.plane()).await;
+        }
         let state = state.and_then(|state| self.usable_snapshot(state));
         match end {
             InstanceEnd::Stopped(why, _) => InstanceEnd::Stopped(why, state),

@@ -9,8 +9,8 @@ use actix_web::http::header::{ContentEncoding, ContentType, HeaderValue, RETRY_A
 use actix_web::{FromRequest, HttpRequest, HttpResponse, Responder, ResponseError};
 
 use crate::error::{
-    CallError, FollowError, ForClient as _, HttpError, LogError, MethodError, RequestError, Taken,
-    ViewError,
+    CallError, FollowError, ForClient as _, GroupError, HttpError, LogError, MethodError,
+    RequestError, Taken, ViewError,
 };
 use crate::web::idempotency_key::IdempotencyKey;
 use crate::web::sse::Sse;
@@ -67,4 +67,4 @@ macro_rules! respond {
 }
 
 // `NameError` is missing because it belongs to flock-proto, which knows no web server.
-respond!(CallError, FollowError, LogError, MethodError, RequestError, Taken, ViewError);
+respond!(CallError, FollowError, GroupError, LogError, MethodError, RequestError, Taken, ViewError);

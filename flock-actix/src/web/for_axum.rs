@@ -9,7 +9,8 @@ use http::request::Parts;
 use http::{HeaderValue, StatusCode};
 
 use crate::error::{
-    CallError, FollowError, HttpError, LogError, MethodError, RequestError, Taken, ViewError,
+    CallError, FollowError, GroupError, HttpError, LogError, MethodError, RequestError, Taken,
+    ViewError,
 };
 use crate::web::idempotency_key::IdempotencyKey;
 use crate::web::sse::Sse;
@@ -62,4 +63,4 @@ macro_rules! respond {
 }
 
 // `NameError` is missing because it belongs to flock-proto, which knows no web server.
-respond!(CallError, FollowError, LogError, MethodError, RequestError, Taken, ViewError);
+respond!(CallError, FollowError, GroupError, LogError, MethodError, RequestError, Taken, ViewError);

@@ -1,0 +1,115 @@
+//! The task that sends the queue for one nest, one batch at a time.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flock_proto::{NestId, NestName, Via};
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::delivery::DataPlane;
+use crate::delivery::recipients::new_id;
+use crate::delivery::recipients::peer::Peer;
+use crate::delivery::recipients::wire::{self, Ack, BATCH, Failure, Head, Id, Item};
+use crate::error::CallError;
+
+/// How often an empty batch asks whether the other nest is still the same process.
+const HEARTBEAT: Duration = Duration::from_secs(2);
+
+const ACK_WITHIN: Duration = Duration::from_secs(5);
+
+const RETRY_AFTER: Duration = Duration::from_millis(50);
+
+pub(super) struct Sender {
+    plane: Arc<DataPlane>,
+    to: NestName,
+    queue: Id,
+    has_items: Arc<Notify>,
+    /// The incarnation that has turned out to run a version without recipients. It isn't asked again.
+    old_nest: Option<NestId>,
+}
+
+impl Sender {
+    pub(super) fn new(plane: Arc<DataPlane>, to: NestName, peer: &Peer) -> Self {
+        Self { plane, to, queue: peer.id, has_items: peer.has_items.clone(), old_nest: None }
+    }
+
+    pub(super) async fn run(mut self) {
+        while self.send_next().await.is_some() {}
+    }
+
+    /// `None` once the queue is gone.
+    async fn send_next(&mut self) -> Option<()> {
+        let heartbeat = Instant::now() + HEARTBEAT;
+        while self.with_peer(|peer| peer.is_empty())?
+            && timeout_at(heartbeat, self.has_items.notified()).await.is_ok()
+        {}
+        let items = self.with_peer(Peer::take_batch)?;
+        let their_queue = self.deliver(&items).await?;
+        let recipients = &self.plane.recipients;
+        let now = self.plane.now();
+        if self.with_peer(|peer| peer.on_ack(&items, their_queue, now))? {
+            for actor in recipients.registry.proxies_for(&self.to) {
+                recipients.peers.send_if_known(&self.to, Item::Watch(actor));
+            }
+        }
+        recipients.peers.has_ack.notify_waiters();
+        Some(())
+    }
+
+    /// Repeats a batch until it is acknowledged. Returns the id of the other nest's queue.
+    async fn deliver(&mut self, items: &[Item]) -> Option<Id> {
+        let plane = self.plane.clone();
+        let head = Head { from: plane.name.clone(), to: self.to.clone(), batch: new_id(&plane) };
+        let body = wire::encode_batch(&head, items);
+        loop {
+            // After a long freeze of this process, the receiver may no longer know the batch for a repeat.
+            let now = plane.now();
+            if !self.with_peer(|peer| peer.is_unresponsive(now))?
+                && let Some((nest, via)) = self.member()
+            {
+                if self.old_nest == Some(nest) {
+                    return Some(self.answer_for_old_nest(nest, items));
+                }
+                match plane.call_service(nest, BATCH, &body, ACK_WITHIN).await {
+                    Ok(Ack::Handled(their_queue)) => return Some(their_queue),
+                    // Over a relay, these may come from the relay.
+                    Ok(Ack::WrongNest) | Err(CallError::NoSuchBird) if via != Via::Link => {}
+                    Ok(Ack::WrongNest) | Err(CallError::NoSuchBird | CallError::NotHeard) => {
+                        self.old_nest = Some(nest);
+                    }
+                    Err(error) => tracing::trace!(to = %self.to, "a batch is repeated: {error}"),
+                }
+            }
+            sleep(RETRY_AFTER).await;
+        }
+    }
+
+    fn member(&self) -> Option<(NestId, Via)> {
+        let view = self.plane.members.load();
+        let newest = view.members().iter().rfind(|member| member.name == self.to)?;
+        Some((newest.id, newest.via))
+    }
+
+    /// A nest up to version 0.1.6 has no recipients and no members of groups.
+    fn answer_for_old_nest(&self, nest: NestId, items: &[Item]) -> Id {
+        let recipients = &self.plane.recipients;
+        for item in items {
+            match *item {
+                Item::Watch(actor) => recipients.registry.on_ended(&self.to, actor),
+                Item::Call(call, _)
+                    if let Some(caller) = recipients.peers.take_call(&self.to, call) =>
+                {
+                    caller.finish(&self.plane, Err(Failure::Gone));
+                }
+                _ => {}
+            }
+        }
+        Id(nest, 0)
+    }
+
+    fn with_peer<R>(&self, then: impl FnOnce(&mut Peer) -> R) -> Option<R> {
+        let peers = &self.plane.recipients.peers;
+        peers.with(&self.to, |peer| (peer.id == self.queue).then(|| then(peer)))?
+    }
+}

@@ -1,0 +1,60 @@
+//! Groups of actors and birds under a name, for broadcasts, pools and a worker on each nest.
+//!
+//! ```
+//! use actix::prelude::*;
+//! use flock_actix::Flock;
+//!
+//! #[derive(Message, serde::Serialize, serde::Deserialize)]
+//! #[rtype(result = "u64")]
+//! struct Square(u64);
+//!
+//! struct Worker;
+//!
+//! impl Actor for Worker {
+//!     type Context = Context<Self>;
+//! }
+//!
+//! impl Handler<Square> for Worker {
+//!     type Result = u64;
+//!     fn handle(&mut self, Square(n): Square, _: &mut Context<Self>) -> u64 {
+//!         n * n
+//!     }
+//! }
+//!
+//! #[actix::main]
+//! async fn main() -> anyhow::Result<()> {
+//!     let flock = Flock::builder("maths").local().await?;
+//!     let workers = flock.group::<Square>("workers")?;
+//!     workers.join(Worker.start().recipient())?; // on each nest
+//!     assert_eq!(workers.call_one(Square(7)).await?, 49); // from any nest
+//!     assert_eq!(workers.members().await?.len(), 1);
+//!     Ok(())
+//! }
+//! ```
+//!
+//! A group needs no registration, and exists while it has members. It has one type of message, so use an enum or
+//! several groups for more. A bird joins through [`BirdGroups`].
+//!
+//! Only its own nest knows a member. So a join takes effect at once, and a member leaves with its actor or its nest. In
+//! a partition, each side sees its own members, and afterwards all again. The price is that a broadcast and a list
+//! take one message to each nest, even if that has no member.
+//!
+//! Messages travel as those to [recipients](crate::recipient#delivery) do, with the same limits. They are always
+//! encoded, so they needn't be `Clone`. Nests up to version 0.1.6 count as having no members.
+
+// For contributors: `delivery::recipients` keeps the members, and carries the messages.
+//
+// - `group`: the handles of a group and of a member.
+// - `bird_groups`: how a bird joins.
+// - `request`: the future of a list or a call.
+// - `operations`: what these do, without the type of the message.
+
+pub(crate) mod bird_groups;
+mod group;
+mod operations;
+mod request;
+
+pub use crate::error::GroupError;
+pub use crate::groups::bird_groups::BirdGroups;
+pub use crate::groups::group::{Answers, Group, Member};
+pub use crate::groups::request::GroupRequest;

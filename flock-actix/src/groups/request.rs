@@ -1,0 +1,75 @@
+//! The future of a list of members, or of a call to them.
+
+use std::fmt;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use crate::delivery::DataPlane;
+use crate::error::{CallError, GroupError};
+use crate::runtime::tasks::BoxFuture;
+
+/// Stands for any longer deadline, which an `Instant` might not hold.
+const LONGEST: Duration = Duration::from_secs(365 * 24 * 3600);
+
+type Operation<T> = Box<dyn FnOnce(Instant) -> BoxFuture<'static, Result<T, GroupError>> + Send>;
+
+/// A request to a [`Group`](crate::groups::Group) or a [`Member`](crate::groups::Member). Await it.
+#[must_use = "a request is made when it is awaited"]
+pub struct GroupRequest<T> {
+    plane: Arc<DataPlane>,
+    within: Duration,
+    unsent: Option<(Operation<T>, oneshot::Sender<Result<T, GroupError>>)>,
+    outcome: oneshot::Receiver<Result<T, GroupError>>,
+}
+
+impl<T> GroupRequest<T> {
+    /// `operation` gets the deadline.
+    pub(super) fn new<F: Future<Output = Result<T, GroupError>> + Send + 'static>(
+        plane: &Arc<DataPlane>,
+        operation: impl FnOnce(Instant) -> F + Send + 'static,
+    ) -> Self {
+        let (caller, outcome) = oneshot::channel();
+        let operation: Operation<T> = Box::new(|until| Box::pin(operation(until)));
+        let within = plane.settings.call_deadline;
+        Self { plane: plane.clone(), within, unsent: Some((operation, caller)), outcome }
+    }
+
+    /// Sets how long to wait. The default for calls is 5 s, as for those to birds.
+    pub fn deadline(mut self, within: Duration) -> Self {
+        self.within = within;
+        self
+    }
+}
+
+impl<T: Send + 'static> Future for GroupRequest<T> {
+    type Output = Result<T, GroupError>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        if let Some((operation, mut caller)) = self.unsent.take()
+            && !self.plane.is_closed()
+        {
+            let within = self.within.min(LONGEST);
+            // On the nest's own thread, because the caller's runtime may have no timers.
+            self.plane.spawn(async move {
+                tokio::select! {
+                    biased;
+                    () = caller.closed() => {}
+                    outcome = operation(Instant::now() + within) => drop(caller.send(outcome)),
+                }
+            });
+        }
+        let outcome = Pin::new(&mut self.outcome).poll(cx);
+        outcome.map(|outcome| outcome.unwrap_or_else(|_| Err(CallError::Leaving.into())))
+    }
+}
+
+impl<T> fmt::Debug for GroupRequest<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("GroupRequest").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,109 @@
+//! Puts received messages into the mailbox of an actor on this nest, and bounds how many wait there.
+//!
+//! actix doesn't tell the length of a mailbox. So now and then a cast is sent as a call. Its answer shows that the
+//! actor has taken all messages before it.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
+
+use actix::Recipient;
+use actix::dev::RecipientRequest;
+use bytes::Bytes;
+
+use crate::bird::Wire;
+use crate::codec::{Format, Value};
+use crate::delivery::DataPlane;
+use crate::delivery::recipients::endpoints::{Destination, PendingAnswer};
+use crate::delivery::recipients::wire::OVERHEAD;
+use crate::error::CallError;
+use crate::runtime::panics::caught;
+
+/// A mailbox of this weight takes no further message.
+const MAX_BACKLOG: usize = 16 << 20;
+
+/// The weight of casts after which one is sent as a call.
+const CONFIRM_EVERY: usize = 64 << 10;
+
+pub(crate) struct LocalActor<M: Wire> {
+    recipient: Recipient<M>,
+    /// The weight of the messages that aren't known to be handled.
+    backlog: Arc<AtomicUsize>,
+    /// The weight of the latest casts, which `backlog` doesn't have yet.
+    recent_casts: AtomicUsize,
+}
+
+/// A part of the backlog, until this is dropped.
+struct Unhandled {
+    backlog: Arc<AtomicUsize>,
+    weight: usize,
+}
+
+impl<M: Wire> LocalActor<M> {
+    pub(crate) fn shared(recipient: Recipient<M>) -> Arc<dyn Destination> {
+        Arc::new(Self { recipient, backlog: Arc::default(), recent_casts: AtomicUsize::new(0) })
+    }
+
+    fn admit(&self, plane: &Arc<DataPlane>, message: &[u8]) -> Result<M, CallError> {
+        if self.backlog.load(Relaxed) >= MAX_BACKLOG {
+            return Err(CallError::Overloaded);
+        }
+        plane.decode(message)
+    }
+
+    fn send(&self, message: M, weight: usize) -> (RecipientRequest<M>, Unhandled) {
+        self.backlog.fetch_add(weight, Relaxed);
+        let unhandled = Unhandled { backlog: self.backlog.clone(), weight };
+        // actix takes the first message of a new clone even if the mailbox is full, so the order is kept.
+        (self.recipient.clone().send(message), unhandled)
+    }
+}
+
+impl<M: Wire> Destination for LocalActor<M> {
+    fn is_connected(&self) -> bool {
+        self.recipient.connected()
+    }
+
+    fn cast(&self, plane: &Arc<DataPlane>, bytes: &[u8]) -> Result<(), CallError> {
+        let message = self.admit(plane, bytes)?;
+        let weight = OVERHEAD + bytes.len();
+        if self.recent_casts.fetch_add(weight, Relaxed) + weight < CONFIRM_EVERY {
+            self.recipient.do_send(message);
+            return Ok(());
+        }
+        let (answer, unhandled) = self.send(message, self.recent_casts.swap(0, Relaxed));
+        plane.spawn(async move {
+            let _ = answer.await;
+            drop(unhandled);
+        });
+        Ok(())
+    }
+
+    fn call(
+        &self,
+        plane: &Arc<DataPlane>,
+        bytes: &[u8],
+        _: Option<Duration>,
+    ) -> Result<PendingAnswer, CallError> {
+        let (answer, unhandled) = self.send(self.admit(plane, bytes)?, OVERHEAD + bytes.len());
+        let plane = plane.clone();
+        Ok(Box::pin(async move {
+            let answer = answer.await;
+            drop(unhandled);
+            encode(&plane, answer.map_err(|_| CallError::Interrupted)?)
+        }))
+    }
+}
+
+impl Drop for Unhandled {
+    fn drop(&mut self) {
+        self.backlog.fetch_sub(self.weight, Relaxed);
+    }
+}
+
+/// Encodes a message to a recipient or a group, or its answer.
+pub(crate) fn encode(plane: &Arc<DataPlane>, value: impl Value) -> Result<Bytes, CallError> {
+    let encoded = plane.encode("for a recipient", Format::Extended, &value);
+    let _ = caught(|| drop(value));
+    Ok(Bytes::copy_from_slice(&encoded?.0))
+}

@@ -1,0 +1,221 @@
+//! A bird that keeps recipients, and a plain actor that notes what it gets.
+
+use std::collections::{BTreeMap, HashSet};
+use std::ops::Range;
+use std::sync::{Arc, Mutex};
+
+use actix::prelude::*;
+use flock_actix::birds::{Bird, Hatching};
+use flock_actix::in_memory::{Migrate, SnapshotError};
+use flock_actix::testing::TestFlock;
+use flock_actix::{BirdRef, bird};
+use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
+
+use crate::common::waiting::eventually;
+use crate::common::*;
+
+/// A number, and padding. The answer is the number plus one.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "u64")]
+pub(super) struct Line(pub(super) u64, pub(super) String);
+
+pub(super) const fn line(number: u64) -> Line {
+    Line(number, String::new())
+}
+
+/// Makes a listener take no message until the sender is dropped.
+#[derive(Message)]
+#[rtype(result = "()")]
+struct Pause(oneshot::Receiver<()>);
+
+pub(super) struct Listener(Arc<Mutex<Vec<u64>>>);
+
+impl Actor for Listener {
+    type Context = Context<Self>;
+}
+
+impl Handler<Line> for Listener {
+    type Result = u64;
+    fn handle(&mut self, Line(number, _): Line, _: &mut Context<Self>) -> u64 {
+        self.0.lock().unwrap().push(number);
+        number + 1
+    }
+}
+
+impl Handler<Add> for Listener {
+    type Result = u64;
+    fn handle(&mut self, Add(number): Add, ctx: &mut Context<Self>) -> u64 {
+        self.handle(line(number), ctx)
+    }
+}
+
+impl Handler<Pause> for Listener {
+    type Result = ();
+    fn handle(&mut self, Pause(resume): Pause, ctx: &mut Context<Self>) {
+        ctx.wait(async { _ = resume.await }.into_actor(self));
+    }
+}
+
+impl Handler<Retire> for Listener {
+    type Result = ();
+    fn handle(&mut self, _: Retire, ctx: &mut Context<Self>) {
+        ctx.stop();
+    }
+}
+
+/// A running [`Listener`].
+pub(super) struct Session {
+    pub(super) address: Addr<Listener>,
+    heard: Arc<Mutex<Vec<u64>>>,
+}
+
+impl Session {
+    pub(super) fn start() -> Self {
+        let heard = Arc::<Mutex<_>>::default();
+        Self { address: Listener(heard.clone()).start(), heard }
+    }
+
+    pub(super) fn recipient(&self) -> Recipient<Line> {
+        self.address.clone().recipient()
+    }
+
+    pub(super) fn heard(&self) -> Vec<u64> {
+        self.heard.lock().unwrap().clone()
+    }
+
+    /// Waits for the last of these numbers, and checks that exactly these have come, in order.
+    pub(super) async fn hears(&self, numbers: Range<u64>) {
+        eventually(async || self.heard().contains(&(numbers.end - 1))).await;
+        assert_eq!(self.heard(), Vec::from_iter(numbers));
+    }
+
+    pub(super) fn pause(&self) -> oneshot::Sender<()> {
+        let (paused, resume) = oneshot::channel();
+        self.address.do_send(Pause(resume));
+        paused
+    }
+}
+
+#[derive(Clone, Default, MessageResponse, Serialize, Deserialize)]
+pub(super) struct Hub {
+    #[serde(with = "flock_actix::recipient")]
+    pub(super) rooms: BTreeMap<String, HashSet<Recipient<Line>>>,
+    #[serde(with = "flock_actix::recipient")]
+    pub(super) adder: Option<Recipient<Add>>,
+}
+
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "bool")]
+pub(super) struct Subscribe(#[serde(with = "flock_actix::recipient")] pub(super) Recipient<Line>);
+
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "bool")]
+pub(super) struct Unsubscribe(#[serde(with = "flock_actix::recipient")] pub(super) Recipient<Line>);
+
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+pub(super) struct SetAdder(#[serde(with = "flock_actix::recipient")] pub(super) Recipient<Add>);
+
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+pub(super) struct Publish(pub(super) Range<u64>);
+
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "Hub")]
+pub(super) struct Show;
+
+bird!(Hub as "hub", migrates { Subscribe, Unsubscribe, SetAdder, Publish, Show });
+
+impl Actor for Hub {
+    type Context = Context<Self>;
+}
+
+impl Bird for Hub {
+    type Args = ();
+    async fn hatch((): (), _: &Hatching) -> anyhow::Result<Self> {
+        Ok(Self::default())
+    }
+}
+
+impl Migrate for Hub {
+    type Snapshot = Self;
+    fn snapshot(&mut self) -> Self {
+        self.clone()
+    }
+
+    fn restore((): (), hub: Result<Self, SnapshotError>, _: &Hatching) -> anyhow::Result<Self> {
+        Ok(hub?)
+    }
+}
+
+impl Handler<Subscribe> for Hub {
+    type Result = bool;
+    fn handle(&mut self, Subscribe(session): Subscribe, _: &mut Context<Self>) -> bool {
+        self.rooms.entry("main".into()).or_default().insert(session)
+    }
+}
+
+impl Handler<Unsubscribe> for Hub {
+    type Result = bool;
+    fn handle(&mut self, Unsubscribe(session): Unsubscribe, _: &mut Context<Self>) -> bool {
+        self.rooms.values_mut().any(|room| room.remove(&session))
+    }
+}
+
+impl Handler<SetAdder> for Hub {
+    type Result = ();
+    fn handle(&mut self, SetAdder(adder): SetAdder, _: &mut Context<Self>) {
+        self.adder = Some(adder);
+    }
+}
+
+impl Handler<Publish> for Hub {
+    type Result = ();
+    fn handle(&mut self, Publish(numbers): Publish, _: &mut Context<Self>) {
+        for number in numbers {
+            self.rooms.values().flatten().for_each(|session| session.do_send(line(number)));
+        }
+    }
+}
+
+impl Handler<Show> for Hub {
+    type Result = Self;
+    fn handle(&mut self, _: Show, _: &mut Context<Self>) -> Self {
+        self.clone()
+    }
+}
+
+/// Three nests. A session of nest 0 has subscribed to a hub on nest 1.
+pub(super) struct Scene {
+    pub(super) flock: TestFlock,
+    pub(super) session: Session,
+    name: String,
+}
+
+impl Scene {
+    pub(super) async fn new() -> Self {
+        let flock = TestFlock::with(3, |nest| nest.species::<Hub>()).await;
+        let (name, _) = start_on::<Hub>(&flock, 1, || ()).await;
+        let scene = Self { flock, session: Session::start(), name };
+        assert_eq!(scene.hub(0).send(Subscribe(scene.session.recipient())).await, Ok(true));
+        scene
+    }
+
+    pub(super) fn hub(&self, nest: usize) -> BirdRef<Hub> {
+        self.flock.nest(nest).bird(&self.name).unwrap()
+    }
+
+    /// The hub's recipients, as this nest decodes them.
+    pub(super) async fn subscribers(&self, nest: usize) -> Vec<Recipient<Line>> {
+        let hub = self.hub(nest).send(Show).deadline(PATIENCE).await.unwrap();
+        hub.rooms.into_values().flatten().collect()
+    }
+
+    /// The session's recipient on this nest, after it has answered the number 0.
+    pub(super) async fn proxy(&self, nest: usize) -> Recipient<Line> {
+        let proxy = self.subscribers(nest).await.remove(0);
+        assert_eq!(in_time(proxy.send(line(0))).await, Ok(1));
+        proxy
+    }
+}
