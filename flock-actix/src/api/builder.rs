@@ -7,6 +7,7 @@
 //! - `seeds`: the addresses through which a nest finds its flock.
 //! - `settings`: settings from outside the program, and where each setting takes effect.
 //! - `store`: the store that keeps durable birds. `views`: the views that a nest keeps up.
+//! - `system`: the actix `System` that birds see.
 
 mod advertise;
 mod hosting;
@@ -16,6 +17,7 @@ pub(crate) mod listen;
 mod seeds;
 mod settings;
 mod store;
+mod system;
 mod views;
 
 use std::any::TypeId;
@@ -119,6 +121,7 @@ pub struct Builder {
     chosen: Settings,
     species: SpeciesTable,
     launchers: Launchers,
+    system: Option<actix::System>,
     job_kinds: JobKinds,
     views: Vec<fn() -> Definition>,
     /// What a check needs of each durable species.
@@ -165,6 +168,7 @@ impl Builder {
             },
             species: SpeciesTable::default(),
             launchers: Launchers::default(),
+            system: None,
             job_kinds: JobKinds::new(),
             views: Vec::new(),
             readers: Vec::new(),
@@ -553,6 +557,7 @@ impl Builder {
         let thread = self.chosen.nest.as_deref().unwrap_or(&self.flock);
         let threads = Threads::start(&self.host, thread, self.chosen.workers.unwrap_or(1)).await;
         let threads = Arc::new(threads.map_err(StartError::Thread)?);
+        self.system.iter().for_each(|system| threads.share(system));
         if let Some(store) = &store {
             let opened = threads.executors.at(None).spawn(store::open(store.clone()));
             opened.await.unwrap_or(Err(StartError::Closed))?;

@@ -259,6 +259,23 @@ impl Threads {
         self.workers.iter().filter_map(arbiter).collect()
     }
 
+    /// Makes `system` the current one wherever user code runs. The threads don't become its arbiters,
+    /// which would end with it, before the nest could leave.
+    pub(crate) fn share(&self, system: &System) {
+        for thread in self.workers.iter().chain([&self.data]) {
+            let system = system.clone();
+            let share = move || {
+                OWN_SYSTEM.set(Some(System::current().id()));
+                System::set_current(system);
+            };
+            match thread {
+                Worker::Arbiter(arbiter) => _ = arbiter.spawn_fn(share),
+                #[cfg(feature = "turmoil")]
+                Worker::Here => {}
+            }
+        }
+    }
+
     /// Runs a closure on the control thread and returns its result. The closure may start actors.
     pub(crate) async fn on_control<T: Send + 'static>(
         &self,
@@ -279,8 +296,10 @@ impl Threads {
     /// nests share one thread.
     pub(crate) fn are_here(&self) -> bool {
         match &self.control {
-            Control::Systems { control, birds } => System::try_current()
-                .is_some_and(|here| [control.id(), birds.id()].contains(&here.id())),
+            Control::Systems { control, birds } => OWN_SYSTEM
+                .get()
+                .or_else(|| Some(System::try_current()?.id()))
+                .is_some_and(|here| [control.id(), birds.id()].contains(&here)),
             #[cfg(feature = "turmoil")]
             Control::Simulated(_) => false,
         }
@@ -332,6 +351,8 @@ static NEXT_NUMBER: AtomicU32 = AtomicU32::new(1);
 
 thread_local! {
     static NUMBER: Cell<u32> = Cell::new(NEXT_NUMBER.fetch_add(1, Ordering::Relaxed));
+    /// The id of the `System` to which this thread belongs, if it shares another.
+    static OWN_SYSTEM: Cell<Option<usize>> = const { Cell::new(None) };
     /// This thread's nest (`Executors::number`) and worker index. Set only on workers that have
     /// their own data links.
     static WORKER: Cell<Option<(u64, u8)>> = const { Cell::new(None) };

@@ -2,7 +2,8 @@
 //!
 //! The control thread has a `System` of its own, in which no user code runs. All other threads
 //! belong to the birds' `System`, and so does every `Arbiter` that a bird starts. The first worker
-//! is that `System`'s main arbiter, so actix runs every `SystemService` there.
+//! is that `System`'s main arbiter, so actix runs every `SystemService` there, unless the
+//! program shares its own `System`.
 //!
 //! With a single `System`, a bird's `SystemService` could block the control thread. If a bird stops
 //! its `System` or `Arbiter`, the control thread shuts the nest down.
