@@ -122,7 +122,16 @@ use crate::delivery::ending::Ending;
 /// the bird. Messages sent to `ctx.address()` wait in actix's own mailbox, which is lost with the
 /// instance. Messages keep their order within each of the two queues, but not across them.
 ///
-/// `ctx.stop()` ends the bird for good, and its name becomes free.
+/// `ctx.set_mailbox_capacity` raises the bird's mailbox too, and never lowers it. Call it in `started`, so that
+/// a full mailbox also fits on the bird's next nest.
+///
+/// Before a move, a leave or a stop, the bird has [`drain_timeout`](crate::Builder::drain_timeout) for the
+/// messages to its `Addr` and those of `ctx.notify`. The nest reports the rest as
+/// [`Event::CallsInterrupted`](crate::Event::CallsInterrupted). Flock waits for their `AtomicResponse`s, but
+/// can't tell their other futures from timers and streams, which end unreported with the instance.
+///
+/// `ctx.stop()` ends the bird for good, and its name becomes free. So does the end of a stream from
+/// `ctx.add_stream`, by default. A [`supervised`](crate::bird!#supervised-actors) bird restarts instead.
 ///
 /// **Don't call another bird within an `AtomicResponse` if that bird may call back.** While such a
 /// response is pending, the bird handles no other message. If bird A calls bird B within an
@@ -139,8 +148,9 @@ use crate::delivery::ending::Ending;
 /// A future spawned by `actix::spawn` runs on the bird's own thread. Each nest has its own actix
 /// `System`, which all its birds share. Services from actix's registry (`SystemService`) run on the
 /// first thread of that `System`. Any `Arbiter` started by a bird stops when the nest shuts down.
+/// To share services with the program instead, see [`Builder::system`](crate::Builder::system).
 ///
-/// If a bird stops this `System` or its own thread's `Arbiter`, the whole nest shuts down at once,
+/// If a bird stops the nest's `System` or its own thread's `Arbiter`, the whole nest shuts down at once,
 /// as if the process had been killed. The nest logs an error, and the birds hatch on other nests.
 ///
 /// # Timers
@@ -475,6 +485,21 @@ pub enum Never {}
 /// bird!(Counter as "counter" { Add });
 /// # fn main() {}
 /// ```
+///
+/// # Supervised actors
+///
+/// `bird!(Subscriber as "subscriber", supervised {});` restarts an actor that has stopped itself, as actix's
+/// `Supervisor` does. It needs `impl Supervised`, and goes with all other words. The actor keeps its value, its
+/// `Addr` and its waiting messages. Its futures are dropped, and their calls fail with `Interrupted`. Then
+/// `restarting` runs, and `started` after a pause.
+///
+/// - The pause is 50 ms, and doubles with each stop within 30 s, up to 10 s. Stops never ground the bird. A panic
+///   is still a crash.
+/// - To end the bird, call [`Flock::stop`](crate::Flock::stop). It also moves and goes idle as usual.
+/// - If Flock ends it during a pause, `started` and `restarting` run once more, because actix gives no access to
+///   a stopped actor. If it stops again without any wait, it ends without `before_end` and a snapshot, which the
+///   nest reports.
+/// - A method of a durable bird still can't stop it within a transaction, or while it has jobs.
 #[macro_export]
 macro_rules! bird {
     (@name $m:ty, $name:literal) => { $name };
@@ -495,6 +520,10 @@ macro_rules! bird {
     };
     (@habit rehatches) => {
         const REHATCHES: bool = true;
+    };
+    (@habit supervised) => {
+        const RESTART: ::core::option::Option<$crate::__private::Restart<Self>> =
+            Some($crate::__private::actix::dev::ContextFut::restart);
     };
     (@habit fenced) => {
         const FENCED: bool = true;
@@ -527,6 +556,9 @@ macro_rules! bird {
                 $crate::bird!(@probe $b, ID_PREFIX);
             $($crate::bird!(@habit $habit);)*
             const IMPLEMENTS_MIGRATE: bool = $crate::bird!(@probe $b, IMPLEMENTS_MIGRATE);
+            const IMPLEMENTS_SUPERVISED: bool = $crate::bird!(@probe $b, IMPLEMENTS_SUPERVISED);
+            const TRY_CHIRP: fn(&$crate::__private::actix::Addr<Self>) -> bool =
+                |address| address.try_send($crate::Chirp).is_ok();
             const DEMAND: ::core::option::Option<$crate::__private::Demand> =
                 $crate::bird!(@probe $b, DEMAND);
             const NEEDS: $crate::store::Capabilities = $crate::bird!(@probe $b, NEEDS);

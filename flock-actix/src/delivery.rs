@@ -12,6 +12,7 @@
 //! - `receive`: handles the frames that arrive over links.
 //! - `bird_table`: the bird names that this nest knows.
 //! - `bird_entry`: the state for one name. `inbox`: the messages that wait for its bird.
+//! - `capacity`: raises a mailbox. `backlogs`: sends a raised mailbox after its bird.
 //! - `envelope`: a message on its way. `call_info`: its metadata. `boxed_call`: reuses its memory.
 //! - `decode`: binds the references in messages and answers to this nest.
 //! - `field_rules`: refuses values in which a field seems renamed, and tells which fields are dropped.
@@ -54,10 +55,12 @@
 //! - `missing_labels`: finds the labels that birds need and no nest has.
 
 mod ageing;
+mod backlogs;
 pub(crate) mod bird_entry;
 pub(crate) mod bird_table;
 pub(crate) mod boxed_call;
 pub(crate) mod call_info;
+mod capacity;
 pub(crate) mod checkpoint_requests;
 pub(crate) mod commands;
 mod deadlines;
@@ -107,6 +110,7 @@ use actix::Recipient;
 use flock_proto::{BirdName, Hlc, NestId, NestName, ReplyHead, SpeciesId, Time, View};
 
 use crate::delivery::ageing::Ageing;
+use crate::delivery::backlogs::Backlogs;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::bird_table::BirdTable;
 use crate::delivery::envelope::WaitingBytes;
@@ -164,6 +168,7 @@ pub(crate) struct DataPlane {
     pub(crate) whole: OnceLock<std::sync::Weak<dyn std::any::Any + Send + Sync>>,
     pending: PendingCalls,
     parked: Mutex<VecDeque<Parked>>,
+    pub(crate) backlogs: Backlogs,
     /// The total size of queued messages from other nests. Only large messages are counted.
     waiting_bytes: WaitingBytes,
     ageing: Ageing,
@@ -216,6 +221,7 @@ impl DataPlane {
             whole: OnceLock::new(),
             pending: PendingCalls::new(),
             parked: Mutex::default(),
+            backlogs: Backlogs::default(),
             waiting_bytes: WaitingBytes::default(),
             ageing: Ageing::new(),
             waiting: AtomicUsize::new(0),
@@ -298,6 +304,7 @@ impl DataPlane {
         let waits = |entry: &Arc<BirdEntry>| entry.with(|state| !state.inbox.is_empty());
         self.side.is_busy()
             || !lock(&self.parked).is_empty()
+            || !self.backlogs.is_empty()
             || self.table.entries().iter().any(waits)
     }
 

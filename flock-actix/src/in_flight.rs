@@ -135,6 +135,11 @@ impl InFlight {
         self.gentle.set(true);
     }
 
+    /// Takes [`Self::ended`] back, because a supervised actor starts again.
+    pub(crate) fn resumed(&self) {
+        self.gentle.set(false);
+    }
+
     /// Fails all calls in progress with `Interrupted`.
     pub(crate) fn cut(&self) {
         self.gentle.set(true);

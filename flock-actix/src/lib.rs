@@ -301,6 +301,7 @@ pub use crate::watching::{Counters, Event, Events, Health, Problem};
 pub mod __private {
     pub use crate::bird::expansion::*;
     pub use crate::bird::fields::Part;
+    pub use crate::bird::message_handler::Restart;
     pub use crate::bird::method::{Method, Returned, handle_with};
     pub use crate::bird::schedule::{DeclaredSchedule, HAS_CRON};
     pub use crate::bird::stored_part::{StoredField, StoredPart};

@@ -11,12 +11,13 @@
 //! - `hatch`: creates the actor from its arguments or from a snapshot of its state.
 //! - `instance`: runs the actor, and catches its panics.
 //! - `pump`: passes messages from the mailbox to the actor.
+//! - `supervised`: restarts an actor that has stopped itself. `pauses`: the waits in between.
 //! - `failures`: counts the birds that can't hatch.
 //! - `restart_limit`: limits restarts, and computes the delay before each.
 //! - `hatch_reports`: reports hatches to the nest's core, in groups.
 //! - `checkpointer`: takes the bird's checkpoints.
 //! - `idle_timer`: notices idle instances. `idle_save`: lets them save their state, and ends them.
-//! - `drain`: lets an ending instance finish its calls.
+//! - `drain`: lets an ending instance finish its calls. `own_messages`: and what it has sent itself.
 //! - `last_turn`: runs the hooks of an ending instance, and takes its snapshot.
 //! - `saving`: runs the future of a hook that saves.
 //! - `watchdog`: warns if code blocks a worker thread.
@@ -35,7 +36,10 @@ mod idle_timer;
 mod instance;
 mod instance_ends;
 mod last_turn;
+mod own_messages;
+mod pauses;
 mod pump;
 mod restart_limit;
 mod saving;
+mod supervised;
 pub(crate) mod watchdog;

@@ -100,6 +100,11 @@ impl<T: Migrate> Probe<T> {
     pub const IMPLEMENTS_MIGRATE: bool = true;
 }
 
+impl<T: actix::Supervised> Probe<T> {
+    /// The actor expects to be restarted.
+    pub const IMPLEMENTS_SUPERVISED: bool = true;
+}
+
 impl<T: ById> Probe<T> {
     /// What precedes the id in a bird's name.
     pub const ID_PREFIX: Option<&'static str> = Some(T::PREFIX);
@@ -154,6 +159,8 @@ pub trait Otherwise {
     const DEMAND: Option<Demand> = None;
     /// Without `Migrate`.
     const IMPLEMENTS_MIGRATE: bool = false;
+    /// Without `Supervised`.
+    const IMPLEMENTS_SUPERVISED: bool = false;
     /// Without `ById`.
     const ID_PREFIX: Option<&'static str> = None;
     /// For any message but `Done`.

@@ -44,6 +44,7 @@
 /// | `args = Type` | the arguments of a bird without an id |
 /// | `in_memory` | the species isn't durable, and needs no store |
 /// | `migrates`, `rehatches`, `fenced` | as in [`bird!`](crate::bird!) |
+/// | `supervised` | as in [`bird!`](crate::bird!#supervised-actors); `restarting` belongs in your `impl Supervised` |
 /// | `handlers(A, B as "b" alias "c")` | further messages, with hand-written handlers |
 ///
 /// | attribute | on | meaning |

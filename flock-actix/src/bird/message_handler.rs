@@ -69,6 +69,12 @@ pub trait SpeciesInfo: Actor<Context = Context<Self>> {
     const FENCED: bool = false;
     /// True if a bird hatches again whenever another instance of it may have run.
     const REHATCHES: bool = false;
+    /// Set if the species is `supervised`.
+    const RESTART: Option<Restart<Self>> = None;
+    /// Whether it implements actix's `Supervised`, which has no effect without that word.
+    const IMPLEMENTS_SUPERVISED: bool = false;
+    /// Sends a chirp with `try_send`, and returns whether the `Addr` has taken it.
+    const TRY_CHIRP: fn(&actix::Addr<Self>) -> bool = |_| false;
     /// True if a store keeps the birds of this species.
     const DURABLE: bool = false;
     /// What its birds need of the store, as far as that is known before they hatch.
@@ -84,6 +90,9 @@ pub trait SpeciesInfo: Actor<Context = Context<Self>> {
     /// The idle time, unless the nest sets another.
     const IDLE_AFTER: Option<std::time::Duration> = None;
 }
+
+/// What actix's `Supervisor` calls when its actor has stopped.
+pub type Restart<B> = fn(&mut actix::dev::ContextFut<B, Context<B>>) -> bool;
 
 /// One message that a species accepts, with the function that decodes and handles it.
 pub struct MessageHandler<B: Actor<Context = Context<B>>> {
@@ -465,6 +474,10 @@ pub(crate) fn typed<B: Hears<M>, M: Wire>(
 impl<B: Hears<M>, M: Wire> TypedMessage for Typed<B, M> {
     fn info(&self) -> &CallInfo {
         &self.info
+    }
+
+    fn info_mut(&mut self) -> &mut CallInfo {
+        &mut self.info
     }
 
     fn is_cancelled(&self) -> bool {

@@ -9,6 +9,7 @@ use flock_proto::{BirdName, EndWhy, Fence, MessageId, NestId, Time};
 use tokio::sync::Notify;
 
 use crate::delivery::DataPlane;
+use crate::delivery::capacity::Capacity;
 use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::delivery::commands::Command;
 use crate::delivery::envelope::Envelope;
@@ -115,6 +116,7 @@ pub(super) struct Rare {
     /// The row that the look-up has found, until the instance reads its own.
     looked_up: Option<Box<Row>>,
     withdrawals: u32,
+    pub(super) capacity: Capacity,
 }
 
 /// The state of the search for a bird in the store.
@@ -241,7 +243,7 @@ impl State {
         self.instance.is_none() || self.rare.as_ref().is_some_and(|rare| !rare.commands.is_empty())
     }
 
-    fn notify_of_room(&self) {
+    pub(super) fn notify_of_room(&self) {
         if let Some(room) = self.rare.as_ref().and_then(|rare| rare.room.as_ref()) {
             room.notify_waiters();
         }
@@ -379,11 +381,11 @@ impl BirdEntry {
 
     /// Appends a message to the mailbox. If the bird isn't on this nest or its mailbox is full, returns
     /// the message and the phase.
-    pub(crate) fn push(&self, envelope: Envelope) -> Result<(), (Envelope, BirdPhase)> {
+    pub(crate) fn push(&self, mut envelope: Envelope) -> Result<(), (Envelope, BirdPhase)> {
         let mut state = lock(&self.state);
         let is_away =
             matches!(state.phase, BirdPhase::Moved(_) | BirdPhase::Grounded(_) | BirdPhase::Gone);
-        if is_away || !state.inbox.has_room(&envelope, self.home.settings.inbox) {
+        if is_away || !state.admit(&mut envelope, &self.home) {
             return Err((envelope, state.phase.clone()));
         }
         state.inbox.push(envelope);
@@ -411,7 +413,7 @@ impl BirdEntry {
         state.handled = state.handled.wrapping_add(envelope.is_some().into());
         state.has_taken |= envelope.is_some();
         let others = !state.inbox.is_empty();
-        if envelope.is_some() && state.inbox.len() == self.home.settings.inbox.messages / 2 {
+        if envelope.is_some() && state.is_half_full(self.home.settings.inbox) {
             state.notify_of_room();
         }
         if envelope.is_none() || !others {
@@ -464,8 +466,7 @@ impl BirdEntry {
             return Some(envelope);
         }
         state.handled = state.handled.wrapping_sub(1);
-        let others = state.inbox.take();
-        [envelope].into_iter().chain(others).for_each(|envelope| state.inbox.push(envelope));
+        state.inbox.push_front(envelope);
         None
     }
 

@@ -55,6 +55,7 @@ impl DataPlane {
             self.pending.fail_sent_over(link, |_| false);
         }
         self.try_parked(now);
+        self.backlogs.send_more(self);
         self.notify_of_lost_replies(now);
         self.age(now);
         self.recipients.sweep(self, now);

@@ -94,6 +94,14 @@ impl DataPlane {
         }
         let parked = std::mem::take(&mut *lock(&self.parked));
         waiting.extend(parked.into_iter().map(|parked| parked.envelope));
+        let unsent = self.backlogs.take();
+        if !unsent.is_empty() {
+            tracing::warn!(
+                "{} messages couldn't follow their birds before this nest ended",
+                unsent.len()
+            );
+        }
+        waiting.extend(unsent);
         self.ageing.close();
         self.recipients.close();
         self.service.close(self);
@@ -131,6 +139,9 @@ impl DataPlane {
     ) {
         if let Some(error) = error {
             return self.losses.fail_all(waiting, &error);
+        }
+        if waiting.len() > self.settings.inbox.messages {
+            return self.backlogs.add(self, entry.name.clone(), waiting);
         }
         for envelope in waiting {
             self.dispatch_or_fail(entry.name.as_str(), envelope);

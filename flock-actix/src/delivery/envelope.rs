@@ -36,6 +36,7 @@ type Appended = Result<(), LinkError>;
 /// A type-erased message for a bird of any species.
 pub(crate) trait TypedMessage: Send {
     fn info(&self) -> &CallInfo;
+    fn info_mut(&mut self) -> &mut CallInfo;
     /// Whether the caller has stopped waiting, or the call has already completed.
     fn is_cancelled(&self) -> bool;
     /// Runs the bird's handler for this message. Fails the call instead if the bird has the wrong
@@ -65,6 +66,10 @@ pub(crate) struct Traced(pub(crate) Box<dyn TypedMessage>, pub(crate) Parent);
 impl TypedMessage for Traced {
     fn info(&self) -> &CallInfo {
         self.0.info()
+    }
+
+    fn info_mut(&mut self) -> &mut CallInfo {
+        self.0.info_mut()
     }
 
     fn is_cancelled(&self) -> bool {
@@ -113,6 +118,13 @@ impl Envelope {
         match self {
             Self::Typed(message) => message.info(),
             Self::Encoded(call) => &call.info,
+        }
+    }
+
+    pub(super) fn info_mut(&mut self) -> &mut CallInfo {
+        match self {
+            Self::Typed(message) => message.info_mut(),
+            Self::Encoded(call) => &mut call.info,
         }
     }
 
@@ -233,6 +245,20 @@ impl WaitingBytes {
         }
         let held = self.0.load(Ordering::Relaxed);
         held == 0 || held.saturating_add(length) <= limit
+    }
+
+    /// Counts even a small message, which the usual limit of a mailbox doesn't bound. Returns whether it fits.
+    pub(super) fn hold_small(&self, envelope: &mut Envelope, limit: usize) -> bool {
+        if let Envelope::Encoded(call) = envelope
+            && call.held.is_none()
+        {
+            let length = size_of::<EncodedCall>() + call.body.len();
+            let before = self.0.fetch_add(length, Ordering::Relaxed);
+            call.held = Some(Reservation { length, sum: self.0.clone() })
+                .filter(|_| before.saturating_add(length) <= limit);
+            return call.held.is_some();
+        }
+        true
     }
 
     /// Counts a message of this length until the returned value is dropped.

@@ -102,6 +102,14 @@ impl Inbox {
         }
     }
 
+    pub(super) fn push_front(&mut self, envelope: Envelope) {
+        if let Some(second) = self.first.replace(envelope) {
+            let rest = self.rest.get_or_insert_default();
+            rest.bytes += second.bytes();
+            rest.envelopes.push_front(second);
+        }
+    }
+
     pub(super) fn position(&self, pick: impl Fn(&Envelope) -> Pick) -> Option<usize> {
         let (at, pick) = self.iter().map(pick).enumerate().find(|(_, pick)| *pick != Pick::Skip)?;
         (pick == Pick::Take).then_some(at)

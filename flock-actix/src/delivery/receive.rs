@@ -22,7 +22,7 @@ use crate::transport::interface::{DataLink, DataSink};
 
 /// The memory limit for all queued messages from other nests, as a multiple of one mailbox's byte
 /// limit.
-const FULL_INBOXES: usize = 16;
+pub(super) const FULL_INBOXES: usize = 16;
 
 /// The links' handle to the data plane. Weak to avoid a cycle: the data plane owns the links.
 pub(crate) struct FrameReceiver(pub(crate) Weak<DataPlane>);

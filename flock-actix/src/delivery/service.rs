@@ -103,6 +103,24 @@ impl DataPlane {
         }
     }
 
+    /// Whether the peer confirms that it has read all that was sent over this link. Any answer to any call
+    /// would do, so this makes one that older nests know.
+    pub(crate) async fn confirm(self: &Arc<Self>, link: Arc<dyn DataLink>) -> bool {
+        link.drained().await;
+        let dest = link.peer();
+        let within = self.settings.leave_timeout;
+        let sent = self.call_over::<serde::de::IgnoredAny>(
+            Some(link),
+            dest,
+            LOAD,
+            &[],
+            within,
+            Self::decode,
+        );
+        let Ok(answer) = sent else { return false };
+        matches!(poll_fn(|cx| answer.poll(cx)).await, Ok(_) | Err(CallError::NotHeard))
+    }
+
     /// Sends a call at once. Without a link, it goes to this nest's own service.
     fn call_over<R: Send + 'static>(
         self: &Arc<Self>,

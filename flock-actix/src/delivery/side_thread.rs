@@ -29,7 +29,7 @@ impl SideThread {
         });
     }
 
-    pub(super) fn is_busy(&self) -> bool {
+    pub(crate) fn is_busy(&self) -> bool {
         Arc::strong_count(&self.unfinished) > 1
     }
 

@@ -70,7 +70,7 @@ pub(crate) struct Species {
     pub(crate) save_limit: SaveLimit,
     pub(crate) outage: Outage,
     /// How many times birds of this species were restarted on this nest, indexed by [`Restart`].
-    pub(crate) restarts: [AtomicU64; 4],
+    pub(crate) restarts: [AtomicU64; 5],
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,6 +89,8 @@ pub(crate) enum Restart {
     HatchFailed,
     NestLost,
     Revived,
+    /// A supervised actor has stopped itself, and starts again without a hatch.
+    Stopped,
 }
 
 pub(crate) fn shown(plane: &DataPlane, wire_name: &'static str) -> &'static str {

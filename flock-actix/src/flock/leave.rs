@@ -9,7 +9,7 @@
 //! 2. The core waits until the others have all that they need, or until `leave_timeout`. The
 //!    remaining birds then get up to a second to end.
 //! 3. The nest sends `Goodbye`. Its peers stop sending to it, but keep reading, so that it can
-//!    still forward the calls that reach it late.
+//!    still forward the calls that reach it late, and the rest of raised mailboxes.
 //! 4. It stops its threads once all peers have closed their connections, or after a second.
 
 use std::sync::{Arc, OnceLock};
@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use flock_proto::{Answer, BirdName, Input};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::durable::jobs::leave::CutOffAttempt;
 use crate::durable::jobs::limits::recorder;
@@ -101,6 +102,9 @@ impl NestParts {
     /// The threads keep running.
     async fn hand_over(&self) -> Result<Departure, RequestError> {
         tracing::info!("this nest is leaving the flock");
+        let began = Instant::now();
+        let lost_before = self.plane.losses.lost_casts();
+        let backlogs_before = self.plane.backlogs.finished();
         self.dismiss_unused_birds().await;
         if let Some(storage) = &self.storage {
             // The rest of the time is for the birds' calls, their last commits and their moves.
@@ -117,12 +121,21 @@ impl NestParts {
             // Not on the control thread, because a store may be a user's code.
             let _ = self.threads.executors.at(None).spawn(orphans::sign_off(storage)).await;
         }
+        let rest = self.plane.settings.leave_timeout.saturating_sub(began.elapsed());
+        let sent = self.hand_over_backlogs(backlogs_before);
+        if tokio::time::timeout(rest.max(CLOSING_TIMEOUT), sent).await != Ok(true) {
+            tracing::warn!("the messages in a raised mailbox may not all have followed their bird");
+        }
         if let Some(links) = self.links.upgrade() {
             let plane = self.plane.clone();
             links.wait_to_leave(CLOSING_TIMEOUT, move || plane.has_waiting_messages()).await;
         }
         self.close();
         self.withdraw().await;
+        let lost = self.plane.losses.lost_casts() - lost_before;
+        if lost > 0 {
+            tracing::warn!("at least {lost} casts were dropped while this nest left");
+        }
         let cut_off = self.storage.as_ref().map(|it| it.jobs.leave.cut_off()).unwrap_or_default();
         tracing::info!(
             left_behind = left_behind.len(),
@@ -131,6 +144,24 @@ impl NestParts {
              cut_off the unfinished attempts at jobs)"
         );
         Ok(Departure { left_behind, cut_off })
+    }
+
+    /// Returns whether the peers have read the raised mailboxes that this leave has sent. That can take
+    /// seconds, and closing a link discards what its buffers hold.
+    async fn hand_over_backlogs(&self, finished_before: usize) -> bool {
+        let plane = &self.plane;
+        while plane.side.is_busy() || !plane.backlogs.is_empty() {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        let mut is_confirmed = true;
+        if plane.backlogs.finished() > finished_before
+            && let Some(links) = self.links.upgrade()
+        {
+            for link in links.uncut_data_links() {
+                is_confirmed &= plane.confirm(link).await;
+            }
+        }
+        is_confirmed
     }
 
     /// Calls to the busy birds would otherwise wait until the nests have listed all the unused ones to each other.

@@ -252,6 +252,7 @@ fn birds(out: &mut Writer<'_>, plane: &DataPlane, census: &Census) -> fmt::Resul
             (Restart::HatchFailed, "hatch_failed"),
             (Restart::NestLost, "nest_lost"),
             (Restart::Revived, "revived"),
+            (Restart::Stopped, "stopped"),
         ] {
             restarts
                 .push(([species.shown_as, label], species.restarts[cause as usize].load(Relaxed)));

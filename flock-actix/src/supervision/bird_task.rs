@@ -405,7 +405,9 @@ impl Restarter {
         }
         self.merge_into(&instance);
         // The bird handles no message yet, because its phase isn't `Running`.
-        match instance.poll(cx) {
+        let polled = instance.poll(cx);
+        instance.raise_mailbox(self.entry());
+        match polled {
             Poll::Ready(Err(Fault::Panic(why))) if instance.has_overflowed() => {
                 Err(InstanceEnd::NotHatched(why))
             }
@@ -431,7 +433,7 @@ impl Restarter {
                 hatch_reports::flush();
             }
         }
-        if ended { Err(InstanceEnd::Itself) } else { Ok(instance) }
+        if ended { Err(self.on_own_end(&instance)) } else { Ok(instance) }
     }
 
     /// Polls a running instance. Ready when the instance has ended, or when the nest's core wants
@@ -448,8 +450,10 @@ impl Restarter {
         if self.blueprint.rehatches && instance.shared.in_flight().was_frozen(self.entry()) {
             return Poll::Ready(InstanceEnd::Outdated);
         }
-        instance.poll(cx).map(|ended| match ended {
-            Ok(()) => InstanceEnd::Itself,
+        let polled = instance.poll(cx);
+        instance.raise_mailbox(self.entry());
+        polled.map(|ended| match ended {
+            Ok(()) => self.on_own_end(instance),
             Err(fault) => fault.into(),
         })
     }

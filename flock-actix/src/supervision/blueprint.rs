@@ -21,6 +21,9 @@ pub(super) struct Blueprint {
     pub(super) is_durable: bool,
     /// Whether a bird hatches again whenever another instance of it may have run.
     pub(super) rehatches: bool,
+    pub(super) is_supervised: bool,
+    /// Whether the actor implements `Supervised`, but its species isn't `supervised`.
+    pub(super) lacks_supervisor: bool,
     /// Set if the species migrates.
     pub(super) standby: Option<Standby>,
     pub(super) actor_bytes: usize,
@@ -44,6 +47,8 @@ impl Blueprint {
             handlers: message_handler::of::<B>(),
             is_durable: B::DURABLE,
             rehatches: B::REHATCHES,
+            is_supervised: B::RESTART.is_some(),
+            lacks_supervisor: B::IMPLEMENTS_SUPERVISED && B::RESTART.is_none(),
             standby: match &B::MIGRATION {
                 Some(migration) => Some(migration.standby),
                 None => None,

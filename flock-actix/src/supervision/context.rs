@@ -1,5 +1,4 @@
-//! The only part of supervision that knows an actor's type. It hides the type behind [`ActorContext`] and
-//! [`AnyActor`].
+//! Hides an actor's type behind [`ActorContext`] and [`AnyActor`].
 //!
 //! A context is terminated before it is dropped. Otherwise actix would run `stopping()` and `stopped()` on
 //! an actor that has panicked, and a second panic there would abort the process.
@@ -9,7 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context as TaskContext, Poll};
 
-use actix::dev::ContextFut;
+use actix::dev::{AsyncContextParts, ContextFut};
 use actix::{ActorContext as _, ActorFuture, ActorState, AsyncContext, Context, ResponseFuture};
 use bytes::Bytes;
 use flock_proto::MessageId;
@@ -22,7 +21,9 @@ use crate::delivery::DataPlane;
 use crate::delivery::ending::Ending;
 use crate::delivery::envelope::Envelope;
 use crate::error::CallError;
+use crate::supervision::own_messages::{self, Progress};
 use crate::supervision::pump::Pump;
+use crate::supervision::supervised::Supervised;
 
 /// An actor in its actix context.
 pub(super) trait ActorContext {
@@ -32,13 +33,23 @@ pub(super) trait ActorContext {
     fn spawn(&mut self, pump: Pump, shared: Rc<Shared>);
     /// Makes the actor run this script and nothing else, as soon as no `AtomicResponse` is pending.
     fn run_alone(&mut self, script: Script, shared: Rc<Shared>);
+    /// Whether a supervised actor has stopped itself, and waits for its restart.
+    fn is_paused(&self) -> bool {
+        false
+    }
+    /// The capacity of actix's mailbox.
+    fn capacity(&mut self) -> usize;
+    fn progress(&mut self) -> Progress;
+    /// See [`own_messages::count`].
+    fn count_own_messages(&mut self) -> usize;
 }
 
 pub(super) fn new<B: Bird>(bird: B) -> Box<dyn ActorContext> {
-    Box::new(Typed(Context::new().into_future(bird)))
+    let actor = Typed(Context::new().into_future(bird));
+    if const { B::RESTART.is_some() } { Box::new(Supervised::new(actor)) } else { Box::new(actor) }
 }
 
-struct Typed<B: Bird>(ContextFut<B, Context<B>>);
+pub(super) struct Typed<B: Bird>(pub(super) ContextFut<B, Context<B>>);
 
 impl<B: Bird> ActorContext for Typed<B> {
     fn poll(&mut self, task: &mut TaskContext<'_>) -> Poll<()> {
@@ -60,6 +71,18 @@ impl<B: Bird> ActorContext for Typed<B> {
     fn run_alone(&mut self, script: Script, shared: Rc<Shared>) {
         self.0.ctx().wait(Scripted { script, shared });
     }
+
+    fn capacity(&mut self) -> usize {
+        self.0.ctx().parts().capacity()
+    }
+
+    fn progress(&mut self) -> Progress {
+        own_messages::progress(self.0.ctx())
+    }
+
+    fn count_own_messages(&mut self) -> usize {
+        own_messages::count(self.0.ctx())
+    }
 }
 
 impl<B: Bird> Drop for Typed<B> {
@@ -68,9 +91,9 @@ impl<B: Bird> Drop for Typed<B> {
     }
 }
 
-struct Pumping {
-    pump: Pump,
-    shared: Rc<Shared>,
+pub(super) struct Pumping {
+    pub(super) pump: Pump,
+    pub(super) shared: Rc<Shared>,
 }
 
 impl<B: Bird> ActorFuture<B> for Pumping {
@@ -88,9 +111,9 @@ impl<B: Bird> ActorFuture<B> for Pumping {
     }
 }
 
-struct Scripted {
-    script: Script,
-    shared: Rc<Shared>,
+pub(super) struct Scripted {
+    pub(super) script: Script,
+    pub(super) shared: Rc<Shared>,
 }
 
 impl<B: Bird> ActorFuture<B> for Scripted {

@@ -10,6 +10,9 @@
 //!    would keep it here for ever.
 //! 3. It takes no message.
 //!
+//! The actor's own messages get what is left of the first drain timeout. A moving bird goes on answering
+//! then, too, and the rounds repeat for those calls.
+//!
 //! No call outlives its instance, although a `ResponseFuture` needs no actor. It might write to a
 //! database, and report success, after the next instance has loaded from there.
 
@@ -25,8 +28,10 @@ use tokio::time::Instant;
 
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::commands::Commands;
+use crate::delivery::ending::Ending;
 use crate::in_flight::{Admits, InFlight};
 use crate::supervision::instance::{Ended, Instance};
+use crate::supervision::own_messages::{self, Progress};
 
 /// How long a moving bird takes no message before it goes on answering. Most calls finish by then, and
 /// the callers behind them notice little.
@@ -88,8 +93,8 @@ impl<'a> Drain<'a> {
 
     /// Waits for the calls in progress, and interrupts those that take too long. Returns the deadline
     /// of the last round, or how the instance has ended meanwhile.
-    pub(super) async fn run(mut self) -> Result<Instant, Ended> {
-        let drained = self.run_rounds().await;
+    pub(super) async fn run(mut self, why: Ending) -> Result<Instant, Ended> {
+        let drained = self.finish_work(why).await;
         self.in_flight.admits.set(Admits::Nothing);
         if drained.is_ok() && self.in_flight.calls() > 0 && !self.entry().home.is_closed() {
             let bird = self.entry().name.clone();
@@ -107,6 +112,71 @@ impl<'a> Drain<'a> {
             }
         }
         drained.map(|()| self.deadline)
+    }
+
+    async fn finish_work(&mut self, why: Ending) -> Result<(), Ended> {
+        let until = Instant::now() + self.entry().home.settings.drain_timeout;
+        let may_answer = self.may_answer;
+        self.run_rounds().await?;
+        if self.entry().home.is_closed() || self.in_flight.calls() > 0 {
+            return Ok(());
+        }
+        self.may_answer = may_answer;
+        let is_done = match why {
+            Ending::Move | Ending::Stop | Ending::Shutdown => {
+                self.finish_own_messages(until).await? == Waited::Finished
+            }
+            // Its state is saved already, or another instance may run.
+            Ending::Idle | Ending::NoQuorum | Ending::Superseded => {
+                !matches!(self.instance.progress(), Progress::Stuck | Progress::Busy)
+            }
+        };
+        if !is_done {
+            own_messages::report_busy(self.entry());
+        }
+        Ok(())
+    }
+
+    async fn finish_own_messages(&mut self, until: Instant) -> Result<Waited, Ended> {
+        let pause_ends = if self.may_answer { until.min(Instant::now() + PAUSE) } else { until };
+        let mut waited = self.wait_for_own(Admits::Nothing, pause_ends).await?;
+        if waited == Waited::OutOfTime && (pause_ends..until).contains(&Instant::now()) {
+            let entry = self.entry();
+            entry.home.nest.submit(Input::Lingers { name: entry.name.clone() });
+            self.wait_for_own(Admits::Everything, until).await?;
+            if self.in_flight.calls() > 0 {
+                self.run_rounds().await?;
+            }
+            waited = self.wait_for_own(Admits::Nothing, until).await?;
+        }
+        if waited == Waited::OutOfTime && self.instance.progress() == Progress::Busy {
+            // The last turn must wait for the message that the actor has just begun.
+            self.begin_round(waited);
+        }
+        Ok(waited)
+    }
+
+    /// Runs the instance until it has handled its own messages.
+    async fn wait_for_own(&mut self, admits: Admits, until: Instant) -> Result<Waited, Ended> {
+        let commands = self.commands;
+        self.in_flight.admits.set(admits);
+        let handled = poll_fn(|cx| {
+            // A new reason to end comes first, because it may forbid further answers.
+            if commands.poll_next_ending(cx).is_ready() {
+                self.in_flight.admits.set(Admits::Nothing);
+            }
+            own_messages::poll_handled(self.instance, cx)
+        });
+        let has_rival = poll_fn(|cx| match commands.poll_next_ending(cx) {
+            Poll::Ready(Ending::NoQuorum | Ending::Superseded) => Poll::Ready(()),
+            _ => Poll::Pending,
+        });
+        tokio::select! {
+            biased;
+            handled = handled => handled.map(|()| Waited::Finished),
+            () = has_rival => Ok(Waited::Hurried),
+            () = commands.entry.home.shutdown.out_of_time(until) => Ok(Waited::OutOfTime),
+        }
     }
 
     async fn run_rounds(&mut self) -> Result<(), Ended> {

@@ -98,6 +98,24 @@ impl IdleTimer {
         self.turn.is_some() && self.poll_turn(actor, entry, shared, task)
     }
 
+    /// Ends a supervised bird that is idle. One that always stops while it connects never gets to
+    /// [`Self::poll`]. It saves in its last turn instead.
+    pub(super) fn on_pause(
+        &mut self,
+        entry: &BirdEntry,
+        shared: &Shared,
+        task: &mut TaskContext<'_>,
+    ) {
+        // Other birds would wait for a turn that this one can't take.
+        self.turn = None;
+        if !self.stays_awake && self.sleep.as_ref().is_none_or(|sleep| sleep.is_elapsed()) {
+            self.tick(entry, task);
+        }
+        if self.is_idle(entry, shared) {
+            entry.end_idle();
+        }
+    }
+
     fn tick(&mut self, entry: &BirdEntry, task: &mut TaskContext<'_>) {
         if entry.take_touch() {
             self.touch();

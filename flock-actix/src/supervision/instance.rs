@@ -7,12 +7,14 @@ use std::task::{Context, Poll};
 use crate::bird::any_actor::{Polled, Script};
 use crate::bird::handlers::Handlers;
 use crate::bird::shared::Shared;
+use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::orders::InstanceEnd;
 use crate::durable::door::{Engine, Halted};
 use crate::runtime::activity::{self, RunningBird};
 use crate::runtime::panics::{caught, explained};
 use crate::supervision::blueprint::NewActor;
 use crate::supervision::context::ActorContext;
+use crate::supervision::own_messages::Progress;
 use crate::supervision::pump::Pump;
 
 /// How an instance ended: `Ok` if the actor stopped itself.
@@ -108,6 +110,27 @@ impl Instance {
         if let Some(context) = &mut self.actor.context {
             context.run_alone(script, self.shared.clone());
         }
+    }
+
+    /// Passes on what the actor has set with `set_mailbox_capacity`.
+    #[inline]
+    pub(super) fn raise_mailbox(&mut self, entry: &BirdEntry) {
+        if let Some(context) = &mut self.actor.context {
+            entry.raise_mailbox(context.capacity());
+        }
+    }
+
+    pub(super) fn is_paused(&self) -> bool {
+        self.actor.context.as_ref().is_some_and(|context| context.is_paused())
+    }
+
+    pub(super) fn progress(&mut self) -> Progress {
+        self.actor.context.as_mut().map_or(Progress::Stopped, |context| context.progress())
+    }
+
+    /// Counts the messages that wait at the actor's `Addr`. Only [`Self::stop`] may follow.
+    pub(super) fn count_own_messages(&mut self) -> usize {
+        self.actor.context.as_mut().map_or(0, |context| context.count_own_messages())
     }
 
     /// Stops the actor, even if its `stopping()` refuses. Returns the fault if it panics there.

@@ -8,7 +8,7 @@
 //! An orderly end has these steps:
 //!
 //! 1. `will_end` runs (`last_turn`).
-//! 2. The calls in progress finish (`drain`).
+//! 2. The calls in progress finish, and then the actor's own messages (`drain`).
 //! 3. `before_end` runs, and the snapshot is taken (`last_turn`).
 //! 4. The actor's `stopping` and `stopped` run.
 //! 5. A durable bird waits for its last commit.
@@ -31,6 +31,7 @@ use crate::delivery::bird_entry::BirdPhase;
 use crate::delivery::ending::Ending;
 use crate::delivery::orders::InstanceEnd;
 use crate::delivery::species::Restart;
+use crate::durable::door::Engine;
 use crate::durable::life::stored_bird::StoredBird;
 use crate::error::amounts::check_size;
 use crate::feeds::Feeds;
@@ -42,6 +43,7 @@ use crate::supervision::failures::Failures;
 use crate::supervision::hatch_reports;
 use crate::supervision::instance::{Ended, Fault, Instance};
 use crate::supervision::last_turn::LastTurn;
+use crate::supervision::own_messages;
 
 /// The error message of a failed hatch is truncated to this many bytes.
 const MAX_REASON: usize = 1000;
@@ -104,6 +106,20 @@ impl Restarter {
         let crashes = log.map(|log| log.ages(now)).unwrap_or_default();
         self.plane().instances().instance_ended(self.entry(), self.commands.fence(), end, crashes);
         true
+    }
+
+    /// Warns if the actor that has stopped itself expects a `Supervisor`.
+    #[cold]
+    pub(super) fn on_own_end(&self, instance: &Instance) -> InstanceEnd {
+        if self.blueprint.lacks_supervisor && !instance.engine().is_some_and(Engine::is_deleted) {
+            tracing::warn!(
+                "{} stopped itself and is gone, although it implements `Supervised`; to restart it, add \
+                 `supervised` to `#[species]`, or declare it with `bird!(… as \"{}\", supervised {{ … }})`",
+                self.name(),
+                self.blueprint.handlers.shown_as
+            );
+        }
+        InstanceEnd::Itself
     }
 
     /// Whether this instance runs only because its nest keeps birds awake, and its name may leave the registry.
@@ -216,9 +232,14 @@ impl Restarter {
             // The bird was about to move, but stopped itself first. So there is nothing left to
             // move.
             // The stop of a stored bird counts only once it is committed, so its next nest decides.
-            Some(Ok(())) if would_go_on && !is_stored => return InstanceEnd::Itself,
+            Some(Ok(())) if would_go_on && !is_stored && !self.blueprint.is_supervised => {
+                return self.on_own_end(&instance);
+            }
             Some(ended) => ended.err(),
-            None => instance.stop().await,
+            None => {
+                own_messages::report_rest(&mut instance, self.entry());
+                instance.stop().await
+            }
         };
         if let Some(Fault::Panic(reason)) = fault {
             self.record_crash(reason);
@@ -247,16 +268,19 @@ impl Restarter {
             InstanceEnd::Idle => (Ending::Idle, None),
             _ => (Ending::Superseded, None),
         };
-        // An idle bird has saved already. A nest that is dropped ends its birds as a kill would.
-        if why == Ending::Idle || self.plane().is_closed() {
-            return (Drain::new(instance, &self.commands, None).run().await.err(), None);
+        // An idle bird has saved already, unless it waits for its restart. A nest that is dropped ends its
+        // birds as a kill would.
+        if (why == Ending::Idle && !instance.is_paused()) || self.plane().is_closed() {
+            return (Drain::new(instance, &self.commands, None).run(why).await.err(), None);
         }
-        let continues =
-            !matches!(end, InstanceEnd::Stopped(EndWhy::Stopped | EndWhy::LeftBehind, _));
+        let continues = !matches!(
+            end,
+            InstanceEnd::Stopped(EndWhy::Stopped | EndWhy::LeftBehind, _) | InstanceEnd::Idle
+        );
         let why = if self.skips_move() { Ending::Idle } else { why };
         let why = self.latest_ending(instance, why).await;
         let turn = LastTurn::announce(instance, self.entry().clone(), why);
-        let ended = match Drain::new(instance, &self.commands, suspension).run().await {
+        let ended = match Drain::new(instance, &self.commands, suspension).run(why).await {
             Ok(_) if self.plane().is_closed() => return (None, None),
             Ok(deadline) => {
                 let why = self.latest_ending(instance, why).await;

@@ -82,6 +82,14 @@ impl Pump {
         }
     }
 
+    /// Call this when a supervised actor has stopped itself. The pump isn't polled until it runs again.
+    pub(super) fn on_pause(&mut self, shared: &Shared, task: &mut Context<'_>) {
+        self.may_have_waited = true;
+        if let Some(idle) = &mut self.idle {
+            idle.on_pause(&self.entry, shared, task);
+        }
+    }
+
     /// Lets the engine of a durable bird decide when the messages get their turn.
     fn drive(
         &mut self,

@@ -75,7 +75,6 @@ impl interface::Links for Links {
 
 impl Links {
     /// The data links that this nest has dialled, apart from those that a test has cut.
-    #[cfg(feature = "testing")]
     pub(crate) fn uncut_data_links(&self) -> Vec<Arc<dyn DataLink>> {
         let outgoing = self.outgoing.load();
         let uncut = outgoing.all().filter(|link| !self.partition.is_cut(link.peer.name.as_str()));

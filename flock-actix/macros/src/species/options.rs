@@ -92,7 +92,7 @@ impl SpeciesOptions {
             "prefix" => set_once(&mut self.prefix, option.value()?.parse()?, word)?,
             "formerly" => self.former_names.push(read_name(option.value()?)?),
             "in_memory" => set_once(&mut self.in_memory, (), word)?,
-            "migrates" | "rehatches" | "fenced" => self.habits.push(word.clone()),
+            "migrates" | "rehatches" | "fenced" | "supervised" => self.habits.push(word.clone()),
             "handlers" => self.handlers.extend(read_list(option.input)?),
             "jobs" => self.jobs.extend(read_list(option.input)?),
             "durable" => {
@@ -101,7 +101,8 @@ impl SpeciesOptions {
             _ => refuse(
                 word,
                 "unknown option; use `id = Type`, `prefix = \"…\"`, `args = Type`, `handlers(…)`, \
-                 `jobs(…)`, `formerly = \"…\"`, `in_memory`, `migrates`, `rehatches` or `fenced`",
+                 `jobs(…)`, `formerly = \"…\"`, `in_memory`, `migrates`, `rehatches`, `fenced` or \
+                 `supervised`",
             )?,
         }
         Ok(())
@@ -109,7 +110,8 @@ impl SpeciesOptions {
 
     fn check(&mut self) -> Result<()> {
         if self.is_durable()
-            && let Some(at) = self.habits.iter().position(|it| it != "fenced")
+            && let Some(at) =
+                self.habits.iter().position(|habit| habit == "migrates" || habit == "rehatches")
         {
             let habit = self.habits.remove(at);
             let remedy = format!("remove `{habit}`, or add `in_memory`");

@@ -1,0 +1,76 @@
+//! Sends a raised mailbox after its bird, as fast as the link takes it. All at once, the messages
+//! would overflow the link's buffer.
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+
+use flock_proto::BirdName;
+
+use crate::delivery::DataPlane;
+use crate::delivery::envelope::Envelope;
+use crate::delivery::send::{Full, NoRoom};
+use crate::error::CallError;
+use crate::runtime::lock;
+
+#[derive(Default)]
+pub(crate) struct Backlogs {
+    waiting: Mutex<Vec<Backlog>>,
+    begun: AtomicUsize,
+    finished: AtomicUsize,
+}
+
+struct Backlog {
+    bird: BirdName,
+    messages: VecDeque<Envelope>,
+}
+
+impl Backlogs {
+    pub(super) fn add(&self, plane: &Arc<DataPlane>, bird: BirdName, messages: Vec<Envelope>) {
+        self.begun.fetch_add(1, Ordering::Relaxed);
+        self.send(plane, Backlog { bird, messages: messages.into() });
+    }
+
+    pub(super) fn send_more(&self, plane: &Arc<DataPlane>) {
+        let waiting = std::mem::take(&mut *lock(&self.waiting));
+        waiting.into_iter().for_each(|backlog| self.send(plane, backlog));
+    }
+
+    fn send(&self, plane: &Arc<DataPlane>, mut backlog: Backlog) {
+        let hash = backlog.bird.hash64();
+        let now = plane.now();
+        while let Some(envelope) = backlog.messages.pop_front() {
+            if envelope.is_over(now) {
+                plane.losses.fail(envelope, CallError::TimedOut);
+                continue;
+            }
+            match plane.dispatch(backlog.bird.as_str(), hash, envelope) {
+                Ok(()) => {}
+                Err(NoRoom { envelope, full: Full::Inbox(_) }) => plane.losses.lose(envelope),
+                Err(NoRoom { envelope, .. }) => {
+                    backlog.messages.push_front(envelope);
+                    let mut waiting = lock(&self.waiting);
+                    // Nothing would take it out again. On a closed nest, `dispatch` fails the rest.
+                    if !plane.is_closed() {
+                        return waiting.push(backlog);
+                    }
+                }
+            }
+        }
+        self.finished.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// How many mailboxes this nest has handed to its links.
+    pub(crate) fn finished(&self) -> usize {
+        self.finished.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.finished() == self.begun.load(Ordering::Relaxed)
+    }
+
+    /// Removes all messages, because the nest has closed.
+    pub(super) fn take(&self) -> Vec<Envelope> {
+        lock(&self.waiting).drain(..).flat_map(|backlog| backlog.messages).collect()
+    }
+}
