@@ -131,6 +131,18 @@ async fn a_full_mailbox_follows_its_bird() {
     assert!(!log.lines_of_this_thread().iter().any(|line| line.contains("raised mailbox")));
 }
 
+/// The peer dials the leaver again, because that is its seed, and gets no heartbeats from it.
+#[simulated::test(virtual_only)]
+#[ignore = "long: sends 400 MB"]
+async fn a_mailbox_follows_its_bird_even_if_that_takes_seconds() {
+    let flock = TestFlock::with(2, |nest| nest.species::<Index>().inbox_bytes(1 << 30)).await;
+    let (name, bird) = start_on::<Index>(&flock, 0, || 5000).await;
+    bird.send(Load(100)).await.unwrap();
+    burst(&bird, 80_000);
+    flock.nest(0).leave().await.unwrap();
+    assert_eq!(count(&flock.nest(1).bird(&name).unwrap()).await, 5000);
+}
+
 #[simulated::test(virtual_only)]
 async fn small_casts_in_a_raised_mailbox_count_towards_the_bytes_of_the_nest() {
     let flock = TestFlock::with(2, |nest| nest.species::<Index>().inbox_bytes(10_000)).await;

@@ -150,16 +150,21 @@ impl NestParts {
     /// seconds, and closing a link discards what its buffers hold.
     async fn hand_over_backlogs(&self, finished_before: usize) -> bool {
         let plane = &self.plane;
+        let Some(links) = self.links.upgrade() else { return true };
+        let has_any = || !plane.backlogs.is_empty() || plane.backlogs.finished() > finished_before;
+        while plane.side.is_busy() && !has_any() {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        if !has_any() {
+            return true;
+        }
+        links.keep_only_data_links();
         while plane.side.is_busy() || !plane.backlogs.is_empty() {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         let mut is_confirmed = true;
-        if plane.backlogs.finished() > finished_before
-            && let Some(links) = self.links.upgrade()
-        {
-            for link in links.uncut_data_links() {
-                is_confirmed &= plane.confirm(link).await;
-            }
+        for link in links.uncut_data_links() {
+            is_confirmed &= plane.confirm(link).await;
         }
         is_confirmed
     }

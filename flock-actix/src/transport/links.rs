@@ -68,6 +68,7 @@ pub(super) struct OpenLinks {
     /// new link would break when the peer exits, and its pending calls would fail even if the peer
     /// had already forwarded them to other nests.
     pub(super) departed: SortedSet<NestId>,
+    refuses_control: bool,
     /// Addresses at which this nest was refused because of its clock. Each address is reported
     /// once.
     pub(super) refused_for_clock: BTreeSet<String>,
@@ -169,6 +170,17 @@ impl Links {
             lock(&self.open).others.push(link.clone());
             self.drain(link);
         }
+    }
+
+    /// Closes the control links of a nest that has left, and opens no new one. A peer that has dialled it
+    /// again would miss the heartbeats, and close the data links, too.
+    pub(crate) fn keep_only_data_links(&self) {
+        let mut open = lock(&self.open);
+        open.refuses_control = true;
+        let control: Vec<_> = std::mem::take(&mut open.control).into_values().collect();
+        open.others.extend(control.iter().cloned());
+        drop(open);
+        control.into_iter().for_each(|link| self.drain(link));
     }
 
     /// Closes all links for good, and stops accepting connections.
@@ -300,7 +312,7 @@ impl Links {
                 && self.now().since(old.opened) < self.config.handshake
                 && old.dialled == (me < peer.id)
         });
-        if open.closed {
+        if open.closed || open.refuses_control {
             return;
         }
         if stays {
