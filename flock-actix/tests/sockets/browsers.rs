@@ -131,13 +131,23 @@ fn the_client_learns_why_its_handler_refuses_it_and_keeps_whispers_and_errors_ap
 
 #[test]
 #[ignore = "needs nginx and a browser"]
-fn the_released_client_works_with_the_current_servers_across_a_deploy() {
+fn the_client_of_version_0_1_5_works_with_the_current_servers_across_a_deploy() {
+    use_released_client("0.1.5");
+}
+
+#[test]
+#[ignore = "needs nginx and a browser"]
+fn the_client_of_version_0_1_6_works_with_the_current_servers_across_a_deploy() {
+    use_released_client("0.1.6");
+}
+
+fn use_released_client(version: &str) {
     let Some(mut site) = Site::start() else { return };
-    let ada = site.visit("sockets-released", Some("ada"));
-    ada.open("/released");
+    let ada = site.visit(&format!("sockets-{version}"), Some("ada"));
+    ada.open(&format!("/{version}"));
     ada.browser.wait_for("#people", "ada");
-    let is_released = "return room instanceof (await import('/released.js')).Socket";
-    assert_eq!(ada.run(is_released), true);
+    let is_released = format!("return room instanceof (await import('/{version}.js')).Socket");
+    assert_eq!(ada.run(&is_released), true);
 
     ada.begin_to_write();
     ada.goes_on();
@@ -153,7 +163,7 @@ fn the_released_client_works_with_the_current_servers_across_a_deploy() {
     ada.browser.wait_for("#title", "Renamed");
     assert_eq!(ada.run("return room.send({ nonsense: 1 }).catch((it) => it.status)"), 400);
     let position = ada.run(
-        "const { connect } = await import('/released.js');
+        "const { connect } = await import(`${location.pathname}.js`);
          return new Promise((done) => {
              const other = connect('/rooms/7', { last: 1, onItem: (_, position) => done(position) });
              setInterval(() => other.signal({ x: 3, y: 4 }), 100);
@@ -229,6 +239,6 @@ fn behind_a_proxy_that_replaces_the_host_both_clients_name_that_cause_and_the_cu
     let ada = site.visit("sockets-host", Some("ada"));
     let cause = "the page comes from another origin, or a proxy has replaced the header Host";
     ada.browser.wait_for("#status", &format!("ended: {cause}"));
-    ada.open("/released");
+    ada.open("/0.1.5");
     ada.browser.wait_for("#status", &format!("reconnecting: {cause}"));
 }

@@ -1,5 +1,5 @@
-//! Version 1 of the protocol, as version 0.1.5 has released it. A browser may keep its client for a long time, so
-//! don't change or remove a frame here. `browsers` runs the released client itself.
+//! Version 1 of the protocol, as versions 0.1.5 and 0.1.6 have released it. A browser may keep its client for a long
+//! time, so don't change or remove a frame here. `browsers` runs the released clients themselves.
 
 use futures_util::{SinkExt as _, StreamExt as _};
 use serde_json::{Value, json};
@@ -143,4 +143,37 @@ async fn sockets_end_with_their_released_codes() {
 
     bench.flock.nest(1).end_streams();
     is_closed(&mut open(socket(&desk, "ada")).await, 1012).await;
+}
+
+#[simulated::test]
+async fn owners_have_their_released_frames_and_tags() {
+    const TAG: &str = "ccdc81b860a9200a406bf4e6aa95d96d60670fbb28c1fcb74460faa296c640c8";
+    let bench = Bench::new(1).await;
+    let desk = bench.desk(0);
+    let first = json!({ "hello": { "version": 1, "owner": { "salt": "pepper" } } });
+    let later = json!({ "hello": { "version": 1, "owner": { "salt": "pepper", "tag": TAG } } });
+    for hello in [&first, &later] {
+        let mut ada = open(socket(&desk, "ada")).await;
+        talk(&mut ada, &format!("> {hello}\n< {}", json!({ "owner": TAG }))).await;
+    }
+    let mut bob = open(socket(&desk, "bob")).await;
+    talk(&mut bob, &format!("> {later}")).await;
+    is_closed(&mut bob, 4409).await;
+}
+
+#[simulated::test]
+async fn parts_have_their_released_frames() {
+    let bench = Bench::new(1).await;
+    let desk = bench.desk(0);
+    let long = "a".repeat(70_000);
+    desk.add(long.clone()).await.unwrap();
+    let mut ada = open(socket(&desk, "ada")).await;
+    talk(&mut ada, r#"> {"hello": {"version": 1, "parts": true}}"#).await;
+    let mut joined = String::new();
+    for is_last in [false, true] {
+        let part = json!({ "part": { "text": "*", "last": is_last } });
+        joined += talk(&mut ada, &format!("< {part}")).await["part"]["text"].as_str().unwrap();
+    }
+    let start = json!({ "start": { "snapshot": [long], "present": {} } });
+    assert_eq!(serde_json::from_str::<Value>(&joined).unwrap(), start);
 }

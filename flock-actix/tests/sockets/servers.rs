@@ -38,20 +38,28 @@ macro_rules! page {
 
 const PAGE: &str = page!("");
 
-/// The same page with the client of version 0.1.5.
-const RELEASED_PAGE: &str =
-    page!(r#"<script type=importmap>{"imports": {"/flock.js": "/released.js"}}</script>"#);
+/// The same page with the clients of released versions.
+const PAGE_OF_0_1_5: &str =
+    page!(r#"<script type=importmap>{"imports": {"/flock.js": "/0.1.5.js"}}</script>"#);
+const PAGE_OF_0_1_6: &str =
+    page!(r#"<script type=importmap>{"imports": {"/flock.js": "/0.1.6.js"}}</script>"#);
 
 /// The path, the type and the content of each file.
-const FILES: [(&str, &str, &str); 5] = [
+const FILES: [(&str, &str, &str); 7] = [
     ("/", "text/html", PAGE),
     ("/page.js", "text/javascript", include_str!("guide/page.js")),
     ("/empty", "text/html", "<!doctype html>"),
-    ("/released", "text/html", RELEASED_PAGE),
+    ("/0.1.5", "text/html", PAGE_OF_0_1_5),
     (
-        "/released.js",
+        "/0.1.5.js",
         "text/javascript",
         include_str!("../../../tests/compatibility/released/client-0.1.5.js"),
+    ),
+    ("/0.1.6", "text/html", PAGE_OF_0_1_6),
+    (
+        "/0.1.6.js",
+        "text/javascript",
+        include_str!("../../../tests/compatibility/released/client-0.1.6.js"),
     ),
 ];
 

@@ -15,7 +15,7 @@ use crate::waiting::eventually;
 use crate::wallets::{Entry, with_view};
 
 /// Each release that has a store, with its archive, and its files in the order in which its nests run them.
-const RELEASES: [(&str, &str, &[&str]); 4] = [
+const RELEASES: [(&str, &str, &[&str]); 5] = [
     ("0.1.2", "fded7f6c", &["", "-2"]),
     ("0.1.3", "349623b9", &["", "-2", "-3", "-batches", "-copies", "-views"]),
     (
@@ -34,26 +34,25 @@ const RELEASES: [(&str, &str, &[&str]); 4] = [
             "-witnesses",
         ],
     ),
-    (
-        "0.1.5",
-        "bf2e2ce7",
-        &[
-            "01-birds",
-            "02-maps",
-            "03-named-maps",
-            "04-batches",
-            "05-copies",
-            "06-views",
-            "07-witnesses",
-            "08-logs",
-            "09-wakes",
-            "10-inbox",
-            "11-taken-rows",
-            "12-calls",
-            "13-writes",
-            "14-groups",
-        ],
-    ),
+    ("0.1.5", "bf2e2ce7", MIGRATIONS_OF_0_1_5),
+    ("0.1.6", "73cba05d", MIGRATIONS_OF_0_1_5),
+];
+
+const MIGRATIONS_OF_0_1_5: &[&str] = &[
+    "01-birds",
+    "02-maps",
+    "03-named-maps",
+    "04-batches",
+    "05-copies",
+    "06-views",
+    "07-witnesses",
+    "08-logs",
+    "09-wakes",
+    "10-inbox",
+    "11-taken-rows",
+    "12-calls",
+    "13-writes",
+    "14-groups",
 ];
 
 /// What the nests of version 0.1.4 run beside their files.

@@ -16,6 +16,7 @@
 //! - `v0_1_3`: what version 0.1.3 has added, including the macros, `ViewStore` and the views in SQL.
 //! - `v0_1_4`: what version 0.1.4 has added, including limits, logs, the inbox and `InboxStore`.
 //! - `v0_1_5`: what version 0.1.5 has added, including transactions and sockets.
+//! - `v0_1_6`: what version 0.1.6 has added, including tables, claims and expected users.
 //!
 //! An assignment to a function pointer (`let _: fn(&Flock) -> &str = Flock::name;`) checks the
 //! exact signature. A `match` names all fields of a variant, because an additional field would
@@ -76,9 +77,10 @@ mod v0_1_2;
 mod v0_1_3;
 mod v0_1_4;
 mod v0_1_5;
+mod v0_1_6;
 mod works;
 
-// The bank's transfer knows it by this path.
+// The bank's transfer and sale know it by this path.
 #[cfg(all(feature = "http", feature = "stores", feature = "testing"))]
 use v0_1_2::examples::bank as account;
 

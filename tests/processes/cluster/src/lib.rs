@@ -34,7 +34,7 @@ mod deployment;
 pub mod heap;
 #[cfg(feature = "since-0-1-2")]
 pub mod journal_bird;
-#[cfg(all(feature = "since-0-1-3", feature = "unreleased"))]
+#[cfg(feature = "since-0-1-6")]
 mod journal_columns;
 #[cfg(feature = "since-0-1-3")]
 mod journal_jobs;

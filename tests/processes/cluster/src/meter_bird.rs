@@ -123,6 +123,13 @@ async fn execute(flock: &Flock, id: u32, command: MeterCommand) -> anyhow::Resul
         MeterCommand::Serve => json!(crate::meter_sockets::serve(flock)),
         #[cfg(not(feature = "since-0-1-5"))]
         MeterCommand::Share { .. } | MeterCommand::Serve => anyhow::bail!("not in this release"),
+        #[cfg(feature = "since-0-1-6")]
+        MeterCommand::Claim { key, old, new } => {
+            let transaction = bird.transaction("claim", key, &(old, new)).deadline(PATIENCE);
+            json!(transaction.run(async |tx| tx.change_claim("serial", old, new, id).await).await??)
+        }
+        #[cfg(not(feature = "since-0-1-6"))]
+        MeterCommand::Claim { .. } => anyhow::bail!("not in this release"),
         MeterCommand::Trim(before) => json!(bird.trim(before).deadline(PATIENCE).await?),
         MeterCommand::Work => json!(bird.work().deadline(PATIENCE).await??),
         MeterCommand::Read => json!(Metered {
@@ -137,7 +144,7 @@ async fn execute(flock: &Flock, id: u32, command: MeterCommand) -> anyhow::Resul
 #[cfg(feature = "since-0-1-5")]
 async fn share([home, other]: [BirdRef<MeterBird>; 2], reading: i64) -> anyhow::Result<Shared> {
     let transaction = home.transaction("read meters", reading.to_string(), &()).deadline(PATIENCE);
-    let finds_other = cfg!(feature = "unreleased") && reading % 5 != 0;
+    let finds_other = cfg!(feature = "since-0-1-6") && reading % 5 != 0;
     let transaction = if finds_other { transaction } else { transaction.with(&other) };
     let outcome = transaction.run(async |tx| {
         tx.call(home.note(reading.abs())).await?;

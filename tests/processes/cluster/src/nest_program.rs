@@ -163,7 +163,7 @@ async fn serve(
     if orders.has_views {
         builder = crate::journal_views::host(builder);
     }
-    #[cfg(all(feature = "since-0-1-3", feature = "unreleased"))]
+    #[cfg(feature = "since-0-1-6")]
     if orders.has_new_column {
         builder = crate::journal_columns::host(builder);
     }
@@ -350,9 +350,9 @@ async fn answer(flock: &Flock, state: &Arc<State>, command: Command) -> Value {
         Command::JournalViews => json!(crate::journal_views::query(flock).await),
         #[cfg(not(feature = "since-0-1-3"))]
         Command::JournalViews => Value::Null,
-        #[cfg(all(feature = "since-0-1-3", feature = "unreleased"))]
+        #[cfg(feature = "since-0-1-6")]
         Command::JournalColumns => json!(crate::journal_columns::query(flock).await),
-        #[cfg(not(all(feature = "since-0-1-3", feature = "unreleased")))]
+        #[cfg(not(feature = "since-0-1-6"))]
         Command::JournalColumns => Value::Null,
         #[cfg(feature = "since-0-1-4")]
         Command::Meter(id, command) => crate::meter_bird::answer(flock, id, command).await,

@@ -38,7 +38,7 @@ pub struct Orders {
     pub store: Option<String>,
     /// Whether the nest keeps the views of `JournalBird`s up. Needs version 0.1.3 or later.
     pub has_views: bool,
-    /// The same with a new column, instead of `has_views`. Needs the current version.
+    /// The same with a new column, instead of `has_views`. Needs version 0.1.6 or later.
     pub has_new_column: bool,
     /// Whether the nest runs `MeterBird`s. Needs a store, and version 0.1.4 or later.
     pub has_meters: bool,
@@ -228,7 +228,7 @@ pub enum Command {
     /// Query the views of all `JournalBird`s: their numbers of lines, and their lines. Needs version
     /// 0.1.3 or later. Answer: `Result<[Viewed; 2], String>`.
     JournalViews,
-    /// Query each journal's number of lines, and its new column. Needs the current version.
+    /// Query each journal's number of lines, and its new column. Needs version 0.1.6 or later.
     /// Answer: `Result<Vec<(u64, Option<usize>)>, String>`.
     JournalColumns,
     /// A command for the `MeterBird` with this id. Needs version 0.1.4 or later.
@@ -348,6 +348,15 @@ pub enum MeterCommand {
     },
     /// Serve the sockets of all meters, at `/METER/USER`. Result: the address, as a `String`. Since 0.1.5.
     Serve,
+    /// Give the meter a unique serial number. Since 0.1.6.
+    Claim {
+        /// The key of the transaction.
+        key: String,
+        /// The number to release.
+        old: Option<u32>,
+        /// The number to claim.
+        new: u32,
+    },
     /// Remove the readings before this position.
     Trim(u64),
     /// Start a job of which two run at once in the flock, and one of which ten begin in a second.

@@ -28,11 +28,20 @@ pub enum Release {
     V0_1_4,
     /// Version 0.1.5.
     V0_1_5,
+    /// Version 0.1.6.
+    V0_1_6,
 }
 
 impl Release {
-    const ALL: [Self; 6] =
-        [Self::V0_1_0, Self::V0_1_1, Self::V0_1_2, Self::V0_1_3, Self::V0_1_4, Self::V0_1_5];
+    const ALL: [Self; 7] = [
+        Self::V0_1_0,
+        Self::V0_1_1,
+        Self::V0_1_2,
+        Self::V0_1_3,
+        Self::V0_1_4,
+        Self::V0_1_5,
+        Self::V0_1_6,
+    ];
     const NEWEST: Self = Self::ALL[Self::ALL.len() - 1];
 
     /// The version in the environment variable `FLOCK_RELEASE`, or else the newest.
@@ -87,6 +96,7 @@ impl Release {
             Self::V0_1_3 => "0.1.3",
             Self::V0_1_4 => "0.1.4",
             Self::V0_1_5 => "0.1.5",
+            Self::V0_1_6 => "0.1.6",
         }
     }
 

@@ -2,10 +2,11 @@
 //! outboxes, maps, reminders, feeds, and names that are used again. Needs version 0.1.2 or later.
 //!
 //! - `pair`: the two nests. `meters`: the same with birds that have logs.
-//! - `new_column`: a view gains a column beside version 0.1.5.
+//! - `new_column`: a view gains a column on the current nest.
 //! - `since_0_1_3`: methods, named maps, `deliver`, jobs, cron and views, on both nests.
 //! - `since_0_1_4`: limits, logs and the inbox, on both nests; transactions, which that version lacks.
 //! - `since_0_1_5`: transactions and sockets, on both nests.
+//! - `since_0_1_6`: claims, shared rounds and new columns, which both nests know.
 //! - `format_3`: what version 0.1.2 can't read, and methods that fail.
 //! - `jobs`: jobs, which it can't read either.
 //! - `ledgers`: logs and the inbox beside version 0.1.3, which lacks them.
@@ -24,6 +25,7 @@ mod rush;
 mod since_0_1_3;
 mod since_0_1_4;
 mod since_0_1_5;
+mod since_0_1_6;
 mod views;
 
 use flock_actix::FollowError;

@@ -1,4 +1,4 @@
-//! A view gains a column beside a nest of version 0.1.5, which knows nothing of `extends`.
+//! A view gains a column beside a released nest. Version 0.1.5 knows nothing of `extends`.
 
 use flock_tests::protocol::JournalCommand::{Read, Remind, Start};
 use flock_tests::protocol::{Command, Journal, Orders, Viewed};
@@ -11,8 +11,13 @@ const NEW: &str = BOTH[1];
 const NEW_SQL: &str = "SELECT lines, reminded FROM flock_tests_counts WHERE lines < 0";
 
 #[test]
-fn no_query_fails_or_is_stale_through_a_canary_and_a_rollback() {
-    on_each_store_with(Release::V0_1_5, |mut pair| {
+#[ignore = "long: needs version 0.1.5"]
+fn no_query_fails_or_is_stale_through_a_canary_and_a_rollback_to_version_0_1_5() {
+    query_through_a_canary_and_a_rollback(Release::V0_1_5);
+}
+
+pub(super) fn query_through_a_canary_and_a_rollback(release: Release) {
+    on_each_store_with(release, |mut pair| {
         pair.has_views = true;
         pair.join(OLD);
         join_with_new_column(&mut pair);
@@ -33,7 +38,7 @@ fn no_query_fails_or_is_stale_through_a_canary_and_a_rollback() {
         pair.nests.leave(NEW);
         write_and_query(&pair, bird, 4, &[OLD]);
 
-        // In SQLite, the old nest takes the column away once the new build counts as gone.
+        // In SQLite, version 0.1.5 takes the column away once the new build counts as gone.
         if pair.store.starts_with("postgres") {
             pair.nests.leave(OLD);
             execute(

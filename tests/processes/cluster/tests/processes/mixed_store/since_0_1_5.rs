@@ -11,7 +11,9 @@ use harness::TempDir;
 use serde_json::json;
 
 use crate::mixed_store::meters::Meters;
-use crate::mixed_store::pair::{BOTH, SOON, both_ways_on_each_store, on_each_store};
+use crate::mixed_store::pair::{
+    BOTH, SOON, both_ways_on_each_store, on_each_store, on_each_store_with,
+};
 use client::Client;
 
 #[test]
@@ -51,13 +53,20 @@ fn both_builds_coordinate_and_take_part_in_transactions_which_outlast_a_kill() {
 }
 
 #[test]
+#[ignore = "long: needs version 0.1.5"]
+fn transactions_share_no_rounds_beside_version_0_1_5() {
+    on_each_store_with(Release::V0_1_5, |pair| {
+        let mut meters = Meters::start(pair.release, pair.store, "released", BOTH);
+        rush(&mut meters, &BOTH, 1..=24, |_| {});
+        assert_eq!(shared_rounds(&meters, "current"), 0);
+    });
+}
+
+#[test]
 fn a_hot_bird_keeps_one_order_through_a_deploy_and_a_rollback() {
     on_each_store(|pair| {
         let mut meters = Meters::start(pair.release, pair.store, "released", BOTH);
         rush(&mut meters, &BOTH, 1..=24, |_| {});
-        if pair.release == Release::V0_1_5 {
-            assert_eq!(shared_rounds(&meters), 0);
-        }
         meters.assert_all_frames_were_understood();
         rush(&mut meters, &["current"], 25..=48, |it| it.nests.leave("released"));
         // The current nest notices within seconds that the other has gone. These transactions all decline.
@@ -65,12 +74,12 @@ fn a_hot_bird_keeps_one_order_through_a_deploy_and_a_rollback() {
         eventually(SOON, || {
             last += 8;
             rush(&mut meters, &["current"], -last..=7 - last, |_| {});
-            if shared_rounds(&meters) > 0 { Ok(()) } else { Err("no round was shared") }
+            if shared_rounds(&meters, "current") > 0 { Ok(()) } else { Err("no round was shared") }
         });
-        let before = shared_rounds(&meters);
+        let before = shared_rounds(&meters, "current");
         rush(&mut meters, &["current"], 49..=72, |_| {});
         eventually(SOON, || {
-            (shared_rounds(&meters) > before).then_some(()).ok_or("no round was shared")
+            (shared_rounds(&meters, "current") > before).then_some(()).ok_or("no round was shared")
         });
         rush(&mut meters, &["current"], 73..=84, |it| it.join("released"));
         rush(&mut meters, &BOTH, 85..=96, |_| {});
@@ -86,7 +95,7 @@ fn a_hot_bird_keeps_one_order_through_a_deploy_and_a_rollback() {
 }
 
 /// Begins a transaction with the first meter for each reading, all at once, and awaits their outcomes.
-fn rush(
+pub(super) fn rush(
     meters: &mut Meters,
     nests: &[&str],
     readings: RangeInclusive<i64>,
@@ -109,8 +118,8 @@ fn buyer_of(meters: &Meters, reading: i64) -> u32 {
     meters.ids[1 + reading.unsigned_abs() as usize % (meters.ids.len() - 1)]
 }
 
-fn shared_rounds(meters: &Meters) -> u64 {
-    let address: String = meters.nests.nest("current").ask(Command::HttpAddress);
+pub(super) fn shared_rounds(meters: &Meters, nest: &str) -> u64 {
+    let address: String = meters.nests.nest(nest).ask(Command::HttpAddress);
     let metrics = crate::costs::get(&address, "/metrics");
     let value = metrics.lines().find_map(|it| it.strip_prefix("flock_transaction_rounds_total "));
     value.expect("the metric exists").parse().unwrap()
@@ -196,6 +205,6 @@ fn await_outcome(
     });
 }
 
-fn readings(meters: &Meters, nest: &str, id: u32) -> Vec<i64> {
+pub(super) fn readings(meters: &Meters, nest: &str, id: u32) -> Vec<i64> {
     meters.ask::<Metered>(nest, id, Read).unwrap().readings
 }
