@@ -7,7 +7,7 @@ mod jar;
 use flock_actix::Flock;
 use harness::TempDir;
 
-use self::jar::{JarCalls as _, host, jar, pour};
+use self::jar::{JarCalls as _, contend, host, jar, pour};
 use crate::common::PATIENCE;
 use crate::fixtures::TOKEN;
 use crate::flockctl::program::Ctl;
@@ -33,6 +33,7 @@ async fn a_script_for_the_release_gets_its_json_and_exit_codes() {
     on(&store).ok(&format!("store export {export}"));
     let both = tokio::join!(pour(&nest, "one", 4), pour(&nest, "other", 4));
     assert!(matches!(both, (Ok(Ok(_)), Ok(Ok(_)))), "{both:?}");
+    contend(&nest).await;
     script.wait_for("status", 0, r#""waits":"#, "cluster");
     let restore = script.ctl.run(&format!("restore jar-1 --export {export} --json"));
     assert!(restore.out.contains(r#""effects":"transaction""#), "{restore:?}");

@@ -96,3 +96,23 @@ pub(super) async fn pour(
     });
     poured.await
 }
+
+/// Makes a transaction wait for jar 1. Two that begin together may share a round instead, and wait for nothing.
+pub(super) async fn contend(nest: &Flock) {
+    let jar = jar(nest, 1);
+    let held = tokio::sync::Notify::new();
+    let hold = async |key: &str| {
+        let transaction = jar.transaction("hold", key, &()).deadline(Duration::from_secs(60));
+        let outcome = transaction.run(async |tx| {
+            let cents = tx.call(jar.put(0)).await;
+            held.notify_one();
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            cents
+        });
+        outcome.await.expect("it ends").expect("it commits");
+    };
+    tokio::join!(hold("first"), async {
+        held.notified().await;
+        hold("second").await;
+    });
+}

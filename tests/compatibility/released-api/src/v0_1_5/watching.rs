@@ -3,7 +3,7 @@
 use flock_actix::Flock;
 use flock_actix::testing::MemoryStore;
 
-use super::jar::{JarCalls as _, host, jar, pour};
+use super::jar::{JarCalls as _, contend, host, jar, pour};
 use crate::v0_1_1::birds::PATIENCE;
 use crate::v0_1_1::metrics::await_exported;
 use crate::v0_1_1::routes::shapes::Shapes;
@@ -51,6 +51,7 @@ async fn use_birds() -> Flock {
     assert_eq!(jar(&nest, 1).put(9).deadline(PATIENCE).await, Ok(Ok(9)));
     let both = tokio::join!(pour(&nest, "little", 4), pour(&nest, "much", 10));
     assert_eq!(both, (Ok(Ok(4)), Ok(Err("overdrawn".into()))));
+    contend(&nest).await;
     jar(&nest, 1).weigh().deadline(PATIENCE).await.unwrap();
     store.insert_into_inbox("shop", "jar-3", "put", r#"{"cents": -100}"#).commit();
     nest
