@@ -95,3 +95,25 @@ fn a_silent_nest_is_given_up_after_five_minutes_and_can_send_its_recipients_agai
         eventually(async || scene.session.heard().ends_with(&[1, 2])).await;
     });
 }
+
+#[simulated::test]
+async fn the_end_of_an_actor_is_noticed_while_new_ones_keep_coming() {
+    let scene = Scene::new().await;
+    let proxy = scene.proxy(1).await;
+    let nest = scene.flock.nest(0);
+    let group = nest.group("sessions").unwrap();
+    group.join(scene.session.recipient()).unwrap();
+    for newcomers in 1..=1000 {
+        let newcomer = Session::start().recipient();
+        group.join(newcomer.clone()).unwrap();
+        scene.hub(0).do_send(Subscribe(newcomer));
+        sleep(Duration::from_millis(5)).await;
+        if newcomers == 20 {
+            scene.session.address.do_send(Retire);
+        }
+        if !proxy.connected() && nest.counters().await.group_members == newcomers {
+            return;
+        }
+    }
+    panic!("the stopped actor is still connected, or counts as a member");
+}

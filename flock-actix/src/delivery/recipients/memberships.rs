@@ -35,7 +35,7 @@ struct Table {
     by_id: BTreeMap<Id, Membership>,
     by_group: HashMap<GroupName, SortedSet<Id>>,
     by_mailbox: HashMap<(GroupName, MailboxKey), Id>,
-    /// Where the next sweep goes on.
+    /// Where the next sweep goes on. Sweeps go downwards, so that new ids can't keep a round from ending.
     swept: Option<Id>,
 }
 
@@ -85,9 +85,10 @@ impl Memberships {
     /// Looks at the next members, and removes those that have ended.
     pub(super) fn sweep(&self) {
         let table = &mut *lock(&self.0);
-        let after = table.swept.take().map_or(Bound::Unbounded, Bound::Excluded);
+        let before = table.swept.take().map_or(Bound::Unbounded, Bound::Excluded);
         let mut ended = Vec::new();
-        for (&id, member) in table.by_id.range((after, Bound::Unbounded)).take(SWEPT_AT_ONCE) {
+        let next = table.by_id.range((Bound::Unbounded, before)).rev().take(SWEPT_AT_ONCE);
+        for (&id, member) in next {
             table.swept = Some(id);
             if !member.actor.is_connected() {
                 ended.push(id);

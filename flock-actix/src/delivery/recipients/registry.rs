@@ -58,7 +58,7 @@ pub(crate) struct Registry(Mutex<Entries>);
 struct Entries {
     by_id: BTreeMap<Id, Entry>,
     by_mailbox: HashMap<MailboxKey, Id>,
-    /// Where the next sweep goes on.
+    /// Where the next sweep goes on. Sweeps go downwards, so that new ids can't keep a round from ending.
     swept: Option<Id>,
 }
 
@@ -180,8 +180,8 @@ impl Registry {
     /// Looks at the next entries. Returns the actors that have ended, once for each nest that watches them.
     pub(super) fn sweep(&self) -> Vec<(NestName, Id)> {
         let entries = &mut *lock(&self.0);
-        let after = entries.swept.take().map_or(Bound::Unbounded, Bound::Excluded);
-        let next = entries.by_id.range_mut((after, Bound::Unbounded)).take(SWEPT_AT_ONCE);
+        let before = entries.swept.take().map_or(Bound::Unbounded, Bound::Excluded);
+        let next = entries.by_id.range_mut((Bound::Unbounded, before)).rev().take(SWEPT_AT_ONCE);
         let mut ended = Vec::new();
         let mut unused = Vec::new();
         for (&id, entry) in next {
