@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
-use actix::MailboxError;
+use actix::prelude::*;
+use flock_actix::groups::Group;
 use flock_actix::turmoil::simulate;
+use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
 use crate::common::waiting::eventually;
@@ -116,4 +118,47 @@ async fn the_end_of_an_actor_is_noticed_while_new_ones_keep_coming() {
         }
     }
     panic!("the stopped actor is still connected, or counts as a member");
+}
+
+/// A [`Subscribe`] as it is on the wire. With this, a test carries a recipient past a partition.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+struct EncodedSubscribe(serde_json::Value);
+
+/// Broadcasts what it gets on another nest.
+struct Carrier(Group<EncodedSubscribe>);
+
+impl Actor for Carrier {
+    type Context = Context<Self>;
+}
+
+impl Handler<EncodedSubscribe> for Carrier {
+    type Result = ();
+    fn handle(&mut self, message: EncodedSubscribe, _: &mut Context<Self>) {
+        self.0.broadcast(message);
+    }
+}
+
+#[simulated::test]
+async fn the_recipient_of_a_restarted_nest_may_come_before_that_nest_is_a_member() {
+    let mut scene = Scene::new().await;
+    let old = scene.proxy(1).await;
+    scene.flock.kill(0).await;
+    eventually(async || !old.connected()).await;
+    scene.flock.partition(&[1], &[2]);
+    scene.flock.nest(1).cut(["nest-0"]);
+    eventually(async || scene.flock.nest(2).nests().await.len() == 1).await;
+    let restarted = scene.flock.start_nest("nest-0").await;
+
+    let hub = Hub::default().start();
+    scene.flock.nest(1).group::<Subscribe>("hub").unwrap().join(hub.clone().recipient()).unwrap();
+    let carrier = Carrier(scene.flock.nest(1).group("hub").unwrap()).start();
+    let restarted = scene.flock.nest(restarted);
+    restarted.group("carrier").unwrap().join(carrier.recipient()).unwrap();
+    let session = Session::start();
+    restarted.group("carrier").unwrap().broadcast(Subscribe(session.recipient()));
+    eventually(async || !hub.send(Show).await.unwrap().rooms.is_empty()).await;
+    hub.send(Publish(0..3)).await.unwrap();
+    scene.flock.heal();
+    session.hears(0..3).await;
 }

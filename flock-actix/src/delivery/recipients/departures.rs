@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use flock_proto::{DialFailure, Event, Input, NestName, Time, View};
+use flock_proto::{DialFailure, Event, Input, NestId, NestName, Time, View};
 
 use crate::collections::SortedMap;
 use crate::delivery::recipients::GIVE_UP_AFTER;
@@ -15,6 +15,7 @@ use crate::runtime::lock;
 pub(crate) struct Departures(Mutex<SortedMap<NestName, Departure>>);
 
 struct Departure {
+    id: NestId,
     address: Arc<str>,
     at: Time,
     has_ended: bool,
@@ -24,7 +25,8 @@ impl Departures {
     pub(crate) fn on_view(&self, before: &View, view: &View, now: Time) {
         let mut departures = lock(&self.0);
         for gone in before.members().iter().filter(|member| view.member(member.id).is_none()) {
-            let departure = Departure { address: gone.address.clone(), at: now, has_ended: false };
+            let address = gone.address.clone();
+            let departure = Departure { id: gone.id, address, at: now, has_ended: false };
             departures.insert(gone.name.clone(), departure);
         }
         departures.retain(|name, departure| {
@@ -54,7 +56,8 @@ impl Departures {
         }
     }
 
-    pub(super) fn has_ended(&self, nest: &NestName) -> bool {
-        lock(&self.0).get(nest).is_some_and(|departure| departure.has_ended)
+    /// A later process of the name has a greater id. Its recipients may come before it is a member here.
+    pub(super) fn has_ended(&self, nest: &NestName, process: NestId) -> bool {
+        lock(&self.0).get(nest).is_some_and(|gone| gone.has_ended && process <= gone.id)
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use flock_proto::Time;
+use flock_proto::{NestId, Time};
 use tokio::sync::Notify;
 
 use crate::collections::SortedMap;
@@ -36,6 +36,8 @@ pub(super) struct Peer {
     pub(super) acknowledged: u64,
     /// The casts in the queue and in the unacknowledged batch.
     pub(super) casts: usize,
+    /// The newest process of this name from which a recipient or a batch has come.
+    pub(super) process: NestId,
     last_ack: Time,
     /// The id of the peer's queue for this nest.
     their_queue: Option<Id>,
@@ -54,6 +56,7 @@ impl Peer {
             taken: 0,
             acknowledged: 0,
             casts: 0,
+            process: NestId(0),
             last_ack: now,
             their_queue: None,
             last_acknowledged_call: None,
@@ -67,11 +70,18 @@ impl Peer {
         if self.queue.is_empty() {
             self.has_items.notify_one();
         }
+        if let Item::Watch(actor) = item {
+            self.note_process(actor);
+        }
         self.weight += item.weight();
         self.queued += 1;
         self.casts += usize::from(matches!(item, Item::Cast(..)));
         self.queue.push_back(item);
         Ok(())
+    }
+
+    pub(super) fn note_process(&mut self, Id(process, _): Id) {
+        self.process = self.process.max(process);
     }
 
     pub(super) fn is_empty(&self) -> bool {

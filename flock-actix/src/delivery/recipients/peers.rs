@@ -133,7 +133,8 @@ impl Peers {
                 peer.calls.retain(|_, caller| caller.is_waiting());
             }
             let is_unresponsive = peer.is_unresponsive(now);
-            let is_over = is_unresponsive || plane.recipients.departures.has_ended(nest);
+            let is_over =
+                is_unresponsive || plane.recipients.departures.has_ended(nest, peer.process);
             if is_over {
                 ended.push((nest.clone(), peer.casts, is_unresponsive));
             }

@@ -56,7 +56,10 @@ pub(crate) fn on_batch(plane: &Arc<DataPlane>, body: &[u8]) -> Result<Bytes, Cal
     if to != plane.name {
         return Ok(wire::encode(&Ack::WrongNest));
     }
-    let queue = plane.recipients.peers.with_new(plane, &from, |peer| peer.id);
+    let queue = plane.recipients.peers.with_new(plane, &from, |peer| {
+        peer.note_process(batch);
+        peer.id
+    });
     let queue = queue.map_err(|_| CallError::Overloaded)?;
     let earlier = plane.recipients.handled.note(Handled { batch, queue, at: plane.now() })?;
     if earlier.is_none() {

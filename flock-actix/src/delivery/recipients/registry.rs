@@ -113,8 +113,8 @@ impl Registry {
         new_proxy: &dyn Fn() -> (AnyRecipient, Registration<Connection>),
     ) -> Result<AnyRecipient, NotRegistered> {
         let &Address(ref nest, id, was_connected) = address;
-        let may_run =
-            was_connected && *nest != plane.name && !plane.recipients.departures.has_ended(nest);
+        let has_ended = plane.recipients.departures.has_ended(nest, id.0);
+        let may_run = was_connected && *nest != plane.name && !has_ended;
         let mut entries = lock(&self.0);
         if let Some(entry) = entries.by_id.get(&id)
             && !(may_run && matches!(entry.state, State::GivenUp))
