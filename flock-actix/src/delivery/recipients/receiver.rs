@@ -49,7 +49,7 @@ impl HandledBatches {
 
 /// Returns the encoded [`Ack`].
 pub(crate) fn on_batch(plane: &Arc<DataPlane>, body: &[u8]) -> Result<Bytes, CallError> {
-    let Some((Head { from, to, batch }, items)) = wire::decode_batch(body) else {
+    let Some((Head { from, to, batch, first_receiver }, items)) = wire::decode_batch(body) else {
         plane.losses.count_bad_frame();
         return Err(CallError::NotDecodable("a batch for recipients".into()));
     };
@@ -63,6 +63,8 @@ pub(crate) fn on_batch(plane: &Arc<DataPlane>, body: &[u8]) -> Result<Bytes, Cal
     let queue = queue.map_err(|_| CallError::Overloaded)?;
     let earlier = plane.recipients.handled.note(Handled { batch, queue, at: plane.now() })?;
     if earlier.is_none() {
+        let is_first_receiver = plane.members.is_me(first_receiver);
+        let on_item = if is_first_receiver { on_item } else { on_item_for_earlier_process };
         for item in items {
             // A message's `drop` may panic. The panic hook has reported that.
             let _ = caught(|| on_item(plane, &from, item));
@@ -89,6 +91,18 @@ fn on_item(plane: &Arc<DataPlane>, from: &NestName, item: Item) {
             }
         }
         Item::Ended(actor) => recipients.registry.on_ended(from, actor),
+    }
+}
+
+/// That process may have handled the item before it ended, so no other member may get it.
+fn on_item_for_earlier_process(plane: &Arc<DataPlane>, from: &NestName, item: Item) {
+    match item {
+        Item::Cast(Target::Group(_), _) => {}
+        Item::Call(call, Question::Message(Target::Member(..), ..)) => {
+            let unknown = Err(CallError::OutcomeUnknown.into());
+            plane.recipients.peers.send_if_known(from, Item::Answer(call, unknown));
+        }
+        item => on_item(plane, from, item),
     }
 }
 

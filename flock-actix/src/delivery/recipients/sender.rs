@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::delivery::DataPlane;
 use crate::delivery::recipients::new_id;
 use crate::delivery::recipients::peer::Peer;
-use crate::delivery::recipients::wire::{self, Ack, BATCH, Failure, Head, Id, Item};
+use crate::delivery::recipients::wire::{self, Ack, BATCH, Failure, Head, Id, Item, Question};
 use crate::error::CallError;
 
 /// How often an empty batch asks whether the other nest is still the same process.
@@ -60,8 +60,7 @@ impl Sender {
     /// Repeats a batch until it is acknowledged. Returns the id of the other nest's queue.
     async fn deliver(&mut self, items: &[Item]) -> Option<Id> {
         let plane = self.plane.clone();
-        let head = Head { from: plane.name.clone(), to: self.to.clone(), batch: new_id(&plane) };
-        let body = wire::encode_batch(&head, items);
+        let mut encoded: Option<(NestId, Vec<u8>)> = None;
         loop {
             // After a long freeze of this process, the receiver may no longer know the batch for a repeat.
             let now = plane.now();
@@ -69,9 +68,11 @@ impl Sender {
                 && let Some((nest, via)) = self.member()
             {
                 if self.old_nest == Some(nest) {
-                    return Some(self.answer_for_old_nest(nest, items));
+                    let is_first_receiver = encoded.is_none_or(|(first, _)| first == nest);
+                    return Some(self.answer_for_old_nest(nest, items, is_first_receiver));
                 }
-                match plane.call_service(nest, BATCH, &body, ACK_WITHIN).await {
+                let (_, body) = encoded.get_or_insert_with(|| (nest, self.encode(items, nest)));
+                match plane.call_service(nest, BATCH, body, ACK_WITHIN).await {
                     Ok(Ack::Handled(their_queue)) => return Some(their_queue),
                     // Over a relay, these may come from the relay.
                     Ok(Ack::WrongNest) | Err(CallError::NoSuchBird) if via != Via::Link => {}
@@ -85,6 +86,12 @@ impl Sender {
         }
     }
 
+    fn encode(&self, items: &[Item], first_receiver: NestId) -> Vec<u8> {
+        let from = self.plane.name.clone();
+        let head = Head { from, to: self.to.clone(), batch: new_id(&self.plane), first_receiver };
+        wire::encode_batch(&head, items)
+    }
+
     fn member(&self) -> Option<(NestId, Via)> {
         let view = self.plane.members.load();
         let newest = view.members().iter().rfind(|member| member.name == self.to)?;
@@ -92,15 +99,20 @@ impl Sender {
     }
 
     /// A nest up to version 0.1.6 has no recipients and no members of groups.
-    fn answer_for_old_nest(&self, nest: NestId, items: &[Item]) -> Id {
+    fn answer_for_old_nest(&self, nest: NestId, items: &[Item], is_first_receiver: bool) -> Id {
         let recipients = &self.plane.recipients;
         for item in items {
             match *item {
                 Item::Watch(actor) => recipients.registry.on_ended(&self.to, actor),
-                Item::Call(call, _)
+                Item::Call(call, ref question)
                     if let Some(caller) = recipients.peers.take_call(&self.to, call) =>
                 {
-                    caller.finish(&self.plane, Err(Failure::Gone));
+                    // After a rollback, the process before may have handled the call.
+                    let is_unhandled =
+                        is_first_receiver || matches!(question, Question::Members(_));
+                    let failure =
+                        if is_unhandled { Failure::Gone } else { CallError::OutcomeUnknown.into() };
+                    caller.finish(&self.plane, Err(failure));
                 }
                 _ => {}
             }

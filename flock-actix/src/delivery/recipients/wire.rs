@@ -34,6 +34,8 @@ pub(super) struct Head {
     pub(super) from: NestName,
     pub(super) to: NestName,
     pub(super) batch: Id,
+    /// The incarnation that the batch was first sent to. If that was another process, it may have handled the batch.
+    pub(super) first_receiver: NestId,
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -142,7 +144,8 @@ mod tests {
     const ID: Id = Id(NestId(1), 2);
 
     fn head() -> Head {
-        Head { from: NestName::new("a").unwrap(), to: NestName::new("b").unwrap(), batch: ID }
+        let [from, to] = ["a", "b"].map(|name| NestName::new(name).unwrap());
+        Head { from, to, batch: ID, first_receiver: NestId(3) }
     }
 
     #[test]
@@ -158,7 +161,7 @@ mod tests {
             Item::Watch(ID),
             Item::Ended(ID),
         ];
-        let bytes = b"\x93\xa1a\xa1b\x92\x01\x02\
+        let bytes = b"\x94\xa1a\xa1b\x92\x01\x02\x03\
             \x81\xa4Cast\x92\x81\xa5Actor\x92\x01\x02\xc4\x01m\
             \x81\xa4Cast\x92\x81\xa5Group\xa1g\xc4\x01m\
             \x81\xa4Call\x92\x92\x01\x02\x81\xa7Message\x93\x81\xa6Member\x92\xa1g\x92\x01\x02\xc4\x01m\x92\x05\x00\
