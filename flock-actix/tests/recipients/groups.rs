@@ -8,6 +8,7 @@ use flock_actix::calls::CallError;
 use flock_actix::groups::{BirdGroups, Group, GroupError};
 use flock_actix::testing::TestFlock;
 use flock_actix::{Flock, bird};
+use serde::{Deserialize, Deserializer, Serialize};
 use tokio::time::sleep;
 
 use crate::common::waiting::eventually;
@@ -118,6 +119,34 @@ async fn a_message_of_another_type_is_refused_and_counted() {
     assert!(matches!(refused, Err(GroupError::Call(CallError::NotDecodable(_)))), "{refused:?}");
     wrong.broadcast(Say("hello".into()));
     eventually(async || flock.nest(1).counters().await.lost_casts == 1).await;
+}
+
+/// Decoding this panics, with a text that exceeds a frame.
+#[derive(Message, Serialize)]
+#[rtype(result = "()")]
+struct Unreadable;
+
+impl<'de> Deserialize<'de> for Unreadable {
+    fn deserialize<D: Deserializer<'de>>(_: D) -> Result<Self, D::Error> {
+        std::panic::resume_unwind(Box::new("x".repeat(17 << 20)))
+    }
+}
+
+impl Handler<Unreadable> for Listener {
+    type Result = ();
+    fn handle(&mut self, _: Unreadable, _: &mut Context<Self>) {}
+}
+
+#[simulated::test]
+async fn neither_a_long_error_nor_the_largest_message_blocks_the_queue() {
+    let flock = TestFlock::new(2).await;
+    let session = join(flock.nest(1));
+    let readers = |nest| flock.nest(nest).group::<Unreadable>("readers").unwrap();
+    readers(1).join(session.address.recipient()).unwrap();
+    let refused = readers(0).call_one(Unreadable).deadline(PATIENCE).await;
+    assert!(matches!(refused, Err(GroupError::Call(CallError::NotDecodable(_)))), "{refused:?}");
+    let largest = Line(1, "x".repeat((16 << 20) - 16));
+    assert_eq!(workers(flock.nest(0)).call_one(largest).deadline(PATIENCE).await, Ok(2));
 }
 
 struct Worker(BirdGroups);

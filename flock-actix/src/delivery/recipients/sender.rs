@@ -18,6 +18,9 @@ const HEARTBEAT: Duration = Duration::from_secs(2);
 
 const ACK_WITHIN: Duration = Duration::from_secs(5);
 
+/// Bytes a second. A large batch gets the time that it needs at this rate, or each repeat would be late, too.
+const SLOWEST_LINK: u64 = 128 << 10;
+
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
 pub(super) struct Sender {
@@ -72,7 +75,8 @@ impl Sender {
                     return Some(self.answer_for_old_nest(nest, items, is_first_receiver));
                 }
                 let (_, body) = encoded.get_or_insert_with(|| (nest, self.encode(items, nest)));
-                match plane.call_service(nest, BATCH, body, ACK_WITHIN).await {
+                let within = ACK_WITHIN + Duration::from_secs(body.len() as u64 / SLOWEST_LINK);
+                match plane.call_service(nest, BATCH, body, within).await {
                     Ok(Ack::Handled(their_queue)) => return Some(their_queue),
                     // Over a relay, these may come from the relay.
                     Ok(Ack::WrongNest) | Err(CallError::NoSuchBird) if via != Via::Link => {}

@@ -15,6 +15,9 @@ pub(crate) const BATCH: MessageId = MessageId::of("flock.recipients");
 /// The maximum number of items in a batch.
 pub(super) const MAX_ITEMS: usize = 2048;
 
+/// A batch of errors must fit into a frame, and the text of a panic has any length.
+const MAX_ERROR_TEXT: usize = 1024;
+
 /// Roughly the memory that a waiting message needs beside its encoded bytes.
 pub(crate) const OVERHEAD: usize = 128;
 
@@ -89,7 +92,8 @@ pub(crate) enum Failure {
 
 impl From<CallError> for Failure {
     fn from(error: CallError) -> Self {
-        Self::Error(error.code(), error.text().into())
+        let text = error.text();
+        Self::Error(error.code(), text[..text.floor_char_boundary(MAX_ERROR_TEXT)].into())
     }
 }
 
@@ -106,7 +110,10 @@ impl Item {
     }
 
     pub(super) fn weight(&self) -> usize {
-        OVERHEAD + self.payload().unwrap_or(0)
+        match self {
+            Self::Answer(_, Err(Failure::Error(_, text))) => OVERHEAD + text.len(),
+            _ => OVERHEAD + self.payload().unwrap_or(0),
+        }
     }
 }
 
