@@ -3,12 +3,12 @@
 //! actix doesn't tell the length of a mailbox. So now and then a cast is sent as a call. Its answer shows that the
 //! actor has taken all messages before it.
 
+use std::mem::ManuallyDrop;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
-use actix::Recipient;
-use actix::dev::RecipientRequest;
+use actix::{MailboxError, Recipient};
 use bytes::Bytes;
 
 use crate::bird::Wire;
@@ -51,11 +51,22 @@ impl<M: Wire> LocalActor<M> {
         plane.decode(message)
     }
 
-    fn send(&self, message: M, weight: usize) -> (RecipientRequest<M>, Unhandled) {
+    fn send(
+        &self,
+        message: M,
+        weight: usize,
+    ) -> impl Future<Output = Result<M::Result, MailboxError>> + use<M> {
         self.backlog.fetch_add(weight, Relaxed);
         let unhandled = Unhandled { backlog: self.backlog.clone(), weight };
         // actix takes the first message of a new clone even if the mailbox is full, so the order is kept.
-        (self.recipient.clone().send(message), unhandled)
+        let request = Box::pin(self.recipient.clone().send(message));
+        // actix skips a message whose request is dropped. So if this nest shuts down first, the request is leaked.
+        let mut request = ManuallyDrop::new(request);
+        async move {
+            let answer = request.as_mut().await;
+            drop((ManuallyDrop::into_inner(request), unhandled));
+            answer
+        }
     }
 }
 
@@ -71,11 +82,8 @@ impl<M: Wire> Destination for LocalActor<M> {
             self.recipient.do_send(message);
             return Ok(());
         }
-        let (answer, unhandled) = self.send(message, self.recent_casts.swap(0, Relaxed));
-        plane.spawn(async move {
-            let _ = answer.await;
-            drop(unhandled);
-        });
+        let answer = self.send(message, self.recent_casts.swap(0, Relaxed));
+        plane.spawn(async move { drop(answer.await) });
         Ok(())
     }
 
@@ -85,13 +93,11 @@ impl<M: Wire> Destination for LocalActor<M> {
         bytes: &[u8],
         _: Option<Duration>,
     ) -> Result<PendingAnswer, CallError> {
-        let (answer, unhandled) = self.send(self.admit(plane, bytes)?, OVERHEAD + bytes.len());
+        let answer = self.send(self.admit(plane, bytes)?, OVERHEAD + bytes.len());
         let plane = plane.clone();
-        Ok(Box::pin(async move {
-            let answer = answer.await;
-            drop(unhandled);
-            encode(&plane, answer.map_err(|_| CallError::Interrupted)?)
-        }))
+        Ok(Box::pin(
+            async move { encode(&plane, answer.await.map_err(|_| CallError::Interrupted)?) },
+        ))
     }
 }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use actix::MailboxError;
+use flock_actix::testing::TestFlock;
 use tokio::time::sleep;
 
 use crate::common::waiting::eventually;
@@ -109,4 +110,17 @@ async fn each_thread_keeps_its_order_across_two_recipients_of_one_actor() {
     let mut heard = scene.session.heard();
     heard.sort_by_key(|number| number / EACH);
     assert!(heard.into_iter().eq(0..=4 * EACH));
+}
+
+#[actix::test]
+async fn an_actor_that_outlives_its_nest_handles_all_that_is_in_its_mailbox() {
+    let mut flock = TestFlock::new(1).await;
+    let session = Session::start();
+    let paused = session.pause();
+    let group = flock.nest(0).group("sessions").unwrap();
+    group.join(session.recipient()).unwrap();
+    [line(0), mebibyte(1), line(2)].into_iter().for_each(|message| group.broadcast(message));
+    flock.kill(0).await;
+    drop(paused);
+    session.hears(0..3).await;
 }
