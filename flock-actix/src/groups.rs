@@ -39,6 +39,10 @@
 //! a partition, each side sees its own members, and afterwards all again. The price is that a broadcast and a list
 //! take one message to each nest, even if that has no member.
 //!
+//! A nest that leaves waits for its members to answer the calls of other nests, for up to a sixth of its
+//! [`leave_timeout`](crate::Builder::leave_timeout). Those nests no longer find members there, so [`Group::call_one`]
+//! turns to the others.
+//!
 //! Messages travel as those to [recipients](crate::recipient#delivery) do, with the same limits. They are always
 //! encoded, so they needn't be `Clone`. Nests up to version 0.1.6 count as having no members.
 

@@ -10,12 +10,14 @@
 //! - `endpoints`: the traits for the two ends of a call.
 //! - `registry`: the recipients that have left this nest, and the proxies of those that have come.
 //! - `memberships`: this nest's members of groups. `pools`: the members of all nests, cached for `call_one`.
+//! - `member_calls`: the calls to members that a leave waits for.
 //! - `peer`: the queue and the open calls for one other nest. `peers`: all of these.
 //! - `sender`: the task that sends one queue. `receiver`: handles what arrives.
 //! - `departures`: which nests are known to have ended.
 
 mod departures;
 pub(crate) mod endpoints;
+mod member_calls;
 pub(crate) mod memberships;
 mod peer;
 mod peers;
@@ -36,6 +38,7 @@ use flock_proto::{NestId, NestName, Time};
 use crate::delivery::DataPlane;
 use crate::delivery::recipients::departures::Departures;
 use crate::delivery::recipients::endpoints::Caller;
+use crate::delivery::recipients::member_calls::MemberCalls;
 use crate::delivery::recipients::memberships::Memberships;
 use crate::delivery::recipients::peers::Peers;
 use crate::delivery::recipients::pools::Pools;
@@ -51,6 +54,7 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(300);
 pub(crate) struct Recipients {
     pub(crate) registry: Registry,
     pub(crate) memberships: Memberships,
+    pub(crate) member_calls: MemberCalls,
     pub(crate) pools: Pools,
     pub(crate) peers: Peers,
     pub(crate) departures: Departures,

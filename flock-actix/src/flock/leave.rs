@@ -111,6 +111,7 @@ impl NestParts {
             storage.jobs.leave.begin(self.plane.settings.leave_timeout / 3 * 2);
         }
         self.hand_over_rates().await;
+        self.plane.recipients.member_calls.drain(&self.plane).await;
         self.plane.recipients.peers.flush(&self.plane).await;
         let answer = self.core.ask(ANSWER_DEADLINE, |req, _| Input::Leave { req }).await?;
         let Answer::Left { left_behind } = answer else { return Err(RequestError::Leaving) };

@@ -75,6 +75,42 @@ async fn a_pool_takes_its_members_in_turn_and_skips_those_that_have_left() {
     eventually(async || flock.nest(0).counters().await.group_members == 0).await;
 }
 
+#[simulated::test(virtual_only)]
+async fn a_busy_pool_loses_no_call_when_a_nest_leaves() {
+    let (flock, sessions) = pool().await;
+    let paused = sessions[1].pause();
+    let mut calls = Vec::new();
+    let mut call = async |numbers| {
+        for number in numbers {
+            calls.push((number, tokio::spawn(workers(flock.nest(0)).call_one(line(number)))));
+            sleep(Duration::from_millis(2)).await;
+        }
+    };
+    call(0..50).await;
+    let (left, ()) = tokio::join!(flock.nest(1).leave(), async {
+        call(50..300).await;
+        drop(paused);
+        call(300..400).await;
+    });
+    left.unwrap();
+    for (number, call) in calls {
+        assert_eq!(outcome(call).await, Ok(number + 1));
+    }
+}
+
+#[simulated::test(virtual_only)]
+async fn a_call_that_has_never_left_for_a_dead_nest_goes_to_another_member() {
+    let mut flock = TestFlock::new(2).await;
+    let group = workers(flock.nest(0));
+    join(flock.nest(1));
+    assert_eq!(group.call_one(line(0)).await, Ok(1));
+    flock.kill(1).await;
+    // The call waits behind this batch.
+    group.broadcast(line(1));
+    join(flock.nest(0));
+    assert_eq!(group.call_one(line(2)).deadline(PATIENCE).await, Ok(3));
+}
+
 #[simulated::test]
 async fn a_call_to_an_empty_group_waits_for_a_member() {
     let flock = TestFlock::new(2).await;

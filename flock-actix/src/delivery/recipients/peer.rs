@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 use crate::collections::SortedMap;
 use crate::delivery::recipients::GIVE_UP_AFTER;
 use crate::delivery::recipients::endpoints::Caller;
-use crate::delivery::recipients::wire::{Id, Item, MAX_ITEMS};
+use crate::delivery::recipients::wire::{Id, Item, MAX_ITEMS, Question};
 
 /// A queue of this weight takes no further message or answer.
 const MAX_WEIGHT: usize = 64 << 20;
@@ -128,6 +128,14 @@ impl Peer {
         self.acknowledged = self.taken;
         self.last_ack = now;
         has_forgotten
+    }
+
+    /// Takes the callers whose calls have never left this nest.
+    pub(super) fn take_unsent_calls(&mut self) -> impl Iterator<Item = Box<dyn Caller>> {
+        self.queue.iter().filter_map(|item| match item {
+            Item::Call(call, Question::Message(..)) => self.calls.remove(call),
+            _ => None,
+        })
     }
 
     pub(super) fn is_unresponsive(&self, now: Time) -> bool {

@@ -12,7 +12,7 @@ use crate::delivery::DataPlane;
 use crate::delivery::recipients::endpoints::Caller;
 use crate::delivery::recipients::peer::{Full, Peer};
 use crate::delivery::recipients::sender::Sender;
-use crate::delivery::recipients::wire::{Id, Item, Question};
+use crate::delivery::recipients::wire::{Failure, Id, Item, Question};
 use crate::delivery::recipients::{new_id, warn};
 use crate::error::CallError;
 use crate::runtime::lock;
@@ -121,13 +121,14 @@ impl Peers {
     }
 
     /// Gives up the nests that have ended, and forgets the calls for which nobody waits.
-    pub(super) fn sweep(&self, plane: &DataPlane, now: Time) {
+    pub(super) fn sweep(&self, plane: &Arc<DataPlane>, now: Time) {
         let mut pruned = lock(&self.pruned_calls);
         let prunes = now >= *pruned + PRUNE_CALLS_EVERY;
         if prunes {
             *pruned = now;
         }
         let mut ended = Vec::new();
+        let mut unsent = Vec::new();
         lock(&self.by_name).retain(|nest, peer| {
             if prunes {
                 peer.calls.retain(|_, caller| caller.is_waiting());
@@ -136,10 +137,14 @@ impl Peers {
             let is_over =
                 is_unresponsive || plane.recipients.departures.has_ended(nest, peer.process);
             if is_over {
+                unsent.extend(peer.take_unsent_calls());
                 ended.push((nest.clone(), peer.casts, is_unresponsive));
             }
             !is_over
         });
+        for caller in unsent {
+            caller.finish(plane, Err(Failure::Gone));
+        }
         for (nest, casts, is_unresponsive) in ended {
             plane.recipients.registry.give_up(&nest);
             plane.losses.count_lost_casts(casts);

@@ -8,6 +8,7 @@ use flock_proto::{NestId, NestName, Time};
 use crate::collections::SortedMap;
 use crate::delivery::DataPlane;
 use crate::delivery::recipients::endpoints::{Caller, Destination};
+use crate::delivery::recipients::member_calls::OpenCall;
 use crate::delivery::recipients::wire::{
     self, Ack, Failure, Head, Id, Item, Outcome, Question, Target,
 };
@@ -77,9 +78,13 @@ fn on_item(plane: &Arc<DataPlane>, from: &NestName, item: Item) {
     let recipients = &plane.recipients;
     match item {
         Item::Cast(to, message) => on_cast(plane, &to, &message),
-        Item::Call(call, question) => {
-            on_call(plane, question, Box::new(RemoteCaller { nest: from.clone(), call }));
-        }
+        Item::Call(call, question) => match recipients.member_calls.admit(&question, plane.now()) {
+            Ok(open) => {
+                let caller = RemoteCaller { nest: from.clone(), call, _open: open };
+                on_call(plane, question, Box::new(caller));
+            }
+            Err(gone) => recipients.peers.send_if_known(from, Item::Answer(call, Err(gone))),
+        },
         Item::Answer(call, outcome) => {
             if let Some(caller) = recipients.peers.take_call(from, call) {
                 caller.finish(plane, outcome);
@@ -151,6 +156,7 @@ fn find(plane: &DataPlane, target: &Target) -> Option<Arc<dyn Destination>> {
 struct RemoteCaller {
     nest: NestName,
     call: Id,
+    _open: Option<OpenCall>,
 }
 
 impl Caller for RemoteCaller {
