@@ -12,6 +12,7 @@ mod killed;
 mod many;
 mod mixed_feeds;
 mod mixed_flock;
+mod mixed_groups;
 mod mixed_links;
 mod mixed_store;
 mod moving;
