@@ -98,6 +98,18 @@ impl Faults {
         self.begin(sim, Spell { fault: Fault::Cut, pairs, until: millis, rough: true });
     }
 
+    /// Makes the messages between two hosts take up to `latency` milliseconds.
+    pub(super) fn slow_down(
+        &mut self,
+        sim: &mut Sim<'_>,
+        pair: (usize, usize),
+        latency: u64,
+        millis: u64,
+    ) {
+        let fault = Fault::Slow(latency);
+        self.begin(sim, Spell { fault, pairs: vec![pair], until: millis, rough: true });
+    }
+
     fn begin(&mut self, sim: &mut Sim<'_>, spell: Spell) {
         let Spell { fault, mut pairs, until: millis, rough } = spell;
         // Allow only one fault at a time per pair of hosts. If two overlapped, ending one would

@@ -29,6 +29,7 @@
 //! - `tally`: counts what has happened. `questions`: waits for what a nest answers.
 //! - `work`: the second kind of scenario. `deploys`: the third. `tenants`: the fourth. `ledgers`: the fifth.
 //!   `rush`: the sixth. `transactions`: the seventh. `absences`: the eighth. `columns`: the ninth.
+//!   `recipients`: the tenth.
 #![cfg(feature = "turmoil")]
 
 // First, because other modules use its macro.
@@ -51,6 +52,7 @@ mod panics;
 mod post;
 mod questions;
 mod readers;
+mod recipients;
 mod rest;
 mod rush;
 mod scenario_runner;
@@ -71,6 +73,7 @@ pub use columns::{ColumnTally, run_column_scenario};
 pub use deploys::{DeployTally, run_deploy_scenario};
 pub use flock_workloads::deploys::Mistake;
 pub use ledgers::{LedgerTally, run_ledger_scenario};
+pub use recipients::{RecipientTally, run_recipient_scenario};
 pub use rush::{RushTally, run_rush_scenario};
 pub use scenario_runner::{
     run_scenario, run_with_dead_connections, run_with_key, run_with_lingering_birds,

@@ -461,7 +461,7 @@ impl ScenarioRunner<'_> {
 
     /// Silently drops a connection between two nests, like a firewall that has lost its state.
     /// Calls over the connection fail until the nests notice.
-    fn forget_connection(&mut self, host: usize) {
+    pub(super) fn forget_connection(&mut self, host: usize) {
         let post = &self.posts[host];
         if post.forget_connection() {
             ledger::note("network", format_args!("{} loses a connection silently", post.name()));

@@ -7,6 +7,7 @@ mod deploys;
 mod invariants;
 mod ledgers;
 mod planted;
+mod recipients;
 mod runs;
 mod rush;
 mod search;

@@ -31,6 +31,7 @@ pub(crate) const KINDS: &[Kind] = &[
     Kind { name: "tenants", group: "nests", options: &["--tenants"] },
     Kind { name: "ledgers", group: "nests", options: &["--ledgers"] },
     Kind { name: "absences", group: "nests", options: &["--absences"] },
+    Kind { name: "recipients", group: "nests", options: &["--recipients"] },
     Kind { name: "rush", group: "nests", options: &["--rush"] },
     Kind { name: "transactions", group: "nests", options: &["--transactions"] },
 ];
