@@ -52,7 +52,8 @@
 //! | Its nest is silent, because it is frozen or cut off, or its machine is gone. | after five minutes |
 //!
 //! A firewall that refuses connections, instead of dropping them, looks like the end of the process. A recipient never
-//! connects again, but its actor can send a new one.
+//! connects again, but its actor can send a new one. A nest that joins after a process has ended takes that process for
+//! silent.
 //!
 //! The recipient of a bird's own `ctx.address()` ends with that instance. A
 //! [`BirdRecipient`](crate::calls::BirdRecipient) follows the bird.

@@ -23,6 +23,9 @@ use crate::recipient::mailbox_key;
 /// Like a timer, a membership ends with the bird's instance. **So join in `started`,** which runs again after a crash
 /// and a move. In between, the bird is no member, and gets no broadcast. A member doesn't fall asleep.
 ///
+/// A broadcast goes to the members that a nest has when it arrives. So if it is delayed, a bird that moves may get it on
+/// both nests.
+///
 /// The group's messages reach the bird as any call does. So a durable bird answers after its commit.
 ///
 /// ```
