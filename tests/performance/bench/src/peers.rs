@@ -40,6 +40,13 @@ const TIMES: f64 = 4.0;
 
 const FLOCK: &str = "flock";
 
+/// Flock's rows. All ratios refer to the first, which calls through a `BirdRef`.
+const FACES: [(&str, Face); 3] = [
+    (FLOCK, Face::Outside),
+    ("flock (Router)", Face::Router),
+    ("flock (Recipient)", Face::Recipient),
+];
+
 /// The results of one library, or the reason why it couldn't be measured.
 #[derive(Clone, Debug, Default, Serialize)]
 struct Contender {
@@ -48,6 +55,12 @@ struct Contender {
     /// Why there are no results; `None` if there are results.
     missing: Option<String>,
     calls: BTreeMap<String, Figures>,
+}
+
+impl Contender {
+    fn is_flock(&self) -> bool {
+        FACES.iter().any(|(name, _)| *name == self.name)
+    }
 }
 
 /// Medians over all rounds at one concurrency level. CPU times are per call and include both
@@ -167,41 +180,43 @@ async fn measure(options: &Options, progress: &Progress) -> anyhow::Result<All> 
 
     let machine = Machine::now()?;
     let before = pids.iter().map(|&pid| cpu_of(pid)).sum::<Duration>();
-    let mut flock = Vec::new();
+    let mut own_rounds = FACES.map(|_| Vec::new());
     for number in 0..rounds {
         // Change the order in each round, because the previous measurement affects the CPU caches.
-        let turns = guests.len() + 1;
+        let turns = FACES.len() + guests.len();
         for turn in (0..turns).map(|turn| (turn + number) % turns) {
-            if let Some(guest) = turn.checked_sub(1).and_then(|at| guests.get_mut(at)) {
+            if let Some(guest) = turn.checked_sub(FACES.len()).and_then(|at| guests.get_mut(at)) {
                 let name = &guest.contender.name;
                 progress.now(format_args!("round {} of {rounds}, {name}", number + 1));
                 guest.round(span, progress);
                 continue;
             }
-            progress.now(format_args!("round {} of {rounds}, {FLOCK}", number + 1));
+            let (name, face) = FACES[turn];
+            progress.now(format_args!("round {} of {rounds}, {name}", number + 1));
             let mut round = [Measured::default(); SCENES.len()];
             for ((_, in_flight), measured) in SCENES.iter().zip(&mut round) {
-                *measured = caller.calls(&meter, *in_flight, BYTES, BIRDS, Face::Outside).await?;
+                *measured = caller.calls(&meter, *in_flight, BYTES, BIRDS, face).await?;
             }
-            flock.push(round);
+            own_rounds[turn].push(round);
         }
     }
     let used = pids.iter().map(|&pid| cpu_of(pid)).sum::<Duration>().saturating_sub(before);
     let others = round(machine.others_but(used)?);
-    let own = Contender {
-        name: FLOCK.to_owned(),
+    let [flock, ..] = &own_rounds;
+    let own = FACES.into_iter().zip(&own_rounds).map(|((name, _), rounds)| Contender {
+        name: name.to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         missing: None,
-        calls: figures(&flock, &flock),
-    };
+        calls: figures(rounds, flock),
+    });
     let guests = guests.into_iter().map(|Guest { mut contender, rounds, .. }| {
         if contender.missing.is_none() {
-            contender.calls = figures(&rounds, &flock);
+            contender.calls = figures(&rounds, flock);
         }
         contender
     });
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let contenders = std::iter::once(own).chain(guests).collect();
+    let contenders = own.chain(guests).collect();
     Ok(All { rounds, span_s: span.as_secs_f64(), bytes: BYTES, cores, others, contenders })
 }
 
@@ -239,15 +254,15 @@ fn figures(
 fn report(all: &All) -> Report {
     let mut report = Report::new(all);
     let many = |it: &Contender| it.calls.get(MANY).copied();
-    let flock = all.contenders.iter().find(|it| it.name == FLOCK);
-    let peers = || all.contenders.iter().filter(|it| it.name != FLOCK);
+    let flock = all.contenders.iter().filter(|contender| contender.is_flock());
+    let peers = || all.contenders.iter().filter(|contender| !contender.is_flock());
     let best = peers()
         .filter_map(|it| Some((it, many(it)?)))
         .min_by(|(_, one), (_, other)| one.flock_ratio.total_cmp(&other.flock_ratio));
     let (name, times) = best.map_or(("none", 0.0), |(it, best)| (&it.name, best.flock_ratio));
     let what = format!("calls/s of flock ÷ best other ({name}), {MANY} in flight");
     report.promise(what, format!("{times:.2} ×"), format!("≥ {TIMES:.0} ×"), times >= TIMES);
-    let failed: u64 = flock.iter().flat_map(|it| it.calls.values()).map(|it| it.failed).sum();
+    let failed: u64 = flock.flat_map(|own| own.calls.values()).map(|scene| scene.failed).sum();
     report.promise("failed calls of flock", thousands(failed), "0", failed == 0);
     for it in &all.contenders {
         let called = format!("{} {}", it.name, it.version);
@@ -266,7 +281,7 @@ fn report(all: &All) -> Report {
             report.row("… latency: p50, p99, p99.9", times);
             report.row("… CPU per call, both processes", format!("{cpu_us:.1} µs"));
             if it.name != FLOCK {
-                report.row("… calls/s of flock ÷ this library", format!("{flock_ratio:.2} ×"));
+                report.row("… calls/s of flock ÷ this row", format!("{flock_ratio:.2} ×"));
             }
             if failed > 0 {
                 report.row("… failed calls", thousands(failed));

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use actix::{Actor as _, Addr};
+use actix::{Actor as _, Addr, Recipient};
 use anyhow::{Context as _, ensure};
 use flock_actix::{BirdRef, Builder, Call, CallError, Flock, Router};
 use tokio::sync::oneshot;
 
-use super::echo::{Echo, FLOCK, Heard, Note, Ping, Pong};
+use super::echo::{Echo, FLOCK, Heard, Note, Ping, Pong, StartPlainActor};
 use super::meter::{CallCounts, Measured, Meter, SAMPLE};
 
 /// How calls are made.
@@ -29,6 +29,9 @@ pub(crate) enum Face {
     Router,
     /// Like `Router`, with a router that runs on the caller's thread.
     OwnRouter,
+    /// Like `Outside`, but all calls go to one plain actix actor, through a [`Recipient`] that the
+    /// other process has sent.
+    Recipient,
 }
 
 /// After bird `n`, a caller calls bird `n + STRIDE`. `STRIDE` is coprime with the number of birds,
@@ -82,6 +85,10 @@ impl Caller {
         let way = match face {
             Face::Router => Way::Router(self.flock.router()),
             Face::OwnRouter => Way::Router(Router::default().start()),
+            Face::Recipient => {
+                let bird = self.birds.first().context("no bird was started")?;
+                Way::Recipient(bird.send(StartPlainActor).await?.recipient)
+            }
             Face::Ref | Face::Outside | Face::Tokio => Way::Ref,
         };
         let birds = self.birds.get(..birds).context("fewer birds were started")?.to_vec();
@@ -204,6 +211,8 @@ async fn on_many_threads(
 enum Way {
     Ref,
     Router(Addr<Router>),
+    /// Calls this actor in place of each bird.
+    Recipient(Recipient<Ping>),
 }
 
 impl Way {
@@ -214,6 +223,7 @@ impl Way {
                 let sent = router.send(Call::new(to, ping)).await;
                 sent.unwrap_or(Err(CallError::Leaving))
             }
+            Self::Recipient(actor) => actor.send(ping).await.map_err(|_| CallError::Interrupted),
         }
     }
 }

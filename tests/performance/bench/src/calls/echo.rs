@@ -4,7 +4,7 @@ use std::io::{BufRead as _, Write as _};
 use std::process::Command;
 use std::time::Duration;
 
-use actix::{Actor, Context, Handler, Message, MessageResult};
+use actix::{Actor, Context, Handler, Message, MessageResult, Recipient};
 use anyhow::Context as _;
 use flock_actix::{Bird, Hatching};
 use harness::Process;
@@ -39,6 +39,18 @@ pub(crate) struct Note {
 #[derive(Clone, Copy, Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "u64")]
 pub(crate) struct Heard;
+
+/// Asks the bird to start an [`Echo`] on its thread, as a plain actix actor.
+#[derive(Clone, Copy, Debug, Message, Serialize, Deserialize)]
+#[rtype(result = "PlainActor")]
+pub(crate) struct StartPlainActor;
+
+/// The answer to [`StartPlainActor`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct PlainActor {
+    #[serde(with = "flock_actix::recipient")]
+    pub(crate) recipient: Recipient<Ping>,
+}
 
 /// A call that takes CPU time in proportion to its number of steps.
 #[derive(Clone, Copy, Debug, Message, Serialize, Deserialize)]
@@ -103,7 +115,15 @@ impl Handler<Work> for Echo {
     }
 }
 
-flock_actix::bird!(Echo as "echo" { Ping, Note, Heard, Work });
+impl Handler<StartPlainActor> for Echo {
+    type Result = MessageResult<StartPlainActor>;
+
+    fn handle(&mut self, _: StartPlainActor, _: &mut Context<Self>) -> Self::Result {
+        MessageResult(PlainActor { recipient: Self::default().start().recipient() })
+    }
+}
+
+flock_actix::bird!(Echo as "echo" { Ping, Note, Heard, Work, StartPlainActor });
 
 pub(crate) const FLOCK: &str = "flock-bench";
 
