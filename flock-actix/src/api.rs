@@ -6,6 +6,7 @@
 //! - `stored`: stops, deletes and lists the birds that a store keeps.
 //! - `request`: the type of the requests to start, stop or revive birds.
 //! - `info`: reports on birds and nests. `late_wakes`: finds a bird that has just woken elsewhere.
+//! - `losses`: tells when a bird has lost its state.
 //! - `placement`: restricts a bird to labelled nests, and predicts where a bird would run.
 //! - `topic`: publishes and subscribes by name.
 //! - `rebalance`: decides when birds move to new nests, and how many.
@@ -19,6 +20,7 @@ pub(crate) mod flock;
 pub(crate) mod info;
 mod late_wakes;
 pub(crate) mod leave;
+pub(crate) mod losses;
 mod placement;
 pub(crate) mod quorum;
 pub(crate) mod rebalance;

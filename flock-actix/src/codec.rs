@@ -15,6 +15,7 @@
 //! - `kept`: encodes the values that nests store.
 //! - `versions`: the versions of stored values.
 //! - `digest`: tells whether two encoded messages are the same. `merge`: copies fields between them.
+//! - `likeness`: tells whether two encoded states are the same.
 //! - `loss`: finds the fields that a type drops. `as_json`: shows a value without its type.
 //! - `weight`: estimates the memory of a value. `floats`: finds a NaN in it. `walk`: visits its parts.
 
@@ -23,6 +24,7 @@ mod digest;
 mod floats;
 mod format;
 mod kept;
+mod likeness;
 mod loss;
 mod merge;
 mod read;
@@ -39,6 +41,7 @@ pub(crate) use crate::codec::digest::{digest, field_digests};
 pub(crate) use crate::codec::floats::find_non_finite;
 pub(crate) use crate::codec::format::{Format, is_own_error, is_readable};
 pub(crate) use crate::codec::kept::{Kept, encode_args, keep};
+pub(crate) use crate::codec::likeness::{Difference, StateDigest};
 pub(crate) use crate::codec::loss::{Doubted, Loss, Rename, decode_embedded};
 pub(crate) use crate::codec::merge::with_fields_of;
 pub(crate) use crate::codec::read::notes::{Doubts, Watch};

@@ -8,13 +8,20 @@
 //! - `directory`: passes the store's table of nests to the core and the links.
 //! - `lost_store`: leaves the durable birds to other nests while only this one can't use the store.
 //! - `registry_news`: tells that a bird may have fallen asleep, on any nest.
+//! - `loss_watches`: finds out when birds lose their states. `epoch_server`: answers its questions.
+//! - `reunion`: notices that a partition begins to heal.
+//! - `revivals`: revives grounded birds after a pause.
 //! - `status`: what health checks need to know about the core.
 
 pub(crate) mod core_handle;
 pub(crate) mod directory;
+pub(crate) mod epoch_server;
 pub(crate) mod events;
+pub(crate) mod loss_watches;
 pub(crate) mod lost_store;
 pub(crate) mod nest_actor;
 mod pending_requests;
 mod registry_news;
+pub(crate) mod reunion;
+pub(crate) mod revivals;
 pub(crate) mod status;

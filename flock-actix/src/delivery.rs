@@ -38,6 +38,7 @@
 //! - `firings`: the reminders that an instance must handle before it moves.
 //! - `species`: the species that this nest can run, and the limit on their hatches.
 //! - `ending`: why an instance ends. `save_limit`: how many birds may save their state at once.
+//! - `epoch`: since when a bird has kept its state.
 //! - `checkpoint_requests`: a bird's pending checkpoint requests.
 //!
 //! The nest:
@@ -70,6 +71,7 @@ pub(crate) mod effects;
 mod encoded_calls;
 pub(crate) mod ending;
 pub(crate) mod envelope;
+pub(crate) mod epoch;
 pub(crate) mod failed_hatches;
 pub(crate) mod field_rules;
 pub(crate) mod firings;
@@ -152,6 +154,7 @@ pub(crate) struct DataPlane {
     pub(crate) recipients: recipients::Recipients,
     forwarded: Forwarded,
     pub(crate) pulse: Pulse,
+    pub(crate) epochs: epoch::Epochs,
     pub(crate) memory: Arc<Budget>,
     /// Set if this nest sheds a rush.
     pub(crate) shedder: Option<Arc<Shedder>>,
@@ -213,6 +216,7 @@ impl DataPlane {
             recipients: Default::default(),
             forwarded: Forwarded::default(),
             pulse: Pulse::default(),
+            epochs: Default::default(),
             table: BirdTable::new(),
             links: OnceLock::new(),
             workers: OnceLock::new(),

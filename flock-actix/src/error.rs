@@ -408,7 +408,7 @@ pub enum CallError {
     /// The bird crashed too often. It isn't restarted until [`Flock::revive`](crate::Flock::revive)
     /// is called. Nothing was handled.
     #[error(
-        "the bird crashed too often and is grounded until `Flock::revive` is called; the last crash: {}",
+        "the bird crashed too often and is grounded until `Flock::revive` is called or `revive_after` has passed; the last crash: {}",
         Shown(reason)
     )]
     Grounded {

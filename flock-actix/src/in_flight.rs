@@ -13,12 +13,12 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 use std::task::Waker;
 
-use bytes::Bytes;
-use flock_proto::MessageId;
+use flock_proto::{BirdState, MessageId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, oneshot};
 
+use crate::ancestry::Ancestry;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::inbox::Pick;
@@ -54,7 +54,11 @@ pub(crate) struct InFlight {
     pub(crate) on_answer: Cell<Option<Waker>>,
     /// Snapshots from duplicate instances of this bird, for example from the other side of a
     /// network partition. They are merged before the next message is handled.
-    pub(crate) merges: RefCell<Vec<Bytes>>,
+    pub(crate) merges: RefCell<Vec<BirdState>>,
+    /// Those that the species hasn't merged, and that may replace its state when this instance has ended.
+    pub(crate) rivals: RefCell<Vec<BirdState>>,
+    /// Set only if the species migrates.
+    pub(crate) ancestry: RefCell<Ancestry>,
     /// Set during the first turn of a follower's repeated message.
     pub(crate) blame: Cell<Option<Rc<Blame>>>,
     pub(crate) excuses: Excuses,

@@ -162,6 +162,7 @@
 // - `feeds`: carries the events of birds to their followers.
 // - `in_flight`: the calls that an instance is still handling.
 // - `delivery`: the data plane, which carries a message to a mailbox or a link.
+// - `ancestry`: which of two instances has changed its state.
 // - `codec`: encodes and decodes messages.
 // - `transport`: the connections between nests. `security`: keys, certificates and encryption.
 // - `directory`: the store's table of nests. `store`: the databases that keep durable birds.
@@ -177,6 +178,7 @@
 // The macros write this path, also for the built-in species.
 extern crate self as flock_actix;
 
+mod ancestry;
 mod api;
 mod bird;
 mod codec;

@@ -147,6 +147,8 @@ settings! {
         restarts: u32 as kinds::Count<0, 1_000_000>,
         /// The time in which the restarts count.
         restart_window: Duration as kinds::Span,
+        /// See [`Builder::revive_after`](crate::Builder::revive_after).
+        revive_after: Duration as kinds::Span,
         /// See [`Builder::shed_after`](crate::Builder::shed_after).
         shed_after: Duration as kinds::Span,
         /// See [`Builder::memory_bytes`](crate::Builder::memory_bytes).

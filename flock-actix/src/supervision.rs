@@ -16,6 +16,8 @@
 //! - `restart_limit`: limits restarts, and computes the delay before each.
 //! - `hatch_reports`: reports hatches to the nest's core, in groups.
 //! - `checkpointer`: takes the bird's checkpoints.
+//! - `history`: what travels with a snapshot. `rivals`: merges or chooses states after a heal.
+//! - `heal_wait`: holds messages until those states have arrived.
 //! - `idle_timer`: notices idle instances. `idle_save`: lets them save their state, and ends them.
 //! - `drain`: lets an ending instance finish its calls. `own_messages`: and what it has sent itself.
 //! - `last_turn`: runs the hooks of an ending instance, and takes its snapshot.
@@ -31,6 +33,8 @@ mod drain;
 mod failures;
 mod hatch;
 mod hatch_reports;
+mod heal_wait;
+mod history;
 mod idle_save;
 mod idle_timer;
 mod instance;
@@ -40,6 +44,7 @@ mod own_messages;
 mod pauses;
 mod pump;
 mod restart_limit;
+mod rivals;
 mod saving;
 mod supervised;
 pub(crate) mod watchdog;

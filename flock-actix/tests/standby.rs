@@ -338,6 +338,8 @@ async fn periodic_copies_are_made_only_after_changes() {
     let mut flock = ledgers(2).await;
     let (name, _) = crate::common::start_on::<Diary>(&flock, 1, || ()).await;
     let bird = flock.nest(0).bird::<Diary>(&name).expect("a name");
+    // Each hatch has taken a snapshot that is no copy.
+    TAKEN.store(0, Ordering::Relaxed);
     let begun = Instant::now();
     let mut sum = 0;
     while begun.elapsed() < 5 * PERIOD {

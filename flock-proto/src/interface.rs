@@ -5,3 +5,4 @@ pub(crate) mod claim;
 pub(crate) mod demand;
 pub(crate) mod event;
 pub(crate) mod io;
+pub(crate) mod state;

@@ -81,6 +81,7 @@ pub use crate::interface::event::{Event, TooFew};
 pub use crate::interface::io::{
     Answer, CheckpointFailure, DialFailure, Effect, EndWhy, Input, Peer, Route, Why,
 };
+pub use crate::interface::state::{BirdState, Location};
 pub use crate::nest::connections::hints::MAX_HINTS;
 pub use crate::nest::reminders::firing::MAX_REMINDERS;
 pub use crate::nest::{

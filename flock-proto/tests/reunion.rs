@@ -44,7 +44,7 @@ fn states_of_instances_that_end_while_two_flocks_meet_are_merged() {
     assert!(birds.iter().all(owned), "the other nest isn't up in this view");
     for (nest, name, fence) in std::mem::take(&mut flocks.ending) {
         assert_eq!(nest, 0, "the later start wins");
-        let snapshot = Some(state_of(&name));
+        let snapshot = Some(state_of(&name).into());
         flocks.feed(nest, Input::Ended { name, fence, snapshot });
     }
     flocks.pass(Duration::from_secs(2));

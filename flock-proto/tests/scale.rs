@@ -37,7 +37,7 @@ fn let_move(flock: &mut Direct, state: Option<&Bytes>) -> u64 {
     let mut moved = 0;
     while !flock.departing.is_empty() {
         for (at, name, fence) in std::mem::take(&mut flock.departing) {
-            let snapshot = state.cloned();
+            let snapshot = state.cloned().map(Into::into);
             flock.feed(at, Input::Departed { name, fence, crashes: Vec::new(), snapshot });
             moved += 1;
         }
@@ -96,7 +96,7 @@ fn waiting_checkpoints_are_not_all_visited_whenever_one_arrives() {
             flock.nest(1).lives().map(|(name, _, fence)| (name.clone(), fence)).collect();
         let before = entries_walked();
         let taken = lives.into_iter().map(|(name, fence)| {
-            let snapshot = Some(state.clone());
+            let snapshot = Some(state.clone().into());
             Input::Checkpoint { name, fence, number: 1, snapshot }
         });
         flock.feed(1, Input::Many(taken.collect()));

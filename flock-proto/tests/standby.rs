@@ -20,7 +20,10 @@ fn birds_keep_their_checkpoints_if_their_nest_dies_before_it_hands_them_over() {
     flock.hatch();
     let state = Bytes::from_static(b"acknowledged");
     for (at, name, fence) in birds {
-        flock.feed(at, Input::Checkpoint { name, fence, number: 1, snapshot: Some(state.clone()) });
+        flock.feed(
+            at,
+            Input::Checkpoint { name, fence, number: 1, snapshot: Some(state.clone().into()) },
+        );
     }
     flock.bring();
     assert_eq!(flock.nest(0).copies().0, 30);

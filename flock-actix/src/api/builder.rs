@@ -37,7 +37,7 @@ use crate::check::reader::Reader;
 use crate::control::core_handle::Core;
 use crate::control::events::{Events, Hub};
 use crate::control::nest_actor::NestActor;
-use crate::control::{directory, lost_store};
+use crate::control::{directory, epoch_server, lost_store, revivals};
 use crate::delivery::receive::FrameReceiver;
 use crate::delivery::species::Species;
 use crate::delivery::species::SpeciesTable;
@@ -352,11 +352,21 @@ impl Builder {
     }
 
     /// Sets how many times a bird may be restarted `within` a time span. One more crash in this
-    /// span grounds the bird: it isn't restarted until [`Flock::revive`] is called. Default: 5
-    /// restarts within 30 s.
+    /// span grounds the bird: it isn't restarted until [`Flock::revive`] is called, or
+    /// [`revive_after`](Self::revive_after) has passed. Default: 5 restarts within 30 s.
     pub const fn restarts(mut self, restarts: u32, within: Duration) -> Self {
         self.chosen.restarts = Some(restarts);
         self.chosen.restart_window = Some(within);
+        self
+    }
+
+    /// Revives each grounded bird after this pause, as often as it is grounded. Its calls fail meanwhile, which
+    /// turns away the callers that have crashed it. By default, and with zero, it stays grounded.
+    ///
+    /// Set this on all nests: the one that owns the bird by then revives it, within about a second. A nest that
+    /// has joined meanwhile counts from its join. Each nest revives up to 1,024 birds a second.
+    pub const fn revive_after(mut self, pause: Duration) -> Self {
+        self.chosen.revive_after = Some(pause);
         self
     }
 
@@ -707,6 +717,14 @@ impl Builder {
             executors.at(None).spawn(lost_store::watch(plane.clone(), storage, core.clone()));
         }
         executors.at(None).spawn(core.clone().until_closed(plane.memory.clone().enforce(clock)));
+        epoch_server::start(core.clone(), &plane);
+        if let Some(pause) = self.chosen.revive_after {
+            executors.at(None).spawn(core.clone().until_closed(revivals::run(
+                core.clone(),
+                plane.clone(),
+                pause,
+            )));
+        }
         if plane.settings.stays_awake {
             let watch = plane.memory.clone().limit_lingering(clock);
             executors.at(None).spawn(core.clone().until_closed(watch));

@@ -243,7 +243,8 @@ impl Flock {
         }
     }
 
-    /// Waits until the bird ends for good or [goes idle](Cause::Idle), and returns the cause.
+    /// Waits until the bird ends for good or [goes idle](Cause::Idle), and returns the cause. To learn of
+    /// crashes, too, use [`losses`](Self::losses).
     ///
     /// # Errors
     /// - [`NoSuchBird`](RequestError::NoSuchBird): no bird of this name exists, as far as this nest

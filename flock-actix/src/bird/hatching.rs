@@ -22,7 +22,7 @@ pub enum HatchWhy {
     Move,
     /// The nest that ran the bird died or can't be reached.
     NestLost,
-    /// The bird was grounded, and a program revived it.
+    /// The bird was grounded, and has been revived.
     Revive,
     /// The previous instance on this nest crashed, or the previous hatch on this nest failed.
     Crash,
@@ -30,7 +30,8 @@ pub enum HatchWhy {
     /// it. A [durable](crate::Stored) bird also wakes after all nests were down.
     Wake,
     /// The previous instance on this nest was out of date. Another instance has changed the state of
-    /// this durable bird, or may have run while the species [`rehatches`](crate::bird!).
+    /// this durable bird, or may have run while the species [`rehatches`](crate::bird!) or
+    /// [migrates](crate::Migrate::merge).
     Superseded,
 }
 

@@ -1,5 +1,7 @@
 //! Birds whose state moves with them to another nest.
 
+use std::any::TypeId;
+use std::cell::Cell;
 use std::fmt;
 use std::sync::Arc;
 
@@ -89,6 +91,10 @@ pub trait Migrate: Bird {
     /// Returns the current state. It is called when the instance on this nest ends; the actor is
     /// dropped soon after. With a [`STANDBY`](Self::STANDBY) it is also called while the bird runs,
     /// so it must not take anything out of the actor.
+    ///
+    /// A heal compares states with the first one. With a `STANDBY`, that is taken before the instance's
+    /// first message. Without one, it is taken only while a lost nest may still be running: the actor
+    /// from `hatch` is then replaced, before it starts, by one that is restored from its snapshot.
     fn snapshot(&mut self) -> Self::Snapshot;
 
     /// Builds the actor from a snapshot, in place of [`hatch`](Bird::hatch). It runs on the bird's
@@ -106,14 +112,42 @@ pub trait Migrate: Bird {
     ) -> anyhow::Result<Self>;
 
     /// Merges the state of another instance of this bird, which ran on the other side of a
-    /// partition that has healed. By default the other state is dropped.
+    /// partition that has healed.
     ///
     /// It is called once for each such instance, before [`Event::Merged`](crate::Event::Merged).
     /// Both instances may have started from the same state, so take care not to count that shared
     /// part twice. For example, two counters that both started at 10 can't simply be added.
+    ///
+    /// # Without this method
+    /// If only one instance has changed its snapshot since they parted, that state survives. If both
+    /// have, the instance on the name's owner keeps its state, and the nest warns with
+    /// [`Event::StateLost`](crate::Event::StateLost). To take the other state, the instance ends as
+    /// [`Superseded`](crate::Ending::Superseded), and [`restore`](Self::restore) builds the next one.
+    ///
+    /// - Instances part at a checkpoint. If one has hatched anew instead, all that the other has
+    ///   changed since its own `hatch` counts.
+    /// - The order of a map doesn't count. A new order of a list or set beats no change, and loses to any
+    ///   other change, with a warning.
+    /// - A state never wins if its bird was started with other arguments, or if it comes from a nest of
+    ///   version 0.1.6 or older. After more than 7 moves since the parting, it counts as changed.
+    /// - Without a [`STANDBY`](Self::STANDBY), an instance must end to show its snapshot. So it also ends
+    ///   if both have changed, and is restored from its own state.
     fn merge(&mut self, other: Self::Snapshot) {
         drop(other);
+        UNMERGED.set(Some(TypeId::of::<Self>()));
     }
+}
+
+thread_local! {
+    /// The species whose default `merge` has just run. Rust can't tell whether an impl overrides a method.
+    static UNMERGED: Cell<Option<TypeId>> = const { Cell::new(None) };
+}
+
+/// Whether a state was merged.
+pub(crate) enum Merged {
+    BySpecies,
+    /// The species has no `merge` of its own.
+    No,
 }
 
 /// The error for a snapshot that can't be decoded. It holds the encoded snapshot.
@@ -151,7 +185,7 @@ pub struct Migration<B> {
     pub(crate) restore: fn(&Arc<DataPlane>, &Bytes, Bytes, &Hatching) -> Result<B, String>,
     /// Merges a snapshot into a running bird. A panic in `merge` isn't caught here: it crashes the
     /// bird.
-    pub(crate) merge: fn(&Arc<DataPlane>, &mut B, Bytes) -> Result<(), String>,
+    pub(crate) merge: fn(&Arc<DataPlane>, &mut B, Bytes) -> Result<Merged, String>,
     /// When another nest receives a checkpoint of the bird.
     pub(crate) standby: Standby,
 }
@@ -202,10 +236,11 @@ fn restore<B: Migrate>(
         .unwrap_or_else(|panic| Err(format!("restoring it {panic}")))
 }
 
-fn merge<B: Migrate>(plane: &Arc<DataPlane>, bird: &mut B, state: Bytes) -> Result<(), String> {
+fn merge<B: Migrate>(plane: &Arc<DataPlane>, bird: &mut B, state: Bytes) -> Result<Merged, String> {
     let other = read::<B>(plane, state).map_err(|error| error.to_string())?;
+    UNMERGED.set(None);
     bird.merge(other);
-    Ok(())
+    Ok(if UNMERGED.take() == Some(TypeId::of::<B>()) { Merged::No } else { Merged::BySpecies })
 }
 
 #[cfg(test)]

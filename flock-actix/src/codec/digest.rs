@@ -21,16 +21,24 @@ pub(crate) fn digest(payload: &[u8]) -> u64 {
     decode::<Digest>(payload).unwrap_or_else(|_| Digest::of(b'?', payload)).0
 }
 
+/// Like [`digest`], but the order within lists doesn't count.
+pub(super) fn digest_without_order(payload: &[u8]) -> u64 {
+    decode::<Hashed<false>>(payload).unwrap_or_else(|_| Hashed::of(b'?', payload)).0
+}
+
 /// The digest of each field of a struct, or `None` for a field that is `None`. Empty for other values.
 pub(crate) fn field_digests(payload: &[u8]) -> BTreeMap<String, Option<u64>> {
     let fields = decode::<BTreeMap<String, Digest>>(payload).unwrap_or_default();
     fields.into_iter().map(|(name, it)| (name, (it != Digest::NIL).then_some(it.0))).collect()
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct Digest(u64);
+type Digest = Hashed<true>;
 
-impl Digest {
+/// `ORDERED` says whether the order within lists counts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Hashed<const ORDERED: bool>(u64);
+
+impl<const ORDERED: bool> Hashed<ORDERED> {
     const NIL: Self = Self(0);
 
     fn of(kind: u8, bytes: &[u8]) -> Self {
@@ -48,7 +56,7 @@ impl Digest {
     }
 }
 
-impl<'de> Deserialize<'de> for Digest {
+impl<'de, const ORDERED: bool> Deserialize<'de> for Hashed<ORDERED> {
     fn deserialize<D: Deserializer<'de>>(value: D) -> Result<Self, D::Error> {
         value.deserialize_any(Self::NIL)
     }
@@ -62,7 +70,7 @@ macro_rules! scalars {
     };
 }
 
-impl<'de> Visitor<'de> for Digest {
+impl<'de, const ORDERED: bool> Visitor<'de> for Hashed<ORDERED> {
     type Value = Self;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -91,7 +99,11 @@ impl<'de> Visitor<'de> for Digest {
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self, A::Error> {
         let mut all = Self::of(b'l', &[]);
         while let Some(next) = list.next_element()? {
-            all = all.then(next);
+            all = if ORDERED {
+                all.then(next)
+            } else {
+                Self(all.0.wrapping_add(Self::NIL.then(next).0))
+            };
         }
         Ok(all)
     }

@@ -10,8 +10,10 @@ use flock_proto::{Answer, Claim, Event, Input, NameRefusal, Nest, Peer, ReqId, T
 use tokio::sync::{mpsc, oneshot};
 
 use crate::control::events::Hub;
+use crate::control::loss_watches::LossWatches;
 use crate::control::nest_actor::{NestActor, Wake};
 use crate::control::registry_news::RegistryNews;
+use crate::control::reunion::Reunion;
 use crate::control::status::Status;
 use crate::error::RequestError;
 use crate::runtime::clock::Clock;
@@ -39,6 +41,8 @@ pub(crate) struct Core {
     closed: Watched<bool>,
     pub(crate) status: Mutex<Status>,
     pub(crate) registry_news: RegistryNews,
+    pub(crate) reunion: Reunion,
+    pub(super) loss_watches: LossWatches,
     /// Passes messages from other nests to the `inspector` module. These are the live page's
     /// queries and the replies to them.
     pub(crate) posts: OnceLock<mpsc::Sender<(flock_proto::NestId, bytes::Bytes)>>,
@@ -93,6 +97,8 @@ impl Core {
             closed: Watched::default(),
             status: Mutex::default(),
             registry_news: RegistryNews::default(),
+            reunion: Reunion::default(),
+            loss_watches: LossWatches::default(),
             posts: OnceLock::new(),
             #[cfg(feature = "metrics")]
             inspections: Mutex::default(),
@@ -216,6 +222,7 @@ impl Core {
         drop(inbox);
         drop(unprocessed);
         self.closed.set(true);
+        self.loss_watches.close();
     }
 
     pub(crate) fn is_closed(&self) -> bool {
@@ -244,7 +251,9 @@ impl CoreMessage {
             Self::Input(Input::Frame { frame, .. } | Input::Post { body: frame, .. }) => {
                 OVERHEAD + frame.len()
             }
-            Self::Input(Input::Checkpoint { snapshot: Some(state), .. }) => OVERHEAD + state.len(),
+            Self::Input(Input::Checkpoint { snapshot: Some(state), .. }) => {
+                OVERHEAD + state.bytes.len()
+            }
             Self::Input(_) | Self::Run(_) => OVERHEAD,
             Self::Requests(batch) => OVERHEAD * batch.count,
         }

@@ -174,6 +174,7 @@ impl NestActor {
                 Effect::Tell(Event::NameTaken(name)) => self.links.report_name_taken(&name),
                 Effect::Tell(event) => {
                     self.notify_watchers(&event);
+                    self.core.loss_watches.on_event(&event);
                     if matches!(event, Event::Merged(_) | Event::Conflict { .. }) {
                         self.renew_trust(|_| Contact::Split);
                     }
@@ -322,6 +323,7 @@ impl NestActor {
 
     fn publish(&mut self, view: Arc<View>) {
         let up = view.my_state() == Some(NestState::Up);
+        self.core.reunion.on_view(&view, &lock(&self.core.status).lost, self.plane.now());
         self.links.publish(view.clone());
         self.plane.publish(view);
         self.update_status();

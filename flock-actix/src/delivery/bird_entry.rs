@@ -13,6 +13,7 @@ use crate::delivery::capacity::Capacity;
 use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::delivery::commands::Command;
 use crate::delivery::envelope::Envelope;
+use crate::delivery::epoch::Epoch;
 use crate::delivery::inbox::{Inbox, Pick};
 use crate::delivery::orders::HatchOrder;
 use crate::delivery::species::{Restart, Species};
@@ -93,6 +94,7 @@ pub(crate) struct State {
     pub(super) waker: Option<Waker>,
     pub(crate) inbox: Inbox,
     pub(crate) instance: Option<InstanceHandle>,
+    pub(super) epoch: Epoch,
     pub(super) rare: Option<Box<Rare>>,
 }
 
@@ -374,7 +376,7 @@ impl BirdEntry {
         self.is_asleep() && state.inbox.is_empty() && !state.has_news()
     }
 
-    /// Returns a `Notify` that fires when a full mailbox has room again, and when the phase changes.
+    /// Returns a `Notify` that fires when a full mailbox has room again, and when the phase or epoch changes.
     pub(crate) fn room(&self) -> Arc<Notify> {
         lock(&self.state).rare().room.get_or_insert_default().clone()
     }

@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 
-use bytes::Bytes;
-use flock_proto::{EndWhy, Fence, Suspension};
+use flock_proto::{BirdState, EndWhy, Fence, Suspension};
 
 use crate::delivery::bird_entry::{BirdEntry, InstanceHandle};
 use crate::delivery::ending::Ending;
@@ -23,7 +22,7 @@ pub(crate) enum Command {
     /// End the instance, because the bird is idle.
     Idle,
     /// Merge this state, which comes from another instance of the bird.
-    Merge(Bytes),
+    Merge(BirdState),
 }
 
 impl Command {

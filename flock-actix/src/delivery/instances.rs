@@ -14,6 +14,7 @@ use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::delivery::commands::{Command, Commands};
 use crate::delivery::effects::GROUNDED_FOR;
 use crate::delivery::envelope::Envelope;
+use crate::delivery::epoch::Loss;
 use crate::delivery::orders::{HatchOrder, InstanceEnd};
 use crate::delivery::species::Restart;
 use crate::error::{CallError, CheckpointError};
@@ -177,9 +178,11 @@ impl Instances<'_> {
     }
 
     pub(crate) fn rivalled(self, name: &BirdName, fence: Fence) {
-        let entry = self.0.table.find(name.as_str(), name.hash64());
-        if let Some(entry) = entry.filter(|it| it.species().is_some_and(|it| it.rehatches)) {
+        let Some(entry) = self.0.table.find(name.as_str(), name.hash64()) else { return };
+        if entry.species().is_some_and(|species| species.rehatches) {
             entry.with(|state| state.send_command(fence, Command::Rehatch));
+        } else {
+            entry.begin_epoch(Some(Loss::Heal));
         }
     }
 

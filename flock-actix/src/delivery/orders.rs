@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::{BirdName, EndWhy, Fence, Origin, SpeciesId, Suspension, Why};
+use flock_proto::{BirdName, BirdState, EndWhy, Fence, Origin, SpeciesId, Suspension, Why};
 
 /// The parts of [`flock_proto::Effect::Hatch`] that a hatch needs.
 #[derive(Clone, Debug)]
@@ -15,9 +15,9 @@ pub(crate) struct HatchOrder {
     pub(crate) why: Why,
     pub(crate) crashes: Vec<Duration>,
     /// The state to restore the bird from. If `None`, the bird hatches from its arguments.
-    pub(crate) snapshot: Option<Bytes>,
+    pub(crate) snapshot: Option<BirdState>,
     /// States of other instances of the bird, merged before the bird handles its first message.
-    pub(crate) merges: Vec<Bytes>,
+    pub(crate) merges: Vec<BirdState>,
     /// Set if the species is durable.
     pub(crate) origin: Option<Box<Origin>>,
 }
@@ -29,9 +29,9 @@ pub(crate) enum InstanceEnd {
     Itself,
     /// The nest's core ended the instance. Contains the bird's state if another instance takes
     /// over.
-    Stopped(EndWhy, Option<Bytes>),
+    Stopped(EndWhy, Option<BirdState>),
     /// The bird moves to another nest, and takes its state along.
-    Departed(Suspension, Option<Bytes>),
+    Departed(Suspension, Option<BirdState>),
     /// The bird's code panicked. Contains the text of the panic.
     Crashed(String),
     NotHatched(String),

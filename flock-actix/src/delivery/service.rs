@@ -34,6 +34,9 @@ pub(crate) const JOBS: MessageId = MessageId::of("flock.jobs");
 /// A call to a nest's service. The answer says how long work waits on that nest.
 pub(crate) const LOAD: MessageId = MessageId::of("flock.load");
 
+/// A call to a nest's service. The answer says since when one of its birds has kept its state.
+pub(crate) const EPOCH: MessageId = MessageId::of("flock.epoch");
+
 /// A call to a nest's service, with a step for a bird that a transaction holds there.
 const STEP: MessageId = MessageId::of("flock.step");
 
@@ -171,6 +174,11 @@ impl DataPlane {
             let unwritten_for = self.store.get().and_then(|it| it.unwritten_for());
             return answer(reply, &unwritten_for.is_some_and(|it| it < LATELY));
         }
+        if head.message == EPOCH
+            && let Some(server) = self.epochs.server.get()
+        {
+            return server(body, reply);
+        }
         if head.message == LOAD {
             return answer(reply, &self.load());
         }
@@ -185,6 +193,6 @@ impl DataPlane {
     }
 }
 
-fn answer<T: Serialize + DeserializeOwned>(reply: ReplyTo, value: &T) {
+pub(crate) fn answer<T: Serialize + DeserializeOwned>(reply: ReplyTo, value: &T) {
     reply.send(codec::encode_for("", Format::Plain, value).map(|it| it.0.clone().into()));
 }

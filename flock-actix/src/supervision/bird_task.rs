@@ -10,13 +10,14 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::{BirdName, EndWhy, Input, Suspension, Why};
+use flock_proto::{BirdName, BirdState, EndWhy, Input, Suspension, Why};
 use tokio::time::timeout;
 
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::delivery::commands::{Command, Commands};
+use crate::delivery::epoch::Loss;
 use crate::delivery::instances::InstanceOrder;
 use crate::delivery::orders::InstanceEnd;
 use crate::delivery::pulse::Thaw;
@@ -30,6 +31,7 @@ use crate::supervision::checkpointer::Checkpointer;
 use crate::supervision::failures::Failures;
 use crate::supervision::hatch::Hatch;
 use crate::supervision::hatch_reports;
+use crate::supervision::heal_wait::HealWait;
 use crate::supervision::instance::{Fault, Hatched, Instance};
 use crate::supervision::pump::Pump;
 use crate::supervision::restart_limit::CrashLog;
@@ -113,7 +115,12 @@ impl Running {
             InstanceEnd::Outdated if restarter.blueprint.rehatches => {
                 restarter.wind_down(instance, end).await
             }
+            InstanceEnd::Outdated if restarter.blueprint.standby.is_some() => {
+                let next = Box::pin(restarter.replace(instance)).await;
+                return restarter.next_instance(next).await;
+            }
             end => {
+                restarter.take_back_merges(&instance);
                 if matches!(end, InstanceEnd::Crashed(_)) && instance.is_excused() {
                     restarter.crashes().excuse_next();
                 } else if matches!(end, InstanceEnd::Crashed(_)) && instance.has_overflowed() {
@@ -136,7 +143,7 @@ pub(super) struct Restarter {
     pub(crate) flock: Arc<Flock>,
     pub(super) why: Why,
     /// Whether the first hatch was reported to the nest's core, or is about to be.
-    is_reported: bool,
+    pub(super) is_reported: bool,
     pub(super) attempt: u32,
     pub(super) rare: Option<Box<Rare>>,
 }
@@ -148,15 +155,17 @@ pub(super) struct Rare {
     /// The bird's failed hatches since it last ran.
     pub(super) failures: Option<Failures>,
     /// The state to restore the first instance from.
-    pub(super) snapshot: Option<Bytes>,
+    pub(super) snapshot: Option<BirdState>,
     /// Snapshots from duplicate instances of the bird, for example from the other side of a network
     /// partition. They are merged into the next instance on this nest.
-    merges: Vec<Bytes>,
+    merges: Vec<BirdState>,
+    /// Why the next instance replaces one on this nest, unless that has crashed.
+    pub(super) restarts_for: Option<Loss>,
     /// Set if the bird is durable.
     stored: Option<Box<StoredBird>>,
     /// Whether the bird was told to move, and sleeps instead.
     pub(super) skips_move: bool,
-    /// For a species that rehatches: whether the next instance replaces a superseded one.
+    /// Whether the next instance replaces a superseded one.
     pub(super) is_superseded: bool,
     /// For a species that rehatches: when the last hatch began.
     pub(super) thaw: Thaw,
@@ -192,7 +201,7 @@ impl Restarter {
             restarter.rare = Some(Box::new(Rare { crashes, snapshot, merges, ..Rare::default() }));
         }
         if let Some(origin) = order.origin {
-            let snapshot = restarter.rare().snapshot.take();
+            let snapshot = restarter.rare().snapshot.take().map(|state| state.bytes);
             let entry = restarter.entry();
             let stored =
                 StoredBird::new(&restarter.flock, entry, blueprint.handlers, *origin, snapshot);
@@ -327,7 +336,7 @@ impl Restarter {
     }
 
     /// Waits for a hatch that has begun, and starts the instance.
-    async fn finish_hatch(
+    pub(super) async fn finish_hatch(
         &mut self,
         mut hatch: Hatch,
         permit: Option<Permit>,
@@ -384,7 +393,7 @@ impl Restarter {
 
     /// Makes the instance and runs the actor's `started()`. The `bool` is true if the bird has
     /// stopped itself there.
-    fn first_poll(
+    pub(super) fn first_poll(
         &mut self,
         bird: Hatched,
         cx: &mut Context<'_>,
@@ -393,9 +402,15 @@ impl Restarter {
         let checkpointer = self.checkpoints.clone().zip(standby).map(|(requests, standby)| {
             Box::new(Checkpointer::new(requests, self.commands.fence.clone(), standby))
         });
-        bird.engine.iter().for_each(|engine| engine.start(&self.flock, actor_bytes));
-        let mut instance =
-            Instance::new(bird, Pump::new(self.entry().clone(), handlers, checkpointer));
+        let heal_wait = standby.map(|_| {
+            let core = self.flock.parts().core.clone();
+            Box::new(HealWait::new(core, self.entry(), self.commands.fence.clone()))
+        });
+        let pump = Pump::new(self.entry().clone(), handlers, checkpointer, heal_wait);
+        let Hatched { actor, source, engine } = bird;
+        engine.iter().for_each(|engine| engine.start(&self.flock, actor_bytes));
+        let mut instance = Instance::new(actor, engine, pump);
+        self.inherit(&instance, source);
         if let Some(rare) = &mut self.rare {
             rare.failures = None;
             rare.is_superseded = false;
@@ -417,7 +432,11 @@ impl Restarter {
     }
 
     /// Lets the instance handle messages, and reports the bird's first hatch on this nest.
-    fn announce(&mut self, instance: Instance, ended: bool) -> Result<Instance, InstanceEnd> {
+    pub(super) fn announce(
+        &mut self,
+        instance: Instance,
+        ended: bool,
+    ) -> Result<Instance, InstanceEnd> {
         // Set the phase to `Running` before reporting the hatch. Once the nest's core has the
         // report, it tells other nests that the bird is running, and calls may arrive at once.
         if !ended {
@@ -492,6 +511,14 @@ impl Restarter {
         tracing::debug!(bird = %self.name(), "the bird's move waits for {count} of its jobs");
         self.plane().nest.submit(Input::Lingers { name: self.name().clone() });
         true
+    }
+
+    /// Keeps the states that a crashed instance hasn't dealt with for the next one.
+    fn take_back_merges(&mut self, instance: &Instance) {
+        let Some(in_flight) = instance.shared.lazy.get() else { return };
+        for state in in_flight.rivals.take().into_iter().chain(in_flight.merges.take()) {
+            self.rare().merges.push(state);
+        }
     }
 
     /// Passes the snapshots from pending `Merge` commands to `instance`, which merges them into the

@@ -8,13 +8,17 @@ use bytes::Bytes;
 use crate::bird::field_rules::decode_args;
 use crate::bird::handlers::Handlers;
 use crate::bird::{Bird, Hatching, Standby, message_handler};
+use crate::codec::Kept;
 use crate::delivery::DataPlane;
+use crate::delivery::decode::Task;
+use crate::feeds::Feeds;
 use crate::supervision::context::{self, ActorContext};
+use crate::supervision::history::Source;
 
 pub(super) type NewActor = Box<dyn ActorContext>;
 
 /// Runs the application's `hatch`.
-pub(super) type HatchFuture = Pin<Box<dyn Future<Output = anyhow::Result<NewActor>>>>;
+pub(super) type HatchFuture = Pin<Box<dyn Future<Output = anyhow::Result<(NewActor, Source)>>>>;
 
 pub(super) struct Blueprint {
     pub(super) handlers: &'static Handlers,
@@ -29,6 +33,8 @@ pub(super) struct Blueprint {
     pub(super) actor_bytes: usize,
     /// The error says why the arguments can't be decoded.
     pub(super) hatch: fn(Arguments<'_>, Hatching) -> Result<HatchFuture, String>,
+    /// Like `hatch`, but also yields a snapshot of the new state.
+    pub(super) hatch_and_restore: fn(Arguments<'_>, Hatching) -> Result<HatchFuture, String>,
     /// Makes the actor from a snapshot.
     pub(super) restore: fn(Arguments<'_>, Bytes, &Hatching) -> Result<NewActor, String>,
 }
@@ -55,6 +61,11 @@ impl Blueprint {
             },
             actor_bytes: size_of::<B>(),
             hatch: hatch::<B>,
+            hatch_and_restore: if B::MIGRATION.is_some() {
+                hatch_and_restore::<B>
+            } else {
+                hatch::<B>
+            },
             restore: restore::<B>,
         }
     }
@@ -65,7 +76,35 @@ fn hatch<B: Bird>(args: Arguments<'_>, hatching: Hatching) -> Result<HatchFuture
         Ok(decoded) => decoded,
         Err(error) => decode_args::<B>(args.plane, &(args.fallback)().ok_or(error)?)?,
     };
-    Ok(Box::pin(async move { Ok(context::new(B::hatch(args, &hatching).await?)) }))
+    Ok(Box::pin(async move {
+        Ok((context::new(B::hatch(args, &hatching).await?), Source::Hatch(None)))
+    }))
+}
+
+/// `snapshot` may take the state out of the actor, so the one that runs is restored, as after a move.
+fn hatch_and_restore<B: Bird>(
+    args: Arguments<'_>,
+    hatching: Hatching,
+) -> Result<HatchFuture, String> {
+    let Some(migration) = B::MIGRATION else { return hatch::<B>(args, hatching) };
+    let plane = args.plane.clone();
+    let args = args.bytes.clone();
+    Ok(Box::pin(async move {
+        let decoded = || decode_args::<B>(&plane, &args).map_err(anyhow::Error::msg);
+        let end_feed = || Feeds::of(&plane).publishers.end(&hatching.entry.name, false);
+        let mut bird = B::hatch(decoded()?, &hatching).await?;
+        let first =
+            plane.bound(Task::Encoding, || (migration.take)(plane.members.format(), &mut bird));
+        drop(bird);
+        end_feed();
+        if let Ok(Kept { bytes, flaw: None }) = first
+            && let Ok(bird) = (migration.restore)(&plane, &args, bytes.clone(), &hatching)
+        {
+            return Ok((context::new(bird), Source::Hatch(Some(bytes))));
+        }
+        end_feed();
+        Ok((context::new(B::hatch(decoded()?, &hatching).await?), Source::Hatch(None)))
+    }))
 }
 
 fn restore<B: Bird>(

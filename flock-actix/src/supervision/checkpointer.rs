@@ -19,6 +19,8 @@ use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::delivery::decode::Task;
 use crate::error::CheckpointError;
 use crate::in_flight::InFlight;
+use crate::supervision::history::History;
+use crate::supervision::rivals::choose;
 
 pub(crate) struct Checkpointer {
     checkpoints: Arc<CheckpointRequests>,
@@ -30,6 +32,7 @@ pub(crate) struct Checkpointer {
     /// Whether the last attempt to take a checkpoint failed. Consecutive failures are reported only
     /// once.
     failed: bool,
+    knows_first_state: bool,
 }
 
 impl Checkpointer {
@@ -38,7 +41,29 @@ impl Checkpointer {
         fence: Arc<AtomicU64>,
         standby: Standby,
     ) -> Self {
-        Self { checkpoints, fence, standby, last: None, pause: None, failed: false }
+        Self {
+            checkpoints,
+            fence,
+            standby,
+            last: None,
+            pause: None,
+            failed: false,
+            knows_first_state: false,
+        }
+    }
+
+    /// Call this before the instance's first message, so that a heal can tell whether it has changed.
+    pub(crate) fn note_first_state(
+        &mut self,
+        actor: &mut dyn AnyActor,
+        plane: &Arc<DataPlane>,
+        in_flight: &InFlight,
+    ) {
+        if !std::mem::replace(&mut self.knows_first_state, true)
+            && let Ok(state) = take(actor, plane)
+        {
+            in_flight.ancestry.borrow_mut().begins_with(&state);
+        }
     }
 
     /// Takes a checkpoint, if one was requested or a periodic one is due.
@@ -67,7 +92,8 @@ impl Checkpointer {
         let snapshot = match take(actor, plane) {
             Ok(state) => {
                 self.failed = false;
-                Some(state)
+                // The core takes a rival's state for merged, and lets its other copies go.
+                Some(choose(History::attach(state, in_flight), &in_flight.rivals.borrow()).0)
             }
             Err(error) => {
                 if !std::mem::replace(&mut self.failed, true) {

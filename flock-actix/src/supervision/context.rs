@@ -15,7 +15,7 @@ use flock_proto::MessageId;
 
 use crate::bird::any_actor::{AnyActor, Fired, Script};
 use crate::bird::shared::Shared;
-use crate::bird::{Bird, message_handler};
+use crate::bird::{Bird, Merged, message_handler};
 use crate::codec::{Format, Kept};
 use crate::delivery::DataPlane;
 use crate::delivery::ending::Ending;
@@ -176,8 +176,8 @@ impl<B: Bird> AnyActor for Actor<'_, B> {
         Some((B::MIGRATION?.take)(format, self.bird))
     }
 
-    fn merge(&mut self, plane: &Arc<DataPlane>, snapshot: Bytes) -> Result<(), String> {
-        let Some(migration) = B::MIGRATION else { return Ok(()) };
+    fn merge(&mut self, plane: &Arc<DataPlane>, snapshot: Bytes) -> Result<Merged, String> {
+        let Some(migration) = B::MIGRATION else { return Ok(Merged::No) };
         (migration.merge)(plane, self.bird, snapshot)
     }
 

@@ -17,6 +17,7 @@ use crate::runtime::panics::{caught, explained};
 use crate::spans;
 use crate::supervision::bird_task::Restarter;
 use crate::supervision::blueprint::{Arguments, HatchFuture};
+use crate::supervision::history::Source;
 use crate::supervision::instance::Hatched;
 
 /// A future that yields the new actor, usually by running the application's `hatch`. It is ready at
@@ -54,16 +55,23 @@ impl Hatch {
         let bytes = bird.stored().and_then(|it| it.args()).unwrap_or(&bird.args);
         let args = Arguments { plane: bird.plane(), bytes, fallback: &args_of_name };
         let restored = snapshot.and_then(|snapshot| {
-            let restored = running.run(|| (blueprint.restore)(args, snapshot, &hatching));
+            let restored =
+                running.run(|| (blueprint.restore)(args, snapshot.bytes.clone(), &hatching));
+            let restored = restored.map(|actor| (actor, Source::Snapshot(snapshot)));
             let lost = |why| Event::StateLost { bird: bird.name().clone(), why };
             restored.map_err(|why| bird.plane().nest.event(lost(why))).ok()
         });
+        let hatch = if restored.is_none() && bird.needs_first_snapshot() {
+            blueprint.hatch_and_restore
+        } else {
+            blueprint.hatch
+        };
         let future = match restored {
             Some(actor) => Box::pin(ready(Ok(actor))),
             // Undecodable arguments count as a failed hatch rather than a crash, so the restart limit
             // doesn't apply. The hatch is retried unless the bird is new, because a move or an upgrade
             // may bring the bird to a build that can decode the arguments.
-            None => (blueprint.hatch)(args, hatching)
+            None => hatch(args, hatching)
                 .unwrap_or_else(|why| Box::pin(ready(Err(anyhow::Error::msg(why))))),
         };
         let is_first = bird.is_first_hatch();
@@ -78,10 +86,12 @@ impl Hatch {
 
 fn hatching(bird: &mut Restarter, engine: Option<&Engine>) -> Hatching {
     let mut why = if bird.attempt > 1 { HatchWhy::Crash } else { bird.why.into() };
+    if bird.rare.as_ref().is_some_and(|rare| rare.is_superseded) {
+        why = HatchWhy::Superseded;
+    }
     let mut fence = bird.commands.fence.clone();
     if bird.blueprint.rehatches {
         bird.rare().thaw = bird.plane().pulse.thaw(bird.plane().now());
-        why = if bird.rare().is_superseded { HatchWhy::Superseded } else { why };
         // A raised token belongs to the next instance. With it, this one could overwrite the
         // changes of its rival.
         fence = Arc::new(AtomicU64::new(bird.commands.fence().0));
@@ -126,7 +136,11 @@ impl Future for Hatch {
             spans::finish(span, actor.is_err().then_some("failed"));
         }
         self.drop_future();
-        Poll::Ready(actor.map(|actor| Hatched { actor, engine: self.engine.take() }))
+        Poll::Ready(actor.map(|(actor, source)| Hatched {
+            actor,
+            source,
+            engine: self.engine.take(),
+        }))
     }
 }
 

@@ -14,6 +14,7 @@ use crate::runtime::activity::{self, RunningBird};
 use crate::runtime::panics::{caught, explained};
 use crate::supervision::blueprint::NewActor;
 use crate::supervision::context::ActorContext;
+use crate::supervision::history::Source;
 use crate::supervision::own_messages::Progress;
 use crate::supervision::pump::Pump;
 
@@ -39,6 +40,7 @@ impl From<Fault> for InstanceEnd {
 /// An actor that hasn't started.
 pub(super) struct Hatched {
     pub(super) actor: NewActor,
+    pub(super) source: Source,
     pub(super) engine: Option<Box<Engine>>,
 }
 
@@ -56,7 +58,7 @@ struct Actor {
 }
 
 impl Instance {
-    pub(super) fn new(Hatched { mut actor, engine }: Hatched, pump: Pump) -> Self {
+    pub(super) fn new(mut actor: NewActor, engine: Option<Box<Engine>>, pump: Pump) -> Self {
         let handlers = pump.handlers;
         let hash = pump.entry.hash;
         let shared = Shared::new(engine);

@@ -29,6 +29,7 @@ use tokio::time::sleep;
 
 use crate::delivery::bird_entry::BirdPhase;
 use crate::delivery::ending::Ending;
+use crate::delivery::epoch::Loss;
 use crate::delivery::orders::InstanceEnd;
 use crate::delivery::species::Restart;
 use crate::durable::door::Engine;
@@ -44,6 +45,7 @@ use crate::supervision::hatch_reports;
 use crate::supervision::instance::{Ended, Fault, Instance};
 use crate::supervision::last_turn::LastTurn;
 use crate::supervision::own_messages;
+use crate::supervision::rivals::last_state;
 
 /// The error message of a failed hatch is truncated to this many bytes.
 const MAX_REASON: usize = 1000;
@@ -69,6 +71,9 @@ impl Restarter {
             Ok(()) | Err(InstanceEnd::Outdated) => {
                 if self.blueprint.rehatches && retried.is_err() {
                     self.note_superseded();
+                }
+                if retried.is_err() {
+                    self.rare().restarts_for.get_or_insert(Loss::Superseded);
                 }
                 self.attempt += 1;
                 self.stored_mut().into_iter().for_each(StoredBird::forget_instance);
@@ -247,8 +252,13 @@ impl Restarter {
         if matches!(end, InstanceEnd::Departed(..)) {
             self.plane().recipients.peers.flush(self.plane()).await;
         }
-        let state = state.and_then(|state| self.usable_snapshot(state));
+        let state = state.and_then(|state| self.usable_snapshot(state, &end));
+        let state = last_state(self.entry(), instance.shared.in_flight(), state);
         match end {
+            InstanceEnd::Outdated => {
+                self.rare().snapshot = state;
+                end
+            }
             InstanceEnd::Stopped(why, _) => InstanceEnd::Stopped(why, state),
             InstanceEnd::Departed(why, _) => InstanceEnd::Departed(why, state),
             end => end,
@@ -310,8 +320,9 @@ impl Restarter {
 
     /// Returns the snapshot, if it was taken and isn't larger than the limit. Otherwise reports
     /// that the bird's state is lost.
-    fn usable_snapshot(&self, state: Result<Bytes, String>) -> Option<Bytes> {
-        let limit = self.plane().settings.snapshot_bytes;
+    fn usable_snapshot(&self, state: Result<Bytes, String>, end: &InstanceEnd) -> Option<Bytes> {
+        let stays_here = matches!(end, InstanceEnd::Outdated);
+        let limit = if stays_here { usize::MAX } else { self.plane().settings.snapshot_bytes };
         let checked = state.and_then(|it| check_size("its snapshot", it.len(), limit).map(|()| it));
         let lost = |why| Event::StateLost { bird: self.name().clone(), why };
         checked.map_err(|why| self.plane().nest.event(lost(why))).ok()

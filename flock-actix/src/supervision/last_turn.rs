@@ -22,7 +22,7 @@ use crate::delivery::ending::Ending;
 use crate::delivery::save_limit::SaveTurn;
 use crate::in_flight::InFlight;
 use crate::supervision::instance::{Ended, Instance};
-use crate::supervision::pump::merge_states;
+use crate::supervision::rivals::merge_states;
 use crate::supervision::saving::saved;
 
 /// How long a bird waits for its turn to save. The queue of a hanging database would take hours.

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::task::Context;
 
-use flock_proto::{Event, MessageId};
+use flock_proto::MessageId;
 
 use crate::bird::any_actor::AnyActor;
 use crate::bird::handlers::Handlers;
@@ -17,11 +17,12 @@ use crate::delivery::call_info::CallInfo;
 use crate::delivery::envelope::Envelope;
 use crate::durable::door::Engine;
 use crate::error::CallError;
-use crate::feeds::Feeds;
-use crate::in_flight::{Admits, InFlight};
+use crate::in_flight::Admits;
 use crate::spans;
 use crate::supervision::checkpointer::Checkpointer;
+use crate::supervision::heal_wait::HealWait;
 use crate::supervision::idle_timer::IdleTimer;
+use crate::supervision::rivals::merge_states;
 
 /// How many messages the bird handles per poll before yielding to its other futures and to other
 /// tasks.
@@ -31,6 +32,7 @@ pub(super) struct Pump {
     pub(super) entry: Arc<BirdEntry>,
     pub(super) handlers: &'static Handlers,
     checkpointer: Option<Box<Checkpointer>>,
+    heal_wait: Option<Box<HealWait>>,
     idle: Option<Box<IdleTimer>>,
     /// Whether the bird hatches again after its process was frozen.
     rehatches: bool,
@@ -44,12 +46,13 @@ impl Pump {
         entry: Arc<BirdEntry>,
         handlers: &'static Handlers,
         checkpointer: Option<Box<Checkpointer>>,
+        heal_wait: Option<Box<HealWait>>,
     ) -> Self {
         let species = entry.home.species(handlers.id);
         let idle = species.and_then(|it| it.rules.idle_after).map(IdleTimer::new);
         let rehatches = species.is_some_and(|it| it.rehatches);
         // The mailbox may contain messages from the time before this instance started.
-        Self { entry, handlers, idle, checkpointer, rehatches, may_have_waited: true }
+        Self { entry, handlers, idle, checkpointer, heal_wait, rehatches, may_have_waited: true }
     }
 
     pub(super) fn poll(
@@ -64,9 +67,16 @@ impl Pump {
                 if let Some(in_flight) = shared.lazy.get()
                     && !actor.is_waiting()
                 {
+                    if let Some(checkpointer) = &mut self.checkpointer {
+                        checkpointer.note_first_state(actor, &self.entry.home, in_flight);
+                    }
                     merge_states(actor, &self.entry, in_flight);
                 }
-                self.handle_messages(None, actor, shared, task);
+                if self.heal_wait.as_mut().is_some_and(|wait| wait.holds(&self.entry, task)) {
+                    self.may_have_waited = true;
+                } else {
+                    self.handle_messages(None, actor, shared, task);
+                }
             }
         }
         if let Some(idle) = &mut self.idle
@@ -222,14 +232,5 @@ impl Pump {
         if self.entry.phase() == BirdPhase::Running {
             task.waker().wake_by_ref();
         }
-    }
-}
-
-pub(super) fn merge_states(actor: &mut dyn AnyActor, entry: &BirdEntry, in_flight: &InFlight) {
-    for state in in_flight.merges.take() {
-        if let Err(why) = actor.merge(&entry.home, state) {
-            entry.home.nest.event(Event::StateLost { bird: entry.name.clone(), why });
-        }
-        Feeds::of(&entry.home).publishers.restart(&entry.name);
     }
 }

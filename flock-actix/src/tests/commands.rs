@@ -73,7 +73,7 @@ async fn a_task_that_was_woken_for_another_reason_still_gets_commands() {
 async fn an_unhandled_end_is_returned_and_later_commands_are_refused() {
     let (entry, commands) = instance();
     assert_eq!(commands.pending_end(), None);
-    send(&entry, Command::Merge(Bytes::new()));
+    send(&entry, Command::Merge(Bytes::new().into()));
     send(&entry, Command::End(EndWhy::Duplicate));
     assert_eq!(commands.pending_end(), Some(EndWhy::Duplicate));
     drop(commands);

@@ -71,7 +71,7 @@ pub enum Event {
         /// The wire name of the species.
         species: String,
     },
-    /// A bird crashed too often. It isn't restarted until a user revives it.
+    /// A bird crashed too often. It isn't restarted until it is revived.
     Grounded {
         /// The bird that is grounded.
         bird: BirdName,
@@ -80,7 +80,7 @@ pub enum Event {
         /// How often the bird crashed within the restart window.
         crashes: u32,
     },
-    /// A user revived a grounded bird, so the bird hatches again.
+    /// A grounded bird was revived, so it hatches again.
     Revived(BirdName),
     /// After a partition, a name has two records from different sides. Only one record remains.
     Conflict {
@@ -92,7 +92,7 @@ pub enum Event {
         loser: Option<NestName>,
     },
     /// A bird lost state: either the state of its previous instance, or that of a duplicate
-    /// instance which it had yet to merge.
+    /// instance which it hasn't merged.
     StateLost {
         /// The bird whose state was lost.
         bird: BirdName,

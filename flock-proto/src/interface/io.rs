@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::wire::ReminderEntry;
-use crate::{Arguments, Exclusion, Firing, FirstCall, Origin, ReminderRequest};
+use crate::{Arguments, BirdState, Exclusion, Firing, FirstCall, Origin, ReminderRequest};
 use crate::{BirdName, Dot, Event, Fence, Hlc, NestId, NestName, ReqId, SpeciesId, Time, View};
 
 /// The nest at the other end of a link. The driver checked these values during the handshake.
@@ -241,7 +241,7 @@ pub enum Input {
         fence: Fence,
         /// The last state of the ended instance. Set if the surviving instance should merge this
         /// state ([`EndWhy::LostConflict`]).
-        snapshot: Option<Bytes>,
+        snapshot: Option<BirdState>,
     },
     /// A bird crashed more often than its restart limit allows. The driver doesn't restart it.
     Grounded {
@@ -265,7 +265,7 @@ pub enum Input {
         crashes: Vec<Duration>,
         /// The state to pass to the bird's next nest, if birds of this species keep their state
         /// when they move.
-        snapshot: Option<Bytes>,
+        snapshot: Option<BirdState>,
     },
     /// A bird that was told to depart has calls in progress that take long.
     Lingers {
@@ -283,7 +283,7 @@ pub enum Input {
         /// doesn't reset the count.
         number: u64,
         /// The state; `None` if it could not be captured.
-        snapshot: Option<Bytes>,
+        snapshot: Option<BirdState>,
     },
     /// A data frame (a call or reply) carried this timestamp. The core advances its clock with it.
     Observed {
@@ -605,9 +605,9 @@ pub enum Effect {
         /// For each earlier crash within the restart window, how long ago it was.
         crashes: Vec<Duration>,
         /// The previous instance's state, from which the bird continues.
-        snapshot: Option<Bytes>,
+        snapshot: Option<BirdState>,
         /// States of other instances, which the bird must merge before it handles messages.
-        merges: Vec<Bytes>,
+        merges: Vec<BirdState>,
         /// Set if the species is [durable](crate::SpeciesRules::durable).
         origin: Option<Box<Origin>>,
     },
@@ -619,7 +619,7 @@ pub enum Effect {
         /// The fencing token of the instance that continues.
         fence: Fence,
         /// The state of the instance that ended.
-        state: Bytes,
+        state: BirdState,
     },
     /// Capture the state of a running bird soon, then report [`Input::Checkpoint`]. If the instance
     /// ends first, report nothing.

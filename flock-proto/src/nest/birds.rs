@@ -96,6 +96,8 @@ pub(crate) struct Birds {
     awaited_acks: AwaitedAcks,
     /// Birds that this nest owns but can't run.
     unplaced: NameSet,
+    /// The grounded birds of all nests, and when this nest learnt of each.
+    grounded: NameMap<Time>,
     /// Whether anybody listens to start and hatch events. If not, these events aren't created.
     audience: bool,
     /// Names that have received calls although the bird doesn't run here. `Some(peer)` means that
@@ -124,6 +126,7 @@ pub(crate) struct Parts<'a> {
     pub(super) requests: &'a Requests,
     pub(super) demand: &'a Demand,
     pub(super) unplaced: &'a NameSet,
+    pub(super) grounded: &'a NameMap<Time>,
 }
 
 impl Birds {
@@ -150,6 +153,7 @@ impl Birds {
             on_hold: NameSet::default(),
             awaited_acks: AwaitedAcks::default(),
             unplaced: NameSet::default(),
+            grounded: NameMap::default(),
             callers: NameMap::default(),
         }
     }
@@ -176,6 +180,7 @@ impl Birds {
             requests: &self.requests,
             demand: &self.demand,
             unplaced: &self.unplaced,
+            grounded: &self.grounded,
         }
     }
 

@@ -6,8 +6,6 @@ use std::sync::Arc;
 #[cfg(feature = "sim")]
 use bytes::Bytes;
 
-#[cfg(feature = "sim")]
-use crate::Time;
 use crate::nest::Nest;
 use crate::nest::instances::instance::{InstancePhase, Suspension};
 use crate::nest::io::counters::Counters;
@@ -16,7 +14,9 @@ use crate::nest::moves::Move;
 use crate::older::Newer;
 use crate::registry::{Halt, Record};
 use crate::wire::ReminderEntry;
-use crate::{BirdName, Dot, Features, Hlc, NestId, NestName, NestState, SpeciesId, View};
+use crate::{
+    BirdName, Dot, Features, Hlc, Location, NestId, NestName, NestState, SpeciesId, Time, View,
+};
 
 /// A bird as [`Nest::scan`] lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -132,6 +132,23 @@ impl Nest {
             }
         }
         birds
+    }
+
+    /// The birds that this nest owns, and that it has known to be grounded for at least `time`.
+    pub fn grounded_for(
+        &self,
+        now: Time,
+        time: std::time::Duration,
+    ) -> impl Iterator<Item = &BirdName> {
+        let grounded = self.birds.parts().grounded.iter();
+        let due =
+            grounded.filter(move |(_, since)| now.since(**since) >= time).map(|(name, _)| name);
+        due.filter(|name| self.owner_of(name) == Some(self.id()))
+    }
+
+    /// Where the instance of a bird is. Only the name's owner knows of instances on other nests.
+    pub fn locate(&self, name: &BirdName) -> Location {
+        self.birds.locate(&self.io, name)
     }
 
     /// How many operations the registry's log holds.

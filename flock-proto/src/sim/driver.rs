@@ -78,13 +78,15 @@ impl World {
             Effect::Renamed { id } => self.on_renamed(host, id),
             Effect::Hatch { name, birth, fence, why, crashes, snapshot, merges, args, .. } => {
                 self.check_eligible(host, &name, &args);
+                let snapshot = snapshot.map(|state| state.bytes);
+                let merges = merges.into_iter().map(|state| state.bytes).collect();
                 let memory = self.on_inheritance(&name, ((host, fence), birth), snapshot, merges);
                 self.on_hatch(host, name.clone(), birth, fence, why, &crashes);
                 if let Some(entry) = self.hosts[host].body.table.get_mut(&name) {
                     entry.memory = memory;
                 }
             }
-            Effect::Merge { name, fence, state } => self.on_merge(host, &name, fence, &state),
+            Effect::Merge { name, fence, state } => self.on_merge(host, &name, fence, &state.bytes),
             Effect::Checkpoint { name, .. } => {
                 let entry = self.hosts[host].body.table.get(&name);
                 if let Some(first) = entry.map(|entry| entry.first_fence) {
@@ -484,7 +486,7 @@ impl World {
         if self.is_life(host, &name, fence, State::Ending) {
             let entry = self.hosts[host].body.table.get(&name);
             let lost = entry.filter(|entry| entry.ran && why == EndWhy::LostConflict);
-            let snapshot = lost.map(|entry| entry.memory.encode(None));
+            let snapshot = lost.map(|entry| entry.memory.encode(None).into());
             self.drop_life(host, &name);
             self.feed(host, Input::Ended { name, fence, snapshot });
         }
@@ -512,7 +514,10 @@ impl World {
             }
         }
         self.checks.on_life_over(&name, host);
-        self.feed(host, Input::Departed { name, fence, crashes, snapshot });
+        self.feed(
+            host,
+            Input::Departed { name, fence, crashes, snapshot: snapshot.map(Into::into) },
+        );
     }
 
     /// Counts a received control frame. Also checks how often frames are forwarded, and how often

@@ -40,7 +40,10 @@ impl World {
             entry.taken = entry.taken.split_off(&number.saturating_sub(8));
             entry.taken.insert(number, entry.memory.numbers().collect());
         }
-        self.feed(host, Input::Checkpoint { name, fence, number, snapshot });
+        self.feed(
+            host,
+            Input::Checkpoint { name, fence, number, snapshot: snapshot.map(Into::into) },
+        );
     }
 
     /// Records which host stores a checkpoint, so that the checks know which state must survive a

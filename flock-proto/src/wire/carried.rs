@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::wire::walk::sparing;
-use crate::{BirdName, Fence, NestId, SpeciesId};
+use crate::{BirdName, BirdState, Fence, NestId, SpeciesId};
 
 /// Identifies one instance of a bird by the nest on which it hatched and its first fencing token.
 /// The fencing token alone isn't unique, because the two sides of a partition may assign the same
@@ -50,6 +50,15 @@ pub struct Snapshot {
     pub past: Vec<Moment>,
     /// The state as the bird's code encoded it.
     pub state: Bytes,
+    /// See [`BirdState::history`]. One of more than [`Snapshot::HISTORY_BYTES`] is read as empty.
+    #[serde(default, skip_serializing_if = "Bytes::is_empty", deserialize_with = "short_history")]
+    pub history: Bytes,
+}
+
+/// The limits on stored states don't count histories, so these need their own.
+fn short_history<'de, D: Deserializer<'de>>(from: D) -> Result<Bytes, D::Error> {
+    let history = Bytes::deserialize(from)?;
+    Ok(if history.len() <= Snapshot::HISTORY_BYTES { history } else { Bytes::new() })
 }
 
 impl Snapshot {
@@ -57,6 +66,13 @@ impl Snapshot {
     /// oldest entry. So after `PAST` more moves, an old snapshot is no longer recognised as a
     /// duplicate.
     pub const PAST: usize = 32;
+
+    /// The maximum size of `history`.
+    pub const HISTORY_BYTES: usize = 1024;
+
+    pub(crate) fn to_state(&self) -> BirdState {
+        BirdState { bytes: self.state.clone(), history: self.history.clone() }
+    }
 
     /// The identifier of this state.
     pub const fn moment(&self) -> Moment {

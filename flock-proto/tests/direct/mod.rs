@@ -333,7 +333,7 @@ impl Direct {
                 Effect::Depart { name, fence } => self.departing.push((at, name, fence)),
                 Effect::Hurry { name, .. } => self.hurried.push((at, name)),
                 Effect::Rivalled { name, .. } => self.rivalled.push((at, name)),
-                Effect::Merge { name, state, .. } => self.merged.push((at, name, state)),
+                Effect::Merge { name, state, .. } => self.merged.push((at, name, state.bytes)),
                 Effect::Answer { req, answer } => drop(self.answers.insert((at, req), answer)),
                 Effect::WallClock { ahead, system } => {
                     self.clocks.insert(at, (ahead, system));

@@ -114,6 +114,7 @@ impl Builder {
         chosen.shed_after =
             chosen.shed_after.filter(|it| !it.is_zero()).map(|it| it.max(MIN_SHED_AFTER));
         plane.shed_after = chosen.shed_after;
+        chosen.revive_after.take_if(|pause| pause.is_zero());
         chosen.insecure.get_or_insert(false);
         plane.allow_renames = chosen.allow_renames.clone().unwrap_or_default();
         plane.app_version = chosen.app_version.as_ref().map(|it| it.chars().take(255).collect());

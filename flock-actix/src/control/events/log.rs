@@ -131,6 +131,7 @@ const fn treatment(event: &Event) -> (Level, Rate) {
         Event::Crashed { .. }
         | Event::Grounded { .. }
         | Event::Conflict { .. }
+        | Event::StateLost { .. }
         | Event::UnknownSpecies(_)
         | Event::NotSaved { .. }
         | Event::EndedUnsaved { .. }
@@ -155,7 +156,6 @@ const fn treatment(event: &Event) -> (Level, Rate) {
         | Event::Diverged { .. }
         | Event::BadFrame { .. } => (Level::WARN, Rate::Limited),
         Event::Revived(_)
-        | Event::StateLost { .. }
         | Event::NotCheckpointed { .. }
         | Event::Merged(_)
         | Event::MoveWaits { .. }

@@ -15,9 +15,25 @@ use crate::bugs::{Bug, planted};
 use crate::nest::birds::Birds;
 use crate::nest::instances::instance::InstancePhase;
 use crate::nest::io::Io;
-use crate::{BirdName, Dot, EndWhy};
+use crate::{BirdName, Dot, EndWhy, Location};
 
 impl Birds {
+    /// See [`Nest::locate`](crate::Nest::locate).
+    pub(crate) fn locate(&self, io: &Io, name: &BirdName) -> Location {
+        let is_here = self.instances.bird(name).is_some();
+        if !self.owns_name(io, name) {
+            return if is_here { Location::Here } else { Location::Unclear };
+        }
+        let is_clear =
+            self.is_settled(name, name.hash64()) && !self.instances.offers.contains_key(name);
+        match self.elsewhere.listed(name).next() {
+            Some((nest, _)) if !is_here => Location::On(nest),
+            None if is_clear && is_here => Location::Here,
+            None if is_clear && self.demand.is_asleep(name) => Location::Asleep,
+            _ => Location::Unclear,
+        }
+    }
+
     /// Decides whether the local instance of this name stays, moves to the name's owner, or ends
     /// because another record won. `sound` is true if the name has only one registry record, which
     /// belongs to this instance.

@@ -31,8 +31,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bytes::Bytes;
-
 use crate::bugs::{Bug, planted};
 use crate::collections::nest_map::NestMap;
 use crate::nest::agreement::Agreement;
@@ -41,7 +39,7 @@ use crate::nest::instances::in_transit::Handover;
 use crate::nest::instances::instance::Instance;
 use crate::nest::io::Io;
 use crate::wire::{Carried, Depart, Frame, InstanceId, InstanceKey, Refused, Snapshot};
-use crate::{BirdName, Dot, Effect, EndWhy, Event, Fence, Hlc, NestId, Route};
+use crate::{BirdName, BirdState, Dot, Effect, EndWhy, Event, Fence, Hlc, NestId, Route};
 
 impl Birds {
     /// Whether this nest may hand birds over to nest `owner` now. The owner must have sent `Ready`,
@@ -70,7 +68,7 @@ impl Birds {
         name: BirdName,
         fence: Fence,
         crashes: Vec<Duration>,
-        state: Option<Bytes>,
+        state: Option<BirdState>,
     ) -> bool {
         let Some(mut bird) = self.take_bird(io, &name, fence) else { return false };
         let carried = self.merges.carried_by(io, &self.standby, &name, &mut bird, state);

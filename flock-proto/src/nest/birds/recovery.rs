@@ -78,7 +78,14 @@ mod tests {
 
     fn state(nest: u64, number: Option<u64>) -> Snapshot {
         let instance = InstanceId(NestId(nest), Fence(nest));
-        Snapshot { species: SpeciesId(1), instance, number, past: Vec::new(), state: "".into() }
+        Snapshot {
+            species: SpeciesId(1),
+            instance,
+            number,
+            past: Vec::new(),
+            state: "".into(),
+            history: "".into(),
+        }
     }
 
     #[test]

@@ -28,7 +28,7 @@ impl Birds {
     /// own, and there may be millions of them. They are skipped, unless somebody listens to events.
     pub(super) fn matters(&self, io: &Io, change: &Change) -> bool {
         let Change { name, hash, before, after, conflict, .. } = change;
-        let is_start = before.is_none() && after.is_some() && conflict.is_none();
+        let is_start = before.is_none() && matches!(after, Some((_, false))) && conflict.is_none();
         !is_start || self.audience || self.concerns(io, name, *hash)
     }
 
@@ -36,6 +36,11 @@ impl Birds {
     /// the change.
     pub(super) fn on_change(&mut self, io: &mut Io, change: Change, own: bool) {
         let Change { name, hash, before, after, cause, fence, stopped_at, conflict } = change;
+        if matches!(after, Some((_, true))) && !self.registry.is_stopping(hash, &name) {
+            self.grounded.get_or_insert_with(&name, || io.now());
+        } else if matches!(before, Some((_, true))) {
+            self.grounded.remove(&name);
+        }
         let is_idle = cause == Some(Cause::Idle);
         // `ended` is the bird that this change has ended for good, if any. An idle bird hasn't
         // ended for good, and neither has the loser of a conflict.

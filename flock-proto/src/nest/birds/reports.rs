@@ -1,13 +1,11 @@
 //! Handles the driver's reports that an instance has hatched, failed or ended.
 
-use bytes::Bytes;
-
 use crate::nest::birds::Birds;
 use crate::nest::instances::instance::{Instance, InstancePhase};
 use crate::nest::io::Io;
 use crate::registry::{Grounding, Halt};
 use crate::wire::{InstanceKey, Snapshot};
-use crate::{BirdName, Cause, Dot, Fence, SpeciesId};
+use crate::{BirdName, BirdState, Cause, Dot, Fence, SpeciesId};
 
 impl Birds {
     pub(crate) fn on_hatched(&mut self, io: &mut Io, name: BirdName, fence: Fence) {
@@ -85,7 +83,7 @@ impl Birds {
         io: &mut Io,
         name: BirdName,
         fence: Fence,
-        state: Option<Bytes>,
+        state: Option<BirdState>,
     ) {
         let Some(mut bird) = self.take_bird(io, &name, fence) else { return };
         let has_hatched = !bird.is_unhatched();
@@ -121,7 +119,7 @@ impl Birds {
         io: &mut Io,
         name: &BirdName,
         bird: &mut Instance,
-        state: Option<Bytes>,
+        state: Option<BirdState>,
     ) -> Vec<Snapshot> {
         let winner = self.registry.winner_birth(name);
         if bird.ends_here || winner.is_none_or(|(winner, _)| winner == bird.birth) {

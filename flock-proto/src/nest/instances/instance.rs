@@ -1,11 +1,9 @@
 //! An instance of a bird on this nest.
 
-use bytes::Bytes;
-
 use crate::nest::instances::lineage::Lineage;
 use crate::registry::{Record, StartedBy};
 use crate::wire::{InstanceKey, Snapshot};
-use crate::{Arguments, BirdName, Dot, Fence, Hlc, SpeciesId};
+use crate::{Arguments, BirdName, BirdState, Dot, Fence, Hlc, SpeciesId};
 
 #[derive(Debug)]
 pub(crate) struct Instance {
@@ -70,10 +68,21 @@ impl Instance {
 
     /// Builds the snapshot of this instance. `number` is the checkpoint's sequence number, or
     /// `None` for the final state of an ended instance.
-    pub(crate) fn snapshot(&self, number: Option<u64>, state: Option<Bytes>) -> Option<Snapshot> {
+    pub(crate) fn snapshot(
+        &self,
+        number: Option<u64>,
+        state: Option<BirdState>,
+    ) -> Option<Snapshot> {
         let (species, instance) = (self.species, self.lineage.own);
         let past = self.lineage.past().to_vec();
-        state.map(|state| Snapshot { species, instance, number, past, state })
+        state.map(|BirdState { bytes, history }| Snapshot {
+            species,
+            instance,
+            number,
+            past,
+            state: bytes,
+            history,
+        })
     }
 }
 

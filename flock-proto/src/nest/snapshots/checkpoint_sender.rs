@@ -16,7 +16,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::collections::name_map::NameMap;
@@ -29,7 +28,7 @@ use crate::nest::io::peers::Peers;
 use crate::nest::snapshots::forgets::RecentForgets;
 use crate::wire::{Checkpoint, Checkpointed, Forget, Frame, InstanceKey};
 use crate::{
-    BirdName, CheckpointFailure, Effect, Event, Fence, Me, NestId, NestState, Time,
+    BirdName, BirdState, CheckpointFailure, Effect, Event, Fence, Me, NestId, NestState, Time,
     reminder_backoff,
 };
 
@@ -207,7 +206,7 @@ impl Standby {
         name: BirdName,
         fence: Fence,
         number: u64,
-        state: Option<Bytes>,
+        state: Option<BirdState>,
     ) {
         self.asked.remove(&name);
         let bird = instances.bird(&name).filter(|bird| fence >= bird.first_fence());

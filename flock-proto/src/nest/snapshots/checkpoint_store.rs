@@ -265,6 +265,7 @@ mod tests {
                 number: Some(1),
                 past: Vec::new(),
                 state: vec![7].into(),
+                history: "".into(),
             };
             let birth = Dot { origin: NestId(1), seq: 1 };
             copies.put(&bird("a"), HeldCopy { birth, fence, number: 1, runner, snapshot });
@@ -289,6 +290,7 @@ mod tests {
                 number: Some(1),
                 past: Vec::new(),
                 state: vec![7; 6].into(),
+                history: "".into(),
             };
             copies.on_checkpoint(
                 &mut io,

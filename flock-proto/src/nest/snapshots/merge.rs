@@ -5,8 +5,6 @@
 //! states of the others. Each state must be merged exactly once, no matter how often and from where
 //! it arrives. For this, each snapshot names the instances whose states it already contains.
 
-use bytes::Bytes;
-
 use crate::bugs::{Bug, planted};
 use crate::collections::name_map::NameMap;
 use crate::nest::instances::Instances;
@@ -20,7 +18,7 @@ use crate::registry::Record;
 #[cfg(feature = "sim")]
 use crate::registry::Registry;
 use crate::wire::{Carried, InstanceId, Saved, Snapshot};
-use crate::{BirdName, Config, Effect, Event, Fence, Time};
+use crate::{BirdName, BirdState, Config, Effect, Event, Fence, Time};
 
 /// The state of an instance that ended. This nest keeps it for the bird's next instance to merge.
 #[derive(Debug)]
@@ -46,7 +44,7 @@ impl Merges {
         standby: &Standby,
         name: &BirdName,
         bird: &mut Instance,
-        state: Option<Bytes>,
+        state: Option<BirdState>,
     ) -> Carried {
         let mut carried = if !bird.born {
             std::mem::take(bird.lineage.unborn())
@@ -89,7 +87,7 @@ impl Merges {
         record: &Record,
         fence: Fence,
         mut carried: Carried,
-    ) -> (Lineage, Option<Bytes>, Vec<Bytes>) {
+    ) -> (Lineage, Option<BirdState>, Vec<BirdState>) {
         let mut lineage = Lineage::new(InstanceId(peers.id, fence));
         carried.others.extend(self.take_leftovers(&record.name));
         let reads = |snapshot: &Snapshot| snapshot.species == record.species;
@@ -97,8 +95,8 @@ impl Merges {
         carried.others.retain(reads);
         carried.drop_included();
         carried.snapshot.iter().chain(&carried.others).for_each(|state| lineage.take_in(state));
-        let snapshot = carried.snapshot.as_ref().map(|snapshot| snapshot.state.clone());
-        let merges = carried.others.iter().map(|other| other.state.clone()).collect();
+        let snapshot = carried.snapshot.as_ref().map(Snapshot::to_state);
+        let merges = carried.others.iter().map(Snapshot::to_state).collect();
         if !carried.is_nothing() {
             *lineage.unborn() = carried;
         }
@@ -127,7 +125,7 @@ impl Merges {
             return;
         }
         bird.lineage.take_in(&snapshot);
-        let (fence, state) = (bird.fence, snapshot.state.clone());
+        let (fence, state) = (bird.fence, snapshot.to_state());
         if !bird.born {
             bird.lineage.unborn().others.push(snapshot.clone());
         }
@@ -171,7 +169,7 @@ impl Merges {
         registry: &Registry,
         instances: &Instances,
         dead: Option<crate::NestId>,
-    ) -> Vec<(crate::Dot, Bytes)> {
+    ) -> Vec<(crate::Dot, bytes::Bytes)> {
         let birds = instances.birds();
         let birds = birds.filter_map(|(_, bird)| Some((bird.birth, bird.lineage.to_hatch_from()?)));
         let kept = instances.suspended().map(|(_, handover)| handover);
@@ -225,7 +223,14 @@ mod tests {
 
     fn state(nest: u64, number: Option<u64>, text: &'static str) -> Snapshot {
         let instance = InstanceId(NestId(nest), Fence(nest));
-        Snapshot { species: SpeciesId(1), instance, number, past: Vec::new(), state: text.into() }
+        Snapshot {
+            species: SpeciesId(1),
+            instance,
+            number,
+            past: Vec::new(),
+            state: text.into(),
+            history: "".into(),
+        }
     }
 
     #[test]
@@ -248,7 +253,8 @@ mod tests {
             let carried = Carried { snapshot: Some(first.clone()), others, ..Carried::default() };
             let (_, restored, merged) =
                 Merges::default().inherit(io.peers(), &record, Fence(9), carried);
-            assert_eq!(restored.expect("a state"), expected[0]);
+            assert_eq!(restored.expect("a state").bytes, expected[0]);
+            let merged: Vec<_> = merged.into_iter().map(|state| state.bytes).collect();
             assert_eq!(merged, expected[1..]);
         }
     }

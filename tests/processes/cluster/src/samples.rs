@@ -56,6 +56,7 @@ fn snapshot() -> Snapshot {
         number: Some(2),
         past: vec![Moment(of, Some(1)), Moment(InstanceId(NestId(6), Fence(7)), None)],
         state: Bytes::from_static(b"what it had in mind"),
+        history: Bytes::new(),
     }
 }
 
