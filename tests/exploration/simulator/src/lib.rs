@@ -26,6 +26,7 @@
 //! - `one_order`: whether the answers to starts and stops fit one order.
 //! - `rest`: what must hold once the flock has settled.
 //! - `panics`: distinguishes intended panics from all others.
+//! - `heals`: the scenarios with state in memory.
 //! - `tally`: counts what has happened. `questions`: waits for what a nest answers.
 //! - `work`: the second kind of scenario. `deploys`: the third. `tenants`: the fourth. `ledgers`: the fifth.
 //!   `rush`: the sixth. `transactions`: the seventh. `absences`: the eighth. `columns`: the ninth.
@@ -44,6 +45,7 @@ mod expected_state;
 mod faults;
 mod followers;
 mod guests;
+mod heals;
 mod landlords;
 mod ledger;
 mod ledgers;
@@ -72,6 +74,7 @@ pub use absences::{AbsenceTally, run_absence_scenario};
 pub use columns::{ColumnTally, run_column_scenario};
 pub use deploys::{DeployTally, run_deploy_scenario};
 pub use flock_workloads::deploys::Mistake;
+pub use heals::{HealTally, run_heal_scenario};
 pub use ledgers::{LedgerTally, run_ledger_scenario};
 pub use recipients::{RecipientTally, run_recipient_scenario};
 pub use rush::{RushTally, run_rush_scenario};

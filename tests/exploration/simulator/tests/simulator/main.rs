@@ -4,6 +4,7 @@
 mod absences;
 mod columns;
 mod deploys;
+mod heals;
 mod invariants;
 mod ledgers;
 mod planted;

@@ -30,6 +30,7 @@ pub(crate) const KINDS: &[Kind] = &[
     Kind { name: "columns", group: "nests", options: &["--columns"] },
     Kind { name: "tenants", group: "nests", options: &["--tenants"] },
     Kind { name: "ledgers", group: "nests", options: &["--ledgers"] },
+    Kind { name: "heals", group: "nests", options: &["--heals"] },
     Kind { name: "absences", group: "nests", options: &["--absences"] },
     Kind { name: "recipients", group: "nests", options: &["--recipients"] },
     Kind { name: "rush", group: "nests", options: &["--rush"] },

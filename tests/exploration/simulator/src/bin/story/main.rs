@@ -8,14 +8,14 @@ use std::process::ExitCode;
 
 use flock_simulator::{
     BUGS, Counts, ScenarioResult, run_absence_scenario, run_column_scenario, run_deploy_scenario,
-    run_ledger_scenario, run_recipient_scenario, run_rush_scenario, run_scenario,
-    run_tenant_scenario, run_transaction_scenario, run_with_key, run_with_lingering_birds,
-    run_work_scenario,
+    run_heal_scenario, run_ledger_scenario, run_recipient_scenario, run_rush_scenario,
+    run_scenario, run_tenant_scenario, run_transaction_scenario, run_with_key,
+    run_with_lingering_birds, run_work_scenario,
 };
 use serde_json::json;
 
 const USAGE: &str = "\
-usage: story SEED [--keyed | --awake | --work [BUG] | --deploys | --columns | --tenants | --ledgers | --absences | --recipients | --rush | --transactions] [--json]
+usage: story SEED [--keyed | --awake | --work [BUG] | --deploys | --columns | --tenants | --ledgers | --heals | --absences | --recipients | --rush | --transactions] [--json]
        story SEED --core KIND [--shrink]
   --keyed    the nests have a key, so their links are encrypted
   --awake    durable birds stay awake, through a restore, lost commits and rivals
@@ -24,6 +24,7 @@ usage: story SEED [--keyed | --awake | --work [BUG] | --deploys | --columns | --
   --columns  a scenario in which a table and a view gain columns
   --tenants  a scenario with limits, reports and waiters
   --ledgers  a scenario with logs and an inbox
+  --heals    a scenario with state in memory, and sessions that watch it
   --absences a scenario with tables that expect players
   --recipients
              a scenario with recipients and groups
@@ -48,6 +49,7 @@ fn main() -> ExitCode {
         (Some(seed), ["--columns"]) => tell(&run_column_scenario(seed, None), in_json),
         (Some(seed), ["--tenants"]) => tell(&run_tenant_scenario(seed, None), in_json),
         (Some(seed), ["--ledgers"]) => tell(&run_ledger_scenario(seed, None), in_json),
+        (Some(seed), ["--heals"]) => tell(&run_heal_scenario(seed), in_json),
         (Some(seed), ["--absences"]) => tell(&run_absence_scenario(seed, None), in_json),
         (Some(seed), ["--recipients"]) => tell(&run_recipient_scenario(seed), in_json),
         (Some(seed), ["--rush"]) => tell(&run_rush_scenario(seed, None), in_json),
