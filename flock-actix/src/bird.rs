@@ -59,7 +59,6 @@ pub use crate::bird::clock::Clock;
 pub use crate::bird::feed::{Feed, PresenceChange, Publishes};
 pub use crate::bird::hatching::{FenceHandle, Gone, HatchWhy, Hatching};
 pub use crate::bird::message_handler::{MessageHandler, SpeciesInfo};
-pub(crate) use crate::bird::migrate::Merged;
 pub use crate::bird::migrate::{Migrate, Migration, SnapshotError};
 pub use crate::bird::on_demand::{Demand, OnDemand};
 pub use crate::bird::wire_name::{all_distinct, last_segment};

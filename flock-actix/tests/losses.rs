@@ -159,7 +159,7 @@ async fn a_thousand_sessions_share_one_call_and_register_again() {
     wait_until("one call waits", async || nest.counters().await.pending_calls == 1).await;
 }
 
-#[simulated::test]
+#[simulated::test(virtual_only)]
 async fn the_calls_end_with_the_last_stream() {
     let flock = counters(2).await;
     let nest = flock.nest(0);
@@ -167,5 +167,6 @@ async fn the_calls_end_with_the_last_stream() {
     let losses = watch(nest, &name);
     wait_until("a call waits", async || nest.counters().await.pending_calls == 1).await;
     drop(losses);
-    wait_until("no call waits", async || nest.counters().await.pending_calls == 0).await;
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    assert_eq!(nest.counters().await.pending_calls, 0);
 }

@@ -8,5 +8,6 @@ pub(crate) mod hosting;
 pub(crate) mod ids;
 pub(crate) mod rng;
 pub(crate) mod sanitize;
+pub(crate) mod state;
 pub(crate) mod time;
 pub(crate) mod wall_clock;

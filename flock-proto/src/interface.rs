@@ -5,4 +5,3 @@ pub(crate) mod claim;
 pub(crate) mod demand;
 pub(crate) mod event;
 pub(crate) mod io;
-pub(crate) mod state;

@@ -68,6 +68,7 @@ pub use crate::base::ids::{
 };
 pub use crate::base::rng::Rng;
 pub use crate::base::sanitize::Shown;
+pub use crate::base::state::{BirdState, Location};
 pub use crate::base::time::{Clock, Hlc, Time};
 #[cfg(feature = "planted-bugs")]
 pub use crate::bugs::{Bug, plant};
@@ -81,7 +82,6 @@ pub use crate::interface::event::{Event, TooFew};
 pub use crate::interface::io::{
     Answer, CheckpointFailure, DialFailure, Effect, EndWhy, Input, Peer, Route, Why,
 };
-pub use crate::interface::state::{BirdState, Location};
 pub use crate::nest::connections::hints::MAX_HINTS;
 pub use crate::nest::reminders::firing::MAX_REMINDERS;
 pub use crate::nest::{

@@ -9,7 +9,6 @@ use actix::ResponseFuture;
 use bytes::Bytes;
 use flock_proto::MessageId;
 
-use crate::bird::Merged;
 use crate::codec::{Format, Kept};
 use crate::delivery::DataPlane;
 use crate::delivery::ending::Ending;
@@ -38,6 +37,13 @@ pub(crate) trait AnyActor {
     fn merge(&mut self, plane: &Arc<DataPlane>, snapshot: Bytes) -> Result<Merged, String>;
     /// Makes the actor run this script, and nothing else until it is done.
     fn run_alone(&mut self, script: Script);
+}
+
+/// Whether a state was merged.
+pub(crate) enum Merged {
+    BySpecies,
+    /// The species has no `merge` of its own.
+    No,
 }
 
 pub(crate) enum Polled {

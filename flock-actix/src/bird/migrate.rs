@@ -10,6 +10,7 @@ use flock_proto::Shown;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::bird::any_actor::Merged;
 use crate::bird::{Bird, Hatching, Standby};
 use crate::codec::{self, Format, Kept};
 use crate::delivery::DataPlane;
@@ -141,13 +142,6 @@ pub trait Migrate: Bird {
 thread_local! {
     /// The species whose default `merge` has just run. Rust can't tell whether an impl overrides a method.
     static UNMERGED: Cell<Option<TypeId>> = const { Cell::new(None) };
-}
-
-/// Whether a state was merged.
-pub(crate) enum Merged {
-    BySpecies,
-    /// The species has no `merge` of its own.
-    No,
 }
 
 /// The error for a snapshot that can't be decoded. It holds the encoded snapshot.

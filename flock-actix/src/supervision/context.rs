@@ -13,9 +13,9 @@ use actix::{ActorContext as _, ActorFuture, ActorState, AsyncContext, Context, R
 use bytes::Bytes;
 use flock_proto::MessageId;
 
-use crate::bird::any_actor::{AnyActor, Fired, Script};
+use crate::bird::any_actor::{AnyActor, Fired, Merged, Script};
 use crate::bird::shared::Shared;
-use crate::bird::{Bird, Merged, message_handler};
+use crate::bird::{Bird, message_handler};
 use crate::codec::{Format, Kept};
 use crate::delivery::DataPlane;
 use crate::delivery::ending::Ending;

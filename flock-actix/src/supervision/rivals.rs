@@ -14,8 +14,7 @@ use bytes::Bytes;
 use flock_proto::{BirdState, Event};
 
 use crate::ancestry::Candidate;
-use crate::bird::Merged;
-use crate::bird::any_actor::AnyActor;
+use crate::bird::any_actor::{AnyActor, Merged};
 use crate::codec::Difference;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase, InstanceHandle};
 use crate::delivery::commands::Command;

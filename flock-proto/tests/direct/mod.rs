@@ -322,7 +322,7 @@ impl Direct {
                 }
                 Effect::Dial { address } => self.dial(at, address),
                 Effect::Hatch { name, fence, why, snapshot, .. } => {
-                    self.restored.extend(snapshot.map(|state| (name.clone(), state)));
+                    self.restored.extend(snapshot.map(|state| (name.clone(), state.bytes)));
                     self.why.insert(name.clone(), why);
                     self.hatching.push((at, name, fence));
                 }

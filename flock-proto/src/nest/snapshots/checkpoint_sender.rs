@@ -499,7 +499,7 @@ mod tests {
         }
 
         fn on_taken(&mut self, name: &str, number: u64) -> Vec<Did> {
-            let state = Some(vec![7; SIZE].into());
+            let state = Some(bytes::Bytes::from(vec![7; SIZE]).into());
             self.act(|it, io, all| {
                 it.on_checkpoint_taken(io, all, bird(name), FENCE, number, state)
             })

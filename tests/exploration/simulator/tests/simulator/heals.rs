@@ -8,7 +8,8 @@ const OPTIONS: &[&str] = &["--heals"];
 
 #[test]
 fn a_scenario_with_heals_violates_no_invariant() {
-    assert_holds(1, OPTIONS, &run_heal_scenario(1));
+    // With this seed, calls reach stale instances during the heal.
+    assert_holds(5, OPTIONS, &run_heal_scenario(5));
 }
 
 #[test]
