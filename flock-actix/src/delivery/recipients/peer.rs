@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 use crate::collections::SortedMap;
 use crate::delivery::recipients::GIVE_UP_AFTER;
 use crate::delivery::recipients::endpoints::Caller;
-use crate::delivery::recipients::wire::{Id, Item, MAX_ITEMS, Question};
+use crate::delivery::recipients::wire::{Id, Item, MAX_ITEMS, Question, Target};
 
 /// A queue of this weight takes no further message or answer.
 const MAX_WEIGHT: usize = 64 << 20;
@@ -19,6 +19,9 @@ const FATAL_WEIGHT: usize = 4 * MAX_WEIGHT;
 
 /// Only a batch with a single item is heavier.
 const BATCH_WEIGHT: usize = 1 << 20;
+
+/// The receiver handles a batch without a pause, and each broadcast may have thousands of members there.
+const BATCH_BROADCASTS: usize = 64;
 
 pub(crate) struct Full;
 
@@ -92,12 +95,15 @@ impl Peer {
     pub(super) fn take_batch(&mut self) -> Vec<Item> {
         let mut batch = Vec::new();
         let mut weight = 0;
+        let mut broadcasts = 0;
         while batch.len() < MAX_ITEMS
+            && broadcasts < BATCH_BROADCASTS
             && let Some(item) = self
                 .queue
                 .pop_front_if(|item| weight == 0 || weight + item.weight() <= BATCH_WEIGHT)
         {
             self.taken += 1;
+            broadcasts += usize::from(matches!(item, Item::Cast(Target::Group(_), _)));
             weight += item.weight();
             let is_awaited = |call| self.calls.get(call).is_some_and(|caller| caller.is_waiting());
             if !matches!(&item, Item::Call(call, _) if !is_awaited(call)) {
