@@ -6,3 +6,11 @@ pub use crate::api::losses::Losses;
 pub use crate::bird::{Checkpoints, FenceHandle, Migrate, SnapshotError, Standby};
 pub use crate::delivery::epoch::Loss;
 pub use crate::error::CheckpointError;
+
+/// Implements [`Migrate`](trait@Migrate) with the whole actor as its snapshot. The actor must implement `Clone`,
+/// `Serialize` and `Deserialize`, and its species needs the word `migrates`.
+///
+/// A field with `#[serde(skip)]` has its default after a move. Implement the trait by hand to rebuild such a field, to
+/// merge states, or for standby checkpoints.
+///
+pub use flock_actix_macros::Migrate;

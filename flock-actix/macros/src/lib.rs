@@ -4,7 +4,7 @@
 
 // For contributors:
 //
-// - `species`, `hatch`, `versioned`: one macro each. `views`: those for views and tables.
+// - `species`, `hatch`, `migrate`, `versioned`: one macro each. `views`: those for views and tables.
 // - `mistakes`: collects errors. `syntax`: reads and rewrites the user's types.
 //
 // A macro sees only tokens. What depends on types is in flock-actix, in `bird/expansion.rs`. The
@@ -13,6 +13,7 @@
 #![forbid(unsafe_code)]
 
 mod hatch;
+mod migrate;
 mod mistakes;
 mod species;
 mod syntax;
@@ -61,4 +62,10 @@ pub fn view_key(item: TokenStream) -> TokenStream {
 #[proc_macro_derive(Table, attributes(table))]
 pub fn table(item: TokenStream) -> TokenStream {
     views::table::expand(item.into()).unwrap_or_else(syn::Error::into_compile_error).into()
+}
+
+/// The output refers to the crate `flock_actix` by that name.
+#[proc_macro_derive(Migrate)]
+pub fn migrate(item: TokenStream) -> TokenStream {
+    migrate::expand(item.into()).unwrap_or_else(syn::Error::into_compile_error).into()
 }

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use actix::prelude::*;
 use flock_actix::birds::{Bird, Hatching};
-use flock_actix::in_memory::{Migrate, SnapshotError};
+use flock_actix::in_memory::Migrate;
 use flock_actix::testing::TestFlock;
 use flock_actix::{BirdRef, bird};
 use serde::{Deserialize, Serialize};
@@ -97,7 +97,7 @@ impl Session {
     }
 }
 
-#[derive(Clone, Default, MessageResponse, Serialize, Deserialize)]
+#[derive(Clone, Default, MessageResponse, Serialize, Deserialize, Migrate)]
 pub(super) struct Hub {
     #[serde(with = "flock_actix::recipient")]
     pub(super) rooms: BTreeMap<String, HashSet<Recipient<Line>>>,
@@ -135,17 +135,6 @@ impl Bird for Hub {
     type Args = ();
     async fn hatch((): (), _: &Hatching) -> anyhow::Result<Self> {
         Ok(Self::default())
-    }
-}
-
-impl Migrate for Hub {
-    type Snapshot = Self;
-    fn snapshot(&mut self) -> Self {
-        self.clone()
-    }
-
-    fn restore((): (), hub: Result<Self, SnapshotError>, _: &Hatching) -> anyhow::Result<Self> {
-        Ok(hub?)
     }
 }
 

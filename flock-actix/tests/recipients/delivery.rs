@@ -124,3 +124,18 @@ async fn an_actor_that_outlives_its_nest_handles_all_that_is_in_its_mailbox() {
     drop(paused);
     session.hears(0..3).await;
 }
+
+#[simulated::test]
+async fn a_heal_keeps_the_recipients_of_the_only_side_that_has_changed() {
+    let scene = Scene::new().await;
+    let (name, _) = start_on::<Hub>(&scene.flock, 2, || ()).await;
+    let hub = scene.flock.nest(0).bird::<Hub>(&name).unwrap();
+    scene.flock.partition(&[0, 1], &[2]);
+    eventually(async || scene.flock.nest(0).nests().await.len() == 2).await;
+    eventually(async || hub.send(Subscribe(scene.session.recipient())).await.is_ok()).await;
+    scene.flock.heal();
+    scene.flock.agree().await;
+    scene.flock.one_life_each(2, PATIENCE).await;
+    hub.send(Publish(0..3)).deadline(PATIENCE).await.unwrap();
+    scene.session.hears(0..3).await;
+}
