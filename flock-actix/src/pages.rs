@@ -10,6 +10,7 @@ pages! {
     #[cfg(feature = "noise")] Readme "../../README.md"
     CrateReadme "../README.md"
     StartBirds "../../docs/start/birds.md"
+    StartActix "../../docs/start/actix.md"
     BuildMethods "../../docs/build/methods.md"
     #[cfg(feature = "cron")] BuildReminders "../../docs/build/reminders.md"
     BuildOutbox "../../docs/build/outbox.md"

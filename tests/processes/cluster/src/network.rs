@@ -108,6 +108,13 @@ impl Network {
         Nest::start(&words, &orders)
     }
 
+    /// Prepares to run any program on this host.
+    pub fn command(&self, host: u8, program: &str) -> Command {
+        let mut command = Command::new("ip");
+        command.args(["netns", "exec", &self.host(host), program]);
+        command
+    }
+
     /// Silently drops all packets from one host to another, but not in the other direction.
     #[track_caller]
     pub fn deafen(&self, from: u8, to: u8) {
@@ -196,8 +203,8 @@ impl Network {
         format!("{}-hub", self.prefix)
     }
 
-    #[expect(clippy::unused_self, reason = "each network has its own addresses")]
-    fn address(&self, host: u8) -> String {
+    /// The IP address of a host.
+    pub fn address(&self, host: u8) -> String {
         format!("10.77.0.{}", host + 1)
     }
 }

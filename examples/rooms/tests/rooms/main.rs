@@ -1,0 +1,5 @@
+//! Runs both versions of the server as processes, and compares their sources.
+
+mod client;
+mod faults;
+mod port;
