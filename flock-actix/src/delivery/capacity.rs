@@ -99,6 +99,6 @@ impl State {
 fn keep_if_cast(envelope: &mut Envelope) {
     let info = envelope.info_mut();
     if counts_if_lost(info.is_call, info.message) {
-        info.deadline = info.deadline + KEPT_FOR;
+        info.deadline += KEPT_FOR;
     }
 }

@@ -16,15 +16,16 @@ use crate::runtime::tasks::BoxFuture;
 /// Stands for any longer deadline, which an `Instant` might not hold.
 const LONGEST: Duration = Duration::from_secs(365 * 24 * 3600);
 
-type Operation<T> = Box<dyn FnOnce(Instant) -> BoxFuture<'static, Result<T, GroupError>> + Send>;
+type Outcome<T> = Result<T, GroupError>;
+type Operation<T> = Box<dyn FnOnce(Instant) -> BoxFuture<'static, Outcome<T>> + Send>;
 
 /// A request to a [`Group`](crate::groups::Group) or a [`Member`](crate::groups::Member). Await it.
 #[must_use = "a request is made when it is awaited"]
 pub struct GroupRequest<T> {
     plane: Arc<DataPlane>,
     within: Duration,
-    unsent: Option<(Operation<T>, oneshot::Sender<Result<T, GroupError>>)>,
-    outcome: oneshot::Receiver<Result<T, GroupError>>,
+    unsent: Option<(Operation<T>, oneshot::Sender<Outcome<T>>)>,
+    outcome: oneshot::Receiver<Outcome<T>>,
 }
 
 impl<T> GroupRequest<T> {

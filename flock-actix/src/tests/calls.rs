@@ -82,11 +82,11 @@ async fn a_call_for_another_species_is_refused_even_if_made_before_the_hatch() {
 
 #[actix::test]
 async fn a_full_inbox_rejects_calls_or_lets_them_wait() {
-    let nest = with_settings(crate::delivery::settings::Settings { inbox: room(4), ..settings() });
+    let nest = with_settings(crate::delivery::settings::Settings { inbox: room(16), ..settings() });
     let wren = nest.start::<Probe>("full", Plan::default()).await;
     let holding = wren.send(Atomic("full".into())).at_once();
     until("the bird is busy", || diary("full").len() == 2).await;
-    let fitting: Vec<_> = (0..4).map(|_| wren.send(Add(1)).at_once()).collect();
+    let fitting: Vec<_> = (0..16).map(|_| wren.send(Add(1)).at_once()).collect();
     assert_eq!(wren.send(Add(1)).await, Err(CallError::Overloaded));
     wren.do_send(Add(100));
     assert_eq!(nest.plane.losses.lost_casts(), 1);
@@ -98,7 +98,7 @@ async fn a_full_inbox_rejects_calls_or_lets_them_wait() {
     for call in fitting {
         assert!(call.await.is_ok());
     }
-    assert_eq!(patient.await.expect("no panic"), Ok(6));
+    assert_eq!(patient.await.expect("no panic"), Ok(18));
 }
 
 #[actix::test]

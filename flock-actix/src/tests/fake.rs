@@ -89,7 +89,7 @@ pub(crate) struct Plane {
     flock: Flock,
 }
 
-/// Limits a mailbox to this many messages, whatever their size.
+/// Limits a mailbox to this many messages, whatever their size. A running bird's holds at least actix's 16.
 pub(super) const fn room(messages: usize) -> InboxLimits {
     InboxLimits { messages, bytes: usize::MAX }
 }

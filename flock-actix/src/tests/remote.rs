@@ -93,11 +93,11 @@ async fn an_owner_rejects_calls_to_unknown_and_grounded_birds() {
 
 #[actix::test]
 async fn a_full_inbox_on_another_nest_rejects_calls() {
-    let nests = planes(2, crate::delivery::settings::Settings { inbox: room(2), ..settings() });
+    let nests = planes(2, crate::delivery::settings::Settings { inbox: room(16), ..settings() });
     let (_nests, far) = on_last_of(nests, "far-full").await;
     let holding = far.send(Atomic("far-full".into())).at_once();
     until("the call is being handled", || diary(far.name().as_str()).len() == 2).await;
-    let fitting: Vec<_> = (0..2).map(|_| far.send(Add(1)).at_once()).collect();
+    let fitting: Vec<_> = (0..16).map(|_| far.send(Add(1)).at_once()).collect();
     assert_eq!(far.send(Add(1)).await, Err(CallError::Overloaded));
     gate("far-full").notify_one();
     assert_eq!(holding.await, Ok(1));
