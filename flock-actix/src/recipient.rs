@@ -92,7 +92,7 @@ pub use crate::recipient::containers::HoldsRecipients;
 use crate::recipient::local_actor::LocalActor;
 
 const MISPLACED: &str = "a `Recipient` ends with its process, so it can only be part of a message, an answer or a \
-    snapshot that isn't stored; keep it in a plain field, or use a `BirdRef` or a `BirdRecipient`";
+    snapshot that isn't stored; send it to the running bird, and keep it in a plain field; a `BirdRef` fits anywhere";
 
 /// Writes where the actors are. serde calls this.
 ///
