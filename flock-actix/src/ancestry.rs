@@ -79,6 +79,7 @@ impl Ancestry {
 pub(crate) struct Candidate {
     ancestry: Ancestry,
     digest: Option<StateDigest>,
+    was_frozen: bool,
 }
 
 /// Which of two states survives.
@@ -92,16 +93,24 @@ pub(crate) struct Verdict {
 impl Candidate {
     /// Without a snapshot, the state counts as changed.
     pub(crate) fn new(ancestry: Ancestry, snapshot: Option<&[u8]>) -> Self {
-        Self { ancestry, digest: snapshot.map(StateDigest::of) }
+        Self { ancestry, digest: snapshot.map(StateDigest::of), was_frozen: false }
+    }
+
+    /// If both have changed, a frozen instance loses to the one that has gone on from its checkpoint. Its own changes
+    /// are older, and callers have seen them vanish, as after a kill.
+    pub(crate) fn frozen_if(self, was_frozen: bool) -> Self {
+        Self { was_frozen, ..self }
     }
 
     pub(crate) fn against(&self, rival: &Self) -> Verdict {
         let own_change = self.change_beside(rival);
         let rival_change = rival.change_beside(self);
         let difference = Difference::between(self.digest, rival.digest);
+        let is_outdated =
+            self.was_frozen && rival_change == Difference::Content && rival.continues(self);
         let rival_wins = self.is_comparable(rival)
             && difference != Difference::None
-            && rival_change > own_change;
+            && (rival_change > own_change || is_outdated);
         let lost = if rival_wins { own_change } else { rival_change };
         Verdict { rival_wins, lost: lost.min(difference) }
     }
@@ -109,6 +118,16 @@ impl Candidate {
     /// False if the rival's origin is unknown, or if it is another bird that had the same name.
     pub(crate) const fn is_comparable(&self, rival: &Self) -> bool {
         !rival.ancestry.branches.is_empty() && self.ancestry.args == rival.ancestry.args
+    }
+
+    /// Whether this state was restored from a snapshot of the other's instance.
+    fn continues(&self, other: &Self) -> bool {
+        let mut earlier = self.ancestry.branches.iter().rev().skip(1);
+        other
+            .ancestry
+            .branches
+            .last()
+            .is_some_and(|last| earlier.any(|branch| branch.id == last.id))
     }
 
     /// How this state has changed since it parted from `other`.

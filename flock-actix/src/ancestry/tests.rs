@@ -66,3 +66,13 @@ fn a_change_outlasts_any_number_of_moves() {
     }
     assert_eq!(moved.branches.len(), MAX_BRANCHES);
 }
+
+#[test]
+fn a_frozen_instance_loses_only_to_changes_that_build_on_its_checkpoint() {
+    let old = &mut hatched(1);
+    let new = &mut restored(old, 2, &[1]);
+    let frozen = with(old, &[1, 2]).frozen_if(true);
+    assert_eq!(frozen.against(&with(new, &[1, 3])), Verdict { rival_wins: true, ..CONFLICT });
+    assert_eq!(frozen.against(&with(new, &[1])), KEPT);
+    assert_eq!(frozen.against(&with(&mut hatched(3), &[3])), CONFLICT);
+}

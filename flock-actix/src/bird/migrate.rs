@@ -127,6 +127,7 @@ pub trait Migrate: Bird {
     ///
     /// - Instances part at a checkpoint. If one has hatched anew instead, all that the other has
     ///   changed since its own `hatch` counts.
+    /// - If both have changed, an instance that was frozen loses to the one that was restored from its checkpoint.
     /// - The order of a map doesn't count. A new order of a list or set beats no change, and loses to any
     ///   other change, with a warning.
     /// - A state never wins if its bird was started with other arguments, or if it comes from a nest of

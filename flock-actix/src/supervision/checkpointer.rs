@@ -93,7 +93,7 @@ impl Checkpointer {
             Ok(state) => {
                 self.failed = false;
                 // The core takes a rival's state for merged, and lets its other copies go.
-                Some(choose(History::attach(state, in_flight), &in_flight.rivals.borrow()).0)
+                Some(choose(plane, History::attach(state, in_flight), &in_flight.rivals.borrow()).0)
             }
             Err(error) => {
                 if !std::mem::replace(&mut self.failed, true) {

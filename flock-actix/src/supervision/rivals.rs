@@ -1,7 +1,7 @@
 //! Handles the states of a bird's other instances, after a partition or a freeze.
 //!
 //! A species with its own `merge` gets each such state. Otherwise one state survives: the rival's if
-//! only that has changed, and else the own.
+//! only that has changed or has gone on during a freeze of this nest, and else the own.
 //!
 //! An actor can't be replaced while it runs. So if a rival's state may win, the instance ends as for a
 //! move. Its last snapshot decides, and the next instance is restored from the winner.
@@ -9,6 +9,7 @@
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::Poll;
+use std::time::Duration;
 
 use bytes::Bytes;
 use flock_proto::{BirdState, Event};
@@ -16,6 +17,7 @@ use flock_proto::{BirdState, Event};
 use crate::ancestry::Candidate;
 use crate::bird::any_actor::{AnyActor, Merged};
 use crate::codec::Difference;
+use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase, InstanceHandle};
 use crate::delivery::commands::Command;
 use crate::delivery::decode::Task;
@@ -27,6 +29,9 @@ use crate::supervision::bird_task::Restarter;
 use crate::supervision::hatch::Hatch;
 use crate::supervision::history::History;
 use crate::supervision::instance::Instance;
+
+/// How long after a freeze a rival counts as its result. This covers the drains of both instances.
+const THAW_LASTS: Duration = Duration::from_secs(30);
 
 pub(super) fn merge_states(actor: &mut dyn AnyActor, entry: &BirdEntry, in_flight: &InFlight) {
     for state in in_flight.merges.take() {
@@ -48,7 +53,8 @@ fn weigh(actor: &mut dyn AnyActor, entry: &BirdEntry, in_flight: &InFlight, stat
     let take = || actor.snapshot(plane.members.format());
     let snapshot = may_look.then(|| plane.bound(Task::Encoding, take)?.ok()).flatten();
     let ancestry = in_flight.ancestry.borrow_mut().next_snapshot();
-    let own = Candidate::new(ancestry, snapshot.as_ref().map(|kept| &*kept.bytes));
+    let own = Candidate::new(ancestry, snapshot.as_ref().map(|kept| &*kept.bytes))
+        .frozen_if(has_thawed(plane));
     let rival = candidate(&state);
     let verdict = own.against(&rival);
     let is_open = !may_look && verdict.lost != Difference::None && own.is_comparable(&rival);
@@ -75,9 +81,13 @@ fn end_instance(entry: &BirdEntry) {
 }
 
 /// Returns the state that survives, and the greatest change that is lost with the others.
-pub(super) fn choose(own: BirdState, rivals: &[BirdState]) -> (BirdState, Difference) {
+pub(super) fn choose(
+    plane: &DataPlane,
+    own: BirdState,
+    rivals: &[BirdState],
+) -> (BirdState, Difference) {
     rivals.iter().fold((own, Difference::None), |(best, lost), rival| {
-        let verdict = candidate(&best).against(&candidate(rival));
+        let verdict = candidate(&best).frozen_if(has_thawed(plane)).against(&candidate(rival));
         (if verdict.rival_wins { rival.clone() } else { best }, lost.max(verdict.lost))
     })
 }
@@ -90,9 +100,13 @@ pub(super) fn last_state(
 ) -> Option<BirdState> {
     let mut rivals = in_flight.rivals.take();
     let own = own.map(|bytes| History::attach(bytes, in_flight)).or_else(|| rivals.pop())?;
-    let (state, lost) = choose(own, &rivals);
+    let (state, lost) = choose(&entry.home, own, &rivals);
     report(entry, lost);
     Some(History::in_epoch(state, entry.epoch()))
+}
+
+fn has_thawed(plane: &DataPlane) -> bool {
+    plane.pulse.since_freeze(plane.now()) < THAW_LASTS
 }
 
 fn candidate(state: &BirdState) -> Candidate {

@@ -174,6 +174,9 @@ impl HealScenario<'_> {
     fn change_one_side(&mut self, is_frozen: bool) -> Option<()> {
         let loner = self.world.some_up()?;
         let millis = 9_000 + self.world.rng.below(4_000);
+        if is_frozen {
+            self.change_after_checkpoints()?;
+        }
         self.world.faults.isolate(&mut self.world.sim, loner, millis);
         if is_frozen {
             self.world.posts[loner].freeze(millis);
@@ -199,6 +202,18 @@ impl HealScenario<'_> {
         self.world.wait_for_members()?;
         self.did.changes += answered.borrow().len() as u64;
         self.expect("I50", answered.take())
+    }
+
+    /// Gives each hall a change that its checkpoint lacks. That must not beat the changes during a freeze.
+    fn change_after_checkpoints(&mut self) -> Option<()> {
+        for change in [Visit::Book, Visit::Enter] {
+            for _ in 0..HALLS {
+                let guest = self.next_guest();
+                self.world
+                    .insist("I50", async move |nest| visit(&nest, guest, change(guest)).await)?;
+            }
+        }
+        Some(())
     }
 
     fn keep_sessions(&mut self) -> Option<()> {
