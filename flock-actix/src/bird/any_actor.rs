@@ -9,7 +9,7 @@ use actix::ResponseFuture;
 use bytes::Bytes;
 use flock_proto::MessageId;
 
-use crate::codec::{Format, Kept};
+use crate::codec::Kept;
 use crate::delivery::DataPlane;
 use crate::delivery::ending::Ending;
 use crate::delivery::envelope::Envelope;
@@ -33,7 +33,7 @@ pub(crate) trait AnyActor {
     fn before_idle_end(&mut self) -> ResponseFuture<anyhow::Result<()>>;
     fn before_end(&mut self, why: Ending) -> ResponseFuture<anyhow::Result<()>>;
     /// `None` if the species doesn't migrate.
-    fn snapshot(&mut self, format: Format) -> Option<Result<Kept, String>>;
+    fn snapshot(&mut self, plane: &Arc<DataPlane>) -> Option<Result<Kept, String>>;
     fn merge(&mut self, plane: &Arc<DataPlane>, snapshot: Bytes) -> Result<Merged, String>;
     /// Makes the actor run this script, and nothing else until it is done.
     fn run_alone(&mut self, script: Script);

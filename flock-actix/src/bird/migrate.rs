@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 
 use crate::bird::any_actor::Merged;
 use crate::bird::{Bird, Hatching, Standby};
-use crate::codec::{self, Format, Kept};
+use crate::codec::{self, Kept};
 use crate::delivery::DataPlane;
 use crate::delivery::decode::Task;
 use crate::runtime::panics::caught;
@@ -175,7 +175,7 @@ impl SnapshotError {
 /// [`bird!`](crate::bird!).
 pub struct Migration<B> {
     /// Takes the bird's snapshot and encodes it. A panic in `snapshot` becomes an error.
-    pub(crate) take: fn(Format, &mut B) -> Result<Kept, String>,
+    pub(crate) take: fn(&Arc<DataPlane>, &mut B) -> Result<Kept, String>,
     /// Builds a bird from its arguments and a snapshot. A panic in `restore` becomes an error.
     pub(crate) restore: fn(&Arc<DataPlane>, &Bytes, Bytes, &Hatching) -> Result<B, String>,
     /// Merges a snapshot into a running bird. A panic in `merge` isn't caught here: it crashes the
@@ -204,8 +204,9 @@ impl<B: Migrate> Default for Migration<B> {
     }
 }
 
-fn take<B: Migrate>(format: Format, bird: &mut B) -> Result<Kept, String> {
-    match caught(|| codec::keep(format, &bird.snapshot())) {
+fn take<B: Migrate>(plane: &Arc<DataPlane>, bird: &mut B) -> Result<Kept, String> {
+    let encode = || codec::keep(plane.members.format(), &bird.snapshot());
+    match plane.bound(Task::Encoding, || caught(encode)) {
         Ok(Ok(kept)) => Ok(kept),
         Ok(Err(why)) => Err(format!("its snapshot can't be encoded: {why}")),
         Err(panic) => Err(format!("taking its snapshot {panic}")),
@@ -241,6 +242,7 @@ fn merge<B: Migrate>(plane: &Arc<DataPlane>, bird: &mut B, state: Bytes) -> Resu
 #[cfg(test)]
 mod tests {
     use crate::bird::migrate::*;
+    use crate::codec::Format;
 
     #[test]
     fn a_snapshot_of_an_earlier_build_can_be_read_as_its_type() {

@@ -24,7 +24,6 @@ pub trait HoldsRecipients: Sized {
 }
 
 /// Gives an element serde's traits.
-#[derive(PartialEq, Eq, Hash)]
 struct Element<T>(T);
 
 impl<T: HoldsRecipients> Serialize for Element<&T> {
@@ -82,8 +81,7 @@ impl<T: HoldsRecipients> HoldsRecipients for VecDeque<T> {
 
 impl<T: HoldsRecipients + Eq + Hash, H: BuildHasher + Default> HoldsRecipients for HashSet<T, H> {
     fn write<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        // Written as a set, so that the codec's fingerprints know that the order means nothing.
-        self.iter().map(Element).collect::<HashSet<_>>().serialize(to)
+        to.collect_seq(self.iter().map(Element))
     }
 
     fn read<'de, D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {

@@ -10,7 +10,6 @@ use crate::bird::handlers::Handlers;
 use crate::bird::{Bird, Hatching, Standby, message_handler};
 use crate::codec::Kept;
 use crate::delivery::DataPlane;
-use crate::delivery::decode::Task;
 use crate::feeds::Feeds;
 use crate::supervision::context::{self, ActorContext};
 use crate::supervision::history::Source;
@@ -93,8 +92,7 @@ fn hatch_and_restore<B: Bird>(
         let decoded = || decode_args::<B>(&plane, &args).map_err(anyhow::Error::msg);
         let end_feed = || Feeds::of(&plane).publishers.end(&hatching.entry.name, false);
         let mut bird = B::hatch(decoded()?, &hatching).await?;
-        let first =
-            plane.bound(Task::Encoding, || (migration.take)(plane.members.format(), &mut bird));
+        let first = (migration.take)(&plane, &mut bird);
         drop(bird);
         end_feed();
         if let Ok(Kept { bytes, flaw: None }) = first

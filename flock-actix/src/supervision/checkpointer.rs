@@ -16,7 +16,6 @@ use crate::bird::any_actor::AnyActor;
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::checkpoint_requests::CheckpointRequests;
-use crate::delivery::decode::Task;
 use crate::error::CheckpointError;
 use crate::in_flight::InFlight;
 use crate::supervision::history::History;
@@ -124,9 +123,7 @@ impl Checkpointer {
 }
 
 fn take(actor: &mut dyn AnyActor, plane: &Arc<DataPlane>) -> Result<Bytes, CheckpointError> {
-    let state = plane
-        .bound(Task::Encoding, || actor.snapshot(plane.members.format()))
-        .ok_or(CheckpointError::Off)?;
+    let state = actor.snapshot(plane).ok_or(CheckpointError::Off)?;
     let state = state.map_err(CheckpointError::NotTaken)?;
     if let Some(why) = state.flaw {
         return Err(CheckpointError::NotTaken(format!(

@@ -16,7 +16,7 @@ use flock_proto::MessageId;
 use crate::bird::any_actor::{AnyActor, Fired, Merged, Script};
 use crate::bird::shared::Shared;
 use crate::bird::{Bird, message_handler};
-use crate::codec::{Format, Kept};
+use crate::codec::Kept;
 use crate::delivery::DataPlane;
 use crate::delivery::ending::Ending;
 use crate::delivery::envelope::Envelope;
@@ -172,8 +172,8 @@ impl<B: Bird> AnyActor for Actor<'_, B> {
         self.bird.before_end(why)
     }
 
-    fn snapshot(&mut self, format: Format) -> Option<Result<Kept, String>> {
-        Some((B::MIGRATION?.take)(format, self.bird))
+    fn snapshot(&mut self, plane: &Arc<DataPlane>) -> Option<Result<Kept, String>> {
+        Some((B::MIGRATION?.take)(plane, self.bird))
     }
 
     fn merge(&mut self, plane: &Arc<DataPlane>, snapshot: Bytes) -> Result<Merged, String> {

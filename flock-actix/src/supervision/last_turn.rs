@@ -17,7 +17,6 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::bird::any_actor::{AnyActor, Script};
 use crate::delivery::bird_entry::BirdEntry;
-use crate::delivery::decode::Task;
 use crate::delivery::ending::Ending;
 use crate::delivery::save_limit::SaveTurn;
 use crate::in_flight::InFlight;
@@ -210,9 +209,7 @@ impl LastTurn {
     }
 
     fn take_snapshot(&self, actor: &mut dyn AnyActor) {
-        let plane = &self.entry.home;
-        let state = plane.bound(Task::Encoding, || actor.snapshot(plane.members.format()));
-        let Some(state) = state else { return };
+        let Some(state) = actor.snapshot(&self.entry.home) else { return };
         let state = state.map(|state| {
             if let Some(why) = state.flaw {
                 let bird = &self.entry.name;

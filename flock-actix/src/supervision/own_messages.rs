@@ -70,7 +70,7 @@ pub(super) fn report_busy(entry: &BirdEntry) {
 pub(super) fn report_rest(instance: &mut Instance, entry: &BirdEntry) {
     let count = if entry.home.is_closed() { 0 } else { instance.count_own_messages() };
     if count > 0 {
-        (0..count).for_each(|_| entry.home.losses.count_lost_cast());
+        entry.home.losses.count_lost_casts(count);
         report(entry, format!("{count} × a message to its `Addr`"));
     }
 }

@@ -20,7 +20,6 @@ use crate::codec::Difference;
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase, InstanceHandle};
 use crate::delivery::commands::Command;
-use crate::delivery::decode::Task;
 use crate::delivery::epoch::Loss;
 use crate::delivery::orders::InstanceEnd;
 use crate::feeds::Feeds;
@@ -50,8 +49,7 @@ fn weigh(actor: &mut dyn AnyActor, entry: &BirdEntry, in_flight: &InFlight, stat
     // Without checkpoints, `snapshot` may take the state out of the actor.
     let may_look = entry.species().is_some_and(|species| species.has_checkpoints);
     let plane = &entry.home;
-    let take = || actor.snapshot(plane.members.format());
-    let snapshot = may_look.then(|| plane.bound(Task::Encoding, take)?.ok()).flatten();
+    let snapshot = may_look.then(|| actor.snapshot(plane)?.ok()).flatten();
     let ancestry = in_flight.ancestry.borrow_mut().next_snapshot();
     let own = Candidate::new(ancestry, snapshot.as_ref().map(|kept| &*kept.bytes))
         .frozen_if(has_thawed(plane));
