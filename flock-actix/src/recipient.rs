@@ -52,8 +52,8 @@
 //! | Its nest is silent, because it is frozen or cut off, or its machine is gone. | after five minutes |
 //!
 //! A firewall that refuses connections, instead of dropping them, looks like the end of the process. A recipient never
-//! connects again, but its actor can send a new one. A nest that joins after a process has ended takes that process for
-//! silent.
+//! connects again, but its actor can send a new one. A nest that joins after a process has ended doesn't know that,
+//! so it disconnects the recipients of that process only after five minutes.
 //!
 //! The recipient of a bird's own `ctx.address()` ends with that instance. A
 //! [`BirdRecipient`](crate::calls::BirdRecipient) follows the bird.
@@ -61,8 +61,8 @@
 //! # Where a recipient is refused
 //!
 //! It ends with its process, so Flock refuses to encode it in all that is kept: arguments, stored state, reminders, jobs,
-//! the outbox, and the answers of keyed calls and transactions. Feeds and other formats, such as JSON, refuse it too. So
-//! a client of your server can't forge one.
+//! the outbox, and the answers of keyed calls. The calls of a transaction, feeds, and other formats such as JSON refuse
+//! it too. So a client of your server can't forge one.
 
 // For contributors: `delivery::recipients` carries the messages. These files know their types.
 //

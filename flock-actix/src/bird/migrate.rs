@@ -93,7 +93,8 @@ pub trait Migrate: Bird {
     /// dropped soon after. With a [`STANDBY`](Self::STANDBY) it is also called while the bird runs,
     /// so it must not take anything out of the actor.
     ///
-    /// A heal compares states with the first one. With a `STANDBY`, that is taken before the instance's
+    /// After a partition, Flock compares an instance's state with its first snapshot, to see whether it has changed.
+    /// With a `STANDBY`, that snapshot is taken before the instance's
     /// first message. Without one, it is taken only while a lost nest may still be running: the actor
     /// from `hatch` is then replaced, before it starts, by one that is restored from its snapshot.
     fn snapshot(&mut self) -> Self::Snapshot;
@@ -122,7 +123,7 @@ pub trait Migrate: Bird {
     /// # Without this method
     /// If only one instance has changed its snapshot since they parted, that state survives. If both
     /// have, the instance on the name's owner keeps its state, and the nest warns with
-    /// [`Event::StateLost`](crate::Event::StateLost). To take the other state, the instance ends as
+    /// [`Event::StateLost`](crate::Event::StateLost). If the other state wins, this instance ends as
     /// [`Superseded`](crate::Ending::Superseded), and [`restore`](Self::restore) builds the next one.
     ///
     /// - Instances part at a checkpoint. If one has hatched anew instead, all that the other has

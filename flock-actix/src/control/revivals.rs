@@ -1,7 +1,7 @@
 //! Revives grounded birds after a pause.
 //!
-//! Only a bird's owner does so. But every nest notes when the bird was grounded, so the next owner can
-//! take over at any time.
+//! The nest that owns a bird revives it. Every nest notes when the bird was grounded, so the pause doesn't begin
+//! again if the bird gets another owner.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -91,7 +91,7 @@ impl Checkpointer {
         let snapshot = match take(actor, plane) {
             Ok(state) => {
                 self.failed = false;
-                // The core takes a rival's state for merged, and lets its other copies go.
+                // The checkpoint must hold a rival's state if that wins, because the core discards the rival's own checkpoints.
                 Some(choose(plane, History::attach(state, in_flight), &in_flight.rivals.borrow()).0)
             }
             Err(error) => {

@@ -130,7 +130,8 @@ impl Instance {
         self.actor.context.as_mut().map_or(Progress::Stopped, |context| context.progress())
     }
 
-    /// Counts the messages that wait at the actor's `Addr`. Only [`Self::stop`] may follow.
+    /// Counts the messages that wait at the actor's `Addr`. Counting adds messages to that mailbox, so the caller
+    /// must [`stop`](Self::stop) the actor next.
     pub(super) fn count_own_messages(&mut self) -> usize {
         self.actor.context.as_mut().map_or(0, |context| context.count_own_messages())
     }

@@ -1,7 +1,7 @@
 //! Handles the states of a bird's other instances, after a partition or a freeze.
 //!
-//! A species with its own `merge` gets each such state. Otherwise one state survives: the rival's if
-//! only that has changed or has gone on during a freeze of this nest, and else the own.
+//! A species with its own `merge` gets each such state. Otherwise this instance's state survives, with two
+//! exceptions: only the rival has changed its state, or the rival has gone on from a checkpoint while this nest was frozen.
 //!
 //! An actor can't be replaced while it runs. So if a rival's state may win, the instance ends as for a
 //! move. Its last snapshot decides, and the next instance is restored from the winner.
@@ -29,7 +29,7 @@ use crate::supervision::hatch::Hatch;
 use crate::supervision::history::History;
 use crate::supervision::instance::Instance;
 
-/// How long after a freeze a rival counts as its result. This covers the drains of both instances.
+/// For this long after a freeze, Flock assumes that a rival was started because of it. Both instances can drain in that time.
 const THAW_LASTS: Duration = Duration::from_secs(30);
 
 pub(super) fn merge_states(actor: &mut dyn AnyActor, entry: &BirdEntry, in_flight: &InFlight) {

@@ -55,7 +55,7 @@ pub struct Snapshot {
     pub history: Bytes,
 }
 
-/// The limits on stored states don't count histories, so these need their own.
+/// Reads an oversized history as empty. No other limit bounds its memory: those on checkpoints count only `state`.
 fn short_history<'de, D: Deserializer<'de>>(from: D) -> Result<Bytes, D::Error> {
     let history = Bytes::deserialize(from)?;
     Ok(if history.len() <= Snapshot::HISTORY_BYTES { history } else { Bytes::new() })

@@ -9,7 +9,7 @@ use crate::collections::SortedMap;
 use crate::delivery::recipients::wire::{GroupName, Id};
 use crate::runtime::lock;
 
-/// How old the lists of a group may become while it is in use. A nest has as long to answer.
+/// How old the lists of a group may become while it is in use. This is also the deadline for a new list.
 pub(crate) const REFRESH_AFTER: Duration = Duration::from_secs(1);
 
 /// The same while no member is known, because calls are waiting then.

@@ -99,7 +99,8 @@ fn on_item(plane: &Arc<DataPlane>, from: &NestName, item: Item) {
     }
 }
 
-/// That process may have handled the item before it ended, so no other member may get it.
+/// Handles an item that was first sent to an earlier process of this nest's name. That process may have handled it,
+/// so a message for a group must reach no further member.
 fn on_item_for_earlier_process(plane: &Arc<DataPlane>, from: &NestName, item: Item) {
     match item {
         Item::Cast(Target::Group(_), _) => {}

@@ -65,7 +65,8 @@ impl Sender {
         let plane = self.plane.clone();
         let mut encoded: Option<(NestId, Vec<u8>)> = None;
         loop {
-            // After a long freeze of this process, the receiver may no longer know the batch for a repeat.
+            // Don't repeat a batch after a long freeze of this process. The receiver may have forgotten it, and
+            // would handle it twice.
             let now = plane.now();
             if !self.with_peer(|peer| peer.is_unresponsive(now))?
                 && let Some((nest, via)) = self.member()
