@@ -99,7 +99,7 @@ impl Engine {
     ) -> Box<Self> {
         Box::new(Self {
             turns: loaded.turns.clone(),
-            admission: Admission::new(loaded.epoch).into(),
+            admission: Admission::new(&loaded.turns, loaded.epoch).into(),
             answers: Answers::new(loaded.turns.clone()),
             stay: Stay::new(&loaded, &entry.home),
             loaded,

@@ -44,10 +44,7 @@ pub(super) fn start(Tasks { plane, core, storage, thread }: Tasks<'_>) {
     thread.spawn(core.clone().until_closed(suspects::wake_after_pauses(pace.clone())));
     thread.spawn(failing::keep_searching(pace.clone()));
     thread.spawn(strays::keep_looking(plane.clone(), core.clone(), storage.clone()));
-    if plane.settings.stays_awake {
-        let checks = spot_checks::keep_checking(storage.clone(), plane.wall);
-        thread.spawn(core.clone().until_closed(checks));
-    }
+    thread.spawn(core.clone().until_closed(spot_checks::keep_checking(storage.clone())));
     for species in plane.all_species().filter(|species| species.rules.durable) {
         if !species.schedules.is_empty() {
             thread.spawn(scheduled::keep_running(plane.clone(), species.name));

@@ -15,7 +15,7 @@
 //! - `key_filter`: the receipts that needn't be read. `key_listing`: makes that filter for a bird with many.
 //! - `notes`: small values that belong to the whole flock.
 //! - `history`: whether the store still has what it has confirmed.
-//! - `spot_checks`: whether the birds that stay awake still match their rows.
+//! - `spot_checks`: whether the birds that are awake still match their rows.
 //! - `client`: runs each operation of the store. `outage`: whether the store works.
 //! - `trust`: whether another instance of a bird may have run unnoticed.
 //! - `clocks`: the times by which birds work. `warned`: the warnings that were given.

@@ -51,10 +51,6 @@ impl Uses {
         self.stays_awake && self.unused_for(now) >= time
     }
 
-    pub(crate) fn last(&self) -> Time {
-        Time::from_micros(self.last.load(Relaxed))
-    }
-
     fn unused_for(&self, now: Time) -> Duration {
         Duration::from_micros(now.as_micros().saturating_sub(self.last.load(Relaxed)))
     }

@@ -28,6 +28,7 @@ use crate::durable::signals::rewrite::{self, PAUSE};
 use crate::durable::signals::wake::CHECK;
 use crate::durable::storage::client::READ_AGAIN_AFTER;
 use crate::durable::storage::outage::Operation;
+use crate::durable::storage::spot_checks::Enrolment;
 use crate::durable::storage::trust::Epoch;
 use crate::durable::turns::Turns;
 use crate::error::CallError;
@@ -37,10 +38,10 @@ use crate::store::StoreError;
 /// guard of its state was dropped.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-#[derive(Default)]
 pub(crate) struct Admission {
     /// The epoch of trust in which the instance last saw its row.
     epoch: Option<Epoch>,
+    spot_checks: Enrolment,
     /// How many more messages the last check covers.
     covered: usize,
     /// The mailbox's count of withdrawals when that check began. After another, `covered` is too large.
@@ -73,8 +74,17 @@ enum Finding {
 }
 
 impl Admission {
-    pub(crate) fn new(epoch: Option<Epoch>) -> Self {
-        Self { epoch, ..Self::default() }
+    pub(crate) fn new(turns: &Turns, epoch: Option<Epoch>) -> Self {
+        Self {
+            epoch,
+            spot_checks: Enrolment::new(turns.gate(), epoch),
+            covered: 0,
+            withdrawals: 0,
+            is_fresh: false,
+            check: None,
+            has_receipts: false,
+            look: None,
+        }
     }
 
     /// Whether the bird may read its mailbox. If not, its task is woken when that may have changed.
@@ -101,7 +111,9 @@ impl Admission {
             let goes_on = matches!(finding, Ok(Finding::OwnRow(..) | Finding::Receipts(..)));
             match finding {
                 Ok(Finding::OwnRow(epoch, messages)) => {
-                    self.epoch = epoch;
+                    if std::mem::replace(&mut self.epoch, epoch) != epoch {
+                        self.spot_checks.on_row_seen(epoch);
+                    }
                     self.covered = messages;
                     self.is_fresh = true;
                 }

@@ -6,27 +6,21 @@
 //! - `supervision::idle_timer` sets no timer for such a bird.
 //! - `memory` chooses the birds that sleep, and bounds their number.
 //! - `supervision::instance_ends` lets an unused bird sleep when it is told to move.
-//! - `storage::spot_checks` compares the birds with their rows.
 
 use std::sync::Arc;
 
 use crate::delivery::DataPlane;
 use crate::durable::life::loaded::Loaded;
-use crate::durable::storage::spot_checks::Enrolment;
 use crate::memory::Uses;
 
 pub(crate) struct Stay {
     pub(crate) uses: Arc<Uses>,
-    _spot_checks: Option<Enrolment>,
 }
 
 impl Stay {
     /// A bird with an idle time gets one, too, because it competes for the same budget.
     pub(crate) fn new(loaded: &Loaded, plane: &DataPlane) -> Option<Self> {
-        plane.settings.stays_awake.then(|| {
-            let uses = Arc::new(Uses::new(loaded.stays_awake, plane.now()));
-            let enrol = || Enrolment::new(loaded.turns.gate(), uses.clone());
-            Self { _spot_checks: loaded.stays_awake.then(enrol), uses }
-        })
+        let uses = || Arc::new(Uses::new(loaded.stays_awake, plane.now()));
+        plane.settings.stays_awake.then(|| Self { uses: uses() })
     }
 }

@@ -1,8 +1,8 @@
-//! Compares the birds that stay awake with their rows, a fixed number at a time.
+//! Compares the birds that are awake with their rows, a fixed number at a time.
 //!
 //! A row can change without a trace that `trust` or `history` would see. For example, an operator restores
-//! the tables while the nest only reads. A bird that sleeps finds the new row when it wakes, but one that
-//! stays awake would answer from its old state for ever.
+//! the tables while the nest only reads, or a transaction lands long after its birds have died. A bird that
+//! sleeps finds the new row when it wakes, but one that is only read would answer from its old state for ever.
 //!
 //! Such a change rarely affects one row alone. So if any row differs, each instance on the nest checks its
 //! own before its next message.
@@ -17,8 +17,7 @@ use crate::collections::{SortedMap, SortedSet};
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::within;
 use crate::durable::storage::gate::Gate;
-use crate::memory::Uses;
-use crate::runtime::clock::Clock;
+use crate::durable::storage::trust::Epoch;
 use crate::runtime::{lock, tasks};
 use crate::store::Bounds;
 
@@ -38,7 +37,8 @@ struct Enrolled {
 #[derive(Clone)]
 struct Bird {
     gate: Arc<Gate>,
-    uses: Arc<Uses>,
+    /// The epoch of trust in which the instance last saw its row.
+    epoch: Option<Epoch>,
 }
 
 /// An instance is checked until this is dropped.
@@ -48,11 +48,15 @@ pub(crate) struct Enrolment {
 }
 
 impl Enrolment {
-    pub(crate) fn new(gate: &Arc<Gate>, uses: Arc<Uses>) -> Self {
+    pub(crate) fn new(gate: &Arc<Gate>, epoch: Option<Epoch>) -> Self {
         let storage = gate.storage().clone();
-        let bird = Bird { gate: gate.clone(), uses };
+        let bird = Bird { gate: gate.clone(), epoch };
         let slot = lock(&storage.spot_checks.0).birds.insert(bird);
         Self { storage, slot }
+    }
+
+    pub(crate) fn on_row_seen(&self, epoch: Option<Epoch>) {
+        lock(&self.storage.spot_checks.0).birds[self.slot].epoch = epoch;
     }
 }
 
@@ -62,21 +66,20 @@ impl Drop for Enrolment {
     }
 }
 
-pub(crate) async fn keep_checking(storage: Arc<Storage>, clock: Clock) {
-    let mut last_find = None;
+pub(crate) async fn keep_checking(storage: Arc<Storage>) {
     loop {
         sleep(CHECK_EVERY).await;
         let mut birds = lock(&storage.spot_checks.0).next_birds();
-        // A bird without a message since the last find will check its row anyway. Finding it again would
-        // only make all others repeat their checks.
-        birds.retain(|it| last_find.is_none_or(|at| it.uses.last() >= at));
+        // A bird from an earlier epoch will check its row anyway. Finding it would only make all others repeat
+        // their checks.
+        let epoch = storage.client.trust.epoch(storage.clocks.now());
+        birds.retain(|bird| epoch.is_some() && bird.epoch == epoch);
         if birds.is_empty() {
             continue;
         }
         storage.history.look_for_old_witnesses().await;
         // In a task of its own, because the store may be a user's code, and panic.
         if tasks::spawn(any_differs(storage.clone(), birds)).await.unwrap_or(false) {
-            last_find = Some(clock.now());
             storage.client.trust.begin_epoch();
         }
     }

@@ -71,6 +71,18 @@ async fn a_key_keeps_its_first_result_also_an_error_and_belongs_to_one_request()
     }
 }
 
+#[simulated::test(virtual_only)]
+async fn a_bird_that_is_only_read_finds_a_commit_that_it_has_missed() {
+    let bench = Bench::with(1, |nest| nest.species::<Purse>()).await;
+    let [purse] = purses(bench.nest(0), [1]);
+    purse.add(1).await.unwrap().unwrap();
+    let missed = bench.store.row("purse-1").await.unwrap();
+    purse.add(1).await.unwrap().unwrap();
+    bench.store.overwrite(missed).await;
+    assert_eq!(purse.coins().await, Ok(2));
+    eventually(async || purse.coins().await == Ok(1)).await;
+}
+
 #[simulated::test]
 async fn a_panic_undoes_all_and_grounds_no_bird() {
     let (flock, _) = town(2).await;
