@@ -4,4 +4,5 @@
 
 pub use crate::durable::transactions::body::Transaction;
 pub use crate::durable::transactions::builder::{Transact, TransactionBuilder};
+pub use crate::durable::unique_values::owner::{ClaimOwner, FromOwner};
 pub use crate::error::{Taken, TransactionRefusal};

@@ -14,6 +14,7 @@ use crate::durable::format::record::Record;
 use crate::durable::storage::Storage;
 use crate::durable::storage::client::PATIENCE;
 use crate::durable::transactions::scope;
+use crate::durable::unique_values::operators::ClaimsLeft;
 use crate::error::RequestError;
 use crate::flock::Flock;
 use crate::repair::end_request::{EndRequest, runs_without_store};
@@ -29,6 +30,7 @@ const AT_ONCE: usize = 256;
 
 impl Flock {
     /// Stops a bird as [`stop`](Self::stop) does, and erases its state, maps, view rows and kept copies.
+    /// The claims that it owns are freed.
     /// That includes a [durable](crate::Stored) bird that was stopped before, or whose row can't be
     /// read. The answers of its keyed calls stay until they expire: see [`erase`](Self::erase).
     ///
@@ -60,6 +62,10 @@ impl Flock {
     /// A sleeping bird is woken first, so that the nests can refuse the calls and transactions that began
     /// before the erasure. If it must not hatch, delete it first.
     ///
+    /// It frees the [claims](crate::transactions::Transaction::claim) that the bird owns. It can't free those that
+    /// have its id as their owner, because another species may have the same ids. The log then has a warning. For
+    /// that, the erasure reads up to 10,240 claims. It skips the rest of a kind once 256 in a row belong to birds.
+    ///
     /// After an error, repeat the request. It goes on where it has stopped.
     ///
     /// # Errors
@@ -69,16 +75,23 @@ impl Flock {
     /// - [`Store`](RequestError::Store): also if the store still has kept copies of the bird afterwards.
     /// - The errors of `delete`, but `NoSuchBird` only if the store has no trace of the name.
     pub fn erase(&self, name: &str) -> Request {
-        let (flock, name) = (self.without_keeper(), BirdName::new(name));
-        Request::new(move |within| async move {
-            let (name, storage) = (name?, flock.require_storage()?);
-            scope::refuse_request(&name)?;
-            let capabilities = storage.store.capabilities();
-            capabilities.require(Capabilities::COPIES).map_err(RequestError::StoreLacks)?;
-            let deadline = storage.clocks.now() + within;
-            let request = EndRequest { flock: flock.clone(), storage, name, deadline };
-            flock.run_detached(within, erasure::erase(request)).await
-        })
+        let flock = self.without_keeper();
+        let name = BirdName::new(name);
+        Request::new(move |within| async move { flock.erase_within(name?, within).await.map(drop) })
+    }
+
+    pub(crate) async fn erase_within(
+        &self,
+        name: BirdName,
+        within: Duration,
+    ) -> Result<ClaimsLeft, RequestError> {
+        let storage = self.require_storage()?;
+        scope::refuse_request(&name)?;
+        let capabilities = storage.store.capabilities();
+        capabilities.require(Capabilities::COPIES).map_err(RequestError::StoreLacks)?;
+        let deadline = storage.clocks.now() + within;
+        let request = EndRequest { flock: self.without_keeper(), storage, name, deadline };
+        self.run_detached(within, erasure::erase(request)).await
     }
 
     /// Returns a page of the birds of a species that the store keeps, awake, asleep or stopped. The
@@ -161,7 +174,14 @@ impl Flock {
                 let _ = request.await;
             }
         });
-        async { ended.await.unwrap_or(Err(RequestError::Closed)) }
+        scope::note_query();
+        async {
+            ended.await.unwrap_or(Err(RequestError::Closed)).inspect_err(|error| match error {
+                RequestError::Store(cause) => scope::note_outage(cause),
+                RequestError::TimedOut | RequestError::Closed => scope::note_outage(error),
+                _ => {}
+            })
+        }
     }
 
     /// Stops birds on a nest that has a store, and returns the outcome of each. `None` if this nest

@@ -94,3 +94,5 @@ macro_rules! __from_cron_error {
 }
 
 from_flock_errors!(@all MethodError, Self::with_sources);
+// For a query in a transaction. `from_flock_errors!` leaves it out, because a program may have that impl already.
+from_flock_errors!(@each MethodError, Self::with_sources, views::ViewError);

@@ -63,8 +63,8 @@ pub enum TransactionRefusal {
         "the job is so old that its transaction's key may be forgotten; check whether an earlier attempt has taken effect"
     )]
     KeyTooOld,
-    /// This nest runs a version of Flock without transactions.
-    #[error("the nest {} runs a version of Flock without transactions; upgrade all nests first", Shown(.0))]
+    /// This nest runs a version of Flock without transactions, or without claims that birds own.
+    #[error("the nest {} runs a version of Flock that is too old for this transaction; upgrade all nests first", Shown(.0))]
     OldNest(Box<str>),
     /// The calling nest has no store, or one without [`TRANSACTIONS`](crate::store::Capabilities::TRANSACTIONS).
     /// Or a bird has views, and the calling nest's database user lacks the rights for them.
@@ -84,8 +84,8 @@ pub enum TransactionRefusal {
         "a unique value is text, an integer, or a tuple or `Option` of these; claim each item of a list by itself, and pass a struct's fields as a tuple"
     )]
     BadClaimValue,
-    /// The owner of a claim is empty or too long.
-    #[error("the owner of a claim has 1 to 255 bytes; pass its id")]
+    /// The owner of a claim is empty or too long, or begins with `flock.bird.1:`.
+    #[error("the owner of a claim is a bird, or an id of 1 to 255 bytes")]
     BadClaimOwner,
     /// All nests with durable species run a version without claims.
     #[error("no nest can keep claims; upgrade Flock on a nest that has a durable species")]

@@ -7,7 +7,9 @@ use actix_web::{HttpMessage, HttpRequest, HttpResponse};
 use flock_proto::{BirdName, NestState, Shown};
 use serde::{Deserialize, Serialize};
 
+use crate::api::request::DEADLINE;
 use crate::durable::retry::Remedy;
+use crate::durable::unique_values::operators::ClaimsLeft;
 use crate::error::RequestError;
 use crate::http::{Context, ErrorKind, access, error};
 use crate::inspector::{Absent, Inspector, Query};
@@ -72,9 +74,12 @@ struct Done {
     /// How much failing work was retried or dropped. `done` is false if the nest goes on with the rest.
     #[serde(skip_serializing_if = "Option::is_none")]
     changed: Option<usize>,
+    #[serde(flatten)]
+    claims: Option<ClaimsLeft>,
 }
 
-const DONE: Done = Done { done: true, deleted_reminders: None, dropped: None, changed: None };
+const DONE: Done =
+    Done { done: true, deleted_reminders: None, dropped: None, changed: None, claims: None };
 
 type Outcome = Result<Done, (StatusCode, String)>;
 
@@ -176,7 +181,7 @@ async fn act(inspector: &Inspector, action: &str, Body { name, to, number }: &Bo
         "stop" => stop(inspector, name).await,
         "revive" => inspector.flock.revive(name).await.map(|()| DONE),
         "delete" => inspector.flock.delete(name).await.map(|()| DONE),
-        "erase" => inspector.flock.erase(name).await.map(|()| DONE),
+        "erase" => erase(inspector, name).await,
         "forget" => inspector.flock.forget(name).await.map(|()| DONE),
         "rebalance" => inspector.flock.rebalance().await.map(|_| DONE),
         "pause-jobs" | "resume-jobs" => {
@@ -190,6 +195,11 @@ async fn act(inspector: &Inspector, action: &str, Body { name, to, number }: &Bo
         }
     };
     done.map_err(refusal)
+}
+
+async fn erase(inspector: &Inspector, name: &str) -> Result<Done, RequestError> {
+    let claims = inspector.flock.erase_within(BirdName::new(name)?, DEADLINE).await?;
+    Ok(Done { claims: Some(claims), ..DONE })
 }
 
 pub(super) fn refused(why: Refusal) -> (StatusCode, String) {

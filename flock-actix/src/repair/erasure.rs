@@ -1,5 +1,5 @@
 //! Erases a bird: deletes it with its rows in the inbox, replaces the answers of its keyed calls, checks that
-//! its copies are gone, lowers its flags, and waits for the end of its logs and its outbox.
+//! its copies are gone, lowers its flags, and waits for the end of its logs and its outbox. That outbox frees its claims.
 
 use std::time::Duration;
 
@@ -17,6 +17,7 @@ use crate::durable::outbox::operators as outbox;
 use crate::durable::signals::rewrite::Rewrite;
 use crate::durable::storage::gate::{Base, Gate};
 use crate::durable::storage::version::Version;
+use crate::durable::unique_values::operators::{self as claims, ClaimsLeft};
 use crate::error::RequestError;
 use crate::repair::end_request::EndRequest;
 use crate::store::{Changes, MARKER_LIFE, Receipt, Row, Status, StoreError, StoreErrorKind};
@@ -33,7 +34,7 @@ const COPIES_LEFT: &str = "the bird is deleted, but the store keeps copies of it
     `flockctl store schema` prints, and check the triggers on Flock's tables; for a store of your own, run the \
     conformance suite. Then repeat the request";
 
-pub(crate) async fn erase(request: EndRequest) -> Result<(), RequestError> {
+pub(crate) async fn erase(request: EndRequest) -> Result<ClaimsLeft, RequestError> {
     // First, so that none of these rows starts the bird again.
     let had_rows =
         inbox::erase(&request.storage, &request.name).await.map_err(RequestError::Store)?;
@@ -47,8 +48,9 @@ pub(crate) async fn erase(request: EndRequest) -> Result<(), RequestError> {
     lowered.map_err(RequestError::Store)?;
     let had_items = erase_items(&request).await?;
     await_outbox(&request).await?;
+    let claims = claims::left_by(request.flock.plane(), &request.storage, &request.name).await?;
     (was_deleted || had_traces || had_copies || had_rows || had_items)
-        .then_some(())
+        .then_some(claims)
         .ok_or(RequestError::NoSuchBird)
 }
 
@@ -144,6 +146,7 @@ const NO_SPECIES: &str = "flock.erased";
 /// The messages of a deleted bird are still delivered, and its marker has them until then.
 async fn await_outbox(request: &EndRequest) -> Result<(), RequestError> {
     let EndRequest { flock, storage, name, deadline } = request;
+    let mut has_begun = false;
     loop {
         let row = storage.reads.load_patiently(name).await.map_err(RequestError::Store)?;
         let marker = row.filter(|it| it.status == Status::Deleted);
@@ -153,7 +156,12 @@ async fn await_outbox(request: &EndRequest) -> Result<(), RequestError> {
             left if storage.clocks.now() + MARGIN >= *deadline => {
                 return Err(RequestError::MessagesLeft(left));
             }
-            _ => flock.plane().side.pause(LOOK_EVERY).await,
+            _ => {
+                if !std::mem::replace(&mut has_begun, true) {
+                    outbox::deliver_now(flock.plane(), storage, name);
+                }
+                flock.plane().side.pause(LOOK_EVERY).await;
+            }
         }
     }
 }

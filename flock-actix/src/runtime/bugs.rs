@@ -90,6 +90,8 @@ pub enum Bug {
     HastyFinders,
     /// A repeat doesn't learn which birds its transaction has found.
     UnlistedFinds,
+    /// A member queries the store although earlier members of its round have uncommitted changes.
+    BlindQueries,
 }
 
 #[cfg(feature = "turmoil")]

@@ -178,6 +178,10 @@ impl Store for Valve {
         self.memory.preview_with_keys(flock, names, bounds, most_keys)
     }
 
+    fn views(&self) -> Option<&dyn flock_actix::store::views::ViewStore> {
+        self.memory.views().filter(|_| !self.lacks_capabilities)
+    }
+
     fn inbox(&self) -> Option<&dyn flock_actix::store::inbox::InboxStore> {
         self.memory.inbox().filter(|_| !self.lacks_capabilities)
     }

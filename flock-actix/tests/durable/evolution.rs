@@ -132,7 +132,7 @@ async fn a_store_without_copies_upgrades_with_a_warning_and_refuses_an_erasure()
 #[simulated::test]
 async fn a_damaged_row_or_one_of_a_later_format_is_refused_until_it_is_deleted() {
     let store = Valve::default();
-    for (record, cause) in [(&[1, 2, 3][..], "damaged"), (&[7, 0x80], "has format 7")] {
+    for (record, cause) in [(&[1, 2, 3][..], "damaged"), (&[10, 0x80], "has format 10")] {
         assert_eq!(score::<First>(&store).await.unwrap(), "Plain { points: 1 }");
         let mut row = store.row("player-1").await.unwrap();
         row.record = record.to_vec().into();

@@ -2,7 +2,8 @@
 //!
 //! - `purse`: the birds of these tests.
 //! - `together`: what commits, what is undone, and keys.
-//! - `claims`: unique values.
+//! - `claims`: unique values. `owners`: the claims that birds own.
+//! - `queries`: closures that read the store.
 //! - `waits`: nothing hangs. `mistakes`: what is refused.
 //! - `escapes`: nothing gets past an undoing, an erasure or a restore.
 //! - `neighbours`: one bird's trouble spares the others. `blame`: whose time counts.
@@ -19,7 +20,9 @@ mod found;
 mod misses;
 mod mistakes;
 mod neighbours;
+mod owners;
 mod purse;
+mod queries;
 mod rounds;
 mod shop;
 mod together;

@@ -203,7 +203,7 @@ impl Builder {
         name: &NestName,
         address: Option<String>,
     ) -> Result<(), StartError> {
-        let id = row_id::new(self.host.seed(name.as_str()), record::WITH_ROUNDS);
+        let id = row_id::new(self.host.seed(name.as_str()), record::FORMAT);
         let row = NestRow {
             id: row_id::with_inbox(id, self.species.values().any(|it| it.has_inbox)),
             name: name.to_string(),

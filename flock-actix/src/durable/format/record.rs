@@ -11,11 +11,12 @@ use crate::durable::jobs::stored::JobList;
 use crate::durable::logs::stored::{Log, LogHead};
 use crate::durable::outbox::stored::Outbox;
 use crate::durable::reminders::stored::ReminderList;
+use crate::durable::unique_values::stored::OwnedClaims;
 use crate::store::Status;
 
 /// The greatest first byte of a record. A build refuses a greater one, because it would drop the
 /// fields that it doesn't know when it writes the record back.
-pub(crate) const FORMAT: u8 = WITH_LOGS;
+pub(crate) const FORMAT: u8 = WITH_CLAIMS;
 
 /// The first format with maps and outboxes.
 const WITH_MAPS: u8 = 2;
@@ -38,6 +39,9 @@ pub(crate) const WITH_TRANSACTIONS: u8 = 7;
 
 /// What a nest announces in its row if its birds can serve a round of several transactions.
 pub(crate) const WITH_ROUNDS: u8 = 8;
+
+/// The first format with the claims that a bird owns.
+pub(crate) const WITH_CLAIMS: u8 = 9;
 
 /// All that the store keeps about a bird, apart from the columns of its row.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,6 +69,9 @@ pub(crate) struct Record {
     /// `None` while the bird has no job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) jobs: Option<Box<JobList>>,
+    /// `None` while the bird owns no claim.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) claims: Option<Box<OwnedClaims>>,
     /// A random number that changes whenever the bird's jobs do, when it takes a message from an outbox, and
     /// when a transaction changes it. Older builds drop it, which only makes a restore more careful.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -115,6 +122,7 @@ impl Record {
             has_named_maps: false,
             logs: SortedMap::new(),
             jobs: None,
+            claims: None,
             effects: None,
             transaction: None,
             suspicion: None,
@@ -126,6 +134,13 @@ impl Record {
         let reminders = self.reminders.only_returns();
         let jobs = self.jobs.and_then(JobList::stopped);
         Self { args: Bytes::new(), reminders, jobs, ..self }
+    }
+
+    /// Call this before a deletion. The marker's outbox then frees the bird's claims.
+    pub(crate) fn release_claims(&mut self, now: i64) {
+        if let Some(claims) = self.claims.take() {
+            claims.release_through(&mut self.outbox, now);
+        }
     }
 
     /// What a deletion marker keeps: the outbox messages that are still on their way.
@@ -173,6 +188,7 @@ impl Record {
     /// The lowest format that has all these fields, so that older builds can run other birds.
     pub(crate) fn format(&self) -> u8 {
         match &self.outbox {
+            _ if self.claims.is_some() => WITH_CLAIMS,
             _ if !self.logs.is_empty() => WITH_LOGS,
             _ if self.jobs.is_some() => WITH_JOBS,
             _ if self.reminders.all().iter().any(|it| it.cron.is_some()) => WITH_JOBS,
@@ -224,7 +240,7 @@ mod tests {
         let mut bytes = record().encode().to_vec();
         assert_eq!(Record::decode(&bytes), Ok(record()));
         bytes[0] = FORMAT + 1;
-        assert!(Record::decode(&bytes).is_err_and(|why| why.contains("has format 7")));
+        assert!(Record::decode(&bytes).is_err_and(|why| why.contains("has format 10")));
     }
 
     #[test]

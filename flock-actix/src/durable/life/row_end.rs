@@ -118,7 +118,10 @@ impl<'a> RowEnd<'a> {
 
 async fn marker_for(storage: &Storage, row: &Row) -> Result<Version, StoreError> {
     let mut marker = match Record::decode(&row.record) {
-        Ok(record) => Version::new(1, Status::Deleted, record),
+        Ok(mut record) => {
+            record.release_claims(storage.clocks.system_time());
+            Version::new(1, Status::Deleted, record)
+        }
         Err(_) => {
             let logs = orphans::find(storage, &row.name, None).await?;
             Version::unchanged(None).after(Changes::clearing()).after(orphans::trashing(&logs))

@@ -22,6 +22,7 @@ use crate::durable::logs::handle::read_item;
 use crate::durable::logs::items;
 use crate::durable::logs::stored::{Log, LogHead};
 use crate::durable::storage::Storage;
+use crate::durable::transactions::scope;
 use crate::error::LogError;
 use crate::store::{Status, StoreError, StoreErrorKind};
 
@@ -157,7 +158,12 @@ impl<T: Serialize + DeserializeOwned + 'static> LogReader<T> {
         // On a thread of the nest, because the caller's runtime may have no timers.
         let (answer, answered) = oneshot::channel();
         plane.spawn(async move { drop(answer.send(request.run(&storage).await)) });
-        let LogPage { items, positions, all } = answered.await.unwrap_or(Err(LogError::Closed))?;
+        scope::note_query();
+        let page = answered.await.unwrap_or(Err(LogError::Closed));
+        if let Err(LogError::Store(cause)) = &page {
+            scope::note_outage(cause);
+        }
+        let LogPage { items, positions, all } = page?;
         let decode = |(position, item): (u64, Bytes)| self.decode(position, &item);
         let items = positions.clone().zip(items).map(decode).collect::<Result<_, _>>()?;
         Ok(LogPage { items, positions, all })

@@ -16,6 +16,7 @@ use crate::durable::format::time::rfc3339;
 use crate::durable::outbox::attempts::Route;
 use crate::durable::outbox::backlog::STALLED_AFTER;
 pub(crate) use crate::durable::outbox::backlog::Stall;
+use crate::durable::outbox::sleeping;
 use crate::durable::outbox::stored::OutboxMessage;
 use crate::durable::retry::{Remedy, compact};
 use crate::durable::storage::Storage;
@@ -55,6 +56,14 @@ pub(crate) fn as_work(stall: Stall) -> FailingWork {
         next_attempt_ms: None,
         waits_for: Some(waits_for),
     }
+}
+
+/// Begins to deliver the outbox of a deleted bird, which would otherwise wait until its row is due.
+pub(crate) fn deliver_now(plane: &Arc<DataPlane>, storage: &Arc<Storage>, name: &BirdName) {
+    let own_plane = plane.clone();
+    let storage = storage.clone();
+    let name = name.clone();
+    plane.spawn(async move { _ = sleeping::deliver(&own_plane, &storage, &name).await });
 }
 
 pub(crate) fn count(record: &Record) -> usize {

@@ -141,13 +141,13 @@ impl Outbox {
     ///
     /// Numbers begin at the time in nanoseconds, which grows faster than any bird sends.
     /// [`NUMBER_GAP`] applies if an earlier nest's clock was ahead of this one's.
-    pub(super) fn skip_numbers(&mut self, now: i64) {
+    pub(in crate::durable) fn skip_numbers(&mut self, now: i64) {
         let by_clock = now.saturating_mul(1000).max(0).cast_unsigned();
         self.last = by_clock.max(self.last + NUMBER_GAP);
     }
 
     /// Adds a message, and gives it its number.
-    pub(super) fn push(&mut self, to: BirdName, message: OutboxMessage) {
+    pub(in crate::durable) fn push(&mut self, to: BirdName, message: OutboxMessage) {
         self.last += 1;
         self.messages
             .entry(to)

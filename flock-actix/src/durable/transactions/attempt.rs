@@ -29,7 +29,7 @@ pub(super) async fn run<F: Future<Output = Result<Returned, CallError>>>(
         tokio::select! {
             biased;
             Ok(error) = &mut interrupted => Err(error),
-            returned = calls.time(scope::as_body(body)) => returned,
+            returned = scope::as_body(calls.watch(body)) => returned,
         }
     };
     let returned = supervise(seat, pacer, &calls, body).await?;

@@ -4,10 +4,13 @@ use std::fmt;
 use std::future::{pending, poll_fn};
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::{BirdName, SpeciesId, Time};
+use flock_proto::{BirdName, MessageId, SpeciesId, Time};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
 use crate::bird::field_rules;
@@ -15,13 +18,15 @@ use crate::bird::{Durable, Hears, Wire};
 use crate::calls::request::{Deferred, Outgoing, Unsent};
 use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
+use crate::delivery::send::Target;
 use crate::durable::storage::Storage;
 use crate::durable::transactions::finding::Finder;
 use crate::durable::transactions::limits::{BODY_WITHIN, MAX_BYTES, MAX_CALLS, SHARE_OF_ROUND};
 use crate::durable::transactions::plan::{Named, Plan};
-use crate::durable::transactions::roster::Roster;
+use crate::durable::transactions::roster::{Returned, Roster};
+use crate::durable::transactions::scope;
 use crate::durable::transactions::stopwatch::Stopwatch;
-use crate::durable::transactions::wire::{MethodAnswer, MethodCall};
+use crate::durable::transactions::wire::{self, MethodAnswer, MethodCall, not_stored};
 use crate::error::{CallError, TransactionRefusal};
 use crate::runtime::lock;
 use crate::runtime::tasks::BoxFuture;
@@ -40,6 +45,7 @@ pub(super) struct Calls {
     is_repeat: bool,
     state: Mutex<State>,
     stopwatch: Mutex<Stopwatch>,
+    new_claims: Mutex<Vec<(BirdName, String)>>,
 }
 
 #[derive(Default)]
@@ -78,6 +84,8 @@ impl Transaction {
 
     /// Undoes all calls, and leaves the key unused. Use this instead of an `Err` if the client's retry may
     /// succeed. It never returns, and `run` fails with [`TransactionRefusal::Abandoned`].
+    ///
+    /// If your closure may have seen a change that isn't committed yet, it runs again instead.
     pub async fn abandon(&self) {
         self.0.interrupt(TransactionRefusal::Abandoned.into());
         pending().await
@@ -96,8 +104,28 @@ impl Transaction {
         &self.0.plan.plane
     }
 
-    pub(in crate::durable) fn storage(&self) -> &Storage {
+    pub(in crate::durable) fn storage(&self) -> &Arc<Storage> {
         &self.0.plan.storage
+    }
+
+    /// The claims that this attempt has given to birds, with their states. The store doesn't have them yet.
+    pub(in crate::durable) fn new_claims(&self) -> &Mutex<Vec<(BirdName, String)>> {
+        &self.0.new_claims
+    }
+
+    /// Like [`Self::call`], for a message that every held bird takes.
+    pub(in crate::durable) async fn call_built_in<R: DeserializeOwned>(
+        &self,
+        target: &Target,
+        species: SpeciesId,
+        message: MessageId,
+        body: &(impl Serialize + Sync),
+    ) -> R {
+        let payload = wire::encode(body).into();
+        let call = MethodCall { message: message.0, payload, trace: None, is_repeat: false };
+        let bird = Named { target: target.clone(), species };
+        let answer = self.0.send(&bird, call).await;
+        self.or_fail(answer.and_then(|answer| codec::decode(&answer))).await
     }
 
     async fn try_call<B: Hears<M>, M: Wire>(
@@ -135,7 +163,9 @@ impl Calls {
         let (interrupt, interrupted) = oneshot::channel();
         let state = Mutex::new(State { interrupt: Some(interrupt), ..State::default() });
         let stopwatch = Mutex::new(Stopwatch::start(plan.plane.now()));
-        (Arc::new(Self { plan, roster, member, finder, is_repeat, state, stopwatch }), interrupted)
+        let new_claims = Mutex::default();
+        let calls = Self { plan, roster, member, finder, is_repeat, state, stopwatch, new_claims };
+        (Arc::new(calls), interrupted)
     }
 
     fn send<'a>(
@@ -168,17 +198,34 @@ impl Calls {
         }
     }
 
-    /// Counts the time in the polls of the user's code.
-    pub(super) async fn time<T>(&self, body: impl Future<Output = T>) -> T {
+    /// Runs the user's code, counts the time in its polls, and notices its queries.
+    pub(super) async fn watch(
+        &self,
+        body: impl Future<Output = Result<Returned, CallError>>,
+    ) -> Result<Returned, CallError> {
         let mut body = pin!(body);
-        let set_polled = |it| lock(&self.stopwatch).set_polled(it, self.plan.plane.now());
-        poll_fn(|cx| {
+        let set_polled =
+            |is_polled| lock(&self.stopwatch).set_polled(is_polled, self.plan.plane.now());
+        let returned = poll_fn(|cx| {
             set_polled(true);
             let polled = body.as_mut().poll(cx);
             set_polled(false);
+            // Whatever else the code awaits may be a query, through the user's own connection to the database.
+            let may_query = scope::has_queried() || (polled.is_pending() && self.awaits_no_call());
+            if may_query && let Err(error) = self.roster.admit_query(self.member) {
+                return Poll::Ready(Err(error));
+            }
             polled
-        })
-        .await
+        });
+        let returned = returned.await?;
+        // The `Err` is most likely that of the query, and must not become the key's answer.
+        let outage = scope::outage().filter(|_| returned.is_err);
+        outage.map_or(Ok(returned), |why| Err(not_stored(why)))
+    }
+
+    fn awaits_no_call(&self) -> bool {
+        let is_interrupted = || lock(&self.state).interrupt.is_none();
+        !lock(&self.stopwatch).has_open_calls() && !is_interrupted()
     }
 
     pub(super) fn deadline(&self) -> Time {

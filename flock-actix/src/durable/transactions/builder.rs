@@ -135,11 +135,22 @@ impl TransactionBuilder {
     /// After `Ok`, all changes are committed. After `Err`, all are undone. Either result is stored with the key.
     ///
     /// `body` may run several times, for example if a bird is busy. It and its methods have 2 s. It should only
-    /// compute and [call](Transaction::call) the birds. Dropping this future frees them,
+    /// compute, query, and [call](Transaction::call) the birds. Dropping this future frees them,
     /// but once `body` has returned, the commit may go on.
     ///
     /// Transactions that wait for the same bird share its hold and its commit. Each has that bird to itself from
     /// its first call there until `body` returns, so call the busiest bird last.
+    ///
+    /// # Queries
+    /// A query in `body` sees every earlier transaction and call on the birds that it holds by then. It doesn't see
+    /// the changes of `body` itself. Rows of other birds can change at any time.
+    ///
+    /// That holds for views, logs and [`stored_state`](crate::Flock::stored_state). It also holds for SQL that `body`
+    /// awaits while none of its calls is under way. So a `body` that awaits anything but its calls shares no commit
+    /// with an earlier transaction. Flock can't notice a query that blocks the thread.
+    ///
+    /// If one of Flock's queries fails for a passing reason, and `body` returns an `Err`, that isn't stored with the
+    /// key. Another attempt follows.
     ///
     /// # Errors
     /// [`CallError::Transaction`] names a mistake or a limit. The others are those of a

@@ -192,6 +192,9 @@ impl Coordinator {
         if !error.is_transient() || seat.roster.is_to_blame(seat.member) {
             self.joining.go_alone();
         }
+        // The cause may be a change of an earlier member, which can still be undone.
+        let is_premature = is_final(&error) && seat.roster.follows_changes(seat.member);
+        let error = if is_premature { CallError::Interrupted } else { error };
         if error.is_transient()
             && let Some(plan) = self.plan.learn(found)
         {
@@ -288,4 +291,15 @@ impl Coordinator {
             _ => Err(CallError::OutcomeUnknown),
         }
     }
+}
+
+/// Whether no attempt would follow this error, not even one of those that `may_pass` counts.
+const fn is_final(error: &CallError) -> bool {
+    let is_counted = matches!(
+        error,
+        CallError::Crashed
+            | CallError::NoSuchBird
+            | CallError::Transaction(TransactionRefusal::TooSlow)
+    );
+    !error.is_transient() && !is_counted
 }

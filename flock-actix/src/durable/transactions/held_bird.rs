@@ -10,6 +10,7 @@ use flock_proto::{MessageId, Time};
 
 use crate::bird::any_actor::{AnyActor, Script};
 use crate::bird::handlers::Handlers;
+use crate::codec;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::call_info::CallInfo;
@@ -31,6 +32,7 @@ use crate::durable::transactions::wire::{
 };
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::Halt;
+use crate::durable::unique_values::participant::{Change, OWN};
 use crate::error::{CallError, TransactionRefusal};
 use crate::in_flight::{Flight, InFlight};
 use crate::runtime::bugs::{Bug, planted};
@@ -145,9 +147,32 @@ impl HeldBird {
         reply: ReplyTo,
     ) -> Script {
         Script::act(move |actor| {
-            self.run_method(member, fates, call, Unanswered(Some(reply)), actor);
+            let mut reply = Unanswered(Some(reply));
+            if MessageId(call.message) == OWN {
+                reply.send(self.change_claims(member, fates, &call.payload));
+                return self.serve();
+            }
+            self.run_method(member, fates, call, reply, actor);
             if actor.is_stopping() { self.abort() } else { self.serve() }
         })
+    }
+
+    fn change_claims(
+        &mut self,
+        member: usize,
+        fates: Fates,
+        payload: &[u8],
+    ) -> Result<MethodAnswer, CallError> {
+        let change = codec::decode(payload)?;
+        let is_release = matches!(change, Change::Remove { .. });
+        // A closure may release the values that it has got from the method that deletes the bird.
+        let owner = if is_release && self.held.is_deleted_by(member) {
+            self.turns.parts().claims.owner()
+        } else {
+            self.held.enter(member, fates)?;
+            self.turns.change(|parts, _| parts.claims.apply(change))?
+        };
+        Ok(MethodAnswer { answer: wire::encode(&owner).into(), is_err: false, micros: None })
     }
 
     /// The method's answer goes to [`answer_method`].

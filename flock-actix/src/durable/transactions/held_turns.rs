@@ -95,6 +95,11 @@ impl HeldTurns {
         }))
     }
 
+    pub(super) fn is_deleted_by(&self, member: usize) -> bool {
+        self.turns.parts().row.deletes()
+            && self.open.as_ref().is_some_and(|turn| turn.member == member)
+    }
+
     fn pass_on(&mut self, fates: Fates) {
         // A failure leaves a culprit, whom the coordinator learns at the end.
         let _ = match self.only_reads {

@@ -39,6 +39,8 @@ pub(super) struct Use {
     /// Those that have named or found it.
     pub(super) users: Members,
     called_by: Members,
+    /// Those that have read the store while they held it.
+    guards_query_of: Members,
     pub(super) keeps_key_of: Members,
 }
 
@@ -65,7 +67,9 @@ pub(super) enum Next {
 impl Use {
     /// Whether an answer rests on this bird, or is stored with it.
     pub(super) const fn is_needed(self, Fates { returned, .. }: Fates) -> bool {
-        !self.called_by.among(returned).is_empty() || !self.keeps_key_of.among(returned).is_empty()
+        !self.called_by.among(returned).is_empty()
+            || !self.guards_query_of.among(returned).is_empty()
+            || !self.keeps_key_of.among(returned).is_empty()
     }
 }
 
@@ -133,6 +137,12 @@ impl Places {
                 Ok(Next::Send(hold.address))
             }
             Grip::Asked | Grip::Held(_) => Ok(Next::Wait),
+        }
+    }
+
+    pub(super) fn rely_on_all(&mut self, member: usize) {
+        for Place { used, .. } in self.0.iter_mut().filter(|place| place.used.users.has(member)) {
+            used.guards_query_of.add(member);
         }
     }
 

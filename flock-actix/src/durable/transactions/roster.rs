@@ -13,6 +13,7 @@ use crate::durable::transactions::places::{Access, Next, Places, Use};
 use crate::durable::transactions::plan::{Named, Plan};
 use crate::durable::transactions::wire::{KeyedAnswer, MethodAnswer, MethodCall, Step};
 use crate::error::CallError;
+use crate::runtime::bugs::{Bug, planted};
 use crate::runtime::lock;
 
 pub(super) struct Roster {
@@ -100,6 +101,30 @@ impl Roster {
         let answer = hold::send(&plan.plane, address, &step, RUN_WITHIN);
         drop(permit);
         answer.await.inspect_err(|_| lock(&self.state).unseated.add(member))
+    }
+
+    /// Lets a member read the store, which lacks the changes of this round. So a member that follows such changes
+    /// must leave, and go alone.
+    ///
+    /// The answer may rest on the hold of any of its birds. So each is committed or checked, even without a call.
+    pub(super) fn admit_query(&self, member: usize) -> Result<(), CallError> {
+        if planted(Bug::BlindQueries) {
+            return Ok(());
+        }
+        if self.follows_changes(member) {
+            self.blame(member);
+            return Err(CallError::Interrupted);
+        }
+        lock(&self.state).places.rely_on_all(member);
+        Ok(())
+    }
+
+    /// Whether an earlier member has made changes that may yet commit or be undone, or can still make some.
+    pub(super) fn follows_changes(&self, member: usize) -> bool {
+        let state = lock(&self.state);
+        let is_earlier = |members: Members| members.first().is_some_and(|first| first < member);
+        self.plan(member).key.is_some()
+            && (is_earlier(state.running) || is_earlier(state.fates.kept))
     }
 
     /// Other members may wait for the bird, so this goes on if its finder leaves.

@@ -1,15 +1,24 @@
 //! What the current task is within: the body of a transaction, or a job that has outlived its keys.
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
+use std::fmt::Display;
 
 use flock_proto::BirdName;
 
 use crate::error::{CallError, RequestError, TransactionRefusal};
 
 tokio::task_local! {
-    /// The first mistake of the body that runs.
-    static MISTAKE: OnceCell<TransactionRefusal>;
+    static BODY: Body;
     static OLD_JOB: ();
+}
+
+/// What the body that runs has done beside its calls.
+#[derive(Default)]
+struct Body {
+    first_mistake: OnceCell<TransactionRefusal>,
+    has_queried: Cell<bool>,
+    /// Why a query has failed, if a repeat may succeed.
+    outage: OnceCell<String>,
 }
 
 /// Runs the user's code. It fails if anything in it was refused, even if it has ignored that error.
@@ -18,20 +27,39 @@ pub(super) async fn as_body<T>(
 ) -> Result<T, CallError> {
     let checked = async {
         let returned = body.await;
-        MISTAKE.with(|it| it.get().cloned()).map_or(returned, |mistake| Err(mistake.into()))
+        let mistake = BODY.with(|body| body.first_mistake.get().cloned());
+        mistake.map_or(returned, |mistake| Err(mistake.into()))
     };
-    MISTAKE.scope(OnceCell::new(), checked).await
+    BODY.scope(Body::default(), checked).await
 }
 
 #[inline]
 pub(in crate::durable) fn refuse_in_body(
     mistake: impl FnOnce() -> TransactionRefusal,
 ) -> Result<(), TransactionRefusal> {
-    MISTAKE.try_with(|first| Err(first.get_or_init(mistake).clone())).unwrap_or(Ok(()))
+    BODY.try_with(|body| Err(body.first_mistake.get_or_init(mistake).clone())).unwrap_or(Ok(()))
+}
+
+/// Call this before you read the store on the user's behalf.
+pub(crate) fn note_query() {
+    let _ = BODY.try_with(|body| body.has_queried.set(true));
+}
+
+/// Call this if such a read has failed, and a repeat may succeed.
+pub(crate) fn note_outage(why: &dyn Display) {
+    let _ = BODY.try_with(|body| _ = body.outage.get_or_init(|| why.to_string()));
+}
+
+pub(super) fn has_queried() -> bool {
+    BODY.with(|body| body.has_queried.get())
+}
+
+pub(super) fn outage() -> Option<String> {
+    BODY.with(|body| body.outage.get().cloned())
 }
 
 pub(crate) fn is_in_body() -> bool {
-    MISTAKE.try_with(|_| ()).is_ok()
+    BODY.try_with(|_| ()).is_ok()
 }
 
 /// Call this before a request changes a durable bird.

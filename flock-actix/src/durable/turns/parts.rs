@@ -38,6 +38,8 @@ participants! {
     maps: super::maps::Maps,
     logs: crate::durable::logs::participant::Logs,
     outbox: crate::durable::outbox::participant::OutboxPart,
+    // After the outbox, to whose record a deletion adds the releases.
+    claims: crate::durable::unique_values::participant::Claims,
     jobs: crate::durable::jobs::participant::Jobs,
     receipts: super::receipts::Receipts,
     events: super::events::Events,

@@ -1,23 +1,23 @@
-//! Claims, releases and looks up unique values.
+//! Claims, releases and looks up unique values in a transaction.
 
-use std::any::type_name;
-use std::fmt::Display;
-use std::str::FromStr;
-
-use flock_proto::{SpeciesId, View};
+use flock_proto::{BirdName, SpeciesId, View};
 use serde::Serialize;
+use tokio::sync::oneshot;
 
 use crate::bird::SpeciesInfo as _;
 use crate::calls::bird_ref::BirdRef;
+use crate::delivery::send::Target;
+use crate::durable::format::record::WITH_CLAIMS;
 use crate::durable::storage::warned::Pattern;
 use crate::durable::transactions::body::Transaction;
 use crate::durable::transactions::scope;
 use crate::durable::unique_values::bird::{Claim, ClaimCalls as _};
-use crate::durable::unique_values::name;
+use crate::durable::unique_values::owner::{BirdId, ClaimOwner, FromOwner, Given, StoredOwner};
+use crate::durable::unique_values::participant::{Change, OWN};
+use crate::durable::unique_values::{look_up, name};
 use crate::error::{CallError, RequestError, Taken, TransactionRefusal};
-use crate::flock::Flock;
-
-const MAX_OWNER: usize = 255;
+use crate::runtime::lock;
+use crate::runtime::tasks::BoxFuture;
 
 impl Transaction {
     /// Makes `owner` the only owner of a value, as a `UNIQUE` index would. The same owner may claim it again,
@@ -27,8 +27,12 @@ impl Transaction {
     /// - `value` is text of any length, an integer, a UUID, or a tuple such as `(tenant, &slug)`. Its serialized
     ///   text counts, so `7` equals `"7"`, but `"Ada"` differs from `"ada"`. A value that is or contains `None`
     ///   claims nothing, like SQL's `NULL`.
-    /// - `owner` is an id, which is stored as text of up to 255 bytes. If several species share a kind, pass
-    ///   `bird.name()`.
+    /// - `owner` is a durable bird, as in `&user`, which then takes part in the transaction. Its claims are freed
+    ///   when it is deleted or erased, but not when it is stopped. A bird owns at most 256.
+    ///
+    /// The owner can also be an id, which is stored as text of up to 255 bytes. Only a release frees such a claim.
+    /// An id or a name counts as the same owner as the bird that has it. So to hand existing claims over to their
+    /// birds, pass the bird in place of its id, and claim each value again.
     ///
     /// Each value counts as one of the transaction's birds. Flock keeps only its SHA-256 hash, in that bird's name.
     /// Whoever sees the name can still check a guess.
@@ -44,11 +48,14 @@ impl Transaction {
     /// # Errors
     /// After [`Taken`], the transaction must end with an `Err`. To choose among several values, ask
     /// [`owner_of`](Self::owner_of) first.
+    ///
+    /// No bird can own a claim while a nest of version 0.1.6 runs. `run` then fails with
+    /// [`OldNest`](TransactionRefusal::OldNest).
     pub async fn claim(
         &self,
         kind: &'static str,
         value: impl Serialize,
-        owner: impl Display,
+        owner: impl ClaimOwner,
     ) -> Result<(), Taken> {
         self.change_claim(kind, None::<&str>, value, owner).await
     }
@@ -63,16 +70,16 @@ impl Transaction {
         kind: &'static str,
         old: impl Serialize,
         new: impl Serialize,
-        owner: impl Display,
+        owner: impl ClaimOwner,
     ) -> Result<(), Taken> {
-        let owner = self.or_fail(write_owner(owner)).await;
+        let owner = self.or_fail(given(owner)).await;
         let old = self.or_fail(bird_of(self, kind, old)).await;
         let new = self.or_fail(bird_of(self, kind, new)).await;
         if let Some(new) = &new {
-            self.call(new.take(owner.clone())).await.map_err(|()| Taken::new(kind))?;
+            take(self, new, &owner).await.map_err(|()| Taken::new(kind))?;
         }
-        if let Some(old) = old.filter(|it| Some(it) != new.as_ref())
-            && !self.call(old.release(owner)).await
+        if let Some(old) = old.filter(|old| Some(old) != new.as_ref())
+            && !free(self, &old, &owner).await
         {
             warn_of_unclaimed(self, kind);
         }
@@ -81,7 +88,7 @@ impl Transaction {
 
     /// Frees a value if `owner` has [claimed](Self::claim) it, and returns whether it had.
     ///
-    /// Deleting, erasing or restoring a bird doesn't change its claims. [`Flock::claims_of`] finds them.
+    /// Restoring a bird doesn't change its claims. [`claims_of`](crate::Flock::claims_of) finds those of an owner.
     /// An operator can also free a known value. Each number below is a length in bytes:
     ///
     /// ```sh
@@ -92,46 +99,138 @@ impl Transaction {
         &self,
         kind: &'static str,
         value: impl Serialize,
-        owner: impl Display,
+        owner: impl ClaimOwner,
     ) -> bool {
-        let owner = self.or_fail(write_owner(owner)).await;
-        let Some(bird) = self.or_fail(bird_of(self, kind, value)).await else { return false };
-        self.call(bird.release(owner)).await
+        let owner = self.or_fail(given(owner)).await;
+        let Some(claim) = self.or_fail(bird_of(self, kind, value)).await else { return false };
+        free(self, &claim, &owner).await
     }
 
-    /// Returns who has [claimed](Self::claim) a value. Nobody else can change that until the transaction ends.
+    /// Returns who has [claimed](Self::claim) a value, as [`Flock::owner_of`](crate::Flock::owner_of) does.
+    /// Nobody else can claim or release it until the transaction ends. An owner that the transaction doesn't hold
+    /// can still be deleted. A deletion in this transaction shows only after its commit.
+    ///
     /// If the owner is no `T`, `run` fails with [`CallError::NotDecodable`].
-    pub async fn owner_of<T: FromStr>(
+    pub async fn owner_of<T: FromOwner>(
         &self,
         kind: &'static str,
         value: impl Serialize,
     ) -> Option<T> {
-        let bird = self.or_fail(bird_of(self, kind, value)).await?;
-        let owner = self.call(bird.owner()).await?;
-        Some(self.or_fail(read_owner(kind, &owner).map_err(CallError::NotDecodable)).await)
+        let claim = self.or_fail(bird_of(self, kind, value)).await?;
+        let owner = StoredOwner::new(self.call(claim.owner()).await?);
+        if !is_valid(self, claim.name(), &owner).await {
+            return None;
+        }
+        // A `T` need not be `Send`, so it must not be alive at an await.
+        let why = match owner.read_as(kind, self.plane()) {
+            Ok(owner) => return owner,
+            Err(why) => why,
+        };
+        self.or_fail::<()>(Err(CallError::NotDecodable(why))).await;
+        None
     }
 }
 
-impl Flock {
-    /// Returns who has [claimed](Transaction::claim) a value, as last committed. This reads the store once, and
-    /// writes nothing. Within a transaction, use [`Transaction::owner_of`].
-    ///
-    /// # Errors
-    /// Those of [`stored_state`](Self::stored_state), also if the owner is no `T`.
-    /// [`Transaction`](RequestError::Transaction) if the kind or the value is invalid.
-    pub async fn owner_of<T: FromStr>(
-        &self,
-        kind: &'static str,
-        value: impl Serialize,
-    ) -> Result<Option<T>, RequestError> {
-        scope::refuse_in_body(|| TransactionRefusal::PlainLookUp)
-            .map_err(RequestError::Transaction)?;
-        let name = name::of(kind, value).map_err(RequestError::Transaction)?;
-        let Some(name) = name else { return Ok(None) };
-        let state = self.stored_state::<Option<String>>(&BirdRef::<Claim>::new(name, None)).await?;
-        let owner = state.flatten().map(|it| read_owner(kind, &it));
-        owner.transpose().map_err(RequestError::UnreadableState)
+/// This and `free` have a box, or each user's program would compile them.
+fn take<'a>(
+    tx: &'a Transaction,
+    claim: &'a BirdRef<Claim>,
+    owner: &'a Given,
+) -> BoxFuture<'a, Result<(), ()>> {
+    Box::pin(async move {
+        let text = match owner {
+            Given::Text(text) => text.clone(),
+            Given::Bird(target, bird) => add_to_list(tx, target, bird, claim.name()).await,
+        };
+        let current = tx.call(claim.owner()).await.filter(|current| *current != text);
+        if let Some(current) = current.map(StoredOwner::new) {
+            let is_valid = is_valid(tx, claim.name(), &current).await;
+            if is_valid && current.bird.is_some() && owner.matches(&current) {
+                return Ok(());
+            }
+            // A bird takes over the claim of its own id.
+            if !is_valid || owner.matches(&current) {
+                tx.call(claim.release(current.text)).await;
+            }
+        }
+        tx.call(claim.take(text)).await
+    })
+}
+
+fn free<'a>(
+    tx: &'a Transaction,
+    claim: &'a BirdRef<Claim>,
+    owner: &'a Given,
+) -> BoxFuture<'a, bool> {
+    Box::pin(async move {
+        let text = match owner {
+            Given::Text(text) => Some(text.clone()),
+            Given::Bird(target, bird) => {
+                change_list(tx, target, bird, &Change::Remove { claim: claim.name().clone() }).await
+            }
+        };
+        if let Some(text) = text
+            && tx.call(claim.release(text)).await
+        {
+            return true;
+        }
+        let Some(current) = tx.call(claim.owner()).await.map(StoredOwner::new) else {
+            return false;
+        };
+        owner.matches(&current)
+            && is_valid(tx, claim.name(), &current).await
+            && tx.call(claim.release(current.text)).await
+    })
+}
+
+/// Returns the state that the claim must get.
+async fn add_to_list(tx: &Transaction, target: &Target, bird: &BirdId, claim: &BirdName) -> String {
+    let proposed = bird.write(tx.storage().random());
+    let change = Change::Add { claim: claim.clone(), owner: proposed.clone() };
+    let text = change_list(tx, target, bird, &change).await.unwrap_or(proposed);
+    lock(tx.new_claims()).push((claim.clone(), text.clone()));
+    text
+}
+
+async fn change_list(
+    tx: &Transaction,
+    target: &Target,
+    bird: &BirdId,
+    change: &Change,
+) -> Option<String> {
+    if let Some(nest) = tx.storage().nest_before_format(WITH_CLAIMS) {
+        return tx.or_fail(Err(TransactionRefusal::OldNest(nest.as_str().into()).into())).await;
     }
+    tx.call_built_in(target, bird.species, OWN, change).await
+}
+
+async fn is_valid(tx: &Transaction, claim: &BirdName, owner: &StoredOwner) -> bool {
+    let is_new = |(name, text): &(BirdName, String)| name == claim && *text == owner.text;
+    if owner.bird.is_none() || lock(tx.new_claims()).iter().any(is_new) {
+        return true;
+    }
+    // The store lacks the claims of earlier members of the round.
+    scope::note_query();
+    let storage = tx.storage().clone();
+    let claim = claim.clone();
+    let owner = StoredOwner::new(owner.text.clone());
+    let (answer, answered) = oneshot::channel();
+    // The caller's runtime may have no timers.
+    let read = async move { drop(answer.send(look_up::is_valid(&storage, &claim, &owner).await)) };
+    tx.plane().spawn(read);
+    let is_valid = match answered.await {
+        Ok(Ok(is_valid)) => Ok(is_valid),
+        Ok(Err(RequestError::Store(cause))) => {
+            Err(CallError::NotStored { reason: cause.to_string() })
+        }
+        Ok(Err(error)) => Err(CallError::NotDecodable(error.to_string())),
+        Err(_) => Err(CallError::Leaving),
+    };
+    tx.or_fail(is_valid).await
+}
+
+fn given(owner: impl ClaimOwner) -> Result<Given, CallError> {
+    Ok(owner.to_owner().checked()?)
 }
 
 fn bird_of(
@@ -161,18 +260,4 @@ fn warn_of_unclaimed(tx: &Transaction, kind: &'static str) {
              pass that exactly as it was claimed"
         );
     }
-}
-
-fn write_owner(owner: impl Display) -> Result<String, CallError> {
-    let text = Some(owner.to_string()).filter(|it| (1..=MAX_OWNER).contains(&it.len()));
-    Ok(text.ok_or(TransactionRefusal::BadClaimOwner)?)
-}
-
-fn read_owner<T: FromStr>(kind: &str, owner: &str) -> Result<T, String> {
-    owner.parse().map_err(|_| {
-        let wanted = type_name::<T>();
-        format!(
-            "the owner of this {kind} is no `{wanted}`; ask for the type that `claim` was given"
-        )
-    })
 }

@@ -26,3 +26,8 @@ pub(super) fn of(
 pub(super) fn kind_of(name: &BirdName) -> Option<&str> {
     Some(name.as_str().strip_prefix(PREFIX)?.rsplit_once('.')?.0)
 }
+
+/// A name that follows those of all claims of this kind.
+pub(super) fn after_kind(kind: &str) -> Option<BirdName> {
+    BirdName::new(&format!("{PREFIX}{kind}.g")).ok()
+}

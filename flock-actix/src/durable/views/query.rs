@@ -9,6 +9,7 @@ use serde::Serialize;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
+use crate::durable::transactions::scope;
 use crate::durable::views::cursor::Cursor;
 use crate::durable::views::definition::{Home, View};
 use crate::durable::views::key::{Text, ViewKey};
@@ -317,13 +318,19 @@ impl<V: View, Keys> Query<V, Keys> {
         let found = ask(nest, Duration::ZERO, question, |views, flock, (read, extended)| {
             Box::pin(read_best(views, flock, read, extended))
         });
-        match found.await? {
+        scope::note_query();
+        let found = found.await.and_then(|found| match found {
             None => Err(ViewError::Unknown(V::NAME)),
             Some(Found { missing: missing @ 1.., .. }) if !is_partial => {
                 Err(ViewError::Incomplete { view: V::NAME, missing })
             }
             Some(found) => Ok(found),
-        }
+        });
+        // All these errors can end with a deploy or with an outage.
+        found.inspect_err(|error| match error {
+            ViewError::Store(cause) => scope::note_outage(cause),
+            error => scope::note_outage(error),
+        })
     }
 }
 

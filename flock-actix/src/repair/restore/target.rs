@@ -32,6 +32,7 @@ const COMES_BACK: &str = "The bird doesn't exist. It comes back with the export'
                           reminders, and without jobs and messages. `delete` undoes that.";
 const IS_DAMAGED: &str = "The bird's record is damaged, so its jobs and messages are lost. It gets \
                           the export's arguments and reminders.";
+const WITHOUT_CLAIMS: &str = "its deletion has freed its claims; claim its values again";
 const WITHOUT_LOGS: &str =
     "Its logs are empty. `flockctl store import` into another store brings their items back.";
 const LOGS_STAY: &str = "The bird's logs stay as they are, because a restore rewrites no history.";
@@ -200,8 +201,9 @@ impl Source {
                 let mut notes = vec![if now.exists() { IS_DAMAGED } else { COMES_BACK }];
                 if now.exists() {
                     logs::recover(storage, name, &mut revived).await?;
-                } else if logs::forget(&mut revived) {
-                    notes.push(WITHOUT_LOGS);
+                } else {
+                    notes.extend(logs::forget(&mut revived).then_some(WITHOUT_LOGS));
+                    notes.extend(revived.claims.take().and(Some(WITHOUT_CLAIMS)));
                 }
                 (revived, notes)
             }

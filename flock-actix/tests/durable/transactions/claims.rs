@@ -22,9 +22,9 @@ use crate::own_process::is_own_process;
 use crate::transactions::purse::*;
 use crate::transactions::shop::*;
 
-const MAIL: &str = "e-mail";
-const ADA: &str = "ada@example.com";
-const BOB: &str = "bob@example.com";
+pub(super) const MAIL: &str = "e-mail";
+pub(super) const ADA: &str = "ada@example.com";
+pub(super) const BOB: &str = "bob@example.com";
 
 /// From the command in the documentation of `release`.
 const ADAS_BIRD: &str =
@@ -34,7 +34,10 @@ type Ran<T = ()> = Result<Result<T, Taken>, CallError>;
 
 impl Bench {
     /// Begins on a new purse, and takes the nests in turn.
-    async fn transact<T: Serialize + DeserializeOwned, F: Future<Output = Result<T, Taken>>>(
+    pub(super) async fn transact<
+        T: Serialize + DeserializeOwned,
+        F: Future<Output = Result<T, Taken>>,
+    >(
         &self,
         body: impl FnOnce(Transaction) -> F + Clone,
     ) -> Ran<T> {

@@ -32,7 +32,24 @@ async fn fail_between_two(acts: &[Act]) -> (CallError, [usize; 3]) {
 #[simulated::test(virtual_only)]
 async fn a_member_that_gives_up_is_undone_in_place() {
     let abandoned = TransactionRefusal::Abandoned.into();
-    assert_eq!(fail_between_two(&[SELL, Abandon]).await, (abandoned, [1; 3]));
+    assert_eq!(fail_between_two(&[SELL, Abandon]).await, (abandoned, [1, 2, 1]));
+}
+
+#[simulated::test(virtual_only)]
+async fn no_member_gives_up_for_a_change_that_is_then_undone() {
+    let shop = shop(2).await;
+    let hot = shop.purse(HOT);
+    let last_seat = shop.purse(11).transaction("buy", "key", &()).with(&hot).run(async |tx| {
+        if tx.call(hot.coins()).await > 0 {
+            tx.abandon().await;
+        }
+        tx.call(hot.add(1)).await
+    });
+    // The first member takes the seat, and its turn can't be stored.
+    let both = async { tokio::join!(biased; shop.buy(10, &[SELL, Bloat(10)]), last_seat) };
+    let (first, second) = shop.together(both).await;
+    assert!(matches!(first, Err(CallError::NotEncodable(_))), "{first:?}");
+    assert_eq!(second, Ok(Ok(1)));
 }
 
 #[simulated::test(virtual_only)]
@@ -66,25 +83,27 @@ async fn a_slow_closure_leaves_the_round_and_succeeds_alone() {
 #[simulated::test(virtual_only)]
 async fn the_wait_for_earlier_members_does_not_make_a_closure_slow() {
     let shop = shop(1).await;
-    shop.round(&[&[SELL, Sleep(SOON)][..]; 8]).await;
+    shop.round(&[&[SELL, Toil(SOON)][..]; 8]).await;
     assert_eq!((shop.rounds().await, shop.closure_runs()), ((1, 8), [1; 8]));
 }
 
 #[simulated::test(virtual_only)]
 async fn a_member_that_is_dropped_or_no_longer_polled_loses_its_seat() {
-    for (is_dropped, runs) in [(true, [1, 1, 1]), (false, [1, 1, 2])] {
+    for (is_dropped, runs) in [(true, [1, 1, 1]), (false, [1, 2, 2])] {
         let shop = shop(2).await;
         let stalls = async {
-            let mut bought = Box::pin(shop.buy(11, &[SELL, Sleep(SECOND)]));
-            while shop.closure_runs::<2>()[1] == 0 {
+            let mut bought = Box::pin(shop.buy(10, &[SELL, Sleep(SECOND)]));
+            while shop.closure_runs() == [0] {
                 tokio::time::timeout(SOON, &mut bought).await.unwrap_err();
             }
             (!is_dropped).then_some(bought)
         };
         let begun = tokio::time::Instant::now();
-        let (rest, counted) = between_two(&shop, stalls).await;
+        let all =
+            async { tokio::join!(biased; stalls, shop.buy(11, &[SELL]), shop.buy(12, &[SELL])) };
+        let (rest, second, third) = shop.together(all).await;
         assert!(begun.elapsed() < 2 * SECOND);
-        assert_eq!(counted, runs);
+        assert_eq!((successes(&[second, third]), shop.closure_runs()), (vec![1, 2], runs));
         if let Some(rest) = rest {
             assert_eq!(rest.await, Ok(Ok(3)));
         }

@@ -68,7 +68,7 @@ async fn members_share_a_found_bird_and_an_error_undoes_only_its_own_turn() {
 #[simulated::test(virtual_only)]
 async fn a_finder_goes_before_a_later_member_unless_that_has_called_the_bird() {
     let early = shop(2).await;
-    let bought = early.round(&[&[Find(2), Sleep(2 * SOON)], &[Sleep(SOON), Add(2, 1)]]).await;
+    let bought = early.round(&[&[SELL, Find(2)], &[SELL, Add(2, 1)]]).await;
     assert_eq!((bought, early.closure_runs()), (vec![Ok(Ok(1)), Ok(Ok(2))], [1, 1]));
     let late = shop(2).await;
     let bought = late.round(&[&[SELL, Sleep(SOON), Find(2)], &[Add(2, 1), SELL]]).await;

@@ -40,6 +40,8 @@ pub(super) enum Act {
     Spawn,
     Draw,
     Sleep(Duration),
+    /// A method of the hot purse takes this long.
+    Toil(Duration),
     Decline,
     Abandon,
     Panic,
@@ -117,6 +119,7 @@ impl Bench {
                 Act::Spawn => tx.call(self.purse(HOT).spawn_note()).await,
                 Act::Draw => last = tx.call(self.numbers().draw()).await as i64,
                 Act::Sleep(time) => sleep(time).await,
+                Act::Toil(time) => tx.call(self.purse(HOT).toil(time)).await,
                 Act::Decline => return Err(last),
                 Act::Abandon => tx.abandon().await,
                 Act::Panic => panic!("the closure bursts"),

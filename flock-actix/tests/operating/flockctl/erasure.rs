@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use data_encoding::BASE64;
+use flock_actix::transactions::Transact as _;
 use flock_actix::{CallError, RequestError};
 use futures_util::future::try_join_all;
 use harness::TempDir;
@@ -92,4 +93,22 @@ async fn an_erasure_fails_while_a_message_of_the_bird_is_on_its_way() {
     ctl.until("drop purse-0 --yes --json", |it| it.out.contains(r#""changed":1"#));
     ctl.ok("erase purse-0 --yes");
     assert_eq!(traces(&store, ADDRESS), [""; 0]);
+}
+
+#[tokio::test]
+async fn an_erasure_names_the_claims_that_it_cannot_free() {
+    let folder = TempDir::new().unwrap();
+    let nest = builder(&sqlite(&folder, "claims.db"), "first").local().await.unwrap();
+    let bird = purse(&nest, 7);
+    let claimed = bird.transaction("claim", "key", &()).run(async |tx| {
+        tx.claim("own", ADDRESS, &bird).await?;
+        tx.claim("of another", ADDRESS, 17).await?;
+        tx.claim("by id", ADDRESS, 7).await
+    });
+    claimed.await.unwrap().unwrap();
+    let left = nest.claims_of("by id", 7).await.unwrap();
+    let ctl = Ctl::of(&nest);
+    let said = ctl.ok("erase purse-7 --yes");
+    assert!(said.contains(left[0].as_str()) && said.matches("still owns").count() == 1, "{said}");
+    assert_eq!(nest.claims_of("own", &bird).await, Ok(Vec::new()));
 }

@@ -42,11 +42,16 @@ pub(super) fn erase(client: &Client, output: &Output, bird: &Confirmed) -> Resul
     let done = client.post("erase", name).map_err(|failure| {
         let hint = "run the command again: it goes on where it has stopped";
         failure.hint_for(Code::NotFound, NOT_STORED).hint_for(Code::Unknown, hint)
-    });
-    output.result(
-        &done?,
-        format!("erased {name}; backups, exports and the database's own files may still have it"),
-    )
+    })?;
+    let mut text =
+        format!("erased {name}; backups, exports and the database's own files may still have it");
+    for claim in client.read::<Option<Vec<String>>>(&done["claims_left"])?.unwrap_or_default() {
+        text += &format!("; its id still owns {claim}, which `flockctl delete` frees");
+    }
+    if done["more_claims"] == true {
+        text += "; its id may own further claims, which `Flock::claims_of` finds";
+    }
+    output.result(&done, text)
 }
 
 pub(super) fn resume(

@@ -1,0 +1,80 @@
+//! Finds the claims that an erasure can't free, because a text owns them. The id 7 may be that of a user or a team.
+
+use std::sync::Arc;
+
+use flock_proto::{BirdName, Shown};
+use serde::Serialize;
+
+use crate::collections::SortedSet;
+use crate::delivery::DataPlane;
+use crate::durable::storage::Storage;
+use crate::durable::unique_values::{look_up, name};
+use crate::error::RequestError;
+
+/// No index leads from an owner to its claims, so an erasure reads at most this many pages of them.
+const MAX_PAGES: usize = 40;
+
+#[derive(Default, Serialize)]
+pub(crate) struct ClaimsLeft {
+    /// The claims whose owner is the bird's id or name.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    claims_left: Vec<BirdName>,
+    /// Set if there are too many claims to read them all.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    more_claims: bool,
+}
+
+/// Logs a warning if it finds any. It skips the rest of a kind once a whole page of that belongs to birds.
+pub(crate) async fn left_by(
+    plane: &Arc<DataPlane>,
+    storage: &Storage,
+    bird: &BirdName,
+) -> Result<ClaimsLeft, RequestError> {
+    let mut claims_left = Vec::new();
+    let mut after = None;
+    for _ in 0..MAX_PAGES {
+        let page = look_up::page(plane, storage, after.as_ref()).await?;
+        let last_kind = page.last.as_ref().and_then(name::kind_of);
+        let is_migrated = page
+            .claims
+            .iter()
+            .all(|(claim, owner)| owner.bird.is_some() && name::kind_of(claim) == last_kind);
+        after = last_kind.filter(|_| is_migrated).and_then(name::after_kind).or(page.last.clone());
+        for (claim, owner) in page.claims {
+            if owner.bird.is_none() && may_mean(&owner.text, bird) {
+                claims_left.push(claim);
+            }
+        }
+        if after.is_none() {
+            break;
+        }
+    }
+    let left = ClaimsLeft { claims_left, more_claims: after.is_some() };
+    left.warn(bird);
+    Ok(left)
+}
+
+/// Whether the text is the bird's name, or an id at its end. This nest may not know the species.
+fn may_mean(text: &str, bird: &BirdName) -> bool {
+    bird.as_str().strip_suffix(text).is_some_and(|prefix| {
+        let is_number = text.starts_with(|first: char| first.is_ascii_digit());
+        !prefix
+            .ends_with(|last: char| last.is_ascii_digit() || (last.is_alphabetic() && !is_number))
+    })
+}
+
+impl ClaimsLeft {
+    // Names only the kinds, because a claim's name has the hash of a person's data.
+    fn warn(&self, bird: &BirdName) {
+        const REMEDY: &str = "find them with `Flock::claims_of`, and delete those that were its own; \
+            to have claims go with a bird, pass its `BirdRef` as their owner";
+        let kinds: SortedSet<_> = self.claims_left.iter().filter_map(name::kind_of).collect();
+        for kind in kinds.iter() {
+            let kind = Shown(kind);
+            tracing::warn!(%bird, %kind, "the erasure can't free the claims that the bird's id owns; {REMEDY}");
+        }
+        if self.more_claims {
+            tracing::warn!(%bird, "the erasure hasn't read all claims, and the bird's id may own some; {REMEDY}");
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! The claims that a bird owns, as a part of its record.
+
+use flock_proto::BirdName;
+use serde::{Deserialize, Serialize};
+
+use crate::codec::{self, Format};
+use crate::durable::outbox::stored::{Outbox, OutboxMessage};
+
+/// The wire names of the species of claims, and of the method that frees one.
+const SPECIES: &str = "flock.claim";
+const RELEASE: &str = "Release";
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct OwnedClaims {
+    /// The state of these claims. It tells this bird from earlier and later birds of its name.
+    pub(super) owner: String,
+    pub(super) names: Vec<BirdName>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Release {
+    owner: String,
+}
+
+impl OwnedClaims {
+    /// Adds a message for each claim, which frees it unless it has another owner by then.
+    pub(crate) fn release_through(self, outbox: &mut Option<Box<Outbox>>, now: i64) {
+        let release = Release { owner: self.owner.clone() };
+        let body = codec::encode_args(RELEASE, Format::Extended, &release);
+        let message = OutboxMessage {
+            number: 0,
+            species: SPECIES.into(),
+            name: RELEASE.into(),
+            body: body.expect("a text can be encoded"),
+            sent_at: now,
+            returns_as: None,
+            never_gives_up: true,
+            suspicion: None,
+            version: 0,
+        };
+        // The owner's text has a random part.
+        let outbox = outbox.get_or_insert_with(|| Outbox::new(flock_proto::hash64(&self.owner)));
+        outbox.skip_numbers(now);
+        self.names.into_iter().for_each(|claim| outbox.push(claim, message.clone()));
+    }
+}
