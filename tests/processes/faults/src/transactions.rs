@@ -40,6 +40,7 @@ pub fn run(plan: &Plan, progress: &dyn Fn(&str)) -> Result<Coverage> {
     ensure!(found.is_empty(), "{} anomalies: {:#?}", found.len(), &found[..found.len().min(10)]);
 
     let mut coverage = coverage_of(&history, tally);
+    coverage.show("owners of claims that were deleted", settled.deleted_owners(), 1);
     for (fault, count) in faults {
         coverage.show(&format!("faults ({fault:?})"), count, 1);
     }
@@ -51,6 +52,8 @@ fn coverage_of(history: &History, tally: Tally) -> Coverage {
         history.records.iter().filter(|it| is_answered(it) && is_it(&it.operation.action)).count()
     };
     let is_declined = |it: &Action| matches!(it, Action::Transfer(it) if it.is_declined);
+    let queries =
+        |action: &Action| matches!(action, Action::Transfer(transfer) if transfer.queries);
     let is_audit = |it: &Action| matches!(it, Action::Audit(_));
     let is_call =
         |it: &Action| matches!(it, Action::Append(_) | Action::Read(_) | Action::FreshRead(_));
@@ -58,6 +61,7 @@ fn coverage_of(history: &History, tally: Tally) -> Coverage {
     for (what, count, least) in [
         ("answers to transactions with a key", answered(is_keyed_transaction), 100),
         ("… of them with an `Err`", answered(is_declined), 1),
+        ("… of them with a query", answered(queries), 10),
         ("answers to read transactions", answered(is_audit), 1),
         ("answers to calls", answered(is_call), 30),
         ("unknown outcomes", history.records.len() - answered(|_| true), 1),

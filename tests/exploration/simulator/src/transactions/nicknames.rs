@@ -1,4 +1,6 @@
 //! Players compete for a few unique nicknames. The owner of each must be the one player who has it.
+//!
+//! Player 0 claims with its id. The others own their claims, and are sometimes deleted.
 
 use std::time::Duration;
 
@@ -24,6 +26,10 @@ impl Player {
         std::mem::replace(&mut self.0.write(), nickname)
     }
 
+    fn quit(&mut self) {
+        self.0.delete();
+    }
+
     fn nickname(&self) -> Option<u64> {
         *self.0.read()
     }
@@ -37,15 +43,33 @@ pub(super) async fn change(nest: Flock, random: u64) {
     let id = random % PLAYERS;
     let new = (random / PLAYERS % (NICKNAMES + 1)).checked_sub(1);
     let player = player(&nest, id);
-    let change = player.transaction("rename", random.to_string(), &()).deadline(WITHIN);
-    let change = change.run(async |tx| {
-        let old = tx.call(player.rename(new)).await;
-        tx.change_claim(KIND, old, new, id).await
-    });
-    let changed = change.await;
-    ledger::note(nest.name(), format_args!("player {id} wants the nickname {new:?}: {changed:?}"));
+    match random / (PLAYERS * (NICKNAMES + 1)) % 12 {
+        way @ 0..3 if id > 0 => delete(&nest, &player, way).await,
+        _ => {
+            let change = player.transaction("rename", random.to_string(), &()).deadline(WITHIN);
+            let change = change.run(async |tx| {
+                let old = tx.call(player.rename(new)).await;
+                match id {
+                    0 => tx.change_claim(KIND, old, new, id).await,
+                    _ => tx.change_claim(KIND, old, new, &player).await,
+                }
+            });
+            let changed = change.await;
+            ledger::note(nest.name(), format_args!("player {id} wants {new:?}: {changed:?}"));
+        }
+    }
     // Only the last check of a scenario must get an answer.
     let _ = check(nest).await;
+}
+
+async fn delete(nest: &Flock, player: &BirdRef<Player>, way: u64) {
+    let name = player.name().as_str();
+    let is_done = match way {
+        0 => player.quit().deadline(WITHIN).await.is_ok(),
+        1 => nest.delete(name).deadline(WITHIN).await.is_ok(),
+        _ => nest.erase(name).deadline(WITHIN).await.is_ok(),
+    };
+    ledger::note(nest.name(), format_args!("{name} is deleted in way {way}: {is_done}"));
 }
 
 pub(super) async fn check(nest: Flock) -> anyhow::Result<()> {

@@ -93,7 +93,11 @@ fn a_waiting_transaction_brings_no_erased_bird_back() {
 
 #[test]
 fn the_members_of_a_round_are_serializable_and_take_effect_once() {
-    assert_finds(Story::HotBird, "I37", &[Bug::UnorderedMembers, Bug::TwinMembers]);
+    assert_finds(
+        Story::HotBird,
+        "I37",
+        &[Bug::UnorderedMembers, Bug::TwinMembers, Bug::BlindQueries],
+    );
 }
 
 #[test]

@@ -49,6 +49,14 @@ impl Purse {
         drop(done);
     }
 
+    pub fn badge(&self) -> Option<usize> {
+        self.contents.read().badge
+    }
+
+    pub fn wear(&mut self, badge: usize) {
+        self.contents.write().badge = Some(badge);
+    }
+
     pub fn dissolve(&mut self) -> Contents {
         let contents = self.contents.read().clone();
         self.contents.delete();
@@ -57,6 +65,7 @@ impl Purse {
 
     pub fn absorb(&mut self, id: u64, voucher: Contents) -> View {
         self.contents.write().redeemed.extend(voucher.list);
+        self.contents.write().redeemed_badges += u64::from(voucher.badge.is_some());
         self.book(id, voucher.balance)
     }
 
@@ -83,11 +92,12 @@ pub(super) struct Balance {
     #[key]
     pub(super) purse: u64,
     pub(super) balance: i64,
+    pub(super) view: View,
 }
 
 #[view("purses", of = Purse)]
 fn balances(purse: usize, contents: &Contents) -> Balance {
-    Balance { purse: purse as u64, balance: contents.balance }
+    Balance { purse: purse as u64, balance: contents.balance, view: contents.view }
 }
 
 #[derive(Serialize, Deserialize)]

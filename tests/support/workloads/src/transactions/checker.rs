@@ -28,6 +28,8 @@ pub enum Anomaly {
     Effect,
     /// The balances don't sum to zero.
     Sum,
+    /// A badge isn't claimed by exactly the voucher that has it.
+    Claim,
     /// An error that no fault explains.
     WrongError,
 }
@@ -39,6 +41,7 @@ pub fn check(history: &History, settled: &Settled) -> Vec<(Anomaly, String)> {
     checker.check_writes();
     checker.check_reads(history);
     checker.check_vouchers(settled);
+    checker.check_badges(settled);
     checker.check_effects(settled);
     checker.check_numbers(history, settled);
     let cycle = checker.dependencies().cycle();
@@ -170,6 +173,14 @@ impl<'a> Checker<'a> {
             }
         }
         self.found.extend(paid.iter().map(|id| (Anomaly::Half, format!("no voucher has {id}"))));
+    }
+
+    fn check_badges(&mut self, Settled { purses, badges, .. }: &Settled) {
+        let worn =
+            Vec::from_iter(purses.iter().filter_map(|(id, purse)| Some((purse.badge?, *id))));
+        if worn != *badges {
+            self.found.push((Anomaly::Claim, format!("{worn:?} are worn, {badges:?} claimed")));
+        }
     }
 
     fn check_effects(&mut self, settled: &Settled) {

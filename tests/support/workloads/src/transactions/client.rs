@@ -8,6 +8,14 @@ use flock_actix::{BirdRef, CallError, Flock};
 
 use super::birds::*;
 use super::history::{Action, Operation, Outcome, PURSES, Seen, Settled, TILL, Transfer};
+use crate::list::View;
+
+const BADGE: &str = "badge";
+
+/// Two vouchers compete for each badge.
+const fn badge_of(voucher: usize) -> usize {
+    voucher / 2
+}
 
 pub async fn execute(flock: &Flock, operation: &Operation, deadline: Duration) -> Outcome {
     let client = Client { flock, id: operation.id, deadline };
@@ -93,7 +101,16 @@ impl Client<'_> {
                 if let Some(named) = transfer.consults {
                     let id =
                         if transfer.finds { third_purse(transfer, debited.length) } else { named };
-                    seen.push((id, tx.call(purse(self.flock, id).look()).await));
+                    if transfer.queries && !transfer.finds {
+                        seen.push((id, self.query(id).await?));
+                    } else {
+                        seen.push((id, tx.call(purse(self.flock, id).look()).await));
+                    }
+                }
+                if transfer.queries {
+                    for id in [transfer.from, transfer.to] {
+                        seen.push((id, self.query(id).await?));
+                    }
                 }
                 if let Some(till) = &till {
                     seen.push((TILL, tx.call(till.number(self.id)).await));
@@ -109,7 +126,15 @@ impl Client<'_> {
             .await
     }
 
+    /// The checker takes the `Err` for a lost transfer, if it ever becomes an answer.
+    async fn query(&self, purse: usize) -> Result<View, Seen> {
+        let rows =
+            self.flock.view::<Balance>().key(purse as u64).all().await.or(Err(Seen::new()))?;
+        Ok(rows.first().map_or_else(View::default, |row| row.view))
+    }
+
     async fn fund(&self, from: usize, voucher: usize) -> Answer {
+        let badge = badge_of(voucher);
         let payer = purse(self.flock, from);
         let voucher = purse(self.flock, voucher);
         payer
@@ -118,6 +143,12 @@ impl Client<'_> {
             .deadline(self.deadline)
             .run(async |tx| {
                 tx.call(voucher.book(self.id, self.amount())).await;
+                if tx.call(voucher.badge()).await.is_none()
+                    && tx.owner_of::<usize>(BADGE, badge).await.is_none()
+                {
+                    tx.claim(BADGE, badge, &voucher).await.or(Err(Seen::new()))?;
+                    tx.call(voucher.wear(badge)).await;
+                }
                 Ok(vec![(from, tx.call(payer.book(self.id, -self.amount())).await)])
             })
             .await
@@ -173,6 +204,12 @@ pub async fn settled(flock: &Flock) -> anyhow::Result<Settled> {
         let id = row.purse as usize;
         all.purses.insert(id, flock.stored_state(&purse(flock, id)).await?.unwrap_or_default());
         ensure!(all.purses[&id].balance == row.balance, "the view is wrong about purse {id}");
+    }
+    // The last vouchers may all be deleted.
+    let last_voucher = all.purses.keys().max().map_or(0, |id| id + 10);
+    for badge in 0..=badge_of(last_voucher) {
+        let owner = flock.owner_of::<usize>(BADGE, badge).await?;
+        all.badges.extend(owner.map(|voucher| (badge, voucher)));
     }
     all.numbers = flock.stored_state(&flock.by_id::<Till>(0usize)?).await?.unwrap_or_default();
     all.effects = flock.stored_state(&flock.by_id::<Observer>(0usize)?).await?.unwrap_or_default();

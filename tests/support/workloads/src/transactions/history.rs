@@ -24,7 +24,7 @@ pub struct Operation {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Action {
     Transfer(Transfer),
-    /// A transaction that moves money to a voucher, which may be new.
+    /// A transaction that moves money to a voucher, which may be new. That claims a badge, if it is free.
     Fund {
         purse: usize,
         voucher: usize,
@@ -51,6 +51,8 @@ pub struct Transfer {
     pub consults: Option<usize>,
     /// It names only the payer, whose list also decides which purse is consulted.
     pub finds: bool,
+    /// It reads its purses' rows in the view, and doesn't call a consulted purse that it has named.
+    pub queries: bool,
     /// It takes a number from the till.
     pub is_numbered: bool,
     /// The payee starts a job and sends a message.
@@ -78,6 +80,7 @@ impl Operation {
                 has_effects: random.random_ratio(1, 3),
                 is_declined: random.random_ratio(1, 5),
                 finds: random.random_ratio(1, 2),
+                queries: id % 5 == 2,
                 panics: false,
             }),
             8..=9 => Action::Fund { purse, voucher },
@@ -167,6 +170,9 @@ pub struct Contents {
     pub(super) balance: i64,
     /// The lists of the vouchers that it has redeemed.
     pub(super) redeemed: Vec<u64>,
+    /// The unique value that a voucher owns.
+    pub(super) badge: Option<usize>,
+    pub(super) redeemed_badges: u64,
 }
 
 /// Something that has left a purse.
@@ -186,4 +192,13 @@ pub struct Settled {
     /// The id of each numbered transfer, and its number.
     pub(super) numbers: Vec<(u64, u64)>,
     pub(super) effects: Vec<Effect>,
+    /// Each badge that is claimed, with its owner.
+    pub(super) badges: Vec<(usize, usize)>,
+}
+
+impl Settled {
+    /// How many vouchers were deleted while they owned a badge.
+    pub fn deleted_owners(&self) -> u64 {
+        self.purses.values().map(|purse| purse.redeemed_badges).sum()
+    }
 }

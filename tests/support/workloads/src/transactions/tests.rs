@@ -172,3 +172,14 @@ fn a_commit_has_one_job_and_one_message() {
     case.settled.effects.push(effect(Some("second")));
     case.has(&[Anomaly::Effect]);
 }
+
+#[test]
+fn a_badge_is_claimed_by_exactly_the_voucher_that_has_it() {
+    let mut case = Case::new();
+    case.settled.badges.push((3, 6));
+    case.has(&[Anomaly::Claim]);
+    case.settled.purses.entry(6).or_default().badge = Some(3);
+    case.has(&[]);
+    case.settled.purses.entry(7).or_default().badge = Some(3);
+    case.has(&[Anomaly::Claim]);
+}
