@@ -1,7 +1,7 @@
-//! Stored claims keep their owners. The fixture never changes, and holds what `fill` wrote when they were new.
+//! Stored claims keep their owners. The fixtures never change. They hold what `fill` and `fill_with_owners` wrote at first.
 
 use flock_actix::transactions::{Taken, Transact as _};
-use flock_actix::{Builder, Flock, Hatch, Stored, species};
+use flock_actix::{BirdRef, Builder, Flock, Hatch, Stored, species};
 use harness::TempDir;
 
 use crate::format_3::flockctl;
@@ -18,6 +18,10 @@ struct User(Stored<Option<String>>);
 impl User {
     fn set_address(&mut self, address: String) -> Option<String> {
         self.0.write().replace(address)
+    }
+
+    fn close(&mut self) {
+        self.0.delete();
     }
 }
 
@@ -77,4 +81,62 @@ async fn claims_move_from_sqlite_to_postgres() {
     fill(&source).await;
     flockctl(&["export", &path("export"), "--store", &source]);
     check(&path("export"), &server.url()).await;
+}
+
+async fn own(nest: &Flock, id: u64, address: &str) -> Result<(), Taken> {
+    let user = nest.by_id::<User>(id).unwrap();
+    let address = address.to_owned();
+    let handler = async move {
+        let begun = user.transaction("own", &address, &());
+        let owned = begun.run(async |tx| {
+            tx.owner_of::<BirdRef<User>>("e-mail", &address).await;
+            tx.claim("e-mail", &address, &user).await
+        });
+        owned.await.unwrap()
+    };
+    tokio::spawn(handler).await.unwrap()
+}
+
+/// User 2 is deleted, and the row of its claim is still there.
+async fn fill_with_owners(url: &str) {
+    let nest = program(url).local().await.unwrap();
+    own(&nest, 1, ADA).await.unwrap();
+    own(&nest, 2, BOB).await.unwrap();
+    nest.by_id::<User>(2u64).unwrap().close().await.unwrap();
+}
+
+async fn check_owners(export: &str, url: &str) {
+    flockctl(&["import", export, "--store", url]);
+    let nest = program(url).local().await.unwrap();
+    assert_eq!(nest.owner_of("e-mail", ADA).await, Ok(nest.by_id::<User>(1u64).ok()));
+    assert_eq!(nest.owner_of::<u64>("e-mail", BOB).await, Ok(None));
+    assert!(own(&nest, 3, ADA).await.is_err());
+    for user in ["user-1", "user-2"] {
+        nest.erase(user).await.unwrap();
+    }
+    assert_eq!(nest.stored_birds::<User>(None, 9).await.unwrap().len(), 0);
+    assert_eq!(
+        program(url).check().await.unwrap().species.iter().map(|one| one.birds).sum::<u64>(),
+        0
+    );
+    assert_eq!((own(&nest, 4, ADA).await, own(&nest, 4, BOB).await), (Ok(()), Ok(())));
+}
+
+#[actix::test]
+async fn birds_of_format_9_keep_their_claims_until_they_are_erased() {
+    let folder = TempDir::new().unwrap();
+    let fixture = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stores/fixtures/format-9.jsonl");
+    check_owners(fixture, &format!("sqlite:{}", folder.path().join("users.db").display())).await;
+}
+
+#[actix::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_claims_of_birds_move_from_sqlite_to_postgres() {
+    let Some(server) = postgres("") else { return };
+    let folder = TempDir::new().unwrap();
+    let path = |name| folder.path().join(name).display().to_string();
+    let source = format!("sqlite:{}", path("users.db"));
+    fill_with_owners(&source).await;
+    flockctl(&["export", &path("export"), "--store", &source]);
+    check_owners(&path("export"), &server.url()).await;
 }

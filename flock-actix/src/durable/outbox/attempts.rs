@@ -36,6 +36,7 @@ use crate::durable::storage::Storage;
 use crate::durable::storage::gate::{Base, Gate};
 use crate::durable::storage::history::Delivery;
 use crate::durable::storage::version::Version;
+use crate::durable::unique_values::stored::is_release;
 use crate::error::CallError;
 use crate::store::Changes;
 
@@ -131,7 +132,8 @@ impl Route<'_> {
     }
 
     pub(super) fn may_be_forgotten(&self, message: &OutboxMessage) -> bool {
-        self.is_older(message, OUTBOX_RECEIPT_LIFE / 2)
+        // The release of a claim does no harm if it arrives twice.
+        self.is_older(message, OUTBOX_RECEIPT_LIFE / 2) && !is_release(message)
     }
 
     /// Decides about a message whose receipt may have expired. Returns `None` if it can be sent.

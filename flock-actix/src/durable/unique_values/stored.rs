@@ -22,6 +22,10 @@ struct Release {
     owner: String,
 }
 
+pub(crate) fn is_release(message: &OutboxMessage) -> bool {
+    message.species == SPECIES && message.name == RELEASE
+}
+
 impl OwnedClaims {
     /// Adds a message for each claim, which frees it unless it has another owner by then.
     pub(crate) fn release_through(self, outbox: &mut Option<Box<Outbox>>, now: i64) {
