@@ -14,6 +14,7 @@
 //! The way of a round:
 //!
 //! - `lobby`: where transactions queue for busy birds. `usher`: the task that serves one queue.
+//! - `precedence`: keeps those that go alone from holding up the others.
 //! - `taking`: waits for birds. `queues`: tells a bird that is in demand from one that is stuck.
 //! - `seating`: tries the members' other birds, and looks up their keys. `round_size`: how many it admits.
 //! - `roster`: the members and their fates. `places`: which member may call which bird.
@@ -54,6 +55,7 @@ mod pacer;
 mod parts;
 mod places;
 mod plan;
+mod precedence;
 mod proposal;
 mod queues;
 mod read_check;

@@ -17,10 +17,9 @@ pub(super) async fn run<F: Future<Output = Result<Returned, CallError>>>(
     seat: &mut Seat,
     pacer: &mut Pacer,
     finder: Arc<Finder>,
-    is_repeat: bool,
     body: impl FnOnce(Transaction) -> F,
 ) -> Result<Returned, CallError> {
-    let (calls, mut interrupted) = Calls::new(seat.roster.clone(), seat.member, finder, is_repeat);
+    let (calls, mut interrupted) = Calls::new(seat.roster.clone(), seat.member, finder);
     if let Some(leases) = seat.leases() {
         pacer.leases = leases;
     }

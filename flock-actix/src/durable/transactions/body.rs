@@ -42,7 +42,6 @@ pub(super) struct Calls {
     roster: Arc<Roster>,
     member: usize,
     finder: Arc<Finder>,
-    is_repeat: bool,
     state: Mutex<State>,
     stopwatch: Mutex<Stopwatch>,
     new_claims: Mutex<Vec<(BirdName, String)>>,
@@ -122,7 +121,7 @@ impl Transaction {
         body: &(impl Serialize + Sync),
     ) -> R {
         let payload = wire::encode(body).into();
-        let call = MethodCall { message: message.0, payload, trace: None, is_repeat: false };
+        let call = MethodCall { message: message.0, payload, trace: None, is_excused: true };
         let bird = Named { target: target.clone(), species };
         let answer = self.0.send(&bird, call).await;
         self.or_fail(answer.and_then(|answer| codec::decode(&answer))).await
@@ -142,7 +141,7 @@ impl Transaction {
             Bytes::copy_from_slice(&codec::encode_for(B::SPECIES, Format::Extended, &message)?.0);
         let span = spans::are_on().then(|| spans::call(to.name(), B::SHOWN_AS, B::NAME));
         let trace = span.as_ref().and_then(|it| it.in_scope(spans::current));
-        let call = MethodCall { message: B::ID.0, payload, trace, is_repeat: self.0.is_repeat };
+        let call = MethodCall { message: B::ID.0, payload, trace, is_excused: true };
         let bird = Named { target: to.to, species: const { SpeciesId::of(B::SPECIES) } };
         let answer = self.0.send(&bird, call).await;
         span.inspect(|it| spans::finish(it, answer.as_ref().err().map(CallError::label)));
@@ -157,14 +156,13 @@ impl Calls {
         roster: Arc<Roster>,
         member: usize,
         finder: Arc<Finder>,
-        is_repeat: bool,
     ) -> (Arc<Self>, oneshot::Receiver<CallError>) {
         let plan = roster.plan(member).clone();
         let (interrupt, interrupted) = oneshot::channel();
         let state = Mutex::new(State { interrupt: Some(interrupt), ..State::default() });
         let stopwatch = Mutex::new(Stopwatch::start(plan.plane.now()));
         let new_claims = Mutex::default();
-        let calls = Self { plan, roster, member, finder, is_repeat, state, stopwatch, new_claims };
+        let calls = Self { plan, roster, member, finder, state, stopwatch, new_claims };
         (Arc::new(calls), interrupted)
     }
 

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::durable::calls::terms::is_in_repeated_job;
 use crate::durable::format::receipts::CallReceipt;
 use crate::durable::format::record::WITH_TRANSACTIONS;
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
@@ -40,7 +39,6 @@ pub(super) struct Coordinator {
     pacer: Pacer,
     joining: Joining,
     backoff: Backoff,
-    is_repeat: bool,
     /// Whether the commit of an attempt may have landed.
     is_in_doubt: bool,
     crashes: u32,
@@ -62,7 +60,6 @@ impl Coordinator {
             joining: Joining::new(plan.clone(), pass),
             plan,
             backoff: Backoff::CALLS,
-            is_repeat: is_in_repeated_job(),
             is_in_doubt: false,
             crashes: 0,
             slow_attempts: 0,
@@ -98,8 +95,7 @@ impl Coordinator {
             Err(error) => return self.on_not_begun(error).map(|()| None),
         };
         let finder = Arc::new(Finder::new(self.plan.clone(), self.joining.misses));
-        let returned =
-            attempt::run(&mut seat, &mut self.pacer, finder.clone(), self.is_repeat, body).await;
+        let returned = attempt::run(&mut seat, &mut self.pacer, finder.clone(), body).await;
         match self.finish(&mut seat, returned).await {
             Ok(finished) => Ok(Some(finished)),
             Err(error) => self.on_failed(&seat, &finder, error).map(|()| None),
@@ -223,7 +219,6 @@ impl Coordinator {
         self.plan.storage.transactions.stats.note_abort();
         tracing::debug!(bird = %self.plan.home.name(), "a transaction is tried again: {error}");
         self.plan.plane.side.pause(self.backoff.advance()).await;
-        self.is_repeat = true;
         true
     }
 

@@ -125,17 +125,17 @@ impl HeldBird {
         order
     }
 
-    /// Turns away the other transactions of a silent nest. If it is dead, each would cost another lease.
+    /// Turns away all transactions that wait. Their nests may be silent too, or may have given the requests up, and
+    /// each would cost another lease. Those that still want the bird ask again.
     #[cold]
     fn on_silence(&self) {
         let Self { entry, turns, .. } = self;
         turns.gate().storage().transactions.stats.note_expired_hold();
         tracing::debug!(bird = %entry.name, "the bird frees itself from a silent transaction");
-        let is_from_there = |it: &Envelope| {
-            it.info().origin == self.steps.coordinator
-                && Wrapped::of(it).is_some_and(|it| matches!(it.terms, Terms::Hold { .. }))
+        let asks_for_hold = |envelope: &Envelope| {
+            Wrapped::of(envelope).is_some_and(|call| matches!(call.terms, Terms::Hold { .. }))
         };
-        let requests = entry.with(|state| state.withdraw(|inbox| inbox.take_if(is_from_there)));
+        let requests = entry.with(|state| state.withdraw(|inbox| inbox.take_if(asks_for_hold)));
         entry.home.losses.fail_all(requests, &CallError::Interrupted);
     }
 
@@ -201,7 +201,8 @@ impl HeldBird {
         let place = (&entry.home.name, &entry.name);
         let _span =
             spans::result(call.trace.as_ref(), place, handlers.shown_as, method.name).entered();
-        let _excuse = call.is_repeat.then(|| in_flight.excuses.begin());
+        // A panic fails only its transaction. One client's bad input must not ground a bird that all need.
+        let _excuse = in_flight.excuses.begin();
         let info = CallInfo::new(steps.coordinator, handlers.id, message);
         let body = call.payload[..].into();
         let call = EncodedCall { info, body, held: None, reply, parent: None };

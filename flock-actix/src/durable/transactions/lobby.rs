@@ -13,6 +13,7 @@ use tokio::sync::oneshot;
 use crate::durable::storage::Storage;
 use crate::durable::transactions::limits::{MAX_BIRDS_IN_ROUND, MAX_MEMBERS, STUCK_AFTER};
 use crate::durable::transactions::plan::{Named, Plan};
+use crate::durable::transactions::precedence::Precedence;
 use crate::durable::transactions::round::Seat;
 use crate::durable::transactions::round_size::{Course, RoundSize};
 use crate::error::CallError;
@@ -44,6 +45,7 @@ struct Queue {
     /// By their tickets.
     waiters: BTreeMap<u64, Waiter>,
     shed_times: BTreeSet<(Time, u64)>,
+    precedence: Precedence,
 }
 
 #[derive(Default)]
@@ -228,7 +230,14 @@ impl Lobby {
         let size = state.demands.get(&wants.first().hash64()).map(|it| it.size);
         let mut room = Room { seats: size.unwrap_or_default().members, ..Room::default() };
         let Some(queue) = state.queues.get_mut(wants) else { return Vec::new() };
-        let members = room.fill_from(queue);
+        room.is_for_sharers = queue.precedence.favours_sharers(now);
+        let mut members = room.fill_from(queue);
+        if members.is_empty() && std::mem::take(&mut room.is_for_sharers) {
+            members = room.fill_from(queue);
+        }
+        if members.first().is_some_and(|member| member.is_alone) {
+            queue.precedence.on_lone_round(now);
+        }
         let late = if room.seats == 0 { queue.take_late(now) } else { Vec::new() };
         if !late.is_empty() {
             state.note_refusal(wants, now);
@@ -301,6 +310,8 @@ impl Queue {
 #[derive(Default)]
 struct Room {
     seats: usize,
+    /// Whether those that need a round to themselves must wait.
+    is_for_sharers: bool,
     birds: HashSet<u64>,
     keys: HashSet<(u64, Bytes)>,
 }
@@ -318,7 +329,7 @@ impl Room {
     }
 
     fn admits(&mut self, Waiter { plan, is_alone, .. }: &Waiter) -> bool {
-        if *is_alone && !self.birds.is_empty() {
+        if *is_alone && (self.is_for_sharers || !self.birds.is_empty()) {
             return false;
         }
         // A client's retry stays for the next round, where it finds the receipt.

@@ -112,7 +112,8 @@ impl Roster {
             return Ok(());
         }
         if self.follows_changes(member) {
-            self.blame(member);
+            // Unlike `blame`, this doesn't make the next round smaller. The other members have lost no time.
+            lock(&self.state).culprits.add(member);
             return Err(CallError::Interrupted);
         }
         lock(&self.state).places.rely_on_all(member);

@@ -126,8 +126,8 @@ pub(super) struct MethodCall {
     pub(super) message: u64,
     pub(super) payload: Bytes,
     pub(super) trace: Option<Bytes>,
-    /// If so, a panic doesn't count towards the bird's restart limit.
-    pub(super) is_repeat: bool,
+    /// Always true. Otherwise a bird of version 0.1.6 would count a panic towards its restart limit.
+    pub(super) is_excused: bool,
 }
 
 #[derive(Serialize, Deserialize)]

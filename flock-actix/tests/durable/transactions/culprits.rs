@@ -6,6 +6,7 @@ use std::sync::Arc;
 use flock_actix::prelude::*;
 use flock_actix::transactions::{Transact as _, TransactionRefusal};
 use futures_util::FutureExt as _;
+use futures_util::future::join_all;
 use tokio::time::sleep;
 
 use crate::bench::*;
@@ -175,4 +176,28 @@ async fn the_limits_on_bytes_and_birds_apply_to_each_member() {
     let [a, b, c] = [100, 200, 300].map(|it| Vec::from_iter((it..it + 90).map(Name).chain([SELL])));
     assert_eq!(successes(&wide.round(&[&a, &b, &c]).await), [1, 2, 3]);
     assert_eq!(wide.rounds().await, (1, 2));
+}
+
+#[simulated::test]
+async fn no_number_of_panics_in_transactions_grounds_a_bird() {
+    let shop = shop(2).await;
+    for buyer in 100..110 {
+        assert_eq!(shop.buy(buyer, &[Burst(HOT)]).await, Err(CallError::Crashed));
+    }
+    assert_eq!(shop.buy(FIRST, &[SELL]).await, Ok(Ok(1)));
+}
+
+#[simulated::test(virtual_only)]
+async fn quick_transactions_wait_for_one_slow_one_however_many_queue() {
+    let shop = shop(2).await;
+    let scripts = [&[SELL, Sleep(SECOND)][..]; 20];
+    let slow = shop.buy_all(&scripts);
+    let quick = async {
+        shop.diary.has("runs", 22).await;
+        let begun = tokio::time::Instant::now();
+        let bought = join_all((100..110).map(|buyer| shop.buy(buyer, &[SELL]))).await;
+        (successes(&bought).len(), begun.elapsed() < 3 * SECOND)
+    };
+    let (slow, quick) = shop.together(async { tokio::join!(biased; slow, quick) }).await;
+    assert_eq!((successes(&slow).len(), quick), (20, (10, true)));
 }

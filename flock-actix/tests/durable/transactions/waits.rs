@@ -89,6 +89,28 @@ async fn a_frozen_nest_costs_one_lease_however_many_of_its_transactions_wait() {
     assert_eq!(purse.coins().await, Ok(0));
 }
 
+#[simulated::test(virtual_only)]
+async fn a_short_silence_costs_one_lease_however_many_nests_wait() {
+    let (flock, diary) = town(5).await;
+    let ids = ids_on(flock.nest(0));
+    let [hot] = purses(flock.nest(0), ids);
+    let first = frozen_hog(&hot, &diary).await;
+    let mut others = join_all((1..5).map(async |nest| {
+        let [hot] = purses(flock.nest(nest), ids);
+        hot.transaction("add", nest.to_string(), &())
+            .run(async |tx| tx.call(hot.add(1)).await)
+            .await
+    }));
+    assert!(is_held(&mut others).await);
+    flock.partition(&[0], &[1, 2, 3, 4]);
+    drop(first);
+    sleep(7 * SECOND / 2).await;
+    flock.heal();
+    let healed = Instant::now();
+    assert_eq!((hot.coins().await, healed.elapsed() < SECOND), (Ok(0), true));
+    assert_eq!(others.await.into_iter().flatten().flatten().max(), Some(4));
+}
+
 #[simulated::test]
 async fn an_erasure_and_a_deploy_end_although_birds_are_held() {
     let (flock, diary) = town(2).await;

@@ -1,0 +1,26 @@
+//! Divides a bird's time between the transactions that go alone, and those that share rounds.
+//!
+//! One that goes alone is often slow, and keeps its early place in the queue. Many of them would hold up all others.
+//! So after each, the others go first for as long as it has taken, and for at least one round.
+
+use flock_proto::Time;
+
+#[derive(Default)]
+pub(super) struct Precedence {
+    /// When the last round began, if its member went alone.
+    lone_round_began: Option<Time>,
+    sharers_until: Time,
+}
+
+impl Precedence {
+    pub(super) const fn on_lone_round(&mut self, now: Time) {
+        self.lone_round_began = Some(now);
+    }
+
+    /// Call this when the next round begins.
+    pub(super) fn favours_sharers(&mut self, now: Time) -> bool {
+        let Some(began) = self.lone_round_began.take() else { return now < self.sharers_until };
+        self.sharers_until = now + now.since(began);
+        true
+    }
+}
