@@ -7,8 +7,9 @@
 //! - `parts`: decodes lists and maps. `variant`: enum variants. `ext`: MessagePack's extension types.
 //!   This file: all other values.
 //! - `notes`: notices values that a type may drop. `raw`: walks through a payload.
-//! - `slot`: hides the type of the value.
+//! - `slot`: hides the type of the value. `element_sizes`: adds up the memory of its collections.
 
+mod element_sizes;
 mod ext;
 pub(super) mod notes;
 mod parts;

@@ -2,6 +2,8 @@
 
 use std::cell::Cell;
 
+use crate::codec::read::element_sizes::ElementSizes;
+
 thread_local! {
     /// Of the thread, so that the values embedded in a message count, too.
     static DOUBTS: Cell<u8> = const { Cell::new(0) };
@@ -27,6 +29,7 @@ pub(in crate::codec) struct Notes {
     pub(super) buffered: Vec<usize>,
     /// Structs, with the names and aliases of their fields.
     pub(super) structs: Vec<(usize, &'static [&'static str])>,
+    pub(in crate::codec) elements: ElementSizes,
 }
 
 impl Watch {

@@ -71,6 +71,21 @@ impl<'r, 'de> Parts<'r, 'de> {
     }
 
     #[inline]
+    fn note_element(&self, size: usize) {
+        self.input.note(|notes, _| notes.elements.on_element(size * usize::from(self.has_more())));
+    }
+
+    #[inline]
+    fn note_key(&self, size: usize) {
+        self.input.note(|notes, _| notes.elements.on_key(size));
+    }
+
+    #[inline]
+    fn note_value(&self, size: usize) {
+        self.input.note(|notes, _| notes.elements.on_value(size, self.left == 1));
+    }
+
+    #[inline]
     fn next(&mut self) -> Option<Reader<'_, 'de>> {
         self.left = self.left.checked_sub(1)?;
         Some(Reader { input: self.input, depth: self.depth, owed: self.owed + self.left })
@@ -107,6 +122,7 @@ impl<'de> SeqAccess<'de> for &mut Parts<'_, 'de> {
         &mut self,
         seed: T,
     ) -> Result<Option<T::Value>, Error> {
+        self.note_element(size_of::<T::Value>());
         read_if_any(self.next_of_list(), seed)
     }
 
@@ -124,11 +140,13 @@ impl<'de> MapAccess<'de> for &mut Parts<'_, 'de> {
         &mut self,
         seed: K,
     ) -> Result<Option<K::Value>, Error> {
+        self.note_key(size_of::<K::Value>());
         read_if_any(self.next(), seed)
     }
 
     #[inline]
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Error> {
+        self.note_value(size_of::<V::Value>());
         match self.next() {
             Some(reader) => seed.deserialize(reader),
             None => Err(Error::new("a map has a key without a value")),

@@ -58,7 +58,7 @@ trait Value {
     /// Follows a successful call of `encode`.
     fn any(&self) -> Ref<'_, dyn Any>;
     /// `None` while a future holds a guard.
-    fn weigh(&self) -> Option<usize>;
+    fn weigh(&self, encoded: Option<&[u8]>) -> Option<usize>;
     fn restore(&self, bytes: &[u8]) -> Result<(), String>;
 }
 
@@ -111,7 +111,8 @@ impl StatePart {
     pub(crate) fn weight(&mut self) -> usize {
         let length = self.length();
         if length.abs_diff(self.weighed.0) > self.weighed.0 / 8
-            && let Some(weight) = self.value.as_ref().and_then(|it| it.weigh())
+            && let Some(value) = &self.value
+            && let Some(weight) = value.weigh(self.restorable().map(|bytes| &bytes[..]))
         {
             self.weighed = (length, weight);
         }
@@ -215,8 +216,8 @@ impl<T: Serialize + DeserializeOwned + 'static> Value for Typed<T> {
         self.decode.is_some()
     }
 
-    fn weigh(&self) -> Option<usize> {
-        Some(codec::weigh(&*self.value.try_borrow().ok()?))
+    fn weigh(&self, encoded: Option<&[u8]>) -> Option<usize> {
+        Some(codec::weigh(&*self.value.try_borrow().ok()?, encoded))
     }
 
     fn restore(&self, bytes: &[u8]) -> Result<(), String> {
