@@ -3,11 +3,13 @@
 //! The budget counts estimates, and not the memory of the process. That includes the application's, and
 //! doesn't shrink when birds sleep, because the allocator keeps what is freed.
 //!
+//! - `correction`: lowers the budget when the process nears its limit.
 //! - `idle_birds`: chooses the birds that sleep early. `uses`: tells the busy ones from those of a scan.
 //! - `idle_ends`: lets a leaving nest wait for the birds that are going to sleep.
 //! - `lingering`: further limits for birds that stay awake.
 //! - `machine`: how much memory the process may use.
 
+mod correction;
 mod idle_birds;
 mod idle_ends;
 mod lingering;
@@ -23,6 +25,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use crate::error::amounts::Size;
+pub(crate) use crate::memory::correction::Shortage;
 pub(crate) use crate::memory::idle_birds::Candidacy;
 use crate::memory::idle_birds::{Candidates, Requests};
 use crate::memory::idle_ends::IdleEnds;
@@ -65,7 +68,10 @@ pub(crate) enum Usage {
 
 #[derive(Debug, Default)]
 pub(crate) struct Budget {
-    pub(crate) limit: usize,
+    /// The budget as it was set, and as the memory of the process has corrected it.
+    nominal: AtomicUsize,
+    limit: AtomicUsize,
+    pub(crate) shortage: Mutex<Option<Shortage>>,
     /// Beyond this many candidates, birds stay awake only for the usual idle time.
     most_birds: AtomicUsize,
     /// Indexed by [`Usage`].
@@ -103,7 +109,27 @@ fn rounded(bytes: u64) -> usize {
 
 impl Budget {
     pub(crate) fn new(limit: usize) -> Arc<Self> {
-        Arc::new(Self { limit, most_birds: usize::MAX.into(), ..Self::default() })
+        let most_birds = usize::MAX.into();
+        Arc::new(Self { nominal: limit.into(), limit: limit.into(), most_birds, ..Self::default() })
+    }
+
+    pub(crate) fn nominal(&self) -> usize {
+        self.nominal.load(Relaxed)
+    }
+
+    pub(crate) fn limit(&self) -> usize {
+        self.limit.load(Relaxed)
+    }
+
+    fn set_nominal(&self, bytes: usize) {
+        self.nominal.store(bytes, Relaxed);
+    }
+
+    fn set_limit(&self, bytes: usize) {
+        self.limit.store(bytes, Relaxed);
+        if self.used() > bytes {
+            self.is_exceeded.notify_one();
+        }
     }
 
     pub(crate) fn used_by(&self, usage: Usage) -> usize {
@@ -122,7 +148,7 @@ impl Budget {
     /// Resolves when another bird may hatch. Birds could otherwise wake faster than others can save.
     pub(crate) async fn room(&self) {
         let must_wait = || {
-            self.used().saturating_sub(self.limit) > self.limit / 8
+            self.used().saturating_sub(self.limit()) > self.limit() / 8
                 && lock(&self.progress).is_none_or(|at| at.elapsed() < FREEING_FOR)
         };
         let mut waited = Duration::ZERO;
@@ -135,7 +161,7 @@ impl Budget {
     /// The bytes in use, if they exceed the budget and no bird can sleep.
     pub(crate) fn lasting_excess(&self) -> Option<usize> {
         let is_stuck = lock(&self.progress).is_some_and(|at| at.elapsed() >= STUCK_AFTER);
-        Some(self.used()).filter(|used| is_stuck && *used > self.limit)
+        Some(self.used()).filter(|used| is_stuck && *used > self.limit())
     }
 
     /// Asks idle birds to sleep whenever the budget is exceeded, for ever.
@@ -144,17 +170,17 @@ impl Budget {
         loop {
             self.is_exceeded.notified().await;
             let (mut progress, mut is_reported) = (Instant::now(), false);
-            while let Some(excess @ 1..) = self.used().checked_sub(self.limit) {
+            while let Some(excess @ 1..) = self.used().checked_sub(self.limit()) {
                 if requests.review() {
                     progress = Instant::now();
                 }
                 *lock(&self.progress) = Some(progress);
                 let spares_at = (progress.elapsed() < SPARE_REGULARS_FOR).then(|| clock.now());
                 // A little more than needed, so that not each hatch causes a search.
-                requests.ask(&self.candidates, excess + self.limit / 64, spares_at);
+                requests.ask(&self.candidates, excess + self.limit() / 64, spares_at);
                 if let Some(used) = self.lasting_excess().filter(|_| !is_reported) {
                     is_reported = true;
-                    tracing::warn!("{}", describe_excess(used, self.limit));
+                    tracing::warn!("{}", describe_excess(used, self.limit()));
                 }
                 sleep((progress.elapsed() / 4).clamp(FIRST_PAUSE, LAST_PAUSE)).await;
             }
@@ -190,7 +216,7 @@ impl Charge {
             used.fetch_sub(before - bytes, Relaxed);
         } else if bytes > before {
             used.fetch_add(bytes - before, Relaxed);
-            if budget.used() > budget.limit {
+            if budget.used() > budget.limit() {
                 budget.is_exceeded.notify_one();
             }
         }

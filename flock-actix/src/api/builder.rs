@@ -725,6 +725,11 @@ impl Builder {
                 pause,
             )));
         }
+        // The memory of a simulation's process would make its runs differ.
+        if storage.is_some() && self.host.has_threads() {
+            let correction = plane.memory.clone().correct(plane.settings.default_budget);
+            executors.at(None).spawn(core.clone().until_closed(correction));
+        }
         if plane.settings.stays_awake {
             let watch = plane.memory.clone().limit_lingering(clock);
             executors.at(None).spawn(core.clone().until_closed(watch));

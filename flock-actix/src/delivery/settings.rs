@@ -32,6 +32,8 @@ pub(crate) struct Settings {
     pub(crate) snapshot_bytes: usize,
     /// The nest's budget of memory.
     pub(crate) memory_bytes: usize,
+    /// Computes that again when the limit of the process changes. `None` if the program has set a budget.
+    pub(crate) default_budget: Option<fn() -> usize>,
     /// Whether durable birds on demand stay awake until that budget is used up.
     pub(crate) stays_awake: bool,
     /// How long this nest keeps forwarding a bird's calls after the bird has moved away.
@@ -94,6 +96,7 @@ impl Default for Settings {
             leave_timeout: Duration::from_secs(30),
             snapshot_bytes: 1 << 20,
             memory_bytes: memory::default_budget(),
+            default_budget: Some(memory::default_budget),
             stays_awake: false,
             forward_for: Duration::from_secs(30),
             call_deadline: Duration::from_secs(5),

@@ -22,7 +22,7 @@ impl Backlog {
     /// Whether the queue may grow by this much. An empty queue always may.
     pub(super) fn has_room(&self, weight: usize) -> bool {
         let (nest, own) = (&self.0.budget, self.0.bytes());
-        let is_full = nest.used_by(Usage::Events) >= MAX_NEST.min(nest.limit / 4);
+        let is_full = nest.used_by(Usage::Events) >= MAX_NEST.min(nest.nominal() / 4);
         let limit = if is_full { MAX_QUEUE_WHEN_FULL } else { MAX_QUEUE };
         own == 0 || own + weight <= limit
     }

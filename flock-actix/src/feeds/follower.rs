@@ -132,7 +132,8 @@ impl Follower {
 
     fn keep(&self, start: Start, is_awaited: bool) -> Option<Unread> {
         let (budget, bytes) = (&self.plane.memory, start.snapshot.len());
-        let has_room = budget.used_by(Usage::Snapshots) + bytes <= MAX_UNREAD.min(budget.limit / 4);
+        let has_room =
+            budget.used_by(Usage::Snapshots) + bytes <= MAX_UNREAD.min(budget.nominal() / 4);
         (is_awaited || has_room)
             .then(|| Unread { start, _charge: Charge::new(budget, Usage::Snapshots, bytes) })
     }

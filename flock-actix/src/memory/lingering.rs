@@ -9,11 +9,9 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use crate::error::amounts::Size;
 use crate::memory::idle_birds::Requests;
-use crate::memory::{Budget, DURABLE_IDLE_TIME, machine};
+use crate::memory::{Budget, DURABLE_IDLE_TIME};
 use crate::runtime::clock::Clock;
-use crate::runtime::process;
 
 /// Every nest has the names of all awake birds in its registry, at about 120 bytes each. One name for this
 /// many bytes of budget keeps the registry below a quarter of the budget.
@@ -33,9 +31,7 @@ const SEARCHED_AT_ONCE: usize = 4096;
 const OLDEST_FIRST: [Duration; 3] =
     [Duration::from_secs(3600), Duration::from_secs(600), DURABLE_IDLE_TIME];
 
-/// A process is short of memory above this share of what it may use.
-const SHORT_AT_PERCENT: u64 = 85;
-const MEASURE_EVERY: Duration = Duration::from_secs(5);
+const COUNT_EVERY: Duration = Duration::from_secs(5);
 
 /// How many birds each of this many nests may keep awake.
 fn most_birds(budget: usize, nests: usize) -> usize {
@@ -45,7 +41,7 @@ fn most_birds(budget: usize, nests: usize) -> usize {
 impl Budget {
     /// Limits this nest to its share of the names in the registry.
     pub(crate) fn share_names_among(&self, nests: usize) {
-        self.most_birds.store(most_birds(self.limit, nests), Relaxed);
+        self.most_birds.store(most_birds(self.nominal(), nests), Relaxed);
     }
 
     /// Puts birds to sleep that stay awake and have been unused for this long, until only `keep` birds are left.
@@ -71,30 +67,12 @@ impl Budget {
         }
     }
 
-    /// Keeps the number of birds and the memory of the process within their limits, for ever. The estimates miss
-    /// what birds keep in plain fields, which could otherwise add up until the process is killed.
+    /// Keeps the number of birds within its limit, for ever.
     pub(crate) async fn limit_lingering(self: Arc<Self>, clock: Clock) {
-        self.keep_within(machine::for_process(self.limit as u64), process::memory, clock).await;
-    }
-
-    async fn keep_within(&self, allowed: u64, resident: impl Fn() -> Option<usize>, clock: Clock) {
-        let mut is_reported = false;
         loop {
-            sleep(MEASURE_EVERY).await;
+            sleep(COUNT_EVERY).await;
             for unused_for in OLDEST_FIRST {
                 self.dismiss(unused_for, self.most_birds.load(Relaxed), clock).await;
-            }
-            if let Some(resident) = resident()
-                && resident as u64 > allowed / 100 * SHORT_AT_PERCENT
-                && self.dismiss(DURABLE_IDLE_TIME, 0, clock).await > 0
-                && !std::mem::replace(&mut is_reported, true)
-            {
-                tracing::warn!(
-                    "this process holds {}, far more than its birds' estimated size or nearly all that it may \
-                     use, so idle birds sleep in spite of `Builder::stay_awake`. Give it more memory, or keep \
-                     less in the birds' plain fields",
-                    Size(resident)
-                );
             }
         }
     }
@@ -102,12 +80,6 @@ impl Budget {
 
 #[cfg(test)]
 mod tests {
-    use std::task::Waker;
-
-    use flock_proto::Time;
-    use tokio::time::timeout;
-
-    use crate::memory::Uses;
     use crate::memory::lingering::*;
 
     #[test]
@@ -117,18 +89,5 @@ mod tests {
             [250_000, 250_000, 250_000, 10_000]
         );
         assert_eq!(most_birds(256 << 20, 3), 174_762);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_process_that_is_short_of_memory_dismisses_the_birds_that_are_past_the_idle_time() {
-        let clock = Clock::new();
-        let budget = Budget::new(usize::MAX);
-        let birds = [Time::default(), clock.now()]
-            .map(|used| budget.enlist(Waker::noop(), Some(Arc::new(Uses::new(true, used)))));
-        for (resident, asked) in [(840, [false, false]), (860, [true, false])] {
-            let watch = budget.keep_within(1000, || Some(resident), clock);
-            assert!(timeout(MEASURE_EVERY + Duration::from_millis(10), watch).await.is_err());
-            assert_eq!(birds.each_ref().map(|it| it.is_asked()), asked);
-        }
     }
 }

@@ -14,12 +14,11 @@ pub(super) fn to_fill() -> u64 {
     share_to_fill(available_below(root), physical(root))
 }
 
-/// How much a process with this budget may hold: its container's limit, or a third of a machine without one.
-pub(super) fn for_process(budget: u64) -> u64 {
-    match available() {
-        Some(all) if Some(all) == physical(Path::new("/")) => (2 * budget).clamp(all / 3, all),
-        limit => limit.unwrap_or(u64::MAX),
-    }
+/// How much a process that holds this much may hold now. Other processes may use the rest of the machine.
+pub(super) fn allowed(resident: u64) -> Option<u64> {
+    let root = Path::new("/");
+    let obtainable = size_in_meminfo(root, "MemAvailable:").map(|free| resident + free);
+    available_below(root).into_iter().chain(obtainable).min()
 }
 
 fn share_to_fill(available: Option<u64>, physical: Option<u64>) -> u64 {
@@ -36,24 +35,30 @@ fn available_below(root: &Path) -> Option<u64> {
 /// `line` is `0::PATH` with version 2 of control groups, and `NUMBER:CONTROLLERS:PATH` with version 1.
 fn limit_of_group(root: &Path, line: &str) -> Option<u64> {
     let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
-    let (mount, file) = match controllers {
-        "" => ("sys/fs/cgroup", "memory.max"),
+    // Beyond `memory.high`, the kernel slows the process down until it hardly runs.
+    let (mount, files): (_, &[_]) = match controllers {
+        "" => ("sys/fs/cgroup", &["memory.max", "memory.high"]),
         _ if controllers.split(',').any(|it| it == "memory") => {
-            ("sys/fs/cgroup/memory", "memory.limit_in_bytes")
+            ("sys/fs/cgroup/memory", &["memory.limit_in_bytes"])
         }
         _ => return None,
     };
     // The limit may be that of a parent, such as a pod. And a container may have its own group mounted as
     // the root, although the path is the host's.
     let groups = Path::new(path.trim_start_matches('/')).ancestors();
-    let limit = |group| read_to_string(root.join(mount).join(group).join(file)).ok();
-    groups.filter_map(|group| limit(group)?.trim().parse().ok()).min()
+    let paths = groups.flat_map(|group| files.iter().map(move |file| group.join(file)));
+    let limit = |path| read_to_string(root.join(mount).join(path)).ok()?.trim().parse().ok();
+    paths.filter_map(limit).min()
 }
 
 fn physical(root: &Path) -> Option<u64> {
+    size_in_meminfo(root, "MemTotal:")
+}
+
+fn size_in_meminfo(root: &Path, label: &str) -> Option<u64> {
     let sizes = read_to_string(root.join("proc/meminfo")).ok()?;
-    let total = sizes.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
-    total.trim().strip_suffix(" kB")?.parse::<u64>().ok()?.checked_mul(1024)
+    let size = sizes.lines().find_map(|line| line.strip_prefix(label))?;
+    size.trim().strip_suffix(" kB")?.parse::<u64>().ok()?.checked_mul(1024)
 }
 
 #[cfg(test)]
@@ -85,6 +90,8 @@ mod tests {
     fn the_lowest_limit_of_the_group_its_parents_and_the_machine_counts() {
         assert_eq!(available_with("0::/\n", &[("memory.max", "512\n")]), Some(512));
         assert_eq!(available_with("0::/\n", &[("memory.max", "max\n")]), Some(8192));
+        let throttled = [("memory.max", "512\n"), ("memory.high", "400\n")];
+        assert_eq!(available_with("0::/\n", &throttled), Some(400));
         let pod = [("pod/memory.max", "600\n"), ("pod/nest/memory.max", "700\n")];
         assert_eq!(available_with("0::/pod/nest\n", &pod), Some(600));
         assert_eq!(available_with("0::/other\n", &pod), Some(8192));

@@ -22,6 +22,7 @@ use crate::durable::strays::{Cause, Strays};
 use crate::durable::transactions::operators as transactions;
 use crate::durable::views::operators as views;
 use crate::flock::Flock;
+use crate::memory::Shortage;
 use crate::overload::load::Bottleneck;
 use crate::runtime::lock;
 
@@ -311,6 +312,17 @@ pub enum Problem {
         /// The budget, in bytes.
         budget: usize,
     },
+    /// The process holds over three quarters of what it may use. So the nest has lowered its
+    /// [budget of memory](crate::Builder::memory_bytes), and idle birds sleep early.
+    #[non_exhaustive]
+    ShortOfMemory {
+        /// The resident memory of the process, in bytes.
+        resident: usize,
+        /// What it may use, in bytes.
+        allowed: usize,
+        /// The lowered budget, in bytes.
+        budget: usize,
+    },
     /// In the last 2 s, this nest has refused calls to [shed a rush](crate::Builder::shed_after).
     #[non_exhaustive]
     Shedding {
@@ -410,8 +422,12 @@ impl Flock {
             problems.push(Problem::FieldDropped { species: shown(plane, species), field, last });
         }
         problems.extend(storage.into_iter().flat_map(|it| of_storage(plane, it)));
-        let (excess, budget) = (plane.memory.lasting_excess(), plane.memory.limit);
-        problems.extend(excess.map(|used| Problem::OverBudget { used, budget }));
+        let excess = plane.memory.lasting_excess();
+        problems
+            .extend(excess.map(|used| Problem::OverBudget { used, budget: plane.memory.limit() }));
+        if let Some(Shortage { resident, allowed, budget }) = *lock(&plane.memory.shortage) {
+            problems.push(Problem::ShortOfMemory { resident, allowed, budget });
+        }
         let bottleneck = plane.shedder.as_ref().and_then(|it| it.bottleneck(plane.now()));
         problems.extend(bottleneck.map(|bottleneck| Problem::Shedding { bottleneck }));
         let blocked = lock(&plane.stats.blocked).clone();

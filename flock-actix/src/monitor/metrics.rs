@@ -193,7 +193,11 @@ fn feeds(out: &mut Writer<'_>, feeds: &Feeds) -> fmt::Result {
 fn memory(out: &mut Writer<'_>, budget: &Budget) -> fmt::Result {
     let birds = budget.used_by(Usage::Birds) + budget.used_by(Usage::Keys);
     let snapshots = budget.used_by(Usage::Snapshots);
-    out.gauge("memory_budget_bytes", "The budget for birds, events and snapshots.", budget.limit)?;
+    out.gauge(
+        "memory_budget_bytes",
+        "The budget for birds, events and snapshots.",
+        budget.limit(),
+    )?;
     out.gauge("durable_bird_bytes", "Memory of the awake durable birds, estimated.", birds)?;
     out.gauge("feed_queue_bytes", "Events that wait to be read.", budget.used_by(Usage::Events))?;
     out.gauge("feed_snapshot_bytes", "Snapshots that wait to be read.", snapshots)?;

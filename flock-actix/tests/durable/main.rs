@@ -55,6 +55,7 @@ mod log;
 mod long_polls;
 mod many_keys;
 mod map;
+mod memory_limit;
 mod method_deploys;
 mod methods;
 mod named_maps;

@@ -69,9 +69,6 @@ impl Builder {
     ///   The flock may have one for each 512 bytes of this nest's budget, and at most a million. A nest may
     ///   have 250,000.
     /// - The bird's jobs wait for a slot.
-    /// - On Linux, the process holds more than 85 % of its container's limit. Without a container, that limit
-    ///   is a third of the machine's memory, or twice the budget if that is more. This bounds what birds keep
-    ///   in plain fields, which the budget doesn't count.
     ///
     /// # Deploys and failures
     /// A bird that was unused for 2 s sleeps instead of moving to another nest. It runs the hooks of an idle
@@ -79,7 +76,7 @@ impl Builder {
     /// A leaving nest spends up to a tenth of its [`leave_timeout`](Self::leave_timeout) on such birds.
     /// The birds of a dead nest hatch only when they are needed.
     ///
-    /// Every 10 s the nest compares 256 of these birds with their rows. If one differs, as after a restore
+    /// Every 10 s the nest compares 256 of its awake birds with their rows. If one differs, as after a restore
     /// beneath running nests, all birds on the nest check their rows before their next message.
     /// The nest also looks for its own newest commits. But if only one row changes behind its back, the nest
     /// may need a whole round to notice: seven minutes for each 10,000 birds.
@@ -91,6 +88,7 @@ impl Builder {
     pub fn stay_awake(mut self) -> Self {
         self.settings.stays_awake = true;
         self.settings.memory_bytes = memory::default_budget_to_fill();
+        self.settings.default_budget = Some(memory::default_budget_to_fill);
         self
     }
 

@@ -48,7 +48,12 @@ impl Builder {
     ///
     /// Default: half of the container's limit, or of the machine's memory. That is known only on Linux;
     /// other systems have no budget unless you set one. The upper limit is 1 TiB.
-    /// [`stay_awake`](Self::stay_awake) lowers the default outside a container.
+    /// [`stay_awake`](Self::stay_awake) lowers the default outside a container. The default follows a limit that
+    /// changes while the nest runs, and `memory.high` counts as a limit.
+    ///
+    /// The budget counts estimates, which miss spare capacity and plain fields. So on Linux the nest also measures
+    /// its process. When that holds three quarters of what it may use, the nest lowers the budget until the process
+    /// stops growing, and reports [`ShortOfMemory`](crate::Problem::ShortOfMemory).
     pub const fn memory_bytes(mut self, budget: usize) -> Self {
         self.chosen.memory_bytes = Some(budget);
         self
@@ -134,6 +139,7 @@ impl Builder {
         settle(&mut chosen.ready_when_alone, &mut plane.ready_when_alone);
         settle(&mut chosen.restarts, &mut plane.restarts);
         settle(&mut chosen.restart_window, &mut plane.restart_window);
+        plane.default_budget.take_if(|_| chosen.memory_bytes.is_some());
         settle(&mut chosen.memory_bytes, &mut plane.memory_bytes);
         settle(&mut chosen.snapshot_bytes, &mut plane.snapshot_bytes);
         settle(&mut chosen.inbox_bytes, &mut plane.inbox.bytes);

@@ -54,7 +54,7 @@ impl Footprint {
         let budget = &self.keys.budget;
         let keys = parts.receipts.weight();
         if keys > self.keys.bytes().max(FEW_KEYS)
-            && budget.used_by(Usage::Keys) + keys - self.keys.bytes() > budget.limit / 4
+            && budget.used_by(Usage::Keys) + keys - self.keys.bytes() > budget.limit() / 4
         {
             parts.receipts.forget_keys();
         }

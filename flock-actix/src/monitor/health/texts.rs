@@ -9,7 +9,7 @@ use crate::delivery::dropped_fields::describe_drop;
 use crate::durable::flags::operators::Group;
 use crate::durable::strays::{Cause, Strays};
 use crate::error::amounts::Count;
-use crate::memory::describe_excess;
+use crate::memory::{Shortage, describe_excess};
 use crate::monitor::health::Problem;
 use crate::monitor::health::wording::Wording;
 
@@ -126,6 +126,9 @@ impl Problem {
             )
             .quoting(why),
             Self::OverBudget { used, budget } => Wording::plain(describe_excess(*used, *budget)),
+            &Self::ShortOfMemory { resident, allowed, budget } => {
+                Wording::plain(Shortage { resident, allowed, budget }.describe())
+            }
             Self::Shedding { bottleneck } => Wording::plain(bottleneck.advice()),
             Self::TransactionsQueue { bird, is_shedding, .. } => Wording::plain(format!(
                 "transactions {} the bird {}. Unless it or the store is stuck, call it last in \

@@ -1,0 +1,197 @@
+//! Lowers the budget when the process's real memory nears what it may use.
+//!
+//! The estimates miss spare capacity, plain fields, and the rest of the program. But the resident size can't replace
+//! them, because the allocator keeps what is freed. So only its growth counts. The budget falls while the process
+//! grows beyond its target, and then rises in small steps until the process grows again.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use crate::error::amounts::Size;
+use crate::memory::{Budget, machine};
+use crate::runtime::{lock, process};
+
+const MEASURE_EVERY: Duration = Duration::from_millis(50);
+
+/// The limits, and the memory of a nest whose birds haven't changed, are read only after this many pauses.
+const SLOW_PAUSES: u32 = 20;
+
+/// Shares of what the process may use, in percent. Below the first, the budget stays as it is. Above the last,
+/// it doesn't rise.
+const WATCHED_FROM: u64 = 25;
+const TARGET: u64 = 75;
+const FULL: u64 = 95;
+
+/// The range of real bytes that are assumed for each estimated byte of further birds.
+const LEAST_FACTOR: u64 = 4;
+const MOST_FACTOR: u64 = 256;
+
+/// After a cut, the birds get this many measurements to sleep. The budget then rises once in as many.
+const CALM_FOR: u32 = 10;
+
+/// A process whose memory has lowered its budget.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Shortage {
+    pub(crate) resident: usize,
+    pub(crate) allowed: usize,
+    pub(crate) budget: usize,
+}
+
+#[derive(Clone, Copy)]
+struct Reading {
+    resident: u64,
+    allowed: u64,
+    /// The sum of the estimates, and the budget for them as it was set.
+    used: u64,
+    nominal: u64,
+}
+
+/// Set while the process is above its target.
+#[derive(Default)]
+struct Correction(Option<Cut>);
+
+struct Cut {
+    limit: u64,
+    /// The process has grown if it holds a larger share than this, in thousandths.
+    peak: u64,
+    calm: u32,
+    phase: Phase,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Lowered,
+    Rising,
+    /// A rise has made the process grow, so the birds have all that the allocator keeps.
+    Settled,
+}
+
+impl Budget {
+    /// Runs for ever. `default` computes the budget, unless the program has set one.
+    pub(crate) async fn correct(self: Arc<Self>, default: Option<fn() -> usize>) {
+        let mut correction = Correction::default();
+        let mut allowed = 0;
+        let mut last_used = 0;
+        let mut is_reported = false;
+        for pause in (0..SLOW_PAUSES).cycle() {
+            let used = self.used();
+            if std::mem::replace(&mut last_used, used) != used
+                || pause == 0
+                || correction.0.is_some()
+            {
+                let Some(resident) = process::memory().map(|bytes| bytes as u64) else { return };
+                if pause == 0 {
+                    allowed = machine::allowed(resident).unwrap_or(u64::MAX).max(1);
+                    default.inspect(|budget| self.set_nominal(budget()));
+                }
+                let nominal = self.nominal() as u64;
+                let limit =
+                    correction.limit(Reading { resident, allowed, used: used as u64, nominal });
+                self.set_limit(limit as usize);
+                // A budget that the birds don't fill costs nothing.
+                let is_short = limit < nominal && used as u64 > limit / 2 && correction.0.is_some();
+                let shortage = is_short.then_some(Shortage {
+                    resident: resident as usize,
+                    allowed: allowed as usize,
+                    budget: limit as usize,
+                });
+                if let Some(shortage) = shortage.filter(|_| !is_reported) {
+                    is_reported = true;
+                    tracing::warn!("{}", shortage.describe());
+                }
+                *lock(&self.shortage) = shortage;
+            }
+            sleep(MEASURE_EVERY).await;
+        }
+    }
+}
+
+impl Correction {
+    fn limit(&mut self, Reading { resident, allowed, used, nominal }: Reading) -> u64 {
+        let share = resident.saturating_mul(1000) / allowed;
+        let least = allowed / 1024;
+        if share < 10 * TARGET {
+            self.0 = None;
+            let factor = (resident / used.max(1)).clamp(LEAST_FACTOR, MOST_FACTOR);
+            // Aims beyond the target, or the process would come ever closer without reaching it.
+            let room = (allowed / 100 * (TARGET + 5)).saturating_sub(resident) / factor;
+            return if share < 10 * WATCHED_FROM { nominal } else { (used + room).min(nominal) };
+        }
+        let first = || Cut { limit: used, peak: share, calm: 0, phase: Phase::Lowered };
+        let cut = self.0.get_or_insert_with(first);
+        cut.calm += 1;
+        if share > cut.peak + 5 {
+            let phase = if cut.phase == Phase::Rising { Phase::Settled } else { Phase::Lowered };
+            *cut = Cut { limit: cut.limit.min(used) / 8 * 7, peak: share, calm: 0, phase };
+        } else if cut.calm >= CALM_FOR
+            && cut.phase != Phase::Settled
+            && share < 10 * FULL
+            && used > cut.limit / 8 * 7
+        {
+            cut.limit += cut.limit / 32;
+            cut.calm = 0;
+            cut.phase = Phase::Rising;
+        }
+        cut.limit = cut.limit.max(least).min(nominal);
+        cut.limit
+    }
+}
+
+impl Shortage {
+    pub(crate) fn describe(&self) -> String {
+        format!(
+            "this process holds {} of the {} that it may use, so its budget of memory is lowered to {}, and \
+             idle birds sleep early. Give it more memory, or add nests",
+            Size(self.resident),
+            Size(self.allowed),
+            Size(self.budget)
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::memory::correction::*;
+
+    const MIB: u64 = 1 << 20;
+    const ALLOWED: u64 = 1000 * MIB;
+
+    /// A process whose allocator gives nothing back, and whose birds take all that the budget allows.
+    #[derive(Default)]
+    struct Process {
+        correction: Correction,
+        resident: u64,
+        used: u64,
+    }
+
+    impl Process {
+        /// `factor` is a bird's real size over its estimate.
+        fn run(&mut self, program: u64, factor: u64) {
+            for _ in 0..20_000 {
+                self.resident = self.resident.max(program + self.used * factor);
+                let Self { resident, used, .. } = *self;
+                let reading = Reading { resident, allowed: ALLOWED, used, nominal: ALLOWED / 2 };
+                self.used = self.correction.limit(reading).min(used + 40 * MIB / factor);
+            }
+        }
+    }
+
+    #[test]
+    fn birds_fill_most_of_the_memory_and_never_all_however_wrong_their_estimates_are() {
+        for factor in [2, 13, 200] {
+            let mut process = Process::default();
+            process.run(50 * MIB, factor);
+            assert!(process.resident < 850 * MIB, "{factor}: {}", process.resident / MIB);
+            assert!(process.used * factor > 550 * MIB, "{factor}: {}", process.used / MIB);
+        }
+    }
+
+    #[test]
+    fn birds_get_the_memory_that_a_peak_of_the_program_has_left() {
+        let mut process = Process { resident: 900 * MIB, ..Process::default() };
+        process.run(50 * MIB, 1);
+        assert_eq!((process.used, process.resident), (ALLOWED / 2, 900 * MIB));
+    }
+}
