@@ -1,6 +1,7 @@
 //! `#[derive(Table)]`.
 
 mod fields;
+mod ranges;
 mod releases;
 mod rows;
 mod sources;

@@ -48,6 +48,7 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
             }
         }
     });
+    let somes = somes(&data, &key);
     generics.type_params_mut().for_each(|it| it.bounds.push(parse_quote!(#key)));
     let (parameters, arguments, bounds) = generics.split_for_impl();
     Ok(quote! {
@@ -58,6 +59,7 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
                 match self { #(#arms)* }
             }
 
+            #somes
             #column
         }
     })
@@ -82,6 +84,18 @@ fn variants(data: &DataEnum) -> Vec<Form<'_>> {
 
 fn is_plain(data: &DataEnum) -> bool {
     data.variants.iter().all(|it| matches!(it.fields, Fields::Unit))
+}
+
+/// `write_somes` for a struct, whose key begins with that of its first field.
+fn somes(data: &Data, key: &TokenStream) -> Option<TokenStream> {
+    let Data::Struct(syn::DataStruct { fields, .. }) = data else { return None };
+    let member = fields.members().next()?;
+    let ty = &fields.iter().next()?.ty;
+    Some(quote! {
+        fn write_somes(&self, _bytes: &mut ::std::vec::Vec<u8>) {
+            <#ty as #key>::write_somes(&self.#member, _bytes);
+        }
+    })
 }
 
 /// The type and the value of the key's column in SQL, unless that is JSON.

@@ -35,6 +35,10 @@ pub trait ViewKey: Ord {
     /// type with a hand-written `Ord`, call this on the keys that it compares, in their order.
     fn write_key(&self, bytes: &mut Vec<u8>);
 
+    /// Appends the first bytes of the key as far as they only say `Some`. No `None` begins with them.
+    #[doc(hidden)]
+    fn write_somes(&self, _bytes: &mut Vec<u8>) {}
+
     #[doc(hidden)]
     fn cell(&self) -> Cell<'_> {
         Cell::BySerde
@@ -142,6 +146,13 @@ impl<T: ViewKey> ViewKey for Option<T> {
         self.iter().for_each(|it| it.write_key(bytes));
     }
 
+    fn write_somes(&self, bytes: &mut Vec<u8>) {
+        if let Some(inner) = self {
+            bytes.push(1);
+            inner.write_somes(bytes);
+        }
+    }
+
     fn cell(&self) -> Cell<'_> {
         self.as_ref().map_or(Cell::Null, T::cell)
     }
@@ -152,14 +163,22 @@ impl<T: ViewKey> ViewKey for Reverse<T> {
     const COLUMN: ColumnType = T::COLUMN;
 
     fn write_key(&self, bytes: &mut Vec<u8>) {
-        let start = bytes.len();
-        self.0.write_key(bytes);
-        bytes[start..].iter_mut().for_each(|byte| *byte = !*byte);
+        write_inverted(bytes, |bytes| self.0.write_key(bytes));
+    }
+
+    fn write_somes(&self, bytes: &mut Vec<u8>) {
+        write_inverted(bytes, |bytes| self.0.write_somes(bytes));
     }
 
     fn cell(&self) -> Cell<'_> {
         self.0.cell()
     }
+}
+
+fn write_inverted(bytes: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
+    let start = bytes.len();
+    write(bytes);
+    bytes[start..].iter_mut().for_each(|byte| *byte = !*byte);
 }
 
 impl<T: ViewKey> ViewKey for Vec<T> {
@@ -180,6 +199,10 @@ impl<T: ViewKey, const N: usize> ViewKey for [T; N] {
     fn write_key(&self, bytes: &mut Vec<u8>) {
         self.iter().for_each(|item| item.write_key(bytes));
     }
+
+    fn write_somes(&self, bytes: &mut Vec<u8>) {
+        self.iter().take(1).for_each(|first| first.write_somes(bytes));
+    }
 }
 
 macro_rules! tuples {
@@ -190,6 +213,10 @@ macro_rules! tuples {
 
             fn write_key(&self, bytes: &mut Vec<u8>) {
                 $(self.$at.write_key(bytes);)*
+            }
+
+            fn write_somes(&self, bytes: &mut Vec<u8>) {
+                self.0.write_somes(bytes);
             }
         }
     )*};

@@ -146,20 +146,37 @@ impl<V: View, Keys> Query<V, Keys> {
     }
 
     /// Selects the rows whose next key field is in this range.
+    ///
+    /// As in SQL, a bound that is `Some` leaves out `None`, unless the other bound names it:
+    ///
+    /// | range | rows |
+    /// |---|---|
+    /// | `..Some(now)` | those before `now` |
+    /// | `None..Some(now)` | those with `None`, and those before `now` |
+    /// | `..` | all |
+    ///
+    /// That also holds inside `Reverse`, and for the first field of a tuple or a struct. An `Option` in a later
+    /// field, in an enum, in a `Vec` or in a hand-written [`ViewKey`] compares as in Rust, where `None` is least.
     pub fn range(self, range: impl KeyRange<Keys::Key>) -> Query<V, ()>
     where
         Keys: NextKey,
     {
         let at = |key: &Keys::Key| self.followed_by(|bytes| key.write_key(bytes));
+        let comparable_with = |bound: Bound<&Keys::Key>| match bound {
+            Bound::Included(key) | Bound::Excluded(key) => {
+                self.followed_by(|bytes| key.write_somes(bytes))
+            }
+            Bound::Unbounded => self.selection.positions.clone(),
+        };
         let start = match range.start_bound() {
             Bound::Included(key) => at(key).start,
             Bound::Excluded(key) => at(key).end,
-            Bound::Unbounded => self.selection.positions.start.clone(),
+            Bound::Unbounded => comparable_with(range.end_bound()).start,
         };
         let end = match range.end_bound() {
             Bound::Included(key) => at(key).end,
             Bound::Excluded(key) => at(key).start,
-            Bound::Unbounded => self.selection.positions.end.clone(),
+            Bound::Unbounded => comparable_with(range.start_bound()).end,
         };
         self.within(start..end)
     }
