@@ -11,7 +11,7 @@
 //! The parts:
 //!
 //! - `format`: the format's marker bytes, limits and errors.
-//! - `write`: encodes messages and answers. `read`: decodes all values.
+//! - `write`: encodes messages and answers. `read`: decodes all values. `convert`: decodes a value as another type.
 //! - `kept`: encodes the values that nests store.
 //! - `versions`: the versions of stored values.
 //! - `digest`: tells whether two encoded messages are the same. `merge`: copies fields between them.
@@ -20,6 +20,7 @@
 //! - `weight`: estimates the memory of a value. `floats`: finds a NaN in it. `walk`: visits its parts.
 
 pub(crate) mod as_json;
+mod convert;
 mod digest;
 mod floats;
 mod format;
@@ -35,12 +36,13 @@ mod walk;
 mod weight;
 mod write;
 
+pub(crate) use crate::codec::convert::convert;
 pub(crate) use crate::codec::digest::defaults::MessageType;
 pub(crate) use crate::codec::digest::earlier::{digest_without, had_digest};
 pub(crate) use crate::codec::digest::{digest, field_digests};
 pub(crate) use crate::codec::floats::find_non_finite;
 pub(crate) use crate::codec::format::{Format, is_own_error, is_readable};
-pub(crate) use crate::codec::kept::{Kept, encode_args, keep};
+pub(crate) use crate::codec::kept::{Kept, encode_and_read_back, encode_args, keep};
 pub(crate) use crate::codec::likeness::{Difference, StateDigest};
 pub(crate) use crate::codec::loss::{Doubted, Loss, Rename, decode_embedded};
 pub(crate) use crate::codec::merge::with_fields_of;

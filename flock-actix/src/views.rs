@@ -83,6 +83,7 @@
 /// | `"name", of = Species` | begins a table; a further attribute without a name continues it |
 /// | `map`, `map = "name"`, `log = "name"` | one row for each entry or item |
 /// | `id = column`, `key = column`, `position = column` | renames that column |
+/// | `id(as = u32)`, `key(decimal)` | chooses [that column's type](macro@ViewRow#choosing-a-column), as for a field |
 /// | `row = Name` | names the row type, which is otherwise `OrderStateRow` for `OrderState` |
 /// | `order_by(column, …)` | sorts the table's own rows, instead of the id and the key or position |
 /// | `list(Name = (column, …))` | a further row type with another order |
@@ -93,10 +94,10 @@
 /// | on a field | meaning |
 /// |---|---|
 /// | `#[table(skip)]`, `#[serde(skip)]` | no column |
-/// | `#[table(text)]`, `#[table(json)]` | chooses the [column's type](macro@ViewRow); `#[serde(flatten)]` needs one of them |
+/// | `#[table(text)]`, `#[table(json)]`, `#[table(decimal)]`, `#[table(as = Type)]` | chooses the [column's type](macro@ViewRow#choosing-a-column); `#[serde(flatten)]` needs `text` or `json` |
 /// | `#[table(name = column)]` | renames the column and the row's field |
 /// | `#[serde(rename)]`, and the struct's `rename_all` | applies to a serialized row, and not to SQL |
-/// | `#[serde(with)]` | applies to a serialized row, and to a column of text or JSON |
+/// | `#[serde(with)]` | a serialized row, and a column that is text, JSON or chosen, have what it writes; other columns and the order have what it reads back, such as a rounded time |
 ///
 /// A row type is as visible as the struct, and has a public field for each column. It has serde's traits,
 /// and also `Clone`, `Debug` and `PartialEq` if its fields do.
@@ -115,8 +116,7 @@ pub use flock_actix_macros::Table;
 pub use flock_actix_macros::ViewKey;
 /// Derives [`ViewRow`](trait@ViewRow) for a struct with named fields. Those with `#[key]` sort the rows.
 ///
-/// A field's type decides on its column in SQL. `#[view_row(text)]` makes the column text instead, as an enum
-/// needs, and `#[view_row(json)]` makes it JSON.
+/// A field's type decides on its column in SQL, unless you [choose](#choosing-a-column) another.
 ///
 /// | field | PostgreSQL | SQLite |
 /// |---|---|---|
@@ -129,14 +129,13 @@ pub use flock_actix_macros::ViewKey;
 /// | instants | `timestamptz`, in microseconds | `2026-03-01 09:30:00.000`, in UTC |
 /// | dates | `date` | `2026-03-01` |
 /// | `Option` or `Reverse` of these; a struct with one unnamed field that derives `ViewKey` | the inner type, or `NULL` | the same |
-/// | any with `#[view_row(text)]` | `text`: what serde writes, and its JSON if that is no text. `None` is `NULL`. | the same |
-/// | any other, and any with `#[view_row(json)]` | `jsonb` | what `json_extract` gives |
+/// | any other | `jsonb` | what `json_extract` gives |
 ///
 /// In SQLite, compare an instant with a text: `placed < datetime('now', '-1 hour')`. Integers are exact.
-/// Inside JSON, one that fits neither `i64` nor `u64` is a text of its digits.
+/// Compare a `u64` with a number, not with a text. Inside JSON, an integer that fits neither `i64` nor `u64` is a
+/// text of its digits.
 ///
-/// A nest warns of each enum without fields that is JSON. `text` changes the column's type, so the view is
-/// filled anew. `json` keeps the rows, and ends the warning.
+/// If serde rounds an instant, a date or a `Duration`, the key and the column have the rounded value.
 ///
 /// In SQL, a NUL in a text is U+FFFD, a time is kept within the years 1 to 9999, and a NaN inside JSON is
 /// `null`. Queries in Rust return all values as they were.
@@ -145,6 +144,28 @@ pub use flock_actix_macros::ViewKey;
 /// `jiff` 1, `chrono` 0.4, `time` 0.3 and `uuid` 1. Otherwise the field is JSON, and the nest logs a
 /// warning at its start. That includes all times of `jiff` 0.2, and times without a zone, such as
 /// `NaiveDateTime`. For a `timestamptz`, put `SystemTime::from(timestamp)` into the row.
+///
+/// # Choosing a column
+///
+/// | in `#[view_row(…)]` | for | column |
+/// |---|---|---|
+/// | `text` | an enum, `Box<str>`, a newtype of `String` | text: what serde writes, and its JSON if that is no text |
+/// | `decimal` | a number that serde writes as text, as `rust_decimal` and `bigdecimal` do | `numeric` in PostgreSQL. SQLite has a real, which is exact to 15 digits. |
+/// | `as = Type` | a newtype or another wrapper of `Type`, such as `NonZeroU32` of `u32` | that of `Type`, which must be able to read what serde writes for the field |
+/// | `json` | any | JSON |
+///
+/// `None` is `NULL` in each. A value that doesn't fit its column undoes the turn. A decimal can have 1,000
+/// digits, and an exponent up to ±1,000.
+///
+/// At its start, a nest warns of each field without a choice that SQL would misread:
+///
+/// | field | remedy | to keep the column and its rows |
+/// |---|---|---|
+/// | JSON, although it is one number, text, time, `bool` or variant without fields | the choice above | `json` |
+/// | an enum that derives `ViewKey`, whose column ignores serde's `rename` and `rename_all` | `text` | `as =` the field's own type |
+/// | a table's id or key that is text, although it is a number | `id(…)` or `key(…)` with the choice above | `id(text)` or `key(text)` |
+///
+/// A remedy changes the column, so the view is filled anew. For a table's optional column, also raise `version`.
 pub use flock_actix_macros::ViewRow;
 /// Makes a function a view, and implements [`View`] for the rows that it returns.
 ///
@@ -198,7 +219,7 @@ pub use flock_actix_macros::ViewRow;
 ///
 /// A nest builds indexes in the background, without filling the view anew. If it can't, its health has the
 /// cause and the statement, and it tries again after 5 s to 10 minutes. Each index makes commits slower. A
-/// text must be the only column of its index, and floats and JSON can't have one.
+/// text must be the only column of its index, and floats, decimals and JSON can't have one.
 ///
 /// | | PostgreSQL | SQLite |
 /// |---|---|---|

@@ -1,8 +1,9 @@
 //! The macros for views.
 //!
 //! - `function`: `#[view]`, with `index` for that option. `row`: `#[derive(ViewRow)]`. `key`: `#[derive(ViewKey)]`.
-//! - `table`: `#[derive(Table)]`. `optional`: the fields that a stored row may lack.
+//! - `table`: `#[derive(Table)]`. `optional`: the fields that a stored row may lack. `choice`: a column's type.
 
+mod choice;
 pub(crate) mod function;
 mod index;
 pub(crate) mod key;

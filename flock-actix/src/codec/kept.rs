@@ -6,6 +6,8 @@
 
 use bytes::Bytes;
 use flock_proto::wire::{MAX_DEPTH, MAX_VALUES};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use crate::codec::format::{Format, NIL};
 use crate::codec::read::slot::filled;
@@ -82,8 +84,22 @@ pub(crate) fn encode_args(
     latest: Format,
     args: &dyn Value,
 ) -> Result<Bytes, String> {
-    match keep(latest, args) {
+    flawless(species, keep(latest, args))
+}
+
+/// Like [`encode_args`], and also returns the value that the bytes decode to.
+pub(crate) fn encode_and_read_back<T: Serialize + DeserializeOwned>(
+    what: &str,
+    value: &T,
+) -> Result<(Bytes, T), String> {
+    let mut copy = None::<T>;
+    let bytes = flawless(what, keep_with(Format::Extended, value, &mut copy))?;
+    Ok((bytes, filled(copy)))
+}
+
+fn flawless(what: &str, kept: Result<Kept, String>) -> Result<Bytes, String> {
+    match kept {
         Ok(Kept { bytes, flaw: None }) => Ok(bytes),
-        Ok(Kept { flaw: Some(why), .. }) | Err(why) => Err(format!("{species}: {why}")),
+        Ok(Kept { flaw: Some(why), .. }) | Err(why) => Err(format!("{what}: {why}")),
     }
 }

@@ -1,8 +1,10 @@
 //! `#[derive(Table)]`.
 
+mod columns;
 mod fields;
 mod ranges;
 mod releases;
+mod rounding;
 mod rows;
 mod sources;
 

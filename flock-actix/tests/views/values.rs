@@ -10,7 +10,7 @@ use crate::log::Log;
 use crate::shop::*;
 use crate::site::{Site, filled};
 
-static WARNINGS: LazyLock<Log> =
+pub(crate) static WARNINGS: LazyLock<Log> =
     LazyLock::new(|| Log::of(|line| *line.level() <= tracing::Level::WARN).installed());
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -97,7 +97,7 @@ async fn a_time_that_gets_no_column_stays_json_with_a_warning(site: &Site) {
     let lines: Vec<_> =
         log.lines_of_this_thread().into_iter().filter(|it| it.contains("is JSON in SQL")).collect();
     let fields: Vec<_> = lines.iter().filter_map(|it| it.split('`').nth(1)).collect();
-    assert_eq!(fields, ["old", "maybe", "naive"]);
+    assert_eq!(fields, ["old", "maybe", "naive", "wrapped"]);
     assert!(lines[0].contains("the view times") && lines[0].contains("of jiff 1 (not 0.2)"));
     place(&nest, 1, "ada", 0).await;
     site.until_sql(

@@ -3,31 +3,33 @@
 use proc_macro2::TokenStream;
 use quote::{quote, quote_spanned};
 use syn::ext::IdentExt;
-use syn::{Data, DataStruct, DeriveInput, Field, Fields, Ident, Result};
+use syn::{Data, DataStruct, DeriveInput, Field, Fields, Result};
 
 use crate::mistakes::refuse;
 use crate::syntax::{at, named};
+use crate::views::choice::Choice;
+use crate::views::table::serde_options::SerdeOptions;
 use crate::views::{optional, spelled};
 
 pub(super) const MAX_FIELDS: usize = 64;
-
-/// The type of a field's column, as `#[view_row(…)]` chooses it.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Choice {
-    ByType,
-    Text,
-    Json,
-}
 
 /// How a row treats one field. A table changes this for some of its columns.
 pub(super) struct Access {
     /// The field's `Field`, before its [`Choice`].
     pub(super) column: TokenStream,
+    /// The `Field` that gives the shape of a key.
+    pub(super) key_column: TokenStream,
     /// The function that writes the field as a key.
     pub(super) write_key: TokenStream,
+    /// The row that gives the key and the column their value: `self`, or `_stored`.
+    pub(super) source: TokenStream,
     /// What serde writes into the column, unless that is the field itself.
     pub(super) written: Option<TokenStream>,
-    pub(super) warns_of_json: bool,
+    /// Goes with `written`: the `read` of a `FieldType`, unless the field's own type reads it.
+    pub(super) read: Option<TokenStream>,
+    /// The `option` of a `FieldType`.
+    pub(super) option: Option<&'static str>,
+    pub(super) warns: bool,
 }
 
 pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
@@ -64,33 +66,25 @@ pub(super) fn implement(
     let private = quote!(::flock_actix::__private::views);
     let keys = || fields.iter().filter(|it| !named(&it.attrs, "key").is_empty());
     let key_list = keys().rev().fold(quote!(()), |rest, Field { ty, .. }| quote!((#ty, #rest)));
-    let of = |field: &Field| access(field).column;
-    let (key_names, key_fields) = (keys().map(name).collect::<Vec<_>>().join(" "), keys().map(of));
+    let key_names = keys().map(name).collect::<Vec<_>>().join(" ");
+    let key_fields = keys().map(|field| access(field).key_column);
     let bytes = quote!(_bytes);
-    let writes = keys().map(|field @ Field { ident, ty, .. }| {
-        let write_key = access(field).write_key;
-        quote_spanned!(at(ty)=> #write_key(&row.#ident, #bytes);)
-    });
     let row = quote_spanned!(at(&ident)=> row);
+    let writes = keys().map(|field @ Field { ident, ty, .. }| {
+        let Access { write_key, source, .. } = access(field);
+        let write = quote_spanned!(at(ty)=> #write_key(&row.#ident, #bytes););
+        quote!(let #row = #source; #write)
+    });
     let names = fields.iter().map(name);
     if let Some(misplaced) = named(&attrs, "view_row").first() {
         return refuse(misplaced, "put this on a field");
     }
-    let choices = fields.iter().map(Choice::of).collect::<Result<Vec<_>>>()?;
-    let chosen = || fields.iter().zip(&choices);
-    let all: Vec<_> = chosen().map(|(field, choice)| choice.apply(of(field))).collect();
-    let cells = fields.iter().zip(&all).map(|(field, column)| access(field).cell(field, column));
-    let unchosen = chosen().filter(|(_, it)| **it == Choice::ByType);
-    let unchosen = unchosen.filter(|(field, _)| access(field).warns_of_json).map(|(field, _)| {
-        let name = name(field);
-        let ty = &field.ty;
-        quote!(#private::FieldType {
-            name: #name,
-            kind: <#private::FieldOf<#ty>>::FIELD.kind,
-            type_name: ::core::any::type_name::<#ty>(),
-            is_plain_enum: <#private::FieldOf<#ty>>::IS_PLAIN_ENUM,
-        })
-    });
+    let choices = fields.iter().map(Choice::of_field).collect::<Result<Vec<_>>>()?;
+    let chosen = || fields.iter().zip(choices.iter().map(Option::as_ref));
+    let all: Vec<_> = chosen().map(|(field, choice)| access(field).chosen_column(choice)).collect();
+    let cells = chosen().map(|(field, choice)| access(field).cell(field, choice));
+    let unchosen = chosen().filter(|(_, choice)| choice.is_none());
+    let unchosen = unchosen.filter_map(|(field, _)| access(field).field_type(field));
     let code = fields.iter().map(|Field { attrs, ident, ty, .. }| {
         let serde = named(attrs, "serde");
         quote!(#(#serde)* #ident: #ty)
@@ -110,12 +104,11 @@ pub(super) fn implement(
                 const SHAPE: u64 = #private::shape(#code, &[Self::KEY_SHAPE, #(#all.shape, #all.kind as u64),*]);
                 #optional
 
-                fn write_key(&self, #bytes: &mut ::std::vec::Vec<u8>) {
-                    let #row = self;
+                fn write_key(&self, _stored: &Self, #bytes: &mut ::std::vec::Vec<u8>) {
                     #(#writes)*
                 }
 
-                fn cells(&self) -> ::std::vec::Vec<#private::Json> {
+                fn cells(&self, _stored: &Self) -> ::std::vec::Vec<#private::Json> {
                     ::std::vec![#(#cells),*]
                 }
 
@@ -128,41 +121,69 @@ pub(super) fn implement(
 }
 
 impl Access {
-    pub(super) fn of(Field { ty, .. }: &Field) -> Self {
+    pub(super) fn of(Field { attrs, ty, .. }: &Field) -> Self {
         let view_key = quote!(::flock_actix::views::ViewKey);
+        let column = quote!(<::flock_actix::__private::views::FieldOf<#ty>>::FIELD);
+        // serde may round a time. Any other field may be skipped or masked, and still sort the rows.
+        let source = if SerdeOptions::read(attrs).is_stored() {
+            quote!(if #column.is_time { _stored } else { self })
+        } else {
+            quote!(self)
+        };
         Self {
-            column: quote!(<::flock_actix::__private::views::FieldOf<#ty>>::FIELD),
+            key_column: column.clone(),
+            column,
             write_key: quote_spanned!(at(ty)=> <#ty as #view_key>::write_key),
+            source,
             written: None,
-            warns_of_json: true,
+            read: None,
+            option: None,
+            warns: true,
         }
     }
 
-    fn cell(&self, Field { ident, .. }: &Field, column: &TokenStream) -> TokenStream {
-        match &self.written {
-            Some(written) => quote!(#column.json_as(&self.#ident, &#written)),
-            None => quote!(#column.json(&self.#ident)),
+    fn chosen_column(&self, choice: Option<&Choice>) -> TokenStream {
+        let Some(choice) = choice else { return self.column.clone() };
+        let mut column = choice.apply(&self.column);
+        if matches!(choice, Choice::As(_)) && self.written.is_some() {
+            column.extend(quote!(.with_other_values()));
         }
-    }
-}
-
-impl Choice {
-    fn of(field: &Field) -> Result<Self> {
-        let attributes = named(&field.attrs, "view_row");
-        let Some(last) = attributes.last() else { return Ok(Self::ByType) };
-        match last.parse_args::<Ident>() {
-            Ok(word) if attributes.len() == 1 && word == "text" => Ok(Self::Text),
-            Ok(word) if attributes.len() == 1 && word == "json" => Ok(Self::Json),
-            _ => refuse(last, "write either `#[view_row(text)]` or `#[view_row(json)]`"),
-        }
+        column
     }
 
-    fn apply(self, field: TokenStream) -> TokenStream {
-        match self {
-            Self::ByType => field,
-            Self::Text => quote!(#field.as_text()),
-            Self::Json => quote!(#field.as_json()),
+    fn cell(&self, Field { ident, .. }: &Field, choice: Option<&Choice>) -> TokenStream {
+        let column = self.chosen_column(choice);
+        let source = &self.source;
+        let written = self.written.clone().unwrap_or_else(|| quote!(self.#ident));
+        if matches!(choice, Some(Choice::As(_))) {
+            quote!(#column.json_from(&#written))
+        } else {
+            quote!(#column.json({ let _row: &Self = #source; &_row.#ident }, &#written))
         }
+    }
+
+    /// The `FieldType` of a field without a [`Choice`].
+    fn field_type(self, field @ Field { ty, .. }: &Field) -> Option<TokenStream> {
+        let private = quote!(::flock_actix::__private::views);
+        let of_type = quote!(<#private::FieldOf<#ty>>);
+        let name = name(field);
+        let option = self.option.map_or(quote!(None), |option| quote!(Some(#option)));
+        let read = self.read.unwrap_or_else(|| quote!(#of_type::READ));
+        let renamed_variant = if self.written.is_some() {
+            quote!(|| ::core::option::Option::None)
+        } else {
+            quote!(#of_type::RENAMED_VARIANT)
+        };
+        self.warns.then(|| {
+            quote!(#private::FieldType {
+                name: #name,
+                option: ::core::option::Option::#option,
+                kind: #of_type::FIELD.kind,
+                type_name: ::core::any::type_name::<#ty>(),
+                read: #read,
+                renamed_variant: #renamed_variant,
+            })
+        })
     }
 }
 

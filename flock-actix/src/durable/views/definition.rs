@@ -17,7 +17,7 @@ use crate::delivery::field_rules::{Decoder, FieldRules};
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::logs::stored::position_of;
 use crate::durable::views::continuation::{self, Continuation, Continues};
-use crate::durable::views::field::FieldType;
+use crate::durable::views::field::warnings::FieldType;
 use crate::durable::views::kept::{Backfill, Function, KeptView, Source};
 use crate::durable::views::key::shape;
 use crate::durable::views::row::{Rows, ViewRow};
@@ -255,7 +255,7 @@ impl Definition {
 
     pub(crate) fn at(self, home: Home<'_>) -> Result<OwnView, String> {
         let Self { name, species, columns, indexes, decoders, is_table, .. } = self;
-        (self.field_types)().iter().for_each(|it| it.warn_if_json(name));
+        (self.field_types)().iter().for_each(|field| field.warn(name));
         if is_table && !home.backfills {
             tracing::warn!(
                 "a new column will make the queries of the table {name} fail during its deploy. Implement \

@@ -1,20 +1,27 @@
 //! Finds the column for the type of a row's field, and writes its value as JSON.
 //!
-//! - `numbers`: the numbers that JSON would change or refuse.
-//! - `times`: the types that become JSON although they seem to have a column. `enums`: the same for enums.
+//! - `numbers`: the numbers that JSON would change or refuse. `decimals`: the values of a decimal column.
+//! - `warnings`: the columns that SQL would misread. It learns of a field's type from `probe`, from `times`
+//!   for the times of other crates, and from `enums` for renamed variants.
 
+mod decimals;
 mod enums;
 mod numbers;
+mod probe;
 mod times;
+pub(crate) mod warnings;
 
 use std::marker::PhantomData;
 
 use serde::Serialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, Error as _};
 use serde_json::Value;
 
+use crate::codec;
 use crate::durable::views::cell::Cell;
+use crate::durable::views::field::enums::RenamedVariant;
 use crate::durable::views::field::numbers::{Exact, widened};
+use crate::durable::views::field::probe::Probe;
 use crate::durable::views::key::{ViewKey, shape};
 use crate::store::views::ColumnType;
 
@@ -25,6 +32,8 @@ pub struct Field<T> {
     pub kind: ColumnType,
     /// Changes if the field's type does, as far as Flock knows the type.
     pub shape: u64,
+    /// Whether the field is an instant, a date or a duration.
+    pub is_time: bool,
     cell: fn(&T) -> Cell<'_>,
 }
 
@@ -32,19 +41,46 @@ pub struct Field<T> {
 pub type Json = serde_json::Result<Value>;
 
 impl<T> Field<T> {
+    const fn by_serde(kind: ColumnType, shape: u64) -> Self {
+        Self { kind, shape, is_time: false, cell: |_| Cell::BySerde }
+    }
+
     /// For `#[view_row(text)]`. The text is serde's, so the rows may change even if the column was text.
     #[must_use]
     pub const fn as_text(&self) -> Self {
-        Self { kind: ColumnType::Text, shape: shape("text", &[self.shape]), ..self.as_json() }
+        Self::by_serde(ColumnType::Text, shape("text", &[self.shape]))
     }
 
     /// For `#[view_row(json)]`. A field that is JSON anyway keeps its shape, and its view keeps its rows.
     #[must_use]
     pub const fn as_json(&self) -> Self {
-        Self { kind: ColumnType::Json, shape: self.shape, cell: |_| Cell::BySerde }
+        Self::by_serde(ColumnType::Json, self.shape)
     }
 
-    /// For a table's id or key, which can have no attribute. Text compares better than JSON.
+    /// For `#[view_row(decimal)]`.
+    #[must_use]
+    pub const fn as_decimal(&self) -> Self {
+        Self::by_serde(ColumnType::Decimal, self.shape)
+    }
+
+    /// For `#[view_row(as = T)]`. A field of the type `T` keeps its shape, and its view keeps its rows.
+    #[must_use]
+    #[track_caller]
+    pub const fn chosen(self) -> Self {
+        assert!(
+            !matches!(self.kind, ColumnType::Json),
+            "this type has no column of its own; after `as`, name one that has, such as `i64`"
+        );
+        self
+    }
+
+    /// Follows [`Self::chosen`] if the field has `#[serde(with)]`, which may write another value.
+    #[must_use]
+    pub const fn with_other_values(self) -> Self {
+        Self { shape: shape("written", &[self.shape]), ..self }
+    }
+
+    /// For a table's id or key, unless the table chooses its column. Text compares better than JSON.
     #[must_use]
     pub const fn of_identity(self) -> Self {
         if matches!(self.kind, ColumnType::Json) { self.as_text() } else { self }
@@ -56,8 +92,8 @@ impl<T> Field<T> {
         if matches!(self.kind, ColumnType::Text) { self.as_text() } else { self }
     }
 
-    /// Like [`Self::json`], if serde writes the field as `written`.
-    pub fn json_as(&self, field: &T, written: &impl Serialize) -> Json {
+    /// Returns the value for the row's JSON, if serde writes the field as `written`.
+    pub fn json(&self, field: &T, written: &impl Serialize) -> Json {
         Ok(without_nul(match (self.cell)(field) {
             Cell::Null => Value::Null,
             Cell::Bool(it) => it.into(),
@@ -68,6 +104,7 @@ impl<T> Field<T> {
             Cell::Float(it) => it.into(),
             Cell::Text(it) => it.into(),
             Cell::BySerde => match serde_json::to_value(Exact(written))? {
+                written if self.kind == ColumnType::Decimal => decimals::digits(written)?,
                 it @ (Value::Null | Value::String(_)) => it,
                 it if self.kind == ColumnType::Text => it.to_string().into(),
                 it => it,
@@ -76,47 +113,13 @@ impl<T> Field<T> {
     }
 }
 
-impl<T: Serialize> Field<T> {
-    /// Returns the value for the row's JSON.
-    pub fn json(&self, field: &T) -> Json {
-        self.json_as(field, field)
-    }
-}
-
-/// A field whose type alone has decided on its column.
-#[derive(Debug)]
-pub struct FieldType {
-    /// The field's name.
-    pub name: &'static str,
-    /// The type of the column.
-    pub kind: ColumnType,
-    /// The name of the field's type.
-    pub type_name: &'static str,
-    /// Returns whether that is an enum without fields.
-    pub is_plain_enum: fn() -> bool,
-}
-
-impl FieldType {
-    /// Warns if the column is JSON, although its author probably expects another.
-    pub(super) fn warn_if_json(&self, view: &str) {
-        let Self { name, type_name, .. } = self;
-        if self.kind != ColumnType::Json {
-            return;
-        }
-        let advice = match (self.is_plain_enum)() {
-            true => Some(
-                "For a column of text, put `#[table(text)]` or `#[view_row(text)]` on the field"
-                    .into(),
-            ),
-            false => times::advice(type_name),
-        };
-        if let Some(advice) = advice {
-            tracing::warn!(
-                "the field `{name}` of the view {view} is JSON in SQL, because Flock has no column \
-                 for this `{type_name}`. {advice}. To keep the JSON without this warning, put \
-                 `#[table(json)]` or `#[view_row(json)]` on the field"
-            );
-        }
+impl<T: Serialize + DeserializeOwned> Field<T> {
+    /// For `#[view_row(as = T)]`. Returns the value for the row's JSON, if serde writes the field as `written`.
+    pub fn json_from(&self, written: &impl Serialize) -> Json {
+        let read = codec::convert::<Option<Option<T>>>(written).map_err(|why| {
+            serde_json::Error::custom(format!("name a type after `as` that can hold it: {why}"))
+        })?;
+        read.flatten().map_or(Ok(Value::Null), |value| self.json(&value, &value))
     }
 }
 
@@ -141,29 +144,43 @@ pub struct FieldOf<T>(PhantomData<T>);
 /// The [`Field`] of a type that Flock doesn't know.
 pub trait AsJson<T> {
     /// A column of JSON.
-    const FIELD: Field<T> = Field { kind: ColumnType::Json, shape: 0, cell: |_| Cell::BySerde };
+    const FIELD: Field<T> = Field::by_serde(ColumnType::Json, 0);
 
     /// Only `Deserialize` could tell.
-    const IS_PLAIN_ENUM: fn() -> bool = || false;
+    const READ: fn(Probe<'_>) -> Option<()> = |_| None;
+
+    /// Only a key has the names of its variants in its column.
+    const RENAMED_VARIANT: fn() -> Option<RenamedVariant> = || None;
 }
 
 impl<T> AsJson<T> for FieldOf<T> {}
 
 impl<T: DeserializeOwned> FieldOf<T> {
-    /// See [`FieldType::is_plain_enum`].
-    pub const IS_PLAIN_ENUM: fn() -> bool = enums::is_plain::<T>;
+    /// See [`warnings::FieldType::read`].
+    pub const READ: fn(Probe<'_>) -> Option<()> = |probe| T::deserialize(probe).ok().map(drop);
+}
+
+impl<T: ViewKey + Serialize + DeserializeOwned> FieldOf<T> {
+    /// See [`warnings::FieldType::renamed_variant`].
+    pub const RENAMED_VARIANT: fn() -> Option<RenamedVariant> = enums::renamed_variant::<T>;
 }
 
 impl<T: ViewKey> FieldOf<T> {
     /// The key's own column.
-    pub const FIELD: Field<T> = Field { kind: T::COLUMN, shape: T::SHAPE, cell: T::cell };
+    pub const FIELD: Field<T> = Field {
+        kind: T::COLUMN,
+        shape: T::SHAPE,
+        // The only key that is a float in SQL is a `Duration`.
+        is_time: matches!(T::COLUMN, ColumnType::Time | ColumnType::Date | ColumnType::Float),
+        cell: T::cell,
+    };
 }
 
 macro_rules! floats {
     ($($type:ty = $cell:expr;)*) => {$(
         impl FieldOf<$type> {
             /// A column of floats.
-            pub const FIELD: Field<$type> = Field { kind: ColumnType::Float, shape: 0, cell: $cell };
+            pub const FIELD: Field<$type> = Field { kind: ColumnType::Float, shape: 0, is_time: false, cell: $cell };
         }
     )*};
 }

@@ -8,7 +8,8 @@ use smallvec::SmallVec;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
 
 use crate::codec::{self, Format};
-use crate::durable::views::field::{FieldType, Json};
+use crate::durable::views::field::Json;
+use crate::durable::views::field::warnings::FieldType;
 use crate::durable::views::kept::{Digest, Input};
 use crate::error::amounts::check_size;
 use crate::store::views::{Column, StoredRow};
@@ -57,12 +58,13 @@ pub trait ViewRow: Serialize + DeserializeOwned + 'static {
     #[doc(hidden)]
     const DENIES_UNKNOWN_FIELDS: bool = false;
 
+    /// `stored` is this row as a query returns it. It differs if serde rounds a field.
     #[doc(hidden)]
-    fn write_key(&self, bytes: &mut Vec<u8>);
+    fn write_key(&self, stored: &Self, bytes: &mut Vec<u8>);
 
     /// One value for each column.
     #[doc(hidden)]
-    fn cells(&self) -> Vec<Json>;
+    fn cells(&self, stored: &Self) -> Vec<Json>;
 
     /// The fields without `#[view_row(…)]`.
     #[doc(hidden)]
@@ -87,7 +89,7 @@ impl<R: ViewRow> Rows<R> {
         self.0.iter().try_fold(0, |sum: Digest, row| {
             let encoded = codec::encode_for("a row", Format::Extended, row);
             let mut encoded = encoded.map_err(|it| it.text().to_owned())?;
-            row.write_key(&mut encoded.0);
+            row.write_key(row, &mut encoded.0);
             Ok(sum.wrapping_add(xxh3_128_with_seed(&encoded.0, 0)))
         })
     }
@@ -106,13 +108,13 @@ impl<R: ViewRow> Rows<R> {
             return Err(format!("it has more than {most} rows for {source}"));
         }
         let encode = |row: &R| {
+            let (value, stored) = codec::encode_and_read_back("a row", row)?;
             let mut position = Vec::with_capacity(48);
             position.push(FIRST_BYTE);
-            row.write_key(&mut position);
+            row.write_key(&stored, &mut position);
             check_size("a key", position.len() - 1, MAX_KEY)?;
-            let value = codec::encode_args("a row", Format::Extended, row)?;
             check_size("a row", value.len(), MAX_ROW).map_err(|why| with_remedy(&why, row))?;
-            Ok((position, value, json(row, keys)?))
+            Ok((position, value, json(row.cells(&stored), keys)?))
         };
         let mut rows = self.0.iter().map(encode).collect::<Result<Vec<_>, String>>()?;
         // The rows may come from a `HashMap`, and must get the same numbers each time.
@@ -129,19 +131,19 @@ impl<R: ViewRow> Rows<R> {
 
 /// Adds the largest field to the error of a row that is too large.
 fn with_remedy<R: ViewRow>(why: &str, row: &R) -> String {
-    let sizes = row.cells().into_iter().map(|cell| cell.map_or(0, |it| it.to_string().len()));
+    let sizes = row.cells(row).into_iter().map(|cell| cell.map_or(0, |it| it.to_string().len()));
     let largest = R::COLUMNS.iter().zip(sizes).max_by_key(|(_, size)| *size);
     let name = largest.map_or("", |(column, _)| column.name);
     format!("{why}; leave out its largest field, `{name}`: in a table, with `#[table(skip)]`")
 }
 
-fn json(row: &impl ViewRow, keys: &[String]) -> Result<String, String> {
+fn json(cells: Vec<Json>, keys: &[String]) -> Result<String, String> {
     let mut json = Vec::with_capacity(128);
-    for (key, cell) in keys.iter().zip(row.cells()) {
+    for (key, cell) in keys.iter().zip(cells) {
         // A key is an identifier with its type, and needs no escapes.
         let _ = write!(json, "{}\"{key}\":", if json.is_empty() { '{' } else { ',' });
         let written = cell.and_then(|cell| serde_json::to_writer(&mut json, &cell));
-        written.map_err(|why| format!("the field {key} can't be written as JSON: {why}"))?;
+        written.map_err(|why| format!("the field {key} doesn't fit its column: {why}"))?;
     }
     json.push(b'}');
     String::from_utf8(json).map_err(|why| why.to_string())

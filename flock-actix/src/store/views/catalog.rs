@@ -73,6 +73,8 @@ pub enum ColumnType {
     Date,
     /// Any value.
     Json,
+    /// A string with a decimal number, such as `-12.50` or `1E+30`.
+    Decimal,
 }
 
 impl Column {
@@ -89,6 +91,7 @@ impl Column {
             ColumnType::Time => "time",
             ColumnType::Date => "date",
             ColumnType::Json => "json",
+            ColumnType::Decimal => "dec",
         };
         [self.name, ":", kind].concat()
     }

@@ -13,7 +13,7 @@ use crate::store::views::catalog::{Column, ColumnType};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Index {
-    /// At least one. None is a float or JSON, and a text is the only one.
+    /// At least one. None is a float, a decimal or JSON, and a text is the only one.
     pub columns: &'static [Column],
 }
 
@@ -35,10 +35,12 @@ impl Index {
             match column.kind {
                 ColumnType::Json => panic!(
                     "this field is JSON in SQL, and can't have an index; for an enum, put \
-                     `#[table(text)]` or `#[view_row(text)]` on the field"
+                     `#[table(text)]` or `#[view_row(text)]` on the field, and for a newtype `as = Type`"
                 ),
                 // Versions of SQLite read some floats differently, which would damage the index.
-                ColumnType::Float => panic!("a float can't have an index; use an integer"),
+                ColumnType::Float | ColumnType::Decimal => {
+                    panic!("a float or a decimal can't have an index; use an integer")
+                }
                 // PostgreSQL's B-tree would refuse a long text, and with it the bird's commit.
                 ColumnType::Text if width > 1 => {
                     panic!("a text can't share an index; give it an `index(…)` of its own")
@@ -71,14 +73,16 @@ mod tests {
         let all = [
             Column { name: "status", kind: ColumnType::Text },
             Column { name: "share", kind: ColumnType::Float },
+            Column { name: "price", kind: ColumnType::Decimal },
             Column { name: "notes", kind: ColumnType::Json },
             Column { name: "note", kind: ColumnType::Integer },
         ];
         assert_eq!(Index::column(&all, "status", 1), all[0]);
-        assert_eq!(Index::column(&all, "note", 2), all[3]);
+        assert_eq!(Index::column(&all, "note", 2), all[4]);
         for (name, width, why) in [
             ("status", 2, "of its own"),
             ("share", 1, "use an integer"),
+            ("price", 1, "use an integer"),
             ("notes", 1, "view_row(text)"),
             ("not", 1, "no field"),
         ] {

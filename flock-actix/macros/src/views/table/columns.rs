@@ -7,12 +7,13 @@ use syn::{Field, FieldsNamed, Ident, LitStr, Result};
 
 use crate::mistakes::{refuse, set_once};
 use crate::syntax::{named, without_self};
+use crate::views::choice::Choice;
 use crate::views::row::MAX_FIELDS;
-use crate::views::table::options::{Options, Place, value};
+use crate::views::table::options::{AddedColumn, Options, Place, value};
 use crate::views::table::serde_options::SerdeOptions;
 
 const OPTIONS: &str =
-    "write `#[table(skip)]`, `#[table(text)]`, `#[table(json)]` or `#[table(name = column_name)]`";
+    "write `skip`, `text`, `json`, `decimal`, `as = Type` or `name = column_name` in `#[table(…)]`";
 const FLATTENED: &str = "a table can't see the fields inside this one; add `#[table(json)]` for one \
                          column with all of them, or `#[table(skip)]`";
 
@@ -22,8 +23,7 @@ pub(super) struct Column {
     pub(super) name: Ident,
     pub(super) origin: Origin,
     pub(super) ty: TokenStream,
-    /// `text` or `json`.
-    pub(super) choice: Option<Ident>,
+    pub(super) choice: Option<Choice>,
     pub(super) serde: SerdeOptions,
 }
 
@@ -38,10 +38,10 @@ impl Columns {
     pub(super) fn read(item: &Ident, fields: &FieldsNamed, options: &Options) -> Result<Self> {
         let row = &options.own.row;
         let table = quote!(<#row as ::flock_actix::__private::tables::TableRow>);
-        let mut all = Self(vec![Column::added(&options.id, Origin::Id, quote!(#table::Id))]);
-        all.0.extend(
-            options.key.iter().map(|it| Column::added(it, Origin::Key, quote!(#table::Key))),
-        );
+        let id = Column::added(&options.id, Origin::Id, quote!(#table::Id));
+        let key = options.key.as_ref();
+        let key = key.map(|key| Column::added(key, Origin::Key, quote!(#table::Key)));
+        let mut all = Self(std::iter::once(id).chain(key).collect());
         for field in &fields.named {
             all.0.extend(Column::of_field(item, field)?);
         }
@@ -72,28 +72,33 @@ impl Columns {
 }
 
 impl Column {
-    fn added(name: &Ident, origin: Origin, ty: TokenStream) -> Self {
-        Self { name: name.clone(), origin, ty, choice: None, serde: SerdeOptions::default() }
+    fn added(column: &AddedColumn, origin: Origin, ty: TokenStream) -> Self {
+        let AddedColumn { name, choice } = column.clone();
+        Self { name, origin, ty, choice, serde: SerdeOptions::default() }
     }
 
     /// `None` if the field is left out.
     fn of_field(item: &Ident, field: &Field) -> Result<Option<Self>> {
         let Some(ident) = &field.ident else { return Ok(None) };
         let mut name = None;
+        // `Some(None)` is `skip`.
         let mut choice = None;
         for attribute in named(&field.attrs, "table") {
             attribute.meta.require_list().or_else(|_| refuse(&attribute, OPTIONS))?;
             attribute.parse_nested_meta(|option| {
                 let word = option.path.require_ident()?;
+                if let Some(chosen) = Choice::of_option(&option)? {
+                    return set_once(&mut choice, Some(chosen), word);
+                }
                 match word.to_string().as_str() {
-                    "skip" | "text" | "json" => set_once(&mut choice, word.clone(), word),
+                    "skip" => set_once(&mut choice, None, word),
                     "name" => set_once(&mut name, value(&option, "column_name")?, word),
                     _ => refuse(word, format!("unknown option; {OPTIONS}")),
                 }
             })?;
         }
         let mut serde = SerdeOptions::read(&field.attrs);
-        if choice.as_ref().is_some_and(|it| it == "skip") || !serde.is_stored() {
+        if matches!(choice, Some(None)) || !serde.is_stored() {
             return Ok(None);
         }
         // So a field that is renamed only in Rust leaves the rows as they are.
@@ -102,6 +107,7 @@ impl Column {
         }
         let name = name.unwrap_or_else(|| ident.clone());
         let ty = without_self(&field.ty, item);
+        let choice = choice.flatten();
         Ok(Some(Self { name, origin: Origin::Field(ident.clone()), ty, choice, serde }))
     }
 

@@ -9,6 +9,7 @@ use syn::{DeriveInput, Error, Ident, LitInt, LitStr, Result, Token, Type};
 
 use crate::mistakes::{refuse, set_once};
 use crate::syntax::named;
+use crate::views::choice::Choice;
 use crate::views::function::{MAX_NAME_BYTES, check_name, continuation};
 use crate::views::index::Indexes;
 
@@ -22,14 +23,20 @@ pub(super) struct Options {
     pub(super) place: Place,
     /// The type of the bird's field, if the user has given it.
     pub(super) stored: Option<Type>,
-    /// The name of the id's column.
-    pub(super) id: Ident,
-    /// That of an entry's key or an item's position.
-    pub(super) key: Option<Ident>,
+    pub(super) id: AddedColumn,
+    /// An entry's key or an item's position.
+    pub(super) key: Option<AddedColumn>,
     pub(super) only: Option<Vec<Ident>>,
     pub(super) version: u64,
     pub(super) own: View,
     lists: Vec<View>,
+}
+
+/// A column that isn't a field of the struct.
+#[derive(Clone)]
+pub(super) struct AddedColumn {
+    pub(super) name: Ident,
+    pub(super) choice: Option<Choice>,
 }
 
 /// Where the bird keeps the struct.
@@ -59,7 +66,9 @@ struct Given {
     place: Option<Place>,
     stored: Option<Type>,
     id: Option<Ident>,
+    id_choice: Option<Choice>,
     key: Option<Ident>,
+    key_choice: Option<Choice>,
     position: Option<Ident>,
     only: Option<Vec<Ident>>,
     version: Option<u64>,
@@ -115,6 +124,7 @@ impl Given {
         let name = || value(option, "\"name\"");
         let column = || value(option, "column_name");
         let list = || columns(option.input, word, &format!("write `{word}(first, second)`"));
+        let has_list = option.input.peek(syn::token::Paren);
         match word.to_string().as_str() {
             "of" => set_once(&mut self.species, value(option, "Species")?, word),
             "map" => {
@@ -123,6 +133,8 @@ impl Given {
             }
             "log" => set_once(&mut self.place, Place::Log(name()?), word),
             "stored" => set_once(&mut self.stored, value(option, "Stored<Self>")?, word),
+            "id" if has_list => set_once(&mut self.id_choice, choice(option.input)?, word),
+            "key" if has_list => set_once(&mut self.key_choice, choice(option.input)?, word),
             "id" => set_once(&mut self.id, column()?, word),
             "key" => set_once(&mut self.key, column()?, word),
             "position" => set_once(&mut self.position, column()?, word),
@@ -147,6 +159,9 @@ impl Given {
             given.unwrap_or_else(|| Ident::new(usual, item.span().located_at(name.span())))
         };
         let place = self.place.unwrap_or_default();
+        if self.key_choice.is_some() && !matches!(place, Place::Map(_)) {
+            return refuse(name, "`key(…)` chooses the column for a map's keys; add `map`");
+        }
         let key = match (&place, self.key, self.position) {
             (Place::State | Place::Log(_), Some(key), _) => {
                 return refuse(
@@ -166,7 +181,8 @@ impl Given {
         };
         let row = or(self.row, &format_ident!("{item}Row").to_string());
         let own = View { name: name.value(), row, order, continues, extends, indexes };
-        let id = or(self.id, "id");
+        let id = AddedColumn { name: or(self.id, "id"), choice: self.id_choice };
+        let key = key.map(|name| AddedColumn { name, choice: self.key_choice });
         let version = self.version.unwrap_or(1);
         Ok(Options { species, place, stored, id, key, only, version, own, lists })
     }
@@ -224,6 +240,13 @@ pub(super) fn value<T: Parse>(option: &ParseNestedMeta<'_>, example: &str) -> Re
         .value()
         .and_then(T::parse)
         .or_else(|_| refuse(word, format!("write `{word} = {example}`")))
+}
+
+/// Reads `(decimal)`, or another choice.
+fn choice(input: ParseStream<'_>) -> Result<Choice> {
+    let inner;
+    syn::parenthesized!(inner in input);
+    inner.parse()
 }
 
 /// Reads `(first, second)`, or one name without parentheses.

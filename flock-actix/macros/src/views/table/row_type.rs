@@ -94,8 +94,9 @@ impl<'a> RowType<'a> {
         };
         let Column { name, ty, .. } = column;
         // A list would repeat its table's warnings.
-        access.warns_of_json =
-            column.field().is_some() && self.view.row == self.table.options.own.row;
+        access.warns = self.view.row == self.table.options.own.row;
+        // The bird's field has the same serde options, so this is the value that it has after a wake.
+        access.source = quote!(_stored);
         access.write_key = match self.view.order.iter().flatten().find(|it| is_field(it)) {
             Some(key) => {
                 let ty = located_at(key, ty);
@@ -107,12 +108,25 @@ impl<'a> RowType<'a> {
             }
             None => quote!(<::flock_actix::__private::tables::ValueOf<#ty>>::write_key),
         };
-        if column.field().is_none() {
-            access.column.extend(quote!(.of_identity()));
+        access.option = match column.origin {
+            Origin::Id => Some("id"),
+            Origin::Key => Some("key"),
+            Origin::Field(_) => None,
+        };
+        if access.option.is_some() {
+            access.key_column.extend(quote!(.of_identity()));
+            if column.choice.is_none() {
+                access.column = access.key_column.clone();
+            }
         }
         if let Some(serializer) = column.serde.serializer() {
             let serde = quote!(::flock_actix::__private::serde);
             access.column.extend(quote!(.with_serializer()));
+            access.key_column = access.column.clone();
+            access.read = column
+                .serde
+                .deserializer()
+                .map(|deserializer| quote!(|_probe| #deserializer(_probe).ok().map(|_: #ty| ())));
             let is_absent = column.serde.path("skip_serializing_if").into_iter();
             access.written = Some(quote!({
                 struct __FlockWritten<'a>(&'a #ty);

@@ -40,7 +40,7 @@ impl SerdeOptions {
     }
 
     /// Whether the field comes back from the store.
-    pub(super) fn is_stored(&self) -> bool {
+    pub(in crate::views) fn is_stored(&self) -> bool {
         ["skip", "skip_serializing", "skip_deserializing"].iter().all(|it| self.find(it).is_none())
     }
 
@@ -48,6 +48,12 @@ impl SerdeOptions {
     pub(super) fn serializer(&self) -> Option<ExprPath> {
         let of_module = self.path("with").map(|module| syn::parse_quote!(#module::serialize));
         of_module.or_else(|| self.path("serialize_with"))
+    }
+
+    /// The same for `Deserialize`.
+    pub(super) fn deserializer(&self) -> Option<ExprPath> {
+        let of_module = self.path("with").map(|module| syn::parse_quote!(#module::deserialize));
+        of_module.or_else(|| self.path("deserialize_with"))
     }
 
     /// The options of a field that its copy in a row has, too.

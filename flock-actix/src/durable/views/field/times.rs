@@ -1,6 +1,4 @@
 //! Recognizes the times and UUIDs that become JSON, because Flock can't name their types.
-//!
-//! Such a field can't be refused or converted: programs have it, and their SQL reads it as JSON.
 
 /// The crates, each with its types that have a column in some version, or seem to.
 const TYPES: [(&str, &[&str]); 4] = [

@@ -30,6 +30,8 @@ pub(super) const DIALECT: Dialect = Dialect {
                 "CAST(CASE {value} WHEN 'NaN' THEN NULL WHEN 'Infinity' THEN 9e999 WHEN '-Infinity' THEN -9e999 \
                  ELSE {value} END AS REAL)"
             ),
+            // `NUMERIC` would make 25.00 an integer, whose division drops the rest.
+            ColumnType::Decimal => format!("CAST({value} AS REAL)"),
             // Without the integer division, the end of a day could be rounded into the next.
             ColumnType::Time => {
                 format!("strftime('%Y-%m-%d %H:%M:%f', {value} / 1000 / 1e3, 'unixepoch')")
