@@ -4,6 +4,7 @@
 //
 // - `scan`: reads the store page by page.
 // - `examination`: judges what one bird has stored.
+// - `rereading`: finds a default or an upgrade that varies.
 // - `reader`: the types of one species.
 // - `views`: what becomes of each view.
 // - `report`: what was found.
@@ -11,6 +12,7 @@
 mod examination;
 pub(crate) mod reader;
 mod report;
+mod rereading;
 mod scan;
 mod views;
 
@@ -38,6 +40,9 @@ use crate::versions::{OldState, rollback};
 /// [`map`](Self::map) and [`log`](Self::log).
 ///
 /// It also decodes the checkpoints of each job that [declares their type](crate::jobs::Job::CHECKPOINT).
+///
+/// It reads a value again if a default or an upgrade has added to it, and fails if the result
+/// [varies](Verdict::Varying).
 ///
 /// The flock may keep running. The check then sees each bird at another moment.
 #[must_use = "a check does nothing until it is awaited"]

@@ -17,6 +17,7 @@
 //! - `digest`: tells whether two encoded messages are the same. `merge`: copies fields between them.
 //! - `likeness`: tells whether two encoded states are the same.
 //! - `loss`: finds the fields that a type drops. `as_json`: shows a value without its type.
+//! - `supplied`: finds the fields that a default or an upgrade has supplied.
 //! - `weight`: estimates the memory of a value. `floats`: finds a NaN in it. `walk`: visits its parts.
 
 pub(crate) mod as_json;
@@ -29,6 +30,7 @@ mod likeness;
 mod loss;
 mod merge;
 mod read;
+mod supplied;
 #[cfg(test)]
 mod tests;
 mod versions;
@@ -49,6 +51,7 @@ pub(crate) use crate::codec::merge::with_fields_of;
 pub(crate) use crate::codec::read::notes::{Doubts, Watch};
 pub(crate) use crate::codec::read::slot::{Slot, filled};
 pub(crate) use crate::codec::read::{decode, decode_into};
+pub(crate) use crate::codec::supplied::Supplied;
 pub use crate::codec::versions::TypeVersion;
 pub(crate) use crate::codec::versions::{
     NamedVersion, encode_versioned, is_search, own_version, refuse_inner_versions,

@@ -4,14 +4,14 @@ use flock_proto::BirdName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::codec::{self, Format, Loss, ValueSlot};
+use crate::codec::{self, Format, Loss, ValueSlot, filled};
 use crate::delivery::field_rules::{Decoder, Unfit};
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::State;
 use crate::durable::logs::handle::read_item;
 use crate::durable::logs::stored::position_of;
 use crate::durable::state::stored_map;
-use crate::versions::rollback::{Reading, Rollback, read_state};
+use crate::versions::rollback::{Reading, read_state};
 use crate::versions::{OldState, versioned};
 
 /// The name of a field's map or log, and what the field keeps in the store.
@@ -29,13 +29,13 @@ pub(crate) enum Read {
     Log(ReadEntry),
 }
 
-type ReadState = fn(OldState, usize) -> anyhow::Result<(Rollback, Option<State>)>;
+type ReadState = fn(OldState, usize) -> anyhow::Result<(Reading, Option<State>)>;
 
 /// Takes a key and a value.
 pub(crate) type ReadEntry =
     fn(&Decoder, &BirdName, &KeySpace, &[u8], &[u8]) -> Result<Reading, Unfit>;
 
-pub(crate) type ReadMessage = fn(&Decoder, &[u8]) -> Result<Loss, String>;
+pub(crate) type ReadMessage = fn(&Decoder, &[u8]) -> Result<Reading, String>;
 
 impl StoredPart {
     pub(crate) const fn state<T: Serialize + DeserializeOwned + 'static>() -> Self {
@@ -68,13 +68,12 @@ impl StoredPart {
 pub(super) fn read_message<M: Serialize + DeserializeOwned>(
     decoder: &Decoder,
     bytes: &[u8],
-) -> Result<Loss, String> {
+) -> Result<Reading, String> {
     let mut slot = None::<M>;
-    let loss = decoder.read_into(bytes, &mut slot);
-    if let (Ok(_), Some(message)) = (&loss, &slot) {
-        codec::refuse_versions(message)?;
-    }
-    with_text(loss)
+    let loss = with_text(decoder.read_into(bytes, &mut slot))?;
+    let message = filled(slot);
+    codec::refuse_versions(&message)?;
+    Ok(Reading::of_work(&message, bytes, loss))
 }
 
 fn with_text(loss: Result<Loss, Unfit>) -> Result<Loss, String> {

@@ -7,7 +7,8 @@ use flock_proto::BirdName;
 
 use crate::check::reader::{Build, Reader, guarded};
 use crate::check::report::{SpeciesReport, Verdict};
-use crate::codec::{self, Loss};
+use crate::check::rereading::{Rereading, Samples, Supplier};
+use crate::codec::{self, Loss, Supplied};
 use crate::collections::SortedSet;
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::{Record, State};
@@ -21,21 +22,30 @@ use crate::versions::way_back::RoundTrip;
 /// How much the report shows of a state before and after its upgrade.
 const SAMPLE_BYTES: usize = 400;
 
-pub(super) struct Examination<'a> {
-    build: &'a Build,
+pub(super) struct Examination<'a, 'b> {
+    build: &'b Build,
     /// `None` if the build lacks the bird's species.
-    reader: Option<&'a Reader>,
+    reader: Option<&'b Reader>,
     bird: &'a BirdName,
     report: &'a mut SpeciesReport,
     /// Those for which the bird is counted already.
     verdicts: SortedSet<Verdict>,
+    /// The values that were the same at their second reading.
+    steady: Vec<Rereading<'b>>,
 }
 
-impl<'a> Examination<'a> {
-    pub(super) fn new(build: &'a Build, row: &'a Row, report: &'a mut SpeciesReport) -> Self {
+impl<'a, 'b> Examination<'a, 'b> {
+    pub(super) fn new(build: &'b Build, row: &'a Row, report: &'a mut SpeciesReport) -> Self {
         report.birds += 1;
         let reader = build.reader(&row.species);
-        Self { build, reader, bird: &row.name, report, verdicts: SortedSet::new() }
+        Self {
+            build,
+            reader,
+            bird: &row.name,
+            report,
+            verdicts: SortedSet::new(),
+            steady: Vec::new(),
+        }
     }
 
     /// Returns the keys of the bird's maps and logs, which must be read, too.
@@ -67,7 +77,7 @@ impl<'a> Examination<'a> {
         keys
     }
 
-    pub(super) fn entry(&mut self, key: &Bytes, value: &[u8]) {
+    pub(super) fn entry(&mut self, key: &Bytes, value: &Bytes) {
         let Some(reader) = self.reader else { return };
         let (space, _) = KeySpace::split(key);
         let (part, kind) = if space.is_log() { ("item", "log") } else { ("entry", "map") };
@@ -80,31 +90,68 @@ impl<'a> Examination<'a> {
                 )
             });
         };
-        self.versioned(&what, codec::split_version(value).0, read);
+        let bird = self.bird.clone();
+        let key = key.clone();
+        let stored = value.clone();
+        let again = move || reader.read_entry(&bird, &key, &stored)?.ok();
+        self.versioned(&what, codec::split_version(value).0, read, again);
     }
 
-    fn state(&mut self, reader: &Reader, state: State) {
-        let Some(read) = &reader.state else {
+    /// Hands over the values since the last call, so that a large map's don't pile up.
+    pub(super) fn offer_samples(&mut self, samples: &mut Samples<'b>) {
+        self.steady.drain(..).for_each(|value| samples.offer(&self.report.name, self.bird, value));
+    }
+
+    fn state(&mut self, reader: &'b Reader, state: State) {
+        let Some(read_state) = &reader.state else {
             let why = "no field that Flock knows has a state. If `hatch` asks for one, name its type \
                        with `Check::state`";
             return self.note(Verdict::Unchecked, "the state", || why.into());
         };
         let old = OldState::new(state.clone(), reader.decoder.clone());
         let loss = old.loss();
-        let read =
-            guarded(|| read(old, self.build.max_state_bytes).map_err(|why| format!("{why:#}")));
-        if let Ok((_, Some(new))) = &read {
+        let limit = self.build.max_state_bytes;
+        let read = move |old| guarded(|| read_state(old, limit).map_err(|why| format!("{why:#}")));
+        let (reading, upgraded) = match read(old) {
+            Ok(read) => read,
+            Err(why) => return self.note(Verdict::Unreadable, "the state", || why),
+        };
+        if let Some(new) = &upgraded {
             let what = format!("the state, from version {} to {}", state.version, new.version);
             let show = |it: &State| reader.decoder.show(&it.value, SAMPLE_BYTES);
             self.note(Verdict::Upgraded, &what, || {
                 format!("{} becomes {}", show(&state), show(new))
             });
         }
-        read.iter().for_each(|(it, _)| self.rollback("the state", *it));
-        self.settle("the state", read.map(|_| loss.take()));
+        self.rollback("the state", reading.rollback);
+        self.drops("the state", &loss.take());
+        if matches!(reading.rollback, Rollback::OneWay) {
+            return self.rows_after_upgrade(reader, &state);
+        }
+        let supplier = if upgraded.is_some() { Supplier::Upgrade } else { Supplier::Default };
+        self.reread("the state", supplier, reading.supplied, move || {
+            let (again, _) = read(OldState::new(state.clone(), reader.decoder.clone())).ok()?;
+            Some(again.supplied)
+        });
     }
 
-    fn arguments(&mut self, reader: &Reader, record: &Record) {
+    /// A bird stores such an upgrade at once. But until it wakes, a view has the result of another run.
+    fn rows_after_upgrade(&mut self, reader: &'b Reader, state: &State) {
+        let build = self.build;
+        for view in build.views.iter().filter(|view| view.map().is_none()) {
+            let declaration = &view.kept.declaration;
+            if !reader.is_for(declaration.species) {
+                continue;
+            }
+            let bird = self.bird.clone();
+            let state = state.clone();
+            let read = move || view.fields_of_rows(reader.decoder.clone(), &bird, state.clone());
+            let what = format!("the rows of the view {}", declaration.name);
+            self.reread(&what, Supplier::Upgrade, read().unwrap_or_default(), read);
+        }
+    }
+
+    fn arguments(&mut self, reader: &'b Reader, record: &Record) {
         if reader.has_id(self.bird, record) == Some(false) {
             let why = "no id of the species leads to it; give the species its old `prefix` and type of \
                        id, or if both names have birds, carry this one's `stored_state` over";
@@ -112,11 +159,13 @@ impl<'a> Examination<'a> {
         }
         if let Some(read) = reader.read_args(self.bird, record) {
             let stored = codec::split_version(&record.args).0;
-            self.versioned("the arguments", stored, read);
+            let args = record.args.clone();
+            let again = move || guarded(|| (reader.args)(&reader.decoder, &args)).ok();
+            self.versioned("the arguments", stored, read, again);
         }
     }
 
-    fn work(&mut self, reader: &Reader, record: &Record) {
+    fn work(&mut self, reader: &'b Reader, record: &Record) {
         // A build removes the declared schedules that it lacks.
         for reminder in record.reminders.all().iter().filter(|it| it.declared_by().is_none()) {
             let mut schedules = reader.handlers.all().filter_map(|it| it.schedule);
@@ -125,12 +174,16 @@ impl<'a> Examination<'a> {
                 continue;
             }
             let message = reminder.value.as_ref().map_or("Reminder", |it| &it.message);
-            let read = guarded(|| reader.read_reminder(reminder));
-            self.settle(&format!("a reminder with {message}"), read);
+            let stored = reminder.clone();
+            self.unversioned(&format!("a reminder with {message}"), move || {
+                reader.read_reminder(&stored)
+            });
         }
         for job in record.jobs.iter().flat_map(|it| &it.list) {
-            let read = guarded(|| reader.read_job(job));
-            self.settle(&format!("a job {}", type_name(&job.message)), read);
+            let stored = StoredJob::clone(job);
+            self.unversioned(&format!("a job {}", type_name(&job.message)), move || {
+                reader.read_job(&stored)
+            });
             self.checkpoint(reader, job);
         }
     }
@@ -144,7 +197,8 @@ impl<'a> Examination<'a> {
         let what = format!("the checkpoint of a job {}", type_name(&job.message));
         let read = guarded(|| job_type.checkpoint.try_read(&reader.decoder, bytes).transpose());
         match read.transpose() {
-            Some(read) => self.settle(&what, read),
+            Some(Ok(loss)) => self.drops(&what, &loss),
+            Some(Err(why)) => self.note(Verdict::Unreadable, &what, || why),
             None => self.note(Verdict::Unchecked, &what, || {
                 "name its type in `impl Job`: `const CHECKPOINT: CheckpointType = \
                  CheckpointType::of::<T>();`"
@@ -157,20 +211,54 @@ impl<'a> Examination<'a> {
         let what = format!("a message {} to {}", message.name, message.species);
         match self.build.reader(&message.species) {
             _ if self.build.skips(&message.species) => {}
-            Some(to) => self.settle(&what, guarded(|| to.read_message(message))),
+            Some(to) => {
+                let stored = message.clone();
+                self.unversioned(&what, move || to.read_message(&stored));
+            }
             None => self.note(Verdict::Unchecked, &what, || no_species(&message.species)),
         }
     }
 
-    fn versioned(&mut self, what: &str, stored: u32, read: Result<Reading, String>) {
-        if let Ok(Reading { version, rollback, .. }) = &read {
-            if *version != stored {
-                let what = format!("{what}, from version {stored} to {version}");
-                self.note(Verdict::Upgraded, &what, String::new);
-            }
-            self.rollback(what, *rollback);
+    fn unversioned(&mut self, what: &str, read: impl Fn() -> Result<Reading, String> + Send + 'b) {
+        self.versioned(what, 1, guarded(&read), move || guarded(&read).ok());
+    }
+
+    fn versioned(
+        &mut self,
+        what: &str,
+        stored: u32,
+        read: Result<Reading, String>,
+        again: impl Fn() -> Option<Reading> + Send + 'b,
+    ) {
+        let Reading { version, loss, rollback, supplied } = match read {
+            Ok(reading) => reading,
+            Err(why) => return self.note(Verdict::Unreadable, what, || why),
+        };
+        if version != stored {
+            let what = format!("{what}, from version {stored} to {version}");
+            self.note(Verdict::Upgraded, &what, String::new);
         }
-        self.settle(what, read.map(|it| it.loss));
+        self.rollback(what, rollback);
+        self.drops(what, &loss);
+        let supplier = if version == stored { Supplier::Default } else { Supplier::Upgrade };
+        self.reread(what, supplier, supplied, move || Some(again()?.supplied));
+    }
+
+    fn reread(
+        &mut self,
+        what: &str,
+        supplier: Supplier,
+        first: Supplied,
+        read: impl Fn() -> Option<Supplied> + Send + 'b,
+    ) {
+        if first.is_empty() {
+            return;
+        }
+        let value = Rereading { what: what.into(), supplier, first, read: Box::new(read) };
+        match value.variation() {
+            Some((what, why)) => self.note(Verdict::Varying, &what, || why.into()),
+            None => self.steady.push(value),
+        }
     }
 
     fn rollback(&mut self, what: &str, rollback: Rollback) {
@@ -201,11 +289,7 @@ impl<'a> Examination<'a> {
         self.note(verdict, &format!("{what}, which {detail}"), || why.into());
     }
 
-    fn settle(&mut self, what: &str, read: Result<Loss, String>) {
-        let loss = match read {
-            Ok(loss) => loss,
-            Err(why) => return self.note(Verdict::Unreadable, what, || why),
-        };
+    fn drops(&mut self, what: &str, loss: &Loss) {
         for field in &loss.fields {
             self.note(Verdict::Dropped, &format!("the field `{field}` of {what}"), || {
                 format!("keep the field, or add {field:?} to the species' `DROPPED_FIELDS`. In a rollback, \

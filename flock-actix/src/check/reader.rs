@@ -8,7 +8,7 @@ use flock_proto::BirdName;
 use crate::bird::handlers::Handlers;
 use crate::bird::stored_part::{Read, ReadEntry, StoredPart};
 use crate::bird::{Bird, field_rules, message_handler};
-use crate::codec::{Format, Loss};
+use crate::codec::Format;
 use crate::collections::SortedMap;
 use crate::delivery::field_rules::Decoder;
 use crate::durable::format::key_space::KeySpace;
@@ -19,7 +19,7 @@ use crate::durable::reminders::stored::StoredReminder;
 use crate::durable::views::definition::OwnView;
 use crate::durable::{jobs, reminders};
 use crate::runtime::panics::caught;
-use crate::versions::rollback::{Reading, Rollback};
+use crate::versions::rollback::Reading;
 use crate::versions::{OldState, versioned};
 
 #[derive(Default)]
@@ -32,7 +32,7 @@ pub(crate) struct Build {
 
 /// See [`Read::State`].
 type ReadState =
-    Box<dyn Fn(OldState, usize) -> anyhow::Result<(Rollback, Option<State>)> + Send + Sync>;
+    Box<dyn Fn(OldState, usize) -> anyhow::Result<(Reading, Option<State>)> + Send + Sync>;
 
 /// Reads what the birds of one durable species store.
 pub(crate) struct Reader {
@@ -47,7 +47,7 @@ pub(crate) struct Reader {
     maps: SortedMap<KeySpace, ReadEntry>,
     /// Whether a call can start a bird of this name. `None` if the species isn't on demand.
     accepts_name: fn(&BirdName) -> Option<bool>,
-    args: fn(&Decoder, &[u8]) -> Result<Reading, String>,
+    pub(super) args: fn(&Decoder, &[u8]) -> Result<Reading, String>,
     pub(super) handlers: &'static Handlers,
 }
 
@@ -127,13 +127,13 @@ impl Reader {
         }))
     }
 
-    pub(super) fn read_reminder(&self, reminder: &StoredReminder) -> Result<Loss, String> {
+    pub(super) fn read_reminder(&self, reminder: &StoredReminder) -> Result<Reading, String> {
         let (handler, body) = reminders::runner::message_of(self.handlers, reminder)?;
         (handler.read)(&self.decoder, &body)
     }
 
     /// The `Done` of a job holds its input, and its output if it has one.
-    pub(super) fn read_job(&self, job: &StoredJob) -> Result<Loss, String> {
+    pub(super) fn read_job(&self, job: &StoredJob) -> Result<Reading, String> {
         let none =
             JobFailure { kind: FailureKind::Cancelled, why: String::new(), may_have_run: false };
         let result = match &job.stage {
@@ -144,7 +144,7 @@ impl Reader {
         (handler.read)(&self.decoder, &body)
     }
 
-    pub(super) fn read_message(&self, message: &OutboxMessage) -> Result<Loss, String> {
+    pub(super) fn read_message(&self, message: &OutboxMessage) -> Result<Reading, String> {
         let handler = self.handlers.named(&message.name).ok_or_else(|| {
             format!(
                 "the species {} has no handler with the wire name {:?}; if that was renamed, add \

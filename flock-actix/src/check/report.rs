@@ -88,6 +88,13 @@ pub enum Verdict {
     Irreversible,
     /// The previous build can't read the value, or won't once this build has stored it.
     Stranded,
+    /// Each reading gives another value, because a default or an upgrade uses randomness or the time.
+    ///
+    /// The check reads each such value twice, and a few samples again after a second. So it counts only these
+    /// samples for a clock of seconds, and misses a coarser one, such as today's date. It doesn't read
+    /// the keys of maps or checkpoints again. A state's upgrade without a `downgrade` may vary unless a view
+    /// shows that, because the bird stores the result at once.
+    Varying,
 }
 
 impl Report {
@@ -96,9 +103,10 @@ impl Report {
         self.species.iter().map(|it| it.birds_with(verdict)).sum()
     }
 
-    /// Returns 2 if a value is [unreadable](Verdict::Unreadable), [dropped](Verdict::Dropped) or
-    /// [irreversible](Verdict::Irreversible), or a view is [refused](ViewVerdict::Refused). Else returns 3
-    /// if a value or a view is unchecked or the report has [gaps](Self::gaps), and else 0.
+    /// Returns 2 if a value is [unreadable](Verdict::Unreadable), [dropped](Verdict::Dropped),
+    /// [varying](Verdict::Varying) or [irreversible](Verdict::Irreversible), or a view is
+    /// [refused](ViewVerdict::Refused). Else returns 3 if a value or a view is unchecked or the
+    /// report has [gaps](Self::gaps), and else 0.
     pub fn exit_code(&self) -> ExitCode {
         self.outcome().0.into()
     }
@@ -108,6 +116,8 @@ impl Report {
         let has_view = |verdict| self.views.iter().any(|it| it.verdict == verdict);
         if has(Verdict::Unreadable) || has(Verdict::Dropped) {
             (2, "FAILED: this build would drop stored values, or can't read them.")
+        } else if has(Verdict::Varying) {
+            (2, "FAILED: a default or an upgrade gives another value each time.")
         } else if has(Verdict::Irreversible) {
             (2, "FAILED: an upgrade and its way back don't agree.")
         } else if has_view(ViewVerdict::Refused) {
@@ -138,6 +148,11 @@ impl SpeciesReport {
     /// Returns how many birds have a value with this verdict.
     pub fn birds_with(&self, verdict: Verdict) -> u64 {
         self.birds_by_verdict.get(&verdict).copied().unwrap_or(0)
+    }
+
+    /// Whether a finding with this verdict names the bird.
+    pub(super) fn names(&self, verdict: Verdict, bird: &BirdName) -> bool {
+        self.findings.iter().any(|found| found.verdict == verdict && found.birds.contains(bird))
     }
 
     pub(super) fn count_bird(&mut self, verdict: Verdict) {
@@ -216,6 +231,7 @@ impl fmt::Display for Verdict {
             Self::Upgraded => "upgraded",
             Self::Irreversible => "irreversible",
             Self::Stranded => "stranded by a rollback",
+            Self::Varying => "varying",
         })
     }
 }

@@ -10,6 +10,7 @@ use crate::check::Progress;
 use crate::check::examination::Examination;
 use crate::check::reader::Build;
 use crate::check::report::{Report, SpeciesReport};
+use crate::check::rereading::Samples;
 use crate::check::views::ViewCheck;
 use crate::collections::{SortedMap, sort_by};
 use crate::durable::format::wake_at::Rows;
@@ -36,6 +37,7 @@ pub(super) struct Scan<'a> {
     build: &'a Build,
     on_progress: OnProgress<'a>,
     views: Vec<ViewCheck<'a>>,
+    samples: Samples<'a>,
     birds: u64,
     entries: u64,
     logged_at: Instant,
@@ -54,6 +56,7 @@ impl<'a> Scan<'a> {
             build,
             on_progress,
             views: Vec::new(),
+            samples: Samples::default(),
             birds: 0,
             entries: 0,
             logged_at: Instant::now(),
@@ -92,7 +95,9 @@ impl<'a> Scan<'a> {
         for view in self.views {
             views.push(view.finish(store).await);
         }
-        Ok(Report { species: reports.into_values().collect(), views, gaps })
+        let mut species: Vec<_> = reports.into_values().collect();
+        self.samples.read_later(&mut species).await;
+        Ok(Report { species, views, gaps })
     }
 
     async fn listed(
@@ -170,7 +175,9 @@ impl<'a> Scan<'a> {
         let mut examination = Examination::new(self.build, &row, report);
         self.birds += 1;
         self.views.iter_mut().for_each(|it| it.row(&row));
-        for keys in examination.row(&row) {
+        let ranges = examination.row(&row);
+        examination.offer_samples(&mut self.samples);
+        for keys in ranges {
             let mut after = just_before(&keys.start);
             loop {
                 let read = || store.entries_within(flock, &row.name, &after, ENTRY_PAGE);
@@ -183,6 +190,7 @@ impl<'a> Scan<'a> {
                     && page.last().is_some_and(|(key, _)| keys.contains(key));
                 for (key, value) in page.into_iter().filter(|(key, _)| keys.contains(key)) {
                     examination.entry(&key, &value);
+                    examination.offer_samples(&mut self.samples);
                     self.views.iter_mut().for_each(|it| it.entry(&row, &key, &value));
                     self.entries += 1;
                     after = key;

@@ -4,18 +4,19 @@ use anyhow::{Error, ensure};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::codec::{self, Format, Loss};
+use crate::codec::{self, Format, Loss, Supplied};
 use crate::durable::format::record::State;
 use crate::error::amounts::check_size;
 use crate::versions::way_back::{RoundTrip, WayBack};
 use crate::versions::{OldState, versioned};
 
-/// What this build makes of a map's value or of a bird's arguments.
+/// What this build makes of a stored value.
 pub(crate) struct Reading {
     /// The version of this build.
     pub(crate) version: u32,
     pub(crate) loss: Loss,
     pub(crate) rollback: Rollback,
+    pub(crate) supplied: Supplied,
 }
 
 /// What a stored value means for a rollback to the previous build.
@@ -33,12 +34,28 @@ pub(crate) enum Rollback {
 impl Reading {
     pub(crate) fn of<T: Serialize + 'static>(value: &T, stored: &[u8], loss: Loss) -> Self {
         let version = codec::own_version::<T>().unwrap_or(1);
-        Self { version, loss, rollback: Rollback::of(value, codec::split_version(stored), version) }
+        Self { loss, ..Self::of_version(value, codec::split_version(stored), version) }
+    }
+
+    /// For a reminder, a job or an outbox message, which has no version.
+    pub(crate) fn of_work(value: &impl Serialize, stored: &[u8], loss: Loss) -> Self {
+        let supplied = Supplied::by_defaults(value, stored);
+        Self { version: 1, loss, rollback: Rollback::Harmless, supplied }
+    }
+
+    /// `value` was read from `stored` by a build with this `version`.
+    fn of_version<T: Serialize + 'static>(value: &T, stored: (u32, &[u8]), version: u32) -> Self {
+        let supplied = if stored.0 == version {
+            Supplied::by_defaults(value, stored.1)
+        } else {
+            Supplied::by_upgrade(value)
+        };
+        let rollback = Rollback::of(value, stored, version);
+        Self { version, loss: Loss::default(), rollback, supplied }
     }
 }
 
 impl Rollback {
-    /// `value` was read from `stored` by a build with this `version`.
     fn of<T: Serialize + 'static>(value: &T, stored: (u32, &[u8]), version: u32) -> Self {
         let Some(way_back) = WayBack::of::<T>() else {
             return if stored.0 < version { Self::OneWay } else { Self::Harmless };
@@ -54,13 +71,13 @@ impl Rollback {
     }
 }
 
-/// Also fails if the upgraded state couldn't be committed.
+/// Also fails if the upgraded state couldn't be committed. The loss is left to [`OldState::loss`].
 pub(crate) fn read_state<T: Serialize + DeserializeOwned + 'static>(
     old: OldState,
     version: u32,
     upgrade: impl FnOnce(OldState) -> anyhow::Result<T>,
     limit: usize,
-) -> anyhow::Result<(Rollback, Option<State>)> {
+) -> anyhow::Result<(Reading, Option<State>)> {
     versioned::check_version::<T>(version)?;
     let bytes = old.bytes().clone();
     let stored = old.version();
@@ -72,7 +89,7 @@ pub(crate) fn read_state<T: Serialize + DeserializeOwned + 'static>(
     if stored == version {
         let state = old.decode_encodable::<T>()?;
         codec::refuse_inner_versions(&state).map_err(Error::msg)?;
-        return Ok((Rollback::of(&state, (stored, &bytes), version), None));
+        return Ok((Reading::of_version(&state, (stored, &bytes), version), None));
     }
     let state = versioned::upgrade(old, upgrade)?;
     let encoded = codec::encode_versioned("the upgraded state", Format::Extended, &state);
@@ -80,5 +97,5 @@ pub(crate) fn read_state<T: Serialize + DeserializeOwned + 'static>(
     let value = encoded.slice_ref(codec::split_version(&encoded).1);
     check_size("the upgraded state", value.len(), limit)
         .map_err(|why| Error::msg(format!("{why}; raise `snapshot_bytes`")))?;
-    Ok((Rollback::of(&state, (stored, &bytes), version), Some(State { version, value })))
+    Ok((Reading::of_version(&state, (stored, &bytes), version), Some(State { version, value })))
 }

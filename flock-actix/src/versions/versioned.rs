@@ -62,7 +62,8 @@ pub trait Versioned: Registered + Sized + 'static {
     /// Makes the state from one of any lower [version](OldState::version). Version 0 is the
     /// [snapshot](crate::Migrate) of a bird whose species has become durable.
     ///
-    /// This may run many times for one value, and should give the same result each time.
+    /// This may run many times for one value, and should give the same result each time. The
+    /// [check](crate::check::Verdict::Varying) tests that.
     ///
     /// # Errors
     /// After an error, the stored state stays untouched, and the bird doesn't hatch.

@@ -17,12 +17,12 @@ use crate::fields::{Forgetful, Thorough, assert_says};
 use crate::site::Site;
 use crate::wallets::*;
 
-async fn check<B: Bird>(site: &Site) -> Report {
+pub(crate) async fn check<B: Bird>(site: &Site) -> Report {
     site.builder().species::<B>().check().await.unwrap()
 }
 
 #[track_caller]
-fn assert_finds(report: &Report, code: u8, findings: &[&str]) {
+pub(crate) fn assert_finds(report: &Report, code: u8, findings: &[&str]) {
     let found = report.species.iter().flat_map(|it| &it.findings);
     let found = found.map(|it| format!("{} {} {}: {}", it.count, it.verdict, it.bird, it.what));
     assert_eq!(found.collect::<Vec<_>>(), findings, "{report}");

@@ -10,7 +10,7 @@
 //! - `schedules`: schedules that builds declare.
 //! - `keys`: keyed calls and their answers. `asks`: asks that another build repeats.
 //! - `species`: species that are renamed or removed.
-//! - `check`: a build reads a store before it is deployed.
+//! - `check`: a build reads a store before it is deployed. `varying`: it refuses a default that varies.
 
 #[macro_use]
 mod site;
@@ -28,6 +28,7 @@ mod rollbacks;
 mod schedules;
 mod species;
 mod values;
+mod varying;
 #[path = "../common/waiting.rs"]
 mod waiting;
 mod wallets;

@@ -105,3 +105,4 @@ build!(renamed { balance: u64 } balance);
 build!(lenient { balance: u64 } balance const REFUSES_RENAMES: bool = false;);
 build!(mended { #[serde(rename = "cents")] balance: u64 } balance);
 build!(retyped { #[serde(rename = "cents")] text: String, amount: u64 } amount);
+build!(with_token { cents: u64, #[serde(default = "crate::varying::random")] token: u64 } cents);

@@ -1,6 +1,6 @@
 //! Walks through a payload without knowing its type.
 
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::codec::format::{ESCAPE, EXTENDED, Format};
 use crate::codec::read::{Head, Input};
@@ -26,6 +26,10 @@ impl<'a> Raw<'a> {
 
     pub(in crate::codec) fn text(self) -> Option<&'a str> {
         if let (Head::Str(text), _) = self.open() { Some(text) } else { None }
+    }
+
+    pub(in crate::codec) fn binary(self) -> Option<&'a [u8]> {
+        if let (Head::Bytes(bytes), _) = self.open() { Some(bytes) } else { None }
     }
 
     /// Whether this is nil or an empty collection.
@@ -61,7 +65,10 @@ impl<'a> Raw<'a> {
 
     /// A hash that ignores all order, because sets and maps are encoded in any.
     pub(in crate::codec) fn fingerprint(self) -> u64 {
-        let (_, first) = self.open();
+        let (head, first) = self.open();
+        if let Head::ByteList(bytes) = head {
+            return bytes.iter().map(|byte| xxh3_64(&[*byte])).fold(0, u64::wrapping_add);
+        }
         let entry = |(key, value): (Self, Self)| {
             xxh3_64_with_seed(&value.fingerprint().to_le_bytes(), key.fingerprint())
         };

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use flock_proto::{BirdName, Shown};
 use tokio::sync::oneshot;
 
+use crate::codec::Supplied;
 use crate::collections::btree_map;
 use crate::delivery::DataPlane;
 use crate::delivery::field_rules::Decoder;
@@ -158,6 +159,24 @@ impl OwnView {
             let state = (self.decoders.state)(OldState::new(state, decoder))?;
             self.kept.rows(Input::of_state(name, &*state))
         })
+    }
+
+    /// For comparing the rows that two readings of a state give. `None` if the view fails.
+    pub(crate) fn fields_of_rows(
+        &self,
+        decoder: Decoder,
+        name: &BirdName,
+        state: State,
+    ) -> Option<Supplied> {
+        let fields = guarded(|| {
+            let state = (self.decoders.state)(OldState::new(state, decoder))?;
+            let values = || {
+                let rows = self.kept.rows(Input::of_state(name, &*state));
+                rows.map(|rows| rows.into_iter().map(|row| row.value).collect::<Vec<_>>())
+            };
+            Ok(Supplied::all_of(&values()?, &values()?))
+        });
+        fields.ok()
     }
 
     /// `None` if the entry belongs to another map.

@@ -37,7 +37,8 @@ pub(super) async fn compare(
         if throttle.step(differs(source, &name, positions)).await? {
             return Ok(Some(Err(format!(
                 "the stored rows of {name} aren't those that its function returns now. Raise `version` \
-                 in `#[view]` or `#[table]`, and let the function depend on nothing but its arguments"
+                 in `#[view]` or `#[table]`, and let the function depend on nothing but its arguments. If a \
+                 serde default varies, make its field an `Option` first"
             ))));
         }
     }
