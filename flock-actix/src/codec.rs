@@ -11,15 +11,17 @@
 //! The parts:
 //!
 //! - `format`: the format's marker bytes, limits and errors.
-//! - `write`: encodes messages and answers. `read`: decodes all values.
+//! - `write`: encodes messages and answers. `read`: decodes all values. `convert`: decodes a value as another type.
 //! - `kept`: encodes the values that nests store.
 //! - `versions`: the versions of stored values.
 //! - `digest`: tells whether two encoded messages are the same. `merge`: copies fields between them.
 //! - `likeness`: tells whether two encoded states are the same.
 //! - `loss`: finds the fields that a type drops. `as_json`: shows a value without its type.
+//! - `supplied`: finds the fields that a default or an upgrade has supplied.
 //! - `weight`: estimates the memory of a value. `floats`: finds a NaN in it. `walk`: visits its parts.
 
 pub(crate) mod as_json;
+mod convert;
 mod digest;
 mod floats;
 mod format;
@@ -28,6 +30,7 @@ mod likeness;
 mod loss;
 mod merge;
 mod read;
+mod supplied;
 #[cfg(test)]
 mod tests;
 mod versions;
@@ -35,18 +38,20 @@ mod walk;
 mod weight;
 mod write;
 
+pub(crate) use crate::codec::convert::convert;
 pub(crate) use crate::codec::digest::defaults::MessageType;
 pub(crate) use crate::codec::digest::earlier::{digest_without, had_digest};
 pub(crate) use crate::codec::digest::{digest, field_digests};
 pub(crate) use crate::codec::floats::find_non_finite;
 pub(crate) use crate::codec::format::{Format, is_own_error, is_readable};
-pub(crate) use crate::codec::kept::{Kept, encode_args, keep};
+pub(crate) use crate::codec::kept::{Kept, encode_and_read_back, encode_args, keep};
 pub(crate) use crate::codec::likeness::{Difference, StateDigest};
 pub(crate) use crate::codec::loss::{Doubted, Loss, Rename, decode_embedded};
 pub(crate) use crate::codec::merge::with_fields_of;
 pub(crate) use crate::codec::read::notes::{Doubts, Watch};
 pub(crate) use crate::codec::read::slot::{Slot, filled};
 pub(crate) use crate::codec::read::{decode, decode_into};
+pub(crate) use crate::codec::supplied::Supplied;
 pub use crate::codec::versions::TypeVersion;
 pub(crate) use crate::codec::versions::{
     NamedVersion, encode_versioned, is_search, own_version, refuse_inner_versions,
