@@ -49,7 +49,9 @@ impl Purse {
         drop(done);
     }
 
-    pub fn badge(&self) -> Option<usize> {
+    /// Like [`Self::book`], but returns the badge. A second call would show a member that its turn is lost.
+    pub fn load(&mut self, id: u64, amount: i64) -> Option<usize> {
+        self.book(id, amount);
         self.contents.read().badge
     }
 

@@ -142,8 +142,7 @@ impl Client<'_> {
             .with_all(self.names_birds().then_some(&voucher))
             .deadline(self.deadline)
             .run(async |tx| {
-                tx.call(voucher.book(self.id, self.amount())).await;
-                if tx.call(voucher.badge()).await.is_none()
+                if tx.call(voucher.load(self.id, self.amount())).await.is_none()
                     && tx.owner_of::<usize>(BADGE, badge).await.is_none()
                 {
                     tx.claim(BADGE, badge, &voucher).await.or(Err(Seen::new()))?;
