@@ -26,6 +26,31 @@ fn the_package_has_the_version_of_the_crate() {
     assert_eq!(package["version"], env!("CARGO_PKG_VERSION"));
 }
 
+/// A link would lead out of the project, where Next.js finds no module, and neither does a build in Docker.
+#[test]
+#[ignore = "needs npm"]
+fn the_manual_installs_a_package_that_needs_nothing_outside_the_project() {
+    if !is_installed("npm") {
+        return;
+    }
+    let manual = fs::read_to_string("../docs/build/sockets.md").unwrap();
+    let install = manual.lines().find(|line| line.starts_with("npm install")).unwrap();
+    let script = format!(
+        r#"mkdir -p flock/flock-actix app
+        cp -R "$CRATE/client" flock/flock-actix
+        cd app
+        echo '{{}}' > package.json
+        {install}
+        rm -r ../flock node_modules
+        npm ci
+        node --input-type=module -e 'import {{ connect }} from "flock-actix-client"'"#
+    );
+    let folder = TempDir::new().unwrap();
+    let mut shell = Command::new("sh");
+    shell.env("CRATE", env!("CARGO_MANIFEST_DIR")).env("npm_config_offline", "true");
+    succeeds(shell.args(["-ec", &script]).current_dir(folder.path()));
+}
+
 #[test]
 #[ignore = "long: installs and runs Vite"]
 fn a_typed_app_with_react_and_vue_builds_with_the_package_and_goes_on_through_a_deploy() {

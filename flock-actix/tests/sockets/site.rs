@@ -1,5 +1,7 @@
 //! Both servers behind nginx, with the manual's configuration, and browsers that visit them.
 
+use std::path::Path;
+
 use flock_browser::{Balancer, Browser, Nginx, Server, is_installed};
 use harness::Core;
 use serde_json::{Value, json};
@@ -24,7 +26,6 @@ impl Site {
         Self::with(CONFIG)
     }
 
-    /// Replaces only the addresses in this configuration.
     pub(crate) fn with(config: &str) -> Option<Self> {
         if !(Nginx::is_installed() && is_installed("chromedriver")) {
             return None;
@@ -33,11 +34,7 @@ impl Site {
         let servers = Servers::start_all(&SERVERS);
         let [first, second] =
             SERVERS.map(|name| format!("unix:{}", servers.address(name).display()));
-        let config = config.replace("127.0.0.1:8081", &first).replace("127.0.0.1:8082", &second);
-        let (upstream, server) = config.split_once("server {\n    listen 80;").unwrap();
-        let locations = server.trim_end().strip_suffix('}').unwrap();
-        let nginx =
-            Nginx::bind().with_upstream(upstream.into()).serve(servers.folder.path(), locations);
+        let nginx = serve(Nginx::bind(), config, [&first, &second], servers.folder.path());
         Some(Self { nginx, servers, _core: core })
     }
 
@@ -67,4 +64,12 @@ impl Visitor {
         self.browser
             .evaluate(&format!("import('/page.js').then(async ({{ room }}) => {{ {code} }})"))
     }
+}
+
+/// Replaces only the addresses in this configuration.
+pub(crate) fn serve(nginx: Nginx, config: &str, nests: [&str; 2], folder: &Path) -> Server {
+    let config = config.replace("127.0.0.1:8081", nests[0]).replace("127.0.0.1:8082", nests[1]);
+    let (upstream, server) = config.split_once("server {\n    listen 80;").unwrap();
+    let locations = server.trim_end().strip_suffix('}').unwrap();
+    nginx.with_upstream(upstream.into()).serve(folder, locations)
 }

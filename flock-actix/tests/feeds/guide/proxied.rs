@@ -58,7 +58,9 @@ impl Visit {
             return None;
         }
         let site = rcgen::generate_simple_self_signed([SITE.to_owned()]).unwrap();
-        let nginx = Nginx::bind().with_tls(site.cert.pem(), site.signing_key.serialize_pem());
+        let (map, _) = CONFIG.split_once("upstream nests").unwrap();
+        let nginx = Nginx::bind().with_upstream(map.into());
+        let nginx = nginx.with_tls(site.cert.pem(), site.signing_key.serialize_pem());
         let (origin, folder) = (nginx.origin(), TempDir::new().unwrap());
         // The workers of nginx may run as another user.
         let readable = std::os::unix::fs::PermissionsExt::from_mode(0o755);
