@@ -28,6 +28,7 @@ const FINAL_STATUSES = [400, 401, 403, 410];
 const UNAUTHORIZED = 401;
 /** The server expects to refuse the handshake, because the page's origin isn't its host. */
 const OTHER_HOST = 421;
+const NO_WEBSOCKET = "there is no WebSocket here; connect in the browser, or start Node.js 20 with --experimental-websocket";
 
 /**
  * `connecting` lasts until the first snapshot or failure. `ended` is final.
@@ -160,7 +161,15 @@ export class Socket {
     globalThis.addEventListener?.("offline", offline, { signal });
     // Not at once, because the function may use the result of `connect`.
     queueMicrotask(() => this.status === "connecting" && options.onStatus?.(this.status));
-    this.#open();
+    try {
+      this.#open();
+    } catch (error) {
+      // The caller gets no socket to close.
+      this.status = "ended";
+      this.#drop();
+      this.#listeners.abort();
+      throw error;
+    }
   }
 
   /**
@@ -221,6 +230,8 @@ export class Socket {
    * @param {boolean} refused Whether this is the second try after a 401.
    */
   #dial(url, refused) {
+    // Not earlier, because the function for the URL may load a substitute.
+    if (!globalThis.WebSocket) throw new SocketError(400, NO_WEBSOCKET);
     const socket = (this.#socket = new WebSocket(url.href.replace(/^http/, "ws")));
     const opened = this.#opened;
     // One 401 renews the token once, even if the server is away now.

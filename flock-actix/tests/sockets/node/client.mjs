@@ -1,6 +1,8 @@
 // Tests of the client, with the manual's room.
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import process from "node:process";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -40,6 +42,37 @@ async function until(holds) {
 
 /** @type {(page: Pick<Page, "room">, text: string) => Promise<"ok" | number>} */
 const say = ({ room }, text) => room.send({ say: { text } }).then(() => "ok", (error) => error.status);
+
+/**
+ * Runs the code in a process of its own, and returns what it prints, and how many timers it leaves.
+ * @param {string} code
+ */
+function runAlone(code) {
+  const program = `
+    import { connect } from "${new URL("../../../client/client.js", import.meta.url)}";
+    const onStatus = (status, why) => console.log(status, why?.message ?? "");
+    try { ${code} } catch (error) { console.log("thrown", error.message); }
+    setImmediate(() => {
+      console.log("timers", process.getActiveResourcesInfo().filter((kind) => kind === "Timeout").length);
+      process.exit();
+    });`;
+  return execFileSync(process.execPath, ["--input-type=module", "-e", program], { encoding: "utf8" });
+}
+
+test("without WebSockets, connect throws and leaves nothing behind", () => {
+  const output = runAlone(`delete globalThis.WebSocket; connect("http://127.0.0.1/", { onStatus });`);
+  assert.match(output, /^thrown .*--experimental-websocket.*\ntimers 0\n$/);
+});
+
+test("without WebSockets, a socket with a function for its URL ends", () => {
+  const output = runAlone(`delete globalThis.WebSocket; connect(() => "http://127.0.0.1/", { onStatus });`);
+  assert.match(output, /^connecting \nended .*--experimental-websocket.*\ntimers 0\n$/);
+});
+
+test("a URL that the browser refuses leaves nothing behind", () => {
+  const refusing = `globalThis.WebSocket = function () { throw new Error("insecure"); };`;
+  assert.equal(runAlone(`${refusing} connect("http://127.0.0.1/", { onStatus });`), "thrown insecure\ntimers 0\n");
+});
 
 scenario("a new socket reports that it is connecting", async (_, open) => {
   const page = open();
