@@ -104,6 +104,13 @@
 /// If a species has no ids, `id` is the `BirdName`. An id or key without [`ViewKey`](trait@ViewKey) is text
 /// in SQL, and needs an `order_by`. With that trait, they also sort the rows that are equal in a list.
 ///
+/// The id has an [index](macro@view#indexes), unless its type can have none, or one of the table's own begins with it.
+/// If the nest can't build that, it logs a warning, and its health stays clean. To find one of a bird's many
+/// entries or items, add `index(id, key)` or `index(id, position)`.
+///
+/// SQLite uses no index on an expression for the right side of a `LEFT JOIN`, or to join a `u64` with an integer
+/// column of yours. There, join on the bird's name: `LEFT JOIN shop_orders ON bird = 'order-' || order_id`.
+///
 /// A table ignores a hand-written `Serialize` of its struct. A column that sorts is in each [`Cursor`],
 /// even if `#[serde(with)]` masks it.
 ///
@@ -133,7 +140,8 @@ pub use flock_actix_macros::ViewKey;
 /// | any other, and any with `#[view_row(json)]` | `jsonb` | what `json_extract` gives |
 ///
 /// In SQLite, compare an instant with a text: `placed < datetime('now', '-1 hour')`. Integers are exact.
-/// Inside JSON, one that fits neither `i64` nor `u64` is a text of its digits.
+/// Inside JSON, one that fits neither `i64` nor `u64` is a text of its digits. A map's key that is no text,
+/// number or `bool` is the text of its own JSON, as in `{"[1,2]": "pawn"}`.
 ///
 /// A nest warns of each enum without fields that is JSON. `text` changes the column's type, so the view is
 /// filled anew. `json` keeps the rows, and ends the warning.
@@ -214,6 +222,11 @@ pub use flock_actix_macros::ViewRow;
 /// views and versions whose columns have these names and types share it, so a changed view needs no new
 /// one. **Flock drops no index.** When no view asks for it any more, run `DROP INDEX`, on PostgreSQL with
 /// `CONCURRENTLY`.
+///
+/// From PostgreSQL 14 on, the nest also creates statistics for each column of a table or an indexed view, except
+/// for JSON. It needs the same rights for that, and logs a warning without them. Their names begin with
+/// `flock_view_rows_of_`, and they are shared and kept as indexes are. On older servers, the planner has to guess.
+/// In SQLite, the nest writes fixed estimates into `sqlite_stat1`, unless `ANALYZE` has measured the rows.
 ///
 /// Some versions of SQLite before 3.42, such as 3.40, can't open a file that has such an index while
 /// `trusted_schema` is off, as it is in a nest. A nest with such a version builds none. Drop the indexes

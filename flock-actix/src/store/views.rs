@@ -76,6 +76,17 @@ pub trait ViewStore: Send + Sync {
         Box::pin(std::future::ready(Ok(())))
     }
 
+    /// Returns whether SQL's planner has statistics for these columns. The default returns true, which is
+    /// right for a store that needs none, or can have none.
+    fn has_statistics<'a>(&'a self, _columns: &'a [Column]) -> StoreFuture<'a, bool> {
+        Box::pin(std::future::ready(Ok(true)))
+    }
+
+    /// Creates the statistics that these columns lack. Commits must go on meanwhile.
+    fn build_statistics<'a>(&'a self, _columns: &'a [Column]) -> StoreFuture<'a, ()> {
+        Box::pin(std::future::ready(Ok(())))
+    }
+
     /// Makes the view inactive, and removes some of its rows and gaps. When none is left, removes the
     /// view itself and returns true. With `only_if_begun`, an active view is left alone, and counts
     /// as removed: a nest has declared it again.

@@ -81,6 +81,12 @@ pub(crate) async fn until_indexes(site: &Site, count: usize) {
     site.until_sql(sql, &count.to_string()).await;
 }
 
+/// Whether the store can have statistics on expressions.
+pub(crate) fn has_statistics(site: &Site) -> bool {
+    let is_recent = "SELECT current_setting('server_version_num')::integer >= 140000";
+    matches!(site, Site::Postgres(_)) && site.sql(is_recent).unwrap() == "t"
+}
+
 /// Runs the statements that the nest's health has for an administrator.
 fn follow_advice(site: &Site, nest: &Flock) {
     let problem = nest.health().problems[0].to_string();

@@ -7,7 +7,7 @@ use flock_actix::{Builder, Flock};
 use serde_json::Value;
 
 use crate::inbox::{insert, until_booked};
-use crate::indexes::{by_all, until_indexes};
+use crate::indexes::{by_all, has_statistics, until_indexes};
 use crate::postgres::{hold, url};
 use crate::shop::*;
 use crate::site::{Site, filled, until_reported};
@@ -421,6 +421,8 @@ async fn the_script_has_the_indexes_of_views_and_mends_an_invalid_one(site: &Sit
     let store = Guarded::new(site);
     store.apply(by_all::view).await;
     until_indexes(site, 7).await;
+    let statistics = "SELECT count(*) FROM pg_statistic_ext";
+    assert_eq!(site.sql(statistics).unwrap(), if has_statistics(site) { "8" } else { "0" });
     site.sql(
         "UPDATE pg_index SET indisvalid = false WHERE indexrelid::regclass::text LIKE '%by_day%'",
     )

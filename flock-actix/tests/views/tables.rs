@@ -1,6 +1,7 @@
 //! `#[derive(Table)]`.
 
 mod fields;
+mod planning;
 mod releases;
 mod rows;
 mod sources;

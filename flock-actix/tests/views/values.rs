@@ -10,7 +10,7 @@ use crate::log::Log;
 use crate::shop::*;
 use crate::site::{Site, filled};
 
-static WARNINGS: LazyLock<Log> =
+pub(crate) static WARNINGS: LazyLock<Log> =
     LazyLock::new(|| Log::of(|line| *line.level() <= tracing::Level::WARN).installed());
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]

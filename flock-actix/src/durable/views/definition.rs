@@ -74,6 +74,7 @@ pub struct Definition {
     pub(crate) species: &'static str,
     columns: &'static [Column],
     indexes: &'static [Index],
+    id_column: Option<&'static str>,
     field_types: fn() -> Vec<FieldType>,
     /// A hash of all that decides the rows, as far as Flock can see it.
     shape: u64,
@@ -175,6 +176,7 @@ impl Definition {
             species: B::SPECIES,
             columns: R::COLUMNS,
             indexes: &[],
+            id_column: None,
             field_types: R::field_types,
             shape: shape(R::NAME, &[shape(B::SPECIES, &[]), code, R::SHAPE]),
             required_shape: shape(R::NAME, &[shape(B::SPECIES, &[]), code, R::REQUIRED_SHAPE]),
@@ -221,6 +223,13 @@ impl Definition {
     #[must_use]
     pub const fn indexed(mut self, indexes: &'static [Index]) -> Self {
         self.indexes = indexes;
+        self
+    }
+
+    /// Names the column with the bird's id, which gets an index.
+    #[must_use]
+    pub const fn identified_by(mut self, column: &'static str) -> Self {
+        self.id_column = Some(column);
         self
     }
 
@@ -275,6 +284,7 @@ impl Definition {
                 species,
                 columns,
                 indexes,
+                id_index: self.id_column.and_then(|id| Index::for_id(columns, id, indexes)),
                 is_of_log,
                 extends,
             },

@@ -1,4 +1,8 @@
-//! Builds the indexes that a view asks for. The view's filler does this, and no query waits for it.
+//! Builds a view's indexes, and the statistics of its columns. The view's filler does this, and no query
+//! waits for it.
+//!
+//! Health lists only an index that the view asks for. For the rest, a warning is enough, because a program
+//! may never use SQL.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,64 +31,118 @@ const BACKOFF: Backoff = Backoff::new(LOOK_EVERY, Duration::from_secs(600));
 #[derive(Clone, Default)]
 pub(super) struct BuildTurn(Arc<Mutex<()>>);
 
+/// What the store builds for SQL.
+#[derive(Clone, Copy, Debug)]
+enum Target {
+    Statistics,
+    RequestedIndex(Index),
+    IdIndex(Index),
+}
+
 pub(super) struct Indexer {
     storage: Arc<Storage>,
     view: Declaration,
     turn: BuildTurn,
     build_at: Instant,
     backoff: Backoff,
+    /// What the log has said that the view lacks.
+    warned_of: Vec<&'static str>,
 }
 
 impl Indexer {
     pub(super) fn new(storage: Arc<Storage>, view: Declaration, turn: BuildTurn) -> Self {
-        Self { storage, view, turn, build_at: Instant::now(), backoff: BACKOFF }
+        let build_at = Instant::now();
+        Self { storage, view, turn, build_at, backoff: BACKOFF, warned_of: Vec::new() }
     }
 
     pub(super) async fn run(mut self) {
         loop {
-            match self.lacking().await {
-                Ok(lacking) if lacking.is_empty() => {
-                    self.report(None);
-                    sleep(LOOK_WHEN_DONE_EVERY).await;
-                    continue;
-                }
-                Ok(lacking) if Instant::now() >= self.build_at => self.build(&lacking).await,
-                Ok(_) => {}
+            let pause = self.look().await.unwrap_or_else(|error| {
                 // Queries and fills report a store that fails.
-                Err(error) => tracing::debug!("can't look for a view's indexes: {error}"),
-            }
-            sleep(LOOK_EVERY).await;
+                tracing::debug!("can't look for a view's indexes: {error}");
+                LOOK_EVERY
+            });
+            sleep(pause).await;
         }
     }
 
-    async fn lacking(&self) -> Result<Vec<&'static Index>, StoreError> {
+    /// Builds what is lacking, if that is due. Returns the pause before the next look.
+    async fn look(&mut self) -> Result<Duration, StoreError> {
+        let lacking = self.lacking().await?;
+        if !lacking.iter().any(|target| matches!(target, Target::RequestedIndex(_))) {
+            self.report(None);
+        }
+        if lacking.is_empty() {
+            return Ok(LOOK_WHEN_DONE_EVERY);
+        }
+        if Instant::now() >= self.build_at {
+            self.build(&lacking).await;
+        }
+        Ok(LOOK_EVERY)
+    }
+
+    /// The statistics come first, so that the planner never chooses among indexes without them.
+    async fn lacking(&self) -> Result<Vec<Target>, StoreError> {
+        let views = views_of(&*self.storage.store)?;
+        let requested = self.view.indexes.iter().copied().map(Target::RequestedIndex);
+        let mut all = vec![Target::Statistics];
+        all.extend(requested.chain(self.view.id_index.map(Target::IdIndex)));
         let mut lacking = Vec::new();
-        for index in self.view.indexes {
-            if !views_of(&*self.storage.store)?.has_index(index).await? {
-                lacking.push(index);
+        for target in all {
+            let exists = match &target {
+                Target::Statistics => views.has_statistics(self.view.columns).await?,
+                Target::RequestedIndex(index) | Target::IdIndex(index) => {
+                    views.has_index(index).await?
+                }
+            };
+            if !exists {
+                lacking.push(target);
             }
         }
         Ok(lacking)
     }
 
-    async fn build(&mut self, lacking: &[&Index]) {
-        let mut error = None;
-        for index in lacking {
-            error = error.or(self.build_one(index).await.err());
+    async fn build(&mut self, lacking: &[Target]) {
+        let mut has_failed = false;
+        let mut of_requested = None;
+        for target in lacking {
+            let Err(error) = self.build_one(target).await else { continue };
+            has_failed = true;
+            match target {
+                Target::RequestedIndex(_) => of_requested = of_requested.or(Some(error)),
+                Target::IdIndex(_) => self.warn("an index on its id", &error),
+                Target::Statistics => self.warn("statistics for its columns", &error),
+            }
         }
-        if error.is_some() {
+        if has_failed {
             self.build_at = Instant::now() + self.backoff.advance();
         }
-        self.report(error);
+        self.report(of_requested);
     }
 
-    async fn build_one(&self, index: &Index) -> Result<(), StoreError> {
+    async fn build_one(&self, target: &Target) -> Result<(), StoreError> {
         let _turn = self.turn.0.lock().await;
-        views_of(&*self.storage.store)?.build_index(index).await
+        let views = views_of(&*self.storage.store)?;
+        match target {
+            Target::Statistics => views.build_statistics(self.view.columns).await,
+            Target::RequestedIndex(index) | Target::IdIndex(index) => {
+                views.build_index(index).await
+            }
+        }
     }
 
     fn report(&self, error: Option<StoreError>) {
         let why = error.map(|it| Advice::with_error(LACKS_INDEX, it));
         self.storage.views.report(self.view.name, Trouble::LacksIndex, why);
+    }
+
+    fn warn(&mut self, lacking: &'static str, error: &StoreError) {
+        if !self.warned_of.contains(&lacking) {
+            self.warned_of.push(lacking);
+            let view = self.view.name;
+            tracing::warn!(
+                "SQL on the view {view} may be slow, because it lacks {lacking}: {error}"
+            );
+        }
     }
 }

@@ -232,7 +232,7 @@ impl Upkeep {
             Trouble::HasRival,
             breaks_earlier_version(view, all).then(|| Advice::new(HAS_RIVAL)),
         );
-        if duty.indexer.is_empty() && !declaration.indexes.is_empty() {
+        if duty.indexer.is_empty() && declaration.is_indexed() {
             let turn = self.build_turn.clone();
             let indexer = Indexer::new(storage.clone(), declaration.clone(), turn);
             duty.indexer.spawn(tasks::erased(indexer.run()));

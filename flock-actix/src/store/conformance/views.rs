@@ -286,6 +286,7 @@ impl<'a> View<'a> {
             species: SPECIES,
             columns,
             indexes: &[],
+            id_index: None,
             is_of_log: false,
             extends: Vec::new(),
         };

@@ -14,3 +14,7 @@ pub(super) fn literal(text: &str) -> String {
     };
     format!("E'{}'", text.bytes().map(write).collect::<String>())
 }
+
+pub(super) fn identifier(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}

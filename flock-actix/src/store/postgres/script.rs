@@ -15,7 +15,9 @@ use crate::store::postgres::quoting::literal;
 use crate::store::postgres::schema::{self, Applied, Step};
 use crate::store::postgres::views::database_views;
 use crate::store::postgres::views::indexes::FoundIndex;
+use crate::store::postgres::views::statistics::LackingStatistics;
 use crate::store::postgres::{access, inbox};
+use crate::store::views::Declaration;
 
 /// For all queries together. They read little but the catalog.
 const LIMIT: Duration = Duration::from_secs(30);
@@ -75,9 +77,15 @@ async fn list(db: &Client, dialer: &Dialer, wanted: &Wanted) -> Result<Script, F
             None => later.push(view.name),
         }
     }
+    let indexed = views.iter().filter(|view| view.is_indexed());
+    let columns: Vec<_> = indexed.flat_map(|view| view.columns).copied().collect();
+    let statistics = LackingStatistics::find(db, &columns, place.schema()?).await?;
+    if !statistics.is_empty() {
+        script.add("the statistics of columns", &statistics.sql());
+    }
     // Last, because they can take long.
     let mut seen = Vec::new();
-    for index in views.iter().flat_map(|it| it.indexes) {
+    for index in views.iter().flat_map(Declaration::all_indexes) {
         let found = FoundIndex::find(db, index, place.schema()?).await?;
         if !found.is_usable() && !seen.contains(&index) {
             script.add_bare(&format!("the index {}", found.sql.name), &found.statements());

@@ -3,6 +3,7 @@
 //! - `catalog`: creates the tables, and reads the list of views.
 //! - `tables`: whether this nest can use them.
 //! - `database_views`: shows a view in SQL. `indexes`: builds the indexes that it asks for.
+//! - `statistics`: tells the planner about its columns.
 //! - `witnesses`: notices that a dump has left out the rows.
 //! - `counts`: the queries whose work grows with a view.
 //! - `arguments`: view rows as the arguments of a function.
@@ -12,6 +13,7 @@ pub(super) mod catalog;
 mod counts;
 pub(super) mod database_views;
 pub(super) mod indexes;
+pub(super) mod statistics;
 pub(super) mod tables;
 pub(super) mod witnesses;
 
@@ -30,10 +32,11 @@ use crate::store::postgres::queries::{column, read_rows};
 use crate::store::postgres::session::{Db, Values};
 use crate::store::postgres::views::arguments::Put;
 use crate::store::postgres::views::indexes::FoundIndex;
+use crate::store::postgres::views::statistics::LackingStatistics;
 use crate::store::sql::{integer, parse_name};
 use crate::store::views::sql::REMOVED_AT_ONCE;
 use crate::store::views::{
-    Basis, BirdFill, Declaration, EntriesFill, Filled, Found, FoundRow, Gap, Index, LEASE,
+    Basis, BirdFill, Column, Declaration, EntriesFill, Filled, Found, FoundRow, Gap, Index, LEASE,
     ListedView, Progress, QUERY_LIMIT, Read, ScanStep, Sources, Take, ViewId, ViewStore,
 };
 
@@ -105,6 +108,18 @@ impl ViewStore for PostgresStore {
     fn build_index<'a>(&'a self, index: &'a Index) -> StoreFuture<'a, ()> {
         self.pool.run_longer(Lane::Index, indexes::BUILD_LIMIT, move |db| async move {
             FoundIndex::find(&db, index, "").await?.build(&db).await
+        })
+    }
+
+    fn has_statistics<'a>(&'a self, columns: &'a [Column]) -> StoreFuture<'a, bool> {
+        self.on_views(Lane::Upkeep, move |db| async move {
+            Ok(LackingStatistics::find(&db, columns, "").await?.is_empty())
+        })
+    }
+
+    fn build_statistics<'a>(&'a self, columns: &'a [Column]) -> StoreFuture<'a, ()> {
+        self.pool.run_longer(Lane::Index, indexes::BUILD_LIMIT, move |db| async move {
+            LackingStatistics::find(&db, columns, "").await?.create(&db).await
         })
     }
 

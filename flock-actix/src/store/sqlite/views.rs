@@ -1,13 +1,14 @@
 //! Views in SQLite.
 //!
 //! - `catalog`: creates the tables and the database views, and keeps the list of views.
-//! - `indexes`: builds the indexes that views ask for.
+//! - `indexes`: builds the indexes that views ask for. `statistics`: tells the planner how large a view is.
 //! - `rows`: reads and writes rows and gaps. `commit`: what a commit of birds does to them.
 
 pub(super) mod catalog;
 pub(super) mod commit;
 mod indexes;
 mod rows;
+mod statistics;
 
 use std::sync::{Arc, Mutex};
 
@@ -22,7 +23,7 @@ use crate::store::sqlite::worker::Worker;
 use crate::store::sqlite::{SqliteStore, run};
 use crate::store::views::sql::QUERIES_AT_ONCE;
 use crate::store::views::{
-    BirdFill, Declaration, EntriesFill, Filled, Found, Gap, Index, ListedView, Progress,
+    BirdFill, Column, Declaration, EntriesFill, Filled, Found, Gap, Index, ListedView, Progress,
     QUERY_LIMIT, Read, ScanStep, ViewId, ViewStore,
 };
 use crate::store::{StoreError, StoreFuture};
@@ -139,6 +140,14 @@ impl ViewStore for SqliteStore {
             self.query("", move |db, _| indexes::check(db, &index)).await?;
             self.writer.run(move |db| indexes::build(db, &index)).await
         })
+    }
+
+    fn has_statistics<'a>(&'a self, _: &'a [Column]) -> StoreFuture<'a, bool> {
+        self.reader.run(statistics::exist)
+    }
+
+    fn build_statistics<'a>(&'a self, _: &'a [Column]) -> StoreFuture<'a, ()> {
+        self.writer.run(statistics::add)
     }
 
     fn remove<'a>(

@@ -27,6 +27,8 @@ pub struct Declaration {
     pub columns: &'static [Column],
     /// The indexes that it asks for. Two builds can differ in them, and still have the same `id`.
     pub indexes: &'static [Index],
+    /// The index that a table gets without asking for it.
+    pub(crate) id_index: Option<Index>,
     /// Whether its sources are the items of a log, which can be [trash](crate::store::Changes::trashed_ranges).
     pub is_of_log: bool,
     /// Earlier versions that this build keeps up, too. While `id` is incomplete, SQL should read the first
@@ -38,6 +40,16 @@ impl Declaration {
     /// The versions that can answer a query, the best first.
     pub(crate) fn versions(&self) -> impl Iterator<Item = ViewId> {
         std::iter::once(self.id).chain(self.extends.iter().copied())
+    }
+
+    /// The indexes that it asks for, and then that of its id.
+    pub(crate) fn all_indexes(&self) -> impl Iterator<Item = &Index> {
+        self.indexes.iter().chain(&self.id_index)
+    }
+
+    /// Whether it has an index. Only then do its columns get statistics.
+    pub(crate) fn is_indexed(&self) -> bool {
+        self.all_indexes().next().is_some()
     }
 }
 

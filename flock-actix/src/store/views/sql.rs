@@ -103,15 +103,21 @@ impl Dialect {
         let keys: Vec<_> = index.columns.iter().map(Column::key).collect();
         let value = |(it, key): (&Column, &String)| (self.column)(it.kind, "columns", key);
         let values: Vec<_> = index.columns.iter().zip(&keys).map(value).collect();
-        let fields: Vec<_> = index.columns.iter().map(|it| it.name).collect();
-        let fields = name_in_sql(&fields.join("_"));
-        let hash = xxh3_64(keys.join(" ").as_bytes()) >> 16;
         IndexSql {
-            name: format!("flock_view_rows_by_{fields:.30}_{hash:012x}"),
+            name: name_for_columns("flock_view_rows_by", index.columns),
             values: format!("({})", values.join("), (")),
             condition: format!("WHERE {} IS NOT NULL", values.first().map_or("NULL", |it| it)),
         }
     }
+}
+
+/// Names an object that depends only on these columns. With a prefix of 18 bytes, it fits [`MAX_NAME`].
+pub(in crate::store) fn name_for_columns(prefix: &str, columns: &[Column]) -> String {
+    let keys: Vec<_> = columns.iter().map(Column::key).collect();
+    let fields: Vec<_> = columns.iter().map(|column| column.name).collect();
+    let fields = name_in_sql(&fields.join("_"));
+    let hash = xxh3_64(keys.join(" ").as_bytes()) >> 16;
+    format!("{prefix}_{fields:.30}_{hash:012x}")
 }
 
 /// An expression for the id of the best version that is complete. A query evaluates it in its own snapshot.

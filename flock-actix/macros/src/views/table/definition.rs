@@ -2,6 +2,7 @@
 
 use proc_macro2::TokenStream;
 use quote::{quote, quote_spanned};
+use syn::ext::IdentExt;
 
 use crate::syntax::{at, without_self};
 use crate::views::spelled;
@@ -106,6 +107,11 @@ pub(super) fn implement(table: &Table<'_>, view: &View) -> TokenStream {
     });
     let names = table.columns.0.iter().map(|it| &it.name);
     let indexes = indexes.expand(&syn::parse_quote!(#row));
+    // The lists have the same column, and so share its index.
+    let is_list = *row != table.options.own.row;
+    let id =
+        table.columns.0.iter().filter(|column| matches!(column.origin, Origin::Id) && !is_list);
+    let id = id.map(|column| column.name.unraw().to_string());
     quote_spanned! {span=>
         impl ::flock_actix::views::View for #row {
             const NAME: &'static str = #name;
@@ -120,6 +126,7 @@ pub(super) fn implement(table: &Table<'_>, view: &View) -> TokenStream {
                 .extending(&[#(#extends),*])
                 .of_table()
                 .indexed(#indexes)
+                #(.identified_by(#id))*
             }
         }
 

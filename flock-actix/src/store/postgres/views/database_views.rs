@@ -39,6 +39,11 @@ pub(super) const DIALECT: Dialect = Dialect {
     check: |complaint| format!("AND flock_view_check({complaint})"),
 };
 
+/// Makes the expressions of columns independent of the `search_path`.
+pub(super) fn with_schema(expressions: &str, schema: &str) -> String {
+    expressions.replace("flock_view_time(", &format!("{schema}.flock_view_time("))
+}
+
 pub(super) async fn show(db: Db, flock: &str, view: &Declaration) -> Result<(), Failure> {
     let id = view.id.0;
     let database_views = DIALECT.views(flock, view)?;

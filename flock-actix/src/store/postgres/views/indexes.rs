@@ -7,7 +7,8 @@ use tokio_postgres::types::Type;
 
 use crate::store::StoreError;
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::views::database_views::DIALECT;
+use crate::store::postgres::quoting::identifier;
+use crate::store::postgres::views::database_views::{DIALECT, with_schema};
 use crate::store::views::sql::IndexSql;
 use crate::store::views::{ColumnType, Index};
 
@@ -46,7 +47,7 @@ impl<'a> FoundIndex<'a> {
         let sql = DIALECT.index(index);
         let state = db.query_typed_one(STATE, &[(&sql.name, Type::TEXT)]).await?;
         let schema = state.try_get::<_, Option<String>>(0)?;
-        let schema = schema.unwrap_or_else(|| format!("\"{}\"", home.replace('"', "\"\"")));
+        let schema = schema.unwrap_or_else(|| identifier(home));
         Ok(Self {
             index,
             sql,
@@ -83,7 +84,7 @@ impl<'a> FoundIndex<'a> {
             }
             _ => format!("(view_id, {values}) {condition}"),
         };
-        let keys = keys.replace("flock_view_time(", &format!("{schema}.flock_view_time("));
+        let keys = with_schema(&keys, schema);
         format!("CREATE INDEX CONCURRENTLY {name} ON {schema}.flock_view_rows {keys}")
     }
 

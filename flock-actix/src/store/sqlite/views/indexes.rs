@@ -5,6 +5,7 @@ use rusqlite::Connection;
 use crate::store::StoreError;
 use crate::store::sqlite::failure::Failure;
 use crate::store::sqlite::views::catalog::DIALECT;
+use crate::store::sqlite::views::statistics;
 use crate::store::views::Index;
 use crate::store::views::sql::IndexSql;
 
@@ -52,5 +53,7 @@ pub(super) fn check(db: &Connection, index: &Index) -> Result<(), Failure> {
 }
 
 pub(super) fn build(db: &Connection, index: &Index) -> Result<(), Failure> {
-    Ok(db.execute_batch(&definition(index))?)
+    db.execute_batch(&definition(index))?;
+    // Other connections read statistics only after a change of the schema.
+    statistics::add(db)
 }
