@@ -340,6 +340,7 @@ pub mod __private {
         pub use crate::durable::views::definition::{Definition, id_of};
         pub use crate::durable::views::field::{AsJson, Field, FieldOf, FieldType, Json};
         pub use crate::durable::views::key::shape;
+        pub use crate::durable::views::long_keys::shorten;
         pub use crate::durable::views::row::Rows;
         pub use crate::store::views::{Column, ColumnType, Index};
     }

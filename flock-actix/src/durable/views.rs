@@ -2,13 +2,14 @@
 //! knows whether a view is complete.
 //!
 //! - `key`: keys whose bytes sort as their values do. `field`, `cell`: a field as SQL sees it.
+//! - `long_keys`: shortens the keys that don't fit a position.
 //! - `row`: encodes rows, and checks their limits. `definition`: a view's function without its types.
 //! - `table`: what `#[derive(Table)]` needs to make views of a stored struct.
 //! - `kept`: the views of this nest. `participant`: runs them when a turn ends.
 //! - `query`, `cursor`: reading a view.
 //! - `upkeep`: declares this nest's views, and decides which it fills and which SQL shows.
 //! - `fill`: fills a view from sleeping birds. `recompute`: makes their rows. `throttle`: paces the fills.
-//! - `indexes`: builds the indexes that a view asks for.
+//! - `indexes`: builds a view's indexes and statistics.
 //! - `sample`: finds a function that has changed without its version.
 //! - `continuation`: a view that keeps the rows of an earlier version. `comparison`: whether it may.
 //! - `backfill`: gives a table's stored rows their new columns. `column_change`: how the columns differ.
@@ -30,6 +31,7 @@ mod indexes;
 pub(super) mod kept;
 pub(crate) mod key;
 mod left_out;
+pub(crate) mod long_keys;
 pub(crate) mod operators;
 pub(super) mod participant;
 pub(crate) mod query;

@@ -220,6 +220,7 @@ impl ForClient for ViewError {
     fn for_client(&self) -> HttpError {
         match self {
             Self::BadCursor => HttpError::fixed(400, "the cursor is invalid"),
+            Self::BoundTooLong(_) => HttpError::fixed(400, "the text to look for is too long"),
             Self::Incomplete { .. } | Self::Unknown(_) | Self::Store(_) | Self::Closed => {
                 HttpError::UNAVAILABLE
             }

@@ -32,6 +32,10 @@ pub enum ViewError {
     /// [`all`](crate::views::Query::all) has found more than 10,000 rows.
     #[error("the query of the view {0} has more than 10,000 rows; read them with `page`")]
     TooManyRows(&'static str),
+    /// A bound of a range, or the text of `starts_with`, begins like a stored key, and goes on beyond the part
+    /// that [sorts the rows](crate::views::Query).
+    #[error("the view {0} can't compare its keys with so long a bound; shorten it, or use `key`")]
+    BoundTooLong(&'static str),
     /// A stored row isn't of the row's type.
     #[error(
         "a row of {} in the view {view} can't be read: {}; raise `version` in `#[view]` or `#[table]`",

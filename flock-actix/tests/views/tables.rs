@@ -1,6 +1,8 @@
 //! `#[derive(Table)]`.
 
 mod fields;
+mod long_keys;
+mod map_keys;
 mod planning;
 mod releases;
 mod rows;

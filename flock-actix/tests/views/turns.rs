@@ -82,12 +82,12 @@ async fn one_bad_row_costs_one_turn(site: &Site) {
     let longest: String =
         (0..1020u32).map(|it| char::from(b'0' + (it.pow(3) % 10_007 % 70) as u8)).collect();
     let customers =
-        ["poison".into(), "x".repeat(1024), "a&".repeat(1001), "'\"\\\0\u{1f426}".into(), longest];
+        ["poison".into(), "x".repeat(9000), "a&".repeat(1001), "'\"\\\0\u{1f426}".into(), longest];
     let place =
         async |(id, customer)| order(&nest, id).place(customer, 100).deadline(PATIENCE).await;
     let mut results = join_all((0..).zip(customers).map(place)).await.into_iter();
     for (words, result) in
-        ["orders fails, and the change is undone: it panicked", "a key has 1027 bytes", "1000 rows"]
+        ["orders fails, and the change is undone: it panicked", "a row has", "1000 rows"]
             .iter()
             .zip(&mut results)
     {
@@ -97,7 +97,7 @@ async fn one_bad_row_costs_one_turn(site: &Site) {
     assert_undone(order(&nest, 0).tag("a ".repeat(17)).await, "16 rows for an entry");
     assert_eq!(order(&nest, 1).cents().await, Ok(1));
     assert_eq!(content(&nest).await, (vec![100, 100, 0, 1, 2], vec![], 0));
-    assert_undone(place((1, "x".repeat(1024))).await, "a key has");
+    assert_undone(place((1, "x".repeat(9000))).await, "a row has");
 }
 
 #[derive(ViewRow, Serialize, Deserialize)]

@@ -112,7 +112,11 @@ pub(super) fn implement(
 
                 fn write_key(&self, #bytes: &mut ::std::vec::Vec<u8>) {
                     let #row = self;
-                    #(#writes)*
+                    #(
+                        let _start = #bytes.len();
+                        #writes
+                        #private::shorten(#bytes, _start);
+                    )*
                 }
 
                 fn cells(&self) -> ::std::vec::Vec<#private::Json> {

@@ -12,6 +12,7 @@ use tokio::time::{sleep, timeout};
 use crate::durable::views::cursor::Cursor;
 use crate::durable::views::definition::{Home, View};
 use crate::durable::views::key::{Text, ViewKey};
+use crate::durable::views::long_keys::{kept_if_shortened, shorten};
 use crate::durable::views::row::{FIRST_BYTE, ViewRow};
 use crate::error::ViewError;
 use crate::flock::Flock;
@@ -32,6 +33,11 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
 /// Each query sees one moment, but each page is a query of its own. So a row whose key changes between two
 /// pages may be missed or seen twice.
 ///
+/// Rows are sorted by the first 1 KiB of their keys, and by the first 10 bytes of each field beyond that. Rows
+/// that are equal so far have an arbitrary but fixed order. [`key`](Self::key) is exact for any length. A range or
+/// [`starts_with`](Self::starts_with) fails with [`ViewError::BoundTooLong`] if the rest of a key would matter.
+/// Two more key fields always fit after the one that passes 1 KiB. If further ones don't, the turn is undone.
+///
 /// A nest runs four queries at a time, and opens further connections for slow ones, so that commits and
 /// wakes go on. A query that takes 30 s fails. PostgreSQL then ends a count, too; SQLite finishes it.
 #[must_use = "a query does nothing until `.page(n)`, `.all()` or `.count()` is awaited"]
@@ -45,6 +51,8 @@ struct Selection {
     nest: Flock,
     /// While further conditions can follow, the start is the prefix of all selected positions.
     positions: Range<Vec<u8>>,
+    /// The prefixes of the shortened positions that can't be compared with a bound.
+    incomparable: Vec<Vec<u8>>,
     descends: bool,
     after: Option<Cursor>,
     is_partial: bool,
@@ -129,8 +137,14 @@ impl Flock {
     pub fn view<V: View>(&self) -> Query<V> {
         let nest = self.without_keeper();
         let positions = beginning_with(vec![FIRST_BYTE]);
-        let selection =
-            Selection { nest, positions, descends: false, after: None, is_partial: false };
+        let selection = Selection {
+            nest,
+            positions,
+            incomparable: Vec::new(),
+            descends: false,
+            after: None,
+            is_partial: false,
+        };
         Query { selection, types: PhantomData }
     }
 }
@@ -141,7 +155,11 @@ impl<V: View, Keys> Query<V, Keys> {
     where
         Keys: NextKey,
     {
-        let positions = self.followed_by(|bytes| value.append_to(bytes));
+        let positions = self.followed_by(|bytes| {
+            let start = bytes.len();
+            value.append_to(bytes);
+            shorten(bytes, start);
+        });
         self.within(positions)
     }
 
@@ -161,7 +179,11 @@ impl<V: View, Keys> Query<V, Keys> {
             Bound::Excluded(key) => at(key).start,
             Bound::Unbounded => self.selection.positions.end.clone(),
         };
-        self.within(start..end)
+        let bounds = [range.start_bound(), range.end_bound()].map(|bound| match bound {
+            Bound::Included(key) | Bound::Excluded(key) => at(key).start,
+            Bound::Unbounded => Vec::new(),
+        });
+        self.compared_with(&bounds[0]).compared_with(&bounds[1]).within(start..end)
     }
 
     /// Selects the rows whose next key field begins with this text. No character is special.
@@ -170,7 +192,7 @@ impl<V: View, Keys> Query<V, Keys> {
         Keys: NextKey<Key = String>,
     {
         let positions = self.followed_by(|bytes| Text(text).write_beginning(bytes));
-        self.within(positions)
+        self.compared_with(&positions.start).within(positions)
     }
 
     /// Reverses the order of the rows.
@@ -292,6 +314,13 @@ impl<V: View, Keys> Query<V, Keys> {
         beginning_with(prefix)
     }
 
+    /// Notes a bound for the next key field, if that reaches into the part which long keys lack.
+    fn compared_with(mut self, bound: &[u8]) -> Self {
+        let kept = kept_if_shortened(bound, self.selection.positions.start.len());
+        self.selection.incomparable.extend(kept.map(<[u8]>::to_vec));
+        self
+    }
+
     fn within<Rest>(self, positions: Range<Vec<u8>>) -> Query<V, Rest> {
         Query { selection: Selection { positions, ..self.selection }, types: PhantomData }
     }
@@ -302,7 +331,13 @@ impl<V: View, Keys> Query<V, Keys> {
     }
 
     async fn read(&self, take: Take) -> Result<Found, ViewError> {
-        let Selection { nest, positions, descends, after, is_partial } = &self.selection;
+        let Selection { positions, incomparable, descends, after, .. } = &self.selection;
+        for prefix in incomparable {
+            let found = self.read_within(beginning_with(prefix.clone()), Take::First(1)).await?;
+            if !found.rows.is_empty() {
+                return Err(ViewError::BoundTooLong(V::NAME));
+            }
+        }
         let Range { mut start, mut end } = positions.clone();
         // A cursor can only narrow the range.
         match after.as_ref().map(Cursor::position::<V>).transpose()?.flatten() {
@@ -310,6 +345,12 @@ impl<V: View, Keys> Query<V, Keys> {
             Some(last) => start = start.max([last, &[0]].concat()),
             None => {}
         }
+        self.read_within(start..end, take).await
+    }
+
+    async fn read_within(&self, positions: Range<Vec<u8>>, take: Take) -> Result<Found, ViewError> {
+        let Selection { nest, is_partial, .. } = &self.selection;
+        let Range { start, end } = positions;
         let home = self.home()?;
         let definition = V::definition();
         let read = Read { view: definition.id(home), positions: start.into()..end.into(), take };

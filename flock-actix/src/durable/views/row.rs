@@ -13,7 +13,8 @@ use crate::durable::views::kept::{Digest, Input};
 use crate::error::amounts::check_size;
 use crate::store::views::{Column, StoredRow};
 
-const MAX_KEY: usize = 1 << 10;
+/// After its [long fields](super::long_keys) are shortened.
+const MAX_KEY: usize = MAX_POSITION - 1 - HASH_BYTES - size_of::<u16>();
 const MAX_ROW: usize = 8 << 10;
 const MAX_ROWS_OF_STATE: usize = 1000;
 const MAX_ROWS_OF_ENTRY: usize = 16;
@@ -25,7 +26,8 @@ pub(super) const FIRST_BYTE: u8 = 1;
 /// isn't the name itself. The row's number follows.
 const HASH_BYTES: usize = 10;
 
-pub(super) const MAX_POSITION: usize = 1 + MAX_KEY + HASH_BYTES + size_of::<u16>();
+/// What [`StoredRow::position`] promises a store.
+pub(super) const MAX_POSITION: usize = 1100;
 
 /// A row of a view. [Derive](macro@crate::views::ViewRow) it.
 #[diagnostic::on_unimplemented(

@@ -1,4 +1,4 @@
-//! Writes the numbers of a field as SQL should see them, however deep they lie.
+//! Writes the numbers and the keys of maps in a field as SQL should see them, however deep they lie.
 
 use serde::ser::{self, Serialize, Serializer};
 
@@ -125,9 +125,13 @@ compounds! {
     SerializeStruct: serialize_field(key);
     SerializeStructVariant: serialize_field(key);
     SerializeMap: serialize_value() {
-        // In JSON, a key is a text anyway.
+        // In JSON, a key is a text. For one that has none, such as a tuple, that is its own JSON.
         fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), S::Error> {
-            self.0.serialize_key(key)
+            if serde_json::value::Serializer.collect_map([(key, ())]).is_ok() {
+                return self.0.serialize_key(key);
+            }
+            let json = serde_json::to_value(Exact(key)).map_err(ser::Error::custom)?;
+            self.0.serialize_key(&json.to_string())
         }
     };
 }
