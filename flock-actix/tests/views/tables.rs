@@ -1,5 +1,6 @@
 //! `#[derive(Table)]`.
 
+mod disk;
 mod fields;
 mod long_keys;
 mod map_keys;
