@@ -553,6 +553,26 @@ pub enum CallError {
     /// A [transaction](crate::transactions), or a call within one, is refused. Nothing has changed.
     #[error(transparent)]
     Transaction(#[from] TransactionRefusal),
+    /// The method of a [keyed call](crate::Outgoing::once) or in a [transaction](crate::transactions) has
+    /// returned an `Err` that may pass. Nothing has changed, and the key is unused. Flock doesn't repeat the
+    /// call, because the cause can last for hours. Repeat it later, with the same key.
+    ///
+    /// That applies to any `Err` that a method returns after Flock has refused it one of these:
+    ///
+    /// - a job or a message, while those of earlier turns take up room
+    /// - a reminder or an expected user, while an earlier reminder that fires only once takes up room
+    /// - a job, a message or a reminder, because a nest is too old for it
+    ///
+    /// To make such a refusal final, let the method return something like `Ok(false)`. The answer of a
+    /// hand-written handler is always final, because its changes are kept.
+    ///
+    /// Callers that run Flock 0.1.6 or older get [`NotStored`](Self::NotStored) instead.
+    #[error("nothing has changed, and the call can be repeated later: {}", Shown(reason))]
+    #[non_exhaustive]
+    TryLater {
+        /// Quotes the method's error.
+        reason: String,
+    },
 }
 
 impl CallError {
@@ -564,6 +584,7 @@ impl CallError {
             Self::OldNests,
             Self::Discarded,
             Self::NotHatched { reason: String::new() },
+            Self::TryLater { reason: String::new() },
         ];
         let all = (1..=u8::MAX).map(|code| Self::from_code(code, "")).chain(share_a_code);
         all.map(|error| error.label()).collect::<crate::collections::SortedSet<_>>().into_iter()
@@ -575,7 +596,7 @@ impl CallError {
         matches!(self, Leaving | Interrupted | TimedOut | OutcomeUnknown | Overloaded)
     }
 
-    /// Whether the cause lies in the flock or its store, so that a repeat may succeed.
+    /// Whether the cause lies in the flock or its store, so that a prompt repeat may succeed.
     pub(crate) const fn is_transient(&self) -> bool {
         self.leaves_doubt()
             || matches!(self, Self::NotStored { .. } | Self::NoQuorum | Self::NoEligibleNest)
@@ -610,6 +631,7 @@ impl CallError {
             Self::Erased => "erased",
             Self::Discarded => "discarded",
             Self::Transaction(_) => "refused",
+            Self::TryLater { .. } => "try_later",
         }
     }
 }

@@ -263,6 +263,8 @@ impl Call {
                         outcomes::stored(&self.to, key, self.is_compared.then(message)).await;
                     return (self.decode)(plane, &stored.unwrap_or(Err(error))?);
                 }
+                // An earlier attempt may still arrive, and find room.
+                CallError::TryLater { .. } if is_in_doubt => return Err(CallError::OutcomeUnknown),
                 CallError::KeyReused if !self.is_compared => {
                     return (self.decode)(plane, &outcomes::first_answer(&self.to, key).await?);
                 }

@@ -19,7 +19,7 @@ pub(crate) mod declared;
 mod firing;
 pub(crate) mod operators;
 pub(super) mod participant;
-mod remind;
+pub(super) mod remind;
 pub(crate) mod runner;
 pub(crate) mod schedule;
 pub(crate) mod stored;

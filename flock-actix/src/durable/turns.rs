@@ -8,6 +8,7 @@
 //!   own. `entries`: one map with its types.
 //! - `held`: a turn that a transaction keeps open.
 //! - `discards`: which turns have seen changes that were discarded.
+//! - `passing_refusal`: whether a method's `Err` may pass.
 //!
 //! [`Turns`] shares the machine among the handles on the bird's thread. It hands versions and answers
 //! to the [`Gate`] when the bird's task yields, so that a `ctx.stop()` commits with its turn.
@@ -21,6 +22,7 @@ pub(crate) mod machine;
 pub(crate) mod maps;
 pub(crate) mod participant;
 mod parts;
+mod passing_refusal;
 pub(crate) mod receipts;
 mod row;
 pub(crate) mod state;
@@ -38,6 +40,7 @@ use crate::durable::turns::machine::{End, Halt, Machine, Outcome, Output};
 pub(crate) use crate::durable::turns::participant::Committed;
 use crate::durable::turns::participant::Turn;
 use crate::durable::turns::parts::Participants;
+use crate::durable::turns::passing_refusal::PassingRefusal;
 use crate::durable::warnings;
 use crate::error::{CallError, RequestError};
 use crate::runtime::panics::caught;
@@ -48,6 +51,7 @@ pub(crate) struct Turns {
     is_polled: Cell<bool>,
     stop: Cell<Stop>,
     waiting: RefCell<Option<Box<Waiting>>>,
+    passing_refusal: PassingRefusal,
 }
 
 /// What waits until a transaction releases the open turn.
@@ -83,6 +87,7 @@ impl Turns {
             is_polled: Cell::new(false),
             stop,
             waiting: RefCell::default(),
+            passing_refusal: PassingRefusal::default(),
         })
     }
 
@@ -126,6 +131,18 @@ impl Turns {
         }
         self.expect_end();
         self.machine.borrow_mut().change(&self.gate, change)
+    }
+
+    /// Call this when the bird's code is refused something that a later turn may get: for lack of room that
+    /// comes by itself, or because of an old nest.
+    pub(crate) fn note_passing_refusal(&self) {
+        self.passing_refusal.note(self.machine().discards.turn());
+    }
+
+    /// Whether the method that has just returned has met such a refusal.
+    #[inline]
+    pub(crate) fn take_passing_refusal(&self) -> bool {
+        self.passing_refusal.take(|| self.machine().discards.turn())
     }
 
     /// Resolves when the open turn and all earlier ones are committed.

@@ -157,7 +157,8 @@ impl ForClient for CallError {
             | Self::NoEligibleNest
             | Self::UnknownSpecies
             | Self::NoQuorum
-            | Self::NotStored { .. } => HttpError::UNAVAILABLE,
+            | Self::NotStored { .. }
+            | Self::TryLater { .. } => HttpError::UNAVAILABLE,
             Self::Busy => HttpError::BUSY,
             Self::Overloaded | Self::Leaving => HttpError::UNAVAILABLE_IN_DOUBT,
             Self::TimedOut | Self::OutcomeUnknown | Self::Interrupted => HttpError::NO_ANSWER,

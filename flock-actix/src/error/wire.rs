@@ -7,7 +7,15 @@ use crate::older;
 /// unknown one.
 const DISCARDED: &str = "discarded";
 
+/// Begins the reason of a `TryLater`, and tells it from `NotStored`, for which older nests take it.
+const FOR_NOW: &str = "its method has failed for now: ";
+
 impl CallError {
+    /// `why` is the text of the method's error.
+    pub(crate) fn try_later(why: &str) -> Self {
+        Self::TryLater { reason: [FOR_NOW, why].concat() }
+    }
+
     /// The error's code on the wire. 0 means that there is no error.
     pub(crate) const fn code(&self) -> u8 {
         match self {
@@ -29,7 +37,7 @@ impl CallError {
             Self::UnknownSpecies => 14,
             Self::NoQuorum => 15,
             Self::NoEligibleNest => 16,
-            Self::NotStored { .. } => 17,
+            Self::NotStored { .. } | Self::TryLater { .. } => 17,
             Self::KeyReused => 18,
             Self::Unfinished => 19,
             Self::BadKey => 20,
@@ -45,7 +53,8 @@ impl CallError {
             Self::WrongSpecies { actual } => actual.as_deref().unwrap_or_default(),
             Self::Grounded { reason }
             | Self::NotHatched { reason }
-            | Self::NotStored { reason } => reason,
+            | Self::NotStored { reason }
+            | Self::TryLater { reason } => reason,
             Self::NotDecodable(text) | Self::NotEncodable(text) => text,
             Self::Discarded => DISCARDED,
             _ => "",
@@ -73,6 +82,7 @@ impl CallError {
             14 => Self::UnknownSpecies,
             15 => Self::NoQuorum,
             16 => Self::NoEligibleNest,
+            17 if text.starts_with(FOR_NOW) => Self::TryLater { reason: text.into() },
             17 => Self::NotStored { reason: text.into() },
             18 => Self::KeyReused,
             19 => Self::Unfinished,

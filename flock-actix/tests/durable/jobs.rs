@@ -7,12 +7,14 @@
 //! - `progress`: reports, checkpoints, and calls that wait for an outcome.
 //! - `patience`: what counts against a job, and what doesn't. `rates`: rates through deploys.
 //! - `hanging`: a test's time passes while attempts hang.
+//! - `mails`: the manual's way round the limit of jobs.
 
 mod asks;
 mod assistant;
 mod hanging;
 mod leaves;
 mod limits;
+pub(crate) mod mails;
 mod moves;
 mod patience;
 mod progress;

@@ -14,6 +14,7 @@
 //! - `long_polls`: hand-written handlers beside methods.
 //! - `methods`: what the macros write. `method_deploys`: methods beside other builds.
 //! - `keys`: calls with an idempotency key. `fresh`: reads that the store confirms.
+//! - `passing_errors`: a method's error that may pass is final for nobody.
 //! - `many_keys`: the reads and the memory of a bird with many keys.
 //! - `reuse`: names that are used again. `deletions`: requests that erase once, and leave nothing.
 //! - `till`: a bird with a feed, slow reminders and a shared state. `effects`: nothing leaves before
@@ -64,6 +65,7 @@ mod outages;
 mod outbox;
 #[path = "../common/own_process.rs"]
 mod own_process;
+mod passing_errors;
 mod reminders;
 mod replay;
 mod residents;

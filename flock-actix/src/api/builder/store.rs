@@ -59,7 +59,7 @@ impl Builder {
     }
 
     /// Sets how long the birds on this nest try to deliver a message in their
-    /// [outbox](crate::Stored::send), if the receiver is grounded, can't hatch or can't be reached.
+    /// [outbox](crate::Stored::send), if the receiver is grounded, full, can't hatch or can't be reached.
     /// The message then returns as [`Undelivered`](crate::Undelivered). Default: 1 h. The upper limit
     /// is 7 days.
     pub fn deliver_within(mut self, time: Duration) -> Self {

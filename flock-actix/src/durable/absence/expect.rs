@@ -7,6 +7,7 @@ use crate::durable::absence::expectation::{Expectation, Phase, reminder_name};
 use crate::durable::absence::notices::{Absent, hears};
 use crate::durable::format::time::micros;
 use crate::durable::handle::EventTurns;
+use crate::durable::reminders::remind::note_lack_of_room;
 use crate::error::RequestError;
 use crate::feeds::publisher::Publisher;
 
@@ -83,7 +84,7 @@ fn expect(
     let now = turns.gate().storage().clocks.system_time();
     publisher.alert_watcher();
     turns.gate().wake_task();
-    turns.change(|parts, turn| {
+    let set = turns.change(|parts, turn| {
         let old = parts.reminders.upcoming(&name).as_ref().and_then(Expectation::of);
         let new = match old {
             None => Expectation::new(name.clone(), patience, now),
@@ -94,7 +95,8 @@ fn expect(
             Some(old) => old.with_patience(patience, now),
         };
         parts.reminders.put(turn, &name, Some(new.into_reminder()))
-    })
+    });
+    set.inspect_err(|_| note_lack_of_room(turns))
 }
 
 fn stop_expecting(EventTurns(turns): &EventTurns, user: &str) {

@@ -17,6 +17,7 @@ use crate::delivery::reply::AnswerTo;
 use crate::durable::calls::claims::{Claim, Claimed};
 use crate::durable::calls::methods::note_stop;
 use crate::durable::calls::parked::Parked;
+use crate::durable::calls::refusal::Refusal;
 use crate::durable::transactions::held_bird;
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
@@ -107,9 +108,14 @@ impl Answers {
             return to.finish(Ok(answer));
         }
         let turns = &self.turns;
+        let may_pass = turns.take_passing_refusal();
         if turns.machine().is_held()
             && let AnswerTo::Nest(reply, _) = &mut to
         {
+            // A call that fails ends the transaction without a result, which its key would keep.
+            if let Some(why) = error.as_deref().filter(|_| may_pass && !is_stopping) {
+                return reply.take().fail(Refusal::for_now(why).into());
+            }
             return held_bird::answer_method(
                 turns,
                 reply.take(),
@@ -120,7 +126,7 @@ impl Answers {
         }
         note_stop(turns, is_stopping);
         let is_kept = if let Some(claimed) = self.take_claim(&mut to) {
-            claimed.finish_method(turns, &answer, error)
+            claimed.finish_method(turns, &answer, error, may_pass)
         } else {
             let ended = turns.end_call(End::of_method(error.is_some()));
             let is_kept = error.is_none() && ended.is_ok();

@@ -95,8 +95,6 @@ pub(crate) fn judge(
         Terms::Outbox { number, after, .. } => (number, Some(after)),
         Terms::Withdrawal { number, .. } => (number, None),
         Terms::Inbox(row) if receipt.is_none() || planted(Bug::ForgottenRows) => {
-            // What earlier turns have lacked is no excuse for this one.
-            turns.parts().take_lack_of_room();
             return Ok(Ruling::Handle(Some(Claim::Inbox(row))));
         }
         Terms::Inbox(row) => {
@@ -197,13 +195,14 @@ impl Claimed {
     }
 
     /// Ends the turn of a method, and returns whether its changes are kept. The `Err` of a keyed call
-    /// is its answer, and gets a receipt. A call that exceeds a limit gets none, nor does an outbox
-    /// message or a row of the inbox whose turn is undone.
+    /// is its answer, and gets a receipt, unless it `may_pass`. A call that exceeds a limit gets none, nor
+    /// does an outbox message or a row of the inbox whose turn is undone.
     pub(crate) fn finish_method(
         self,
         turns: &Turns,
         result: &dyn Encode,
         error: Option<String>,
+        may_pass: bool,
     ) -> bool {
         let has_failed = error.is_some();
         let haste = match self.claim {
@@ -211,11 +210,9 @@ impl Claimed {
             Claim::Call(_) | Claim::Inbox(_) => Haste::Urgent,
         };
         let mut outcome = match (&self.claim, error) {
+            (_, Some(why)) if may_pass => Err(Refusal::for_now(&why).into()),
             (Claim::Call(call), _) => call.rules.encode(result, "the call is undone, because"),
             (Claim::Outbox { .. } | Claim::Inbox(_), None) => Ok(fate(true)),
-            (Claim::Inbox(_), Some(why)) if turns.parts().take_lack_of_room() => {
-                Err(Refusal::for_lack_of_room(&why).into())
-            }
             (Claim::Outbox { .. } | Claim::Inbox(_), Some(why)) => Err(Refusal::Undone(why).into()),
         };
         if has_failed || outcome.is_err() {

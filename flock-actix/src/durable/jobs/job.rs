@@ -175,8 +175,8 @@ impl<T> Stored<T> {
     /// The `name` is for [`cancel_job`](Self::cancel_job) and for operators. Several jobs may have one
     /// name. A bird's jobs run at the same time, and end in any order.
     ///
-    /// Each commit of a bird writes all its jobs, and their number is limited. For thousands of mails, give
-    /// each recipient a bird, or start the next batch when one has ended.
+    /// Each commit of a bird writes all its jobs, so it has at most 64. For thousands of mails, give
+    /// each mail a bird, or start the next batch when one has ended.
     ///
     /// # Errors
     /// See [`JobError`]. Nothing has changed then.
@@ -196,6 +196,7 @@ impl<T> Stored<T> {
         let kind = kinds.iter().find(|it| it.type_id == TypeId::of::<J>());
         let kind = kind.ok_or(JobError::NoMethod(type_name::<J>()))?;
         if let Some(nest) = storage.nest_before_format(WITH_JOBS) {
+            self.turns.note_passing_refusal();
             return Err(JobError::OldNest(nest));
         }
         let limit_key = job.limit_key();
@@ -230,7 +231,11 @@ impl<T> Stored<T> {
             is_restarting: false,
             patience: Patience::default(),
         };
-        self.turns.change(|parts, turn| parts.jobs.start(turn, job)).map(|()| key)
+        let started = self.turns.change(|parts, turn| parts.jobs.start(turn, job));
+        if started.is_err() && self.turns.parts().jobs.will_gain_room() {
+            self.turns.note_passing_refusal();
+        }
+        started.map(|()| key)
     }
 
     /// Cancels the jobs with this name, and returns whether there were any. No further attempt begins,

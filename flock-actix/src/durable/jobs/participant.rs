@@ -21,8 +21,6 @@ pub(crate) struct Jobs {
     ending: Option<Box<StoredJob>>,
     /// Whether the open turn is that of a method which has stopped the actor.
     stops: bool,
-    /// See `Participants::take_lack_of_room`.
-    pub(crate) lacked_room: bool,
 }
 
 impl Jobs {
@@ -41,7 +39,6 @@ impl Jobs {
         let count = jobs.len() + 1;
         let bytes = jobs.iter().chain([&job]).map(|it| it.input.len()).sum();
         if count > MAX_JOBS || bytes > MAX_INPUTS {
-            self.lacked_room = true;
             return Err(JobError::TooMany);
         }
         Limit::Jobs.watch(turn.gate, count, MAX_JOBS);
@@ -49,6 +46,11 @@ impl Jobs {
         self.edit().list.push(job);
         turn.gate.wake_task();
         Ok(())
+    }
+
+    /// Whether earlier turns have left jobs, whose ends make room.
+    pub(crate) const fn will_gain_room(&self) -> bool {
+        self.sealed.is_some()
     }
 
     /// Returns whether the bird has a job of this name that it hasn't cancelled before.

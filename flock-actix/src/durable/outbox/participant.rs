@@ -30,8 +30,6 @@ pub(crate) struct OutboxPart {
     /// Whether the newest version still has messages that were delivered.
     is_untidy: bool,
     has_sent: bool,
-    /// See `Participants::take_lack_of_room`.
-    pub(crate) lacked_room: bool,
 }
 
 #[derive(Default)]
@@ -59,9 +57,14 @@ impl OutboxPart {
         let open = self.open.sent.iter().filter(|it| it.0 == *to).map(|it| &it.1.body);
         let one = Load::of(sealed.chain(open).chain([&message.body]));
         let all = Load::of(self.unsettled(reminders).chain([&message.body]));
-        all.check(turn.gate, to, one).inspect_err(|_| self.lacked_room = true)?;
+        all.check(turn.gate, to, one)?;
         self.open.sent.push((to.clone(), message));
         Ok(())
+    }
+
+    /// Whether earlier turns have left messages, whose delivery makes room.
+    pub(crate) fn will_gain_room(&self, reminders: &ReminderList) -> bool {
+        self.unsettled(reminders).count() > self.open.sent.len()
     }
 
     /// The messages that are neither delivered, nor back with their sender's handler.

@@ -102,6 +102,7 @@ impl<T> Stored<T> {
         if (returns_as.is_none() || <M::Result as NoAnswer>::MAY_FAIL)
             && let Some(nest) = self.turns.gate().storage().nest_before_format(WITH_NAMED_MAPS)
         {
+            self.turns.note_passing_refusal();
             return Err(OutboxError::OldNest(nest));
         }
         codec::refuse_versions(message).map_err(OutboxError::NotEncodable)?;
@@ -119,9 +120,18 @@ impl<T> Stored<T> {
             suspicion: None,
             version: 0,
         };
-        self.turns.change(|parts, turn| {
+        let sent = self.turns.change(|parts, turn| {
             parts.outbox.send(turn, parts.reminders.list(), to.name(), message)
-        })
+        });
+        if sent.is_err() && self.outbox_will_gain_room() {
+            self.turns.note_passing_refusal();
+        }
+        sent
+    }
+
+    fn outbox_will_gain_room(&self) -> bool {
+        let parts = self.turns.parts();
+        parts.outbox.will_gain_room(parts.reminders.list())
     }
 
     /// Returns how many messages in the outbox are neither known to be delivered, nor handled as

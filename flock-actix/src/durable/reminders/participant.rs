@@ -42,6 +42,11 @@ impl Reminders {
         self.open.as_ref().unwrap_or(&self.sealed)
     }
 
+    /// The reminders that earlier turns have left.
+    pub(super) const fn sealed(&self) -> &ReminderList {
+        &self.sealed
+    }
+
     /// The reminder with this name, or what follows it if it is being handled.
     pub(crate) fn upcoming(&self, name: &BirdName) -> Option<StoredReminder> {
         match self.firing.as_ref().filter(|it| it.reminder.name == *name) {

@@ -11,6 +11,7 @@ use crate::durable::handle::EngineHandle;
 use crate::durable::reminders::schedule::{Times, When};
 use crate::durable::reminders::stored::{PendingChange, ReminderList, StoredReminder, Value};
 use crate::durable::state::stored::Stored;
+use crate::durable::turns::Turns;
 use crate::error::RequestError;
 use crate::reminders::due::encode_value;
 use crate::reminders::reminder::Reminder;
@@ -79,12 +80,14 @@ impl<T> Stored<T> {
         let reminder = match when {
             Times::Schedule(when) => StoredReminder::new(name.clone(), when, value, now),
             Times::Cron(_) if storage.nest_before_format(WITH_JOBS).is_some() => {
+                self.turns.note_passing_refusal();
                 return Err(RequestError::OldNests);
             }
             Times::Cron(cron) => StoredReminder::of_cron(name.clone(), cron, value, now)
                 .map_err(RequestError::BadReminderValue)?,
         };
-        self.turns.change(|parts, turn| parts.reminders.put(turn, &name, Some(reminder)))
+        let set = self.turns.change(|parts, turn| parts.reminders.put(turn, &name, Some(reminder)));
+        set.inspect_err(|_| note_lack_of_room(&self.turns))
     }
 
     /// Deletes the reminder with this name, if there is one. It doesn't fire after this turn.
@@ -111,6 +114,17 @@ impl EngineHandle {
         self.0.add_change(PendingChange { change, answer });
         let list = answered.await.unwrap_or(Err(RequestError::NoSuchBird))?;
         Ok(listed(&list))
+    }
+}
+
+/// Call this when the bird has no reminder left. That passes only if one of them ends with its firing.
+pub(in crate::durable) fn note_lack_of_room(turns: &Turns) {
+    let ends = |reminder: &StoredReminder| {
+        reminder.every.is_none() && reminder.cron.is_none() && !Expectation::is_in(reminder)
+    };
+    let will_gain_room = turns.parts().reminders.sealed().own().any(ends);
+    if will_gain_room {
+        turns.note_passing_refusal();
     }
 }
 

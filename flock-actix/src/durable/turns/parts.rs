@@ -56,11 +56,6 @@ impl Participants {
         parts
     }
 
-    /// Whether a job or a message was refused for lack of room since the last call. Room comes by itself.
-    pub(crate) fn take_lack_of_room(&mut self) -> bool {
-        std::mem::take(&mut self.jobs.lacked_room) | std::mem::take(&mut self.outbox.lacked_room)
-    }
-
     /// Whether the open turn changes the bird. A receipt alone doesn't create one.
     pub(crate) fn change_bird(&self) -> bool {
         match self.row.exists() {

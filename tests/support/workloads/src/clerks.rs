@@ -154,6 +154,7 @@ pub async fn file(flock: &Flock, filing: Filing, deadline: Duration) -> Reply {
     match result {
         Ok(answer) => answer.map_or_else(Reply::Err, Reply::Ok),
         Err(CallError::NotEncodable(_)) => Reply::OverLimit,
+        Err(CallError::TryLater { .. }) if filing.ending == Ending::FullOutbox => Reply::OverLimit,
         Err(error @ (CallError::NoSuchBird | CallError::KeyReused | CallError::Crashed)) => {
             Reply::Wrong(format!("{error:?}"))
         }

@@ -7,6 +7,7 @@ pub const fn is_refusal(error: &CallError) -> bool {
     matches!(
         error,
         CallError::NotStored { .. }
+            | CallError::TryLater { .. }
             | CallError::NotHatched { .. }
             | CallError::Grounded { .. }
             | CallError::WrongSpecies { .. }

@@ -81,6 +81,7 @@ pub struct Glance {
 pub enum Reply {
     Ok(Glance),
     Err(Glance),
+    /// The turn has exceeded a limit, and was undone without an answer.
     OverLimit,
     /// The error says that nothing has changed.
     Refused(String),

@@ -101,7 +101,7 @@ fn judge_replies(
         Reply::Ok(it) if list.get(it.list.length) != Some(&Step::Called.number(filing.id)) => {
             Some(Rule::Whole)
         }
-        Reply::OverLimit if matches!(filing.ending, Ending::LargeState | Ending::LongKey) => None,
+        Reply::OverLimit if !matches!(filing.ending, Ending::Ok | Ending::Err) => None,
         Reply::OverLimit | Reply::Wrong(_) => Some(Rule::Unseen),
         _ => None,
     })
