@@ -137,6 +137,7 @@ export class Socket {
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #absentTimer;
   #listeners = new AbortController();
+  #hasWarnedOfRounding = false;
 
   /**
    * @param {Address} url
@@ -175,6 +176,7 @@ export class Socket {
       if (this.status === "ended") throw new SocketError(410, "the socket has ended");
       if (this.#pending.length >= MAX_WAITING) throw new SocketError(429, "too many commands are waiting");
       if (isTooLarge(body)) throw new SocketError(413, "the command has more than 64 KiB");
+      this.#checkIntegers(body);
       this.#pending.push({ id: randomId(), body, resolve, reject });
       this.#flush();
     });
@@ -188,6 +190,7 @@ export class Socket {
   signal(signal) {
     const message = JSON.stringify({ signal: signal ?? null });
     if (isTooLarge(message)) throw new SocketError(413, "the signal is too large");
+    this.#checkIntegers(message);
     this.#signal = message;
     this.#flush();
   }
@@ -234,7 +237,7 @@ export class Socket {
       this.#watchSilence();
       this.#isWelcome = true;
       try {
-        this.#receive(JSON.parse(data));
+        this.#receive(data);
       } finally {
         this.#flush();
       }
@@ -348,11 +351,12 @@ export class Socket {
 
   /**
    * Each case changes the socket's own state first, because the user's function may throw.
-   * @param {Record<string, any>} message
+   * @param {string} json
    * @returns {void}
    */
-  #receive(message) {
-    const [[kind, content]] = Object.entries(message);
+  #receive(json) {
+    const [[kind, content]] = Object.entries(JSON.parse(json));
+    this.#checkIntegers(json);
     const options = this.#options;
     switch (kind) {
       case "owner":
@@ -361,7 +365,7 @@ export class Socket {
       case "part": {
         const text = this.#parts + content.text;
         this.#parts = content.last ? "" : text;
-        return content.last ? this.#receive(JSON.parse(text)) : undefined;
+        return content.last ? this.#receive(text) : undefined;
       }
       case "start":
         this.#liveSince = Math.min(this.#liveSince, performance.now());
@@ -393,6 +397,14 @@ export class Socket {
       case "problem":
         return console.warn(`flock: ${content}`);
     }
+  }
+
+  /** @param {string} json */
+  #checkIntegers(json) {
+    const integer = !this.#hasWarnedOfRounding && largeInteger(json);
+    if (!integer) return;
+    this.#hasWarnedOfRounding = true;
+    console.error(`flock: JavaScript rounds integers as large as ${integer}, and can take one id for another; send such ids as texts`);
   }
 
   /** @param {{ id: string, ok?: any, error?: { status: number, text: string } }} ack */
@@ -475,6 +487,17 @@ function httpUrl(address) {
 /** `crypto.randomUUID` would need HTTPS. */
 function randomId() {
   return [...crypto.getRandomValues(new BigUint64Array(2))].map((it) => it.toString(36)).join("-");
+}
+
+/**
+ * Returns the digits of the first integer that a number can't tell from its neighbours.
+ * @param {string} json
+ */
+function largeInteger(json) {
+  if (!/\d{16}/.test(json)) return undefined;
+  const withoutTexts = json.replace(/\\./g, "").replace(/"[^"]*"/g, "");
+  const numbers = withoutTexts.match(/[\d.e+-]{16,}/g);
+  return numbers?.find((number) => /^-?\d+$/.test(number) && !Number.isSafeInteger(Number(number)));
 }
 
 /**

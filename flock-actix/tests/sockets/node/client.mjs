@@ -128,3 +128,58 @@ scenario("a socket that is closed while it waits for its URL never connects", as
   assert.deepEqual(closed.statuses, ["ended"]);
   assert.equal(link.fromServer.match(/HTTP\/1.1 101/g).length, 1);
 });
+
+/**
+ * Opens a socket whose server is the test. Returns it, a function that gives it a frame, and its logged errors.
+ * @param {import("node:test").TestContext} context
+ */
+function withoutServer(context) {
+  /** @type {any} */
+  let connection;
+  const real = globalThis.WebSocket;
+  const fake = function () {
+    return (connection = { close() {} });
+  };
+  Object.assign(globalThis, { WebSocket: Object.assign(fake, { OPEN: 1 }) });
+  const room = connect("http://flock.test/");
+  Object.assign(globalThis, { WebSocket: real });
+  context.after(() => room.close());
+  /** @type {string[]} */
+  const errors = [];
+  context.mock.method(console, "error", (/** @type {string} */ text) => errors.push(text));
+  return { room, errors, receive: (/** @type {string} */ data) => connection.onmessage({ data }) };
+}
+
+const LARGE = "9007199254740993";
+
+const FRAMES_WITH_LARGE_INTEGERS = {
+  "a snapshot": [`{"start":{"snapshot":[{"id":${LARGE}}],"present":{}}}`],
+  "an event": [`{"event":["\\\\",-${LARGE},""]}`],
+  "a presence": [`{"presence":{"joined":{"ada":${LARGE}},"left":[]}}`],
+  "an item": [`{"item":{"position":0,"value":${LARGE}}}`],
+  "a signal": [`{"signal":{"user":"ada","value":${LARGE}}}`],
+  "an answer": [`{"ack":{"id":"a","ok":${LARGE}}}`],
+  "two parts": ['{"part":{"text":"{\\"event\\":90071992","last":false}}', '{"part":{"text":"54740993}","last":true}}'],
+};
+
+for (const [name, frames] of Object.entries(FRAMES_WITH_LARGE_INTEGERS)) {
+  test(`a large integer in ${name} is reported once`, (context) => {
+    const { errors, receive } = withoutServer(context);
+    [...frames, ...frames].forEach(receive);
+    assert.deepEqual(errors.map((error) => error.includes(LARGE)), [true]);
+  });
+}
+
+for (const method of /** @type {const} */ (["send", "signal"])) {
+  test(`a large integer that is passed to ${method} is reported`, (context) => {
+    const { room, errors } = withoutServer(context);
+    Promise.resolve(room[method]({ remove: Number(LARGE) })).catch(() => {});
+    assert.equal(errors.length, 1);
+  });
+}
+
+test("safe integers, floats and digits in texts aren't reported", (context) => {
+  const { errors, receive } = withoutServer(context);
+  receive(`{"event":[-9007199254740991,0.${LARGE},${LARGE}.0,1e300,"\\":${LARGE},",{"${LARGE}":true}]}`);
+  assert.deepEqual(errors, []);
+});
