@@ -1,5 +1,9 @@
 //! Searches for birds, and looks up the details of a single bird. Each nest searches its own birds,
 //! because only the owner knows a bird's state.
+//!
+//! The nests search at different moments, so all of them can miss a bird that wakes or moves. A search
+//! therefore also takes the names from the registry, which a move doesn't change, and from the store,
+//! which sleep doesn't change. The first of these three that has a name gives its row.
 
 use std::collections::BinaryHeap;
 
@@ -72,6 +76,10 @@ impl Search {
         self.state.is_empty() || self.state == state
     }
 
+    pub(super) const fn takes_all_states(&self) -> bool {
+        self.state.is_empty()
+    }
+
     pub(super) fn includes_store(&self) -> bool {
         self.stored || self.state == "stopped"
     }
@@ -82,36 +90,82 @@ impl Search {
 
     /// Searches the birds that belong to the nest `owner`. Blocks the calling thread.
     pub(super) fn run(&self, flock: &Flock, view: &View, owner: NestId) -> Option<Found> {
-        let (plane, nest) = (flock.plane(), &view.member(owner)?.name);
+        let nest = &view.member(owner)?.name;
         if !self.nest.is_empty() && self.nest != nest.as_str() {
             return Some(Found::default());
         }
-        let (part, species) = (self.name.to_lowercase(), SpeciesId::of(&self.species));
-        let (mut total, mut first) = (0, BinaryHeap::<(String, _, _)>::new());
+        let plane = flock.plane();
+        let mut matches = Matches::new(self);
         census::scan(flock, view, owner, |bird| {
-            let (name, state) = (bird.name.as_str(), || state_of(plane, &bird, owner));
-            if (self.species.is_empty() || bird.species == species)
-                && (part.is_empty() || name.to_lowercase().contains(&part))
-                && (self.state.is_empty() || self.state == state())
-            {
-                total += 1;
-                let fits =
-                    first.len() <= self.limit() || first.peek().is_some_and(|last| *name < *last.0);
-                if fits && *name > *self.after {
-                    first.push((name.to_owned(), bird.species, state()));
-                }
-                if first.len() > self.limit() + 1 {
-                    first.pop();
-                }
-            }
+            matches.add(&bird, || state_of(plane, &bird, owner))
         })?;
-        let birds = first.into_iter().map(|(name, species, state)| Row {
+        Some(matches.into_found(plane, view))
+    }
+
+    /// Searches the birds of all nests, for those that no nest lists. Blocks the calling thread.
+    fn run_on_registry(&self, flock: &Flock) -> Option<Found> {
+        let mut matches = Matches::new(self);
+        census::scan_all(flock, |bird| {
+            matches.add(&bird, || if bird.grounded { "grounded" } else { "pending" });
+        })?;
+        Some(matches.into_found(flock.plane(), &flock.plane().view()))
+    }
+
+    /// Whether the registry tells which birds match. Of the states, it has only `grounded`.
+    fn suits_registry(&self) -> bool {
+        self.nest.is_empty() && self.takes("grounded")
+    }
+}
+
+/// Counts the birds that match a search, and keeps the first of them after its cursor.
+struct Matches<'a> {
+    search: &'a Search,
+    /// In lower case.
+    part_of_name: String,
+    species: SpeciesId,
+    total: usize,
+    first: BinaryHeap<(String, SpeciesId, Option<NestId>, &'static str)>,
+}
+
+impl<'a> Matches<'a> {
+    fn new(search: &'a Search) -> Self {
+        Self {
+            search,
+            part_of_name: search.name.to_lowercase(),
+            species: SpeciesId::of(&search.species),
+            total: 0,
+            first: BinaryHeap::new(),
+        }
+    }
+
+    fn add(&mut self, bird: &BirdSummary, state: impl Fn() -> &'static str) {
+        let Self { search, part_of_name, species, total, first } = self;
+        let name = bird.name.as_str();
+        let is_match = (search.species.is_empty() || bird.species == *species)
+            && (part_of_name.is_empty() || name.to_lowercase().contains(part_of_name.as_str()))
+            && (search.state.is_empty() || search.state == state());
+        if !is_match {
+            return;
+        }
+        *total += 1;
+        let fits =
+            first.len() <= search.limit() || first.peek().is_some_and(|last| *name < *last.0);
+        if fits && *name > *search.after {
+            first.push((name.to_owned(), bird.species, bird.owner, state()));
+        }
+        if first.len() > search.limit() + 1 {
+            first.pop();
+        }
+    }
+
+    fn into_found(self, plane: &DataPlane, view: &View) -> Found {
+        let birds = self.first.into_iter().map(|(name, species, owner, state)| Row {
             name,
-            species: plane.species(species).map(|it| it.name.to_owned()),
-            nest: Some(nest.clone()),
+            species: plane.species(species).map(|species| species.name.to_owned()),
+            nest: owner.and_then(|owner| view.member(owner)).map(|member| member.name.clone()),
             state: state.to_owned(),
         });
-        Some(Found { total, birds: birds.collect() })
+        Found { total: self.total, birds: birds.collect() }
     }
 }
 
@@ -207,38 +261,53 @@ fn waits_for(
 impl Inspector {
     pub(crate) async fn birds(&self, mut search: Search) -> Option<Value> {
         search.species = wire_name(self.flock.plane(), &search.species).into();
-        let (view, mut all) = (self.flock.plane().view(), Found::default());
-        let (answers, sleepers) = tokio::join!(
-            self.ask_all(&view, |_| Query::Search(search.clone())),
-            self.sleepers(&search)
-        );
-        for (member, answer) in answers {
+        let (all, sleepers) = tokio::join!(self.registered_birds(&search), self.sleepers(&search));
+        let Found { total: registered, mut birds } = all?;
+        let store_error = sleepers.as_ref().err().cloned();
+        let Sleepers { birds: asleep, also_registered, total, is_total_partial, searched_to } =
+            sleepers.unwrap_or_default();
+        birds.extend(asleep.into_iter().chain(also_registered));
+        birds.retain(|bird| searched_to.as_ref().is_none_or(|last| bird.name <= *last));
+        sort_by(&mut birds, |a, b| a.name.cmp(&b.name));
+        birds.dedup_by(|a, b| a.name == b.name);
+        let has_more = birds.len() > search.limit();
+        birds.truncate(search.limit());
+        let next = birds.last().filter(|_| has_more).map(|bird| bird.name.clone()).or(searched_to);
+        // The counts come from different moments, too.
+        let counted = registered.saturating_add(total).max(birds.len());
+        let is_whole = search.after.is_empty() && next.is_none();
+        Some(json!(Page {
+            total: if is_whole { birds.len() } else { counted },
+            total_is_partial: is_total_partial || store_error.is_some(),
+            birds,
+            next,
+            store_error,
+        }))
+    }
+
+    /// A name may have several rows, of which the first is the best.
+    async fn registered_birds(&self, search: &Search) -> Option<Found> {
+        let view = self.flock.plane().view();
+        let mut all = Found::default();
+        for (member, answer) in self.ask_all(&view, |_| Query::Search(search.clone())).await {
             let found = match answer {
                 Ok(found) => found,
                 Err(_) => {
-                    let (search, view, id) = (search.clone(), view.clone(), member.id);
+                    let search = search.clone();
+                    let view = view.clone();
+                    let id = member.id;
                     self.scan(move |flock| search.run(flock, &view, id)).await?
                 }
             };
             all.total = all.total.saturating_add(found.total);
             all.birds.extend(found.birds);
         }
-        let store_error = sleepers.as_ref().err().cloned();
-        let Sleepers { birds, total, is_total_partial, searched_to } = sleepers.unwrap_or_default();
-        all.birds.extend(birds);
-        all.birds.retain(|it| searched_to.as_ref().is_none_or(|last| it.name <= *last));
-        sort_by(&mut all.birds, |a, b| a.name.cmp(&b.name));
-        all.birds.dedup_by(|a, b| a.name == b.name);
-        let has_more = all.birds.len() > search.limit();
-        all.birds.truncate(search.limit());
-        let next = all.birds.last().filter(|_| has_more).map(|bird| bird.name.clone());
-        Some(json!(Page {
-            total: all.total.saturating_add(total),
-            total_is_partial: is_total_partial || store_error.is_some(),
-            birds: all.birds,
-            next: next.or(searched_to),
-            store_error,
-        }))
+        // After the nests, so that a bird that has gone to sleep or was stopped isn't shown as pending.
+        if search.suits_registry() {
+            let search = search.clone();
+            all.birds.extend(self.scan(move |flock| search.run_on_registry(flock)).await?.birds);
+        }
+        Some(all)
     }
 
     /// Describes a bird. Returns `Ok(None)` if there is no bird of this name, and an error if only the

@@ -25,6 +25,9 @@ const NAMES_AT_ONCE: usize = 2048;
 pub(super) struct Sleepers {
     /// The first matches after the search's cursor: one more than its limit, if there are as many.
     pub(crate) birds: Vec<Row>,
+    /// The same for the stored birds that are in the registry. They aren't counted here, and their rows
+    /// stand in if they fall asleep before their nests list them.
+    pub(super) also_registered: Vec<Row>,
     pub(super) total: usize,
     /// Whether there may be more matches than `total`.
     pub(super) is_total_partial: bool,
@@ -81,7 +84,13 @@ impl Inspector {
             birds.retain(|it| {
                 search.takes(state(it)) && it.name.as_str().to_lowercase().contains(&part)
             });
-            found.add(species, only_in_store(&self.flock, birds).await?, search.limit() + 1);
+            let (registered, asleep) = split_by_registry(&self.flock, birds).await?;
+            found.total += asleep.len();
+            add_rows(&mut found.birds, species, &asleep, search.limit() + 1);
+            // The store can't tell whether these match a state.
+            if search.takes_all_states() {
+                add_rows(&mut found.also_registered, species, &registered, search.limit() + 1);
+            }
         }
         found.is_total_partial =
             found.searched_to.is_some() || !(search.after.is_empty() || species.is_empty());
@@ -89,18 +98,16 @@ impl Inspector {
     }
 }
 
-impl Sleepers {
-    fn add(&mut self, species: &str, birds: Vec<ListedBird>, most: usize) {
-        self.total += birds.len();
-        self.birds.extend(birds.iter().take(most).map(|it| Row {
-            name: it.name.as_str().into(),
-            species: Some(species.into()),
-            nest: None,
-            state: state(it).into(),
-        }));
-        sort_by(&mut self.birds, |a, b| a.name.cmp(&b.name));
-        self.birds.truncate(most);
-    }
+/// Keeps the first `most` rows.
+fn add_rows(rows: &mut Vec<Row>, species: &str, birds: &[ListedBird], most: usize) {
+    rows.extend(birds.iter().take(most).map(|bird| Row {
+        name: bird.name.as_str().into(),
+        species: Some(species.into()),
+        nest: None,
+        state: state(bird).into(),
+    }));
+    sort_by(rows, |a, b| a.name.cmp(&b.name));
+    rows.truncate(most);
 }
 
 /// Returns the next stored birds, and the name after which more may follow.
@@ -120,19 +127,17 @@ pub(super) async fn page(
     Ok((birds, next))
 }
 
-/// Leaves out the birds in the registry, which their nests list and count.
-pub(super) async fn only_in_store(
+/// Returns the birds in the registry, which their nests list and count, and those that are only in the store.
+pub(super) async fn split_by_registry(
     flock: &Flock,
-    mut birds: Vec<ListedBird>,
-) -> Result<Vec<ListedBird>, String> {
+    birds: Vec<ListedBird>,
+) -> Result<(Vec<ListedBird>, Vec<ListedBird>), String> {
     if birds.is_empty() {
-        return Ok(birds);
+        return Ok(Default::default());
     }
-    let rest = flock.inspect(move |nest| {
-        birds.retain(|it| nest.find(&it.name).is_none());
-        birds
-    });
-    rest.await.ok_or_else(|| "the nest is shut down or overloaded".into())
+    let parts = flock
+        .inspect(move |nest| birds.into_iter().partition(|bird| nest.find(&bird.name).is_some()));
+    parts.await.ok_or_else(|| "the nest is shut down or overloaded".into())
 }
 
 fn state(bird: &ListedBird) -> &'static str {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::collections::SortedMap;
 use crate::documents::nests::{Count, Named, StoredBirds};
 use crate::flock::Flock;
-use crate::inspector::sleepers::{only_in_store, page};
+use crate::inspector::sleepers::{page, split_by_registry};
 use crate::inspector::{Inspector, Query};
 use crate::store::Status;
 
@@ -60,7 +60,7 @@ async fn count(flock: Flock, species: Vec<String>) -> Result<Counts, String> {
         while let Some(after) = cursor {
             let (birds, next) = page(&flock, &species, &after).await?;
             count.stored += birds.len();
-            let birds = only_in_store(&flock, birds).await?;
+            let (_, birds) = split_by_registry(&flock, birds).await?;
             let stopped = birds.iter().filter(|it| it.status == Status::Stopped).count();
             count.stopped += stopped;
             count.asleep += birds.len() - stopped;

@@ -16,6 +16,8 @@ use crate::runtime::lock;
 /// The core lists this many birds at a time, and does its other work between batches.
 const BIRDS_PER_STEP: usize = 1024;
 
+const ALL_HASHES: (u64, u64) = (0, u64::MAX);
+
 /// The birds of this nest.
 #[derive(Debug, Default)]
 pub(crate) struct Census {
@@ -82,17 +84,35 @@ pub(crate) fn scan(
     owner: NestId,
     mut visit: impl FnMut(BirdSummary),
 ) -> Option<()> {
-    let mut ranges = if view.is_uniform() {
+    let ranges = if view.is_uniform() {
         view.ring().arcs(owner).flat_map(|arc| arc.ranges()).collect()
     } else {
-        vec![(0, u64::MAX)]
+        vec![ALL_HASHES]
     };
+    scan_ranges(flock, ranges, |bird| {
+        if bird.owner == Some(owner) {
+            visit(bird);
+        }
+    })
+}
+
+/// Visits each bird in this nest's registry. Returns `None` if the core doesn't answer.
+#[cfg(feature = "http")]
+pub(crate) fn scan_all(flock: &Flock, visit: impl FnMut(BirdSummary)) -> Option<()> {
+    scan_ranges(flock, vec![ALL_HASHES], visit)
+}
+
+fn scan_ranges(
+    flock: &Flock,
+    mut ranges: Vec<(u64, u64)>,
+    mut visit: impl FnMut(BirdSummary),
+) -> Option<()> {
     while !ranges.is_empty() {
         let birds;
         (birds, ranges) = flock
             .core()
             .inspect_blocking(|nest| (nest.scan(&mut ranges, BIRDS_PER_STEP), ranges))?;
-        birds.into_iter().filter(|bird| bird.owner == Some(owner)).for_each(&mut visit);
+        birds.into_iter().for_each(&mut visit);
     }
     Some(())
 }

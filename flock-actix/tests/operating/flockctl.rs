@@ -2,6 +2,7 @@
 //!
 //! - `program`: runs it, with pipes or in a terminal. `diary`: a durable bird.
 //! - `looking`, `acting`, `failing`, `inbox`, `jobs`, `sleepers`, `views`: the commands that use the API.
+//! - `listings`: birds that wake, fall asleep or move while they are listed.
 //! - `failures`: what it says if it can't reach or use a nest.
 //! - `stores`: exports and imports. `exports`: damaged files, and awkward places to export from.
 //! - `restores`, `erasure`: kept copies, and what removes them. `purse`: their bird, in three releases.
@@ -20,6 +21,7 @@ mod failures;
 mod flags;
 mod inbox;
 mod jobs;
+mod listings;
 mod looking;
 mod outboxes;
 mod program;
