@@ -138,6 +138,7 @@ export class Socket {
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #absentTimer;
   #listeners = new AbortController();
+  #hasWarnedOfRounding = false;
 
   /**
    * @param {Address} url
@@ -184,6 +185,7 @@ export class Socket {
       if (this.status === "ended") throw new SocketError(410, "the socket has ended");
       if (this.#pending.length >= MAX_WAITING) throw new SocketError(429, "too many commands are waiting");
       if (isTooLarge(body)) throw new SocketError(413, "the command has more than 64 KiB");
+      this.#checkIntegers(body);
       this.#pending.push({ id: randomId(), body, resolve, reject });
       this.#flush();
     });
@@ -197,6 +199,7 @@ export class Socket {
   signal(signal) {
     const message = JSON.stringify({ signal: signal ?? null });
     if (isTooLarge(message)) throw new SocketError(413, "the signal is too large");
+    this.#checkIntegers(message);
     this.#signal = message;
     this.#flush();
   }
@@ -245,7 +248,7 @@ export class Socket {
       this.#watchSilence();
       this.#isWelcome = true;
       try {
-        this.#receive(JSON.parse(data));
+        this.#receive(data);
       } finally {
         this.#flush();
       }
@@ -359,11 +362,12 @@ export class Socket {
 
   /**
    * Each case changes the socket's own state first, because the user's function may throw.
-   * @param {Record<string, any>} message
+   * @param {string} json
    * @returns {void}
    */
-  #receive(message) {
-    const [[kind, content]] = Object.entries(message);
+  #receive(json) {
+    const [[kind, content]] = Object.entries(JSON.parse(json));
+    this.#checkIntegers(json);
     const options = this.#options;
     switch (kind) {
       case "owner":
@@ -372,7 +376,7 @@ export class Socket {
       case "part": {
         const text = this.#parts + content.text;
         this.#parts = content.last ? "" : text;
-        return content.last ? this.#receive(JSON.parse(text)) : undefined;
+        return content.last ? this.#receive(text) : undefined;
       }
       case "start":
         this.#liveSince = Math.min(this.#liveSince, performance.now());
@@ -404,6 +408,14 @@ export class Socket {
       case "problem":
         return console.warn(`flock: ${content}`);
     }
+  }
+
+  /** @param {string} json */
+  #checkIntegers(json) {
+    const integer = !this.#hasWarnedOfRounding && largeInteger(json);
+    if (!integer) return;
+    this.#hasWarnedOfRounding = true;
+    console.error(`flock: JavaScript rounds integers as large as ${integer}, and can take one id for another; send such ids as texts`);
   }
 
   /** @param {{ id: string, ok?: any, error?: { status: number, text: string } }} ack */
@@ -486,6 +498,17 @@ function httpUrl(address) {
 /** `crypto.randomUUID` would need HTTPS. */
 function randomId() {
   return [...crypto.getRandomValues(new BigUint64Array(2))].map((it) => it.toString(36)).join("-");
+}
+
+/**
+ * Returns the digits of the first integer that a number can't tell from its neighbours.
+ * @param {string} json
+ */
+function largeInteger(json) {
+  if (!/\d{16}/.test(json)) return undefined;
+  const withoutTexts = json.replace(/\\./g, "").replace(/"[^"]*"/g, "");
+  const numbers = withoutTexts.match(/[\d.e+-]{16,}/g);
+  return numbers?.find((number) => /^-?\d+$/.test(number) && !Number.isSafeInteger(Number(number)));
 }
 
 /**
