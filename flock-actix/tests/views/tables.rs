@@ -1,11 +1,14 @@
 //! `#[derive(Table)]`.
 
+mod columns;
 mod disk;
 mod fields;
 mod long_keys;
 mod map_keys;
 mod planning;
+mod ranges;
 mod releases;
+mod rounding;
 mod rows;
 mod sources;
 
