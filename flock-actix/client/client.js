@@ -28,6 +28,7 @@ const FINAL_STATUSES = [400, 401, 403, 410];
 const UNAUTHORIZED = 401;
 /** The server expects to refuse the handshake, because the page's origin isn't its host. */
 const OTHER_HOST = 421;
+const NO_WEBSOCKET = "there is no WebSocket here; connect in the browser, or start Node.js 20 with --experimental-websocket";
 
 /**
  * `connecting` lasts until the first snapshot or failure. `ended` is final.
@@ -137,6 +138,7 @@ export class Socket {
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #absentTimer;
   #listeners = new AbortController();
+  #hasWarnedOfRounding = false;
 
   /**
    * @param {Address} url
@@ -160,7 +162,15 @@ export class Socket {
     globalThis.addEventListener?.("offline", offline, { signal });
     // Not at once, because the function may use the result of `connect`.
     queueMicrotask(() => this.status === "connecting" && options.onStatus?.(this.status));
-    this.#open();
+    try {
+      this.#open();
+    } catch (error) {
+      // The caller gets no socket to close.
+      this.status = "ended";
+      this.#drop();
+      this.#listeners.abort();
+      throw error;
+    }
   }
 
   /**
@@ -175,6 +185,7 @@ export class Socket {
       if (this.status === "ended") throw new SocketError(410, "the socket has ended");
       if (this.#pending.length >= MAX_WAITING) throw new SocketError(429, "too many commands are waiting");
       if (isTooLarge(body)) throw new SocketError(413, "the command has more than 64 KiB");
+      this.#checkIntegers(body);
       this.#pending.push({ id: randomId(), body, resolve, reject });
       this.#flush();
     });
@@ -188,6 +199,7 @@ export class Socket {
   signal(signal) {
     const message = JSON.stringify({ signal: signal ?? null });
     if (isTooLarge(message)) throw new SocketError(413, "the signal is too large");
+    this.#checkIntegers(message);
     this.#signal = message;
     this.#flush();
   }
@@ -221,6 +233,8 @@ export class Socket {
    * @param {boolean} refused Whether this is the second try after a 401.
    */
   #dial(url, refused) {
+    // Not earlier, because the function for the URL may load a substitute.
+    if (!globalThis.WebSocket) throw new SocketError(400, NO_WEBSOCKET);
     const socket = (this.#socket = new WebSocket(url.href.replace(/^http/, "ws")));
     const opened = this.#opened;
     // One 401 renews the token once, even if the server is away now.
@@ -234,7 +248,7 @@ export class Socket {
       this.#watchSilence();
       this.#isWelcome = true;
       try {
-        this.#receive(JSON.parse(data));
+        this.#receive(data);
       } finally {
         this.#flush();
       }
@@ -348,11 +362,12 @@ export class Socket {
 
   /**
    * Each case changes the socket's own state first, because the user's function may throw.
-   * @param {Record<string, any>} message
+   * @param {string} json
    * @returns {void}
    */
-  #receive(message) {
-    const [[kind, content]] = Object.entries(message);
+  #receive(json) {
+    const [[kind, content]] = Object.entries(JSON.parse(json));
+    this.#checkIntegers(json);
     const options = this.#options;
     switch (kind) {
       case "owner":
@@ -361,7 +376,7 @@ export class Socket {
       case "part": {
         const text = this.#parts + content.text;
         this.#parts = content.last ? "" : text;
-        return content.last ? this.#receive(JSON.parse(text)) : undefined;
+        return content.last ? this.#receive(text) : undefined;
       }
       case "start":
         this.#liveSince = Math.min(this.#liveSince, performance.now());
@@ -393,6 +408,14 @@ export class Socket {
       case "problem":
         return console.warn(`flock: ${content}`);
     }
+  }
+
+  /** @param {string} json */
+  #checkIntegers(json) {
+    const integer = !this.#hasWarnedOfRounding && largeInteger(json);
+    if (!integer) return;
+    this.#hasWarnedOfRounding = true;
+    console.error(`flock: JavaScript rounds integers as large as ${integer}, and can take one id for another; send such ids as texts`);
   }
 
   /** @param {{ id: string, ok?: any, error?: { status: number, text: string } }} ack */
@@ -475,6 +498,17 @@ function httpUrl(address) {
 /** `crypto.randomUUID` would need HTTPS. */
 function randomId() {
   return [...crypto.getRandomValues(new BigUint64Array(2))].map((it) => it.toString(36)).join("-");
+}
+
+/**
+ * Returns the digits of the first integer that a number can't tell from its neighbours.
+ * @param {string} json
+ */
+function largeInteger(json) {
+  if (!/\d{16}/.test(json)) return undefined;
+  const withoutTexts = json.replace(/\\./g, "").replace(/"[^"]*"/g, "");
+  const numbers = withoutTexts.match(/[\d.e+-]{16,}/g);
+  return numbers?.find((number) => /^-?\d+$/.test(number) && !Number.isSafeInteger(Number(number)));
 }
 
 /**

@@ -157,7 +157,8 @@ impl ForClient for CallError {
             | Self::NoEligibleNest
             | Self::UnknownSpecies
             | Self::NoQuorum
-            | Self::NotStored { .. } => HttpError::UNAVAILABLE,
+            | Self::NotStored { .. }
+            | Self::TryLater { .. } => HttpError::UNAVAILABLE,
             Self::Busy => HttpError::BUSY,
             Self::Overloaded | Self::Leaving => HttpError::UNAVAILABLE_IN_DOUBT,
             Self::TimedOut | Self::OutcomeUnknown | Self::Interrupted => HttpError::NO_ANSWER,
@@ -220,6 +221,7 @@ impl ForClient for ViewError {
     fn for_client(&self) -> HttpError {
         match self {
             Self::BadCursor => HttpError::fixed(400, "the cursor is invalid"),
+            Self::BoundTooLong(_) => HttpError::fixed(400, "the text to look for is too long"),
             Self::Incomplete { .. } | Self::Unknown(_) | Self::Store(_) | Self::Closed => {
                 HttpError::UNAVAILABLE
             }

@@ -1,7 +1,11 @@
 //! `#[derive(Table)]`.
 
 mod columns;
+mod disk;
 mod fields;
+mod long_keys;
+mod map_keys;
+mod planning;
 mod ranges;
 mod releases;
 mod rounding;

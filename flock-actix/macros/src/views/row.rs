@@ -105,7 +105,11 @@ pub(super) fn implement(
                 #optional
 
                 fn write_key(&self, _stored: &Self, #bytes: &mut ::std::vec::Vec<u8>) {
-                    #(#writes)*
+                    #(
+                        let _start = #bytes.len();
+                        #writes
+                        #private::shorten(#bytes, _start);
+                    )*
                 }
 
                 fn cells(&self, _stored: &Self) -> ::std::vec::Vec<#private::Json> {
