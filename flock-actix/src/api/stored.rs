@@ -64,7 +64,8 @@ impl Flock {
     ///
     /// It frees the [claims](crate::transactions::Transaction::claim) that the bird owns. It can't free those that
     /// have its id as their owner, because another species may have the same ids. The log then has a warning. For
-    /// that, the erasure reads up to 10,240 claims. It skips the rest of a kind once 256 in a row belong to birds.
+    /// that, the erasure reads up to 10,240 claims, for up to 2 s. It skips the rest of a kind once 256 in a row belong
+    /// to birds, so it can miss the last few that haven't been handed over.
     ///
     /// After an error, repeat the request. It goes on where it has stopped.
     ///

@@ -48,7 +48,9 @@ pub(crate) async fn erase(request: EndRequest) -> Result<ClaimsLeft, RequestErro
     lowered.map_err(RequestError::Store)?;
     let had_items = erase_items(&request).await?;
     await_outbox(&request).await?;
-    let claims = claims::left_by(request.flock.plane(), &request.storage, &request.name).await?;
+    let EndRequest { flock, storage, name, deadline } = &request;
+    let left = deadline.since(storage.clocks.now() + MARGIN);
+    let claims = claims::left_by(flock.plane(), storage, name, left).await;
     (was_deleted || had_traces || had_copies || had_rows || had_items)
         .then_some(claims)
         .ok_or(RequestError::NoSuchBird)

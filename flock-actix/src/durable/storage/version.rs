@@ -20,6 +20,7 @@ pub(crate) struct Version {
     pub(super) weight: usize,
 }
 
+#[expect(clippy::large_enum_variant, reason = "nearly every version has a record")]
 enum Content {
     Record(Record),
     /// The columns `wake_at` and `record`, which are written as they are.

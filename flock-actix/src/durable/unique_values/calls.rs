@@ -32,7 +32,8 @@ impl Transaction {
     ///
     /// The owner can also be an id, which is stored as text of up to 255 bytes. Only a release frees such a claim.
     /// An id or a name counts as the same owner as the bird that has it. So to hand existing claims over to their
-    /// birds, pass the bird in place of its id, and claim each value again.
+    /// birds, pass the bird in place of its id, and claim each value again. If two species share a kind and have
+    /// equal ids, first check whose values these ids own: the first bird to claim one gets it.
     ///
     /// Each value counts as one of the transaction's birds. Flock keeps only its SHA-256 hash, in that bird's name.
     /// Whoever sees the name can still check a guess.

@@ -1,9 +1,11 @@
 //! Finds the claims that an erasure can't free, because a text owns them. The id 7 may be that of a user or a team.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use flock_proto::{BirdName, Shown};
 use serde::Serialize;
+use tokio::time::timeout;
 
 use crate::collections::SortedSet;
 use crate::delivery::DataPlane;
@@ -13,24 +15,40 @@ use crate::error::RequestError;
 
 /// No index leads from an owner to its claims, so an erasure reads at most this many pages of them.
 const MAX_PAGES: usize = 40;
+const SEARCH_FOR: Duration = Duration::from_secs(2);
 
 #[derive(Default, Serialize)]
 pub(crate) struct ClaimsLeft {
     /// The claims whose owner is the bird's id or name.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     claims_left: Vec<BirdName>,
-    /// Set if there are too many claims to read them all.
+    /// Set if the search has ended early.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     more_claims: bool,
 }
 
-/// Logs a warning if it finds any. It skips the rest of a kind once a whole page of that belongs to birds.
+/// Logs a warning if it finds any. The erasure itself is done by now, so neither an error nor a slow store fails it.
 pub(crate) async fn left_by(
     plane: &Arc<DataPlane>,
     storage: &Storage,
     bird: &BirdName,
-) -> Result<ClaimsLeft, RequestError> {
+    within: Duration,
+) -> ClaimsLeft {
     let mut claims_left = Vec::new();
+    let searched = timeout(within.min(SEARCH_FOR), search(plane, storage, bird, &mut claims_left));
+    let more_claims = searched.await != Ok(Ok(true));
+    let left = ClaimsLeft { claims_left, more_claims };
+    left.warn(bird);
+    left
+}
+
+/// Returns whether it has come to the end. It skips the rest of a kind once a whole page of that belongs to birds.
+async fn search(
+    plane: &Arc<DataPlane>,
+    storage: &Storage,
+    bird: &BirdName,
+    found: &mut Vec<BirdName>,
+) -> Result<bool, RequestError> {
     let mut after = None;
     for _ in 0..MAX_PAGES {
         let page = look_up::page(plane, storage, after.as_ref()).await?;
@@ -42,16 +60,14 @@ pub(crate) async fn left_by(
         after = last_kind.filter(|_| is_migrated).and_then(name::after_kind).or(page.last.clone());
         for (claim, owner) in page.claims {
             if owner.bird.is_none() && may_mean(&owner.text, bird) {
-                claims_left.push(claim);
+                found.push(claim);
             }
         }
         if after.is_none() {
-            break;
+            return Ok(true);
         }
     }
-    let left = ClaimsLeft { claims_left, more_claims: after.is_some() };
-    left.warn(bird);
-    Ok(left)
+    Ok(false)
 }
 
 /// Whether the text is the bird's name, or an id at its end. This nest may not know the species.

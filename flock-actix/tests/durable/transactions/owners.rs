@@ -199,6 +199,18 @@ async fn no_bird_owns_a_claim_beside_a_nest_of_version_0_1_6() {
 }
 
 #[simulated::test]
+async fn a_damaged_claim_of_another_owner_fails_no_erasure() {
+    let shop = shop(1).await;
+    shop.own(ADA, 2).await.unwrap();
+    let claim = shop.nest(0).claims_of(MAIL, 2).await.unwrap().remove(0);
+    let mut row = shop.store.row(claim.as_str()).await.unwrap();
+    row.record = vec![1, 2, 3].into();
+    shop.store.overwrite(row).await;
+    shop.own(BOB, &shop.purse(1)).await.unwrap();
+    assert_eq!(shop.nest(0).erase("purse-1").await, Ok(()));
+}
+
+#[simulated::test]
 #[ignore = "starts a process"]
 async fn an_erasure_warns_of_the_claims_that_its_id_owns() {
     if !is_own_process(&[]) {

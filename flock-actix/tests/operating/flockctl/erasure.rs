@@ -109,6 +109,6 @@ async fn an_erasure_names_the_claims_that_it_cannot_free() {
     let left = nest.claims_of("by id", 7).await.unwrap();
     let ctl = Ctl::of(&nest);
     let said = ctl.ok("erase purse-7 --yes");
-    assert!(said.contains(left[0].as_str()) && said.matches("still owns").count() == 1, "{said}");
+    assert!(said.contains(left[0].as_str()) && said.matches("flock.claim.").count() == 1, "{said}");
     assert_eq!(nest.claims_of("own", &bird).await, Ok(Vec::new()));
 }

@@ -45,11 +45,16 @@ pub(super) fn erase(client: &Client, output: &Output, bird: &Confirmed) -> Resul
     })?;
     let mut text =
         format!("erased {name}; backups, exports and the database's own files may still have it");
-    for claim in client.read::<Option<Vec<String>>>(&done["claims_left"])?.unwrap_or_default() {
-        text += &format!("; its id still owns {claim}, which `flockctl delete` frees");
+    let claims = client.read::<Option<Vec<String>>>(&done["claims_left"])?.unwrap_or_default();
+    if !claims.is_empty() {
+        text += &format!(
+            ". These claims have its id as their owner: {}. Another species may have the same id, so check \
+             their kinds before you free them with `flockctl delete`",
+            claims.join(", ")
+        );
     }
     if done["more_claims"] == true {
-        text += "; its id may own further claims, which `Flock::claims_of` finds";
+        text += ". Its id may own further claims, which `Flock::claims_of` finds";
     }
     output.result(&done, text)
 }
