@@ -71,6 +71,8 @@ pub(crate) struct Budget {
     /// The budget as it was set, and as the memory of the process has corrected it.
     nominal: AtomicUsize,
     limit: AtomicUsize,
+    /// The most that was in use beyond the limit, since the correction has last looked.
+    most_in_excess: AtomicUsize,
     pub(crate) shortage: Mutex<Option<Shortage>>,
     /// Beyond this many candidates, birds stay awake only for the usual idle time.
     most_birds: AtomicUsize,
@@ -217,6 +219,7 @@ impl Charge {
         } else if bytes > before {
             used.fetch_add(bytes - before, Relaxed);
             if budget.used() > budget.limit() {
+                budget.most_in_excess.fetch_max(budget.used(), Relaxed);
                 budget.is_exceeded.notify_one();
             }
         }

@@ -5,6 +5,7 @@
 //! grows beyond its target, and then rises in small steps until the process grows again.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use tokio::time::sleep;
@@ -22,14 +23,20 @@ const SLOW_PAUSES: u32 = 20;
 /// it doesn't rise.
 const WATCHED_FROM: u64 = 25;
 const TARGET: u64 = 75;
-const FULL: u64 = 95;
+const FULL: u64 = 92;
 
 /// The range of real bytes that are assumed for each estimated byte of further birds.
 const LEAST_FACTOR: u64 = 4;
-const MOST_FACTOR: u64 = 256;
+const MOST_FACTOR: u64 = 1024;
+
+/// The lowest budget holds a few birds, because each may be far larger than its estimate.
+const LEAST_LIMIT: u64 = 32 << 10;
 
 /// After a cut, the birds get this many measurements to sleep. The budget then rises once in as many.
 const CALM_FOR: u32 = 10;
+
+/// Ten minutes. The program may have caused the growth that has ended a rise, so another follows.
+const SETTLED_FOR: u32 = 12_000;
 
 /// A process whose memory has lowered its budget.
 #[derive(Clone, Copy, Debug)]
@@ -48,9 +55,13 @@ struct Reading {
     nominal: u64,
 }
 
-/// Set while the process is above its target.
 #[derive(Default)]
-struct Correction(Option<Cut>);
+struct Correction {
+    /// Set while the process is above its target.
+    cut: Option<Cut>,
+    /// The largest sum of the estimates that the process has held below its target.
+    most_used: u64,
+}
 
 struct Cut {
     limit: u64,
@@ -76,12 +87,16 @@ impl Budget {
         let mut last_used = 0;
         let mut is_reported = false;
         for pause in (0..SLOW_PAUSES).cycle() {
-            let used = self.used();
+            // A large bird may have woken and slept again since the last measurement.
+            let used = self.used().max(self.most_in_excess.swap(0, Relaxed));
             if std::mem::replace(&mut last_used, used) != used
                 || pause == 0
-                || correction.0.is_some()
+                || correction.cut.is_some()
             {
-                let Some(resident) = process::memory().map(|bytes| bytes as u64) else { return };
+                let Some(resident) = process::unreclaimable_memory().map(|bytes| bytes as u64)
+                else {
+                    return;
+                };
                 if pause == 0 {
                     allowed = machine::allowed(resident).unwrap_or(u64::MAX).max(1);
                     default.inspect(|budget| self.set_nominal(budget()));
@@ -91,7 +106,8 @@ impl Budget {
                     correction.limit(Reading { resident, allowed, used: used as u64, nominal });
                 self.set_limit(limit as usize);
                 // A budget that the birds don't fill costs nothing.
-                let is_short = limit < nominal && used as u64 > limit / 2 && correction.0.is_some();
+                let is_short =
+                    limit < nominal && used as u64 > limit / 2 && correction.cut.is_some();
                 let shortage = is_short.then_some(Shortage {
                     resident: resident as usize,
                     allowed: allowed as usize,
@@ -111,31 +127,40 @@ impl Budget {
 impl Correction {
     fn limit(&mut self, Reading { resident, allowed, used, nominal }: Reading) -> u64 {
         let share = resident.saturating_mul(1000) / allowed;
-        let least = allowed / 1024;
-        if share < 10 * TARGET {
-            self.0 = None;
-            let factor = (resident / used.max(1)).clamp(LEAST_FACTOR, MOST_FACTOR);
-            // Aims beyond the target, or the process would come ever closer without reaching it.
-            let room = (allowed / 100 * (TARGET + 5)).saturating_sub(resident) / factor;
-            return if share < 10 * WATCHED_FROM { nominal } else { (used + room).min(nominal) };
+        if share >= 10 * TARGET {
+            let first = || Cut { limit: used, peak: share, calm: 0, phase: Phase::Lowered };
+            let cut = self.cut.get_or_insert_with(first);
+            cut.adjust(share, used);
+            cut.limit = cut.limit.max(LEAST_LIMIT).min(nominal);
+            return cut.limit;
         }
-        let first = || Cut { limit: used, peak: share, calm: 0, phase: Phase::Lowered };
-        let cut = self.0.get_or_insert_with(first);
-        cut.calm += 1;
-        if share > cut.peak + 5 {
-            let phase = if cut.phase == Phase::Rising { Phase::Settled } else { Phase::Lowered };
-            *cut = Cut { limit: cut.limit.min(used) / 8 * 7, peak: share, calm: 0, phase };
-        } else if cut.calm >= CALM_FOR
-            && cut.phase != Phase::Settled
-            && share < 10 * FULL
-            && used > cut.limit / 8 * 7
-        {
-            cut.limit += cut.limit / 32;
-            cut.calm = 0;
-            cut.phase = Phase::Rising;
+        self.most_used = self.cut.take().map_or(self.most_used, |cut| cut.limit).max(used);
+        if share < 10 * WATCHED_FROM {
+            return nominal;
         }
-        cut.limit = cut.limit.max(least).min(nominal);
-        cut.limit
+        let factor = (resident / self.most_used.max(1)).clamp(LEAST_FACTOR, MOST_FACTOR);
+        // Aims beyond the target, or the process would come ever closer without reaching it.
+        let room = (allowed / 100 * (TARGET + 5)).saturating_sub(resident) / factor;
+        (self.most_used + room).min(nominal)
+    }
+}
+
+impl Cut {
+    /// `share` is what the process holds, in thousandths of what it may use.
+    fn adjust(&mut self, share: u64, used: u64) {
+        self.calm = self.calm.saturating_add(1);
+        let is_calm =
+            self.calm >= if self.phase == Phase::Settled { SETTLED_FOR } else { CALM_FOR };
+        // The kernel slows a process down that is beyond `memory.high`, as after that was lowered.
+        let stays_beyond_limit = share >= 1000 && self.calm >= CALM_FOR;
+        if share > self.peak + 5 || stays_beyond_limit {
+            let phase = if self.phase == Phase::Rising { Phase::Settled } else { Phase::Lowered };
+            *self = Self { limit: self.limit.min(used) / 8 * 7, peak: share, calm: 0, phase };
+        } else if is_calm && share < 10 * FULL && used > self.limit / 4 * 3 {
+            self.limit += self.limit / 32;
+            self.calm = 0;
+            self.phase = Phase::Rising;
+        }
     }
 }
 
@@ -169,7 +194,11 @@ mod tests {
     impl Process {
         /// `factor` is a bird's real size over its estimate.
         fn run(&mut self, program: u64, factor: u64) {
-            for _ in 0..20_000 {
+            self.run_for(20_000, program, factor);
+        }
+
+        fn run_for(&mut self, measurements: u32, program: u64, factor: u64) {
+            for _ in 0..measurements {
                 self.resident = self.resident.max(program + self.used * factor);
                 let Self { resident, used, .. } = *self;
                 let reading = Reading { resident, allowed: ALLOWED, used, nominal: ALLOWED / 2 };
@@ -180,7 +209,7 @@ mod tests {
 
     #[test]
     fn birds_fill_most_of_the_memory_and_never_all_however_wrong_their_estimates_are() {
-        for factor in [2, 13, 200] {
+        for factor in [2, 13, 200, 2000] {
             let mut process = Process::default();
             process.run(50 * MIB, factor);
             assert!(process.resident < 850 * MIB, "{factor}: {}", process.resident / MIB);
@@ -193,5 +222,21 @@ mod tests {
         let mut process = Process { resident: 900 * MIB, ..Process::default() };
         process.run(50 * MIB, 1);
         assert_eq!((process.used, process.resident), (ALLOWED / 2, 900 * MIB));
+    }
+
+    #[test]
+    fn a_second_peak_does_not_end_that_for_good() {
+        let mut process = Process { resident: 800 * MIB, ..Process::default() };
+        process.run_for(100, 50 * MIB, 1);
+        process.resident = 820 * MIB;
+        process.run(50 * MIB, 1);
+        assert_eq!(process.used, ALLOWED / 2);
+    }
+
+    #[test]
+    fn birds_sleep_while_the_process_is_beyond_a_limit_that_was_lowered() {
+        let mut process = Process { resident: 1300 * MIB, used: 100 * MIB, ..Process::default() };
+        process.run_for(100, 0, 13);
+        assert!(process.used < 50 * MIB, "{}", process.used / MIB);
     }
 }

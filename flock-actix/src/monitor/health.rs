@@ -316,7 +316,7 @@ pub enum Problem {
     /// [budget of memory](crate::Builder::memory_bytes), and idle birds sleep early.
     #[non_exhaustive]
     ShortOfMemory {
-        /// The resident memory of the process, in bytes.
+        /// The resident memory of the process without its mapped files, in bytes.
         resident: usize,
         /// What it may use, in bytes.
         allowed: usize,

@@ -109,7 +109,7 @@ async fn stays_within_its_limit(shape: Shape) {
     let fill = async |id| nest.by_id::<Hoarder>(id).unwrap().fill(shape).deadline(PATIENCE).await;
     fill(0u64).await.unwrap();
 
-    let limit = (size_in_status("VmRSS:") / MIB / 2 + 64) * 2 * MIB;
+    let limit = (size_in_status("RssAnon:") / MIB / 2 + 64) * 2 * MIB;
     set_limit(limit);
     let budget = async || {
         let metrics = nest.metrics().await;
@@ -126,7 +126,7 @@ async fn stays_within_its_limit(shape: Shape) {
         outcome.unwrap();
         was_short |= nest.health().problems.iter().any(is_short);
     }
-    let peak = size_in_status("VmHWM:");
+    let peak = size_in_status("VmHWM:") - size_in_status("RssFile:");
     assert!(peak < limit, "{} of {} MiB", peak / MIB, limit / MIB);
     assert!(nest.count().await >= 32, "{} birds are awake", nest.count().await);
     assert!(was_short || !matches!(shape, Shape::Cleared));
