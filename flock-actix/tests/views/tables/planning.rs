@@ -43,6 +43,7 @@ impl Depot {
 /// Returns a nest with 5,000 parcels, after it has built all indexes.
 async fn depots(site: &Site) -> Flock {
     let nest = nest::<Depot>(site).await;
+    filled::<ParcelRow>(&nest).await;
     for depot in 0..50 {
         nest.by_id::<Depot>(depot).unwrap().import(depot * 100).deadline(PATIENCE).await.unwrap();
     }
