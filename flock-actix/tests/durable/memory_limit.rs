@@ -20,6 +20,7 @@ const MIB: u64 = 1 << 20;
 const BIRD: u64 = 512 << 10;
 
 #[derive(Serialize, Deserialize)]
+#[expect(clippy::large_enum_variant, reason = "the estimates must know such an enum")]
 enum Event {
     Viewed(u8),
     Moved(Box<str>, [[u64; 32]; 4]),
@@ -94,7 +95,7 @@ async fn stays_within_its_limit(shape: Shape) {
     let unshare = ["unshare", "--map-root-user", "--mount"];
     if !Command::new("env").args(unshare).arg("true").output().unwrap().status.success() {
         // The test harness would hide the output of `eprintln!`.
-        return writeln!(std::io::stderr(), "SKIPPED a test: unshare is not available").unwrap();
+        return std::io::stderr().write_all(b"SKIPPED a test: it needs unshare\n").unwrap();
     }
     let _core = harness::Core::take();
     if !is_own_process(&unshare) {

@@ -234,7 +234,7 @@ async fn a_user_who_may_run_no_ddl_gets_warnings_and_stays_healthy(site: &Site) 
     let (new, old): (Vec<_>, Vec<_>) = script.split("\n-- Pending: ").partition(is_new);
     assert_eq!(new.len(), 1 + usize::from(has_statistics(site)));
     let Site::Postgres(server) = site else { unreachable!() };
-    let file = server.write_file("flock.sql", &old.join("\n-- ")).unwrap();
+    let file = server.write_file("flock.sql", old.join("\n-- ")).unwrap();
     let mut psql = server.postgres_command("psql").unwrap();
     flock_browser::succeeds(psql.args(["-v", "ON_ERROR_STOP=1", "-f"]).arg(file).arg(url(site)));
     site.sql(
