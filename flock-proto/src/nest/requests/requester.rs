@@ -75,10 +75,13 @@ impl Requests {
         {
             return cx.io.answer(req, Answer::OldNests);
         }
+        let now = cx.io.stamp();
+        let is_stop = matches!(action, Action::Stop);
+        let made = if is_stop { time_of_stop(cx, &name, now, deadline) } else { now };
         let ask = Ask {
             name,
             action,
-            made: cx.io.stamp(),
+            made,
             deadline,
             due: Time::NEVER,
             to: None,
@@ -252,6 +255,15 @@ impl Requests {
             replication.want_ack(!self.asks.is_empty());
         }
     }
+}
+
+/// A retried stop spares a bird that seems to be younger than the request. The bird that this nest knows isn't,
+/// even if a nest with a fast clock has started it. A start that stays too far ahead to be believed needs no help.
+fn time_of_stop(cx: &Context<'_>, name: &BirdName, now: Hlc, deadline: Time) -> Hlc {
+    let believed_within = deadline.since(cx.io.now()).saturating_add(cx.io.config.max_clock_skew);
+    let latest = Hlc::at(cx.io.wall_time() + believed_within);
+    let started = cx.registry.winner(name).map(|record| record.hlc.before_yielding());
+    started.filter(|started| *started <= latest).map_or(now, |started| started.max(now))
 }
 
 #[cfg(test)]
