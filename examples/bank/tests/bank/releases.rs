@@ -19,6 +19,8 @@ const CLIENTS: usize = 4;
 /// Without it, the credits take most of the accounts' commits.
 const CREDIT_PAUSE: Duration = Duration::from_millis(30);
 
+const SHED: &str = "too busy; try again later";
+
 const LINES: &str = "SELECT count(*) FROM bank_ledger";
 
 const SUM_OF_TRANSFERS: &str = "
@@ -77,7 +79,7 @@ impl Bank<'_> {
     }
 }
 
-/// Clients that retry nothing.
+/// Clients that retry nothing, except for one repeat of a request that was shed.
 #[derive(Default)]
 struct Load {
     transfers: AtomicUsize,
@@ -106,7 +108,11 @@ impl Load {
 
         let servers = bank.servers.read().unwrap();
         let server = &servers[key / ACCOUNTS % servers.len()];
-        let answer = server.transfer(&query)?;
+        let mut answer = server.transfer(&query)?;
+        // The bank sheds what waits too long for a busy account, and one stall of a loaded machine is enough.
+        if answer == (503, SHED.into()) {
+            answer = server.transfer(&query)?;
+        }
         ensure!(answer.0 == 200, "{query}: {answer:?}");
         self.lines.lock().unwrap().extend([(payer, -cents), (payee, cents)]);
         server.statement(payee).map(drop)
