@@ -91,7 +91,9 @@ impl<'a> Stored<'a> {
         let is_continued = |it: &ListedView| view.continues == Continues::Version(it.id);
         let rank = |it: &&ListedView| {
             let is_extended = own.extends.first() == Some(&it.id);
-            (is_continued(it), it.is_shown && it.id == own.id, is_extended, it.is_shown)
+            // After a rollback, only an earlier one of the extended versions is kept up.
+            let is_kept_up = own.extends.contains(&it.id) && it.is_in_use();
+            (is_continued(it), it.is_shown && it.id == own.id, is_kept_up, is_extended, it.is_shown)
         };
         let has_other_columns = backfill::is_new(view, listed);
         let best = listed.iter().filter(is_version).max_by_key(rank);

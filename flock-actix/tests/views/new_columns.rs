@@ -48,8 +48,16 @@ impl<'a> Deploy<'a> {
 
     async fn start(&mut self, build: usize) {
         let host = [first::host, second::host, third::host][build];
-        let report = host(self.site.builder()).check().await.unwrap();
-        assert!(report.views.iter().all(|it| it.verdict == ViewVerdict::Kept), "{report}");
+        // A view is unchecked until the running nests have closed the gaps that the last writes have left.
+        eventually(async || {
+            let report = host(self.site.builder()).check().await.unwrap();
+            let mut verdicts = report.views.iter().map(|view| view.verdict);
+            let has_verdict = |verdict| verdict != ViewVerdict::Unchecked;
+            let is_right = |verdict| verdict == ViewVerdict::Kept || !has_verdict(verdict);
+            assert!(verdicts.clone().all(is_right), "{report}");
+            verdicts.all(has_verdict)
+        })
+        .await;
         self.started += 1;
         self.newest_build = self.newest_build.max(build);
         let nest = host(self.site.builder()).name(format!("nest{}", self.started));
@@ -156,6 +164,16 @@ async fn a_rollback_is_smooth_after_hours(site: &Site) {
         eventually(async || deploy.work().await && renewal() != last).await;
     }
     deploy.replace_by(0).await;
+}
+
+on!(sqlite: the_check_compares_with_the_version_that_a_rollback_has_kept_up);
+async fn the_check_compares_with_the_version_that_a_rollback_has_kept_up(site: &Site) {
+    let mut deploy = Deploy::begin(site).await;
+    deploy.replace_by(1).await;
+    deploy.until_filled().await;
+    deploy.replace_by(0).await;
+    let_time_pass(site);
+    deploy.start(2).await;
 }
 
 on!(memory: a_wait_for_a_table_ends_during_a_canary);
