@@ -172,7 +172,6 @@ async fn the_check_compares_with_the_version_that_a_rollback_has_kept_up(site: &
     deploy.replace_by(1).await;
     deploy.until_filled().await;
     deploy.replace_by(0).await;
-    let_time_pass(site);
     deploy.start(2).await;
 }
 
