@@ -210,8 +210,21 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     /// The fields that this build has removed on purpose, by their stored names. A name applies at any
     /// depth, in all types that the species stores, takes and answers.
     ///
-    /// If a stored state or entry has a value in any other field that its type lacks, the nest reports
-    /// [`Problem::FieldDropped`](crate::Problem::FieldDropped). Nil and empty collections don't count.
+    /// A state or an entry keeps any other stored field that its type lacks, so that a newer build finds it after
+    /// a rollback. Such a field counts towards the limits. It stays at its path, even if you assign a whole new
+    /// struct there. It goes silently with its holder: an `Option` that becomes `None`, a removed entry or
+    /// element, or another variant.
+    ///
+    /// In these cases its place is lost. The commit then keeps a copy of the old value, and the nest reports
+    /// [`Problem::FieldDropped`](crate::Problem::FieldDropped), unless the field is nil or an empty collection:
+    ///
+    /// - It is in an element of a list, a set or a tuple, and that element changes or has an equal.
+    /// - [`StoredMap::insert`](crate::StoredMap::insert) replaces its entry, or the value is
+    ///   [upgraded](crate::Versioned).
+    /// - Its enum has serde's `tag`, and gets another variant. Or its struct has `untagged` or `flatten`, and is
+    ///   written with other fields than before.
+    /// - It would look [renamed](Self::REFUSES_RENAMES), because `skip_serializing_if` leaves out another field.
+    /// - The value begins to need the extended format, as `Some(None)` does.
     ///
     /// `OldState::decode` and `Flock::stored_state` don't report a drop inside serde's `flatten`, `tag` or
     /// `untagged`.

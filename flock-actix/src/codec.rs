@@ -17,6 +17,7 @@
 //! - `digest`: tells whether two encoded messages are the same. `merge`: copies fields between them.
 //! - `likeness`: tells whether two encoded states are the same.
 //! - `loss`: finds the fields that a type drops. `as_json`: shows a value without its type.
+//! - `unknown`: keeps such fields when the value is written again. `value_type`: a type without its name.
 //! - `supplied`: finds the fields that a default or an upgrade has supplied.
 //! - `weight`: estimates the memory of a value. `floats`: finds a NaN in it. `walk`: visits its parts.
 
@@ -33,6 +34,8 @@ mod read;
 mod supplied;
 #[cfg(test)]
 mod tests;
+mod unknown;
+mod value_type;
 mod versions;
 mod walk;
 mod weight;
@@ -52,6 +55,8 @@ pub(crate) use crate::codec::read::notes::{Doubts, Watch};
 pub(crate) use crate::codec::read::slot::{Slot, filled};
 pub(crate) use crate::codec::read::{decode, decode_into};
 pub(crate) use crate::codec::supplied::Supplied;
+pub(crate) use crate::codec::unknown::{Merged, Unknown};
+pub(crate) use crate::codec::value_type::ValueType;
 pub use crate::codec::versions::TypeVersion;
 pub(crate) use crate::codec::versions::{
     NamedVersion, encode_versioned, is_search, own_version, refuse_inner_versions,

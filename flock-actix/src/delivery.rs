@@ -16,6 +16,7 @@
 //! - `envelope`: a message on its way. `call_info`: its metadata. `boxed_call`: reuses its memory.
 //! - `decode`: binds the references in messages and answers to this nest.
 //! - `field_rules`: refuses values in which a field seems renamed, and tells which fields are dropped.
+//! - `builds`: moves a bird to a build of the program that can read its message whole.
 //! - `reply`: sends answers to their callers.
 //! - `encoded_calls`: calls from this nest whose message is already encoded.
 //! - `tries`: the messages of transactions that don't wait for a held bird.
@@ -60,6 +61,7 @@ mod backlogs;
 pub(crate) mod bird_entry;
 pub(crate) mod bird_table;
 pub(crate) mod boxed_call;
+pub(crate) mod builds;
 pub(crate) mod call_info;
 mod capacity;
 pub(crate) mod checkpoint_requests;
@@ -179,6 +181,7 @@ pub(crate) struct DataPlane {
     waiting: AtomicUsize,
     pub(crate) unproven: Unproven,
     pub(crate) stats: stats::Stats,
+    pub(crate) builds: builds::Builds,
     pub(crate) dropped_fields: dropped_fields::DroppedFields,
     failed_hatches: failed_hatches::FailedHatches,
     unmet_needs: missing_labels::UnmetNeeds,
@@ -231,6 +234,7 @@ impl DataPlane {
             waiting: AtomicUsize::new(0),
             unproven: Unproven::default(),
             stats: stats::Stats::default(),
+            builds: Default::default(),
             dropped_fields: Default::default(),
             failed_hatches: Default::default(),
             unmet_needs: Default::default(),

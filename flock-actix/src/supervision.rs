@@ -11,6 +11,7 @@
 //! - `hatch`: creates the actor from its arguments or from a snapshot of its state.
 //! - `instance`: runs the actor, and catches its panics.
 //! - `pump`: passes messages from the mailbox to the actor.
+//! - `other_builds`: holds a bird back that may have to move to another build.
 //! - `supervised`: restarts an actor that has stopped itself. `pauses`: the waits in between.
 //! - `failures`: counts the birds that can't hatch.
 //! - `restart_limit`: limits restarts, and computes the delay before each.
@@ -40,6 +41,7 @@ mod idle_timer;
 mod instance;
 mod instance_ends;
 mod last_turn;
+mod other_builds;
 mod own_messages;
 mod pauses;
 mod pump;

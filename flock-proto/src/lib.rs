@@ -63,8 +63,8 @@ pub use crate::base::features::Features;
 pub use crate::base::histogram::Histogram;
 pub use crate::base::hosting::{Exclusion, Hosting, SpeciesRules};
 pub use crate::base::ids::{
-    BirdName, Dot, Fence, Fingerprint, MessageId, NameError, NestId, NestName, ReqId, SpeciesId,
-    hash64,
+    BirdName, BuildId, Dot, Fence, Fingerprint, MessageId, NameError, NestId, NestName, ReqId,
+    SpeciesId, hash64,
 };
 pub use crate::base::rng::Rng;
 pub use crate::base::sanitize::Shown;

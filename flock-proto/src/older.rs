@@ -14,7 +14,8 @@
 
 use bytes::Bytes;
 
-use crate::{Features, SpeciesId};
+use crate::base::diversion::Diversion;
+use crate::{BuildId, Features, NestId, SpeciesId};
 
 /// What a flock does only while all its members support it: see `View::supports`.
 #[derive(Clone, Copy, Debug)]
@@ -65,6 +66,10 @@ pub(crate) const ON_DEMAND: u64 = u64::from_le_bytes(*b"ondemand");
 /// Users' labels have no control characters.
 const DURABLE: &str = "\u{1}durable:";
 
+/// A [`Diversion`] is sent as a label that begins like this. Version 0.1.6 and older would find no nest
+/// with that label, so `nest/birds/diversions.rs` removes it when such a nest joins.
+const DIVERTED: &str = "\u{1}diverted:";
+
 /// A bird's labels are sent in front of its arguments: this prefix, the labels one per line, and a
 /// zero byte. No user's arguments begin like this.
 const LABELLED: &[u8] = b"\xc1\xffon:";
@@ -75,6 +80,28 @@ pub(crate) fn durable_label(species: SpeciesId) -> String {
 
 pub(crate) fn is_durable_label(label: &str) -> bool {
     label.starts_with(DURABLE)
+}
+
+pub(crate) fn diversion_label(diversion: &Diversion) -> String {
+    let Diversion { to, left, by, after_seal } = diversion;
+    let numbers = [by.0, *after_seal, to.0].into_iter().chain(left.iter().map(|build| build.0));
+    let numbers: Vec<_> = numbers.map(|number| format!("{number:x}")).collect();
+    [DIVERTED, &numbers.join(",")].concat()
+}
+
+pub(crate) fn is_diversion_label(label: &str) -> bool {
+    label.starts_with(DIVERTED)
+}
+
+pub(crate) fn read_diversion(label: &str) -> Option<Diversion> {
+    let texts = label.strip_prefix(DIVERTED)?.split(',');
+    let mut numbers = texts.map(|text| u64::from_str_radix(text, 16).ok());
+    Some(Diversion {
+        by: NestId(numbers.next()??),
+        after_seal: numbers.next()??,
+        to: BuildId(numbers.next()??),
+        left: numbers.map(|number| number.map(BuildId)).collect::<Option<_>>()?,
+    })
 }
 
 /// Puts labels in front of a bird's arguments.

@@ -47,7 +47,6 @@ mod vector;
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
 
-use crate::Needs;
 pub use crate::registry::changes::{Change, Changes};
 use crate::registry::changes::{RecordEvent, Touched};
 pub use crate::registry::codec::DecodeError;
@@ -62,6 +61,7 @@ pub use crate::registry::record::{Grounding, Halt, Record, StartedBy};
 use crate::registry::retirement::Outdone;
 pub use crate::registry::status::{Standing, Status};
 pub use crate::registry::vector::Vector;
+use crate::{Arguments, Needs};
 
 use crate::bugs::{Bug, planted};
 use crate::{BirdName, Cause, Dot, Fence, Hlc, NestId, RegistryConfig, SpeciesId};
@@ -352,6 +352,23 @@ impl Registry {
         let anew = winner.is_original_or_copy() && winner.halt == halt;
         let record = Record { dot: self.next_dot(), hlc, halt, anew, ..winner };
         Some(self.write(name, name.hash64(), &record.entry(), |_| true))
+    }
+
+    /// Like [`Self::overwrite`], for a copy of `winner` with other needs. Its timestamp is the next
+    /// after the original's, so it outranks that record's other copies, and hardly any other bird.
+    pub(crate) fn change_needs(&mut self, winner: Record, args: Arguments) -> Change {
+        let anew = winner.is_original_or_copy();
+        let hlc = Hlc(winner.hlc.0.saturating_add(1));
+        let record = Record { dot: self.next_dot(), hlc, anew, args, ..winner };
+        self.write(&record.name, record.name.hash64(), &record.entry(), |_| true)
+    }
+
+    /// The names whose winning records have a diversion. This visits all records.
+    pub(crate) fn diverted_names(&self) -> Vec<BirdName> {
+        let records = self.first_records_in(0..=u64::MAX);
+        let diverted =
+            records.filter(|entry| Needs::new(entry.species, entry.args).diversion().is_some());
+        diverted.map(|entry| BirdName::trusted(entry.name)).collect()
     }
 
     /// Restores the removed record of a bird that still runs on this nest. Keeps any records of the

@@ -1,6 +1,7 @@
 //! The tests of the protocol. They share one binary, because each binary takes long to build.
 
 mod bugs;
+mod builds;
 mod clocks;
 mod common;
 mod corners;

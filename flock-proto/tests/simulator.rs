@@ -88,6 +88,14 @@ seeded!(
     }
 );
 
+seeded!(
+    #[test]
+    #[seeds(1..=100, few = 8)]
+    fn birds_that_move_to_other_builds_break_no_invariant(seeds: &[u64]) {
+        tell_all(module_path!(), seeds, Kind::Builds, &["renewals"]);
+    }
+);
+
 /// Five nests with a majority policy do this, and come to rest. Returns how many were restarted.
 fn restarts_after(lines: &str) -> u64 {
     let head = "rough seed 1 log 4096 retire 0 names 24 majority 1";

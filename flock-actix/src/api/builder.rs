@@ -645,6 +645,8 @@ impl Builder {
         let clock = Clock::start(&system_clock);
         let fenced = self.species.iter().filter(|(_, species)| species.fenced);
         let fenced = fenced.map(|(id, _)| *id).collect();
+        let builds = self.species.iter().map(|(id, species)| (*id, species.types.build));
+        self.hosting.builds = Some(builds.collect());
         let me = Me {
             name: name.clone(),
             address: advertised.clone(),

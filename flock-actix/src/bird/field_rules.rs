@@ -5,8 +5,11 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::bird::Bird;
+use crate::bird::{Bird, Hears, Wire};
+use crate::codec::filled;
 use crate::delivery::DataPlane;
+use crate::delivery::builds::unread::Method;
+use crate::delivery::call_info::CallInfo;
 use crate::delivery::field_rules::FieldRules;
 use crate::error::CallError;
 use crate::versions::versioned;
@@ -21,11 +24,17 @@ pub(crate) const fn of<B: Bird>() -> FieldRules {
 }
 
 #[inline(always)]
-pub(crate) fn decode_message<B: Bird, M: Serialize + DeserializeOwned>(
+pub(crate) fn decode_message<B: Hears<M>, M: Wire>(
     plane: &Arc<DataPlane>,
     bytes: &[u8],
+    call: Option<&CallInfo>,
 ) -> Result<M, CallError> {
-    plane.decode_by(&const { of::<B>() }, "the message is refused, and wasn't handled", bytes)
+    let mut slot = None::<M>;
+    let method = &const { Method { rules: of::<B>(), id: B::ID, name: B::NAME } };
+    match plane.decode_message(method, bytes, call, &mut slot) {
+        Ok(()) => Ok(filled(slot)),
+        Err(error) => Err(error),
+    }
 }
 
 pub(crate) fn decode_answer<B: Bird, R: Serialize + DeserializeOwned>(

@@ -6,6 +6,7 @@ use flock_proto::{MessageId, SpeciesId};
 
 use crate::bird::schedule::DeclaredSchedule;
 use crate::bird::stored_part::ReadMessage;
+use crate::codec::ValueType;
 use crate::delivery::DataPlane;
 use crate::delivery::field_rules::FieldRules;
 use crate::durable::inbox::method::InboxMethod;
@@ -17,6 +18,7 @@ pub(crate) struct Accepted {
     pub(crate) name: &'static str,
     pub(crate) id: MessageId,
     pub(crate) message_type: TypeId,
+    pub(crate) value_type: ValueType,
     pub(crate) is_method: bool,
     /// Whether the method can change what no undoing reaches: a plain field, or the actor's context.
     pub(crate) leaves_traces: bool,

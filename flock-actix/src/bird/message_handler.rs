@@ -20,7 +20,7 @@ use crate::bird::schedule::DeclaredSchedule;
 use crate::bird::shared::Shared;
 use crate::bird::stored_part::{self, StoredField};
 use crate::bird::{Bird, Hears, Migration, Wire, field_rules, responses};
-use crate::codec::{self, Value};
+use crate::codec::{self, Value, ValueType};
 use crate::delivery::DataPlane;
 use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::call_info::CallInfo;
@@ -114,6 +114,7 @@ impl<B: Actor<Context = Context<B>>> MessageHandler<B> {
             name: B::NAME,
             id: B::ID,
             message_type: TypeId::of::<M>(),
+            value_type: ValueType::of::<M>(1),
             is_method: B::METHOD.is_some(),
             leaves_traces: B::TAKES_CONTEXT
                 || if B::ONLY_READS { B::MAY_HAVE_CELLS } else { B::HAS_PLAIN_FIELDS },
@@ -206,8 +207,14 @@ fn run_encoded<B: Bird>(call: BoxedCall, bird: &mut B, ctx: &mut Context<B>, sha
         Some(handler) => (handler.run)(bird, ctx, shared, call),
         None if call.info.message == FOLLOW => follow(call, bird, ctx, shared),
         None if call.info.message == LOCATE => on_locate(call.into_inner()),
-        None => call.into_reply().fail(CallError::NotHeard),
+        None => refuse_unheard(call, B::SPECIES),
     }
+}
+
+#[cold]
+fn refuse_unheard(call: BoxedCall, species: &'static str) {
+    call.reply.plane.note_unheard(species, call.info.message, call.info.origin);
+    call.into_reply().fail(CallError::NotHeard);
 }
 
 /// Handles the call of a follower, which wraps the message whose answer is the snapshot.
@@ -237,8 +244,10 @@ fn handle_encoded<B: Hears<M>, M: Wire>(
         return call.into_reply().fail(CallError::NotHeard);
     }
     let decoded = match is_from_outbox {
-        true if B::DURABLE => decode_stored::<B, M>(&call.reply.plane, &call.body),
-        _ => decode_message::<B, M>(&call.reply.plane, &call.body),
+        true if B::DURABLE => {
+            decode_stored::<B, M>(&call.reply.plane, &call.body, Some(&call.info))
+        }
+        _ => decode_message::<B, M>(&call.reply.plane, &call.body, Some(&call.info)),
     };
     let reply = call.into_reply();
     match decoded {
@@ -254,8 +263,12 @@ fn engine<B: SpeciesInfo>(shared: &Shared) -> Option<&Engine> {
 
 /// Refuses a stored message with a part whose type has a version, since nothing has upgraded that.
 #[inline(never)]
-fn decode_stored<B: Bird, M: Wire>(plane: &Arc<DataPlane>, body: &[u8]) -> Result<M, CallError> {
-    let decoded = decode_message::<B, M>(plane, body);
+fn decode_stored<B: Hears<M>, M: Wire>(
+    plane: &Arc<DataPlane>,
+    body: &[u8],
+    call: Option<&CallInfo>,
+) -> Result<M, CallError> {
+    let decoded = decode_message::<B, M>(plane, body, call);
     if let Ok(message) = &decoded
         && let Err(why) = codec::refuse_versions(message)
     {
@@ -270,7 +283,7 @@ fn fire<B: Hears<M>, M: Wire>(
     plane: &Arc<DataPlane>,
     body: &[u8],
 ) -> Result<Fired, CallError> {
-    let message = decode_stored::<B, M>(plane, body)?;
+    let message = decode_stored::<B, M>(plane, body, None)?;
     if const { B::METHOD.is_some() } {
         return Ok(Fired::Method(call_method(bird, ctx, message).error));
     }

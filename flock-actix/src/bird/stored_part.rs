@@ -59,8 +59,8 @@ impl StoredPart {
         V: Serialize + DeserializeOwned + 'static,
     {
         Self(Read::Map(|decoder, bird, map, key, value| {
-            let (entry, loss) = stored_map::read_entry::<K, V>(decoder, bird, map, key, value)?;
-            Ok(Reading::of(&entry.1, value, loss))
+            let read = stored_map::read_entry::<K, V>(decoder, bird, map, key, value)?;
+            Ok(Reading { unknown: read.unknown, ..Reading::of(&read.entry.1, value, read.loss) })
         }))
     }
 }

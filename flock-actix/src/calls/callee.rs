@@ -5,6 +5,7 @@ use flock_proto::{CallId, Hlc, MessageId, Needs, SpeciesId};
 use crate::bird::{Hears, Wire};
 use crate::calls::measurement;
 use crate::delivery::DataPlane;
+use crate::delivery::builds::names;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::send::Target;
 use crate::delivery::stats::CallKind;
@@ -51,6 +52,12 @@ impl Callee {
     #[inline]
     pub(super) fn info(&self, plane: &DataPlane, made: Hlc) -> CallInfo {
         CallInfo { made, ..CallInfo::new(plane.me(), self.id, self.message) }
+    }
+
+    /// Call this before the message may leave the nest.
+    #[inline]
+    pub(super) fn note_name(&self) {
+        names::note(self.message, self.kind.message);
     }
 
     /// Refuses a new call to a durable bird in a rush. Keep the pass until the call has its outcome.

@@ -157,6 +157,7 @@ impl Underway {
         if callee.is_durable || info.message == TERMS {
             scope::refuse_plain_call(to.name())?;
         }
+        callee.note_name();
         // Start the timeout now. Deadlines are checked every 20 ms, and a timeout that started at
         // the next check could end 40 ms late.
         let timeout = Timeout::At(plane.now() + within);
@@ -319,6 +320,9 @@ impl Post<'_> {
         info: &CallInfo,
         within: Duration,
     ) -> Option<Sent> {
+        if !matches!(self.way, Way::Inbox(_)) {
+            self.callee.note_name();
+        }
         let Self { plane, to, way: Way::Link(route), callee } = *self else { return None };
         let message = filled(letter.slot().value());
         match plane.encode(callee.kind.species, plane.members.format(), message) {

@@ -8,7 +8,7 @@ use flock_proto::BirdName;
 use crate::check::reader::{Build, Reader, guarded};
 use crate::check::report::{SpeciesReport, Verdict};
 use crate::check::rereading::{Rereading, Samples, Supplier};
-use crate::codec::{self, Loss, Supplied};
+use crate::codec::{self, Loss, Supplied, Unknown};
 use crate::collections::SortedSet;
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::{Record, State};
@@ -125,6 +125,8 @@ impl<'a, 'b> Examination<'a, 'b> {
         }
         self.rollback("the state", reading.rollback);
         self.drops("the state", &loss.take());
+        self.drops("the state", &reading.loss);
+        self.keeps("the state", reading.unknown.as_ref());
         if matches!(reading.rollback, Rollback::OneWay) {
             return self.rows_after_upgrade(reader, &state);
         }
@@ -230,7 +232,7 @@ impl<'a, 'b> Examination<'a, 'b> {
         read: Result<Reading, String>,
         again: impl Fn() -> Option<Reading> + Send + 'b,
     ) {
-        let Reading { version, loss, rollback, supplied } = match read {
+        let Reading { version, loss, unknown, rollback, supplied } = match read {
             Ok(reading) => reading,
             Err(why) => return self.note(Verdict::Unreadable, what, || why),
         };
@@ -240,6 +242,7 @@ impl<'a, 'b> Examination<'a, 'b> {
         }
         self.rollback(what, rollback);
         self.drops(what, &loss);
+        self.keeps(what, unknown.as_ref());
         let supplier = if version == stored { Supplier::Default } else { Supplier::Upgrade };
         self.reread(what, supplier, supplied, move || Some(again()?.supplied));
     }
@@ -287,6 +290,28 @@ impl<'a, 'b> Examination<'a, 'b> {
             ),
         };
         self.note(verdict, &format!("{what}, which {detail}"), || why.into());
+    }
+
+    fn keeps(&mut self, what: &str, unknown: Option<&Unknown>) {
+        let Some(unknown) = unknown else { return };
+        let in_lists = unknown.names_in_lists();
+        for field in unknown.names().difference(&in_lists) {
+            self.note(Verdict::Kept, &format!("the field `{field}` of {what}"), || {
+                format!(
+                    "this build doesn't know it, and leaves it in the store. In a rollback, go on. If you \
+                     have removed it, add {field:?} to the species' `DROPPED_FIELDS`"
+                )
+            });
+        }
+        for field in &in_lists {
+            self.note(Verdict::Dropped, &format!("the field `{field}` in a list of {what}"), || {
+                format!(
+                    "this build keeps it only in an element that stays unchanged and has no equal. If you \
+                     have removed it, add {field:?} to the species' `DROPPED_FIELDS`. In a rollback, go on if \
+                     you can do without some of its values"
+                )
+            });
+        }
     }
 
     fn drops(&mut self, what: &str, loss: &Loss) {

@@ -13,7 +13,7 @@ use crate::collections::SortedMap;
 use crate::delivery::field_rules::Decoder;
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::{Birth, Record, State};
-use crate::durable::jobs::stored::{FailureKind, JobFailure, Stage, StoredJob};
+use crate::durable::jobs::stored::StoredJob;
 use crate::durable::outbox::stored::OutboxMessage;
 use crate::durable::reminders::stored::StoredReminder;
 use crate::durable::views::definition::OwnView;
@@ -132,15 +132,8 @@ impl Reader {
         (handler.read)(&self.decoder, &body)
     }
 
-    /// The `Done` of a job holds its input, and its output if it has one.
     pub(super) fn read_job(&self, job: &StoredJob) -> Result<Reading, String> {
-        let none =
-            JobFailure { kind: FailureKind::Cancelled, why: String::new(), may_have_run: false };
-        let result = match &job.stage {
-            Stage::Ended { result, .. } => result.clone(),
-            _ => Err(none),
-        };
-        let (handler, body) = jobs::runner::results::message_of(self.handlers, job, result)?;
+        let (handler, body) = jobs::runner::results::stored_message_of(self.handlers, job)?;
         (handler.read)(&self.decoder, &body)
     }
 

@@ -76,7 +76,8 @@ pub struct Finding {
 pub enum Verdict {
     /// It can't read the value, or refuses it.
     Unreadable,
-    /// It would drop a field that isn't in [`DROPPED_FIELDS`](crate::Bird::DROPPED_FIELDS).
+    /// It could drop or would ignore a field that isn't in [`DROPPED_FIELDS`](crate::Bird::DROPPED_FIELDS): in an
+    /// element of a list, in an upgrade, in a bird's arguments, or in a reminder, a job or an outbox message.
     Dropped,
     /// The check doesn't know the value's type.
     Unchecked,
@@ -95,6 +96,8 @@ pub enum Verdict {
     /// the keys of maps or checkpoints again. A state's upgrade without a `downgrade` may vary unless a view
     /// shows that, because the bird stores the result at once.
     Varying,
+    /// It doesn't know a field of a state or an entry, and would leave it in the store.
+    Kept,
 }
 
 impl Report {
@@ -133,6 +136,11 @@ impl Report {
             (
                 0,
                 "PASSED: this build reads all these values, but a view can't be queried until it is filled.",
+            )
+        } else if has(Verdict::Kept) {
+            (
+                0,
+                "PASSED: this build reads all these values, and keeps the fields that it doesn't know.",
             )
         } else {
             (0, "PASSED: this build reads all these values.")
@@ -232,6 +240,7 @@ impl fmt::Display for Verdict {
             Self::Irreversible => "irreversible",
             Self::Stranded => "stranded by a rollback",
             Self::Varying => "varying",
+            Self::Kept => "unknown but kept",
         })
     }
 }

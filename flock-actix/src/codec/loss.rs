@@ -41,6 +41,8 @@ pub(crate) struct Loss {
     /// Whether a field is dropped that the program has declared.
     pub(crate) has_declared: bool,
     pub(crate) rename: Option<Rename>,
+    /// Whether the payload may have fields that the type doesn't know, if only nil or empty ones.
+    pub(crate) may_have_unknown: bool,
 }
 
 impl Loss {
@@ -113,8 +115,8 @@ impl Doubted<'_> {
     fn search(&self, run: Run<'_>) -> Loss {
         let Ok(first) = run(self.bytes, None) else { return Loss::default() };
         let trials = Trials::new(self.bytes, run);
-        let mut search =
-            Search { trials, declared: self.declared, is_row: self.is_row, loss: Loss::default() };
+        let loss = Loss { may_have_unknown: true, ..Loss::default() };
+        let mut search = Search { trials, declared: self.declared, is_row: self.is_row, loss };
         for payload in &first.payloads {
             ignored::search(&mut search, payload);
         }
@@ -148,13 +150,18 @@ impl Search<'_> {
 }
 
 fn add_name(names: &mut BTreeSet<String>, key: Option<&str>) {
+    let name = shown_name(key);
+    if names.len() < MAX_NAMES && !names.contains(name) {
+        names.insert(name.into());
+    }
+}
+
+/// What reports call the field with this key.
+pub(super) fn shown_name(key: Option<&str>) -> &str {
     let is_name = |key: &&str| {
         key.len() <= MAX_NAME_BYTES
             && key.starts_with(|c: char| c.is_alphabetic() || c == '_')
             && key.chars().all(|c| c.is_alphanumeric() || c == '_' || c == '-')
     };
-    let name = key.filter(is_name).unwrap_or(NO_NAME);
-    if names.len() < MAX_NAMES && !names.contains(name) {
-        names.insert(name.into());
-    }
+    key.filter(is_name).unwrap_or(NO_NAME)
 }

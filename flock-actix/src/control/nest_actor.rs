@@ -268,6 +268,7 @@ impl NestActor {
                 self.depart(&name, fence);
             }
             Effect::Hurry { name, fence } => self.depart(&name, fence),
+            Effect::Stay { name, fence } => instances.0.let_stay(&name, fence),
             Effect::Rivalled { name, fence } => instances.rivalled(&name, fence),
             Effect::Merge { name, fence, state } => {
                 instances.send_command(&name, fence, Command::Merge(state));

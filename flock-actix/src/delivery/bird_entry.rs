@@ -9,6 +9,7 @@ use flock_proto::{BirdName, EndWhy, Fence, MessageId, NestId, Time};
 use tokio::sync::Notify;
 
 use crate::delivery::DataPlane;
+use crate::delivery::builds::wait::BuildWait;
 use crate::delivery::capacity::Capacity;
 use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::delivery::commands::Command;
@@ -119,6 +120,7 @@ pub(super) struct Rare {
     looked_up: Option<Box<Row>>,
     withdrawals: u32,
     pub(super) capacity: Capacity,
+    pub(super) build_wait: Option<Box<BuildWait>>,
 }
 
 /// The state of the search for a bird in the store.
@@ -158,7 +160,10 @@ impl State {
         self.instance = Some(instance);
         self.deaf = false;
         self.has_taken = false;
-        self.rare.iter_mut().for_each(|rare| rare.look_up = LookUp::None);
+        if let Some(rare) = &mut self.rare {
+            rare.look_up = LookUp::None;
+            rare.build_wait = None;
+        }
         self.phase = BirdPhase::Hatching;
     }
 

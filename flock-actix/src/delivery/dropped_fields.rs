@@ -10,12 +10,12 @@ use crate::runtime::lock;
 
 const MAX_FIELDS: usize = 32;
 
-/// By the wire name of the species, and by field: the bird that has last hatched without the field.
+/// By the wire name of the species, and by field: the last bird that drops the field.
 #[derive(Debug, Default)]
 pub(crate) struct DroppedFields(Mutex<SortedMap<&'static str, SortedMap<String, BirdName>>>);
 
 impl DroppedFields {
-    /// Notes the fields that a hatching bird drops, and logs each of them once.
+    /// Notes the fields that a bird drops, and logs each of them once.
     pub(crate) fn note(&self, species: &'static str, bird: &BirdName, fields: &BTreeSet<String>) {
         for field in fields {
             let mut all = lock(&self.0);
@@ -40,9 +40,9 @@ impl DroppedFields {
 
 pub(crate) fn describe_drop(species: &str, field: &str, bird: &BirdName) -> String {
     format!(
-        "birds of species {species}, such as {}, have a stored field `{field}` that this build \
-         doesn't know, and lose it when they write. Deploy a build that has the field, or add \
-         {field:?} to the species' `DROPPED_FIELDS`",
+        "birds of species {species}, such as {}, lose a stored field `{field}` that this build doesn't \
+         know and can't keep in place. `flockctl copies` has the old values. Deploy a build that has the \
+         field, or add {field:?} to the species' `DROPPED_FIELDS`",
         Shown(bird.as_str())
     )
 }

@@ -57,6 +57,7 @@ impl DataPlane {
     /// Applies `Effect::Publish`: from now on, calls are routed by this membership view.
     pub(crate) fn publish(&self, view: Arc<View>) {
         let before = self.members.replace(view.clone());
+        self.builds.on_view(&view, self.species.keys().copied());
         self.recipients.departures.on_view(&before, &view, self.now());
         if self.settings.stays_awake {
             let hosts =

@@ -10,7 +10,9 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::codec::{self, Doubted, Doubts, Loss, Rename, Slot, Value, ValueSlot, Watch, filled};
+use crate::codec::{
+    self, Doubted, Doubts, Loss, Rename, Slot, Unknown, Value, ValueSlot, Watch, filled,
+};
 use crate::delivery::DataPlane;
 use crate::delivery::decode::Task;
 use crate::error::CallError;
@@ -49,7 +51,7 @@ impl FieldRules {
     }
 
     /// Passes a loss on, unless it is refused.
-    fn judge(&self, loss: Loss) -> Result<Loss, Unfit> {
+    pub(super) fn judge(&self, loss: Loss) -> Result<Loss, Unfit> {
         let Some(Rename { from, to }) = loss.rename.as_ref().filter(|_| self.refuses_renames)
         else {
             return Ok(loss);
@@ -101,6 +103,18 @@ impl Decoder {
     pub(crate) fn read_into(&self, bytes: &[u8], slot: &mut dyn ValueSlot) -> Result<Loss, Unfit> {
         let doubted = self.decode(bytes, slot)?;
         self.rules.judge(doubted.map(|it| it.loss(filled(slot.value()))).unwrap_or_default())
+    }
+
+    /// Finds the unknown fields of a value that [`Self::read`] has decoded from `bytes`, and takes them out
+    /// of its `loss`.
+    #[inline]
+    pub(crate) fn unknown_fields(
+        &self,
+        bytes: &[u8],
+        value: &dyn Value,
+        loss: &mut Loss,
+    ) -> Option<Unknown> {
+        loss.may_have_unknown.then(|| Unknown::find(bytes, value, self.rules.dropped, loss))?
     }
 
     /// Decodes a view's row. It may have the column of a withdrawn build and lack a new one, so only a

@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use crate::codec;
 use crate::codec::Format;
 use crate::delivery::DataPlane;
+use crate::delivery::builds::names;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::envelope::Envelope;
 use crate::delivery::pending_calls::{Completion, DecodeAnswer};
@@ -36,6 +37,12 @@ pub(crate) const LOAD: MessageId = MessageId::of("flock.load");
 
 /// A call to a nest's service. The answer says since when one of its birds has kept its state.
 pub(crate) const EPOCH: MessageId = MessageId::of("flock.epoch");
+
+/// A call to a nest's service. The answer says what its build makes of a payload that another can't read whole.
+pub(super) const READS: MessageId = MessageId::of("flock.reads");
+
+/// A call to a nest's service, with the id of a message that it has sent. The answer is its wire name.
+pub(super) const NAME_OF: MessageId = MessageId::of("flock.name_of");
 
 /// A call to a nest's service, with a step for a bird that a transaction holds there.
 const STEP: MessageId = MessageId::of("flock.step");
@@ -178,6 +185,13 @@ impl DataPlane {
             && let Some(server) = self.epochs.server.get()
         {
             return server(body, reply);
+        }
+        if head.message == READS {
+            return self.on_sample(body, reply);
+        }
+        if head.message == NAME_OF {
+            let id = body.as_array().map(|id| MessageId(u64::from_le_bytes(*id)));
+            return answer(reply, &id.and_then(names::of).map(String::from));
         }
         if head.message == LOAD {
             return answer(reply, &self.load());

@@ -12,6 +12,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use crate::bird::schedule::DeclaredSchedule;
 use crate::collections::SortedSet;
 use crate::delivery::DataPlane;
+use crate::delivery::builds::types::Types;
 use crate::delivery::field_rules::FieldRules;
 use crate::delivery::handled::Handled;
 use crate::delivery::save_limit::SaveLimit;
@@ -43,6 +44,7 @@ pub(crate) struct Species {
     /// Whether a bird hatches again whenever another instance of it may have run.
     pub(crate) rehatches: bool,
     pub(crate) fields: FieldRules,
+    pub(crate) types: Types,
     /// Whether a method handles any of its messages, so that turns can be undone in place.
     pub(crate) has_methods: bool,
     /// Whether the inbox may call any of its methods.

@@ -96,6 +96,8 @@ pub enum Kind {
     JobsFail,
     JobsPaused,
     JobsWait,
+    LeftToOtherBuild,
+    MessageNotRead,
     NoEligibleNest,
     NotHatched,
     OutboxStalled,

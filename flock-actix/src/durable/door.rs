@@ -17,16 +17,18 @@ use tokio::time::Instant;
 use crate::bird::any_actor::{AnyActor, Polled, Script};
 use crate::bird::handlers::Handlers;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
+use crate::delivery::builds::types::Part;
 use crate::delivery::call_info::WAKE;
-use crate::delivery::envelope::Envelope;
+use crate::delivery::envelope::{EncodedCall, Envelope};
 use crate::delivery::reply::AnswerTo;
 use crate::durable::calls::admission::{Admission, Need};
 use crate::durable::calls::answers::{Answer, Answers, Later, Undone};
-use crate::durable::calls::dispatch::Dispatch;
+use crate::durable::calls::dispatch::{self, Dispatch};
 use crate::durable::calls::methods;
 use crate::durable::calls::terms::Wrapped;
 use crate::durable::flags::own::OwnFlags;
 use crate::durable::handle::EngineHandle;
+use crate::durable::inbox::json;
 use crate::durable::jobs::runner::JobRunner;
 use crate::durable::life::footprint::Footprint;
 use crate::durable::life::loaded::Loaded;
@@ -395,6 +397,16 @@ impl Engine {
     #[inline]
     pub(crate) fn message_in(envelope: &Envelope) -> MessageId {
         Wrapped::of(envelope).map_or_else(|| envelope.info().message, |it| it.message)
+    }
+
+    /// What the user's code will read of this call. `None` for Flock's own messages.
+    pub(crate) fn payload_in(call: &EncodedCall) -> Option<(Part, &[u8])> {
+        dispatch::payload_in(call)
+    }
+
+    /// Whether these handlers have the method that this JSON names, and can read its arguments.
+    pub(crate) fn read_json(payload: &[u8], handlers: &Handlers) -> Result<(), String> {
+        json::read(payload, handlers).map(drop).map_err(|error| error.text().to_owned())
     }
 
     /// Set on a nest whose birds stay awake.

@@ -5,7 +5,7 @@
 //! - `machine`: the phases of an instance, and the one way to end a turn.
 //! - `participant`: the interface of all that a turn can change. `parts`: their list.
 //! - `state`, `maps`, `receipts`, `events`, `row`, `copies`: the participants that have no folder of their
-//!   own. `entries`: one map with its types.
+//!   own. `entries`: one map with its types. `unknown_fields`: what another build has stored in them.
 //! - `held`: a turn that a transaction keeps open.
 //! - `discards`: which turns have seen changes that were discarded.
 //! - `passing_refusal`: whether a method's `Err` may pass.
@@ -28,6 +28,7 @@ mod row;
 pub(crate) mod state;
 #[cfg(all(test, feature = "testing"))]
 mod tests;
+pub(crate) mod unknown_fields;
 
 use std::cell::{Cell, Ref, RefCell, RefMut};
 use std::rc::Rc;

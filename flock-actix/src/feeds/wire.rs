@@ -60,6 +60,11 @@ pub(super) struct FollowCall {
     pub(super) extras: Option<Extras>,
 }
 
+/// The id and the payload of the user's message in a [`FOLLOW`].
+pub(crate) fn message_of_follower(body: &[u8]) -> Option<(u64, Bytes)> {
+    crate::codec::decode(body).ok().map(|follow: FollowCall| (follow.message, follow.body))
+}
+
 /// Asks for the records beyond events and presence: private events, signals, and the items of a log.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Extras {

@@ -22,6 +22,16 @@ pub(super) fn without_names(problem: &Problem) -> String {
         Problem::FieldDropped { species, .. } => {
             format!("birds of species {species} drop a stored field; see `flockctl status`\n")
         }
+        Problem::MessageNotRead { species, .. } => {
+            format!(
+                "birds of species {species} can't read a message whole; see `flockctl status`\n"
+            )
+        }
+        Problem::LeftToOtherBuild { species, .. } => {
+            format!(
+                "this build can't read some birds of species {species}; see `flockctl status`\n"
+            )
+        }
         Problem::WorkFails { species, .. } => {
             format!("work of the species {species} keeps failing; see `flockctl failing`\n")
         }

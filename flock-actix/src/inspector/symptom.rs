@@ -75,6 +75,8 @@ fn topic(problem: &Problem, text: String) -> Topic {
         Problem::JobsFail { job_type, .. } => Kind::JobsFail.about(*job_type),
         Problem::JobsPaused { job_type, .. } => Kind::JobsPaused.about(*job_type),
         Problem::JobsWait { species, .. } => Kind::JobsWait.about(*species),
+        Problem::LeftToOtherBuild { species, .. } => Kind::LeftToOtherBuild.about(*species),
+        Problem::MessageNotRead { .. } => Kind::MessageNotRead.about(text),
         Problem::NoEligibleNest { .. } => Kind::NoEligibleNest.about(""),
         Problem::NotHatched { species, .. } => Kind::NotHatched.about(*species),
         Problem::OutboxStalled { parked: 0, .. } => Kind::OutboxStalled.about(""),

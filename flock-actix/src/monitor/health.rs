@@ -9,6 +9,7 @@ use std::time::Duration;
 use flock_proto::{BirdName, NestName, SpeciesId};
 
 use crate::delivery::DataPlane;
+use crate::delivery::builds::unread::{Finding, Gap, What};
 use crate::delivery::failed_hatches::RecentFailures;
 use crate::delivery::missing_labels::MissingLabel;
 use crate::delivery::species::shown;
@@ -329,8 +330,8 @@ pub enum Problem {
         /// What the calls wait for on the nest that runs their birds.
         bottleneck: Bottleneck,
     },
-    /// Since this nest has started, birds have hatched whose state or entries have a value in a field that
-    /// this build lacks. A write drops it. If that is intended, add the field to
+    /// Since this nest has started, states or entries have had a value in a field that this build lacks, and
+    /// can't keep in its place. A write drops it, and keeps a copy. If that is intended, add the field to
     /// [`DROPPED_FIELDS`](crate::Bird::DROPPED_FIELDS). Up to 32 fields of a species are reported.
     #[non_exhaustive]
     FieldDropped {
@@ -340,6 +341,30 @@ pub enum Problem {
         field: String,
         /// The last such bird.
         last: BirdName,
+    },
+    /// In the last ten minutes, birds on this nest have got a message that their build can't read whole, and
+    /// no other build could take them. Up to 64 such problems are reported.
+    #[non_exhaustive]
+    MessageNotRead {
+        /// The name of the birds' species.
+        species: &'static str,
+        /// The message's wire name.
+        method: String,
+        /// Set if the message was handled without this field. Otherwise it was refused.
+        field: Option<String>,
+        /// Why it can't be decoded, such as a new variant. Without this and a field, the build lacks the method.
+        error: Option<String>,
+    },
+    /// In the last ten minutes, this nest couldn't read what birds have stored, and has left them to a build whose
+    /// nests all started earlier. They won't hatch once that build is gone.
+    #[non_exhaustive]
+    LeftToOtherBuild {
+        /// The name of the birds' species.
+        species: &'static str,
+        /// The last such bird.
+        last: BirdName,
+        /// Why its stored value can't be read.
+        error: String,
     },
     /// Birds need attention after a release or a restore. All nests with the store report them, also after
     /// a restart. `flockctl flagged` lists them.
@@ -421,6 +446,7 @@ impl Flock {
         for (species, field, last) in plane.dropped_fields.all() {
             problems.push(Problem::FieldDropped { species: shown(plane, species), field, last });
         }
+        problems.extend(plane.builds.unread.recent(plane.now()).into_iter().map(unread));
         problems.extend(storage.into_iter().flat_map(|it| of_storage(plane, it)));
         let excess = plane.memory.lasting_excess();
         problems
@@ -439,6 +465,20 @@ impl Flock {
             && !has_lost_store
             && (!is_alone || plane.settings.ready_when_alone);
         Health { alive, ready, problems }
+    }
+}
+
+fn unread(Finding { species, what }: Finding) -> Problem {
+    match what {
+        What::Message { method, gap } => {
+            let (field, error) = match gap {
+                Gap::Method => (None, None),
+                Gap::Field(field) => (Some(field), None),
+                Gap::Type(error) => (None, Some(error)),
+            };
+            Problem::MessageNotRead { species, method, field, error }
+        }
+        What::Bird { last, error } => Problem::LeftToOtherBuild { species, last, error },
     }
 }
 

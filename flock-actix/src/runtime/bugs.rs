@@ -92,6 +92,10 @@ pub enum Bug {
     UnlistedFinds,
     /// A member queries the store although earlier members of its round have uncommitted changes.
     BlindQueries,
+    /// A build writes a value without the stored fields that it doesn't know.
+    ForgottenFields,
+    /// A bird handles a message of which only another build knows all fields.
+    IgnoredFields,
 }
 
 #[cfg(feature = "turmoil")]

@@ -15,11 +15,15 @@ use actix::prelude::*;
 use flock_proto::{MessageId, SpeciesId, Why};
 
 use crate::bird::{Bird, message_handler};
+use crate::codec::{self, ValueType};
+use crate::delivery::builds::identity;
+use crate::delivery::builds::types::Types;
 use crate::delivery::handled::Handled;
 use crate::delivery::instances::{InstanceOrder, StartInstances};
 use crate::delivery::orders::InstanceEnd;
 use crate::delivery::save_limit::SaveLimit;
 use crate::delivery::species::{HatchLimit, Outage, Sleep, Species};
+use crate::durable::door::Engine;
 use crate::flock::Flock;
 use crate::reminders::reminder::Reminder;
 use crate::runtime::heap;
@@ -78,6 +82,13 @@ pub(crate) fn species<B: Bird>() -> Species {
         fenced: B::FENCED,
         rehatches: B::REHATCHES,
         fields: handlers.fields,
+        types: Types {
+            build: identity::of(TypeId::of::<B>(), &handlers.names()),
+            args: ValueType::of::<B::Args>(codec::own_version::<B::Args>().unwrap_or(1)),
+            message: |id| Some(message_handler::of::<B>().with_id(id)?.value_type),
+            read_json: |payload| Engine::read_json(payload, message_handler::of::<B>()),
+            stored: Default::default(),
+        },
         rules: flock_proto::SpeciesRules {
             labels: B::NEST_LABELS,
             on_demand: B::DEMAND.is_some(),

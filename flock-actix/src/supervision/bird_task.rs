@@ -26,6 +26,7 @@ use crate::durable::door::Engine;
 use crate::durable::life::stored_bird::StoredBird;
 use crate::flock::Flock;
 use crate::runtime::activity::RunningBird;
+use crate::runtime::panics::caught;
 use crate::supervision::blueprint::Blueprint;
 use crate::supervision::checkpointer::Checkpointer;
 use crate::supervision::failures::Failures;
@@ -33,6 +34,7 @@ use crate::supervision::hatch::Hatch;
 use crate::supervision::hatch_reports;
 use crate::supervision::heal_wait::HealWait;
 use crate::supervision::instance::{Fault, Hatched, Instance};
+use crate::supervision::other_builds;
 use crate::supervision::pump::Pump;
 use crate::supervision::restart_limit::CrashLog;
 
@@ -259,6 +261,7 @@ impl Restarter {
             return BirdTask::Waiting(Box::pin(self.next_instance(Err(end))));
         }
         if self.blueprint.is_durable
+            || self.plane().builds.differ()
             || self.species().is_some_and(|species| species.hatch_limit.applies())
         {
             return BirdTask::Waiting(Box::pin(async move {
@@ -313,6 +316,7 @@ impl Restarter {
     async fn hatch(&mut self) -> Result<Instance, InstanceEnd> {
         let entry = self.entry().clone();
         let species = entry.home.species(self.blueprint.handlers.id);
+        entry.forget_unread();
         let engine = if self.blueprint.is_durable { Some(self.load().await?) } else { None };
         let limit = species.map(|species| &species.hatch_limit);
         let permit = match limit.filter(|limit| limit.applies()) {
@@ -359,8 +363,14 @@ impl Restarter {
         let time = entry.home.settings.hatch_timeout;
         let bird = self.unless_ended(timeout(time, hatch)).await?.unwrap_or_else(|_| {
             Err(InstanceEnd::NotHatched(format!("it took longer than {time:?}")))
-        })?;
-        let mut bird = Some(bird);
+        });
+        if entry.home.builds.differ()
+            && let Err(end) = self.unless_ended(other_builds::until_suited(entry.clone())).await
+        {
+            let _ = caught(|| drop(bird));
+            return Err(end);
+        }
+        let mut bird = Some(bird?);
         let (mut instance, mut ended) = poll_fn(|cx| match bird.take() {
             Some(bird) => Poll::Ready(self.first_poll(bird, cx)),
             None => Poll::Pending,

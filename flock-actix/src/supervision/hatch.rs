@@ -10,8 +10,10 @@ use flock_proto::Event;
 
 use crate::bird::{FenceHandle, Gone, HatchWhy, Hatching};
 use crate::codec::Format;
+use crate::delivery::builds::types::Part;
 use crate::delivery::orders::InstanceEnd;
 use crate::durable::door::Engine;
+use crate::durable::life::stored_bird::StoredBird;
 use crate::runtime::activity::RunningBird;
 use crate::runtime::panics::{caught, explained};
 use crate::spans;
@@ -53,6 +55,9 @@ impl Hatch {
             caught(|| args_of_name(bird.name().as_str(), Format::Extended)).ok()??.ok()
         };
         let bytes = bird.stored().and_then(|it| it.args()).unwrap_or(&bird.args);
+        if bird.plane().builds.differ() && !bird.stored().is_some_and(StoredBird::is_on_demand) {
+            bird.entry().note_unread(&Part::Args, || bytes.clone(), None);
+        }
         let args = Arguments { plane: bird.plane(), bytes, fallback: &args_of_name };
         let restored = snapshot.and_then(|snapshot| {
             let restored =

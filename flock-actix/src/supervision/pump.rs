@@ -22,6 +22,7 @@ use crate::spans;
 use crate::supervision::checkpointer::Checkpointer;
 use crate::supervision::heal_wait::HealWait;
 use crate::supervision::idle_timer::IdleTimer;
+use crate::supervision::other_builds;
 use crate::supervision::rivals::merge_states;
 
 /// How many messages the bird handles per poll before yielding to its other futures and to other
@@ -150,6 +151,12 @@ impl Pump {
                 self.may_have_waited = more;
                 return;
             };
+            if let Envelope::Encoded(call) = &envelope
+                && self.entry.home.builds.differ()
+                && !other_builds::may_take(&self.entry, call)
+            {
+                return self.put_back(envelope);
+            }
             if let Some(engine) = engine {
                 // The process may have been paused since the last message, so each needs the time.
                 let now = *now.insert(self.entry.home.now());
@@ -228,9 +235,14 @@ impl Pump {
     /// notices the freeze at the next one.
     #[cold]
     fn leave_to_next_instance(&self, envelope: Envelope, task: &Context<'_>) {
-        self.entry.home.losses.fail_all(self.entry.put_back(envelope), &CallError::Leaving);
+        self.put_back(envelope);
         if self.entry.phase() == BirdPhase::Running {
             task.waker().wake_by_ref();
         }
+    }
+
+    #[cold]
+    fn put_back(&self, envelope: Envelope) {
+        self.entry.home.losses.fail_all(self.entry.put_back(envelope), &CallError::Leaving);
     }
 }

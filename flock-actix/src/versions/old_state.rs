@@ -53,6 +53,10 @@ impl OldState {
         &self.value
     }
 
+    pub(crate) const fn decoder(&self) -> &Decoder {
+        &self.decoder
+    }
+
     pub(crate) fn loss(&self) -> StateLoss {
         self.loss.clone()
     }

@@ -4,7 +4,7 @@ use anyhow::{Error, ensure};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::codec::{self, Format, Loss, Supplied};
+use crate::codec::{self, Format, Loss, Supplied, Unknown};
 use crate::durable::format::record::State;
 use crate::error::amounts::check_size;
 use crate::versions::way_back::{RoundTrip, WayBack};
@@ -15,6 +15,8 @@ pub(crate) struct Reading {
     /// The version of this build.
     pub(crate) version: u32,
     pub(crate) loss: Loss,
+    /// The fields that this build doesn't know, and keeps.
+    pub(crate) unknown: Option<Unknown>,
     pub(crate) rollback: Rollback,
     pub(crate) supplied: Supplied,
 }
@@ -40,7 +42,7 @@ impl Reading {
     /// For a reminder, a job or an outbox message, which has no version.
     pub(crate) fn of_work(value: &impl Serialize, stored: &[u8], loss: Loss) -> Self {
         let supplied = Supplied::by_defaults(value, stored);
-        Self { version: 1, loss, rollback: Rollback::Harmless, supplied }
+        Self { version: 1, loss, unknown: None, rollback: Rollback::Harmless, supplied }
     }
 
     /// `value` was read from `stored` by a build with this `version`.
@@ -51,7 +53,7 @@ impl Reading {
             Supplied::by_upgrade(value)
         };
         let rollback = Rollback::of(value, stored, version);
-        Self { version, loss: Loss::default(), rollback, supplied }
+        Self { version, loss: Loss::default(), unknown: None, rollback, supplied }
     }
 }
 
@@ -71,7 +73,7 @@ impl Rollback {
     }
 }
 
-/// Also fails if the upgraded state couldn't be committed. The loss is left to [`OldState::loss`].
+/// Also fails if the upgraded state couldn't be committed. An upgrade's loss is left to [`OldState::loss`].
 pub(crate) fn read_state<T: Serialize + DeserializeOwned + 'static>(
     old: OldState,
     version: u32,
@@ -89,7 +91,10 @@ pub(crate) fn read_state<T: Serialize + DeserializeOwned + 'static>(
     if stored == version {
         let state = old.decode_encodable::<T>()?;
         codec::refuse_inner_versions(&state).map_err(Error::msg)?;
-        return Ok((Reading::of_version(&state, (stored, &bytes), version), None));
+        let mut loss = old.loss().take();
+        let unknown = old.decoder().unknown_fields(&bytes, &state, &mut loss);
+        let reading = Reading::of_version(&state, (stored, &bytes), version);
+        return Ok((Reading { loss, unknown, ..reading }, None));
     }
     let state = versioned::upgrade(old, upgrade)?;
     let encoded = codec::encode_versioned("the upgraded state", Format::Extended, &state);

@@ -50,12 +50,12 @@ async fn each_build_gets_its_verdict_and_nothing_is_written(site: &Site) {
 
     assert_finds(&check::<wider::Wallet>(site).await, 0, &[]);
     let report = check::<first::Wallet>(site).await;
-    let dropped = [
-        "2 dropped wallet-1: the field `bonus` of the state",
-        "1 dropped wallet-2: the field `bonus` of an entry of the map \"pots\"",
+    let kept = [
+        "2 unknown but kept wallet-1: the field `bonus` of the state",
+        "1 unknown but kept wallet-2: the field `bonus` of an entry of the map \"pots\"",
     ];
-    assert_finds(&report, 2, &dropped);
-    assert_says(report, &["wallet: 2 birds, 2 dropped\n", "DROPPED_FIELDS", "FAILED"]);
+    assert_finds(&report, 0, &kept);
+    assert_says(report, &["wallet: 2 birds, 2 unknown but kept\n", "DROPPED_FIELDS", "PASSED"]);
     let report = check::<narrowed::Wallet>(site).await;
     assert_eq!(report.birds_with(Verdict::DroppedAsDeclared), 2);
     assert_eq!(report.exit_code(), ExitCode::SUCCESS);

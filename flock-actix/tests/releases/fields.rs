@@ -54,16 +54,16 @@ on!(sqlite, postgres: a_drop_is_a_problem_until_it_is_declared);
 async fn a_drop_is_a_problem_until_it_is_declared(site: &Site) {
     fill!(site, wider);
     let nest = site.nest::<narrowed::Wallet>().await;
-    assert_eq!(call!(nest, narrowed[1].amount()), Ok(5000));
-    assert_eq!(call!(nest, narrowed[2].amount()), Ok(5000));
+    call!(nest, narrowed[2].fill("rent".into(), 1)).unwrap();
     assert_eq!(dropped(&nest), [""; 0]);
     nest.leave().await.unwrap();
 
+    fill!(site, wider);
     let nest = site.nest::<first::Wallet>().await;
-    for id in [1, 2] {
-        assert_eq!(call!(nest, first[id].amount()), Ok(5000));
-        assert_eq!(dropped(&nest), [format!("wallet bonus wallet-{id}")]);
-    }
+    call!(nest, first[1].add_one()).unwrap();
+    assert_eq!(dropped(&nest), [""; 0]);
+    call!(nest, first[2].fill("rent".into(), 1)).unwrap();
+    assert_eq!(dropped(&nest), ["wallet bonus wallet-2"]);
     assert!(nest.health().ready);
     assert_says(&nest.health().problems[0], &["wallet", "`bonus`", "DROPPED_FIELDS"]);
     nest.leave().await.unwrap();
@@ -84,7 +84,7 @@ async fn a_rename_is_refused_and_its_remedy_works(site: &Site) {
 }
 
 #[simulated::test]
-async fn a_rename_that_is_allowed_is_still_a_drop() {
+async fn a_rename_that_is_allowed_leaves_the_old_field_in_the_store() {
     let site = Site::memory().unwrap();
     fill!(site, first);
     let renamed = || site.builder().species::<renamed::Wallet>();
@@ -95,9 +95,13 @@ async fn a_rename_that_is_allowed_is_still_a_drop() {
     ] {
         let nest = builder.local().await.unwrap();
         assert_eq!(call!(nest, first[1].amount().fresh()).ok(), is_allowed.then_some(0));
-        assert_eq!(dropped(&nest) == ["wallet cents wallet-1"], is_allowed);
         nest.leave().await.unwrap();
     }
+    let nest = site.nest::<lenient::Wallet>().await;
+    call!(nest, lenient[1].add_one()).unwrap();
+    nest.leave().await.unwrap();
+    let nest = site.nest::<first::Wallet>().await;
+    assert_eq!(call!(nest, first[1].amount()), Ok(5000));
 }
 
 /// A wallet that has never stored a state, but an entry.

@@ -1,11 +1,11 @@
 //! The settings that determine where and when birds run.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use litemap::LiteMap;
 
-use crate::SpeciesId;
+use crate::{BuildId, SpeciesId};
 
 /// A nest's labels and zone, and per-species settings for where and when birds run.
 #[derive(Clone, Debug, Default)]
@@ -17,6 +17,8 @@ pub struct Hosting {
     pub zone: Option<String>,
     /// A species without an entry has the default rules.
     pub species: LiteMap<SpeciesId, SpeciesRules>,
+    /// The build of each species. Without them, the nest acts like one of version 0.1.6.
+    pub builds: Option<BTreeMap<SpeciesId, BuildId>>,
 }
 
 /// Where and when the birds of one species run.

@@ -267,6 +267,16 @@ pub enum Input {
         /// when they move.
         snapshot: Option<BirdState>,
     },
+    /// An instance has met a message or a stored value that it can't read whole. The core answers
+    /// with [`Effect::Depart`] or [`Effect::Stay`], unless the instance ends first.
+    Divert {
+        /// The bird's name.
+        name: BirdName,
+        /// The instance's fencing token.
+        fence: Fence,
+        /// The builds that can read more of it.
+        to: Vec<crate::BuildId>,
+    },
     /// A bird that was told to depart has calls in progress that take long.
     Lingers {
         /// The bird's name.
@@ -333,6 +343,7 @@ impl Input {
                 | Self::Grounded { .. }
                 | Self::Departed { .. }
                 | Self::Lingers { .. }
+                | Self::Divert { .. }
                 | Self::Checkpoint { .. }
         )
     }
@@ -662,6 +673,14 @@ pub enum Effect {
     /// A bird that was told to depart must take no further calls, because
     /// [`Nest::suspension_of`](crate::Nest::suspension_of) has changed.
     Hurry {
+        /// The bird's name.
+        name: BirdName,
+        /// The instance's fencing token.
+        fence: Fence,
+    },
+    /// The bird can't move to a build that [`Input::Divert`] has named: no nest with such a build
+    /// can run it, or it has come from there.
+    Stay {
         /// The bird's name.
         name: BirdName,
         /// The instance's fencing token.

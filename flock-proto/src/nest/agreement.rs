@@ -58,6 +58,8 @@ pub(crate) struct Agreement {
     /// ignored unless that number is greater than this value.
     entered: u64,
     ready: BTreeSet<NestId>,
+    /// The members that have diverted birds to this nest, each with the number that its seal must exceed.
+    awaited: NestMap<u64>,
     late_ops: late_ops::LateOps,
 }
 
@@ -131,6 +133,7 @@ impl Agreement {
         self.seals.remove(&id);
         self.parts.remove(&id);
         self.knowledge.remove(&id);
+        self.awaited.remove(&id);
         self.ready.remove(&id);
         self.newcomers.remove(&id);
         self.strangers.remove(&id);

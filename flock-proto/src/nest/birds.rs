@@ -12,8 +12,8 @@
 //! - `conflicts.rs`: whether a running instance stays, moves or ends.
 //! - `hand_over.rs`: moving a bird to the nest that owns its name.
 //! - `reports.rs`: the driver's reports that an instance has hatched, failed or ended.
-//! - `sleep.rs`, `two_step_stop.rs`, `durable_records.rs`: idle birds, stops in two steps, and
-//!   keeping durable birds on nests with a store.
+//! - `sleep.rs`, `two_step_stop.rs`, `durable_records.rs`, `diversions.rs`: idle birds, stops in two
+//!   steps, keeping durable birds on nests with a store, and sending birds to another build.
 //! - `remote_ops.rs`, `registry_changes.rs`: what follows from a change of a record.
 //! - `seals.rs`, `ends.rs`: telling peers which instances run here, and which have ended.
 //! - `recovery.rs`, `redirects.rs`, `suspension.rs`: checkpoints of lost birds, where calls go, and
@@ -21,6 +21,7 @@
 //! - `owners.rs`: whether this nest may decide about a name.
 
 mod conflicts;
+mod diversions;
 mod durable_records;
 mod ends;
 mod execution;
@@ -52,6 +53,7 @@ use crate::nest::agreement::Agreement;
 use crate::nest::agreement::elsewhere::Elsewhere;
 use crate::nest::agreement::quorum::Quorum;
 use crate::nest::agreement::unreachable::Missing;
+use crate::nest::birds::diversions::Diversions;
 use crate::nest::birds::durable_records::AwaitedAcks;
 pub(super) use crate::nest::birds::pruning::Horizon;
 use crate::nest::demand::Demand;
@@ -94,6 +96,7 @@ pub(crate) struct Birds {
     /// again later.
     on_hold: NameSet,
     awaited_acks: AwaitedAcks,
+    diversions: Diversions,
     /// Birds that this nest owns but can't run.
     unplaced: NameSet,
     /// The grounded birds of all nests, and when this nest learnt of each.
@@ -152,6 +155,7 @@ impl Birds {
             dirty: NameList::default(),
             on_hold: NameSet::default(),
             awaited_acks: AwaitedAcks::default(),
+            diversions: Diversions::default(),
             unplaced: NameSet::default(),
             grounded: NameMap::default(),
             callers: NameMap::default(),
@@ -192,6 +196,7 @@ impl Birds {
             ("wanted", self.callers.len()),
             ("on hold", self.on_hold.len()),
             ("in transit", in_transit.count()),
+            ("asking for another build", self.diversions.asked.len()),
             ("offered", self.instances.offers.len()),
         ];
         own.into_iter()

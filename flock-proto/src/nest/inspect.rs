@@ -52,6 +52,8 @@ pub struct BirdInfo {
     pub unplaced: bool,
     /// The labels that a nest needs to run this bird, as given in the start request.
     pub labels: Vec<String>,
+    /// Whether the bird has asked for another build than the one on which the ring had placed it.
+    pub is_diverted: bool,
 }
 
 impl Nest {
@@ -260,6 +262,7 @@ impl Nest {
         BirdInfo {
             unplaced: owner.is_some_and(|owner| !self.io.view().is_eligible(owner, record.needs())),
             labels: record.needs().labels().map(String::from).collect(),
+            is_diverted: record.needs().diversion().is_some(),
             name: record.name,
             species: record.species,
             birth: record.birth,

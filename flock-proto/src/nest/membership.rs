@@ -7,12 +7,14 @@
 //! - `views.rs`: from the list of members to the view.
 //! - `rebalance.rs`, `plain_ring.rs`: when this nest takes its share, and when the ring's rule
 //!   changes.
+//! - `builds.rs`: when placement tells the builds of a program apart.
 //! - `withholding.rs`: the species that this nest leaves to others for a while.
 //!
 //! The results are written to `Peers`. The failure detector (SWIM) and the table of cards are in
 //! `crate::membership`.
 
 pub(super) mod admission;
+pub(super) mod builds;
 pub(super) mod card_gossip;
 pub(super) mod join;
 pub(super) mod names;

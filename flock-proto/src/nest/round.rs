@@ -20,6 +20,10 @@ impl Nest {
         self.views.report_gone(&mut self.io);
         // Birds are hatched and moved only by the final view.
         self.birds.round(&mut self.io);
+        // A bird may have asked for another build just now, which changes the view once more.
+        if self.review_builds() {
+            self.birds.round(&mut self.io);
+        }
         // This nest may have handed over its last bird just now.
         self.try_leave();
         // The steps above may have changed this nest's card several times. Only the last version is

@@ -11,13 +11,15 @@
 //! depends on other nests, such as "only if no other nest can", into `is_eligible`, and make
 //! `runner` skip its shortcut for such birds. Under such a rule, the standby nest may not be the
 //! bird's next runner, because it is chosen while the bird's current nest is still a member.
+//!
+//! A diversion (`base/diversion.rs`) is the exception. It only chooses among the eligible nests.
 
 use std::sync::Arc;
 
 use litemap::LiteMap;
 
 use crate::collections::nest_map::NestMap;
-use crate::{Member, Needs, NestId, NestState, Profile, Ring, Rule, SpeciesId};
+use crate::{BuildId, Member, Needs, NestId, NestState, Profile, Ring, Rule, SpeciesId};
 
 /// The hash ring, and which birds each nest can run. Depends only on data that is hashed into
 /// `View::fingerprint`.
@@ -29,6 +31,20 @@ pub(crate) struct Placement {
     hosts: Option<NestMap<Arc<Profile>>>,
     /// `None` if all hosts can run the same birds.
     mixed: Option<Mixed>,
+    builds: Builds,
+}
+
+/// What the hosts' builds mean for placement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Builds {
+    /// A member runs a version of Flock that doesn't announce them.
+    Unknown,
+    /// Each species has one build.
+    Same,
+    /// They differ, but no member has asked to tell them apart.
+    Several,
+    /// Diversions apply.
+    Separated,
 }
 
 #[derive(Debug)]
@@ -63,14 +79,20 @@ impl Placement {
         let hosts = up().filter(|it| weight(it) > 0 || it.due > 0);
         let hosts: Option<NestMap<_>> =
             agreed.map(|_| hosts.filter_map(|it| Some((it.id, it.profile.clone()?))).collect());
-        let mixed = hosts.as_ref().filter(|hosts| differ(hosts)).map(|hosts| Mixed {
+        let builds = hosts.as_ref().map_or(Builds::Unknown, |hosts| Builds::of(members, hosts));
+        let is_mixed = |hosts: &&NestMap<_>| builds == Builds::Separated || differ(hosts);
+        let mixed = hosts.as_ref().filter(is_mixed).map(|hosts| Mixed {
             by_species: rings_by_species(&ring, hosts),
             // Give every waiting nest weight 1 instead of its pending weight `due`. The view's
             // fingerprint doesn't include the value of `due`, and views with equal fingerprints
             // must place birds alike.
             waiting: ring_by(&|it| u32::from(weight(it) == 0 && it.due > 0)),
         });
-        Self { ring, hosts, mixed }
+        Self { ring, hosts, mixed, builds }
+    }
+
+    pub(super) const fn builds(&self) -> Builds {
+        self.builds
     }
 
     pub(super) const fn has_profiles(&self) -> bool {
@@ -86,6 +108,27 @@ impl Placement {
     }
 
     pub(super) fn runner(&self, hash: u64, needs: Needs<'_>) -> Option<NestId> {
+        let first = self.first_eligible(hash, needs)?;
+        Some(self.diverted_from(first, hash, needs).unwrap_or(first))
+    }
+
+    /// The nest to which a diversion sends a bird that would otherwise run on the nest `first`.
+    fn diverted_from(&self, first: NestId, hash: u64, needs: Needs<'_>) -> Option<NestId> {
+        let mixed = self.mixed.as_ref().filter(|_| self.builds == Builds::Separated)?;
+        let diversion = needs.diversion()?;
+        self.build(first, needs.species).filter(|build| diversion.left.contains(build))?;
+        let is_wanted = |nest| {
+            self.build(nest, needs.species) == Some(diversion.to) && self.is_eligible(nest, needs)
+        };
+        let ring = mixed.by_species.get(&needs.species)?;
+        ring.first(hash, &is_wanted).or_else(|| mixed.waiting.first(hash, &is_wanted))
+    }
+
+    fn build(&self, nest: NestId, species: SpeciesId) -> Option<BuildId> {
+        self.hosts.as_ref()?.get(&nest)?.build(species)
+    }
+
+    pub(super) fn first_eligible(&self, hash: u64, needs: Needs<'_>) -> Option<NestId> {
         let is_eligible = |nest| self.is_eligible(nest, needs);
         let Some(mixed) = &self.mixed else {
             return self.ring.owner(hash).filter(|&owner| is_eligible(owner));
@@ -94,6 +137,30 @@ impl Placement {
         let runner =
             if needs.has_labels() { ring.first(hash, &is_eligible) } else { ring.owner(hash) };
         runner.or_else(|| mixed.waiting.first(hash, &is_eligible))
+    }
+}
+
+impl Builds {
+    fn of(members: &[Member], hosts: &NestMap<Arc<Profile>>) -> Self {
+        let members = members.iter().filter(|member| member.state != NestState::Joining);
+        let mut profiles = members.filter_map(|member| member.profile.as_deref());
+        if profiles.clone().any(|profile| profile.builds.is_none()) {
+            return Self::Unknown;
+        }
+        let mut first = LiteMap::<SpeciesId, Option<BuildId>>::new();
+        let is_same = hosts.values().all(|host| {
+            host.species.iter().all(|&species| {
+                let build = host.build(species);
+                *first.entry(species).or_insert(build) == build
+            })
+        });
+        if is_same {
+            Self::Same
+        } else if profiles.any(|profile| profile.separates_builds) {
+            Self::Separated
+        } else {
+            Self::Several
+        }
     }
 }
 

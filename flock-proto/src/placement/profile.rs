@@ -19,15 +19,19 @@
 //!    bit to `Features::OURS` (`base/features.rs`). Refuse such starts beside older nests, as
 //!    `nest/requests/requester.rs` and `nest/birds/starts.rs` do for labels.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::SpeciesId;
+use crate::base::diversion::Diversion;
 use crate::bugs::{Bug, planted};
-use crate::older::{durable_label, is_durable_label, join_labels, split_labels};
+use crate::older::{
+    diversion_label, durable_label, is_diversion_label, is_durable_label, join_labels,
+    read_diversion, split_labels,
+};
+use crate::{BuildId, SpeciesId};
 
 /// What a nest can run. Its labels and its zone don't change while it runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,6 +48,10 @@ pub struct Profile {
     /// Whether the nest blocks the flock's switch to [`Rule::Balanced`](crate::Rule::Balanced). The
     /// switch moves birds, so the nest delays it like any other rebalance.
     pub keeps_plain_ring: bool,
+    /// The build of each species. `None` if the nest runs version 0.1.6 or older.
+    pub builds: Option<BTreeMap<SpeciesId, BuildId>>,
+    /// Whether the nest asks that placement tell builds apart, because some birds need a certain one.
+    pub separates_builds: bool,
     /// Grows with each change.
     pub version: u64,
 }
@@ -59,6 +67,11 @@ impl Profile {
     /// Whether the nest runs this species, and keeps its birds in a store.
     pub fn is_durable(&self, species: SpeciesId) -> bool {
         self.durable.contains(&species)
+    }
+
+    /// The nest's build of this species, if it runs the species and has announced its builds.
+    pub fn build(&self, species: SpeciesId) -> Option<BuildId> {
+        self.builds.as_ref()?.get(&species).copied().filter(|_| self.species.contains(&species))
     }
 
     /// Whether the nest runs this species without a store.
@@ -92,22 +105,35 @@ struct WireProfile {
     zone: Option<String>,
     keeps_plain_ring: bool,
     version: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    builds: Option<BTreeMap<SpeciesId, BuildId>>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    separates_builds: bool,
 }
 
 impl From<Profile> for WireProfile {
     fn from(profile: Profile) -> Self {
         let labels = profile.wire_labels();
-        let Profile { species, zone, keeps_plain_ring, version, .. } = profile;
-        Self { species, labels, zone, keeps_plain_ring, version }
+        let Profile { species, zone, keeps_plain_ring, version, builds, separates_builds, .. } =
+            profile;
+        Self { species, labels, zone, keeps_plain_ring, version, builds, separates_builds }
     }
 }
 
 impl From<WireProfile> for Profile {
     fn from(wire: WireProfile) -> Self {
-        let WireProfile { species, mut labels, zone, keeps_plain_ring, version } = wire;
+        let WireProfile {
+            species,
+            mut labels,
+            zone,
+            keeps_plain_ring,
+            version,
+            builds,
+            separates_builds,
+        } = wire;
         let mut durable = species.clone();
         durable.retain(|&species| labels.remove(&durable_label(species)));
-        Self { species, durable, labels, zone, keeps_plain_ring, version }
+        Self { species, durable, labels, zone, keeps_plain_ring, builds, separates_builds, version }
     }
 }
 
@@ -127,7 +153,11 @@ impl<'a> Needs<'a> {
 
     /// The nest labels required by the bird's start request.
     pub fn labels(self) -> impl Iterator<Item = &'a str> {
-        self.labels.lines().filter(|label| !is_durable_label(label))
+        self.labels.lines().filter(|label| !is_durable_label(label) && !is_diversion_label(label))
+    }
+
+    pub(crate) fn diversion(self) -> Option<Diversion> {
+        self.labels.lines().find_map(read_diversion)
     }
 
     /// Whether the bird may run only on nests that keep its species in a store.
@@ -181,8 +211,17 @@ impl Arguments {
 
     /// Adds the need for a store: see [`Needs::is_durable`].
     pub(crate) fn with_store(&self, species: SpeciesId) -> Self {
-        let labels = self.needs(species).labels().map(String::from);
-        with_labels(self.payload(), &labels.chain([durable_label(species)]).collect::<Vec<_>>())
+        self.with_need(is_durable_label, Some(durable_label(species)))
+    }
+
+    pub(crate) fn with_diversion(&self, diversion: Option<&Diversion>) -> Self {
+        self.with_need(is_diversion_label, diversion.map(diversion_label))
+    }
+
+    /// Replaces the labels of one kind.
+    fn with_need(&self, is_replaced: fn(&str) -> bool, label: Option<String>) -> Self {
+        let others = split_labels(&self.0).0.lines().filter(|other| !is_replaced(other));
+        with_labels(self.payload(), &others.map(String::from).chain(label).collect::<Vec<_>>())
     }
 
     pub(crate) fn encoded(&self) -> &[u8] {
@@ -232,5 +271,18 @@ mod tests {
         assert_eq!(needs.labels().collect::<Vec<_>>(), ["gpu"]);
         assert!(host(&["gpu"], &[ROOM]).meets(needs));
         assert!(!host(&["gpu"], &[SpeciesId(7)]).meets(needs));
+    }
+
+    #[test]
+    fn a_diversion_is_no_label_of_the_user_and_outlasts_the_need_for_a_store() {
+        let left = vec![BuildId(1), BuildId(u64::MAX)];
+        let diversion = Diversion { to: BuildId(2), left, by: crate::NestId(26), after_seal: 3 };
+        let plain = with_labels("args".into(), &["gpu".into()]);
+        let diverted = plain.with_diversion(Some(&diversion));
+        let label = "\u{1}diverted:1a,3,2,1,ffffffffffffffff";
+        assert_eq!(diverted, with_labels("args".into(), &["gpu".into(), label.into()]));
+        assert!(host(&["gpu"], &[]).meets(diverted.needs(ROOM)));
+        assert_eq!(diverted.with_store(ROOM).needs(ROOM).diversion(), Some(diversion));
+        assert_eq!(diverted.with_diversion(None), plain);
     }
 }

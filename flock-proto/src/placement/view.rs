@@ -7,9 +7,9 @@ use xxhash_rust::xxh3::Xxh3;
 
 use crate::bugs::{Bug, planted};
 use crate::older::Newer;
-use crate::placement::eligibility::{Placement, agreed_rule};
+use crate::placement::eligibility::{Builds, Placement, agreed_rule};
 use crate::placement::profile::{Needs, Profile};
-use crate::{Features, Fingerprint, NestId, NestName, Ring};
+use crate::{BuildId, Features, Fingerprint, NestId, NestName, Ring, SpeciesId};
 
 /// The state that a nest announces. There is no "dead" state: a death is detected by peers, not
 /// announced.
@@ -57,6 +57,12 @@ pub struct Member {
     pub via: Via,
     /// What the nest can run. `None` if the nest's version sends no profile, or none has arrived yet.
     pub profile: Option<Arc<Profile>>,
+}
+
+impl Member {
+    pub(crate) fn build(&self, species: SpeciesId) -> Option<BuildId> {
+        self.profile.as_ref()?.build(species)
+    }
 }
 
 /// An immutable snapshot of the flock's members, from which any thread can route calls.
@@ -114,7 +120,7 @@ impl View {
     }
 
     /// Whether any member keeps the birds of this species in a store.
-    pub fn is_durable(&self, species: crate::SpeciesId) -> bool {
+    pub fn is_durable(&self, species: SpeciesId) -> bool {
         self.members().iter().flat_map(|it| &it.profile).any(|it| it.is_durable(species))
     }
 
@@ -172,6 +178,27 @@ impl View {
     /// The nest that runs a bird with this hash and these needs. `None` if no nest is eligible.
     pub fn runner(&self, hash: u64, needs: Needs<'_>) -> Option<NestId> {
         self.placement.runner(hash, needs)
+    }
+
+    /// Like [`Self::runner`], without the bird's diversion.
+    pub(crate) fn first_eligible(&self, hash: u64, needs: Needs<'_>) -> Option<NestId> {
+        self.placement.first_eligible(hash, needs)
+    }
+
+    pub(crate) fn builds(&self) -> Builds {
+        self.placement.builds()
+    }
+
+    /// The members that run this species in another build than this nest, or will when they have
+    /// joined. There are none while a member runs version 0.1.6 or older.
+    pub fn other_builds(&self, species: SpeciesId) -> impl Iterator<Item = (&Member, BuildId)> {
+        let own = self.member(self.me).and_then(|me| me.build(species));
+        let own = own.filter(|_| self.builds() != Builds::Unknown);
+        self.members.iter().filter_map(move |member| {
+            let is_host = member.state != NestState::Leaving && member.weight.max(member.due) > 0;
+            let build = member.build(species).filter(|_| is_host)?;
+            (build != own?).then_some((member, build))
+        })
     }
 
     /// The nest responsible for an existing bird: the first nest on the ring that can run it. If no
@@ -253,7 +280,8 @@ pub(crate) fn fingerprint(members: &[Member]) -> Fingerprint {
         if let (Some(rule), Some(profile)) = (rule, &member.profile) {
             hash.update(&[rule as u8]);
             // Hash the profile's version too. Otherwise an old fingerprint would recur if
-            // `rule` changed and then changed back.
+            // `rule` changed and then changed back. It also covers `separates_builds`, which older
+            // nests don't know. The builds themselves never change within an incarnation.
             hash.update(&profile.version.to_le_bytes());
             hash.update(&[u8::from(weight(member) == 0 && member.due > 0)]);
             profile.hash_into(&mut hash);

@@ -152,6 +152,8 @@ impl World {
             Effect::Tell(event) => self.on_event(host, &event),
             // Simulated birds neither answer while they depart, nor rehatch.
             Effect::Posted { .. } | Effect::Hurry { .. } | Effect::Rivalled { .. } => {}
+            // Nor do they hold messages while they wait for another build.
+            Effect::Stay { .. } => {}
             Effect::Remind(fired) => self.begin_reminder(host, fired),
             Effect::WallClock { ahead, system } => self.hosts[host].wall = (ahead, system),
         }

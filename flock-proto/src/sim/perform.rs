@@ -181,6 +181,7 @@ impl<'a> ScriptRunner<'a> {
         (world.slow_hatches, world.passive_by_halves) = (script.slow_hatches, script.passive == 2);
         world.set_standby(script.standby);
         world.variety.random = script.mixed;
+        world.variety.programs = script.builds;
         (world.variety.on_demand, world.variety.releases) = (script.demand, script.releases);
         let at_first = |line: &crate::sim::script::Line| match line.action {
             Action::Boot { .. } => 1,
@@ -274,6 +275,7 @@ impl<'a> ScriptRunner<'a> {
             Action::Remind { name, ms } => {
                 self.world.remind_anywhere(&Self::name(name), Duration::from_millis(ms.into()));
             }
+            Action::Divert { name } => self.world.divert(&Self::name(name)),
             Action::Rest {} => self.rest(),
             other => self.change(other),
         }

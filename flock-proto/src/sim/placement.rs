@@ -6,12 +6,15 @@ use bytes::Bytes;
 
 use crate::sim::World;
 use crate::sim::world::SPECIES;
-use crate::{Arguments, BirdName, Hosting, SpeciesId, SpeciesRules, with_labels};
+use crate::{Arguments, BirdName, BuildId, Hosting, Input, SpeciesId, SpeciesRules, with_labels};
 
 /// How long a nest keeps the unused birds of a dead nest. Scripts decide when a running bird is idle.
 const IDLE_AFTER: std::time::Duration = std::time::Duration::from_secs(1);
 
 const GPU: &str = "gpu";
+
+/// How many builds of the program there are.
+const PROGRAMS: u64 = 3;
 
 /// The build and the settings of a host's nest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -26,6 +29,8 @@ pub struct Build {
     pub old: bool,
     /// The nest imitates version 0.1.1, whose reminders have no values.
     pub lacks_values: bool,
+    /// The build of the program. A nest without one imitates version 0.1.6, which announces none.
+    pub program: Option<BuildId>,
 }
 
 /// How the nests and birds of a simulation differ.
@@ -40,6 +45,8 @@ pub(super) struct Variety {
     pub(super) on_demand: bool,
     /// Whether each booting nest imitates a random release.
     pub(super) releases: bool,
+    /// Whether each booting nest gets a random build of the program.
+    pub(super) programs: bool,
     pub(super) builds: BTreeMap<usize, Build>,
 }
 
@@ -56,6 +63,17 @@ impl World {
 
     pub(super) fn build(&self, host: usize) -> Build {
         self.variety.builds.get(&host).copied().unwrap_or_default()
+    }
+
+    /// Lets each instance of a bird meet a message that all other builds can read.
+    pub fn divert(&mut self, name: &BirdName) {
+        for host in self.checks.hosts_of(name) {
+            let fence = self.hosts[host].body.table.get(name).map(|entry| entry.fence);
+            if let Some(fence) = fence.filter(|_| !self.is_frozen(host)) {
+                let to = (0..PROGRAMS).map(BuildId).collect();
+                self.feed(host, Input::Divert { name: name.clone(), fence, to });
+            }
+        }
     }
 
     /// Exempts the birds that sleep or that no nest can run from the check for lost state. Applies
@@ -86,6 +104,11 @@ impl World {
             let (old, lacks_values) = (self.whims.one_in(6), self.whims.one_in(2));
             self.set_build(host, Build { old, lacks_values, ..Build::default() });
         }
+        if self.variety.programs {
+            let program = BuildId(self.whims.below(PROGRAMS));
+            let program = Some(program).filter(|_| !self.whims.one_in(24));
+            self.set_build(host, Build { program, ..self.build(host) });
+        }
         let build = self.build(host);
         let (spread, on_demand) = (build.zone.is_some(), self.variety.on_demand);
         let rules = SpeciesRules {
@@ -98,6 +121,7 @@ impl World {
             labels: build.gpu.then(|| GPU.into()).into_iter().collect(),
             zone: build.zone.map(|zone| zone.to_string()),
             species: [(SPECIES, rules)].into_iter().collect(),
+            builds: build.program.map(|program| [(SPECIES, program)].into()),
         };
         ((!build.lacks_species).then_some(SPECIES).into_iter().collect(), hosting)
     }

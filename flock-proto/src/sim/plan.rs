@@ -26,6 +26,9 @@ pub enum Kind {
     Demand,
     /// Like `Demand`, but nests of older releases come and go.
     Releases,
+    /// Like `Smooth`, `Rough`, `Restless` or `Demand`. Nests run several builds of the program, and
+    /// birds move from one to another.
+    Builds,
 }
 
 /// The parameters of a random scenario.
@@ -46,6 +49,12 @@ pub struct Story {
 /// Generates the script of a scenario. It runs for at least the requested simulated time, and
 /// longer if the flock converges slowly.
 pub fn plan(story: Story) -> Script {
+    if story.kind == Kind::Builds {
+        let kinds = [Kind::Smooth, Kind::Rough, Kind::Restless, Kind::Demand];
+        let kind = kinds[(story.seed / 2 % 4) as usize];
+        let seconds = if kind == Kind::Restless { story.seconds.min(30) } else { story.seconds };
+        return with_diversions(plan(Story { kind, seconds, ..story }));
+    }
     let (demand, releases) =
         (matches!(story.kind, Kind::Demand | Kind::Releases), story.kind == Kind::Releases);
     let faults = if story.seed.is_multiple_of(2) { Kind::Rough } else { Kind::Smooth };
@@ -64,6 +73,23 @@ pub fn plan(story: Story) -> Script {
         }
     }
     planner.script
+}
+
+/// Lets half of the starts and calls meet the wrong build.
+fn with_diversions(script: Script) -> Script {
+    let mut rng = Rng::new(script.seed);
+    let mut lines = Vec::new();
+    for Line { action, then } in script.lines {
+        match action {
+            Action::Start { name, .. } | Action::Call { name, .. } if rng.one_in(2) => {
+                let before = then.min(Duration::from_micros(rng.below(40_000)));
+                lines.push(Line { action, then: before });
+                lines.push(Line { action: Action::Divert { name }, then: then - before });
+            }
+            _ => lines.push(Line { action, then }),
+        }
+    }
+    Script { builds: true, lines, ..script }
 }
 
 /// The number of names in scenarios in which birds move all the time. With so few names, many
@@ -123,6 +149,7 @@ impl Planner {
             mixed: story.seed % 11 >= 7,
             demand: false,
             releases: false,
+            builds: false,
             names: story.names,
             smooth: !matches!(story.kind, Kind::Rough | Kind::Thawing),
             lines: Vec::new(),

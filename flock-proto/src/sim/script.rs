@@ -93,6 +93,8 @@ actions! {
     Idle = "idle" (name),
     /// A bird sets a reminder that is due after `ms` milliseconds, wherever it runs.
     Remind = "remind" (name, ms),
+    /// A bird meets a message that only other builds of the program can read, wherever it runs.
+    Divert = "divert" (name),
     /// The nest on the host leaves the flock gracefully.
     Leave = "leave" (host),
     /// The nest's process on the host is killed.
@@ -188,6 +190,8 @@ pub struct Script {
     pub demand: bool,
     /// Whether each nest imitates version 0.1.0, version 0.1.1 or the current one, by chance.
     pub releases: bool,
+    /// Whether each nest runs one of three builds of the program, by chance.
+    pub builds: bool,
     /// The number of bird names.
     pub names: u32,
     /// Whether crashes and partitions are excluded. Two instances of a bird must then never
@@ -217,7 +221,7 @@ impl fmt::Display for Script {
 
 impl Script {
     /// Returns the optional settings. The text format omits settings with value 0.
-    fn later(&self) -> [(&'static str, u64); 9] {
+    fn later(&self) -> [(&'static str, u64); 10] {
         let (passive, pace) = (self.passive.into(), self.pace.into());
         let (slow, cool) = (self.slow_hatches, self.cool_ms);
         let majority = self.majority.into();
@@ -231,6 +235,7 @@ impl Script {
             ("mixed", self.mixed.into()),
             ("demand", self.demand.into()),
             ("releases", self.releases.into()),
+            ("builds", self.builds.into()),
         ]
     }
 }
@@ -286,6 +291,7 @@ fn head(text: &str) -> Result<Script, String> {
             "mixed" => script.mixed = value > 0,
             "demand" => script.demand = value > 0,
             "releases" => script.releases = value > 0,
+            "builds" => script.builds = value > 0,
             "pace" => script.pace = value,
             "majority" => script.majority = value > 0,
             "standby" => script.standby = value.into(),

@@ -14,6 +14,7 @@ fn loss_of<T: Serialize + DeserializeOwned>(stored: &Value, declared: &[&str]) -
         let doubted = watch.end().map(|doubts| Doubted { bytes, doubts, declared, is_row: false });
         doubted.map(|it| it.loss(&value)).unwrap_or_default()
     });
+    let [plain, extended] = [plain, extended].map(|loss| Loss { may_have_unknown: false, ..loss });
     assert_eq!(plain, extended);
     plain
 }

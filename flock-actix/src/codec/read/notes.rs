@@ -55,7 +55,7 @@ impl Doubts {
         DOUBTS.set(DOUBTS.get() | BUFFERED);
     }
 
-    pub(in crate::codec) const fn has_ignored(self) -> bool {
+    pub(crate) const fn has_ignored(self) -> bool {
         self.0 & IGNORED != 0
     }
 

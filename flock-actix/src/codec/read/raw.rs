@@ -32,6 +32,15 @@ impl<'a> Raw<'a> {
         if let (Head::Bytes(bytes), _) = self.open() { Some(bytes) } else { None }
     }
 
+    /// The first token, such as the length of a list.
+    pub(in crate::codec) fn head(self) -> &'a [u8] {
+        &self.0[..self.place() - self.open().1.place()]
+    }
+
+    pub(in crate::codec) fn is_map(self) -> bool {
+        matches!(self.open().0, Head::Map(_))
+    }
+
     /// Whether this is nil or an empty collection.
     pub(in crate::codec) fn is_empty(self) -> bool {
         let (head, _) = self.open();

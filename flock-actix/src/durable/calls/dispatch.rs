@@ -9,18 +9,20 @@ use crate::bird::any_actor::AnyActor;
 use crate::bird::handlers::Handlers;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::boxed_call::BoxedCall;
+use crate::delivery::builds::types::Part;
 use crate::delivery::call_info::{CHIRP, KNOCK, TRY, WAKE};
-use crate::delivery::envelope::Envelope;
+use crate::delivery::envelope::{EncodedCall, Envelope};
 use crate::durable::calls::answers::Answers;
 use crate::durable::calls::claims::{self, KeyRules, Ruling};
 use crate::durable::calls::parked::{ONLY_READS, Question};
 use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
 use crate::durable::format::receipts::ASK_PREFIX;
-use crate::durable::inbox::json;
+use crate::durable::inbox::json::{self, JSON};
 use crate::durable::life::loaded::Loaded;
 use crate::durable::signals::deletions::{self, DELETING};
 use crate::durable::signals::remedies::{self, REMEDY};
 use crate::durable::signals::restart::{self, RESTART};
+use crate::durable::signals::rewrite::PAUSE;
 use crate::durable::signals::wake::CHECK;
 use crate::durable::transactions::wanted::Wanted;
 use crate::durable::transactions::wire::{Dialect, RoundRequest};
@@ -119,6 +121,19 @@ impl Dispatch<'_> {
             Some(pending) => answers.parked.ask(Question::new(&call, pending), call, actor),
             None => answers.with_claim(claim, || actor.handle(Envelope::Encoded(call))),
         }
+    }
+}
+
+/// The user's message within a call, if it has one.
+pub(crate) fn payload_in(call: &EncodedCall) -> Option<(Part, &[u8])> {
+    match call.info.message {
+        TERMS | TRY => match Wrapped::read(&call.body)? {
+            Wrapped { terms: Terms::Hold { .. } | Terms::Withdrawal { .. }, .. } => None,
+            Wrapped { message: JSON, payload, .. } => Some((Part::Json, payload)),
+            Wrapped { message, payload, .. } => Some((Part::Message(message.0), payload)),
+        },
+        WAKE | CHECK | KNOCK | DELETING | RESTART | REMEDY | PAUSE => None,
+        message => Some((Part::Message(message.0), &call.body)),
     }
 }
 

@@ -10,7 +10,7 @@ use crate::durable::inbox::method::InboxMethod;
 use crate::error::CallError;
 use crate::runtime::panics::caught;
 
-const JSON: MessageId = MessageId::of("flock.json");
+pub(crate) const JSON: MessageId = MessageId::of("flock.json");
 
 /// The body of a message `flock.terms` that calls this method.
 pub(crate) fn wrap(terms: Terms<'_>, method: &str, args: &str) -> Vec<u8> {
@@ -23,7 +23,16 @@ pub(crate) fn translate(call: &mut BoxedCall, handlers: &Handlers) -> Result<(),
     let Some(wrapped) = Wrapped::read(&call.body).filter(|it| it.message == JSON) else {
         return Ok(());
     };
-    let text = str::from_utf8(wrapped.payload).ok().and_then(|it| it.split_once('\0'));
+    let (message, payload) = read(wrapped.payload, handlers)?;
+    let body = Wrapped { message, payload: &payload, ..wrapped }.write();
+    call.body.clear();
+    call.body.extend_from_slice(&body);
+    Ok(())
+}
+
+/// Returns the id and the payload of the message that this JSON stands for.
+pub(crate) fn read(json: &[u8], handlers: &Handlers) -> Result<(MessageId, Vec<u8>), CallError> {
+    let text = str::from_utf8(json).ok().and_then(|it| it.split_once('\0'));
     let (name, args) = text.ok_or(CallError::NotHeard)?;
     let open = || handlers.all().filter_map(|it| Some((it, it.inbox?)));
     let is_meant = |(it, method): &(&Accepted, InboxMethod)| method.name == name || it.name == name;
@@ -40,8 +49,5 @@ pub(crate) fn translate(call: &mut BoxedCall, handlers: &Handlers) -> Result<(),
     let payload = payload.map_err(|why| {
         CallError::NotDecodable(format!("the arguments don't fit `{}`: {why}", method.name))
     })?;
-    let body = Wrapped { message: accepted.id, payload: &payload, ..wrapped }.write();
-    call.body.clear();
-    call.body.extend_from_slice(&body);
-    Ok(())
+    Ok((accepted.id, payload))
 }

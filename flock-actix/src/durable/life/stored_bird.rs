@@ -41,7 +41,7 @@ use crate::durable::format::record::{Birth, Record, State};
 use crate::durable::jobs::attempts::Attempts;
 use crate::durable::life::loaded::Loaded;
 use crate::durable::life::row_end::{Goal, RowEnd};
-use crate::durable::life::wake_ups;
+use crate::durable::life::{unread_work, wake_ups};
 use crate::durable::logs::items::{self, Items};
 use crate::durable::reminders::stored::StoredReminder;
 use crate::durable::storage::Storage;
@@ -224,6 +224,9 @@ impl StoredBird {
             record.state = Some(State { version: State::MIGRATED, value });
         }
         record.suspicion = None;
+        if plane.builds.differ() {
+            unread_work::note(&self.entry, species, self.handlers, &record);
+        }
         self.birth = Some(record.birth);
         let gate =
             Gate::new(self.storage.clone(), self.entry.name.clone(), species.name.into(), base);

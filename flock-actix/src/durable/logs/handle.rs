@@ -12,7 +12,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::bird::hatching::Hatching;
-use crate::codec::{Format, Loss};
+use crate::codec::{Format, Loss, ValueType, own_version};
+use crate::delivery::builds::types::Part;
 use crate::delivery::field_rules::{Decoder, Unfit};
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::logs::participant::{LogId, LogPart};
@@ -76,8 +77,14 @@ impl Hatching {
         let decoder = self.decoder()?;
         let positions = turns.parts().logs.get(id).positions();
         let newest = turns.parts().logs.get(id).newest();
+        let part = Part::Entries(space.stored_key(&[]));
+        self.note_type(&part, ValueType::of::<T>(own_version::<T>().unwrap_or(1)));
         for (position, item) in positions.rev().zip(newest) {
-            read_item::<T>(&decoder, self.name(), &space, position, &item)?;
+            let (_, loss) = read_item::<T>(&decoder, self.name(), &space, position, &item)
+                .inspect_err(|_| self.entry.note_unread(&part, || item.clone(), None))?;
+            if !loss.fields.is_empty() {
+                self.entry.note_unread(&part, || item, None);
+            }
         }
         let max_item = self.entry.home.settings.snapshot_bytes;
         Ok(StoredLog { id, space, turns, decoder, max_item, item: PhantomData })

@@ -6,18 +6,21 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use anyhow::{Context as _, anyhow, bail};
+use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::bird::hatching::Hatching;
-use crate::codec::{self, Loss};
+use crate::codec::{self, Loss, Unknown, ValueType};
 use crate::delivery::bird_entry::BirdEntry;
+use crate::delivery::builds::types::Part;
 use crate::delivery::field_rules::Decoder;
 use crate::durable::flags::subject::Subject;
 use crate::durable::flags::{Flag, Flagged};
 use crate::durable::format::record::State;
 use crate::durable::turns::Turns;
 use crate::durable::turns::state::{Decode, Typed};
+use crate::durable::turns::unknown_fields::{STATE_KEY, UnknownFields};
 use crate::error::CallError;
 use crate::runtime::bugs::{Bug, planted};
 use crate::versions::way_back::{RoundTrip, WayBack};
@@ -96,8 +99,8 @@ impl Hatching {
     /// Returns the state of a durable bird as it was last committed, or `T::default()` for a new
     /// bird. The state has version 1, unless `T` is [`Versioned`](crate::Versioned).
     ///
-    /// Fields are stored by name, so a new field only needs `#[serde(default)]`. List a removed one in
-    /// [`DROPPED_FIELDS`](crate::Bird::DROPPED_FIELDS). For other changes of `T`, raise its version.
+    /// Fields are stored by name, so a new field only needs `#[serde(default)]`. A field that `T` lacks stays
+    /// in the store, unless it is in [`DROPPED_FIELDS`](crate::Bird::DROPPED_FIELDS). For other changes of `T`, raise its version.
     ///
     /// # Errors
     /// The stored state isn't a `T`, has a higher version, or seems to have a
@@ -143,11 +146,13 @@ impl Hatching {
         let limit = self.entry.home.settings.snapshot_bytes;
         let way_back = WayBack::of::<T>();
         let loaded = turns.parts().state.loaded().map_err(twice)?;
+        self.note_type(&Part::State, ValueType::of::<T>(version));
         let value = match loaded {
             None => make(None)?,
-            Some(State { version: stored, .. })
+            Some(State { version: stored, value })
                 if stored > version && !planted(Bug::MisreadVersions) =>
             {
+                self.entry.note_unread(&Part::State, || codec::with_version(stored, value), None);
                 bail!(
                     "its stored state has version {stored}, but this build knows only version \
                  {version}; deploy the newer build. As a last resort, which can lose changes, run \
@@ -157,9 +162,12 @@ impl Hatching {
             Some(stored) => {
                 let old = OldState::new(stored.clone(), self.decoder()?);
                 let loss = old.loss();
-                let value = match stored.version == version {
-                    true => old.decode_encodable()?,
-                    false => versioned::upgrade(old, |old| make(Some(old)))?,
+                let with_version = || codec::with_version(stored.version, stored.value.clone());
+                let value = if stored.version == version {
+                    let note = || self.entry.note_unread(&Part::State, with_version, None);
+                    old.decode_encodable().inspect_err(|_| note())?
+                } else {
+                    versioned::upgrade(old, |old| make(Some(old)))?
                 };
                 match self.round_trip(way_back, &value, (stored.version, &stored.value)) {
                     _ if stored.version == version => {}
@@ -170,7 +178,14 @@ impl Hatching {
                         parts.state.write(turn);
                     }),
                 }
-                let loss = loss.take();
+                let mut loss = loss.take();
+                if stored.version == version && loss.may_have_unknown {
+                    let unknown = self.decoder()?.unknown_fields(&stored.value, &value, &mut loss);
+                    self.note_unknown(&Part::State, with_version, unknown.as_ref(), &loss);
+                    let mut kept = None;
+                    self.keep_unknown(&mut kept, (STATE_KEY, unknown), version)?;
+                    turns.parts().state.unknown = kept;
+                }
                 self.report_drops(&loss);
                 if loss.drops_a_field() {
                     turns.parts().copies.watch_state();
@@ -194,6 +209,40 @@ impl Hatching {
     pub(in crate::durable) fn decoder(&self) -> anyhow::Result<Decoder> {
         let species = self.entry.species().context("this nest doesn't know the bird's species")?;
         Ok(self.entry.home.decoder(species.fields))
+    }
+
+    /// Lets this nest tell other builds what it makes of such values.
+    pub(in crate::durable) fn note_type(&self, part: &Part, value_type: ValueType) {
+        self.entry.species().into_iter().for_each(|species| species.types.note(part, value_type));
+    }
+
+    /// Notes a stored value of which another build may read more, if it has an unknown field.
+    pub(super) fn note_unknown(
+        &self,
+        part: &Part,
+        stored: impl FnOnce() -> Bytes,
+        unknown: Option<&Unknown>,
+        loss: &Loss,
+    ) {
+        if unknown.is_some() || !loss.fields.is_empty() {
+            self.entry.note_unread(part, stored, unknown);
+        }
+    }
+
+    /// Adds the unknown fields of the value with this key to those that later turns put back.
+    pub(super) fn keep_unknown(
+        &self,
+        kept: &mut Option<Box<UnknownFields>>,
+        (key, unknown): (Bytes, Option<Unknown>),
+        version: u32,
+    ) -> anyhow::Result<()> {
+        let Some(unknown) = unknown else { return Ok(()) };
+        let kept = match kept {
+            Some(kept) => kept,
+            None => kept.insert(UnknownFields::new(self.entry.clone(), self.decoder()?, version)),
+        };
+        kept.add(key, unknown);
+        Ok(())
     }
 
     pub(super) fn report_drops(&self, loss: &Loss) {

@@ -12,7 +12,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::bird::hatching::Hatching;
-use crate::codec::{self, Loss};
+use crate::codec::{self, Loss, Unknown, ValueType};
+use crate::delivery::builds::types::Part;
 use crate::delivery::field_rules::{Decoder, Unfit};
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::turns::Turns;
@@ -89,9 +90,16 @@ impl Hatching {
         let decoder = self.decoder()?;
         let version = codec::own_version::<V>().unwrap_or(1);
         let way_back = WayBack::of::<V>();
+        let part = Part::Entries(space.stored_key(&[]));
+        self.note_type(&part, ValueType::of::<V>(version));
+        let mut kept = None;
         let entries = stored.iter().map(|(key, value)| {
-            let (entry, loss) = read_entry::<K, V>(&decoder, self.name(), &space, key, value)?;
+            let ReadEntry { entry, loss, unknown } =
+                read_entry::<K, V>(&decoder, self.name(), &space, key, value)
+                    .inspect_err(|_| self.entry.note_unread(&part, || value.clone(), None))?;
             self.report_drops(&loss);
+            self.note_unknown(&part, || value.clone(), unknown.as_ref(), &loss);
+            self.keep_unknown(&mut kept, (key.clone(), unknown), version)?;
             let stored = codec::split_version(value);
             let is_kept = stored.0 == version
                 || self.round_trip(way_back, &entry.1, stored) == Some(RoundTrip::Same);
@@ -100,14 +108,22 @@ impl Hatching {
             }
             Ok(entry)
         });
-        let entries = entries.collect::<Result<_, Unfit>>()?;
+        let entries = entries.collect::<anyhow::Result<_>>()?;
         // The copy of an entry that stops fitting the way back comes from the log for undoing.
         let decode = self.decoder_for_undoing(way_back.is_some());
-        let map = Entries::new(entries, plane.settings.snapshot_bytes, decode);
+        let mut map = Entries::new(entries, plane.settings.snapshot_bytes, decode);
+        map.has_unknown = kept.is_some();
         let map = Rc::new(RefCell::new(map));
-        let id = turns.parts().maps.attach(space, map.clone(), way_back);
+        let id = turns.parts().maps.attach(space, map.clone(), way_back, kept);
         Ok(StoredMap { map, id, turns })
     }
+}
+
+pub(crate) struct ReadEntry<K, V> {
+    pub(crate) entry: (K, V),
+    /// What a write of the value drops, and what it keeps.
+    pub(crate) loss: Loss,
+    pub(crate) unknown: Option<Unknown>,
 }
 
 /// Decodes one stored entry. The error names the entry, and says what to do.
@@ -117,7 +133,7 @@ pub(crate) fn read_entry<K, V>(
     space: &KeySpace,
     key: &[u8],
     value: &[u8],
-) -> Result<((K, V), Loss), Unfit>
+) -> Result<ReadEntry<K, V>, Unfit>
 where
     K: Serialize + DeserializeOwned,
     V: Serialize + DeserializeOwned + 'static,
@@ -135,15 +151,20 @@ where
             entry()
         ))
     })?;
-    let (value, loss) = versioned::decode(decoder, value).map_err(|unfit| match unfit {
-        Unfit::Renamed(why) => {
-            Unfit::Renamed(format!("{} is refused, and stays untouched: {why}", entry()))
-        }
-        Unfit::Unreadable(why) => {
-            Unfit::Unreadable(format!("{} can't be read, and stays untouched: {why}", entry()))
-        }
-    })?;
-    Ok(((typed_key, value), loss))
+    let (version, payload) = codec::split_version(value);
+    let (value, mut loss) =
+        versioned::decode::<V>(decoder, value).map_err(|unfit| match unfit {
+            Unfit::Renamed(why) => {
+                Unfit::Renamed(format!("{} is refused, and stays untouched: {why}", entry()))
+            }
+            Unfit::Unreadable(why) => {
+                Unfit::Unreadable(format!("{} can't be read, and stays untouched: {why}", entry()))
+            }
+        })?;
+    let is_upgraded = || version != codec::own_version::<V>().unwrap_or(1);
+    let may_keep = loss.may_have_unknown && !is_upgraded();
+    let unknown = may_keep.then(|| decoder.unknown_fields(payload, &value, &mut loss)).flatten();
+    Ok(ReadEntry { entry: (typed_key, value), loss, unknown })
 }
 
 impl<K: Ord + Clone, V> StoredMap<K, V> {
@@ -155,6 +176,9 @@ impl<K: Ord + Clone, V> StoredMap<K, V> {
     }
 
     /// Adds an entry, or replaces its value. Returns the old value.
+    ///
+    /// The old value's [unknown fields](crate::Bird::DROPPED_FIELDS) are dropped. To keep what a newer build has
+    /// stored, change a value with [`get_mut`](Self::get_mut).
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
         self.write();
         self.map.borrow_mut().insert(key, value)

@@ -18,6 +18,7 @@ use crate::bird::{Durable, Hears, Wire};
 use crate::calls::request::{Deferred, Outgoing, Unsent};
 use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
+use crate::delivery::builds::names;
 use crate::delivery::send::Target;
 use crate::durable::storage::Storage;
 use crate::durable::transactions::finding::Finder;
@@ -141,6 +142,7 @@ impl Transaction {
             Bytes::copy_from_slice(&codec::encode_for(B::SPECIES, Format::Extended, &message)?.0);
         let span = spans::are_on().then(|| spans::call(to.name(), B::SHOWN_AS, B::NAME));
         let trace = span.as_ref().and_then(|it| it.in_scope(spans::current));
+        names::note(B::ID, B::NAME);
         let call = MethodCall { message: B::ID.0, payload, trace, is_excused: true };
         let bird = Named { target: to.to, species: const { SpeciesId::of(B::SPECIES) } };
         let answer = self.0.send(&bird, call).await;

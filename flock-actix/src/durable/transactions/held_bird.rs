@@ -13,6 +13,7 @@ use crate::bird::handlers::Handlers;
 use crate::codec;
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::boxed_call::BoxedCall;
+use crate::delivery::builds::types::Part;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::envelope::{EncodedCall, Envelope};
 use crate::delivery::reply::ReplyTo;
@@ -186,7 +187,13 @@ impl HeldBird {
     ) {
         let Self { entry, handlers, in_flight, dialect, held, steps, .. } = self;
         let message = MessageId(call.message);
+        let payload = (Part::Message(call.message), &call.payload[..]);
+        // The bird moves when this round has freed it, and the next attempt finds it there.
+        if entry.home.builds.differ() && !entry.suits_build(Some(payload)) {
+            return reply.send::<()>(Err(CallError::Interrupted));
+        }
         let Some(method) = handlers.with_id(message).filter(|it| it.is_method) else {
+            entry.home.note_unheard(handlers.species, message, steps.coordinator);
             return reply.send::<()>(Err(CallError::NotHeard));
         };
         let turn = match held.enter(member, fates) {

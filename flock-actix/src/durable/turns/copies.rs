@@ -1,6 +1,6 @@
 //! The bird's kept copies as a participant of turns. `hatch` names the stored values that this build can't
 //! write back as they are, and the turn that overwrites one keeps it in the same commit. So does the turn
-//! with which a value stops fitting its way back.
+//! with which a value stops fitting its way back, or loses a field that this build doesn't know.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -91,6 +91,19 @@ impl Copies {
         });
         let mut copy = Watched::new(effects, Content::default());
         copy.keep(turn, &mut self.mark, (upgrade.unwrap_or(Reason::ChangedType), parts), changes);
+    }
+
+    /// Keeps the last values that have certain unknown fields. `effects` are as for [`Self::keep_left_behind`].
+    #[cold]
+    pub(super) fn keep_before_loss(
+        &mut self,
+        turn: Turn<'_>,
+        parts: Vec<Part>,
+        effects: Effects,
+        changes: &mut Changes,
+    ) {
+        let mut copy = Watched::new(effects, Content::default());
+        copy.keep(turn, &mut self.mark, (Reason::ChangedType, parts), changes);
     }
 
     pub(super) fn on_hatched(&mut self) {

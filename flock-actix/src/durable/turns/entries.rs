@@ -15,6 +15,7 @@ use crate::durable::headroom::Limit;
 use crate::durable::storage::gate::Gate;
 use crate::durable::turns::participant::Unsealed;
 use crate::durable::turns::state::Decode;
+use crate::durable::turns::unknown_fields::UnknownFields;
 use crate::error::CallError;
 use crate::error::UNDONE;
 use crate::error::amounts::check_size;
@@ -32,6 +33,8 @@ pub(crate) struct Entries<K, V> {
     changed: BTreeSet<K>,
     /// `None` if the species has no methods, and the values have no way back.
     undo: Option<UndoLog<K, V>>,
+    /// Whether values have fields that this build doesn't know. An `insert` then counts as a removal, too.
+    pub(crate) has_unknown: bool,
 }
 
 /// What the open turn has replaced. Values are kept encoded, because the bird gets the old ones.
@@ -52,7 +55,11 @@ pub(crate) type Visit<'a> =
 /// A map without its types.
 pub(crate) trait AnyEntries {
     /// Encodes what the open turn has changed, as if the bird had no other map.
-    fn changes(&self, gate: &Gate) -> Result<Changes, Unsealed>;
+    fn changes(
+        &self,
+        gate: &Gate,
+        unknown: Option<&mut UnknownFields>,
+    ) -> Result<Changes, Unsealed>;
     /// Follows a successful call of `changes`.
     fn keep(&self);
     /// Visits the entries that the open turn has written. Follows a successful call of `changes`.
@@ -79,11 +86,15 @@ impl<K: Ord + Clone, V> Entries<K, V> {
             removed: Vec::new(),
             changed: BTreeSet::new(),
             undo,
+            has_unknown: false,
         }
     }
 
     pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
         self.note(&key);
+        if self.has_unknown {
+            self.removed.extend(self.all.get_key_value(&key).map(|(own, _)| own.clone()));
+        }
         self.changed.insert(key.clone());
         self.all.insert(key, value)
     }
@@ -154,19 +165,28 @@ where
     K: Ord + Serialize + DeserializeOwned + 'static,
     V: Serialize + DeserializeOwned + 'static,
 {
-    fn changes(&self, gate: &Gate) -> Result<Changes, Unsealed> {
+    fn changes(
+        &self,
+        gate: &Gate,
+        mut unknown: Option<&mut UnknownFields>,
+    ) -> Result<Changes, Unsealed> {
         // Mutably, so that `keep` can't fail.
         let map = self.try_borrow_mut().or(Err(Unsealed::Guarded))?;
         let mut changes = Changes { clears_entries: map.is_cleared, ..Changes::default() };
         // A key that can't be stored was added in this turn.
         changes.entries.extend(map.removed.iter().flat_map(encode_key).map(|key| (key, None)));
         for (key, value) in map.changed.iter().filter_map(|key| map.all.get_key_value(key)) {
-            let value = way_back::encode("a value", Format::Extended, value);
+            let key = encode_key(key).map_err(unstorable)?;
+            let unknown = unknown.as_deref_mut().filter(|unknown| unknown.has(&key));
+            let merged = unknown.and_then(|unknown| unknown.write_entry(&key, value, &changes));
+            let value =
+                merged.map_or_else(|| way_back::encode("a value", Format::Extended, value), Ok);
             let value =
                 value.and_then(|it| within(map.max_value, it, "a value")).map_err(unstorable)?;
             Limit::ValueBytes.watch(gate, value.len(), map.max_value);
-            changes.entries.insert(encode_key(key).map_err(unstorable)?, Some(value));
+            changes.entries.insert(key, Some(value));
         }
+        unknown.into_iter().for_each(|unknown| unknown.remove_entries(&changes));
         Ok(changes)
     }
 

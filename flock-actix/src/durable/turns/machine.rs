@@ -247,6 +247,11 @@ impl Machine {
             let effects = Effects::of(&self.sealed_record());
             self.parts.copies.keep_left_behind(turn, left_behind, effects, &mut changes);
         }
+        let losing_fields = self.parts.losing_fields();
+        if !losing_fields.is_empty() && !turn.deletes {
+            let effects = Effects::of(&self.sealed_record());
+            self.parts.copies.keep_before_loss(turn, losing_fields, effects, &mut changes);
+        }
         self.parts.each().for_each(|part| part.seal(turn, &mut changes));
         self.parts.copies.seal_last(turn, self.parts.state.sealed(), changes_jobs, &mut changes);
         self.version += u64::from(makes_version);

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::codec;
 use crate::collections::SortedMap;
 use crate::durable::format::copies::Part;
 use crate::durable::format::key_space::KeySpace;
@@ -15,6 +16,7 @@ use crate::durable::headroom::Limit;
 use crate::durable::storage::gate::Gate;
 use crate::durable::turns::entries::{AnyEntries, Visit, unstorable};
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
+use crate::durable::turns::unknown_fields::UnknownFields;
 use crate::durable::warnings;
 use crate::error::amounts::Size;
 use crate::runtime::bugs::{Bug, planted};
@@ -58,6 +60,7 @@ struct Map {
     prepared: Option<Changes>,
     /// Set if the values have a way back.
     stranded: Option<Box<StrandedEntries>>,
+    unknown: Option<Box<UnknownFields>>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -83,13 +86,22 @@ impl Maps {
         space: KeySpace,
         entries: Rc<dyn AnyEntries>,
         way_back: Option<WayBack>,
+        unknown: Option<Box<UnknownFields>>,
     ) -> MapId {
         let loaded = self.loaded.remove(&space).unwrap_or_default();
         let sizes = loaded.iter().map(|(key, it)| (xxh3_64(key), key.len() + it.len())).collect();
         let stranded = way_back.map(|it| StrandedEntries::new(it, &loaded));
         // Most birds have one map, and a nest has many birds.
         self.open.reserve_exact(1);
-        self.open.push(Map { space, entries, sizes, is_changed: false, prepared: None, stranded });
+        self.open.push(Map {
+            space,
+            entries,
+            sizes,
+            is_changed: false,
+            prepared: None,
+            stranded,
+            unknown,
+        });
         MapId(self.open.len() - 1)
     }
 
@@ -100,8 +112,11 @@ impl Maps {
     }
 
     /// About how much memory the entries take, with their nodes and the tables of their sizes.
-    pub(crate) const fn weight(&self) -> usize {
-        self.usage.entries * 96 + self.usage.bytes * 2
+    pub(crate) fn weight(&self) -> usize {
+        let unknown = self.open.iter().filter_map(|map| map.unknown.as_deref());
+        self.usage.entries * 96
+            + self.usage.bytes * 2
+            + unknown.map(UnknownFields::weight).sum::<usize>()
     }
 
     /// Makes the open turn write the entries of this map that have changed.
@@ -142,6 +157,17 @@ impl Maps {
             parts
                 .extend(fitting.map(|(key, it)| Part::Entry(map.space.stored_key(&key), Some(it))));
         }
+    }
+
+    /// The sealed entries that lose a field with the prepared changes, which this build doesn't know.
+    pub(super) fn losing_fields(&self) -> impl Iterator<Item = Part> {
+        self.open.iter().filter(|map| map.prepared.is_some()).flat_map(|map| {
+            let values = map.unknown.iter().flat_map(|unknown| unknown.to_copy());
+            values.map(|(key, version, value)| {
+                let value = codec::with_version(version, value.clone());
+                Part::Entry(map.space.stored_key(key), Some(value))
+            })
+        })
     }
 
     /// The number of entries in this map before the open turn.
@@ -194,7 +220,8 @@ impl Participant for Maps {
         let mut usage = self.usage;
         let mut written = Usage::default();
         for map in self.open.iter_mut().filter(|it| it.is_changed) {
-            let changes = map.entries.changes(turn.gate)?;
+            map.unknown.iter_mut().for_each(|unknown| unknown.discard());
+            let changes = map.entries.changes(turn.gate, map.unknown.as_deref_mut())?;
             map.count(&changes, &mut usage, &mut written);
             map.prepared = Some(changes);
         }
@@ -255,6 +282,7 @@ impl Map {
     fn keep(&mut self, changes: &Changes) {
         self.is_changed = false;
         self.entries.keep();
+        self.unknown.iter_mut().for_each(|unknown| unknown.seal());
         self.stranded.iter_mut().for_each(|it| it.keep(changes));
         if changes.clears_entries {
             self.sizes = HashMap::new();

@@ -58,6 +58,12 @@ impl Participants {
         parts
     }
 
+    /// The last values of all that loses an unknown field with the prepared turn.
+    pub(super) fn losing_fields(&self) -> Vec<Part> {
+        let state = self.state.losing_fields().map(|state| Part::State(Some(state)));
+        state.into_iter().chain(self.maps.losing_fields()).collect()
+    }
+
     /// Whether the open turn changes the bird. A receipt alone doesn't create one.
     pub(crate) fn change_bird(&self) -> bool {
         match self.row.exists() {

@@ -15,6 +15,7 @@ use crate::durable::format::record::{Record, State};
 use crate::durable::headroom::Limit;
 use crate::durable::storage::gate::Gate;
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
+use crate::durable::turns::unknown_fields::{STATE_KEY, UnknownFields};
 use crate::error::CallError;
 use crate::error::UNDONE;
 use crate::error::amounts::Size;
@@ -38,6 +39,7 @@ pub(crate) struct StatePart {
     initial: Option<Bytes>,
     /// The length of the sealed state when the value was last weighed, and that weight.
     weighed: (usize, usize),
+    pub(crate) unknown: Option<Box<UnknownFields>>,
 }
 
 pub(crate) struct Typed<T> {
@@ -49,7 +51,12 @@ pub(crate) struct Typed<T> {
 }
 
 trait Value {
-    fn encode(&self, gate: &Gate) -> Result<State, Unsealed>;
+    /// Also returns whether the state has got any of the `unknown` fields.
+    fn encode(
+        &self,
+        gate: &Gate,
+        unknown: Option<&mut UnknownFields>,
+    ) -> Result<(State, bool), Unsealed>;
     /// Follows a successful call of `encode`. Returns the state in its previous version, if it fits.
     fn downgraded(&self) -> Option<State>;
     fn version(&self) -> u32;
@@ -95,6 +102,12 @@ impl StatePart {
         self.value.as_ref()?.way_back().filter(|it| it.strands(next)).map(|_| last)
     }
 
+    /// The sealed state, if the prepared one loses a field that this build doesn't know.
+    pub(super) fn losing_fields(&self) -> Option<State> {
+        let (_, version, value) = self.unknown.as_ref()?.to_copy().next()?;
+        Some(State { version, value: value.clone() })
+    }
+
     /// The sealed bytes, if they have the value's own version.
     fn restorable(&self) -> Option<&Bytes> {
         let version = self.value.as_ref()?.version();
@@ -123,7 +136,7 @@ impl StatePart {
     pub(crate) fn write(&mut self, turn: Turn<'_>) {
         if !std::mem::replace(&mut self.is_written, true) && self.restorable().is_none() {
             let value = self.value.as_ref().filter(|it| it.can_restore());
-            self.initial = value.and_then(|it| Some(it.encode(turn.gate).ok()?.value));
+            self.initial = value.and_then(|it| Some(it.encode(turn.gate, None).ok()?.0.value));
         }
     }
 }
@@ -141,12 +154,17 @@ impl Participant for StatePart {
     fn prepare(&mut self, turn: Turn<'_>) -> Result<(), Unsealed> {
         let is_needed = self.is_written || (self.sealed.is_none() && turn.has_changes);
         let value = self.value.as_ref().filter(|_| is_needed && !turn.deletes);
-        let own = value.map(|it| it.encode(turn.gate)).transpose()?;
-        self.prepared = value.and_then(|it| it.downgraded()).or(own);
+        self.unknown.iter_mut().for_each(|unknown| unknown.discard());
+        self.prepared = None;
+        let Some(value) = value else { return Ok(()) };
+        let (own, has_unknown) = value.encode(turn.gate, self.unknown.as_deref_mut())?;
+        // The previous version has no place for those fields.
+        self.prepared = Some(if has_unknown { own } else { value.downgraded().unwrap_or(own) });
         Ok(())
     }
 
     fn seal(&mut self, _: Turn<'_>, _: &mut Changes) {
+        self.unknown.iter_mut().for_each(|unknown| unknown.seal());
         self.sealed = self.prepared.take().or(self.sealed.take());
         self.is_written = false;
         self.initial = None;
@@ -155,6 +173,7 @@ impl Participant for StatePart {
     fn discard(&mut self) -> Result<(), String> {
         let before = self.initial.take().or_else(|| self.restorable().cloned());
         self.prepared = None;
+        self.unknown.iter_mut().for_each(|unknown| unknown.discard());
         match (std::mem::take(&mut self.is_written), &self.value) {
             (true, Some(value)) => value.restore(&before.ok_or("the first state can't be stored")?),
             _ => Ok(()),
@@ -167,30 +186,31 @@ impl Participant for StatePart {
 
     fn close(&mut self, _: &Gate) {
         drop(self.value.take());
+        self.unknown = None;
     }
 }
 
 impl<T: Serialize + DeserializeOwned + 'static> Value for Typed<T> {
-    fn encode(&self, gate: &Gate) -> Result<State, Unsealed> {
+    fn encode(
+        &self,
+        gate: &Gate,
+        unknown: Option<&mut UnknownFields>,
+    ) -> Result<(State, bool), Unsealed> {
         let state = self.value.try_borrow().or(Err(Unsealed::Guarded))?;
-        let limit = self.max_bytes;
         let kept = codec::refuse_inner_versions(&*state)
             .and_then(|()| codec::keep(Format::Extended, &*state));
-        Err(Unsealed::Unstorable(match kept {
-            Ok(Kept { bytes, flaw: None }) if bytes.len() <= limit => {
-                Limit::StateBytes.watch(gate, bytes.len(), limit);
-                return Ok(State { version: self.version, value: bytes });
-            }
-            Ok(Kept { bytes, flaw: None }) => format!(
-                "the bird's state would have {}, more than the {} that \
-                 `Builder::snapshot_bytes` allows; {UNDONE}",
-                Size(bytes.len()),
-                Size(limit)
-            ),
+        let own = match kept {
+            Ok(Kept { bytes, flaw: None }) => bytes,
             Ok(Kept { flaw: Some(why), .. }) | Err(why) => {
-                format!("the bird's state can't be stored, and {UNDONE}: {why}")
+                let why = format!("the bird's state can't be stored, and {UNDONE}: {why}");
+                return Err(Unsealed::Unstorable(why));
             }
-        }))
+        };
+        let merged = unknown.and_then(|unknown| unknown.merge(&STATE_KEY, &*state, &own));
+        let has_unknown = merged.is_some();
+        let value = merged.unwrap_or(own);
+        check_length(gate, value.len(), self.max_bytes)?;
+        Ok((State { version: self.version, value }, has_unknown))
     }
 
     fn downgraded(&self) -> Option<State> {
@@ -226,4 +246,17 @@ impl<T: Serialize + DeserializeOwned + 'static> Value for Typed<T> {
         *self.value.try_borrow_mut().or(Err("a guard of the state is held"))? = before;
         Ok(())
     }
+}
+
+fn check_length(gate: &Gate, length: usize, limit: usize) -> Result<(), Unsealed> {
+    if length > limit {
+        return Err(Unsealed::Unstorable(format!(
+            "the bird's state would have {}, more than the {} that `Builder::snapshot_bytes` \
+             allows; {UNDONE}",
+            Size(length),
+            Size(limit)
+        )));
+    }
+    Limit::StateBytes.watch(gate, length, limit);
+    Ok(())
 }

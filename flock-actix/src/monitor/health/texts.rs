@@ -5,6 +5,7 @@ use std::fmt;
 
 use flock_proto::{Event, NestName, Shown};
 
+use crate::delivery::builds::unread::{Gap, describe_gap, describe_stranded};
 use crate::delivery::dropped_fields::describe_drop;
 use crate::durable::flags::operators::Group;
 use crate::durable::strays::{Cause, Strays};
@@ -90,6 +91,14 @@ impl Problem {
             .quoting(reason),
             Self::FieldDropped { species, field, last } => {
                 Wording::plain(describe_drop(species, field, last))
+            }
+            Self::MessageNotRead { species, method, field, error } => {
+                let gap = field.clone().map(Gap::Field).or_else(|| error.clone().map(Gap::Type));
+                Wording::plain(describe_gap(species, method, &gap.unwrap_or(Gap::Method)))
+                    .quoting(error)
+            }
+            Self::LeftToOtherBuild { species, last, error } => {
+                Wording::plain(describe_stranded(species, last)).quoting(error)
             }
             Self::HatchesFail { species, birds } => Wording::counted(
                 "",

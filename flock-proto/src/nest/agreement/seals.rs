@@ -109,12 +109,13 @@ impl Agreement {
         others.filter(|member| member.state != NestState::Joining).map(|member| member.id)
     }
 
-    /// Whether this nest needs another `Seal` message from this peer. There are three possible
+    /// Whether this nest needs another `Seal` message from this peer. There are four possible
     /// reasons:
     ///
     /// - The peer hasn't confirmed this view.
     /// - This nest is waiting for the peer to prune dead nests from its version vector.
     /// - The peer's last confirmation predates some late registry operations (see `late_ops.rs`).
+    /// - It predates the diversion of a bird to this nest.
     pub(crate) fn is_seal_wanted(
         &self,
         registry: &Registry,
@@ -126,6 +127,38 @@ impl Agreement {
         seal.is_none_or(|seal| {
             !seal.is_current || (!settled && replication.is_behind(registry, of))
         }) || self.is_uninformed(of)
+            || self.awaited.get(&of).is_some_and(|after| !self.has_sealed_after(of, *after))
+    }
+
+    /// The number of the last seal that this nest has sent.
+    pub(crate) const fn last_seal(&self) -> u64 {
+        self.seal_seq
+    }
+
+    /// Whether nest `id` has confirmed the view with a seal whose number exceeds `after`.
+    pub(crate) fn has_sealed_after(&self, id: NestId, after: u64) -> bool {
+        self.seals.get(&id).is_some_and(|seal| seal.is_current && seal.seq > after)
+    }
+
+    /// Keeps asking nest `from` for a seal whose number exceeds `after`.
+    pub(crate) fn await_seal(&mut self, from: NestId, after: u64) {
+        self.awaited.insert(from, after);
+    }
+
+    /// Call this when nest `from` has confirmed the view. Returns whether names have waited for that.
+    /// Those that need a still later seal ask again when they are checked.
+    pub(crate) fn take_awaited_seal(&mut self, from: NestId) -> bool {
+        self.awaited.remove(&from).is_some()
+    }
+
+    /// Whether all members have confirmed the view, also if this nest has gained no name in it.
+    pub(crate) fn is_confirmed(
+        &self,
+        peers: &Peers,
+        registry: &Registry,
+        replication: &Replication,
+    ) -> bool {
+        !Self::sealing(peers).any(|id| self.is_waited_for(registry, replication, id))
     }
 
     /// Whether this member is new, and has yet to confirm a view.

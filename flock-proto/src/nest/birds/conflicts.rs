@@ -89,5 +89,8 @@ impl Birds {
         if !sound && hatched && self.registry.siblings(name).len() > 1 {
             self.rewrite(io, name, None);
         }
+        if !self.diversions.asked.is_empty() {
+            self.divert_if_asked(io, name);
+        }
     }
 }

@@ -157,6 +157,9 @@ impl Birds {
         self.instances.bird(name).filter(|bird| fence >= bird.first_fence())?;
         let bird = self.instances.birds.remove(name)?;
         self.fences.note_floor(io, name, bird.fence);
+        if !self.diversions.asked.is_empty() {
+            self.diversions.asked.remove(name);
+        }
         if !bird.ends_here && self.reminders.has_reminders(name) {
             self.demand.backups.keep(bird.record(name), io.now() + io.config.aftermath);
         }

@@ -51,6 +51,7 @@ impl Birds {
             Input::Grounded { name, fence, reason, crashes } => {
                 self.on_grounded(io, name, fence, reason, crashes);
             }
+            Input::Divert { name, fence, to } => self.on_divert(name, fence, to),
             Input::Lingers { name } => self.on_lingers(io, &name),
             Input::Checkpoint { name, fence, number, snapshot } => {
                 self.standby.on_checkpoint_taken(

@@ -21,6 +21,11 @@ impl Birds {
         if !io.view().is_uniform() {
             self.follow_owner(io, name, hash);
         }
+        if let Some((from, after)) = self.lacking_seal(name, hash)
+            && self.owns(io, name, hash)
+        {
+            self.agreement.await_seal(from, after);
+        }
         let bird = self.instances.birds.get(name);
         match bird.map(|bird| (bird.phase, bird.birth)) {
             None => self.consider_absent(io, name, hash),

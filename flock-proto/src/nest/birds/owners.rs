@@ -1,6 +1,7 @@
 //! Whether this nest owns a name, may decide about it, and can run its bird. `nest/owners.rs` says
 //! who the owner is.
 
+use crate::base::diversion::Diversion;
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::nest::owners::owner_in;
@@ -32,6 +33,19 @@ impl Birds {
     pub(super) fn is_settled(&self, name: &BirdName, hash: u64) -> bool {
         self.agreement.covers(&self.registry, name, hash)
             && !self.missing.may_run_on_missing_nest(&self.registry, name)
+            && self.lacking_seal(name, hash).is_none()
+    }
+
+    /// The seal without which this nest can't know whether the bird still runs on its former nest.
+    #[inline]
+    pub(super) fn lacking_seal(&self, name: &BirdName, hash: u64) -> Option<(NestId, u64)> {
+        if self.diversions.writers.is_empty() {
+            return None;
+        }
+        let Diversion { by, after_seal, .. } = self.registry.needs(hash, name)?.diversion()?;
+        let is_lacking = self.diversions.writers.contains(&by)
+            && !self.agreement.has_sealed_after(by, after_seal);
+        is_lacking.then_some((by, after_seal))
     }
 
     /// Whether this nest may execute requests for this name. First, this nest must know every

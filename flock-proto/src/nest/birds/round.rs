@@ -36,6 +36,7 @@ impl Birds {
         self.reminders.check(io, &self.registry, &self.instances, &mut self.dirty);
         self.dirty.extend(self.replication.passed_barriers(io.now(), io.view()));
         self.check_awaited_acks(io);
+        self.remove_outdated_diversions(io);
     }
 
     /// Sends what the names have caused. This comes last, so that many names share a frame.
@@ -115,6 +116,7 @@ impl Birds {
         self.copies.forget_given(io.now(), io.view());
         self.demand.expire(io.now(), &mut self.dirty);
         self.merges.saved.expire(io.now());
+        self.review_diversions();
         self.demand.maintain_sleepers(
             io,
             &self.registry,

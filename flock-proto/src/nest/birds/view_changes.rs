@@ -54,6 +54,7 @@ impl Birds {
         if arrivals.any {
             self.fences.on_reunion(io, &mut self.instances, arrivals.from_partition);
         }
+        self.enter_ring_with_diversions(io, arrivals.from_partition);
         self.demand.note_cut(io, &self.registry, &self.replication);
         self.report_lost(io, None);
         self.elsewhere.retain_owned(io.view(), &self.registry);
@@ -101,7 +102,12 @@ impl Birds {
     /// once. But their checkpoints may be on a third nest, which lists them in its next `Seal`.
     pub(crate) fn note_gone(&mut self, io: &Io, gone: &Member) {
         self.replication.note_gone(io.now(), gone.id, &gone.name);
-        if self.agreement.is_newcomer(gone.id) || !self.elsewhere.listed_by(gone.id).is_empty() {
+        // It may have diverted birds, and died before it listed them.
+        let may_have_diverted = self.diversions.writers.contains(&gone.id);
+        if may_have_diverted
+            || self.agreement.is_newcomer(gone.id)
+            || !self.elsewhere.listed_by(gone.id).is_empty()
+        {
             self.agreement.confirm_again();
         }
     }
@@ -210,6 +216,9 @@ impl Birds {
         self.elsewhere.replace_listing(from, listing, after.unwrap_or(0));
         self.finish_early_ends(io);
         self.refuse_foreign_offers(io);
+        if self.agreement.take_awaited_seal(from) {
+            self.check_waiting_names();
+        }
         if after.is_some() {
             self.replication.request_ops(io, &self.registry, from);
         }

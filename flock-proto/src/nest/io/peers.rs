@@ -249,7 +249,8 @@ pub(crate) fn own_profile(me: &Me, config: &Config) -> Option<Arc<Profile>> {
     let mut species = me.species.clone();
     species.retain(|&id| me.hosting.rules(id).labels.iter().all(|&it| labels.contains(it)));
     let durable = species.iter().copied().filter(|&id| me.hosting.rules(id).durable).collect();
-    let profile = Profile { species, durable, labels, zone, ..Profile::default() };
+    let builds = me.hosting.builds.clone();
+    let profile = Profile { species, durable, labels, zone, builds, ..Profile::default() };
     config.features.has(Features::PROFILES).then(|| Arc::new(profile))
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::nest::Nest;
-use crate::nest::membership::withholding;
+use crate::nest::membership::{builds, withholding};
 use crate::wire::Card;
 use crate::{Effect, NestId, NestState, View};
 
@@ -18,6 +18,16 @@ impl Nest {
         if withholding::review(&mut self.io) || taken.share || taken.rule {
             self.refresh_view();
         }
+    }
+
+    /// Begins or ends this nest's request to tell builds apart. Returns whether it has.
+    #[inline]
+    pub(crate) fn review_builds(&mut self) -> bool {
+        let has_changed = builds::review(&mut self.io, self.birds.take_need_for_separation());
+        if has_changed {
+            self.refresh_view();
+        }
+        has_changed
     }
 
     pub(crate) fn refresh_view(&mut self) {

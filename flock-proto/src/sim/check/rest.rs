@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::placement::eligibility::Builds;
 use crate::sim::check::Broken;
 use crate::sim::host::State;
 use crate::sim::world::World;
@@ -139,6 +140,10 @@ impl World {
                 ));
             }
             let owner = info.owner.and_then(|id| self.by_id.get(&id));
+            let view = owner.and_then(|&host| self.nest(host)).map(|nest| nest.view());
+            if info.is_diverted && view.is_some_and(|view| view.builds() == Builds::Same) {
+                return Err(("I13", format!("{} is diverted in a flock of one build", info.name)));
+            }
             let at = hosts_by_bird.get(&info.name).map(Vec::as_slice).unwrap_or_default();
             if at.len() > 1 {
                 return Err(("I1", format!("{} has instances on hosts {at:?}", info.name)));

@@ -64,8 +64,9 @@ impl Plot {
             "thawing" => Some(Kind::Thawing),
             "demand" => Some(Kind::Demand),
             "releases" => Some(Kind::Releases),
+            "builds" => Some(Kind::Builds),
             other => {
-                let kinds = "mixed, smooth, rough, restless, thawing, demand or releases";
+                let kinds = "mixed, smooth, rough, restless, thawing, demand, releases or builds";
                 return Err(Misuse(format!("--kind {other}: {kinds}")));
             }
         };
@@ -91,7 +92,7 @@ impl Plot {
     fn tells_of(&self, action: &str) -> bool {
         let is_of_demand = ["idled", "reminded"].contains(&action);
         match self.kind {
-            Some(Kind::Demand | Kind::Releases) => true,
+            Some(Kind::Demand | Kind::Releases | Kind::Builds) => true,
             _ if is_of_demand => false,
             None | Some(Kind::Rough) => true,
             Some(Kind::Smooth | Kind::Restless) => {
@@ -204,6 +205,7 @@ const fn name_of(kind: Kind) -> &'static str {
         Kind::Thawing => "thawing",
         Kind::Demand => "demand",
         Kind::Releases => "releases",
+        Kind::Builds => "builds",
     }
 }
 

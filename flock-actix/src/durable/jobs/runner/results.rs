@@ -12,7 +12,7 @@ use crate::durable::deaths::marked::Marked;
 use crate::durable::jobs::done::EncodedDone;
 use crate::durable::jobs::runner::{JobRunner, handler, no_method};
 use crate::durable::jobs::steps::{self, Moment};
-use crate::durable::jobs::stored::{FailureKind, JobResult, Stage, StoredJob};
+use crate::durable::jobs::stored::{FailureKind, JobFailure, JobResult, Stage, StoredJob};
 use crate::durable::retry::unreadable;
 use crate::durable::turns::machine::End;
 use crate::in_flight::InFlight;
@@ -145,4 +145,17 @@ pub(crate) fn message_of(
         result,
     };
     Ok((handler, codec::encode_args(handlers.species, Format::Extended, &done)?))
+}
+
+/// A `Done` with all that is stored of the job: its input, and its output if it has one.
+pub(crate) fn stored_message_of(
+    handlers: &Handlers,
+    job: &StoredJob,
+) -> Result<(&'static Accepted, bytes::Bytes), String> {
+    let none = JobFailure { kind: FailureKind::Cancelled, why: String::new(), may_have_run: false };
+    let result = match &job.stage {
+        Stage::Ended { result, .. } => result.clone(),
+        _ => Err(none),
+    };
+    message_of(handlers, job, result)
 }

@@ -1,0 +1,161 @@
+//! Moves a bird to another build of its species, because its own can't read a message or a stored value.
+//!
+//! 1. The driver names the builds that can, and holds the bird's messages.
+//! 2. If this is the deploy's first such bird, the nest asks the flock to tell builds apart
+//!    (`membership/builds.rs`). Until then, placement costs no more than with one build.
+//! 3. The owner writes a [`Diversion`] into the bird's record. That gives the name another owner, to
+//!    which the bird moves as usual.
+//!
+//! The record may reach the new owner before the seal that lists the running bird. So the diversion names
+//! that seal, and the new owner waits for it.
+//!
+//! A bird never returns to a build that it has left, so a release that adds and removes can't move it
+//! back and forth. The diversion ends when the bird's record does, or when the flock has one build again.
+
+use crate::base::diversion::Diversion;
+use crate::collections::name_map::NameMap;
+use crate::nest::agreement::Agreement;
+use crate::nest::birds::Birds;
+use crate::nest::io::Io;
+use crate::placement::eligibility::Builds;
+use crate::registry::Record;
+use crate::{BirdName, BuildId, Effect, Fence, Member, NestId, NestState};
+
+#[derive(Debug, Default)]
+pub(super) struct Diversions {
+    /// The instances that wait for an answer, with the builds to which they could move.
+    pub(super) asked: NameMap<Vec<BuildId>>,
+    /// Whether one of them waits until the view tells builds apart.
+    needs_separation: bool,
+    /// The members whose seals a diversion can wait for. Empty once a view without diversions is confirmed.
+    pub(super) writers: Vec<NestId>,
+    /// Whether the registry may have diversions, and whether it has been searched for them in this view.
+    may_be_registered: bool,
+    is_searched: bool,
+}
+
+/// What a bird that wants another build does next.
+enum Step {
+    Move(Diversion),
+    /// A nest with that build is joining.
+    Wait,
+    Stay,
+}
+
+impl Birds {
+    pub(super) fn on_divert(&mut self, name: BirdName, fence: Fence, to: Vec<BuildId>) {
+        if self.instances.bird(&name).is_some_and(|bird| fence >= bird.first_fence()) {
+            self.diversions.asked.insert(name.clone(), to);
+            self.dirty.insert(name);
+        }
+    }
+
+    /// Whether a bird has begun to wait until the view tells builds apart.
+    pub(crate) const fn take_need_for_separation(&mut self) -> bool {
+        std::mem::replace(&mut self.diversions.needs_separation, false)
+    }
+
+    /// `has_met_others` says whether records may arrive that were written in another view.
+    pub(super) fn enter_ring_with_diversions(&mut self, io: &Io, has_met_others: bool) {
+        let apply = io.view().builds() == Builds::Separated;
+        let diversions = &mut self.diversions;
+        // A bird may still be on its way to the nest that an earlier view has diverted it to.
+        if apply || !diversions.writers.is_empty() {
+            diversions.writers = Agreement::sealing(io.peers()).collect();
+        }
+        diversions.may_be_registered |= apply || has_met_others;
+        diversions.is_searched = false;
+    }
+
+    /// Answers an instance that has asked for another build. This nest must own the name, and be settled.
+    pub(super) fn divert_if_asked(&mut self, io: &mut Io, name: &BirdName) {
+        let Some(builds) = self.diversions.asked.get(name) else { return };
+        let Some(record) = self.registry.winner(name) else { return };
+        let Some(fence) = self.instances.bird(name).map(|bird| bird.fence) else { return };
+        match self.next_step(io, &record, builds) {
+            Step::Wait => {}
+            Step::Move(_) if io.view().builds() != Builds::Separated => {
+                self.diversions.needs_separation = true;
+            }
+            Step::Move(diversion) => {
+                let args = record.args.with_diversion(Some(&diversion));
+                let change = self.registry.change_needs(record, args);
+                self.on_own_change(io, [change]);
+            }
+            Step::Stay => {
+                self.diversions.asked.remove(name);
+                io.emit(Effect::Stay { name: name.clone(), fence });
+            }
+        }
+    }
+
+    fn next_step(&self, io: &Io, record: &Record, builds: &[BuildId]) -> Step {
+        let view = io.view();
+        let needs = record.needs();
+        let Some(own) = view.member(io.id()).and_then(|me| me.build(record.species)) else {
+            return Step::Stay;
+        };
+        // If the ring itself has placed the bird here, an earlier diversion is outdated.
+        let is_diverted = view.first_eligible(record.name.hash64(), needs) != Some(io.id());
+        let earlier = needs.diversion().filter(|_| is_diverted);
+        let mut left = earlier.map(|diversion| diversion.left).unwrap_or_default();
+        left.push(own);
+        let mut step = Step::Stay;
+        for (member, to) in view.other_builds(record.species) {
+            if !builds.contains(&to) || left.contains(&to) {
+                continue;
+            }
+            if view.is_eligible(member.id, needs) {
+                let after_seal = self.agreement.last_seal();
+                return Step::Move(Diversion { to, left, by: io.id(), after_seal });
+            }
+            if member.state == NestState::Joining {
+                step = Step::Wait;
+            }
+        }
+        step
+    }
+
+    /// Checks the waiting instances again. A joining nest can vanish without a change of the ring.
+    pub(super) fn review_diversions(&mut self) {
+        self.dirty.extend(self.diversions.asked.keys().cloned());
+    }
+
+    /// Removes the diversions once they apply on no member. Nests of version 0.1.6 can't run such a bird.
+    #[inline]
+    pub(super) fn remove_outdated_diversions(&mut self, io: &mut Io) {
+        let Diversions { may_be_registered, is_searched, .. } = self.diversions;
+        if !may_be_registered
+            || is_searched
+            || io.view().builds() == Builds::Separated
+            || !self.agreement.is_confirmed(io.peers(), &self.registry, &self.replication)
+        {
+            return;
+        }
+        let names = self.registry.diverted_names();
+        self.diversions.may_be_registered = !names.is_empty();
+        self.diversions.is_searched = true;
+        self.diversions.writers.clear();
+        for name in names {
+            if self.owner(io, &name).is_some_and(|owner| Self::writes_for(io, owner))
+                && let Some(record) =
+                    self.registry.winner(&name).filter(|record| !record.is_stopping())
+            {
+                let args = record.args.with_diversion(None);
+                let change = self.registry.change_needs(record, args);
+                self.on_own_change(io, [change]);
+            }
+        }
+    }
+
+    /// Each owner removes its own diversions. The first member that knows them acts for those that don't.
+    fn writes_for(io: &Io, owner: NestId) -> bool {
+        let knows_diversions = |member: &&Member| {
+            member.state != NestState::Joining
+                && member.profile.as_ref().is_some_and(|profile| profile.builds.is_some())
+        };
+        let view = io.view();
+        let writer = view.member(owner).into_iter().chain(view.members()).find(knows_diversions);
+        writer.is_some_and(|writer| writer.id == io.id())
+    }
+}
