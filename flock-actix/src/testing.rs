@@ -5,6 +5,7 @@ mod advance;
 #[cfg(all(feature = "testing", feature = "noise"))]
 pub(crate) mod link_decoders;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -127,7 +128,7 @@ impl TestClock {
     }
 }
 
-type Describe = Box<dyn Fn(Builder) -> Builder + Send + Sync>;
+type Describe = Arc<dyn Fn(Builder) -> Builder + Send + Sync>;
 
 /// Several nests in one process, named `nest-0`, `nest-1`, …
 ///
@@ -139,6 +140,8 @@ type Describe = Box<dyn Fn(Builder) -> Builder + Send + Sync>;
 pub struct TestFlock {
     nests: Vec<Option<Flock>>,
     describe: Describe,
+    /// The nests that run another build, by their names.
+    deployed: BTreeMap<String, Describe>,
     store: MemoryStore,
     delivers_twice: Arc<AtomicBool>,
     time: Arc<TestTime>,
@@ -160,10 +163,11 @@ impl TestFlock {
         nests: usize,
         describe: impl Fn(Builder) -> Builder + Send + Sync + 'static,
     ) -> Self {
-        let describe = Box::new(describe);
+        let describe = Arc::new(describe);
         let mut flock = Self {
             nests: Vec::new(),
             describe,
+            deployed: BTreeMap::new(),
             store: MemoryStore::new(),
             delivers_twice: Arc::default(),
             time: Arc::default(),
@@ -201,6 +205,35 @@ impl TestFlock {
     /// # Panics
     /// If the nest doesn't start.
     pub async fn start_nest(&mut self, name: &str) -> usize {
+        let nest = self.join(name).await;
+        self.nests.push(Some(nest));
+        self.nests.len() - 1
+    }
+
+    /// Replaces a nest with one of another build, as a deploy or a rollback does. The nest leaves, and one with its
+    /// name and number joins, whose builder `describe` configures. Returns when each nest sees all others as up.
+    ///
+    /// Two builds of a species are two types with the same name in `#[species]`, usually in two modules. Call a
+    /// bird through a nest that runs the build whose types you use, as your program would.
+    ///
+    /// # Panics
+    /// If there is no such nest, it was killed, or the new one doesn't start.
+    pub async fn deploy(
+        &mut self,
+        i: usize,
+        describe: impl Fn(Builder) -> Builder + Send + Sync + 'static,
+    ) {
+        let old = self.nest(i).clone();
+        if let Err(error) = old.leave().await {
+            panic!("{} doesn't leave in order: {error}", old.name());
+        }
+        self.kill(i).await;
+        self.deployed.insert(old.name().into(), Arc::new(describe));
+        self.nests[i] = Some(self.join(old.name()).await);
+        self.agree().await;
+    }
+
+    async fn join(&mut self, name: &str) -> Flock {
         let seeds: Vec<String> =
             self.nests().filter_map(Flock::address).map(|a| a.to_string()).collect();
         // The first nest has no other nest to find, so it forms a flock at once.
@@ -211,7 +244,8 @@ impl TestFlock {
         builder.settings.delivers_twice = self.delivers_twice.clone();
         // The nests of a test then enter the ring in one change, which is faster.
         builder.settings.settle_timeout = Duration::ZERO;
-        let builder = (self.describe)(builder).default_store(self.store.clone());
+        let describe = self.deployed.get(name).unwrap_or(&self.describe);
+        let builder = describe(builder).default_store(self.store.clone());
         let nest = match tokio::time::timeout(PATIENCE, builder.join()).await {
             Ok(Ok(nest)) => nest,
             Ok(Err(e)) => panic!("{name} doesn't start: {e:?}"),
@@ -221,8 +255,7 @@ impl TestFlock {
         if let Some(address) = nest.address() {
             self.ports.share(address);
         }
-        self.nests.push(Some(nest));
-        self.nests.len() - 1
+        nest
     }
 
     /// Returns the store of the durable birds. A test can make it slow, take it away, or let it lose
@@ -238,7 +271,7 @@ impl TestFlock {
         self.delivers_twice.store(twice, Ordering::Relaxed);
     }
 
-    /// Kills all nests at once, and starts them again with their names and numbers. Only what is in
+    /// Kills all nests at once, and starts them again with their names, numbers and builds. Only what is in
     /// the store survives. Returns when each nest sees all other nests as up.
     ///
     /// # Panics

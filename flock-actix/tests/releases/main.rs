@@ -2,6 +2,8 @@
 //!
 //! - `site`: a store of any kind.
 //! - `wallets`: builds of one species, whose fields differ. `fields`: dropped and renamed fields.
+//! - `lots`: builds of a species that gains fields, a variant and methods. `canaries`: they run side by side.
+//! - `unknown_fields`: the old build keeps what the new one has stored.
 //! - `kept`: the copies of what a build overwrites.
 //! - `deploys`: a flock that goes from build to build.
 //! - `values`: states, entries and arguments. `work`: reminders, jobs and outbox messages.
@@ -16,6 +18,7 @@
 mod site;
 
 mod asks;
+mod canaries;
 mod checkpoints;
 mod deploys;
 #[macro_use]
@@ -23,10 +26,12 @@ mod fields;
 mod items;
 mod kept;
 mod keys;
+mod lots;
 mod renames;
 mod rollbacks;
 mod schedules;
 mod species;
+mod unknown_fields;
 mod values;
 mod varying;
 #[path = "../common/waiting.rs"]

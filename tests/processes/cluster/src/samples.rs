@@ -249,6 +249,8 @@ pub fn control_frames() -> Vec<Frame> {
             labels: ["gpu".into()].into(),
             zone: Some("a".into()),
             keeps_plain_ring: true,
+            builds: Some([(TALLY, flock_proto::BuildId(2))].into()),
+            separates_builds: true,
             version: 1,
         }),
         Frame::Delegated(flock_proto::wire::Delegated {

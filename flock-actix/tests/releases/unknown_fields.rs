@@ -1,0 +1,96 @@
+//! After a rollback, the old build keeps the stored fields that it doesn't know.
+
+use flock_actix::check::Verdict;
+use flock_actix::{BirdRef, ById, Flock};
+use serde_json::json;
+
+use crate::check::{assert_finds, check};
+use crate::deploys::has_problem;
+use crate::fields::assert_says;
+use crate::kept;
+use crate::lots::new::LotCalls as _;
+use crate::lots::old::LotCalls as _;
+use crate::lots::{new, noted, old};
+use crate::site::Site;
+
+fn lot<B: ById<Args = u32>>(nest: &Flock) -> BirdRef<B> {
+    nest.by_id::<B>(1).unwrap()
+}
+
+/// Gives lot 1 a note in its state, in its reserve, in three bids and in an offer.
+async fn fill(site: &Site) {
+    let nest = site.nest::<new::Lot>().await;
+    let lot = lot::<new::Lot>(&nest);
+    lot.annotate("mint".into()).await.unwrap();
+    for cents in [10, 20, 30] {
+        lot.place(noted(cents)).await.unwrap();
+    }
+    lot.offer(7, noted(70)).await.unwrap();
+    nest.leave().await.unwrap();
+}
+
+on!(memory, sqlite, postgres: they_are_there_after_changes_and_a_second_deploy);
+async fn they_are_there_after_changes_and_a_second_deploy(site: &Site) {
+    fill(site).await;
+    for _ in 0..3 {
+        let nest = site.nest::<old::Lot>().await;
+        lot::<old::Lot>(&nest).look().await.unwrap();
+        lot::<old::Lot>(&nest).raise().await.unwrap();
+        assert_eq!(nest.health().problems, []);
+        nest.leave().await.unwrap();
+    }
+
+    let nest = site.nest::<new::Lot>().await;
+    let table = nest.view::<new::StateRow>();
+    table.clone().filled().await.unwrap();
+    let rows = table.all().await.unwrap();
+    assert_eq!((rows[0].views, rows[0].note.as_deref()), (3, Some("mint")));
+    let (state, offers) = lot::<new::Lot>(&nest).show().await.unwrap();
+    assert_eq!(state.reserve, new::Bid { cents: 3, note: Some("mint".into()) });
+    assert_eq!(state.bids, [30, 20, 10].map(noted));
+    assert_eq!(offers, [new::Bid { cents: 73, ..noted(70) }]);
+    nest.leave().await.unwrap();
+}
+
+#[actix::test]
+async fn a_field_whose_place_is_lost_is_copied_and_reported_and_goes_nowhere_else() {
+    let site = Site::memory().unwrap();
+    fill(&site).await;
+    let nest = kept::nest::<old::Lot>(&site).await;
+    let copies = || kept::api(&nest, "copies?name=lot-1", "")["copies"].clone();
+    lot::<old::Lot>(&nest).look().await.unwrap();
+    assert_eq!(copies(), json!([]));
+    lot::<old::Lot>(&nest).raise_first_bid().await.unwrap();
+    lot::<old::Lot>(&nest).offer(7, old::Bid { cents: 71 }).await.unwrap();
+    has_problem(&nest, &["lot-1", "`note`"]).await;
+    assert_says(copies(), &["note 10", "note 70"]);
+    nest.leave().await.unwrap();
+
+    let nest = site.nest::<new::Lot>().await;
+    let (state, offers) = lot::<new::Lot>(&nest).show().await.unwrap();
+    assert_eq!(state.bids, [new::Bid { cents: 11, note: None }, noted(20), noted(30)]);
+    assert_eq!(offers, [new::Bid { cents: 71, note: None }]);
+    assert_eq!(state.note.as_deref(), Some("mint"));
+}
+
+#[simulated::test]
+async fn the_check_before_a_rollback_tells_what_is_kept_lost_and_stranded() {
+    let site = Site::memory().unwrap();
+    let nest = site.nest::<new::Lot>().await;
+    lot::<new::Lot>(&nest).annotate("mint".into()).await.unwrap();
+    lot::<new::Lot>(&nest).offer(7, noted(70)).await.unwrap();
+    let report = check::<old::Lot>(&site).await;
+    let kept = [
+        "1 unknown but kept lot-1: the field `note` of the state",
+        "1 unknown but kept lot-1: the field `note` of an entry of the map \"offers\"",
+    ];
+    assert_finds(&report, 0, &kept);
+    assert_says(report, &["PASSED"]);
+
+    lot::<new::Lot>(&nest).place(noted(10)).await.unwrap();
+    nest.by_id::<new::Lot>(2).unwrap().ship(new::Shipping::Courier).await.unwrap();
+    let report = check::<old::Lot>(&site).await;
+    assert_eq!(report.birds_with(Verdict::Dropped), 1);
+    assert_eq!(report.birds_with(Verdict::Unreadable), 1);
+    assert_says(report, &["`note` in a list of the state", "Courier", "FAILED"]);
+}
