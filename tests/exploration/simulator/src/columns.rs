@@ -17,10 +17,9 @@ use flock_actix::views::ViewError;
 use crate::columns::builds::first::{Counter, CounterCalls as _};
 use crate::columns::builds::{Build, Seen};
 use crate::panics::Watch;
-use crate::post::{Program, Setup, Stage};
-use crate::rest::PATIENCE;
+use crate::rollout::Rollout;
 use crate::scenario_runner::ScenarioRunner;
-use crate::{ScenarioResult, ledger, store};
+use crate::{ScenarioResult, ledger};
 
 /// Half of the calls go to the busy counters. Only a fill gives most of the others their columns.
 const BUSY_COUNTERS: u64 = 4;
@@ -42,10 +41,6 @@ tally! {
 
 #[derive(Default)]
 struct Notes {
-    /// The build of each host's next nest.
-    installed: BTreeMap<String, Build>,
-    /// The build of each host's last nest.
-    running: BTreeMap<String, Build>,
     /// The highest count that each counter has answered.
     answered: BTreeMap<u64, u64>,
     did: ColumnTally,
@@ -58,122 +53,47 @@ pub fn run_column_scenario(seed: u64, bug: Option<Bug>) -> ScenarioResult<Column
     plant(bug);
     let notes = Rc::<RefCell<Notes>>::default();
     let shared = notes.clone();
-    let program: Program = Rc::new(move |host, nest| {
-        let build = shared.borrow().installed.get(host).copied().unwrap_or_default();
-        shared.borrow_mut().running.insert(host.into(), build);
-        build.host(nest)
-    });
-    let setup = Setup { program: Some(program), ..Setup::default() };
-    let mut world = ScenarioRunner::new(seed, &setup, Some(store::Server::new()));
-    world.has_followers = true;
-    world.gentle = false;
-    let mut scenario = ColumnScenario { world, notes };
-    scenario.run();
+    let request = move |world: &mut ScenarioRunner<'_>, host: usize, build| {
+        let among = if world.rng.one_in(2) { BUSY_COUNTERS } else { COUNTERS };
+        let id = world.rng.below(among);
+        let notes = shared.clone();
+        world.posts[host]
+            .with_handle(async move |nest| add_and_query(&nest, build, id, &notes).await);
+    };
+    let mut rollout = Rollout::new(seed, Build::host, Box::new(request));
+    run(&mut rollout);
     let millis = ledger::now();
-    let did = scenario.notes.borrow().did;
+    let Rollout { replaced_nests, faults, .. } = rollout;
+    let did = ColumnTally { replaced_nests, faults, ..notes.borrow().did };
     // Drop the hosts before closing the log, because their destructors write to it.
-    drop(scenario);
+    drop(rollout);
     plant(None);
     let (_, broken, trace) = ledger::end();
     ScenarioResult { did, broken, millis, trace }
 }
 
-struct ColumnScenario<'a> {
-    world: ScenarioRunner<'a>,
-    notes: Rc<RefCell<Notes>>,
+/// Returns `None` as soon as an invariant is violated.
+fn run(rollout: &mut Rollout<'_, Build>) -> Option<()> {
+    rollout.world.wait_for_members()?;
+    rollout.work(20)?;
+    rollout.replace(0, Build::Second)?;
+    rollout.work(30)?;
+    rollout.replace(0, Build::First)?;
+    deploy(rollout, Build::Second)?;
+    deploy(rollout, Build::Third)?;
+    let earlier = if rollout.world.rng.one_in(2) { Build::First } else { Build::Second };
+    deploy(rollout, earlier)?;
+    deploy(rollout, Build::Third)
 }
 
-impl ColumnScenario<'_> {
-    /// Returns `None` as soon as an invariant is violated.
-    fn run(&mut self) -> Option<()> {
-        self.world.wait_for_members()?;
-        self.work(20)?;
-        self.replace(0, Build::Second)?;
-        self.work(30)?;
-        self.replace(0, Build::First)?;
-        self.deploy(Build::Second)?;
-        self.deploy(Build::Third)?;
-        let earlier = if self.world.rng.one_in(2) { Build::First } else { Build::Second };
-        self.deploy(earlier)?;
-        self.deploy(Build::Third)
-    }
-
-    fn deploy(&mut self, build: Build) -> Option<()> {
-        ledger::note("phase", format_args!("deploys the build {build:?}"));
-        for host in 0..self.world.posts.len() {
-            self.replace(host, build)?;
-            self.work(if host == 0 { 25 } else { 5 })?;
+fn deploy(rollout: &mut Rollout<'_, Build>, build: Build) -> Option<()> {
+    rollout.deploy(build)?;
+    rollout.world.insist("L26", async move |nest| {
+        for row in build.query(&nest).await?.iter().flatten() {
+            ensure!(build.has_all_columns(row), "{row:?} lacks a column of {build:?}");
         }
-        self.world.wait_for_members()?;
-        self.world.insist("L26", async move |nest| {
-            for row in build.query(&nest).await?.iter().flatten() {
-                ensure!(build.has_all_columns(row), "{row:?} lacks a column of {build:?}");
-            }
-            Ok(())
-        })
-    }
-
-    fn replace(&mut self, host: usize, build: Build) -> Option<()> {
-        let post = self.world.posts[host].clone();
-        self.notes.borrow_mut().installed.insert(post.name().into(), build);
-        let end = ledger::now() + 2 * PATIENCE;
-        loop {
-            match post.stage() {
-                Stage::Up if self.build_of(host) == build => break,
-                Stage::Up => post.leave(),
-                Stage::Out => self.world.start(host),
-                _ => {}
-            }
-            if ledger::now() >= end {
-                ledger::broken("L1", format!("{} isn't replaced", post.name()));
-            }
-            self.request()?;
-        }
-        self.notes.borrow_mut().did.replaced_nests += 1;
-        Some(())
-    }
-
-    fn build_of(&self, host: usize) -> Build {
-        self.notes.borrow().running[self.world.posts[host].name()]
-    }
-
-    fn work(&mut self, requests: u64) -> Option<()> {
-        for _ in 0..requests {
-            match (self.world.rng.below(20), self.world.some_up()) {
-                (0, Some(host)) => self.fail(host),
-                (1..=2, _) | (_, None) => _ = self.world.come_back(),
-                _ => {}
-            }
-            self.request()?;
-        }
-        Some(())
-    }
-
-    fn fail(&mut self, host: usize) {
-        let world = &mut self.world;
-        self.notes.borrow_mut().did.faults += 1;
-        match world.rng.below(5) {
-            0 => world.crash(host),
-            // Up to more than two leases, after which a build counts as gone.
-            1 => world.posts[host].freeze(500 + world.rng.below(14_000)),
-            2 => world.fault(),
-            _ => world.fail_store(),
-        }
-    }
-
-    fn request(&mut self) -> Option<()> {
-        if let Some(host) = self.world.some_up() {
-            let among = if self.world.rng.one_in(2) { BUSY_COUNTERS } else { COUNTERS };
-            let id = self.world.rng.below(among);
-            let build = self.build_of(host);
-            let notes = self.notes.clone();
-            self.world.posts[host]
-                .with_handle(async move |nest| add_and_query(&nest, build, id, &notes).await);
-        }
-        let pause = 1 + self.world.rng.below(400);
-        self.world.run(pause);
-        (!ledger::is_broken()).then_some(())
-    }
+        Ok(())
+    })
 }
 
 async fn add_and_query(nest: &Flock, build: Build, id: u64, notes: &RefCell<Notes>) {

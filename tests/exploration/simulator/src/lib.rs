@@ -30,7 +30,8 @@
 //! - `tally`: counts what has happened. `questions`: waits for what a nest answers.
 //! - `work`: the second kind of scenario. `deploys`: the third. `tenants`: the fourth. `ledgers`: the fifth.
 //!   `rush`: the sixth. `transactions`: the seventh. `absences`: the eighth. `columns`: the ninth.
-//!   `recipients`: the tenth.
+//!   `recipients`: the tenth. `additions`: the eleventh.
+//! - `rollout`: replaces nests under faults, for `columns` and `additions`.
 #![cfg(feature = "turmoil")]
 
 // First, because other modules use its macro.
@@ -38,6 +39,7 @@
 mod tally;
 
 mod absences;
+mod additions;
 mod birds;
 mod columns;
 mod deploys;
@@ -56,6 +58,7 @@ mod questions;
 mod readers;
 mod recipients;
 mod rest;
+mod rollout;
 mod rush;
 mod scenario_runner;
 mod scenes;
@@ -71,6 +74,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use serde::Serialize;
 
 pub use absences::{AbsenceTally, run_absence_scenario};
+pub use additions::{AdditionTally, run_addition_scenario};
 pub use columns::{ColumnTally, run_column_scenario};
 pub use deploys::{DeployTally, run_deploy_scenario};
 pub use flock_workloads::deploys::Mistake;

@@ -2,6 +2,7 @@
 //! `.ci/long` the bulk.
 
 mod absences;
+mod additions;
 mod columns;
 mod deploys;
 mod heals;

@@ -7,21 +7,23 @@ use std::io::Write as _;
 use std::process::ExitCode;
 
 use flock_simulator::{
-    BUGS, Counts, ScenarioResult, run_absence_scenario, run_column_scenario, run_deploy_scenario,
-    run_heal_scenario, run_ledger_scenario, run_recipient_scenario, run_rush_scenario,
-    run_scenario, run_tenant_scenario, run_transaction_scenario, run_with_key,
+    BUGS, Counts, ScenarioResult, run_absence_scenario, run_addition_scenario, run_column_scenario,
+    run_deploy_scenario, run_heal_scenario, run_ledger_scenario, run_recipient_scenario,
+    run_rush_scenario, run_scenario, run_tenant_scenario, run_transaction_scenario, run_with_key,
     run_with_lingering_birds, run_work_scenario,
 };
 use serde_json::json;
 
 const USAGE: &str = "\
-usage: story SEED [--keyed | --awake | --work [BUG] | --deploys | --columns | --tenants | --ledgers | --heals | --absences | --recipients | --rush | --transactions] [--json]
+usage: story SEED [--keyed | --awake | --work [BUG] | --deploys | --columns | --additions | --tenants | --ledgers | --heals | --absences | --recipients | --rush | --transactions] [--json]
        story SEED --core KIND [--shrink]
   --keyed    the nests have a key, so their links are encrypted
   --awake    durable birds stay awake, through a restore, lost commits and rivals
   --work     a scenario with methods, jobs, views and deploys; the nests have the planted bug BUG
   --deploys  a scenario in which no call and no query may fail in a deploy or a rollback
   --columns  a scenario in which a table and a view gain columns
+  --additions
+             a scenario with a release that adds fields and a method
   --tenants  a scenario with limits, reports and waiters
   --ledgers  a scenario with logs and an inbox
   --heals    a scenario with state in memory, and sessions that watch it
@@ -32,7 +34,7 @@ usage: story SEED [--keyed | --awake | --work [BUG] | --deploys | --columns | --
   --transactions
              a scenario with transactions across birds
   --json     prints the results and a digest of the trace as one line of JSON
-  --core     a scenario of the core simulator: mixed, restless, thawing, demand or releases
+  --core     a scenario of the core simulator: mixed, restless, thawing, demand, releases or builds
   --shrink   reduces its script to the lines that the failure needs";
 
 fn main() -> ExitCode {
@@ -47,6 +49,7 @@ fn main() -> ExitCode {
         (Some(seed), ["--awake"]) => tell(&run_with_lingering_birds(seed), in_json),
         (Some(seed), ["--deploys"]) => tell(&run_deploy_scenario(seed, None), in_json),
         (Some(seed), ["--columns"]) => tell(&run_column_scenario(seed, None), in_json),
+        (Some(seed), ["--additions"]) => tell(&run_addition_scenario(seed, None), in_json),
         (Some(seed), ["--tenants"]) => tell(&run_tenant_scenario(seed, None), in_json),
         (Some(seed), ["--ledgers"]) => tell(&run_ledger_scenario(seed, None), in_json),
         (Some(seed), ["--heals"]) => tell(&run_heal_scenario(seed), in_json),

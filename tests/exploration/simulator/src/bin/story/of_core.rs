@@ -14,6 +14,7 @@ pub(crate) fn story(kind: &str, seed: u64) -> Option<Story> {
         "thawing" => (Kind::Thawing, 30),
         "demand" => (Kind::Demand, 240),
         "releases" => (Kind::Releases, 240),
+        "builds" => (Kind::Builds, 120),
         _ => return None,
     };
     Some(Story { seed, kind, nests: 5, names: 24, seconds })

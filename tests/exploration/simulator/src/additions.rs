@@ -1,0 +1,150 @@
+//! Scenarios with a release that adds fields and a method, and uses them at once. It goes through a canary, rollbacks
+//! and deploys, while nests, the network and the store fail. They check I51, I52 and L32.
+//!
+//! - `builds`: the two builds.
+
+mod builds;
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use flock_actix::turmoil::{Bug, plant};
+use flock_actix::{CallError, Flock};
+
+use crate::additions::builds::new::LotCalls as _;
+use crate::additions::builds::old::LotCalls as _;
+use crate::additions::builds::{Build, new, old};
+use crate::panics::Watch;
+use crate::post::{Post, Stage};
+use crate::rollout::Rollout;
+use crate::scenario_runner::ScenarioRunner;
+use crate::{ScenarioResult, ledger};
+
+const LOTS: u64 = 24;
+
+tally! {
+    /// How often each kind of event happened in a scenario with a release that adds.
+    AdditionTally {
+        /// Answered bids with a note.
+        notes,
+        /// Answered bids of the old build, for a lot that has notes.
+        old_bids,
+        /// Answered calls of the new method.
+        new_calls,
+        /// Nests that were replaced by one of another build.
+        replaced_nests,
+        /// Faults of nests, the network or the store.
+        faults,
+    }
+}
+
+#[derive(Default)]
+struct Notes {
+    last_number: u64,
+    /// The lot and the number of each answered bid with a note. The note is that number.
+    answered: BTreeSet<(u64, u64)>,
+    did: AdditionTally,
+}
+
+impl Notes {
+    fn of_lot(&self, lot: u64) -> Vec<u64> {
+        self.answered.range((lot, 0)..(lot + 1, 0)).map(|(_, number)| *number).collect()
+    }
+}
+
+/// Runs the scenario of this seed in this thread, with nests that have this bug.
+pub fn run_addition_scenario(seed: u64, bug: Option<Bug>) -> ScenarioResult<AdditionTally> {
+    let _watch = Watch::begin();
+    ledger::begin(seed);
+    plant(bug);
+    let notes = Rc::<RefCell<Notes>>::default();
+    let shared = notes.clone();
+    let request = move |world: &mut ScenarioRunner<'_>, host: usize, build| {
+        let lot = world.rng.below(LOTS);
+        let shows = world.rng.one_in(3);
+        let post = world.posts[host].clone();
+        let notes = shared.clone();
+        world.posts[host].with_handle(async move |nest| match build {
+            Build::Old => place_old(&nest, lot, &notes).await,
+            Build::New if shows => _ = show(&nest, lot, &notes).await,
+            Build::New => place_new(&nest, &post, lot, &notes).await,
+        });
+    };
+    let mut rollout = Rollout::new(seed, Build::host, Box::new(request));
+    run(&mut rollout, &notes);
+    let millis = ledger::now();
+    let Rollout { replaced_nests, faults, .. } = rollout;
+    let did = AdditionTally { replaced_nests, faults, ..notes.borrow().did };
+    // Drop the hosts before closing the log, because their destructors write to it.
+    drop(rollout);
+    plant(None);
+    let (_, broken, trace) = ledger::end();
+    ScenarioResult { did, broken, millis, trace }
+}
+
+/// Returns `None` as soon as an invariant is violated.
+fn run(rollout: &mut Rollout<'_, Build>, notes: &Rc<RefCell<Notes>>) -> Option<()> {
+    rollout.world.wait_for_members()?;
+    rollout.work(20)?;
+    rollout.replace(0, Build::New)?;
+    rollout.work(60)?;
+    rollout.replace(0, Build::Old)?;
+    rollout.work(30)?;
+    for build in [Build::New, Build::Old, Build::New] {
+        rollout.deploy(build)?;
+    }
+    for lot in 0..LOTS {
+        let notes = notes.clone();
+        rollout.world.insist("L32", async move |nest| Ok(show(&nest, lot, &notes).await?))?;
+    }
+    Some(())
+}
+
+fn next_number(notes: &RefCell<Notes>) -> u64 {
+    notes.borrow_mut().last_number += 1;
+    notes.borrow().last_number
+}
+
+async fn place_old(nest: &Flock, lot: u64, notes: &RefCell<Notes>) {
+    let number = next_number(notes);
+    let bird = nest.by_id::<old::Lot>(lot).expect("the id is valid");
+    let has_notes = !notes.borrow().of_lot(lot).is_empty();
+    if bird.place(old::Bid { number }).once(number.to_string()).await.is_ok() {
+        notes.borrow_mut().did.old_bids += u64::from(has_notes);
+    }
+}
+
+async fn place_new(nest: &Flock, post: &Post, lot: u64, notes: &RefCell<Notes>) {
+    let number = next_number(notes);
+    let bird = nest.by_id::<new::Lot>(lot).expect("the id is valid");
+    let answer = bird.place(new::Bid { number, note: Some(number) }).once(number.to_string()).await;
+    // Once the caller's nest has begun to leave, the flock may have no build that knows the note.
+    if answer.is_ok() && post.stage() == Stage::Up {
+        notes.borrow_mut().answered.insert((lot, number));
+        notes.borrow_mut().did.notes += 1;
+    }
+}
+
+async fn show(nest: &Flock, lot: u64, notes: &RefCell<Notes>) -> Result<(), CallError> {
+    let answered = notes.borrow().of_lot(lot);
+    let bird = nest.by_id::<new::Lot>(lot).expect("the id is valid");
+    let (state, receipts) = bird.show().fresh().await?;
+    notes.borrow_mut().did.new_calls += 1;
+    let bids: Vec<_> =
+        state.bids.iter().chain(receipts.iter().map(|receipt| &receipt.bid)).collect();
+    if let Some(bid) = bids.iter().find(|bid| bid.note.is_some_and(|note| note != bid.number)) {
+        ledger::broken("I52", format!("lot {lot} has {bid:?}"));
+    }
+    for number in answered {
+        let in_bids = bids.iter().filter(|bid| bid.note == Some(number)).count();
+        let places = in_bids + usize::from(state.note.contains(&number));
+        if places != 3 {
+            ledger::broken(
+                "I51",
+                format!("lot {lot} has the note {number} in {places} of 3 places"),
+            );
+        }
+    }
+    Ok(())
+}
