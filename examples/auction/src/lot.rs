@@ -1,0 +1,80 @@
+//! A lot and its HTTP routes in release 1.
+
+use actix_web::web::{Data, Json, Path, Query, ServiceConfig};
+use actix_web::{Result, error, get, post, put};
+use flock_actix::prelude::*;
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct State {
+    title: String,
+    bids: u32,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Shipping {
+    Post,
+}
+
+#[derive(Hatch)]
+pub(crate) struct Lot(Stored<State>);
+
+#[species("lot", id = u32)]
+impl Lot {
+    fn describe(&mut self, title: String) {
+        self.0.write().title = title;
+    }
+
+    fn bid(&mut self) {
+        self.0.write().bids += 1;
+    }
+
+    fn show(&self) -> State {
+        self.0.read().clone()
+    }
+
+    fn postage(&self, by: Shipping) -> u32 {
+        match by {
+            Shipping::Post => 500,
+        }
+    }
+}
+
+pub(crate) fn routes(config: &mut ServiceConfig) {
+    config.service((put_lot, post_bid, get_lot, get_postage));
+}
+
+#[derive(Deserialize)]
+struct Description {
+    title: String,
+}
+
+#[put("/lots/{id}")]
+async fn put_lot(
+    flock: Data<Flock>,
+    id: Path<u32>,
+    Query(new): Query<Description>,
+) -> Result<Json<()>> {
+    Ok(Json(lot(&flock, *id)?.describe(new.title).await?))
+}
+
+#[post("/lots/{id}/bids/{key}")]
+async fn post_bid(flock: Data<Flock>, path: Path<(u32, String)>) -> Result<Json<()>> {
+    let (id, key) = path.into_inner();
+    Ok(Json(lot(&flock, id)?.bid().once(key).await?))
+}
+
+#[get("/lots/{id}")]
+async fn get_lot(flock: Data<Flock>, id: Path<u32>) -> Result<Json<State>> {
+    Ok(Json(lot(&flock, *id)?.show().await?))
+}
+
+#[get("/lots/{id}/postage/{by}")]
+async fn get_postage(flock: Data<Flock>, path: Path<(u32, Shipping)>) -> Result<Json<u32>> {
+    let (id, by) = path.into_inner();
+    Ok(Json(lot(&flock, id)?.postage(by).await?))
+}
+
+fn lot(flock: &Flock, id: u32) -> Result<BirdRef<Lot>> {
+    flock.by_id::<Lot>(id).map_err(error::ErrorBadRequest)
+}
