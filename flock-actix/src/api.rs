@@ -3,7 +3,7 @@
 //! - `builder`: configures and starts a nest.
 //! - `flock`: starts, stops and finds birds.
 //! - `bulk`: starts, stops or revives many birds with one call.
-//! - `stored`: stops, deletes and lists the birds that a store keeps.
+//! - `stored`: stops, deletes and lists the birds that a store keeps. `repairs`: visits and patches them.
 //! - `request`: the type of the requests to start, stop or revive birds.
 //! - `info`: reports on birds and nests. `late_wakes`: finds a bird that has just woken elsewhere.
 //! - `losses`: tells when a bird has lost its state.
@@ -24,6 +24,7 @@ pub(crate) mod losses;
 mod placement;
 pub(crate) mod quorum;
 pub(crate) mod rebalance;
+pub(crate) mod repairs;
 pub(crate) mod request;
 mod stored;
 pub(crate) mod topic;

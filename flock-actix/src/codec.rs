@@ -15,7 +15,7 @@
 //! - `kept`: encodes the values that nests store.
 //! - `versions`: the versions of stored values.
 //! - `digest`: tells whether two encoded messages are the same. `merge`: copies fields between them.
-//! - `likeness`: tells whether two encoded states are the same.
+//! - `likeness`: tells whether two encoded states are the same. `patch`: merges JSON into one.
 //! - `loss`: finds the fields that a type drops. `as_json`: shows a value without its type.
 //! - `supplied`: finds the fields that a default or an upgrade has supplied.
 //! - `weight`: estimates the memory of a value. `floats`: finds a NaN in it. `walk`: visits its parts.
@@ -29,6 +29,7 @@ mod kept;
 mod likeness;
 mod loss;
 mod merge;
+mod patch;
 mod read;
 mod supplied;
 #[cfg(test)]
@@ -48,6 +49,7 @@ pub(crate) use crate::codec::kept::{Kept, encode_and_read_back, encode_args, kee
 pub(crate) use crate::codec::likeness::{Difference, StateDigest};
 pub(crate) use crate::codec::loss::{Doubted, Loss, Rename, decode_embedded};
 pub(crate) use crate::codec::merge::with_fields_of;
+pub(crate) use crate::codec::patch::Merge;
 pub(crate) use crate::codec::read::notes::{Doubts, Watch};
 pub(crate) use crate::codec::read::slot::{Slot, filled};
 pub(crate) use crate::codec::read::{decode, decode_into};

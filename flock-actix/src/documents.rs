@@ -26,6 +26,7 @@ pub mod copies;
 pub mod errors;
 #[cfg(feature = "http")]
 pub mod nests;
+pub mod patches;
 #[cfg(feature = "http")]
 pub mod repairs;
 pub mod stored;

@@ -17,6 +17,7 @@
 //! - `state`: the handles `Stored` and `StoredMap`. Their participants are in `turns`.
 //! - `jobs`, `reminders`, `outbox`, `views`, `logs`, `inbox`, `transactions`, `unique_values`.
 //! - `absence`: the users whom a bird expects. It keeps them as reminders.
+//! - `patches`: an operator's changes to a state or an entry.
 //!
 //! `repair`, `inspector` and `monitor` use a feature only through its module `operators`.
 //!
@@ -48,6 +49,7 @@ pub(crate) mod jobs;
 pub(crate) mod life;
 pub(crate) mod logs;
 pub(crate) mod outbox;
+pub(crate) mod patches;
 pub(crate) mod reminders;
 pub(crate) mod retry;
 pub(crate) mod signals;

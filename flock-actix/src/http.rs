@@ -6,7 +6,7 @@
 //! - `access`: who may read and who may act.
 //! - `hosts`: under which names the page may be opened.
 //! - `actions`: the requests that change the flock.
-//! - `calls`: an operator's call to a bird.
+//! - `calls`: an operator's call to a bird. `patches`: an operator's change of its values.
 //! - `restores`: kept copies, restores, and taking back an upgrade.
 //! - `event_stream`: events as server-sent events.
 //! - `server`: the nest's own HTTP server.
@@ -17,6 +17,7 @@ mod actions;
 mod calls;
 mod event_stream;
 pub(crate) mod hosts;
+mod patches;
 mod public_problems;
 mod restores;
 mod routes;

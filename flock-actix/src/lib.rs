@@ -313,7 +313,6 @@ pub mod __private {
     pub use crate::codec::TypeVersion;
     #[cfg(feature = "ctl")]
     pub use crate::durable::format::damage::damage;
-    #[cfg(feature = "ctl")]
     pub use crate::durable::inbox::arguments::exact_json;
     pub use crate::durable::jobs::job::JobType;
     #[cfg(feature = "ctl")]

@@ -42,13 +42,17 @@ impl Flock {
     /// - [`Store`](RequestError::Store): the store fails. The bird may have been stopped.
     /// - The errors of `stop`.
     pub fn delete(&self, name: &str) -> Request {
+        self.delete_with_key(name, None)
+    }
+
+    pub(crate) fn delete_with_key(&self, name: &str, key: Option<String>) -> Request {
         let (flock, name) = (self.without_keeper(), BirdName::new(name));
         Request::new(move |within| async move {
             let (name, storage) = (name?, flock.require_storage()?);
             scope::refuse_request(&name)?;
             let deadline = storage.clocks.now() + within;
             let request = EndRequest { flock: flock.clone(), storage, name, deadline };
-            flock.run_detached(within, async move { request.delete().await }).await
+            flock.run_detached(within, async move { request.delete(key.as_deref()).await }).await
         })
     }
 
@@ -78,12 +82,15 @@ impl Flock {
     pub fn erase(&self, name: &str) -> Request {
         let flock = self.without_keeper();
         let name = BirdName::new(name);
-        Request::new(move |within| async move { flock.erase_within(name?, within).await.map(drop) })
+        Request::new(move |within| async move {
+            flock.erase_within(name?, None, within).await.map(drop)
+        })
     }
 
     pub(crate) async fn erase_within(
         &self,
         name: BirdName,
+        key: Option<String>,
         within: Duration,
     ) -> Result<ClaimsLeft, RequestError> {
         let storage = self.require_storage()?;
@@ -92,7 +99,7 @@ impl Flock {
         capabilities.require(Capabilities::COPIES).map_err(RequestError::StoreLacks)?;
         let deadline = storage.clocks.now() + within;
         let request = EndRequest { flock: self.without_keeper(), storage, name, deadline };
-        self.run_detached(within, erasure::erase(request)).await
+        self.run_detached(within, erasure::erase(request, key)).await
     }
 
     /// Returns a page of the birds of a species that the store keeps, awake, asleep or stopped. The

@@ -2,12 +2,13 @@
 
 use flock_proto::{CallId, Hlc, MessageId, Needs, SpeciesId};
 
-use crate::bird::{Hears, Wire};
+use crate::bird::{Durable, Hears, Wire};
 use crate::calls::measurement;
 use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::send::Target;
 use crate::delivery::stats::CallKind;
+use crate::durable::patches::wire::PATCH;
 use crate::error::CallError;
 use crate::older;
 use crate::overload::shedder::Pass;
@@ -45,6 +46,18 @@ impl Callee {
             labels: B::NEST_LABELS,
             on_demand: B::DEMAND.is_some() || B::DURABLE,
             is_durable: B::DURABLE,
+        }
+    }
+
+    pub(super) const fn of_patch<B: Durable>() -> Self {
+        Self {
+            id: SpeciesId::of(B::SPECIES),
+            kind: CallKind::new(B::SPECIES, "flock.patch"),
+            message: PATCH,
+            shown_as: B::SHOWN_AS,
+            labels: B::NEST_LABELS,
+            on_demand: true,
+            is_durable: true,
         }
     }
 

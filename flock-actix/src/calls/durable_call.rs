@@ -14,6 +14,7 @@ use crate::bird::field_rules::decode_answer;
 use crate::bird::handlers::Handlers;
 use crate::bird::{Durable, Hears, Wire, message_handler};
 use crate::calls::any_answer::{self, AnyAnswer};
+use crate::calls::bird_ref::BirdRef;
 use crate::calls::callee::Callee;
 use crate::calls::request::{Deferred, Outgoing, Reply, Unsent};
 use crate::calls::underway::Attempt;
@@ -22,10 +23,12 @@ use crate::delivery::DataPlane;
 use crate::delivery::call_info::CallInfo;
 use crate::delivery::pending_calls::DecodeAnswer;
 use crate::delivery::send::Target;
+use crate::documents::patches::Report;
 use crate::durable::calls::outcomes;
 use crate::durable::calls::repeats::KeyedMessage;
-use crate::durable::calls::terms::{MAX_KEY, TERMS, Terms, Wrapped, is_in_repeated_job};
+use crate::durable::calls::terms::{IF_EXISTS, MAX_KEY, TERMS, Terms, Wrapped, is_in_repeated_job};
 use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
+use crate::durable::patches::wire::PATCH;
 use crate::error::CallError;
 use crate::runtime::backoff::Backoff;
 use crate::runtime::bugs::{Bug, planted};
@@ -125,6 +128,7 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
             handlers: message_handler::of::<B>(),
             key,
             is_compared: true,
+            must_exist: false,
             deadline,
             wait,
         };
@@ -153,8 +157,29 @@ struct Call {
     key: Option<Box<[u8]>>,
     /// Whether the key may have been used for another message.
     is_compared: bool,
+    must_exist: bool,
     deadline: Option<Duration>,
     wait: bool,
+}
+
+impl DurableCall<Report> {
+    pub(crate) fn of_patch<B: Durable>(bird: &BirdRef<B>, payload: Vec<u8>, key: &[u8]) -> Self {
+        let call = Box::new(Call {
+            to: bird.to.clone(),
+            callee: &const { Callee::of_patch::<B>() },
+            message: PATCH,
+            payload,
+            decode: |plane, bytes| Ok(Box::new(plane.decode::<Report>(bytes)?)),
+            handlers: message_handler::of::<B>(),
+            key: Some(key.into()),
+            is_compared: true,
+            must_exist: true,
+            deadline: None,
+            wait: true,
+        });
+        let is_valid = (1..=MAX_KEY).contains(&key.len());
+        Self(State::Ready(is_valid.then_some(call).ok_or(CallError::BadKey)), PhantomData)
+    }
 }
 
 impl<R> DurableCall<R> {
@@ -163,6 +188,18 @@ impl<R> DurableCall<R> {
     pub(crate) fn known_by_its_key(mut self) -> Self {
         if let State::Ready(Ok(call)) = &mut self.0 {
             call.is_compared = false;
+        }
+        self
+    }
+
+    /// Lets the call fail with [`NoSuchBird`](CallError::NoSuchBird) unless the store has the bird, awake or asleep.
+    /// So a mistyped id creates no bird, and neither does that of a deleted or stopped one.
+    ///
+    /// If the bird's nest runs version 0.1.6 or older, the call fails with [`NotHeard`](CallError::NotHeard). Such a
+    /// nest runs no handler, but it does run `hatch`.
+    pub fn if_exists(mut self) -> Self {
+        if let State::Ready(Ok(call)) = &mut self.0 {
+            call.must_exist = true;
         }
         self
     }
@@ -290,7 +327,8 @@ impl Call {
         within: Duration,
     ) -> Reply<AnyAnswer> {
         let Self { to, callee, wait, .. } = self;
-        let info = CallInfo { made, ..CallInfo::new(plane.me(), callee.id, TERMS) };
+        let wrapper = if self.must_exist { IF_EXISTS } else { TERMS };
+        let info = CallInfo { made, ..CallInfo::new(plane.me(), callee.id, wrapper) };
         let body = &self.wrapped(terms).write();
         Reply::of_attempt(
             plane,

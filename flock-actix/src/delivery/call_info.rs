@@ -14,6 +14,9 @@ pub(crate) const CHIRP: MessageId = MessageId::of("flock.chirp");
 /// Wraps a message to a durable bird, such as a keyed call or a [`HOLD`].
 pub(crate) const TERMS: MessageId = MessageId::of("flock.terms");
 
+/// Like [`TERMS`], for a bird that must exist. As with [`WAKE`], not even its `hatch` runs otherwise.
+pub(crate) const IF_EXISTS: MessageId = MessageId::of("flock.if-exists");
+
 /// The first byte of a [`TERMS`] that wraps a [`HOLD`].
 pub(crate) const HOLD_KIND: u8 = 8;
 

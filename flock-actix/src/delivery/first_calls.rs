@@ -7,7 +7,7 @@ use flock_proto::{BirdName, FirstCall, Hlc, Input, Local, NestId};
 
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
-use crate::delivery::call_info::{CallInfo, NEVER_STARTS, WAKE};
+use crate::delivery::call_info::{CallInfo, IF_EXISTS, NEVER_STARTS, WAKE};
 use crate::delivery::envelope::Envelope;
 use crate::delivery::stored_names::BirdStore;
 use crate::error::CallError;
@@ -24,7 +24,7 @@ impl DataPlane {
         let args = self
             .species(species)
             .and_then(|it| it.args_of_name)
-            .filter(|_| made > NEVER_STARTS && message != WAKE);
+            .filter(|_| made > NEVER_STARTS && !matches!(message, WAKE | IF_EXISTS));
         let args = args
             .filter(|_| !older::may_include_0_1_0(&self.members.load()))
             .ok_or(CallError::NoSuchBird)?;

@@ -19,7 +19,7 @@ use crate::repair::view_removal;
 use crate::repair::view_removal::RemovalError;
 use crate::runtime::tasks;
 
-pub(super) const NAMES: [&str; 19] = [
+pub(super) const NAMES: [&str; 20] = [
     "stop",
     "revive",
     "delete",
@@ -39,6 +39,7 @@ pub(super) const NAMES: [&str; 19] = [
     "resume-jobs",
     "restart",
     "call",
+    "patch",
 ];
 
 #[derive(Deserialize)]
@@ -51,6 +52,8 @@ struct Body {
     /// tools round large numbers.
     to: Option<String>,
     number: Option<String>,
+    /// Lets a deletion or an erasure take effect once.
+    key: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -167,8 +170,16 @@ pub(super) fn answer(outcome: Result<impl Serialize, (StatusCode, String)>) -> H
     }
 }
 
-async fn act(inspector: &Inspector, action: &str, Body { name, to, number }: &Body) -> Outcome {
+async fn act(
+    inspector: &Inspector,
+    action: &str,
+    Body { name, to, number, key }: &Body,
+) -> Outcome {
     let done = match action {
+        _ if key.is_some() && !matches!(action, "delete" | "erase") => {
+            let why = "the body is invalid: this action takes no `key`";
+            return Err((StatusCode::BAD_REQUEST, why.into()));
+        }
         "resume" if let (Some(to), Some(Ok(number))) = (to, number.as_deref().map(str::parse)) => {
             let dropped = inspector.flock.resume_outbox(name, to, number).await;
             dropped.map(|dropped| Done { dropped: Some(dropped), ..DONE })
@@ -180,8 +191,8 @@ async fn act(inspector: &Inspector, action: &str, Body { name, to, number }: &Bo
         }
         "stop" => stop(inspector, name).await,
         "revive" => inspector.flock.revive(name).await.map(|()| DONE),
-        "delete" => inspector.flock.delete(name).await.map(|()| DONE),
-        "erase" => erase(inspector, name).await,
+        "delete" => inspector.flock.delete_with_key(name, key.clone()).await.map(|()| DONE),
+        "erase" => erase(inspector, name, key.clone()).await,
         "forget" => inspector.flock.forget(name).await.map(|()| DONE),
         "rebalance" => inspector.flock.rebalance().await.map(|_| DONE),
         "pause-jobs" | "resume-jobs" => {
@@ -197,8 +208,12 @@ async fn act(inspector: &Inspector, action: &str, Body { name, to, number }: &Bo
     done.map_err(refusal)
 }
 
-async fn erase(inspector: &Inspector, name: &str) -> Result<Done, RequestError> {
-    let claims = inspector.flock.erase_within(BirdName::new(name)?, DEADLINE).await?;
+async fn erase(
+    inspector: &Inspector,
+    name: &str,
+    key: Option<String>,
+) -> Result<Done, RequestError> {
+    let claims = inspector.flock.erase_within(BirdName::new(name)?, key, DEADLINE).await?;
     Ok(Done { claims: Some(claims), ..DONE })
 }
 

@@ -25,6 +25,11 @@ struct Body {
     /// JSON within a text, so that its numbers stay exact.
     args: String,
     key: String,
+    #[serde(default)]
+    if_exists: bool,
+    /// Only checks that the bird exists, and that the arguments fit its method.
+    #[serde(default)]
+    dry_run: bool,
 }
 
 pub(super) async fn respond(
@@ -35,17 +40,32 @@ pub(super) async fn respond(
     if let Some(refusal) = refuse(&context, &request) {
         return refusal;
     }
-    let Body { bird, method, args, key } = match serde_json::from_slice::<Body>(&body) {
-        Ok(body) if (1..=MAX_KEY).contains(&body.key.len()) => body,
-        Ok(_) => return error(StatusCode::BAD_REQUEST, CallError::BadKey),
-        Err(why) => return error(StatusCode::BAD_REQUEST, format!("the body is invalid: {why}")),
-    };
+    let Body { bird, method, args, key, if_exists, dry_run } =
+        match serde_json::from_slice::<Body>(&body) {
+            Ok(body) if (1..=MAX_KEY).contains(&body.key.len()) => body,
+            Ok(_) => return error(StatusCode::BAD_REQUEST, CallError::BadKey),
+            Err(why) => {
+                return error(StatusCode::BAD_REQUEST, format!("the body is invalid: {why}"));
+            }
+        };
     to_the_end(async move {
+        let flock = &context.inspector.flock;
+        let send_if_exists = async |body: &[u8]| {
+            let outcome = call::send_if_exists(flock.plane(), flock.storage(), &bird, body).await;
+            outcome.map_err(|error| refusal_if_exists(&error))
+        };
+        if dry_run {
+            let checked = send_if_exists(&json::wrap_dry_run(&method, &args)).await;
+            return answer(checked.map(|_| json!({ "done": false })));
+        }
         let body =
             json::wrap(Terms::Once { key: key.as_bytes(), is_repeat: false }, &method, &args);
-        let flock = &context.inspector.flock;
-        let outcome = call::send(flock.plane(), flock.storage(), &bird, &body).await;
-        let outcome = outcome.map_err(|error| (status(&error), call::explain(&error)));
+        let outcome = if if_exists {
+            send_if_exists(&body).await
+        } else {
+            let outcome = call::send(flock.plane(), flock.storage(), &bird, &body).await;
+            outcome.map_err(|error| (status(&error), call::explain(&error)))
+        };
         let result = outcome.as_ref().map_or_else(|(_, why)| why.as_str(), |_| "answered");
         log(
             &context.inspector,
@@ -56,6 +76,20 @@ pub(super) async fn respond(
         answer(outcome.map(|it| json!({ "done": true, "answer": as_json::part(&it, MAX_ANSWER) })))
     })
     .await
+}
+
+/// The response for an error of [`call::send_if_exists`].
+pub(super) fn refusal_if_exists(error: &CallError) -> (StatusCode, String) {
+    let why = match error {
+        CallError::NoSuchBird => "no durable bird has this name, or it is stopped".into(),
+        CallError::NotHeard => {
+            "the bird runs on a nest of version 0.1.6 or older; finish the deploy".into()
+        }
+        error => call::explain(error),
+    };
+    // Tells a run over many birds that another attempt is worthwhile.
+    let may_pass = error.is_transient() && !error.leaves_doubt();
+    (if may_pass { StatusCode::SERVICE_UNAVAILABLE } else { status(error) }, why)
 }
 
 fn status(error: &CallError) -> StatusCode {

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use crate::http::access::Content;
 use crate::http::public_problems::without_names;
-use crate::http::{Context, access, actions, calls, error, event_stream, restores};
+use crate::http::{Context, access, actions, calls, error, event_stream, patches, restores};
 use crate::inspector::birds::Search;
 use crate::runtime::tasks;
 
@@ -106,6 +106,7 @@ pub(super) fn add(scope: Scope, context: Context) -> Scope {
         .route("/undo-upgrade", restores::post(restores::undo_upgrade))
         .route("/unflag", restores::post(restores::unflag))
         .route("/call", web::post().to(calls::respond))
+        .route("/patch", web::post().to(patches::respond))
         .route("/{action}", web::post().to(actions::respond));
     let mut files = web::scope("")
         .route("", read().to(page))

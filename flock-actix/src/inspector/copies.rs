@@ -122,6 +122,7 @@ async fn page_of_species(
 
 fn describe(Listed { id, head, expires_in }: &Listed, now: i64) -> Head {
     let reason = match head.reason {
+        _ if let Some(patch) = &head.patch => format!("patch: {}", patch.reason),
         Reason::Upgrade { from, to, .. } => format!("upgrade from version {from} to {to}"),
         Reason::ChangedType => "dropped field or upgraded entry".into(),
         Reason::Restore => "restore".into(),

@@ -8,9 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flock_proto::{BirdName, SpeciesId, Time};
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::durable::format::record::Record;
-use crate::durable::life::row_end::{Goal, RowEnd};
+use crate::durable::life::row_end::{self, Goal, RowEnd};
 use crate::durable::signals::deletions::Deletion;
 use crate::durable::signals::{deletions, wake};
 use crate::durable::storage::Storage;
@@ -41,17 +42,24 @@ impl EndRequest {
     }
 
     /// Wakes a sleeping bird as `stop` does, so that no earlier call or transaction starts it again.
-    pub(crate) async fn wake_and_delete(&self) -> Result<(), RequestError> {
+    pub(crate) async fn wake_and_delete(&self, key: Option<&str>) -> Result<(), RequestError> {
         if self.registered().await?.is_none()
             && let Some(row) = self.live_row().await?
         {
             self.wake(&row).await?;
         }
-        self.delete().await
+        self.delete(key).await
     }
 
-    pub(crate) async fn delete(&self) -> Result<(), RequestError> {
-        self.reach(Goal::Erase(self.storage.random())).await
+    /// For a day, another request with the same key leaves the name's next bird alone.
+    pub(crate) async fn delete(&self, key: Option<&str>) -> Result<(), RequestError> {
+        let Self { storage, name, .. } = self;
+        let Some(key) = key else { return self.reach(Goal::Erase(storage.random())).await };
+        let request = xxh3_64(key.as_bytes());
+        if row_end::has_erased(storage, name, request).await.map_err(RequestError::Store)? {
+            return Ok(());
+        }
+        self.reach(Goal::Erase(request)).await
     }
 
     async fn live_row(&self) -> Result<Option<Row>, RequestError> {

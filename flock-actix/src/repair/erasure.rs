@@ -34,11 +34,14 @@ const COPIES_LEFT: &str = "the bird is deleted, but the store keeps copies of it
     `flockctl store schema` prints, and check the triggers on Flock's tables; for a store of your own, run the \
     conformance suite. Then repeat the request";
 
-pub(crate) async fn erase(request: EndRequest) -> Result<ClaimsLeft, RequestError> {
+pub(crate) async fn erase(
+    request: EndRequest,
+    key: Option<String>,
+) -> Result<ClaimsLeft, RequestError> {
     // First, so that none of these rows starts the bird again.
     let had_rows =
         inbox::erase(&request.storage, &request.name).await.map_err(RequestError::Store)?;
-    let was_deleted = match request.wake_and_delete().await {
+    let was_deleted = match request.wake_and_delete(key.as_deref()).await {
         Err(RequestError::NoSuchBird) => false,
         deleted => deleted.map(|()| true)?,
     };

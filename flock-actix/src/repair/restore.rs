@@ -196,7 +196,7 @@ impl Restore {
         let life = self.storage.keep_copies_for;
         let made_at = self.storage.clocks.system_time();
         let mut changes = Changes::default();
-        let head = Head { made_at, reason: Reason::Restore, effects: now.effects() };
+        let head = Head { made_at, reason: Reason::Restore, effects: now.effects(), patch: None };
         id.write_head(&head, life, &mut changes);
         let parts = now.content.parts_unlike(&target.content).into_iter().chain(now.damage());
         parts.for_each(|part| id.write_part(part, life, &mut changes));

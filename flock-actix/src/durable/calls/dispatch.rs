@@ -14,10 +14,12 @@ use crate::delivery::envelope::Envelope;
 use crate::durable::calls::answers::Answers;
 use crate::durable::calls::claims::{self, KeyRules, Ruling};
 use crate::durable::calls::parked::{ONLY_READS, Question};
-use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
+use crate::durable::calls::terms::{IF_EXISTS, TERMS, Terms, Wrapped};
 use crate::durable::format::receipts::ASK_PREFIX;
 use crate::durable::inbox::json;
 use crate::durable::life::loaded::Loaded;
+use crate::durable::patches::turn as patches;
+use crate::durable::patches::wire::PATCH;
 use crate::durable::signals::deletions::{self, DELETING};
 use crate::durable::signals::remedies::{self, REMEDY};
 use crate::durable::signals::restart::{self, RESTART};
@@ -47,7 +49,7 @@ impl Dispatch<'_> {
             return call.into_reply().fail(CallError::WrongSpecies { actual });
         }
         match call.info.message {
-            TERMS | TRY => self.run_wrapped(call, actor),
+            TERMS | TRY | IF_EXISTS => self.run_wrapped(call, actor),
             // The row that is due belongs to an earlier bird, and the waker looks after it.
             WAKE if !turns.parts().row.exists() => call.into_reply().fail(CallError::NoSuchBird),
             WAKE | CHECK | KNOCK => {
@@ -93,6 +95,12 @@ impl Dispatch<'_> {
         let settings = &call.reply.plane.settings;
         let rules = KeyRules { life: settings.keep_keys_for, max_answer: settings.snapshot_bytes };
         let claim = match claims::judge(&wrapped, handlers, rules, turns) {
+            // Another call may have started an instance that has stored nothing yet.
+            Ok(Ruling::Handle(_))
+                if call.info.message == IF_EXISTS && !turns.parts().row.exists() =>
+            {
+                return call.into_reply().fail(CallError::NoSuchBird);
+            }
             Ok(Ruling::Handle(_)) if let Some(error) = unreadable => {
                 return call.into_reply().fail(error);
             }
@@ -102,6 +110,17 @@ impl Dispatch<'_> {
             }
             Err(error) => return call.into_reply().fail(error),
         };
+        match wrapped.message {
+            PATCH => {
+                let payload = wrapped.payload.to_vec();
+                return patches::run(&payload, claim, call.into_reply(), turns, self.entry);
+            }
+            json::DRY_RUN => {
+                let checked = json::check(wrapped.payload, handlers);
+                return call.into_reply().send(checked);
+            }
+            _ => {}
+        }
         // Flock's own repeats must not count towards the restart limit, or they would ground the bird.
         let is_excused = match wrapped.terms {
             Terms::Outbox { .. } | Terms::Inbox(_) => true,

@@ -5,8 +5,8 @@
 use bytes::Bytes;
 use flock_proto::MessageId;
 
-pub(crate) use crate::delivery::call_info::TERMS;
 use crate::delivery::call_info::{HOLD_KIND, TRY};
+pub(crate) use crate::delivery::call_info::{IF_EXISTS, TERMS};
 use crate::delivery::envelope::Envelope;
 use crate::durable::format::receipts::{CallReceipt, OutboxReceipt, of_inbox_row};
 use crate::store::inbox::RowId;
@@ -68,7 +68,7 @@ impl<'a> Wrapped<'a> {
     #[inline]
     pub(crate) fn of(envelope: &'a Envelope) -> Option<Self> {
         match envelope {
-            Envelope::Encoded(call) if matches!(call.info.message, TERMS | TRY) => {
+            Envelope::Encoded(call) if matches!(call.info.message, TERMS | TRY | IF_EXISTS) => {
                 Self::read(&call.body)
             }
             _ => None,

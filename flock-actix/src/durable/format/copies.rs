@@ -1,4 +1,4 @@
-//! The stored format of kept copies: the values of a bird that an upgrade, a dropped field or a restore has
+//! The stored format of kept copies: the values of a bird that an upgrade, a dropped field, a patch or a restore has
 //! overwritten. `docs/internals/formats.md` specifies it.
 //!
 //! A copy consists of receipts: a head, and a part for each value. So it commits with the change, expires
@@ -10,6 +10,7 @@
 pub(crate) mod read;
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -43,6 +44,18 @@ pub(crate) struct Head {
     pub(crate) reason: Reason,
     /// Those of the bird when it had these values. `None` if its record was damaged.
     pub(crate) effects: Option<Effects>,
+    /// Set if a patch has made the copy. Its `reason` is then `Restore`, because version 0.1.6 can't list any
+    /// copy of a bird if one has a reason that it doesn't know.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) patch: Option<Patched>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Patched {
+    /// What the operator has given as the reason.
+    pub(crate) reason: String,
+    /// The [digest](Part::digest_of_successor) of the value that the patch has left.
+    pub(crate) left: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -103,8 +116,31 @@ impl CopyId {
     }
 }
 
+impl fmt::Display for CopyId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:x}", self.0)
+    }
+}
+
 fn encode(value: &impl Serialize) -> Vec<u8> {
     rmp_serde::to_vec_named(value).expect("a copy has only numbers and bytes")
+}
+
+impl Part {
+    /// The digest of the value that is now in this one's place. It is stored, so it must never change.
+    pub(crate) fn digest_of_successor<'a>(
+        &self,
+        state: Option<&State>,
+        entry: impl FnOnce(&Bytes) -> Option<&'a Bytes>,
+    ) -> u64 {
+        let mut successor = Content::default();
+        if let Self::Entry(key, _) = self {
+            successor.set_entry(key.clone(), entry(key).cloned());
+        } else {
+            successor.state = state.cloned();
+        }
+        successor.digest()
+    }
 }
 
 impl Content {

@@ -27,8 +27,7 @@ pub(super) fn read<M: DeserializeOwned>(text: &str) -> Result<M, String> {
     read_leniently(&json).map_err(|misfit| misfit.to_string())
 }
 
-/// Reads any JSON, and keeps each float exact. Needs the feature `ctl`.
-#[cfg(feature = "ctl")]
+/// Reads any JSON, and keeps each float exact.
 pub fn exact_json(text: &str) -> Result<serde_json::Value, String> {
     let json = Json::parse(text).map_err(|why| why.to_string())?;
     read_with(&json, Leniency::Strict).map_err(|misfit| misfit.to_string())

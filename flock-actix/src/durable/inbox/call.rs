@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flock_proto::{BirdName, SpeciesId};
+use flock_proto::{BirdName, MessageId, SpeciesId};
 
 use crate::codec::Format;
 use crate::collections::SortedSet;
@@ -34,35 +34,64 @@ pub(crate) async fn send(
         })
     };
     let by_id = plane.all_species().filter(has_id).map(|it| SpeciesId::of(it.name)).collect();
-    if let Some(outcome) = try_each(plane, bird, body, by_id).await {
+    if let Some(outcome) = try_each(plane, bird, TERMS, body, by_id).await {
         return outcome;
     }
-    let row = match storage {
-        Some(storage) => storage.reads.preview(bird).await,
-        None => Ok(None),
+    let others = match stored_species(storage, bird).await? {
+        Some(species) => SortedSet::from_iter([species]),
+        None => durable_species(plane, |species| plane.species(species).is_none()),
     };
-    let row = row.map_err(|error| CallError::NotStored { reason: error.to_string() })?;
-    let others = match row.filter(|it| it.row.status == Status::Live) {
-        Some(it) => SortedSet::from_iter([SpeciesId::of(&it.row.species)]),
-        None => {
-            let view = plane.view();
-            let durable =
-                view.members().iter().flat_map(|it| &it.profile).flat_map(|it| &it.durable);
-            durable.copied().filter(|id| plane.species(*id).is_none()).collect()
-        }
+    try_each(plane, bird, TERMS, body, others).await.unwrap_or(Err(CallError::NoSuchBird))
+}
+
+/// Like [`send`], for any wrapped message to a bird that must exist.
+#[cfg(feature = "http")]
+pub(crate) async fn send_if_exists(
+    plane: &Arc<DataPlane>,
+    storage: Option<&Arc<Storage>>,
+    bird: &BirdName,
+    body: &[u8],
+) -> Result<Bytes, CallError> {
+    use crate::durable::calls::terms::IF_EXISTS;
+    let species = match stored_species(storage, bird).await? {
+        Some(species) => SortedSet::from_iter([species]),
+        None => durable_species(plane, |_| storage.is_none()),
     };
-    try_each(plane, bird, body, others).await.unwrap_or(Err(CallError::NoSuchBird))
+    try_each(plane, bird, IF_EXISTS, body, species).await.unwrap_or(Err(CallError::NoSuchBird))
+}
+
+/// `None` if the name has no live row, or this nest has no store.
+async fn stored_species(
+    storage: Option<&Arc<Storage>>,
+    bird: &BirdName,
+) -> Result<Option<SpeciesId>, CallError> {
+    let Some(storage) = storage else { return Ok(None) };
+    let found = storage.reads.preview(bird).await;
+    let found = found.map_err(|error| CallError::NotStored { reason: error.to_string() })?;
+    let live = found.filter(|found| found.row.status == Status::Live);
+    Ok(live.map(|found| SpeciesId::of(&found.row.species)))
+}
+
+fn durable_species(
+    plane: &DataPlane,
+    is_wanted: impl Fn(SpeciesId) -> bool,
+) -> SortedSet<SpeciesId> {
+    let view = plane.view();
+    let profiles = view.members().iter().flat_map(|member| &member.profile);
+    let durable = profiles.flat_map(|profile| &profile.durable).copied();
+    durable.filter(|species| is_wanted(*species)).collect()
 }
 
 /// `None` if the name belongs to none of these species.
 async fn try_each(
     plane: &Arc<DataPlane>,
     bird: &BirdName,
+    message: MessageId,
     body: &[u8],
     species: SortedSet<SpeciesId>,
 ) -> Option<Result<Bytes, CallError>> {
     for species in species {
-        let info = CallInfo { made: plane.hlc(), ..CallInfo::new(plane.me(), species, TERMS) };
+        let info = CallInfo { made: plane.hlc(), ..CallInfo::new(plane.me(), species, message) };
         let within = plane.settings.call_deadline;
         let undecoded = |_: &Arc<DataPlane>, answer: &[u8]| Ok(Bytes::copy_from_slice(answer));
         match plane.call_decoding(bird.as_str(), info, body, within, undecoded).await {

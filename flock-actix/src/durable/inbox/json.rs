@@ -1,10 +1,12 @@
 //! The message `flock.json`: the name of a method, a zero, and its arguments as JSON. Only the bird's nest
 //! reads these, so the sender needs none of the species' types.
 
+use bytes::Bytes;
 use flock_proto::MessageId;
 
 use crate::bird::handlers::{Accepted, Handlers};
 use crate::delivery::boxed_call::BoxedCall;
+use crate::durable::calls::claims::Encode as _;
 use crate::durable::calls::terms::{Terms, Wrapped};
 use crate::durable::inbox::method::InboxMethod;
 use crate::error::CallError;
@@ -12,10 +14,25 @@ use crate::runtime::panics::caught;
 
 const JSON: MessageId = MessageId::of("flock.json");
 
+/// Has the same payload. The bird only checks that it could make the call.
+pub(crate) const DRY_RUN: MessageId = MessageId::of("flock.dry-run");
+
 /// The body of a message `flock.terms` that calls this method.
 pub(crate) fn wrap(terms: Terms<'_>, method: &str, args: &str) -> Vec<u8> {
     let payload = [method, "\0", args].concat();
     Wrapped { terms, message: JSON, payload: payload.as_bytes() }.write()
+}
+
+/// Like [`wrap`], for a [`DRY_RUN`].
+#[cfg(feature = "http")]
+pub(crate) fn wrap_dry_run(method: &str, args: &str) -> Vec<u8> {
+    let payload = [method, "\0", args].concat();
+    Wrapped { terms: Terms::Fresh, message: DRY_RUN, payload: payload.as_bytes() }.write()
+}
+
+/// Returns the answer to a [`DRY_RUN`].
+pub(crate) fn check(payload: &[u8], handlers: &Handlers) -> Result<Bytes, CallError> {
+    read(payload, handlers).and_then(|_| ().encode())
 }
 
 /// If the call wraps JSON, makes it wrap the method's own message.
@@ -23,7 +40,16 @@ pub(crate) fn translate(call: &mut BoxedCall, handlers: &Handlers) -> Result<(),
     let Some(wrapped) = Wrapped::read(&call.body).filter(|it| it.message == JSON) else {
         return Ok(());
     };
-    let text = str::from_utf8(wrapped.payload).ok().and_then(|it| it.split_once('\0'));
+    let (message, payload) = read(wrapped.payload, handlers)?;
+    let body = Wrapped { message, payload: &payload, ..wrapped }.write();
+    call.body.clear();
+    call.body.extend_from_slice(&body);
+    Ok(())
+}
+
+/// Returns the method's own message.
+fn read(payload: &[u8], handlers: &Handlers) -> Result<(MessageId, Vec<u8>), CallError> {
+    let text = str::from_utf8(payload).ok().and_then(|it| it.split_once('\0'));
     let (name, args) = text.ok_or(CallError::NotHeard)?;
     let open = || handlers.all().filter_map(|it| Some((it, it.inbox?)));
     let is_meant = |(it, method): &(&Accepted, InboxMethod)| method.name == name || it.name == name;
@@ -40,8 +66,5 @@ pub(crate) fn translate(call: &mut BoxedCall, handlers: &Handlers) -> Result<(),
     let payload = payload.map_err(|why| {
         CallError::NotDecodable(format!("the arguments don't fit `{}`: {why}", method.name))
     })?;
-    let body = Wrapped { message: accepted.id, payload: &payload, ..wrapped }.write();
-    call.body.clear();
-    call.body.extend_from_slice(&body);
-    Ok(())
+    Ok((accepted.id, payload))
 }

@@ -33,7 +33,7 @@ pub(crate) enum Goal {
     /// Marks the row as stopped, but only if it belongs to the bird with this `Birth`. With `None`,
     /// the first read of the row decides which bird is meant.
     Stop(Option<Birth>),
-    /// The request with this random id erases the row. Its receipt tells that it has done so, even
+    /// The request with this id erases the row. Its receipt tells that it has done so, even
     /// after a new bird has replaced the marker.
     Erase(u64),
 }
@@ -101,11 +101,7 @@ impl<'a> RowEnd<'a> {
                 // The receipt is read after the row. If it is committed later, the row has a new
                 // stamp, and the store refuses this write.
                 let deletion = RequestReceipt::Deletion(*request);
-                let receipt = storage
-                    .client
-                    .patiently(|| storage.reads.receipt(name, deletion.key()))
-                    .await?;
-                self.has_effect = receipt.is_some();
+                self.has_effect = has_erased(storage, name, *request).await?;
                 match !self.has_effect && row.status != Status::Deleted {
                     true => Some(marker_for(storage, &row).await?.after(deletion.changes())),
                     false => None,
@@ -114,6 +110,16 @@ impl<'a> RowEnd<'a> {
         };
         Ok(version.map(|version| (row, version)))
     }
+}
+
+/// Whether the deletion with this id has left its receipt.
+pub(crate) async fn has_erased(
+    storage: &Storage,
+    name: &BirdName,
+    request: u64,
+) -> Result<bool, StoreError> {
+    let read = || storage.reads.receipt(name, RequestReceipt::Deletion(request).key());
+    Ok(storage.client.patiently(read).await?.is_some())
 }
 
 async fn marker_for(storage: &Storage, row: &Row) -> Result<Version, StoreError> {

@@ -30,7 +30,7 @@ use crate::bird::HatchWhy;
 use crate::bird::handlers::Handlers;
 use crate::codec::Format;
 use crate::delivery::bird_entry::BirdEntry;
-use crate::delivery::call_info::WAKE;
+use crate::delivery::call_info::{IF_EXISTS, WAKE};
 use crate::delivery::orders::InstanceEnd;
 use crate::delivery::species::{Sleep, Species};
 use crate::durable::calls::admission::{Need, fail_calls};
@@ -343,7 +343,9 @@ impl StoredBird {
         }
         // A wake-up was meant for the bird that has ended. Only a call starts a new one.
         let (wake_ups, is_called) = self.entry.with(|state| {
-            (state.inbox.take_if(|it| it.info().message == WAKE), !state.inbox.is_empty())
+            let wake_ups =
+                state.inbox.take_if(|call| matches!(call.info().message, WAKE | IF_EXISTS));
+            (wake_ups, !state.inbox.is_empty())
         });
         let is_only_woken = !wake_ups.is_empty() && !is_called;
         self.entry.home.losses.fail_all(wake_ups, &CallError::NoSuchBird);

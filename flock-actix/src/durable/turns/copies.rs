@@ -1,6 +1,6 @@
 //! The bird's kept copies as a participant of turns. `hatch` names the stored values that this build can't
 //! write back as they are, and the turn that overwrites one keeps it in the same commit. So does the turn
-//! with which a value stops fitting its way back.
+//! with which a value stops fitting its way back, and that of a patch.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use bytes::Bytes;
 use flock_proto::Time;
 
 use crate::collections::btree_map;
-use crate::durable::format::copies::{Content, CopyId, Head, Part, Reason};
+use crate::durable::format::copies::{Content, CopyId, Head, Part, Patched, Reason};
 use crate::durable::format::effects::Effects;
 use crate::durable::format::receipts::is_from_bird;
 use crate::durable::format::record::{Record, State};
@@ -29,6 +29,14 @@ pub(crate) struct Copies {
     is_in_transaction: bool,
     /// `None` once nothing is left to keep.
     watched: Option<Box<Watched>>,
+    /// Set if the open turn is that of a patch.
+    patch: Option<Box<BeforePatch>>,
+}
+
+struct BeforePatch {
+    id: CopyId,
+    old: Part,
+    reason: String,
 }
 
 struct Watched {
@@ -57,6 +65,39 @@ impl Copies {
     /// Keeps the entry with this key of the store when a turn first changes or removes it.
     pub(crate) fn watch_entry(&mut self, key: Bytes) {
         self.watch(|it| it.lossy.set_entry(key.clone(), it.loaded.entries.get(&key).cloned()));
+    }
+
+    /// Keeps the value that a patch replaces in the open turn.
+    pub(crate) fn before_patch(&mut self, id: CopyId, old: Part, reason: String) {
+        self.patch = Some(Box::new(BeforePatch { id, old, reason }));
+    }
+
+    pub(super) const fn has_patch(&self) -> bool {
+        self.patch.is_some()
+    }
+
+    /// Writes the copy of a patch, after all participants have sealed `state` and `changes`.
+    #[cold]
+    pub(super) fn keep_patched(
+        &mut self,
+        turn: Turn<'_>,
+        state: Option<&State>,
+        mut effects: Effects,
+        changes: &mut Changes,
+    ) {
+        let Some(patch) = self.patch.take() else { return };
+        let BeforePatch { id, old, reason } = *patch;
+        let storage = turn.gate.storage();
+        effects.mark = Some(*self.mark.get_or_insert(turn.gate.id().cast_unsigned()));
+        let left = old.digest_of_successor(state, |key| changes.entries.get(key)?.as_ref());
+        let head = Head {
+            made_at: storage.clocks.system_time(),
+            reason: Reason::Restore,
+            effects: Some(effects),
+            patch: Some(Patched { reason, left }),
+        };
+        id.write_head(&head, storage.keep_copies_for, changes);
+        id.write_part(old, storage.keep_copies_for, changes);
     }
 
     /// Notes that the open turn's changes are one bird's part of a transaction.
@@ -187,8 +228,12 @@ impl Watched {
             let may_grow = reason == Reason::ChangedType && !self.is_done();
             let time =
                 if may_grow { GROWS_FOR.min(storage.keep_copies_for) } else { Duration::ZERO };
-            let head =
-                Head { made_at: storage.clocks.system_time(), reason, effects: Some(self.effects) };
+            let head = Head {
+                made_at: storage.clocks.system_time(),
+                reason,
+                effects: Some(self.effects),
+                patch: None,
+            };
             let id = CopyId::new(storage);
             id.write_head(&head, storage.keep_copies_for + time, changes);
             (id, now + time)
@@ -224,6 +269,7 @@ impl Participant for Copies {
             transaction: record.transaction,
             is_in_transaction: false,
             watched: watched.map(Box::new),
+            patch: None,
         }
     }
 
@@ -235,6 +281,7 @@ impl Participant for Copies {
 
     fn discard(&mut self) -> Result<(), String> {
         self.is_in_transaction = false;
+        self.patch = None;
         Ok(())
     }
 

@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use crate::codec::{self, Format};
 use crate::collections::SortedSet;
 use crate::durable::headroom::Limit;
+use crate::durable::patches::editor::Editor;
 use crate::durable::storage::gate::Gate;
 use crate::durable::turns::participant::Unsealed;
 use crate::durable::turns::state::Decode;
@@ -61,6 +62,8 @@ pub(crate) trait AnyEntries {
     /// call of `changes`.
     fn before_turn(&self, keys: &SortedSet<&Bytes>) -> Vec<(Bytes, Bytes)>;
     fn restore(&self) -> Result<(), String>;
+    /// Lets the editor replace a value. If it does, returns the old entry, encoded as for the store.
+    fn edit(&self, editor: &mut Editor<'_>) -> Result<Option<(Bytes, Bytes)>, String>;
 }
 
 impl<K: Ord + Clone, V> Entries<K, V> {
@@ -151,7 +154,7 @@ impl<K: Ord + Clone, V> UndoLog<K, V> {
 
 impl<K, V> AnyEntries for RefCell<Entries<K, V>>
 where
-    K: Ord + Serialize + DeserializeOwned + 'static,
+    K: Ord + Clone + Serialize + DeserializeOwned + 'static,
     V: Serialize + DeserializeOwned + 'static,
 {
     fn changes(&self, gate: &Gate) -> Result<Changes, Unsealed> {
@@ -185,6 +188,20 @@ where
             Some((key, way_back::encode("a value", Format::Extended, &value).ok()?))
         });
         before.collect()
+    }
+
+    fn edit(&self, editor: &mut Editor<'_>) -> Result<Option<(Bytes, Bytes)>, String> {
+        let map = &mut *self.try_borrow_mut().or(Err("a guard of a map is held"))?;
+        let mut key = None::<K>;
+        editor.read_key(&mut key)?;
+        let entry = key.and_then(|key| map.all.get_key_value(&key));
+        let (key, value) = entry.ok_or_else(|| editor.no_such_entry())?;
+        let mut next = None::<V>;
+        let is_changed = editor.edit(value, &mut next)?;
+        let Some(next) = next.filter(|_| is_changed) else { return Ok(None) };
+        let old = (encode_key(key)?, way_back::encode("a value", Format::Extended, value)?);
+        map.insert(key.clone(), next);
+        Ok(Some(old))
     }
 
     fn keep(&self) {

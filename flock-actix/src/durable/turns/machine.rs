@@ -249,6 +249,10 @@ impl Machine {
         }
         self.parts.each().for_each(|part| part.seal(turn, &mut changes));
         self.parts.copies.seal_last(turn, self.parts.state.sealed(), changes_jobs, &mut changes);
+        if self.parts.copies.has_patch() {
+            let effects = Effects::of(&self.sealed_record());
+            self.parts.copies.keep_patched(turn, self.parts.state.sealed(), effects, &mut changes);
+        }
         self.version += u64::from(makes_version);
         let needs = self.version;
         let out = self.unpublished.get_or_insert_default();

@@ -12,6 +12,7 @@ use crate::durable::format::copies::Part;
 use crate::durable::format::key_space::KeySpace;
 use crate::durable::format::record::{Record, WITH_NAMED_MAPS};
 use crate::durable::headroom::Limit;
+use crate::durable::patches::editor::Editor;
 use crate::durable::storage::gate::Gate;
 use crate::durable::turns::entries::{AnyEntries, Visit, unstorable};
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
@@ -108,6 +109,19 @@ impl Maps {
     pub(crate) fn write(&mut self, MapId(place): MapId) {
         self.is_changed = true;
         self.open.get_mut(place).into_iter().for_each(|map| map.is_changed = true);
+    }
+
+    /// Lets the editor replace a value in the open turn. If it does, returns the old entry.
+    pub(crate) fn edit(
+        &mut self,
+        space: &KeySpace,
+        editor: &mut Editor<'_>,
+    ) -> Result<Option<Part>, String> {
+        let place = self.open.iter().position(|map| map.space == *space);
+        let place = place.ok_or_else(|| format!("the bird doesn't have {space}"))?;
+        let Some((key, old)) = self.open[place].entries.edit(editor)? else { return Ok(None) };
+        self.write(MapId(place));
+        Ok(Some(Part::Entry(space.stored_key(&key), Some(old))))
     }
 
     /// Visits the changes to one map that the open turn has prepared. Returns whether it removes all

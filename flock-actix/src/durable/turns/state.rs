@@ -11,8 +11,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::{self, Format, Kept};
+use crate::durable::format::copies::Part;
 use crate::durable::format::record::{Record, State};
 use crate::durable::headroom::Limit;
+use crate::durable::patches::editor::Editor;
 use crate::durable::storage::gate::Gate;
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
 use crate::error::CallError;
@@ -60,6 +62,8 @@ trait Value {
     /// `None` while a future holds a guard.
     fn weigh(&self, encoded: Option<&[u8]>) -> Option<usize>;
     fn restore(&self, bytes: &[u8]) -> Result<(), String>;
+    /// Returns what replaces the value, if the editor has a new one.
+    fn edit(&self, editor: &mut Editor<'_>) -> Result<Option<Box<dyn FnOnce()>>, String>;
 }
 
 impl StatePart {
@@ -117,6 +121,19 @@ impl StatePart {
             self.weighed = (length, weight);
         }
         length + self.weighed.1
+    }
+
+    /// Lets the editor replace the state in the open turn. If it does, returns the old one.
+    pub(crate) fn edit(
+        &mut self,
+        turn: Turn<'_>,
+        editor: &mut Editor<'_>,
+    ) -> Result<Option<Part>, String> {
+        let value = self.value.as_ref().ok_or("the bird has no state; name an entry of a map")?;
+        let Some(replace) = value.edit(editor)? else { return Ok(None) };
+        self.write(turn);
+        replace();
+        Ok(Some(Part::State(self.sealed.clone())))
     }
 
     /// Makes the open turn write the state. Call this before the value changes.
@@ -218,6 +235,14 @@ impl<T: Serialize + DeserializeOwned + 'static> Value for Typed<T> {
 
     fn weigh(&self, encoded: Option<&[u8]>) -> Option<usize> {
         Some(codec::weigh(&*self.value.try_borrow().ok()?, encoded))
+    }
+
+    fn edit(&self, editor: &mut Editor<'_>) -> Result<Option<Box<dyn FnOnce()>>, String> {
+        let old = self.value.try_borrow_mut().or(Err("a guard of the state is held"))?;
+        let mut next = None::<T>;
+        let is_changed = editor.edit(&*old, &mut next)?;
+        let value = self.value.clone();
+        Ok(next.filter(|_| is_changed).map(|next| Box::new(move || drop(value.replace(next))) as _))
     }
 
     fn restore(&self, bytes: &[u8]) -> Result<(), String> {

@@ -67,7 +67,7 @@ pub(super) struct Target {
     pub(super) record: Result<Record, Bytes>,
     pub(super) content: Content,
     pub(super) effects: Since,
-    /// False only if the bird hasn't changed since the upgrade that the restore takes back.
+    /// False only if the bird hasn't changed since the upgrade or the patch that the restore takes back.
     pub(super) loses_changes: bool,
     pub(super) notes: Vec<&'static str>,
 }
@@ -241,6 +241,10 @@ impl Target {
         }
         notes.extend(record.is_err().then_some(DAMAGED_AGAIN));
         let loses_changes = match head.reason {
+            _ if let (Some(patch), [part]) = (&head.patch, parts) => {
+                let Content { state, entries } = &now.content;
+                patch.left != part.digest_of_successor(state.as_ref(), |key| entries.get(key))
+            }
             Reason::Upgrade { left, .. } if left == now.content.digest() => false,
             Reason::Upgrade { .. } => {
                 notes.push(CHANGED_SINCE);

@@ -257,7 +257,7 @@ impl Undo {
             heads.extend(old.head);
             expects = Some(digest);
         }
-        let unknown = Head { made_at: 0, reason: Reason::ChangedType, effects: None };
+        let unknown = Head { made_at: 0, reason: Reason::ChangedType, effects: None, patch: None };
         let mut oldest = heads.into_iter().min_by_key(|it| it.made_at).unwrap_or(unknown);
         if removes_entries {
             // Nothing tells when they were added, so any keyed call may have added one.

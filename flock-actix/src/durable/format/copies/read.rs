@@ -1,6 +1,5 @@
 //! Reads a bird's kept copies from the store.
 
-use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -103,11 +102,5 @@ impl Copies<'_> {
     fn unreadable(self) -> StoreError {
         let why = format!("a copy of {} is damaged, or from a newer version of Flock", self.name);
         StoreError::new(StoreErrorKind::Corrupt, why)
-    }
-}
-
-impl fmt::Display for CopyId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:x}", self.0)
     }
 }

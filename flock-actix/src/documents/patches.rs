@@ -1,0 +1,22 @@
+//! `/api/patch`. A bird answers the message `flock.patch` with the same types.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+#[derive(Default, Serialize, Deserialize)]
+pub struct Report {
+    /// Empty if the bird has these values already.
+    pub differences: Vec<Difference>,
+    /// That of the differences' places and old values.
+    pub digest: String,
+    /// The copy that undoes the patch, if it has changed anything.
+    pub undo: Option<String>,
+}
+
+/// A value that is absent is `null`.
+#[derive(Serialize, Deserialize)]
+pub struct Difference {
+    pub place: String,
+    pub now: Value,
+    pub patched: Value,
+}

@@ -1,0 +1,81 @@
+//! Handles the message `flock.patch`, in a turn of its own.
+
+use std::sync::Arc;
+
+use crate::delivery::DataPlane;
+use crate::delivery::bird_entry::BirdEntry;
+use crate::delivery::reply::ReplyTo;
+use crate::documents::patches::Report;
+use crate::durable::calls::claims::{self, Claim, Claimed, Encode as _};
+use crate::durable::format::copies::CopyId;
+use crate::durable::format::key_space::KeySpace;
+use crate::durable::patches::editor::Editor;
+use crate::durable::patches::wire::Patch;
+use crate::durable::turns::Turns;
+use crate::durable::turns::machine::{End, Halt};
+use crate::error::CallError;
+use crate::store::Capabilities;
+
+/// Without a claim, this only reports what would change.
+#[cold]
+pub(crate) fn run(
+    payload: &[u8],
+    claim: Option<Claim>,
+    reply: ReplyTo,
+    turns: &Turns,
+    bird: &BirdEntry,
+) {
+    let since = turns.version();
+    let edited = check_species(turns, bird)
+        .and_then(|()| edit(&bird.home, payload, claim.is_none(), turns))
+        .map_err(CallError::NotDecodable);
+    match (edited, claim) {
+        (Ok(report), Some(claim)) => {
+            let is_kept =
+                Claimed { claim, reply, since }.finish_method(turns, &report, None, false);
+            if is_kept && report.undo.is_some() {
+                turns.end(End::Halt(Halt::Restarted));
+            }
+        }
+        (edited, _) => {
+            claims::answer(turns, since, reply, edited.and_then(|report| report.encode()))
+        }
+    }
+}
+
+fn check_species(turns: &Turns, bird: &BirdEntry) -> Result<(), String> {
+    let species = bird.species().ok_or("this nest doesn't know the bird's species")?;
+    if species.is_built_in {
+        return Err("the bird is one of Flock's own, such as a claim, and can't be patched".into());
+    }
+    if !species.fields.shows_state {
+        return Err("the bird's species hides its state, so only its methods can change it".into());
+    }
+    let copies = turns.gate().storage().store.capabilities().require(Capabilities::COPIES);
+    copies.map_err(|why| format!("the patch couldn't be undone: {why}"))
+}
+
+/// Changes the value in the open turn, unless this is a preview or fails.
+fn edit(
+    plane: &Arc<DataPlane>,
+    payload: &[u8],
+    is_preview: bool,
+    turns: &Turns,
+) -> Result<Report, String> {
+    let patch: Patch = plane.decode(payload).map_err(|error| error.text().to_owned())?;
+    let mut editor = Editor::new(plane, &patch, is_preview)?;
+    let map = patch.map.as_deref().map(KeySpace::named).transpose()?.unwrap_or_default();
+    let undo = turns.change(|parts, turn| {
+        let old = if patch.entry.is_some() {
+            parts.maps.edit(&map, &mut editor)?
+        } else {
+            parts.state.edit(turn, &mut editor)?
+        };
+        Ok::<_, String>(old.map(|old| {
+            let id = CopyId::new(turn.gate.storage());
+            parts.copies.before_patch(id, old, patch.reason.clone());
+            id.to_string()
+        }))
+    })?;
+    Ok(Report { undo, ..editor.report })
+}
