@@ -1,5 +1,7 @@
 //! The command line. The comments on the fields are the program's help.
 
+pub(crate) mod repairs;
+
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum, value_parser};
@@ -9,7 +11,7 @@ The token comes from FLOCK_TOKEN, FLOCK_TOKEN_FILE or --token-file.
 
 Exit codes:
   0 done       3 not found     6 timed out, or the outcome is unknown
-  1 refused    4 unreachable   7 problems remain (status, undo-upgrade)
+  1 refused    4 unreachable   7 problems remain (status, each, undo-upgrade)
   2 bad usage  5 no access     8 not confirmed";
 
 /// Shows and operates a flock, through the JSON API of any of its nests
@@ -52,8 +54,20 @@ pub(crate) enum Command {
     Events(Events),
     /// Call a method that has `#[message(inbox)]`, and print its answer
     ///
-    /// The exit code is 1 if the method returns an error.
+    /// The exit code is 1 if the method returns an error. If the bird doesn't exist, the call may
+    /// create it. The command then asks on a terminal, and otherwise says so afterwards.
     Call(Call),
+    /// Correct a bird's state, or an entry of its maps; shows the difference, and asks
+    ///
+    /// An object changes only the fields that it names, and any other value replaces the old one.
+    /// `null` empties an Option, or removes a key. To change an enum's variant that has fields, set
+    /// the old variant to null. The bird hatches again, as after `restart`.
+    Patch(repairs::Patch),
+    /// Call, patch, delete or erase many birds; creates none, and does nothing twice
+    ///
+    /// A list has one name on each line, or a header with the column `bird`. The failures are listed
+    /// at the end, and the exit code is then 7. With --json, each is a line before the totals.
+    Each(repairs::Each),
     /// Stop a bird and delete its reminders; a stored state stays
     Stop(Confirmed),
     /// Restart a bird that has crashed too often
@@ -178,6 +192,12 @@ pub(crate) struct Call {
     /// The call takes effect once for each key, such as the number of a ticket [default: a random one]
     #[arg(long)]
     pub(crate) key: Option<String>,
+    /// Fail with the exit code 3 if the bird doesn't exist
+    #[arg(long)]
+    pub(crate) if_exists: bool,
+    /// Don't ask before a bird is created
+    #[arg(long, short)]
+    pub(crate) yes: bool,
 }
 
 #[derive(Args)]

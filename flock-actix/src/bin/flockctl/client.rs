@@ -34,6 +34,16 @@ pub(crate) struct Client {
 
 impl Client {
     pub(crate) fn new(url: String, token: Option<String>) -> Self {
+        // A connection that the nest has closed meanwhile would make an outcome unknown.
+        Self::with_idle_connections(url, token, 0)
+    }
+
+    /// For requests that are safe to repeat. With a connection for each, a long run would use up the ports.
+    pub(crate) fn reusing_connections(self, most: usize) -> Self {
+        Self::with_idle_connections(self.url, self.token, most)
+    }
+
+    fn with_idle_connections(url: String, token: Option<String>, most: usize) -> Self {
         // No proxy and no redirect, so that the token goes only to the address that was named.
         let config = Agent::config_builder().proxy(None).max_redirects(0);
         let mut config = config
@@ -41,8 +51,8 @@ impl Client {
             .timeout_resolve(Some(CONNECT_WITHIN))
             .timeout_connect(Some(CONNECT_WITHIN))
             .timeout_global(Some(ANSWER_WITHIN))
-            // A connection that the nest has closed meanwhile would make an outcome unknown.
-            .max_idle_connections(0);
+            .max_idle_connections(most)
+            .max_idle_connections_per_host(most);
         if url.to_ascii_lowercase().starts_with("https:") {
             config = config.tls_config(system_tls());
         }

@@ -7,6 +7,7 @@
 //! - `copies`: shows kept copies. `restore`: restores a bird. `undo_upgrade`: does so for a species.
 //! - `jobs`: lists and pauses the types of job, and restarts attempts and birds.
 //! - `inbox`: counts the rows of the inbox, and calls an inbox method.
+//! - `patch`: corrects a bird. `each`: does one thing to many birds.
 //! - `flags`: lists and lowers the flags of birds.
 //! - `views`: lists and removes views.
 //! - `drain`: drains a nest, and waits for that.
@@ -16,12 +17,14 @@ mod actions;
 mod birds;
 mod copies;
 mod drain;
+mod each;
 mod events;
 mod failing;
 mod flags;
 mod inbox;
 mod jobs;
 mod nests;
+mod patch;
 mod restore;
 mod sleepers;
 mod species;
@@ -30,6 +33,8 @@ mod store;
 mod stored;
 mod undo_upgrade;
 mod views;
+
+use std::hash::{BuildHasher as _, RandomState};
 
 use clap::CommandFactory;
 use flock_actix::ClusterKey;
@@ -90,6 +95,8 @@ pub(crate) fn run(arguments: Arguments, output: &Output) -> Result {
         Command::Restart { name, job } => jobs::restart(&client()?, output, &name, job.as_deref()),
         Command::Inbox => inbox::list(&client()?, output),
         Command::Call(call) => inbox::call(&client()?, output, call),
+        Command::Patch(wanted) => patch::run(&client()?, output, &wanted),
+        Command::Each(wanted) => each::run(client()?, output, &wanted),
         Command::Failing => failing::list(&client()?, output),
         Command::Retry(work) => failing::retry(&client()?, output, &work),
         Command::Drop { work, yes } => failing::drop(&client()?, output, &work, yes),
@@ -114,6 +121,10 @@ pub(crate) fn run(arguments: Arguments, output: &Output) -> Result {
             }
         }
     }
+}
+
+fn random_key() -> String {
+    format!("flockctl-{:016x}", RandomState::new().hash_one(0))
 }
 
 fn no_bird_of(species: &str) -> Failure {

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, ErrorKind, IsTerminal, Write};
 use std::time::{Duration, UNIX_EPOCH};
 
 use comfy_table::{Attribute, Cell, CellAlignment, Color, ColumnConstraint, ContentArrangement};
@@ -170,22 +171,39 @@ impl Output {
         bar.with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
     }
 
+    pub(crate) fn can_ask(&self) -> bool {
+        io::stdin().is_terminal() && io::stderr().is_terminal()
+    }
+
     /// Fails unless `--yes` was given, or a person at the terminal agrees.
     pub(crate) fn confirm(&self, yes: bool, question: impl Display) -> Result {
         if yes {
             return Ok(());
         }
-        if !(io::stdin().is_terminal() && io::stderr().is_terminal()) {
+        if !self.can_ask() {
             let failure =
                 Code::NotConfirmed.because("there is no terminal to ask for confirmation");
             return Err(failure.hint("add --yes"));
         }
-        let _ = write!(io::stderr(), "{} [y/N] ", shown(question));
-        let mut answer = String::new();
-        let _ = io::stdin().read_line(&mut answer);
-        let agrees = matches!(answer.trim().to_lowercase().as_str(), "y" | "yes");
-        agrees.then_some(()).ok_or_else(|| Code::NotConfirmed.because("nothing was changed"))
+        ask(question, io::stdin().lock())
     }
+
+    /// Like [`Self::confirm`], for a command whose standard input may be a pipe with its data.
+    pub(crate) fn confirm_after_input(&self, yes: bool, question: impl Display) -> Result {
+        let needs_keyboard = !yes && !self.can_ask() && io::stderr().is_terminal();
+        match needs_keyboard.then(|| File::open("/dev/tty")) {
+            Some(Ok(keyboard)) => ask(question, BufReader::new(keyboard)),
+            _ => self.confirm(yes, question),
+        }
+    }
+}
+
+fn ask(question: impl Display, mut keyboard: impl BufRead) -> Result {
+    let _ = write!(io::stderr(), "{} [y/N] ", shown(question));
+    let mut answer = String::new();
+    let _ = keyboard.read_line(&mut answer);
+    let agrees = matches!(answer.trim().to_lowercase().as_str(), "y" | "yes");
+    agrees.then_some(()).ok_or_else(|| Code::NotConfirmed.because("nothing was changed"))
 }
 
 /// Writes to standard output, as it is.

@@ -1,5 +1,7 @@
 //! The commands that change a bird or a nest with one request.
 
+use serde_json::Value;
+
 use crate::arguments::{Confirmed, Resume};
 use crate::client::Client;
 use crate::commands::{NO_SUCH_BIRD, NO_SUCH_NEST};
@@ -43,20 +45,27 @@ pub(super) fn erase(client: &Client, output: &Output, bird: &Confirmed) -> Resul
         let hint = "run the command again: it goes on where it has stopped";
         failure.hint_for(Code::NotFound, NOT_STORED).hint_for(Code::Unknown, hint)
     })?;
-    let mut text =
+    let claims = claims_left(client, &done)?.map(|text| format!(". {text}")).unwrap_or_default();
+    let text =
         format!("erased {name}; backups, exports and the database's own files may still have it");
+    output.result(&done, text + &claims)
+}
+
+/// What the answer to an erasure says of the claims that it couldn't free.
+pub(super) fn claims_left(client: &Client, done: &Value) -> Result<Option<String>> {
     let claims = client.read::<Option<Vec<String>>>(&done["claims_left"])?.unwrap_or_default();
+    let mut sentences = Vec::new();
     if !claims.is_empty() {
-        text += &format!(
-            ". These claims have its id as their owner: {}. Another species may have the same id, so check \
+        sentences.push(format!(
+            "These claims have its id as their owner: {}. Another species may have the same id, so check \
              their kinds before you free them with `flockctl delete`",
             claims.join(", ")
-        );
+        ));
     }
     if done["more_claims"] == true {
-        text += ". Its id may own further claims, which `Flock::claims_of` finds";
+        sentences.push("Its id may own further claims, which `Flock::claims_of` finds".into());
     }
-    output.result(&done, text)
+    Ok((!sentences.is_empty()).then(|| sentences.join(". ")))
 }
 
 pub(super) fn resume(

@@ -81,6 +81,18 @@ fn find(client: &Client, search: &Search, with_store: bool) -> Result<Page<Value
     Ok(all)
 }
 
+/// A durable bird exists once the store has it. An instance that only a read has started doesn't count.
+pub(super) fn exists(client: &Client, name: &str) -> Result<bool> {
+    let bird: Bird = match client.get("bird", &[("name", name)]) {
+        Err(failure) if failure.code == Code::NotFound => return Ok(false),
+        document => client.read(&document?)?,
+    };
+    match bird.store_error {
+        Some(why) => Err(Code::Unreachable.because(format!("the store can't be read: {why}"))),
+        None => Ok(bird.stored.is_some() || bird.durable != Some(true)),
+    }
+}
+
 pub(super) fn show(client: &Client, output: &Output, name: &str) -> Result {
     let document = client.get("bird", &[("name", name)]);
     let document = document.map_err(|it| it.hint_for(Code::NotFound, NO_SUCH_BIRD))?;

@@ -1,13 +1,11 @@
 //! `inbox` and `call`: the rows that wait in the inbox, and an operator's own call.
 
-use std::hash::{BuildHasher as _, RandomState};
-
 use flock_actix::__private::documents::work::Method;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::arguments::Call;
 use crate::client::Client;
-use crate::commands::TOO_OLD;
+use crate::commands::{TOO_OLD, birds, random_key};
 use crate::failure::{Code, Result};
 use crate::output::{Field, Output, json_line, time};
 
@@ -24,25 +22,51 @@ pub(super) fn list(client: &Client, output: &Output) -> Result {
     output.table(&["METHOD", "ROWS", "FAILING", "OLDEST"], rows.collect())
 }
 
-pub(super) fn call(
-    client: &Client,
-    output: &Output,
-    Call { bird, method, args, key }: Call,
-) -> Result {
-    let key = key.unwrap_or_else(|| format!("flockctl-{:016x}", RandomState::new().hash_one(0)));
-    let body = json!({ "bird": bird, "method": method, "args": args, "key": key });
+pub(super) fn call(client: &Client, output: &Output, wanted: Call) -> Result {
+    let Call { bird, method, args, key, if_exists, yes } = wanted;
+    let key = key.unwrap_or_else(random_key);
+    let mut body = json!({ "bird": bird, "method": method, "args": args, "key": key });
+    // A look of its own, because that also works with older nests. If it fails, scripts still get their call.
+    let existed = if if_exists { Ok(true) } else { birds::exists(client, &bird) };
+    if if_exists {
+        body["if_exists"] = true.into();
+    } else if matches!(existed, Ok(false)) && output.can_ask() {
+        output
+            .confirm(yes, format!("{bird} doesn't exist, and this call may create it. Go on?"))?;
+    }
     let repeat =
         format!("it may take effect; repeat the command with `--key {key}`, which is safe");
-    let done = client.post_json("call", &body).map_err(|it| {
-        it.hint_for(Code::Unknown, &repeat).hint_for(
+    let mut done = client.post_json("call", &body).map_err(|failure| {
+        failure.hint_for(Code::Unknown, &repeat).hint_for(
             Code::NotFound,
             "check the bird's name, and that the nest isn't older than this command",
         )
     })?;
-    let answer = &done["answer"];
-    output.result(&done, json_line(answer))?;
-    match answer.as_object().is_some_and(|it| it.len() == 1 && it.contains_key("Err")) {
-        true => Err(Code::Refused.because("the method has returned an error, and changed nothing")),
-        false => Ok(()),
+    let warning = match existed {
+        Ok(true) => None,
+        // A call that changes nothing creates no bird.
+        Ok(false) if matches!(birds::exists(client, &bird), Ok(false)) => {
+            Some(format!("{bird} doesn't exist, so the answer is that of a new bird"))
+        }
+        Ok(false) => Some(format!(
+            "{bird} didn't exist, and this call has created it; --if-exists refuses that"
+        )),
+        Err(failure) => {
+            Some(format!("it is unknown whether {bird} existed before: {}", failure.text))
+        }
+    };
+    match warning {
+        Some(warning) if output.is_json => done["warning"] = warning.into(),
+        Some(warning) => output.note(format!("warning: {warning}")),
+        None => {}
     }
+    output.result(&done, json_line(&done["answer"]))?;
+    if is_error(&done["answer"]) {
+        return Err(Code::Refused.because("the method has returned an error, and changed nothing"));
+    }
+    Ok(())
+}
+
+pub(super) fn is_error(answer: &Value) -> bool {
+    answer.as_object().is_some_and(|fields| fields.len() == 1 && fields.contains_key("Err"))
 }
